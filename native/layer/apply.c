@@ -298,7 +298,7 @@ static bool remove_existing(struct apply *ap, struct archive_entry *e, const cha
 		                                : "cannot overwrite a non-directory with a directory");
 	*opaque = !ap->o->plain && is_whiteout(&st) && is_directory;
 	if (remove_tree(AT_FDCWD, name) != 0)
-		report_fail(errno, path, "cannot remove the existing file");
+		report_fail(errno, path, errno == EBUSY ? "cannot replace a mount point" : "cannot remove the existing file");
 	if (S_ISDIR(st.st_mode))
 		tree_forget(&ap->tree);
 	return false;
@@ -396,6 +396,10 @@ static void apply_entry(struct apply *ap, struct archive_entry *e)
 	const char *name;
 	if (!clean)
 		report_fail(EINVAL, raw, "the entry's name leads out of the tree");
+	if (!*clean && ap->o->keeps_target) {
+		free(clean);
+		return;
+	}
 	if (*ap->o->path) {
 		char *inner = *clean ? xasprintf("%s/%s", ap->o->path, clean) : xstrdup(ap->o->path);
 		free(clean);

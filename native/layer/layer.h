@@ -128,8 +128,19 @@ void each_xattr(int fd, const char *path, xattr_callback *take, void *data);
 
 /* A descriptor of the merged tree's root, mounted nowhere: it goes away with the descriptor. Read-only without upper. */
 int overlay_open(const struct overlayfs *spec);
+/* The same layers, with the upper directory as the top lower one. */
+struct overlayfs upper_as_lower(const struct overlayfs *spec);
+/* With O_PATH. Fails if it cannot. */
+int open_directory(const char *path);
+/* Flushes stdout, and returns the exit status when stdin ends. */
+int hold_until_eof(void);
 /* Owner, mode, xattrs and mtime of the open source (O_PATH) onto `name` in the working directory. */
 void copy_metadata(int source, const char *name);
+
+/* ------------------------------------------------------------------ view.c */
+
+/* Keeps the root directory. The kernel refuses to remove a mount point only to processes in the mount's namespace. */
+void join_mount_namespace(const char *path);
 
 /* ------------------------------------------------------------------ ids.c */
 
@@ -206,6 +217,7 @@ struct apply_options {
 	bool resume, recompress, plain, keep_owner, no_overwrite_dir;
 	bool contain;     /* a name that would escape is resolved from the root, like an absolute one */
 	bool flatten;     /* whiteouts remove what is there: the tree is a merged one */
+	bool keeps_target; /* the entry "." does not change the directory that is unpacked into */
 	bool has_owner; /* everything to uid and gid, whatever the tar says */
 	uid_t uid;
 	gid_t gid;
@@ -225,6 +237,8 @@ struct pack_options {
 	bool no_times; /* all 0: for a digest of the contents only */
 	int64_t oldest, newest; /* times before and after count as these, seconds */
 	const struct id_map *uids, *gids;
+	char **emptied; /* directories of the root that are packed without their contents */
+	int n_emptied;
 	bool is_immutable; /* the tree is not modified meanwhile */
 };
 int command_pack(const struct pack_options *o);
@@ -260,6 +274,8 @@ int command_receive(const char *root, bool resumes);
 int command_probe(const char *root, const char *path);
 int command_ids(const char *root, const struct id_map *uids, const struct id_map *gids);
 int command_hold(const struct overlayfs *spec);
+int command_view(const struct overlayfs *spec, const char *at, char **binds, size_t count);
+int command_view_of(const char *mount_namespace);
 int command_cat(const struct overlayfs *spec, const char *path, uint64_t bytes_max);
 int command_changes(const struct overlayfs *spec);
 int command_usage(char **roots, int count);

@@ -10,7 +10,7 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 
-enum option_id { ROOT = 1, PATH, NAME, BLOB, IMPLIED, RESUME, RECOMPRESS, PLAIN, NO_OWNER, NO_OVERWRITE_DIR, BYTES_MAX, ENTRIES_MAX, OVERLAY, GZIP, LOWER, UPPER, WORK, LIST, SOURCE, TYPE, OPTIONS_TEXT, OWNER, NO_TIMES, FLATTEN, CONTAIN, FROM, TO, PATTERNS, EXCLUDE, INCLUDE, PARENTS, LINKS, MODE, KNOWN, STILL, UIDS, GIDS, ZSTD, OLDEST, NEWEST, ANSWER, IDLE, MAKE, EXPECT, KEEP, CONTENTS };
+enum option_id { ROOT = 1, PATH, NAME, BLOB, IMPLIED, RESUME, RECOMPRESS, PLAIN, NO_OWNER, NO_OVERWRITE_DIR, BYTES_MAX, ENTRIES_MAX, OVERLAY, GZIP, LOWER, UPPER, WORK, LIST, SOURCE, TYPE, OPTIONS_TEXT, OWNER, NO_TIMES, FLATTEN, CONTAIN, FROM, TO, PATTERNS, EXCLUDE, INCLUDE, PARENTS, LINKS, MODE, KNOWN, STILL, UIDS, GIDS, ZSTD, OLDEST, NEWEST, ANSWER, IDLE, MAKE, EXPECT, KEEP, CONTENTS, MOUNT_NAMESPACE, KEEP_TARGET };
 
 static const struct option OPTIONS[] = {
 	{ "root", 1, NULL, ROOT }, { "path", 1, NULL, PATH }, { "name", 1, NULL, NAME }, { "blob", 1, NULL, BLOB },
@@ -25,7 +25,8 @@ static const struct option OPTIONS[] = {
 	{ "parents", 1, NULL, PARENTS }, { "links", 2, NULL, LINKS }, { "mode", 1, NULL, MODE }, { "known", 1, NULL, KNOWN }, { "still", 0, NULL, STILL }, { "uids", 1, NULL, UIDS }, { "gids", 1, NULL, GIDS },
 	{ "zstd", 0, NULL, ZSTD }, { "oldest", 1, NULL, OLDEST }, { "newest", 1, NULL, NEWEST },
 	{ "answer", 1, NULL, ANSWER }, { "idle", 1, NULL, IDLE }, { "make", 0, NULL, MAKE }, { "expect", 1, NULL, EXPECT },
-	{ "keep", 1, NULL, KEEP }, { "contents", 0, NULL, CONTENTS }, { 0 },
+	{ "keep", 1, NULL, KEEP }, { "contents", 0, NULL, CONTENTS },
+	{ "mount-namespace", 1, NULL, MOUNT_NAMESPACE }, { "keep-target", 0, NULL, KEEP_TARGET }, { 0 },
 };
 
 static uint64_t parse_number(const char *text)
@@ -70,7 +71,7 @@ static int run(int argc, char **argv)
 	struct pack_options pack = { .path = "", .oldest = INT64_MIN, .newest = INT64_MAX };
 	struct overlayfs overlay = { 0 }, from = { 0 };
 	struct copy_options copy = { .base = &overlay, .from = &from, .to = "/", .sources.parents = -1 };
-	const char *known = NULL;
+	const char *known = NULL, *mount_namespace = NULL;
 	const char *source = "", *type = "", *options = "";
 	const char *list = NULL, *command = argc > 1 ? argv[1] : "";
 	optind = 2;
@@ -126,6 +127,8 @@ static int run(int argc, char **argv)
 			copy.linked_bytes_min = optarg ? parse_number(optarg) : 0;
 			break;
 		case CONTENTS: copy.contents = true; break;
+		case MOUNT_NAMESPACE: mount_namespace = optarg; break;
+		case KEEP_TARGET: apply.keeps_target = true; break;
 		case STILL: pack.is_immutable = true; break;
 		case MODE: copy.mode = optarg; break;
 		case KNOWN: known = optarg; break;
@@ -142,8 +145,8 @@ static int run(int argc, char **argv)
 	copy.has_owner = apply.has_owner;
 	copy.uid = apply.uid;
 	copy.gid = apply.gid;
-	copy.names = argv + optind;
-	copy.n_names = argc - optind;
+	copy.names = pack.emptied = argv + optind;
+	copy.n_names = pack.n_emptied = argc - optind;
 	if (strcmp(command, "copy") == 0)
 		return need(copy.root, "root") ? command_copy(&copy) : 1;
 	if (strcmp(command, "shares") == 0)
@@ -158,6 +161,8 @@ static int run(int argc, char **argv)
 	if (strcmp(command, "apply") == 0) {
 		need(apply.root, "root");
 		apply.path = clean;
+		if (mount_namespace)
+			join_mount_namespace(mount_namespace);
 		return command_apply(&apply);
 	}
 	if (strcmp(command, "pack") == 0)
@@ -171,6 +176,10 @@ static int run(int argc, char **argv)
 	}
 	if (strcmp(command, "hold") == 0)
 		return command_hold(&overlay);
+	if (strcmp(command, "view") == 0 && mount_namespace)
+		return command_view_of(mount_namespace);
+	if (strcmp(command, "view") == 0)
+		return need(overlay.upper, "upper") ? command_view(&overlay, need(apply.root, "root"), argv + optind, (size_t)(argc - optind)) : 1;
 	if (strcmp(command, "cat") == 0)
 		return command_cat(&overlay, apply.path, apply.bytes_max);
 	if (strcmp(command, "changes") == 0)

@@ -36,16 +36,22 @@ int overlay_open(const struct overlayfs *spec)
 	return fd;
 }
 
-/* Read-only view of everything, the upper directory on top. */
-static int overlay_view(const struct overlayfs *spec)
+struct overlayfs upper_as_lower(const struct overlayfs *spec)
 {
-	if (!spec->upper)
-		return overlay_open(spec);
 	struct overlayfs all = { .n_lower = spec->n_lower + 1 };
 	if (all.n_lower > OVERLAY_LAYERS_MAX)
 		report_fail(E2BIG, NULL, "more than %d layers", OVERLAY_LAYERS_MAX);
 	all.lower[0] = spec->upper;
 	memcpy(all.lower + 1, spec->lower, (size_t)spec->n_lower * sizeof spec->lower[0]);
+	return all;
+}
+
+/* Read-only view of everything, the upper directory on top. */
+static int overlay_view(const struct overlayfs *spec)
+{
+	if (!spec->upper)
+		return overlay_open(spec);
+	struct overlayfs all = upper_as_lower(spec);
 	return overlay_open(&all);
 }
 
@@ -58,6 +64,11 @@ int command_hold(const struct overlayfs *spec)
 {
 	int fd = spec->work ? overlay_open(spec) : overlay_view(spec);
 	fprintf(stdout, "{\"root\":%d}\n", fd);
+	return hold_until_eof();
+}
+
+int hold_until_eof(void)
+{
 	if (fflush(stdout) != 0)
 		report_fail(errno, NULL, "cannot write the result");
 	char c;
@@ -143,7 +154,7 @@ static void walk(int dirfd, const char *path, visit_fn *visit, void *data)
 	closedir(d);
 }
 
-static int open_directory(const char *path)
+int open_directory(const char *path)
 {
 	int fd = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0)

@@ -35,6 +35,7 @@ struct pack {
 	size_t n_gathered;
 	uint64_t size_bytes, entries;
 	bool has_holes;
+	int depth; /* of the entry that is being packed; the first one has 0 */
 };
 
 /* Buffers small writes, each of which would be a system call or a call of the compressor. */
@@ -300,7 +301,7 @@ static void pack_children(struct pack *p, int dir_path, const char *path)
 
 static void fill_entry(const struct pack *p, struct archive_entry *e, const char *path, const struct stat *st)
 {
-	char *with_slash = S_ISDIR(st->st_mode) ? xasprintf("%s/", path) : NULL;
+	char *with_slash = S_ISDIR(st->st_mode) && strcmp(path, "/") != 0 ? xasprintf("%s/", path) : NULL;
 	archive_entry_copy_pathname(e, with_slash ? with_slash : path);
 	free(with_slash);
 	archive_entry_set_filetype(e, st->st_mode & S_IFMT);
@@ -342,6 +343,14 @@ static int open_data(int fd_path, const char *path)
 	if (data < 0)
 		report_fail(errno, path, "cannot open a file");
 	return data;
+}
+
+static bool is_emptied(const struct pack *p, const char *name)
+{
+	for (int i = 0; p->depth == 1 && i < p->o->n_emptied; i++)
+		if (strcmp(p->o->emptied[i], name) == 0)
+			return true;
+	return false;
 }
 
 /* `first`: for a hard-linked file, the name that was written earlier. */
@@ -403,7 +412,11 @@ static void pack_entry(struct pack *p, int parent, const char *name, const char 
 	if (S_ISDIR(st.st_mode)) {
 		if (p->o->overlay && is_opaque(fd))
 			write_whiteout(p, path, ".wh..opq", &st);
-		pack_children(p, fd, path);
+		if (!is_emptied(p, name)) {
+			p->depth++;
+			pack_children(p, fd, path);
+			p->depth--;
+		}
 	}
 	close(fd);
 }

@@ -103,7 +103,7 @@ export async function inject(api: EngineClient, id: string, files: readonly Inje
   for (const f of files) tar.entry({ name: f.path.slice(1), uid: f.uid, gid: f.gid, mode: f.mode }, f.content)
   tar.finalize()
   await api.put(`/containers/${id}/archive`, {
-    query: { path: '/', copyUIDGID: files.some((f) => f.uid > 0 || f.gid > 0) },
+    query: { path: '/' },
     headers: { 'Content-Type': 'application/x-tar' },
     stream: tar.pipe(new PassThrough()),
   })

@@ -1,16 +1,17 @@
-import { existsSync } from 'node:fs'
-import { lstat, readlink, stat } from 'node:fs/promises'
-import { basename, join, posix, relative } from 'node:path'
+import { constants, type Stats } from 'node:fs'
+import { access, lstat, stat } from 'node:fs/promises'
+import { basename, dirname } from 'node:path'
 import { pipeline, type Readable, Transform } from 'node:stream'
-import { conflict, forbidden, invalid, newHexId, notFound, type UserMaps } from '../../common/index.js'
-import { LayerTool, type LiveContainer } from '../../runtime/index.js'
+import { conflict, forbidden, invalid, notFound, ShoalError } from '../../common/index.js'
+import type { LayerTool } from '../../runtime/index.js'
 import type { Container } from '../container/container.js'
 import { containerEvent } from '../container/container-events.js'
-import type { MountRecord } from '../container/record.js'
 import type { EngineContext } from '../context.js'
 import type { PathStat } from '../contract.js'
-import { idMapsOf } from '../security/user-namespace.js'
-import { resolveInRoot, resolveLinks } from './resolve-in-root.js'
+import { containerUser } from '../security/passwd-cache.js'
+import { type FileView, layerTool, withFileView } from './file-view.js'
+import { openInRoot, pathOf } from './open-in-root.js'
+import { resolveLinks } from './resolve-in-root.js'
 
 /** The bits of Go's os.FileMode, which docker's clients expect. */
 const GO_MODE = {
@@ -41,174 +42,64 @@ export function goFileMode(mode: number): number {
   return go
 }
 
-/** These files are bound over the tree from the container's directory once it has been started. */
-const NETWORK_FILES = new Set(['/etc/hosts', '/etc/hostname', '/etc/resolv.conf'])
+/** The kernel's file systems. A copy of the root directory has them empty, whether the container runs or not. */
+const KERNEL_DIRECTORIES = ['dev', 'proc', 'sys']
 
-/** A path inside a container's file system, resolved to a host path. */
-interface ResolvedPath {
-  /** The tree that `path` must not leave. */
-  readonly root: string
-  readonly path: string
-  /** False if a read-only rootfs or mount covers the path. */
-  readonly isWritable: boolean
-  /** Whether the path is in a volume or a bind mount. */
-  readonly isMounted: boolean
-  /** The id mapping in effect there; null for the on-disk ids. */
-  readonly users: UserMaps | null
-}
+const isWithin = (path: string, dir: string): boolean => dir === '/' || path === dir || path.startsWith(`${dir}/`)
 
-/** The innermost mount of the container that a path lies in. */
-const mountAt = ({ record }: Container, inside: string): MountRecord | undefined =>
-  record.mounts
-    .filter((m) => inside === m.destination || inside.startsWith(`${m.destination}/`))
-    .sort((a, b) => b.destination.length - a.destination.length)[0]
-
-const isWritable = (container: Container, inside: string): boolean =>
-  mountAt(container, inside)?.rw ?? container.record.hostConfig.ReadonlyRootfs !== true
-
-interface PathLookup {
-  readonly path: string
-  readonly followLast: boolean
-}
-
-/**
- * Runs `fn` for reading. A running container is read through /proc/PID/root, any other through its snapshot and the
- * sources of its volumes and bind mounts.
- */
-const withResolvedPath = <T>(
-  ctx: EngineContext,
-  container: Container,
-  lookup: PathLookup,
-  fn: (place: ResolvedPath) => Promise<T>,
-): Promise<T> =>
-  container.live
-    ? viaProcRoot(ctx, container, container.live, lookup, fn)
-    : ctx.snapshots.withView(container.id, (root) => viaSnapshot(ctx, container, root, lookup, fn))
-
-/** The same for writing. If the container is not running, this blocks its start. */
-async function withWritablePath(
-  ctx: EngineContext,
-  container: Container,
-  lookup: PathLookup,
-  fn: (place: ResolvedPath) => Promise<void>,
-): Promise<void> {
-  const live =
-    container.live ??
-    (await container.rootfsLock.run(async () => {
-      if (container.live) return container.live // it was started while this waited
-      await ctx.snapshots.withMounted(container.id, (root) => viaSnapshot(ctx, container, root, lookup, fn))
-      return null
-    }))
-  if (live) await viaProcRoot(ctx, container, live, lookup, fn)
-}
-
-async function viaProcRoot<T>(
-  ctx: EngineContext,
-  container: Container,
-  live: LiveContainer,
-  lookup: PathLookup,
-  fn: (place: ResolvedPath) => Promise<T>,
-): Promise<T> {
-  const root = `/proc/${live.pid}/root`
-  const path = await resolveInRoot(root, lookup.path, lookup.followLast)
-  const inside = posix.join('/', relative(root, path))
-  const isMounted = mountAt(container, inside) !== undefined
-  const place = { root, path, isWritable: isWritable(container, inside), isMounted, users: await idMapsOf(live.pid) }
-  return withSources(ctx, container, () => fn(place)) // they stay mounted even if the container exits
-}
-
-const viaSnapshot = <T>(
-  ctx: EngineContext,
-  container: Container,
-  root: string,
-  lookup: PathLookup,
-  fn: (place: ResolvedPath) => Promise<T>,
-): Promise<T> =>
-  withSources(ctx, container, (volumes) =>
-    withImages(ctx, container.record.mounts, volumes, async (sources) => {
-      const hostPathOf = (inside: string): { readonly root: string; readonly path: string } => {
-        const mount = mountAt(container, inside)
-        const source = sources.get(mount?.destination ?? '')
-        if (mount && source !== undefined)
-          return { root: source.root, path: join(source.path, inside.slice(mount.destination.length)) }
-        const own = join(container.dir, basename(inside))
-        if (!mount && NETWORK_FILES.has(inside) && existsSync(own)) return { root: container.dir, path: own }
-        return { root, path: join(root, inside) }
-      }
-      const inside = await resolveLinks(lookup.path, (p) => hostPathOf(p).path, lookup.followLast)
-      const isMounted = mountAt(container, inside) !== undefined
-      return fn({ ...hostPathOf(inside), isWritable: isWritable(container, inside), isMounted, users: null })
-    }),
-  )
-
-interface Source {
-  /** The directory that links must not escape: the whole volume, even if only a subpath is mounted. */
-  readonly root: string
-  readonly path: string
-}
-
-/** Maps mount destinations to their sources on the host. Volumes stay mounted until `fn` is done. */
-async function withSources<T>(
-  ctx: EngineContext,
-  container: Container,
-  fn: (sources: ReadonlyMap<string, Source>) => Promise<T>,
-): Promise<T> {
-  const user = `${container.id}:copy ${newHexId()}` // the container may start meanwhile, and use them too
-  const sources = new Map<string, Source>()
-  const pinned: string[] = []
-  try {
-    for (const m of container.record.mounts) {
-      if (m.type === 'bind') sources.set(m.destination, { root: m.source, path: m.source })
-      if (m.type !== 'volume') continue
-      const root = await ctx.volumes.mount(m.name, user)
-      pinned.push(m.name)
-      sources.set(m.destination, { root, path: await resolveInRoot(root, m.subpath) })
-    }
-    return await fn(sources)
-  } finally {
-    for (const name of pinned) await ctx.volumes.unmount(name, user)
-  }
-}
-
-/** Adds the sources of image mounts. They stay mounted until `fn` is done. */
-function withImages<T>(
-  ctx: EngineContext,
-  mounts: readonly MountRecord[],
-  sources: ReadonlyMap<string, Source>,
-  fn: (sources: ReadonlyMap<string, Source>) => Promise<T>,
-): Promise<T> {
-  const mount = mounts.find((m) => m.image && !sources.has(m.destination))
-  if (!mount?.image) return fn(sources)
-  return ctx.snapshots.withView(mount.image.snapshot, async (root) => {
-    const source = { root, path: await resolveInRoot(root, mount.subpath) }
-    return withImages(ctx, mounts, new Map(sources).set(mount.destination, source), fn)
-  })
-}
-
-const missing = (container: Container, path: string, cause: unknown): Error =>
+const missing = (container: Container, path: string, cause?: unknown): Error =>
   notFound('noSuchPath', `Could not find the file ${path} in container ${container.id}`, { path }, { cause })
 
-async function statResolved(container: Container, place: ResolvedPath, path: string): Promise<PathStat> {
-  let stats: Awaited<ReturnType<typeof lstat>>
-  let target = ''
+const mountFailed = (path: string, { destination, errno }: FileView['failedMounts'][number]): Error =>
+  conflict(
+    'mountFailed',
+    `cannot copy ${path}: mounting ${destination} failed with ${errno}: correct the mount's source, or copy another path`,
+    { path, destination },
+  )
+
+interface FoundFile {
+  /** The absolute path in the container, without links on the way. */
+  readonly inside: string
+  readonly stats: Stats
+}
+
+async function findFile(
+  container: Container,
+  view: FileView,
+  path: string,
+  followLast = followsLast(path),
+): Promise<FoundFile> {
+  const inside = await resolveLinks(view.root, path, followLast)
+  for (const mount of view.failedMounts)
+    if (isWithin(inside, await resolveLinks(view.root, mount.destination)))
+      throw mount.errno === 'ENOENT' ? missing(container, path) : mountFailed(path, mount)
   try {
-    // The root of a running container is a link in /proc.
-    stats = await (place.path === place.root ? stat(place.path) : lstat(place.path))
-    if (stats.isSymbolicLink()) target = await readlink(place.path)
+    // By a descriptor, since the container may replace a directory with a link meanwhile.
+    const parent = await openInRoot(view.root, dirname(inside))
+    return { inside, stats: await lstat(`${pathOf(parent)}/${basename(inside)}`).finally(() => parent.close()) }
   } catch (cause) {
-    throw missing(container, path, cause) // the path is missing, or the container ended meanwhile
+    throw missing(container, path, cause)
   }
+}
+
+async function pathStat(view: FileView, path: string, { inside, stats }: FoundFile): Promise<PathStat> {
   if (followsLast(path) && !stats.isDirectory())
     throw invalid('notADirectory', `lstat ${path}: not a directory`, { path })
-  const isLink = stats.isSymbolicLink()
   return {
     name: nameOf(path),
     size: stats.size,
     mode: goFileMode(stats.mode),
     mtime: stats.mtime.toISOString(),
-    linkTarget: isLink ? posix.resolve(posix.dirname(posix.join('/', path)), target) : '',
+    linkTarget: stats.isSymbolicLink() ? await finalTarget(view, inside) : '',
   }
 }
+
+/** The end of a chain of links. A link of a loop can be copied; its target is a path that fails with the reason. */
+const finalTarget = (view: FileView, link: string): Promise<string> =>
+  resolveLinks(view.root, link).catch((caught: unknown) => {
+    if (caught instanceof ShoalError && caught.code === 'tooManyLinks') return `${link}/`
+    throw caught
+  })
 
 /** The last part of a path, as Go's filepath.Base gives it: that of "/dir/." is ".". */
 function nameOf(path: string): string {
@@ -218,14 +109,13 @@ function nameOf(path: string): string {
 
 /** Whether a link at the end is followed: "/link/" and "/link/." mean what the link points to. */
 const followsLast = (path: string): boolean => /\/\.?$/.test(path)
-const lookupOf = (path: string): PathLookup => ({ path, followLast: followsLast(path) })
 
 /** @throws notFound `noSuchPath` */
 export async function statPath(ctx: EngineContext, container: Container, path: string): Promise<PathStat> {
-  return withResolvedPath(ctx, container, lookupOf(path), (place) => statResolved(container, place, path))
+  return withFileView(ctx, container, 'read', async (view) =>
+    pathStat(view, path, await findFile(container, view, path)),
+  )
 }
-
-const layerTool = (ctx: EngineContext): LayerTool => new LayerTool(join(ctx.options.nativeDir, 'shoal-layer'))
 
 /**
  * Packs a file or a tree as a tar. A failure while it is read ends the stream with that error. @throws notFound
@@ -237,17 +127,16 @@ export async function getArchive(
   path: string,
 ): Promise<{ readonly stat: PathStat; readonly tar: Readable }> {
   const result = await streamed<{ readonly stat: PathStat }>((use) =>
-    withResolvedPath(ctx, container, lookupOf(path), async (place) => {
-      const stats = await statResolved(container, place, path)
-      await use(
-        { stat: stats },
-        layerTool(ctx).packTree(
-          place.root,
-          relative(place.root, place.path),
-          stats.name === '/' ? '.' : stats.name,
-          place.users,
-        ),
-      )
+    withFileView(ctx, container, 'read', async (view) => {
+      const file = await findFile(container, view, path)
+      const stats = await pathStat(view, path, file)
+      // A source that is gone, like the secrets of a stopped task, has no files that the copy could lack.
+      for (const mount of view.failedMounts)
+        if (mount.errno !== 'ENOENT' && isWithin(await resolveLinks(view.root, mount.destination), file.inside))
+          throw mountFailed(path, mount)
+      const emptied = file.inside === '/' ? KERNEL_DIRECTORIES : []
+      const name = stats.name === '/' ? '.' : stats.name
+      await use({ stat: stats }, layerTool(ctx).packTree(view.root, file.inside, name, view.users, emptied))
     }),
   )
   containerEvent(ctx, container, 'archive-path', { path })
@@ -308,31 +197,36 @@ export async function putArchive(
   options: { readonly noOverwriteDirNonDir: boolean; readonly copyUidGid: boolean },
 ): Promise<void> {
   if (container.record.status === 'removing') throw conflict('removing', `container ${container.id} is being removed`)
-  await withWritablePath(ctx, container, { path, followLast: true }, async (place) => {
-    let isDirectory: boolean
-    try {
-      isDirectory = (await stat(place.path)).isDirectory()
-    } catch (cause) {
-      throw missing(container, path, cause)
-    }
-    if (!isDirectory) throw invalid('notADirectory', 'extraction point is not a directory', { path })
-    if (!place.isWritable)
-      throw forbidden(
-        'readOnly',
-        `${place.isMounted ? 'mounted volume' : 'container rootfs'} is marked read-only: cannot write to ${path}`,
-        { path },
-      )
+  const { User } = container.record.config
+  const owner = options.copyUidGid && User ? { owner: await containerUser(ctx, container, User) } : {}
+  await withFileView(ctx, container, 'write', async (view) => {
+    const target = await findFile(container, view, path, true)
+    if (!target.stats.isDirectory()) throw invalid('notADirectory', 'extraction point is not a directory', { path })
+    await checkWritable(view, path, target)
     await layerTool(ctx)
       .apply({
-        root: place.root,
-        path: relative(place.root, place.path),
+        root: view.root,
+        mountNamespace: view.mountNamespace,
+        users: view.users,
+        path: target.inside,
         plain: true,
+        keepsTarget: true,
         noOverwriteDir: options.noOverwriteDirNonDir,
-        users: place.users,
+        ...owner,
       })
       .consume(tar)
   })
   containerEvent(ctx, container, 'extract-to-dir', { path })
+}
+
+async function checkWritable(view: FileView, path: string, { inside, stats }: FoundFile): Promise<void> {
+  try {
+    await access(`${view.root}${inside}`, constants.W_OK)
+  } catch (caught) {
+    if ((caught as NodeJS.ErrnoException).code !== 'EROFS') return // unpacking reports other errors
+    const what = stats.dev === (await stat(view.root)).dev ? 'container rootfs' : 'mounted volume'
+    throw forbidden('readOnly', `${what} is marked read-only: cannot write to ${path}`, { path })
+  }
 }
 
 /** The container's changes to its image's files. */

@@ -12,14 +12,10 @@ const MAX_LINKS = 40
  * @throws invalid `tooManyLinks`, `nameTooLong`.
  */
 export const resolveInRoot = async (root: string, path: string, followLast = true): Promise<string> =>
-  join(root, await resolveLinks(path, (inside) => join(root, inside), followLast))
+  join(root, await resolveLinks(root, path, followLast))
 
-/** The same for a tree of several mounts. `hostPathOf` maps an absolute, symlink-free path to the host. */
-export async function resolveLinks(
-  path: string,
-  hostPathOf: (inside: string) => string,
-  followLast: boolean,
-): Promise<string> {
+/** The same, but returns the absolute path inside the root. */
+export async function resolveLinks(root: string, path: string, followLast = true): Promise<string> {
   const todo = posix.normalize(`/${path}`).split('/').filter(Boolean)
   let at: string[] = []
   let links = 0
@@ -30,7 +26,7 @@ export async function resolveLinks(
       continue
     }
     if (name === '.') continue
-    const here = hostPathOf(posix.join('/', ...at, name))
+    const here = join(root, ...at, name)
     let target: string | null = null
     if (todo.length > 0 || followLast)
       try {

@@ -20,6 +20,7 @@ import { NO_LABELS } from '../security/selinux-labels.js'
 import { checkMapped, openUserNamespace, type UserNamespace } from '../security/user-namespace.js'
 import { effectiveCapabilities } from '../spec/capabilities.js'
 import { generateSpec, type NamespaceSource, type SpecDevice } from '../spec/index.js'
+import { networkFilesIn } from '../spec/mounts.js'
 import { runtimeProgram } from './oci-runtime.js'
 import { UndoList } from './rollback.js'
 import { parseSignal } from './signals.js'
@@ -72,13 +73,8 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
     const share = sharedWith(record.networkMode)
     const owner = share === null ? container : ctx.registry.find(share)
     if (owner !== container) takeHostname(config, owner)
-    const filesDir = owner.dir
     const cgroup = cgroupPath(ctx, container)
-    const files = {
-      hosts: join(filesDir, 'hosts'),
-      hostname: join(filesDir, 'hostname'),
-      resolvConf: join(filesDir, 'resolv.conf'),
-    }
+    const files = networkFilesIn(owner.dir)
     await ctx.selinux.relabel(Object.values(files), labels.mount, share !== null)
     const rootPath = join(ctx.options.execRoot, 'rootfs')
     const spec = generateSpec({

@@ -41,9 +41,14 @@ export async function resolveImageMount(
 }
 
 /** Mounts the image in the staging directory, and returns the path. `releaseSubpaths` unmounts it. */
-export async function mountImage(ctx: EngineContext, record: ContainerRecord, image: MountedImage): Promise<string> {
+export async function mountImage(
+  ctx: EngineContext,
+  record: ContainerRecord,
+  image: MountedImage,
+  stagingId = record.id,
+): Promise<string> {
   const { lower, upper } = await ctx.snapshots.prepare(image.snapshot, image.id, { isBare: true })
-  const target = await stagingPath(ctx, record.id, image.snapshot)
+  const target = await stagingPath(ctx, stagingId, image.snapshot)
   await mkdir(target)
   const layers: FileHandle[] = []
   try {

@@ -217,7 +217,8 @@ const noSubpath = ({ type, name, subpath }: MountRecord, cause: unknown): Error 
     { cause },
   )
 
-async function createBindSource(mount: MountRecord): Promise<void> {
+/** Creates a missing source as a directory. */
+export async function createBindSource(mount: MountRecord): Promise<void> {
   try {
     await stat(mount.source)
   } catch (caught) {

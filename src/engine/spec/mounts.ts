@@ -97,6 +97,13 @@ export function baseMounts(options: {
   ]
 }
 
+/** The paths of hosts, hostname and resolv.conf in a container's directory. */
+export const networkFilesIn = (dir: string): Record<'hosts' | 'hostname' | 'resolvConf', string> => ({
+  hosts: posix.join(dir, 'hosts'),
+  hostname: posix.join(dir, 'hostname'),
+  resolvConf: posix.join(dir, 'resolv.conf'),
+})
+
 /** The files hosts, hostname and resolv.conf of a container, unless its own mounts cover them. */
 export function fileMounts(files: {
   readonly hosts: string

@@ -8,10 +8,17 @@ export async function openDetachedMount(
   args: readonly string[],
 ): Promise<{ readonly process: LayerProcess; readonly root: string }> {
   const process = tool.start('hold', args)
+  return { process, root: (await heldTree(process)).root }
+}
+
+/** Reads the response of `hold` or `view`: the path of the tree, and an errno or "" for each mount. */
+export async function heldTree(
+  process: LayerProcess,
+): Promise<{ readonly root: string; readonly errors: readonly string[] }> {
   const first = await firstLine(process)
-  const fd = (JSON.parse(first) as { root?: unknown }).root
-  if (typeof fd !== 'number') throw internal('layerTool', `shoal-layer hold answered "${first}"`)
-  return { process, root: `/proc/${process.pid}/fd/${fd}` }
+  const { root, errors = [] } = JSON.parse(first) as { root?: unknown; errors?: string[] }
+  if (typeof root !== 'number') throw internal('layerTool', `shoal-layer answered "${first}"`)
+  return { root: `/proc/${process.pid}/fd/${root}`, errors }
 }
 
 /** Rejects with the process's own error when it ends without a line. */

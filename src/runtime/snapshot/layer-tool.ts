@@ -67,6 +67,10 @@ export interface ApplyOptions {
   /** The owner of everything, whatever the tar says. */
   readonly owner?: Owner
   readonly noOverwriteDir?: boolean
+  /** Whether the directory at `path` keeps its owner and mode if the tar has an entry ".". */
+  readonly keepsTarget?: boolean
+  /** The mount namespace of the tree, whose mount points must not be replaced. */
+  readonly mountNamespace?: string
   readonly bytesMax?: number
   readonly entriesMax?: number
   /** The tree shows the ids of this user namespace, and the tar has those inside it. */
@@ -285,11 +289,17 @@ export class LayerTool {
 
   /**
    * Packs a tree as a plain tar on the process's standard output. `done` tells whether it is complete. `name`: replaces
-   * the path in it.
+   * the path in it. `emptied`: directories in `path` whose contents are left out.
    */
-  packTree(root: string, path = '', name?: string, users?: UserMaps | null): LayerProcess {
+  packTree(
+    root: string,
+    path = '',
+    name?: string,
+    users?: UserMaps | null,
+    emptied: readonly string[] = [],
+  ): LayerProcess {
     const named = name === undefined ? [] : ['--name', name]
-    const p = this.start('pack', ['--root', root, '--path', path, ...named, ...idArgs(users)])
+    const p = this.start('pack', ['--root', root, '--path', path, ...named, ...idArgs(users), '--', ...emptied])
     p.stdin.end()
     return p
   }
@@ -446,6 +456,8 @@ export function applyArgs(o: ApplyOptions): string[] {
   if (o.keepOwner === false) args.push('--no-owner')
   if (o.owner) args.push('--owner', `${o.owner.uid}:${o.owner.gid}`)
   if (o.noOverwriteDir) args.push('--no-overwrite-dir')
+  if (o.keepsTarget) args.push('--keep-target')
+  if (o.mountNamespace) args.push('--mount-namespace', o.mountNamespace)
   args.push(...idArgs(o.users))
   if (o.answer) args.push('--answer', String(o.answer.sizeBytes), '--idle', String(o.answer.idleMs))
   return args

@@ -1,8 +1,8 @@
 // Volumes, mounts, images in use, and files that go in and out.
 import { execFileSync } from 'node:child_process'
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { open } from 'node:fs/promises'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { lab, nothingIsLeft, rm, run, runToEnd, sh, started } from '../support/containers.js'
 import { busyboxTar } from '../support/lab.js'
 
@@ -134,6 +134,83 @@ run(
     await rm(id)
   },
 )
+
+/** A directory of the host with these files. */
+function directoryOf(files: Record<string, string>): string {
+  const dir = mkdtempSync(join(lab.root, 'files-'))
+  for (const [name, text] of Object.entries(files)) {
+    mkdirSync(dirname(join(dir, name)), { recursive: true })
+    writeFileSync(join(dir, name), text)
+  }
+  return dir
+}
+
+function copyIn(id: string, path: string, files: Record<string, string>, copyUidGid = false): Promise<void> {
+  const dir = directoryOf(files)
+  execFileSync('tar', ['-C', dir, '--no-recursion', '-cf', `${dir}.tar`, '.', ...Object.keys(files)])
+  return lab.call('putArchive', id, path, `${dir}.tar`, copyUidGid)
+}
+
+/** The output of tar for the archive of a path; by default, the contents of all files. */
+async function copyOut(id: string, path: string, flags = '-xO'): Promise<string> {
+  const tar = join(lab.root, 'copy.tar')
+  await lab.call('getArchive', id, path, tar)
+  return execFileSync('tar', [flags, '--numeric-owner', '-Pf', tar], { encoding: 'utf8' })
+}
+
+for (const state of ['created', 'running', 'paused', 'exited'])
+  run(`a copy sees all mounts of a container that is ${state}, and replaces none`, async (t) => {
+    const dir = directoryOf({ 'ro/f': 'a', 'rw/f': 'b', single: 'c' })
+    const Binds = [`${dir}/ro:/site/a:ro`, `${dir}/rw:/site/v/b`, `${dir}/single:/site/v/c`]
+    const body = sh('sleep 600', { User: '12:34', Volumes: { '/site/v': {} }, HostConfig: { Binds } })
+    const { id } = await lab.call('create', body, { name: '' })
+    if (state !== 'created') await lab.call('start', id)
+    if (state === 'paused') await lab.call('pause', id)
+    if (state === 'exited') await lab.call('stop', id, { timeoutSeconds: 0 })
+    const changes = await lab.call('changes', id)
+    t.is(await copyOut(id, '/site'), 'abc')
+    t.deepEqual(await lab.call('changes', id), changes)
+    t.notRegex(await copyOut(id, '/', '-t'), /(proc|sys)\/./)
+
+    await copyIn(id, '/site', { 'v/b/f': 'B', 'v/d': 'D' }, true)
+    t.is(readFileSync(join(dir, 'rw/f'), 'utf8'), 'B')
+    t.regex(await copyOut(id, '/site/v/d', '-tv'), / 12\/34 /)
+    t.regex(await copyOut(id, '/site', '-tv'), /^drwxr-xr-x 0\/0 /, 'the target keeps its mode and owner')
+    await t.throwsAsync(copyIn(id, '/site', { 'a/new': 'x' }), { message: /Read-only file system/ })
+    for (const name of ['v/c', 'v/b', 'v'])
+      await t.throwsAsync(copyIn(id, '/site', { [name]: 'x' }), { message: /cannot replace a mount point/ })
+    t.is(await copyOut(id, '/site'), 'aBcD')
+    await rm(id)
+  })
+
+run('links resolve to their final target in the container, also on the way to a mount', async (t) => {
+  const dir = directoryOf({ 'releases/env': 'right', 'releases/7/f': '', env: 'wrong' })
+  const links = `ln -s releases/7 current; ln -s ../env releases/7/env; ln -s current/env first; ln -s ${dir} host; ln -s loop loop`
+  execFileSync('sh', ['-c', links], { cwd: dir })
+  const Binds = [`${dir}:/app`, `${directoryOf({ f: 'mounted' })}:/app/current/m`]
+  const { id } = await lab.call('create', sh('true', { HostConfig: { Binds } }), { name: '' })
+  t.like(await lab.call('statPath', id, '/app/first'), { linkTarget: '/app/releases/env' })
+  t.is(await copyOut(id, '/app/releases/7/m/f'), 'mounted')
+  t.is(await copyOut(id, '/app/loop', '-t'), 'loop\n')
+  await t.throwsAsync(copyOut(id, '/app/host/env'), { message: /Could not find/ })
+  await t.throwsAsync(copyIn(id, '/app', { 'host/env': 'x' }))
+  t.is(readFileSync(join(dir, 'env'), 'utf8'), 'wrong')
+  await rm(id)
+})
+
+run('if a mount of a stopped container fails, only copies that need it fail', async (t) => {
+  const dir = directoryOf({ 'gone/f': '', changed: '' })
+  const id = await started(sh('sleep 600', { HostConfig: { Binds: [`${dir}/gone:/a/m`, `${dir}/changed:/b/m`] } }))
+  await lab.call('stop', id, { timeoutSeconds: 0 })
+  rmSync(dir, { recursive: true })
+  mkdirSync(join(dir, 'changed'), { recursive: true })
+  await copyIn(id, '/a', { f: 'kept' })
+  t.is(await copyOut(id, '/a'), 'kept')
+  await t.throwsAsync(copyOut(id, '/a/m'), { message: /Could not find/ })
+  await t.throwsAsync(copyIn(id, '/a', { 'm/f': 'x' }), { message: /Read-only/ })
+  await t.throwsAsync(copyOut(id, '/b'), { message: /mounting \/b\/m failed with ENOTDIR/ })
+  await rm(id)
+})
 
 run('a volume is in use as long as a container mounts it, running or not', async (t) => {
   const { id } = await lab.call('create', sh('true', { HostConfig: { Binds: ['kept:/data'] } }), { name: '' })

@@ -114,10 +114,10 @@ const own: Record<string, (...args: never[]) => unknown> = {
   exportTo: async (reference: string, into: string) => {
     await pipeline(await engine.containers.export(reference), createWriteStream(into))
   },
-  putArchive: (reference: string, path: string, file: string) =>
+  putArchive: (reference: string, path: string, file: string, copyUidGid = false) =>
     engine.containers.putArchive(reference, path, createReadStream(file), {
       noOverwriteDirNonDir: false,
-      copyUidGid: false,
+      copyUidGid,
     }),
   get: (reference: string) => {
     const view = engine.containers.get(reference)
