@@ -256,6 +256,11 @@ export interface NetworkService {
   publish(sandboxId: string, ports: readonly PortPublication[]): Promise<readonly PortPublication[]>
   /** Replaces the container's legacy links. */
   setLinks(sandboxId: string, links: readonly SandboxLink[]): Promise<void>
+  /**
+   * Sets the sysctls that `createSandbox` has not: those of single interfaces, and those in another sandbox's namespace.
+   * Call it once the sandbox has joined its networks. @throws invalid `badSysctl`
+   */
+  applySysctls(sandboxId: string): Promise<void>
   /** Frees addresses, ports, interfaces and namespace. Idempotent. */
   deleteSandbox(id: string): Promise<void>
   stats(sandboxId: string): Promise<readonly InterfaceStats[]>

@@ -188,6 +188,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       await reconciler.sync()
       return ports
     },
+    applySysctls: (id) => sandboxes.applySysctls(id),
     setLinks: (id, links) => sandboxes.setLinks(id, links),
     deleteSandbox: (id) => sandboxes.delete(id),
     stats: (id) => sandboxes.stats(id),

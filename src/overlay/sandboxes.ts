@@ -30,7 +30,7 @@ import { hasPortRules, PublishedPorts } from './sandbox/published-ports.js'
 import { ownsNetns, type SandboxRecord, type SandboxState } from './sandbox/sandbox-state.js'
 import { Discovery, hasNames } from './sandbox/service-discovery.js'
 import { planExpansion } from './sandbox/subnet-expansion.js'
-import { sysctlError } from './sandbox/sysctl-error.js'
+import { needsInterface, sysctlError } from './sandbox/sysctls.js'
 
 const NOT_SERVED = { isServed: false, table: null, table6: null, namesInFile: null }
 
@@ -217,6 +217,17 @@ export class Sandboxes {
         await this.#program(s)
       } else await this.#ports.replace(s, wanted, () => this.#save(s))
       return s.ports
+    })
+  }
+
+  applySysctls(id: string): Promise<void> {
+    return this.#locked(id, async () => {
+      const s = this.#get(id)
+      const left = Object.entries(s.spec.sysctls).filter(([name]) => needsInterface(name) || !ownsNetns(s))
+      if (s.netns === null || left.length === 0) return
+      await this.ctx.native.netSysctl(s.netns, Object.fromEntries(left)).catch((e: unknown) => {
+        throw (isNativeError(e) && sysctlError(e, s.spec.sysctls)) || e
+      })
     })
   }
 
@@ -496,7 +507,7 @@ export class Sandboxes {
   }
 
   #initialSysctls(spec: SandboxSpec): Record<string, string> {
-    const own = Object.entries(spec.sysctls).filter(([k]) => k.startsWith('net.'))
+    const own = Object.entries(spec.sysctls).filter(([k]) => k.startsWith('net.') && !needsInterface(k))
     return {
       // The loopback keeps ::1. Links that are made later get no IPv6 address by themselves, except on networks with
       // IPv6.

@@ -203,3 +203,34 @@ run('endpoints get their names and sysctls; text that would change a rule or a f
   await native.netLink(h.netns, [{ op: 'linkAdd', name: 'x"y*', kind: 'bridge' }])
   await t.notThrowsAsync(h.network('beside'), "another program's bridge of any name leaves the table writable")
 })
+
+run("a container's sysctls reach its interfaces, and can turn IPv6 off", async (t) => {
+  const [, h] = await open(t)
+  const n = await h.network('n', { ipv6: true })
+  const sysctls = { 'net.ipv4.conf.eth0.arp_ignore': '2', 'net.ipv6.conf.all.disable_ipv6': '1' }
+  const a = await h.container('a', n.id, { spec: { sysctls } })
+  await h.service.applySysctls(a.id)
+  const inside = (...command: string[]) =>
+    execFileSync('nsenter', [`--net=${a.netns}`, ...command], { encoding: 'utf8' })
+  t.is(inside('cat', '/proc/sys/net/ipv4/conf/eth0/arp_ignore'), '2\n')
+  t.is(inside('ip', '-6', 'address') + a.endpoint.ipv6Address, '')
+  t.notRegex(inside('cat', `${a.files}/hosts`), /::/)
+  const b = await h.container('b', n.id, { spec: { sysctls: { 'net.ipv4.conf.eth7.arp_ignore': '2' } } })
+  await t.throwsAsync(h.service.applySysctls(b.id), { code: 'badSysctl' })
+})
+
+run('a subnet of two addresses has one container, whose port has one number on all its host addresses', async (t) => {
+  const [, h] = await open(t)
+  const n = await h.network('n', { ipam: { driver: 'default', options: {}, pools: [{ subnet: '10.79.3.6/31' }] } })
+  const a = await h.container('a', n.id)
+  t.like(a.endpoint, { gateway: '10.79.3.6', ipv4Address: '10.79.3.7' })
+  const wanted = ['127.0.0.1', '127.0.0.2', '0.0.0.0'].map((hostIp) => ({
+    hostIp,
+    hostPort: 0,
+    containerPort: 80,
+    protocol: 'tcp' as const,
+  }))
+  const [first, second, all] = (await h.service.publish(a.id, wanted)).map((p) => p.hostPort)
+  t.is(first, second)
+  t.not(first, all)
+})

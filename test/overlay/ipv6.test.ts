@@ -262,7 +262,7 @@ run('the default network has IPv6 where it is set, and bad settings and wishes a
   )
   t.is((await h.service.join(a.id, without.id, { ipv6Address: 'fd66:7::9' })).ipv6Address, '')
   for (const [pools, code] of [
-    [[{ subnet: 'fd66:1::/127' }], 'ipam'],
+    [[{ subnet: 'fd66:1::/128' }], 'ipam'],
     [[{ subnet: 'fd66:1::/64', gateway: 'fd66:2::1' }], 'ipam'],
     [[{ subnet: 'fd66:1::/64', range: '10.0.0.0/8' }], 'ipam'],
     [[{ subnet: 'fd66:1::/64' }, { subnet: 'fd66:2::/64' }], 'severalSubnets'],

@@ -275,7 +275,8 @@ function checkConfig(b: CreateBody, driver: string): void {
   const ipv6 = b.EnableIPv6 ?? false
   // A plugin may have its own rules for addresses.
   const isOurs = ['', 'default'].includes(b.IPAM?.Driver ?? '')
-  const fault = (isOurs ? validatePools(pools(b.IPAM), ipv6) : null) ?? validateMtu(b.Options ?? {}, { driver, ipv6 })
+  const fault =
+    (isOurs ? validatePools(pools(b.IPAM), ipv6, driver) : null) ?? validateMtu(b.Options ?? {}, { driver, ipv6 })
   if (fault !== null) throw invalid('networkConfig', fault, { network: b.Name })
   // A network of the swarm is only created on a node when a task needs it.
   if (driver === 'bridge' && !b.ConfigFrom?.Network)

@@ -193,12 +193,8 @@ function sandboxSpec(ctx: EngineContext, container: Container): SandboxSpec {
   }
 }
 
-/** The user's net.* sysctls, and Docker's defaults, which let unprivileged processes ping and bind low ports. */
-const netSysctls = (host: HostConfig): Record<string, string> => ({
-  'net.ipv4.ip_unprivileged_port_start': '0',
-  'net.ipv4.ping_group_range': '0 2147483647',
-  ...Object.fromEntries(Object.entries(host.Sysctls ?? {}).filter(([name]) => name.startsWith('net.'))),
-})
+const netSysctls = (host: HostConfig): Record<string, string> =>
+  Object.fromEntries(Object.entries(host.Sysctls ?? {}).filter(([name]) => name.startsWith('net.')))
 
 function networkOwner(ctx: EngineContext, container: Container, reference: string): Container {
   if (ctx.registry.find(reference) === container) throw conflict('ownNetwork', 'cannot join own network')
@@ -238,6 +234,7 @@ export async function joinNetworks(ctx: EngineContext, container: Container): Pr
     await ctx.networks.join(container.id, network.id, joinRequest(ctx, container, network, settings))
     networkEvent(ctx, container, network, 'connect')
   }
+  await ctx.networks.applySysctls(container.id)
   const ports = publications(container.record.config, container.record.hostConfig)
   if (ports.length > 0 && container.record.networkMode !== 'host' && container.record.networkMode !== 'none')
     await ctx.networks.publish(container.id, ports)

@@ -64,13 +64,22 @@ export class PortReservations {
     if (many) return many
     const done = new Map<PortPublication, PortPublication[]>()
     try {
-      for (const p of ports.toSorted((a, b) => choices(a) - choices(b))) {
-        const hostIps = normalAddresses(p, how.ipv6)
-        const hostPort = await this.#reserveOne({ owner, how, p, hostIps })
-        done.set(
-          p,
-          hostIps.map((hostIp) => ({ containerPort: p.containerPort, protocol: p.protocol, hostIp, hostPort })),
-        )
+      for (const group of samePortGroups(
+        ports.toSorted((a, b) => choices(a) - choices(b)),
+        how.ipv6,
+      )) {
+        const hostIps = group.flatMap((p) => normalAddresses(p, how.ipv6))
+        const hostPort = await this.#reserveOne({ owner, how, p: group[0]!, hostIps })
+        for (const p of group)
+          done.set(
+            p,
+            normalAddresses(p, how.ipv6).map((hostIp) => ({
+              containerPort: p.containerPort,
+              protocol: p.protocol,
+              hostIp,
+              hostPort,
+            })),
+          )
       }
       return ports.flatMap((p) => done.get(p)!)
     } catch (e) {
@@ -198,8 +207,7 @@ export class PortReservations {
   #holder(protocol: string, hostIp: string, port: number): string | null {
     for (const [key, { holder }] of this.#held) {
       const ip = key.split('/')[1]!
-      const meets = ip === hostIp || (isV6(ip) === isV6(hostIp) && (ALL.includes(ip) || ALL.includes(hostIp)))
-      if (meets && key === keyOf(protocol, ip, port)) return holder()
+      if (addressesOverlap(ip, hostIp) && key === keyOf(protocol, ip, port)) return holder()
     }
     return null
   }
@@ -284,6 +292,26 @@ interface BindRequest {
 }
 
 const ALL = ['0.0.0.0', '::']
+
+const addressesOverlap = (a: string, b: string): boolean =>
+  a === b || (isV6(a) === isV6(b) && (ALL.includes(a) || ALL.includes(b)))
+
+/** Groups the publications that differ only in their address, and can get the same host port. */
+function samePortGroups(ports: readonly PortPublication[], withIpv6: boolean): PortPublication[][] {
+  const byRequest = new Map<string, PortPublication[][]>()
+  for (const p of ports) {
+    const key = [p.protocol, p.containerPort, p.hostPort, p.hostPortEnd].join()
+    const groups = byRequest.get(key) ?? []
+    byRequest.set(key, groups)
+    const own = normalAddresses(p, withIpv6)
+    const conflicts = (other: PortPublication): boolean =>
+      normalAddresses(other, withIpv6).some((a) => own.some((b) => addressesOverlap(a, b)))
+    const last = groups.at(-1)
+    if (last && !last.some(conflicts)) last.push(p)
+    else groups.push([p])
+  }
+  return [...byRequest.values()].flat()
+}
 
 const socketText = (ip: string, port: number): string => (isV6(ip) ? `[${ip}]:${port}` : `${ip}:${port}`)
 

@@ -171,7 +171,7 @@ export function completePool(network: string, given: IpamPool): IpamPool {
     invalid('ipam', `network ${network}: ${field} ${value} is not ${wanted}`, { [field]: value })
   const block = parseCidr(given.subnet)
   if (!block) throw bad('subnet', given.subnet, 'a CIDR such as 172.20.0.0/16')
-  if (block.bits - block.prefix < 2) throw bad('subnet', given.subnet, `large enough: /${block.bits - 2} or wider`)
+  if (block.prefix === block.bits) throw bad('subnet', given.subnet, `large enough: /${block.bits - 1} or wider`)
   const inside = (text: string): boolean => {
     const ip = parseIp(text)
     return ip !== null && contains(block, ip)
@@ -179,7 +179,7 @@ export function completePool(network: string, given: IpamPool): IpamPool {
   const range = given.range ? parseCidr(given.range) : null
   if (given.range && (!range || !overlaps(block, range) || range.prefix < block.prefix))
     throw bad('ip-range', given.range, `inside ${given.subnet}`)
-  const gateway = given.gateway || addressAt(range ?? block, 1)
+  const gateway = given.gateway || addressAt(range ?? block, block.bits - block.prefix === 1 ? 0 : 1)
   if (!inside(gateway)) throw bad('gateway', gateway, `inside ${given.subnet}`)
   for (const [name, ip] of Object.entries(given.reserved ?? {}))
     if (!inside(ip)) throw bad(`aux-address ${name}`, ip, `inside ${given.subnet}`)

@@ -15,20 +15,22 @@ const FORBIDDEN = [
 const familyOf = (c: Cidr): string => (c.bits === 32 ? 'IPv4' : 'IPv6')
 
 /** All errors in a network's configured subnets, with docker's messages; null if none. Pure. */
-export function validatePools(pools: readonly IpamPool[], ipv6: boolean): string | null {
-  const errors = pools.filter((p) => ipv6 || !isV6(p.subnet)).flatMap(poolErrors)
+export function validatePools(pools: readonly IpamPool[], ipv6: boolean, driver = 'bridge'): string | null {
+  // Two addresses are a gateway and a container (RFC 3021). An overlay network also has virtual IPs.
+  const hostBitsMin = driver === 'overlay' ? 2 : 1
+  const errors = pools.filter((p) => ipv6 || !isV6(p.subnet)).flatMap((p) => poolErrors(p, hostBitsMin))
   if (errors.length === 0) return null
   return `invalid network config: ${errors.join('; ')}`
 }
 
-function poolErrors(p: IpamPool): string[] {
+function poolErrors(p: IpamPool, hostBitsMin: number): string[] {
   const block = parseCidr(p.subnet)
   if (!block) return [`invalid subnet ${p.subnet}: invalid CIDR block notation`]
   const never = FORBIDDEN.find((f) => overlaps(f.block, block))
   if (never)
     return [`invalid subnet ${p.subnet}: ${formatCidr(never.block)} in it ${never.why}, give private addresses`]
-  if (block.bits - block.prefix < 2)
-    return [`invalid subnet ${p.subnet}: it has no room for containers, give /${block.bits - 2} or wider`]
+  if (block.bits - block.prefix < hostBitsMin)
+    return [`invalid subnet ${p.subnet}: it has no room for containers, give /${block.bits - hostBitsMin} or wider`]
   const errors = p.range ? rangeErrors(p.range, p.subnet, block) : []
   const wrong = (text: string): string | null => addressError(text, p.subnet, block)
   const gateway = p.gateway ? wrong(p.gateway) : null

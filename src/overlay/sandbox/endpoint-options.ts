@@ -9,8 +9,8 @@ const SYSCTL = /^(net\.(?:ipv4|ipv6|mpls)\.\w+)\.ifname\.(\w+)=(.+)$/i
 export interface EndpointOptions {
   /** The name of the interface in the container; null for the next free one. */
   readonly interfaceName: string | null
-  /** A sysctl turns IPv6 off, so the endpoint must not get such an address. */
-  readonly isIpv6Disabled: boolean
+  /** A sysctl turns IPv6 off, so the endpoint must not get such an address. Null without that sysctl. */
+  readonly isIpv6Disabled: boolean | null
   /** The sysctls for the interface, once its name is known. */
   sysctls(interfaceName: string): Record<string, string>
 }
@@ -30,9 +30,10 @@ export function endpointOptions(options: Readonly<Record<string, string>> | null
       )
     return { group, name, value }
   })
+  const disableIpv6 = sysctls.findLast((s) => s.group === 'net.ipv6.conf' && s.name === 'disable_ipv6')
   return {
     interfaceName,
-    isIpv6Disabled: sysctls.some((s) => s.group === 'net.ipv6.conf' && s.name === 'disable_ipv6' && s.value !== '0'),
+    isIpv6Disabled: disableIpv6 ? disableIpv6.value !== '0' : null,
     // In the name of a sysctl, a slash stands for a dot of the interface's name.
     sysctls: (dev) =>
       Object.fromEntries(sysctls.map((s) => [`${s.group}.${dev.replaceAll('.', '/')}.${s.name}`, s.value])),

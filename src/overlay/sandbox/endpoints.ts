@@ -15,7 +15,7 @@ import { dnsNamesOf, nextInterface } from './default-gateway.js'
 import { endpointOptions } from './endpoint-options.js'
 import type { SandboxState } from './sandbox-state.js'
 import { hasNames } from './service-discovery.js'
-import { sysctlError } from './sysctl-error.js'
+import { disablesIpv6, sysctlError } from './sysctls.js'
 
 const LINK_LOCAL = [parseCidr('169.254.0.0/16')!, parseCidr('fe80::/10')!]
 
@@ -66,11 +66,10 @@ export class Endpoints {
     for (const address of linkLocalAddresses) checkLinkLocal(address)
     const endpointId = newHexId()
     const isRemote = driver === this.deps.local.remote
+    const withIpv6 = !(options.isIpv6Disabled ?? disablesIpv6(s.spec.sysctls, interfaceName))
     let addresses: Addressed
     try {
-      addresses = driver
-        ? await this.#allocateAddresses(s, network, { ...request, endpointId, withIpv6: !options.isIpv6Disabled })
-        : UNADDRESSED
+      addresses = driver ? await this.#allocateAddresses(s, network, { ...request, endpointId, withIpv6 }) : UNADDRESSED
     } catch (e) {
       await this.deps.releases.release(endpointId)
       throw e

@@ -65,8 +65,8 @@ const LOCAL_HOSTS: readonly HostsEntry[] = [
 const hostsLine = (e: HostsEntry): string => `${e.address}\t${e.names.join(' ')}`
 
 /** The lines as text. */
-export const renderHosts = (entries: readonly HostsEntry[]): string =>
-  `${[...LOCAL_HOSTS, ...entries].map(hostsLine).join('\n')}\n`
+export const renderHosts = (entries: readonly HostsEntry[], hasIpv6 = true): string =>
+  `${[...LOCAL_HOSTS.filter((e) => hasIpv6 || !isIPv6(e.address)), ...entries].map(hostsLine).join('\n')}\n`
 
 /** Removes and adds exactly these lines. What the container's own programs have written stays. */
 export function editHosts(text: string, remove: readonly HostsEntry[], add: readonly HostsEntry[]): string {

@@ -18,6 +18,7 @@ import {
   renderHosts,
   renderResolvConf,
 } from './etc-file-formats.js'
+import { disablesIpv6 } from './sysctls.js'
 
 /** systemd-resolved keeps the real servers in this file, while resolv.conf names its own address 127.0.0.53. */
 const RESOLVED_CONF = '/run/systemd/resolve/resolv.conf'
@@ -68,7 +69,10 @@ export class SandboxFiles {
       dnsOptions: spec.dns.options,
     })
     if (problem !== null) throw invalid('etcFileValue', problem)
-    const hosts = spec.mode === 'host' ? editHosts(await this.#hostHosts(), [], extra) : renderHosts(extra)
+    const hosts =
+      spec.mode === 'host'
+        ? editHosts(await this.#hostHosts(), [], extra)
+        : renderHosts(extra, !disablesIpv6(spec.sysctls, 'lo'))
     await writeSmallFiles([
       { folder: spec.filesDir, mode: 0o777 },
       this.#file(spec, 'hostname', `${spec.hostname}\n`),

@@ -11,7 +11,7 @@ test("an invalid subnet is rejected with Docker's message", (t) => {
   const bad: [string, Partial<IpamPool>, string][] = [
     ['10.0.0.0/33', {}, 'invalid subnet 10.0.0.0/33: invalid CIDR block notation'],
     ['fd00::/129', {}, 'invalid subnet fd00::/129: invalid CIDR block notation'],
-    ['10.1.0.0/31', {}, 'invalid subnet 10.1.0.0/31: it has no room for containers, give /30 or wider'],
+    ['10.1.0.0/32', {}, 'invalid subnet 10.1.0.0/32: it has no room for containers, give /31 or wider'],
     ['127.1.0.0/24', {}, 'invalid subnet 127.1.0.0/24: 127.0.0.0/8 in it is loopback, give private addresses'],
     ['0.0.0.0/0', {}, 'invalid subnet 0.0.0.0/0: 127.0.0.0/8 in it is loopback, give private addresses'],
     [
@@ -37,6 +37,8 @@ test("an invalid subnet is rejected with Docker's message", (t) => {
     ],
   ]
   for (const [subnet, more, text] of bad) t.is(one(subnet, more), `invalid network config: ${text}`)
+  t.is(one('10.1.0.0/31'), null)
+  t.regex(validatePools([{ subnet: '10.1.0.0/31' }], false, 'overlay')!, /give \/30 or wider/)
   t.is(validatePools([{ subnet: 'fd00::/200' }], false), null, 'left out of a network without IPv6')
   t.regex(validatePools([{ subnet: 'a' }, { subnet: 'b' }], true)!, /invalid subnet a: .*; invalid subnet b: /)
 })

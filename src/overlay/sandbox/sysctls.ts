@@ -1,5 +1,14 @@
 import { invalid } from '../../common/index.js'
 
+/** Whether a sysctl belongs to an interface that a new network namespace does not have yet. */
+export const needsInterface = (name: string): boolean => /^net\.\w+\.(conf|neigh)\.(?!(all|default|lo)\.)/.test(name)
+
+/** Whether a container's sysctls turn IPv6 off on an interface. Its own setting overrides that of all. */
+export function disablesIpv6(sysctls: Readonly<Record<string, string>>, interfaceName: string): boolean {
+  const of = (dev: string): string | undefined => sysctls[`net.ipv6.conf.${dev.replaceAll('.', '/')}.disable_ipv6`]
+  return Number(of(interfaceName) ?? of('all') ?? 0) !== 0
+}
+
 /** The error for the user if the addon failed to write one of these sysctls; null for any other failure. */
 export function sysctlError(
   failure: { readonly stage?: string | null | undefined; readonly code?: string | undefined },
