@@ -1,8 +1,9 @@
 // ava.mjs --concurrency N [--root DIR] FILE...: runs test files in the given order, and writes one JSON event a line
-// (test/runner/report.ts). The files are relative to DIR.
+// (test/runner/report.ts). The files are relative to DIR. Bundled files that are joined by commas share a process.
 //
 // ava has no interface for reporters, and its TAP output names no file and aborts on errors without a stack. It also runs
 // only the files that its configuration matches, in its own order. This replaces methods of ava, so its version is pinned.
+import { writeFileSync } from 'node:fs'
 import { relative, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import Api from '../node_modules/ava/lib/api.js'
@@ -12,6 +13,9 @@ const { values: options, positionals: files } = parseArgs({
   options: { concurrency: { type: 'string' }, root: { type: 'string', default: '.' } },
   allowPositionals: true,
 })
+
+/** The current test file of each shared process, by its entry. */
+const running = new Map()
 
 const write = (event) => process.stdout.write(`${JSON.stringify(event)}\n`)
 
@@ -24,10 +28,27 @@ function describe(err) {
   return { text: text || String(err.message), skipReason: /^SKIPPED: (.*)/.exec(thrown?.message ?? '')?.[1] }
 }
 
+/** The file that ava starts a process for. */
+function entryOf(group) {
+  const paths = group.split(',').map((file) => resolve(options.root, file))
+  if (paths.length === 1) return paths[0]
+  const entry = `${paths[0]}.group.js`
+  const module = JSON.stringify(new URL('shared-process.mjs', import.meta.url))
+  writeFileSync(entry, `import { runFiles } from ${module}\nrunFiles(${JSON.stringify(paths)})\n`)
+  running.set(entry, paths[0])
+  return entry
+}
+
 TapReporter.prototype.startRun = (plan) => {
-  plan.status.on('stateChange', ({ type, testFile, title, skip, todo, logs, err, chunk, nonZeroExitCode, signal }) => {
+  plan.status.on('stateChange', (event) => {
+    const { type, testFile, startedFile, title, skip, todo, logs, err, chunk, nonZeroExitCode, signal } = event
     if (type === 'stats') return
-    const file = testFile && relative(options.root, testFile)
+    const file = testFile && relative(options.root, running.get(testFile) ?? testFile)
+    if (type === 'file-started') {
+      if (running.get(testFile) !== startedFile) write({ type: 'worker-finished', file })
+      running.set(testFile, startedFile)
+      return
+    }
     const exit = nonZeroExitCode ?? signal
     write({ type, file, title, skip: skip || todo, logs, error: describe(err), output: chunk?.toString(), exit })
   })
@@ -36,7 +57,7 @@ TapReporter.prototype.endRun = () => write({ type: 'run-finished' })
 
 const { run } = Api.prototype
 Api.prototype.run = function (plan) {
-  return run.call(this, { ...plan, testFileSelector: () => files.map((file) => resolve(options.root, file)) })
+  return run.call(this, { ...plan, testFileSelector: () => files.map(entryOf) })
 }
 
 process.argv.splice(2, Number.POSITIVE_INFINITY, '--tap', '--concurrency', options.concurrency)

@@ -1,20 +1,31 @@
 // Bundles test files. Node.js takes over a second of CPU time to load the modules of a manager or the API, and half of
 // that to load them from bundles.
 import { readFile } from 'node:fs/promises'
+import { relative, resolve } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
 
-/** ava must be the instance that loads the file. The others look for files beside their own modules. */
-const EXTERNAL = ['ava', 'level', 'playwright-core']
+/** They look for files beside their own modules. */
+const EXTERNAL = ['level', 'playwright-core']
+const SHARED_PROCESS = new URL('shared-process.mjs', import.meta.url).href
 
-/** A module finds programs and data relative to its own path, so it keeps that path in a bundle. */
-const keepModuleUrl = {
-  name: 'keep-module-url',
+const projectModules = {
+  name: 'project-modules',
   setup(build) {
-    build.onLoad({ filter: /\/build\/(src|test)\/.*\.js$|\/scripts\/.*\.mjs$/ }, async ({ path }) => {
+    build.onResolve({ filter: /^ava$/ }, () => ({ path: SHARED_PROCESS, external: true }))
+    // Each test file gets its own copy of the modules in test/, so that it shares neither their state nor their hooks.
+    build.onResolve({ filter: /^\.\.?\/.*\.js$/ }, ({ path, resolveDir, pluginData: testFile }) => {
+      const target = resolve(resolveDir, path)
+      if (!testFile || !target.includes('/build/test/')) return undefined
+      return { path: target, suffix: `?${testFile}`, pluginData: testFile }
+    })
+    build.onLoad({ filter: /\/build\/(src|test)\/.*\.js$|\/scripts\/.*\.mjs$/ }, async ({ path, pluginData }) => {
       const source = await readFile(path, 'utf8')
-      if (!source.includes('import.meta.url')) return undefined
-      return { contents: source.replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path).href)) }
+      return {
+        // A module finds programs and data relative to its own path, so it keeps that path in a bundle.
+        contents: source.replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path).href)),
+        pluginData: path.endsWith('.test.js') ? relative('.', path) : pluginData,
+      }
     })
   },
 }
@@ -28,8 +39,9 @@ const keepLazyLibraries = {
 }
 
 /** Writes each file's bundle to the same path below `outdir`, and the chunks that they share. */
-export async function bundleTests(files, outdir) {
+export async function bundleTests(files, outdir, cwd = process.cwd()) {
   await build({
+    absWorkingDir: cwd,
     entryPoints: files,
     outbase: '.',
     outdir,
@@ -39,7 +51,7 @@ export async function bundleTests(files, outdir) {
     platform: 'node',
     target: 'node20',
     external: EXTERNAL,
-    plugins: [keepModuleUrl, keepLazyLibraries],
+    plugins: [projectModules, keepLazyLibraries],
     // For the CommonJS libraries in a chunk.
     banner: {
       js: "import { createRequire as __createRequire } from 'node:module'; const require = __createRequire(import.meta.url);",

@@ -11,15 +11,24 @@ function processorMs() {
 }
 
 const list = process.env.SHOAL_TEST_TIMES
+/** When the previous file of a shared process ended. */
+let previous
+let lastMessageMs = 0
+
+export function recordTime(file) {
+  if (!list) return
+  const now = { elapsedMs: performance.now(), cpuMs: processorMs() }
+  const { elapsedMs = 0, cpuMs = 0 } = previous ?? {}
+  const ms = [now.elapsedMs - elapsedMs, now.cpuMs - cpuMs, now.elapsedMs - lastMessageMs]
+  appendFileSync(list, `${ms.map(Math.round).join(' ')} ${file}\n`)
+  previous = now
+}
+
 if (list) {
-  let toldMs = 0
   const { send } = process
   process.send = (...message) => {
-    toldMs = performance.now()
+    lastMessageMs = performance.now()
     return send.apply(process, message)
   }
-  process.on('exit', () => {
-    const ms = [performance.now(), processorMs(), performance.now() - toldMs].map(Math.round)
-    appendFileSync(list, `${ms.join(' ')} ${test.meta.file}\n`)
-  })
+  process.on('exit', () => previous ?? recordTime(test.meta.file))
 }

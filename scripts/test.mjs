@@ -18,8 +18,7 @@ import {
 } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
-import { parseQuarantine } from '../build/test/runner/quarantine.js'
-import { isSystemTest, longestFirst } from '../build/test/runner/selection.js'
+import { groupByProcess, isSystemTest, longestFirst } from '../build/test/runner/selection.js'
 import { TestRun } from '../build/test/runner/test-run.js'
 import { run as runToEnd } from '../build/test/support/run.js'
 import { commitSeed } from '../build/test/support/seed.js'
@@ -50,14 +49,13 @@ const sourceOf = (file) => file.replace(/^build\//, '').replace(/\.js$/, '.ts')
 const matching = globSync('build/test', /\.test\.js$/).filter(
   (file) => existsSync(sourceOf(file)) && (words.length === 0 || words.some((word) => file.includes(word))),
 )
-const unitFiles = longestFirst(matching.filter((file) => !isSystemTest(file)))
+const unitFiles = matching.filter((file) => !isSystemTest(file))
 const systemFiles = isQuick ? [] : longestFirst(matching.filter((file) => !unitFiles.includes(file)))
 const files = [...unitFiles, ...systemFiles]
 if (files.length === 0) {
   console.error(`no ${isQuick ? 'unit test' : 'test'} file has ${words.join(' or ')} in its path`)
   process.exit(1)
 }
-const quarantined = parseQuarantine(readFileSync('test/quarantine.json', 'utf8'), existsSync).map(({ file }) => file)
 
 rmSync(TIMES, { force: true })
 // Tests connect only to their own servers. With this variable, each start of Node.js loads all CA certificates, which
@@ -88,7 +86,6 @@ if (onlySanitizers) {
     run.run({ files: systemFiles.filter((file) => EXCLUSIVE.test(file)), concurrency: 1 }),
     args.length === 0 && runProgram('demonstration', 'bin/shoal', ['lab', 'demo', '--once', '--name', 'test']),
   ])
-  await run.retry(files.filter((file) => quarantined.includes(sourceOf(file))))
 }
 
 clearInterval(progress)
@@ -107,7 +104,7 @@ async function runUnitTests() {
   const root = mkdtempSync('build/test-bundles-')
   try {
     await bundleTests(unitFiles, root)
-    await run.run({ files: unitFiles, root, concurrency: systemFiles.length > 0 ? CORES : 2 * CORES })
+    await run.run({ files: groupByProcess(unitFiles), root, concurrency: systemFiles.length > 0 ? CORES : 2 * CORES })
   } finally {
     rmSync(root, { recursive: true })
   }

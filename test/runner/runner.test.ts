@@ -1,12 +1,11 @@
-import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { parseQuarantine } from './quarantine.js'
 import { TestRun } from './test-run.js'
 
-/** Runs test files, given by their source, in a project of their own. */
-async function runFiles(t: ExecutionContext, isStrict: boolean, sources: Record<string, string>) {
+/** A project with test files in `dir`, given by their source. */
+function project(t: ExecutionContext, isStrict: boolean, sources: Record<string, string>, dir = '.') {
   const cwd = mkdtempSync(join(tmpdir(), 'shoal-runner-'))
   t.teardown(() => rmSync(cwd, { recursive: true }))
   symlinkSync(resolve('node_modules'), join(cwd, 'node_modules'))
@@ -14,13 +13,29 @@ async function runFiles(t: ExecutionContext, isStrict: boolean, sources: Record<
   writeFileSync(join(cwd, 'package.json'), JSON.stringify({ type: 'module', ava }))
   const skips = JSON.stringify(resolve('build/test/support/skip.js'))
   const imports = `import test from 'ava'\nimport fs from 'node:fs'\nimport * as skips from ${skips}\n`
-  for (const [file, source] of Object.entries(sources)) writeFileSync(join(cwd, file), imports + source)
+  mkdirSync(join(cwd, dir), { recursive: true })
+  for (const [file, source] of Object.entries(sources)) writeFileSync(join(cwd, dir, file), imports + source)
   const printed: string[] = []
   const logFile = join(cwd, 'test.log')
-  const run = new TestRun({ isStrict, logFile, env: process.env, cwd, print: (text) => printed.push(text) })
-  await run.run({ files: Object.keys(sources), concurrency: 1 })
+  const env = { ...process.env, SHOAL_TEST_TIMES: '' }
+  const run = new TestRun({ isStrict, logFile, env, cwd, print: (text) => printed.push(text) })
   const failed = () => run.reports.filter((r) => r.failures.length > 0).map((r) => r.file)
-  return { run, printed, failed, log: () => readFileSync(logFile, 'utf8') }
+  return { cwd, run, printed, failed, log: () => readFileSync(logFile, 'utf8') }
+}
+
+async function runFiles(t: ExecutionContext, isStrict: boolean, sources: Record<string, string>) {
+  const result = project(t, isStrict, sources)
+  await result.run.run({ files: Object.keys(sources), concurrency: 1 })
+  return result
+}
+
+async function runShared(t: ExecutionContext, sources: Record<string, string>) {
+  const result = project(t, false, sources, 'build/test')
+  const files = Object.keys(sources).flatMap((name) => (name.endsWith('.test.js') ? `build/test/${name}` : []))
+  const { bundleTests } = await import(resolve('scripts/bundle-tests.mjs'))
+  await bundleTests(files, 'bundles', result.cwd)
+  await result.run.run({ files: [files], root: 'bundles', concurrency: 1 })
+  return result
 }
 
 test.serial('however a file fails, it is counted, the others run, and their output goes to the log', async (t) => {
@@ -50,26 +65,43 @@ const SKIPPING = {
 
 test.serial('a missing client is a counted skip, and a failure in CI', async (t) => {
   const { run } = await runFiles(t, false, SKIPPING)
-  t.is(run.counts, '0 passed, 0 failed, 6 skipped, 0 retried')
+  t.is(run.counts, '0 passed, 0 failed, 6 skipped')
   t.regex(run.summary(), /^skipped 2 in hook\.js: no-such-client is not installed$/m)
-  t.is((await runFiles(t, true, SKIPPING)).run.counts, '0 passed, 5 failed, 1 skipped, 0 retried')
+  t.is((await runFiles(t, true, SKIPPING)).run.counts, '0 passed, 5 failed, 1 skipped')
 })
 
-test.serial('only the named files are retried, and the summary counts them', async (t) => {
-  const failsOnce = (marker: string) =>
-    `test('it', (t) => { const again = fs.existsSync('${marker}'); fs.writeFileSync('${marker}', ''); t.true(again) })`
-  const { run, failed } = await runFiles(t, true, { 'listed.js': failsOnce('a'), 'other.js': failsOnce('b') })
-  await run.retry(['listed.js'])
-  t.deepEqual(failed(), ['other.js'])
-  t.is(run.counts, '1 passed, 1 failed, 0 skipped, 1 retried')
+test.serial('files that share a process have their own hooks, titles and helper modules', async (t) => {
+  const source = `import { calls } from './helper.js'
+    test.beforeEach(() => calls.push('file'))
+    test('it', (t) => { t.log('pid ' + process.pid); t.deepEqual(calls, ['helper', 'file']) })`
+  const { run, log } = await runShared(t, {
+    'helper.js': "export const calls = []; test.before(() => calls.push('helper'))",
+    'a.test.js': source,
+    'skipped.test.js': SKIPPING['hook.js'],
+    'b.test.js': source,
+  })
+  t.is(run.counts, '2 passed, 0 failed, 2 skipped')
+  t.regex(log(), /a\.test\.js: pid (\d+)\n.*b\.test\.js: pid \1\n/s)
 })
 
-test('the quarantine list takes at most five integration tests, each with its cause', (t) => {
-  const entry = { file: 'test/integration/stack.test.ts', cause: 'a port is still in use' }
-  const parse = (entries: object[], exists = true) => parseQuarantine(JSON.stringify(entries), () => exists)
-  t.deepEqual(parse([entry]), [entry])
-  t.throws(() => parse(Array(6).fill(entry)), { message: /the limit is 5/ })
-  t.throws(() => parse([{ ...entry, cause: ' ' }]), { message: /has no cause/ })
-  t.throws(() => parse([{ ...entry, file: 'test/simulation/simulation.test.ts' }]), { message: /never retried/ })
-  t.throws(() => parse([entry], false), { message: /does not exist/ })
+test.serial('however a file fails in a shared process, it alone is named, and each file runs once', async (t) => {
+  const failing = Object.entries({
+    assertion: "test('it', (t) => t.fail())",
+    load: "throw new Error('at load')",
+    empty: '',
+    stalled: "for (const title of 'ab') test.serial(title, () => new Promise(() => {}))",
+    rejection: "test('it', (t) => { Promise.reject(new Error('unhandled')); t.pass() })",
+    timer: "test('it', (t) => { setTimeout(() => { throw new Error('late') }, 50); t.pass() })",
+    killed: 'process.kill(process.pid, 9)',
+  })
+  const sources = failing.flatMap(([name, source]) => [
+    [`${name}.test.js`, source],
+    [`after-${name}.test.js`, "test('good', (t) => t.pass())"],
+  ])
+  const { failed, log } = await runShared(t, Object.fromEntries(sources))
+  t.deepEqual(
+    failed(),
+    failing.map(([name]) => `build/test/${name}.test.js`),
+  )
+  t.is(log().match(/test-passed: good/g)?.length, failing.length)
 })

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import test from 'ava'
-import { isSystemTest, longestFirst } from './selection.js'
+import { groupByProcess, isSystemTest, longestFirst } from './selection.js'
 
 test('a file that imports the root check or the daemon, also through other modules, is a system test', (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-selection-'))
@@ -30,4 +30,24 @@ test('the longest files start first, and every file starts once', (t) => {
     longestFirst(paths('api/body', 'docs/manual', 'integration/kernels', 'native/kernels')),
     paths('integration/kernels', 'docs/manual', 'api/body', 'native/kernels'),
   )
+})
+
+test('a file that changes the state of its process, also in a helper, does not share it', (t) => {
+  const dir = mkdtempSync(join(tmpdir(), 'shoal-selection-'))
+  t.teardown(() => rmSync(dir, { recursive: true }))
+  const modules = {
+    'a.js': "if (process.env.TZ === 'UTC') run();",
+    'b.js': "process.env['TZ'] = 'UTC';",
+    'c.js': "import './b.js';",
+    'd.js': 'Store.prototype.put = put;',
+    'e.js': "import './a.js';",
+  }
+  for (const [name, source] of Object.entries(modules)) writeFileSync(join(dir, name), source)
+  const paths = (...names: string[]): string[] => names.map((name) => join(dir, name))
+  t.deepEqual(groupByProcess(paths(...Object.keys(modules))), [
+    paths('a.js', 'e.js'),
+    paths('b.js'),
+    paths('c.js'),
+    paths('d.js'),
+  ])
 })

@@ -1,4 +1,4 @@
-// Which test files need root or a daemon, and in which order files start.
+// Which test files need root or a daemon, which share a process, and in which order files start.
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
@@ -6,15 +6,50 @@ import { dirname, join } from 'node:path'
 const SYSTEM_MODULE = /(^|\/)test\/support\/(root|programs)\.js$/
 const RELATIVE_IMPORT = /^(?:import|export)\b[^'"=(]*['"](\.\.?\/[^'"]+\.js)['"]/gm
 
+/**
+ * Code that changes or measures the whole process, or that starts real managers and agents (they need `systemRng`), whose
+ * timers could fire during a later file.
+ */
+const PROCESS_STATE = [
+  /\bprocess\.(chdir|umask|on|once|memoryUsage|cpuUsage|getActiveResourcesInfo)\(/,
+  /\b(process|globalThis|prototype|Date|Math|console)(\.\w+|\[[^\]]+\])+ (\?\?|\|\|)?= /,
+  /(delete |Object\.(assign|defineProperty)\()(process|globalThis)\b/,
+  /\b(syncBuiltinESMExports|setFlagsFromString|systemRng)\b/,
+]
+/** More would save little, and leave a core idle at the end of a run. */
+const FILES_PER_PROCESS = 32
+
+/** The sources of a compiled test file and of the modules that it imports from outside src/, by path. */
+function testModules(file: string): Map<string, string> {
+  const modules = new Map([[file, '']])
+  for (const module of modules.keys()) {
+    if (SYSTEM_MODULE.test(module)) continue
+    const source = readFileSync(module, 'utf8')
+    modules.set(module, source)
+    for (const [, path] of source.matchAll(RELATIVE_IMPORT)) {
+      const imported = join(dirname(module), path!)
+      if (!path!.includes('/src/') && !modules.has(imported)) modules.set(imported, '')
+    }
+  }
+  return modules
+}
+
 /** Whether a compiled test file needs root or a daemon, as its imports show. All others are unit tests. */
 export function isSystemTest(file: string): boolean {
-  const modules = new Set([file])
-  for (const module of modules) {
-    if (SYSTEM_MODULE.test(module)) return true
-    for (const [, path] of readFileSync(module, 'utf8').matchAll(RELATIVE_IMPORT))
-      if (!path!.includes('/src/')) modules.add(join(dirname(module), path!))
-  }
-  return false
+  return [...testModules(file).keys()].some((module) => SYSTEM_MODULE.test(module))
+}
+
+/** Divides unit test files among processes, in the order in which they start. Neighbours load the same modules. */
+export function groupByProcess(files: readonly string[]): string[][] {
+  const longest = longestOf(files)
+  const others = files.filter((file) => !longest.includes(file)).sort()
+  const isolated = others.filter((file) =>
+    [...testModules(file).values()].some((source) => PROCESS_STATE.some((pattern) => pattern.test(source))),
+  )
+  const pure = others.filter((file) => !isolated.includes(file))
+  const groups = longest.map((file) => [file])
+  while (pure.length > 0) groups.push(pure.splice(0, FILES_PER_PROCESS))
+  return [...groups, ...isolated.map((file) => [file])]
 }
 
 /** The files that take longest, by the end of build/test.log. A missing or outdated entry only costs time. */
@@ -46,6 +81,9 @@ const LONGEST = [
 
 /** Puts the longest files first, so that none of them runs alone at the end. The others keep their order. */
 export function longestFirst(files: readonly string[]): string[] {
-  const longest = LONGEST.flatMap((name) => files.filter((file) => file.endsWith(`/${name}.test.js`)))
-  return [...new Set([...longest, ...files])]
+  return [...new Set([...longestOf(files), ...files])]
+}
+
+function longestOf(files: readonly string[]): string[] {
+  return LONGEST.flatMap((name) => files.filter((file) => file.endsWith(`/${name}.test.js`)))
 }

@@ -17,8 +17,8 @@ export interface TestRunOptions {
 }
 
 export interface Batch {
-  /** Started in this order. */
-  readonly files: readonly string[]
+  /** Started in this order. The files of an inner list share a process, and have to be bundles. */
+  readonly files: readonly (string | readonly string[])[]
   readonly concurrency: number
   /** The directory that `files` are relative to. */
   readonly root?: string
@@ -32,7 +32,6 @@ const AVA = fileURLToPath(new URL('../../../scripts/ava.mjs', import.meta.url))
 /** Runs batches of test files with ava, also concurrently, and adds up their results. */
 export class TestRun {
   readonly #reports = new Map<string, FileReport>()
-  readonly #retried: string[] = []
 
   constructor(private readonly options: TestRunOptions) {
     writeFileSync(options.logFile, '')
@@ -50,13 +49,17 @@ export class TestRun {
   get counts(): string {
     const sum = (count: (report: FileReport) => number): number => this.reports.reduce((n, r) => n + count(r), 0)
     const [passed, failed, skipped] = [sum((r) => r.passed), sum((r) => r.failures.length), sum((r) => r.skips.length)]
-    return `${passed} passed, ${failed} failed, ${skipped} skipped, ${this.#retried.length} retried`
+    return `${passed} passed, ${failed} failed, ${skipped} skipped`
   }
 
-  async run({ files, concurrency, root = '.', label, env }: Batch): Promise<void> {
+  async run(batch: Batch): Promise<void> {
+    const { concurrency, root = '.', label, env } = batch
+    const groups = batch.files.map((group) => [group].flat())
+    const files = groups.flat()
     if (files.length === 0) return
     const reports = new Map(files.map((file) => [file, this.#newReport(label ? `${file} (${label})` : file)]))
-    const ava = spawn(process.execPath, [AVA, '--concurrency', String(concurrency), '--root', root, ...files], {
+    const args = ['--concurrency', String(concurrency), '--root', root, ...groups.map((group) => group.join(','))]
+    const ava = spawn(process.execPath, [AVA, ...args], {
       cwd: this.options.cwd,
       env: { ...this.options.env, ...env, FORCE_COLOR: '0' },
       stdio: ['ignore', 'pipe', 'pipe'],
@@ -74,20 +77,14 @@ export class TestRun {
       else if (event.error) problems += `${event.error.text}\n`
     }
     const [code, signal] = await closed
+    // A file that ends a shared process keeps those after it from starting.
+    const unstarted = isComplete ? groups.map((group) => group.slice(1).filter((f) => !reports.get(f)!.isFinished)) : []
+    for (const file of unstarted.flat()) reports.delete(file)
     for (const report of reports.values()) this.#record(report, { type: 'worker-finished' })
     if (problems) this.options.print(problems.trimEnd())
     const isExplained = [...reports.values()].some((r) => r.failures.length + r.skips.length > 0)
     if (!isComplete || (code !== 0 && !isExplained)) this.add('ava', `ava exited with ${signal ?? code}`)
-  }
-
-  /** Runs those of the files that have failed once more, alone. The second result stands. */
-  async retry(files: readonly string[]): Promise<void> {
-    for (const file of files) {
-      if (!this.#reports.get(file)?.failures.length) continue
-      this.#retried.push(file)
-      this.options.print(`retrying ${file}, which is in test/quarantine.json`)
-      await this.run({ files: [file], concurrency: 1 })
-    }
+    await this.run({ ...batch, files: unstarted.filter((group) => group.length > 0) })
   }
 
   /** Counts a check that is not an ava test: as failed if there is a `failure`. */
@@ -102,7 +99,6 @@ export class TestRun {
     const skips = this.reports.flatMap((r) => r.skips.map((skip) => `${r.file}: ${skip.detail}`))
     const lines = [
       ...[...new Set(skips)].map((skip) => `skipped ${skips.filter((s) => s === skip).length} in ${skip}`),
-      ...this.#retried.map((file) => `retried: ${file}`),
       ...this.reports.flatMap((r) => r.failures.map((failure) => `failed: ${r.file}: ${failure.title}`)),
     ]
     return [...lines, this.counts].join('\n')

@@ -1,0 +1,59 @@
+// Runs several test files in one of ava's processes, one after the other. Each has a runner of its own, and so its own hooks
+// and titles. Bundled tests import this module in place of ava.
+import { once } from 'node:events'
+import { setImmediate } from 'node:timers/promises'
+import { pathToFileURL } from 'node:url'
+import ava from 'ava'
+import Runner from '../node_modules/ava/lib/runner.js'
+import serializeError from '../node_modules/ava/lib/serialize-error.js'
+import channel from '../node_modules/ava/lib/worker/channel.cjs'
+import { recordTime } from './test-time.mjs'
+
+/** The `test` function of the file that is running. */
+let test = ava
+
+export { test as default }
+
+export async function runFiles(files) {
+  const unhandled = new Map()
+  process.on('unhandledRejection', (reason, promise) => unhandled.set(promise, reason))
+  process.on('rejectionHandled', (promise) => unhandled.delete(promise))
+  for (const file of files) {
+    channel.send({ type: 'file-started', startedFile: file })
+    await idle() // the message is sent before the file can end the process
+    await runFile(file).catch((error) => report('uncaught-exception', error))
+    for (const reason of unhandled.values()) report('unhandled-rejection', reason)
+    unhandled.clear()
+    recordTime(file)
+  }
+}
+
+/** Returns when a process with only this file would exit. */
+async function runFile(file) {
+  const runner = new Runner({ file, projectDir: process.cwd() })
+  let hasProgressed = false
+  runner.on('stateChange', (event) => {
+    hasProgressed = true
+    channel.send(event)
+  })
+  runner.on('error', (error) => report('internal-error', error))
+  test = runner.chain
+  try {
+    await import(pathToFileURL(file))
+  } finally {
+    // In an idle process, ava fails the tests that still wait, and starts the next ones.
+    do {
+      hasProgressed = false
+      await idle()
+    } while (hasProgressed)
+  }
+}
+
+async function idle() {
+  await once(process, 'beforeExit')
+  await setImmediate()
+}
+
+function report(type, error) {
+  channel.send({ type, err: serializeError(error) })
+}
