@@ -31,4 +31,35 @@ export interface ServiceCondition {
   readonly stable: number
   /** The slots with a running task of any specification. */
   readonly serving: number
+  /** The slots whose task has completed, where that is a success. */
+  readonly completed: number
+  /** The tasks that a scale-down has not stopped yet, except on nodes that are down. */
+  readonly stopping: number
+  /** The error of the latest task that failed in a slot where none runs now; "" if there is none. */
+  readonly lastError: string
 }
+
+/** A condition as the API serves it. */
+export type ConditionJson = { readonly [K in keyof ServiceCondition as Capitalize<K>]: ServiceCondition[K] }
+
+export const stateOfReason = (reason: ConditionReason): ConditionState =>
+  (Object.keys(CONDITION_REASONS) as ConditionState[]).find((state) =>
+    CONDITION_REASONS[state].some((r) => r === reason),
+  ) ?? 'blocked'
+
+const ACTIVITIES: Readonly<Record<string, string>> = {
+  new: 'waiting for IP addresses',
+  pending: 'waiting for the scheduler',
+  assigned: 'waiting for the node',
+  accepted: 'waiting for secrets or configs',
+  preparing: 'pulling the image and creating the container',
+  ready: 'waiting for the restart delay, or for the previous task to stop',
+  starting: 'starting, or waiting for the health check',
+}
+
+/** "2 tasks are waiting for the node", from the number of tasks in each state. */
+export const activityText = (counts: Readonly<Record<string, number>>): string =>
+  Object.entries(ACTIVITIES)
+    .filter(([state]) => counts[state])
+    .map(([state, text]) => `${counts[state]} ${counts[state] === 1 ? 'task is' : 'tasks are'} ${text}`)
+    .join('; ')

@@ -75,3 +75,6 @@ export const RESYNC_MS = 30_000
 
 /** How long a task stays in a state before RUNNING until that state is reported to the managers, in ms. */
 export const TRANSIENT_STATUS_DELAY_MS = 1_000
+
+/** Monitor periods end at multiples of this, in ms, so that tasks which started together are reported together. */
+export const STABLE_BATCH_MS = 250

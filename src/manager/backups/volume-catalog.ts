@@ -18,10 +18,10 @@ import {
   isJob,
   isManager,
   isWanted,
+  matchesConstraints,
   stateOf,
   volumeJobId,
 } from '../objects/index.js'
-import { matchesConstraints } from '../placement/constraints.js'
 import type { ReadView } from '../store/index.js'
 import { BACKUP_LABEL, backupLabels } from '../volumes/contract.js'
 import { findVolume, labelsOf, listOf, mountLabels } from '../volumes/homes.js'

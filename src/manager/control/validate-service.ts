@@ -18,8 +18,7 @@ import {
 import type { EtcFileValues } from '../../common/etc-file-values.js'
 import { isCdiName, isKind, validateEtcFileValues } from '../../common/index.js'
 import { checkContainerTemplates } from '../../common/task-template.js'
-import { badSpec, checkSchedule, equal } from '../objects/index.js'
-import { checkConstraint } from '../placement/constraints.js'
+import { badSpec, checkConstraint, checkSchedule, equal } from '../objects/index.js'
 import { isImageReference } from './image-reference.js'
 import { checkName } from './validate-common.js'
 

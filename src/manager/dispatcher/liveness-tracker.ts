@@ -21,7 +21,15 @@ import {
   WriteLimiter,
   withDescription,
 } from '../node-reports/index.js'
-import { ENFORCED_MESSAGE, isDrained, maintenanceDeadlineMs, mayStillRun, stateOf } from '../objects/index.js'
+import {
+  ENFORCED_MESSAGE,
+  equal,
+  isDrained,
+  isStable,
+  maintenanceDeadlineMs,
+  mayStillRun,
+  stateOf,
+} from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import { DuplicateDetector } from './duplicate-detector.js'
 import {
@@ -233,7 +241,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     const next = this.#withStatus(task, status)
     if (next === null) return
     // A task has few states, so only the updates within one state need a limit.
-    if (stateOf(next) === stateOf(task) && !mayStillRun(task)) {
+    if (stateOf(next) === stateOf(task) && isStable(next) === isStable(task) && !mayStillRun(task)) {
       const cost = Math.max(STATUS_COST_MIN, Task.encode(next).length)
       const apply = (later: Transaction): void => {
         const current = later.get('task', task.id)
@@ -253,9 +261,14 @@ export class NodeLivenessTracker implements ReportReceiver {
       mayStillRun(task) && status.state > TaskState.TASK_RUNNING ? { ...stored, message: ENFORCED_MESSAGE } : status
     // The observed state never goes back. Orphaned is the last state.
     if (reported.state < stored.state || reported.state < TaskState.TASK_ASSIGNED) return null
-    const next = { ...reported, appliedBy: this.selfId, appliedAt: timestamp(this.clock.now()) }
-    const same = (s: TaskStatus): Uint8Array => TaskStatus.encode({ ...s, appliedBy: '', appliedAt: null })
-    return Buffer.compare(same(stored), same(next)) === 0 ? null : { ...task, status: next }
+    const isStable = stored.isStable || (reported.isStable && reported.state >= TaskState.TASK_RUNNING)
+    const next = { ...reported, isStable, appliedBy: this.selfId, appliedAt: timestamp(this.clock.now()) }
+    const isSame =
+      next.state === stored.state &&
+      equal({ ...stored, isStable, appliedBy: next.appliedBy, appliedAt: next.appliedAt }, next)
+    if (!isSame) return { ...task, status: next }
+    // Becoming stable does not change since when the task runs.
+    return isStable === stored.isStable ? null : { ...task, status: { ...stored, isStable } }
   }
 
   /** Takes over the nodes as the last leader left them. */

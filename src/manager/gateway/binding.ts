@@ -2,8 +2,16 @@
 // worker can select itself and get the domains' keys.
 import { GatewayBinding, type GatewayState, type Node } from '#proto'
 import { conflict } from '../../common/index.js'
-import { equal, hostnameOf, isLostNode, isManager } from '../objects/index.js'
-import { isAssignedByManagers, isReportedKey, matchesConstraints, parseConstraint } from '../placement/constraints.js'
+import {
+  equal,
+  hostnameOf,
+  isAssignedByManagers,
+  isLostNode,
+  isManager,
+  isReportedKey,
+  matchesConstraints,
+  parseConstraint,
+} from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 
 const DEFAULT_CONSTRAINTS = ['node.role==manager']

@@ -1,6 +1,6 @@
 import type { Service } from '#proto'
 import type { Feature } from '../feature/index.js'
-import { isAssignedByManagers, parseConstraint } from '../placement/constraints.js'
+import { isAssignedByManagers, parseConstraint } from '../objects/index.js'
 import { rejectedReportProblems } from './problems.js'
 
 /** Reports what the leader has rejected of nodes' descriptions, and constraints that any worker can make itself meet. */

@@ -1,6 +1,6 @@
 import type { Node, Service, Task, TaskStatus } from '#proto'
 import { NodeAvailability, TaskState, UpdateOrder } from '#proto'
-import { byCreation, ENFORCER_MESSAGE, holdsNode, isWanted, timestamp } from '../objects/index.js'
+import { byCreation, ENFORCER_MESSAGE, holdsNode, isWanted, replacementOrder, timestamp } from '../objects/index.js'
 import {
   fits,
   matchesConstraints,
@@ -12,7 +12,6 @@ import {
 } from '../placement/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { Unit } from './service-draft.js'
-import { replacementOrder } from './update-config.js'
 
 const REASON = 'assigned node no longer meets constraints'
 

@@ -1,18 +1,15 @@
-import type { Cluster, Node, Service, Task, TaskSpec } from '#proto'
+import type { Cluster, Service, Task } from '#proto'
 import { Annotations, Endpoint, Meta, TaskState, TaskStatus, Task as TaskType } from '#proto'
 import type { Rng } from '../../common/index.js'
-import { isEquivalent } from '../../common/spec-normal-form.js'
 import {
-  equal,
   isJob,
-  joinsGateway,
+  monitorMsOf,
+  NANOS_PER_MS,
   networksOf,
   PENDING_STATUS,
-  stateOf,
   timestamp,
   usesGateway,
 } from '../objects/index.js'
-import { matchesConstraints, matchesPlatforms } from '../placement/index.js'
 
 const BASE_36 = '0123456789abcdefghijklmnopqrstuvwxyz'
 
@@ -64,6 +61,7 @@ export function newTask(options: {
     jobIteration: isJob(service) ? { index: service.jobStatus?.jobIteration ?? 0 } : null,
     startAfter: options.startAfterMs === undefined ? null : timestamp(options.startAfterMs),
     predecessorId: options.predecessorId ?? '',
+    monitor: Math.round(monitorMsOf(service) * NANOS_PER_MS),
   })
 }
 
@@ -76,48 +74,4 @@ export function asOfTask(service: Service, task: Task): Service {
     endpoint: task.endpoint?.spec ?? null,
   }
   return { ...service, spec, specVersion: task.specVersion }
-}
-
-/** From a task's specification to the service's specification that it was last compared with, and the result. */
-const compared = new WeakMap<TaskSpec, { readonly to: TaskSpec; readonly isSame: boolean }>()
-
-/**
- * Compares two specifications, apart from the registry's credentials and the choice of nodes. Objects of the store never
- * change, and a service's tasks are compared with one specification again and again, so results are remembered.
- */
-function isSameSpec(want: TaskSpec, have: TaskSpec): boolean {
-  const known = compared.get(have)
-  if (known?.to === want) return known.isSame
-  const comparedPart = ({ container, placement, ...rest }: TaskSpec): object => ({
-    ...rest,
-    container: { ...container, pullOptions: null },
-    placement: { ...placement, constraints: [], platforms: [] },
-  })
-  const isSame = isSamePart(comparedPart(want), comparedPart(have))
-  compared.set(have, { to: want, isSame })
-  return isSame
-}
-
-const isSamePart = (a: object | null = null, b: object | null = null): boolean => equal(a, b) || isEquivalent(a, b)
-
-/**
- * Whether the task is not what the service's specification asks for now, so that it has to be replaced. It need not be
- * if its node already meets the changed constraints and platforms, or if it has its image and only the registry's
- * credentials have changed.
- */
-export function isDirty(task: Task, service: Service, node: Node | null): boolean {
-  if (task.specVersion && service.specVersion && task.specVersion.index === service.specVersion.index) return false
-  const want = service.spec?.task ?? null
-  const have = task.spec
-  if (want === null || have === null) return want !== have
-  if (task.endpoint !== null && !isSamePart(task.endpoint.spec, service.spec?.endpoint)) return true
-  // The first domain adds a network.
-  if (usesGateway(service) && !joinsGateway(task)) return true
-  if (!isSameSpec(want, have)) return true
-  const state = stateOf(task)
-  const hasImage = state >= TaskState.TASK_READY && state <= TaskState.TASK_RUNNING
-  if (!hasImage && !isSamePart(want.container?.pullOptions, have.container?.pullOptions)) return true
-  if (isSamePart(want.placement, have.placement)) return false
-  const { constraints = [], platforms = [] } = want.placement ?? {}
-  return !(node !== null && matchesConstraints(constraints, node) && matchesPlatforms(platforms, node))
 }

@@ -21,7 +21,6 @@ import { replaceUnstartedTasks } from './full-disk.js'
 import { objectIdFrom } from './new-task.js'
 import { planService } from './plan.js'
 import { isDeletable, type Unit } from './service-draft.js'
-import { isBlocked } from './update-messages.js'
 import { newUpdateProgress, type UpdateProgress } from './updater.js'
 
 /** Longest pause between two passes, in ms. */
@@ -178,7 +177,7 @@ export class Orchestrator {
 
     if (this.#dirtyNodes.size > 0)
       for (const service of view.list('service'))
-        if (isGlobal(service) || isBlocked(service)) this.#dirtyServices.add(service.id)
+        if (isGlobal(service) || service.updateStatus?.blockedReason) this.#dirtyServices.add(service.id)
     let nodeBudget = TASKS_PER_PASS
     for (const id of this.#dirtyNodes) {
       if (nodeBudget <= 0) break

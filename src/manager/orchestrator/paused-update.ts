@@ -1,13 +1,9 @@
 // While an update is paused, its version is known to fail. So tasks of the old version are replaced by that version.
 import { type Service, ServiceSpec, type Task, TaskState, UpdateState } from '#proto'
 import { resolveNetwork } from '../ipam/networks.js'
-import { isWanted, millis, networksOf, stateOf, statusMs } from '../objects/index.js'
+import { isPaused, isWanted, millis, networksOf, rulesFor, stateOf, statusMs } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { endedByItself } from './restart-history.js'
-import { rulesFor } from './update-config.js'
-
-export const isPaused = ({ updateStatus }: Service): boolean =>
-  updateStatus?.state === UpdateState.UPDATE_PAUSED || updateStatus?.state === UpdateState.ROLLBACK_PAUSED
 
 export const isServing = (task: Task): boolean => isWanted(task) && stateOf(task) === TaskState.TASK_RUNNING
 

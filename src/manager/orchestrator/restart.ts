@@ -7,17 +7,17 @@ import {
   isInvalidNode,
   isJob,
   isMoving,
+  isPaused,
   isTerminal,
   isWanted,
   millis,
   NANOS_PER_MS,
+  rulesFor,
   stateOf,
   statusMs,
 } from '../objects/index.js'
-import { isPaused } from './paused-update.js'
 import { attemptsBefore, endedByItself, usesAttempt } from './restart-history.js'
 import type { ServiceDraft } from './service-draft.js'
-import { rulesFor } from './update-config.js'
 
 /**
  * How long a replacement waits for its predecessor beyond that one's stop grace period, in ms. A node that hangs must

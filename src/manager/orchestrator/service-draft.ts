@@ -6,32 +6,28 @@ import {
   createdMs,
   hasFullDisk,
   holdsNode,
+  isDirty,
   isDrained,
   isGlobal,
   isHalted,
   isLostNode,
   isMoving,
+  isPaused,
   isTerminal,
   isWanted,
+  rulesFor,
   stateOf,
   statusMs,
   timestamp,
+  type UpdateRules,
 } from '../objects/index.js'
 import { matchesConstraints } from '../placement/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { inheritedLocation, usesAtHome } from '../volumes/policy.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
-import { asOfTask, isDirty, newTask } from './new-task.js'
-import {
-  hasDependencies,
-  isPaused,
-  isServing,
-  lastWorkingTask,
-  missingDependencies,
-  needsRetry,
-} from './paused-update.js'
+import { asOfTask, newTask } from './new-task.js'
+import { hasDependencies, isServing, lastWorkingTask, missingDependencies, needsRetry } from './paused-update.js'
 import { restartHistory } from './restart-history.js'
-import { rulesFor, type UpdateRules } from './update-config.js'
 
 /** What a plan reads. */
 export type PlanView = Pick<

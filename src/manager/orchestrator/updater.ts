@@ -1,14 +1,25 @@
 import type { Node, Task } from '#proto'
 import { TaskState, UpdateFailureAction, UpdateOrder, UpdateState, UpdateStatus } from '#proto'
 import { filterInSteps, forEachInSteps, mapInSteps, type Steps, someInSteps } from '../../common/index.js'
-import { createdMs, holdsNode, isTerminal, isWanted, millis, stateOf, statusMs, timestamp } from '../objects/index.js'
+import {
+  createdMs,
+  errorOf,
+  holdsNode,
+  isPaused,
+  isTerminal,
+  isWanted,
+  millis,
+  stateOf,
+  statusMs,
+  timestamp,
+  type UpdateRules,
+} from '../objects/index.js'
 import { mayBeDeadlocked } from './deadlock.js'
-import { isPaused, isServing } from './paused-update.js'
+import { isServing } from './paused-update.js'
 import { runsOnce } from './runs-once.js'
 import type { ServiceDraft } from './service-draft.js'
-import type { UpdateRules } from './update-config.js'
 import {
-  errorOf,
+  type Blocked,
   failingReason,
   failureCause,
   pendingReason,
@@ -172,7 +183,7 @@ function* blockedReason(
   slots: readonly SlotView[],
   overlapping: readonly SlotView[],
   memory: UpdateProgress,
-): Steps<string | null> {
+): Steps<Blocked | null> {
   // The old task of a slot that is being prepared may be about to free what a pending one needs.
   const isPreparing = (t: Task): boolean => t.predecessorId !== '' && holdsNode(t)
   if (yield* someInSteps(overlapping, (s) => !memory.failed.has(s.key) && s.clean.some(isPreparing))) return null

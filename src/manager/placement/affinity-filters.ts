@@ -1,5 +1,5 @@
+import { matchesConstraints } from '../objects/index.js'
 import type { Member } from './affinity-graph.js'
-import { matchesConstraints } from './constraints.js'
 import { type Filter, on } from './filters.js'
 import type { NodeInfo } from './node-info.js'
 import { serviceName } from './placement-labels.js'

@@ -1,7 +1,14 @@
-import type { Node, Platform, Task } from '#proto'
+import type { Task } from '#proto'
 import { MountType, NodeAvailability, NodeState, PortProtocol } from '#proto'
-import { hasFullDisk, NODE_TASKS_MAX } from '../objects/index.js'
-import { constraintValue, matchesConstraints, normalArch, parseConstraint } from './constraints.js'
+import {
+  constraintValue,
+  hasFullDisk,
+  matchesConstraints,
+  matchesPlatforms,
+  NODE_TASKS_MAX,
+  normalArch,
+  parseConstraint,
+} from '../objects/index.js'
 import { hasDevice, requestedDevices } from './devices.js'
 import { hostPortsOf, type NodeInfo } from './node-info.js'
 import { fits, isEmptyReservation, type Reservation, reservationsOf, totalsOf } from './resources.js'
@@ -178,18 +185,6 @@ const constraints: Filter = {
 
 const formatPlatform = (p: { readonly os: string; readonly architecture: string }): string =>
   [p.os, normalArch(p.architecture)].filter(Boolean).join('/') || 'any'
-
-/** Whether the node has one of the platforms. An empty list allows all. */
-export function matchesPlatforms(wanted: readonly Platform[], node: Node): boolean {
-  if (wanted.length === 0) return true
-  const have = node.description?.platform
-  if (!have) return false
-  return wanted.some(
-    (p) =>
-      (p.os === '' || p.os.toLowerCase() === have.os.toLowerCase()) &&
-      (p.architecture === '' || normalArch(p.architecture) === normalArch(have.architecture)),
-  )
-}
 
 const platform: Filter = {
   name: 'platform',

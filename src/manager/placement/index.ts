@@ -1,5 +1,5 @@
-export { matchesConstraints, parseConstraint } from './constraints.js'
-export { FILTERS, matchesPlatforms } from './filters.js'
+export { matchesConstraints, parseConstraint } from '../objects/index.js'
+export { FILTERS } from './filters.js'
 export { hostPortsOf, NodeInfo, ServiceCounts } from './node-info.js'
 export { placeGroup, preferenceValue } from './placement.js'
 export { checkPlacement, placementWarnings, requirePlacementManagers } from './placement-checks.js'

@@ -1,7 +1,6 @@
 import type { Service, Task, TaskState } from '#proto'
 import { forEachInSteps, type Steps } from '../../common/index.js'
-import { isInvalidNode, isWanted, serviceStatus, stateOf } from '../objects/index.js'
-import { matchesConstraints } from '../placement/constraints.js'
+import { isInvalidNode, isWanted, matchesConstraints, serviceStatus, stateOf } from '../objects/index.js'
 import { attemptOf } from '../placement/crash-loop.js'
 import type { Commit, ReadView } from '../store/index.js'
 import type { Problem, ServiceSummary } from './contract.js'

@@ -1,7 +1,6 @@
 import { type Service, type Task, TaskMoveState, TaskState } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { hasUnfinishedMove, hostnameOf, isWanted, millis, stateOf } from '../objects/index.js'
-import { isDirty } from '../orchestrator/new-task.js'
+import { hasUnfinishedMove, hostnameOf, isDirty, isWanted, millis, stateOf } from '../objects/index.js'
 import { hasFailed } from '../placement/crash-loop.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { serviceName } from '../placement/placement-labels.js'

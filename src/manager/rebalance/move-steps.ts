@@ -1,8 +1,16 @@
 import { NodeAvailability, NodeState, type Service, type Task, TaskMoveState, TaskState } from '#proto'
-import { holdsNode, isInFuture, isInvalidNode, isTerminal, isWanted, statusMs } from '../objects/index.js'
-import { isDirty, newTask } from '../orchestrator/new-task.js'
+import {
+  holdsNode,
+  isDirty,
+  isInFuture,
+  isInvalidNode,
+  isTerminal,
+  isWanted,
+  statusMs,
+  updateRules,
+} from '../objects/index.js'
+import { newTask } from '../orchestrator/new-task.js'
 import { restartHistory } from '../orchestrator/restart-history.js'
-import { updateRules } from '../orchestrator/update-config.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { specIndex } from './candidates.js'
 import { UPDATING, whyNotMovable } from './movable.js'

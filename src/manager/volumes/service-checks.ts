@@ -1,7 +1,6 @@
 import { AnySpec, MountType, type Node, NodeAvailability, type Service, type ServiceSpec, UpdateOrder } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
-import { badSpec, equal, requireManagers } from '../objects/index.js'
-import { matchesConstraints } from '../placement/constraints.js'
+import { badSpec, equal, matchesConstraints, requireManagers } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, VOLUME_HOMES, type VolumeUse } from './contract.js'
 import { findVolume, hostnames } from './homes.js'

@@ -1,4 +1,4 @@
-import { type Task, TaskState, TaskStatus } from '#proto'
+import { type Task, TaskEndReason, TaskState, TaskStatus } from '#proto'
 import { timestampOf } from './timestamp.js'
 
 /** What the runner does next for a task. `hold` means nothing until a message arrives. */
@@ -41,8 +41,15 @@ const MESSAGES: Readonly<Partial<Record<TaskState, string>>> = {
   [TaskState.TASK_SHUTDOWN]: 'shutdown',
 }
 
+const END_REASONS: Readonly<Partial<Record<TaskState, TaskEndReason>>> = {
+  [TaskState.TASK_COMPLETE]: TaskEndReason.END_EXITED,
+  [TaskState.TASK_SHUTDOWN]: TaskEndReason.END_STOPPED,
+  [TaskState.TASK_FAILED]: TaskEndReason.END_EXITED,
+  [TaskState.TASK_REJECTED]: TaskEndReason.END_REJECTED,
+}
+
 /** What changes in a task's status beside its state. */
-export type StatusChange = Partial<Pick<TaskStatus, 'err' | 'container' | 'ports' | 'isInterrupted'>>
+export type StatusChange = Partial<Pick<TaskStatus, 'err' | 'container' | 'ports' | 'isInterrupted' | 'endReason'>>
 
 /** The task with a new observed state; null if that would be a step back. */
 export function withState(task: Task, state: TaskState, change: StatusChange, nowMs: number): Task | null {
@@ -53,6 +60,8 @@ export function withState(task: Task, state: TaskState, change: StatusChange, no
     status: {
       ...before,
       err: '',
+      isStable: before.isStable || (state === TaskState.TASK_RUNNING && task.monitor === 0),
+      endReason: change.isInterrupted ? TaskEndReason.END_HOST_DOWN : (END_REASONS[state] ?? before.endReason),
       ...change,
       state,
       // A failure keeps the message of the step in which it happened, as docker shows it.

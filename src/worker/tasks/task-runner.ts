@@ -1,9 +1,9 @@
-import { type ContainerStatus, Task, TaskState, type TaskStatus, UpdateOrder } from '#proto'
+import { type ContainerStatus, Task, TaskEndReason, TaskState, type TaskStatus, UpdateOrder } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
 import { ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { TaskController, TaskExit } from '../contract.js'
-import { CLEANUP_MAX_MS, CLEANUP_MIN_MS, HANDOVER_MS, TRANSIENT_STATUS_DELAY_MS } from '../options.js'
+import { CLEANUP_MAX_MS, CLEANUP_MIN_MS, HANDOVER_MS, STABLE_BATCH_MS, TRANSIENT_STATUS_DELAY_MS } from '../options.js'
 import { nextStep, type StatusChange, withState } from './state-machine.js'
 
 /** What a runner needs of the set of tasks. */
@@ -41,6 +41,8 @@ export class TaskRunner {
   #kicked = false
   /** Fires when a slow task's transient state is due to be reported. */
   #reportTimer: Timer | null = null
+  /** Fires when the task has run for its monitor period. */
+  #monitorTimer: Timer | null = null
 
   constructor(
     task: Task,
@@ -114,6 +116,7 @@ export class TaskRunner {
   async release(): Promise<void> {
     this.#isReleased = true
     this.#reportTimer?.cancel()
+    this.#monitorTimer?.cancel()
     this.#interrupt('release')
     this.#released.abort()
     await this.#running
@@ -174,6 +177,7 @@ export class TaskRunner {
       case 'start':
         return this.#start()
       case 'wait':
+        this.#startMonitor()
         if (this.#updatePending) {
           this.#updatePending = false
           if (!(await this.#call((c) => c.update(this.#task)))) return
@@ -181,6 +185,7 @@ export class TaskRunner {
         await this.#call(async (c, signal) => this.#handleExit(await c.wait(signal)))
         return
       case 'stop':
+        this.#monitorTimer?.cancel()
         return this.#stop()
     }
   }
@@ -204,8 +209,31 @@ export class TaskRunner {
     if (isDone && isRunning) await this.#transition(TaskState.TASK_RUNNING, await this.#containerStatus())
   }
 
+  /** A daemon that restarts within the period starts it again: nobody has checked the task's health meanwhile. */
+  #startMonitor(): void {
+    const { monitor, status } = this.#task
+    if (monitor !== null && !status?.isStable && this.#monitorTimer === null) this.#markStableAfter(monitor / 1e6)
+  }
+
+  #markStableAfter(ms: number): void {
+    const { clock, logger, save } = this.modules
+    const dueMs = Math.ceil((clock.monotonic() + ms) / STABLE_BATCH_MS) * STABLE_BATCH_MS
+    this.#monitorTimer = clock.after(dueMs - clock.monotonic(), () => {
+      // After a pause of this process, the container's exit may not have been read yet.
+      if (ms > STABLE_BATCH_MS && clock.monotonic() - dueMs > STABLE_BATCH_MS)
+        return this.#markStableAfter(STABLE_BATCH_MS)
+      this.#task = { ...this.#task, status: { ...this.#task.status!, isStable: true } }
+      // The managers keep the flag, so the report does not wait for the disk.
+      this.#reportStatus()
+      save(this.#task).catch((error: unknown) =>
+        logger.error('failed to persist task state', { taskId: this.#task.id, error: String(error) }),
+      )
+    })
+  }
+
   /** Handles a container that exited by itself. */
   async #handleExit({ exitCode, message, isInterrupted = false }: TaskExit): Promise<void> {
+    this.#monitorTimer?.cancel()
     const seen = await this.#containerStatus()
     const container = { ...(seen.container ?? { containerId: '', pid: 0 }), pid: 0, exitCode }
     if (exitCode === 0 && !isInterrupted) return this.#transition(TaskState.TASK_COMPLETE, { ...seen, container })
@@ -235,6 +263,7 @@ export class TaskRunner {
   }
 
   async #handleFailure(error: ShoalError): Promise<void> {
+    this.#monitorTimer?.cancel()
     const { logger } = this.modules
     // A container that was half started, or became unhealthy, must not continue beside its replacement.
     if (this.observed >= TaskState.TASK_STARTING)
@@ -244,7 +273,8 @@ export class TaskRunner {
     // As in Swarm, a task that never got as far as a start is rejected.
     const isRejected = this.observed < TaskState.TASK_STARTING || error.fields.rejected === true
     const state = isRejected ? TaskState.TASK_REJECTED : TaskState.TASK_FAILED
-    await this.#transition(state, { ...(await this.#containerStatus()), err: error.message })
+    const endReason = error.code === 'unhealthy' ? TaskEndReason.END_UNHEALTHY : TaskEndReason.END_REJECTED
+    await this.#transition(state, { ...(await this.#containerStatus()), err: error.message, endReason })
   }
 
   async #stop(): Promise<void> {
@@ -367,6 +397,7 @@ function sameForContainer(a: Task, b: Task): boolean {
       desiredState: 0,
       startAfter: null,
       replace: null,
+      monitor: null,
       spec: t.spec?.container ? { ...t.spec, container: { ...t.spec.container, pullOptions: null } } : t.spec,
     })
   return Buffer.compare(bare(a), bare(b)) === 0

@@ -1,7 +1,7 @@
 import { BlockList, isIP } from 'node:net'
-import type { Node } from '#proto'
+import type { Node, Platform } from '#proto'
 import { NodeRole } from '#proto'
-import { badSpec } from '../objects/index.js'
+import { badSpec } from './errors.js'
 
 /** A constraint, taken apart. */
 export interface Constraint {
@@ -136,4 +136,16 @@ export function checkConstraint(text: string): void {
   if (/==|!=/.test(value)) throw badSpec('constraint expected one operator from ==, !=', { constraint: text })
   if (!/^[a-z_][a-z0-9\-_.]+$/i.test(key)) throw badSpec(`key '${key}' is invalid`)
   if (!/^[a-z0-9:\-_\s.*()?+[\]\\^$|/]+$/i.test(value)) throw badSpec(`value '${value}' is invalid`)
+}
+
+/** Whether the node has one of the platforms. An empty list allows all. */
+export function matchesPlatforms(wanted: readonly Platform[], node: Node): boolean {
+  if (wanted.length === 0) return true
+  const have = node.description?.platform
+  if (!have) return false
+  return wanted.some(
+    (p) =>
+      (p.os === '' || p.os.toLowerCase() === have.os.toLowerCase()) &&
+      (p.architecture === '' || normalArch(p.architecture) === normalArch(have.architecture)),
+  )
 }

@@ -1,6 +1,6 @@
 import type { Service, UpdateConfig } from '#proto'
-import { PublishMode, UpdateFailureAction, UpdateOrder } from '#proto'
-import { NANOS_PER_MS } from '../objects/index.js'
+import { PublishMode, UpdateFailureAction, UpdateOrder, UpdateState } from '#proto'
+import { NANOS_PER_MS } from './time.js'
 
 /** How long a new task is watched, in ms, if the service has no update settings. Docker shows the same default. */
 export const DEFAULT_MONITOR_MS = 5_000
@@ -42,4 +42,9 @@ export function rulesFor(service: Service, isRollback: boolean): UpdateRules {
     (p) => p.publishMode === PublishMode.HOST && p.publishedPort !== 0,
   )
   return hasHostPort ? { ...rules, order: UpdateOrder.STOP_FIRST } : rules
+}
+
+/** How long a task that is created now has to run to be stable, in ms. */
+export function monitorMsOf(service: Service): number {
+  return rulesFor(service, service.updateStatus?.state === UpdateState.ROLLBACK_STARTED).monitorMs
 }

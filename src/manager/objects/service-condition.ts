@@ -1,0 +1,237 @@
+import {
+  NodeAvailability,
+  RestartCondition,
+  type Service,
+  type Task,
+  TaskEndReason,
+  TaskState,
+  UpdateState,
+} from '#proto'
+import type { Steps } from '../../common/index.js'
+import {
+  activityText,
+  type ConditionReason,
+  type ServiceCondition,
+  stateOfReason,
+} from '../../common/service-condition.js'
+import type { ReadView } from '../store/index.js'
+import { matchesConstraints } from './constraints.js'
+import { isDirty } from './outdated-task.js'
+import { desiredReplicas } from './replicas.js'
+import { isUpdating } from './stable-spec.js'
+import {
+  byCreation,
+  isGlobal,
+  isHalted,
+  isInvalidNode,
+  isJob,
+  isLostNode,
+  isTerminal,
+  isWanted,
+  stateOf,
+} from './task.js'
+import { endReason, errorOf, hasEndedByItself, isRunning, isStable } from './task-health.js'
+
+/** After this many failures in a row, a slot's next task is expected to fail too. */
+const CRASH_LOOP_FAILURES = 3
+const STATE_NAMES = new Map(
+  Object.entries(TaskState).map(([name, state]) => [state, name.slice('TASK_'.length).toLowerCase()]),
+)
+
+type View = Pick<ReadView, 'get' | 'list' | 'iterateTasksOfService'>
+
+export interface ConditionScope {
+  /** Judges the tasks whatever their specification, and ignores the service's update and schedule. */
+  readonly onlyTasks?: boolean
+  /** Judges only this slot: its number or, for a global service, its node's id. */
+  readonly slot?: string
+}
+
+/** Whether a service works, and if not, why. Pure. */
+export function* serviceCondition(view: View, service: Service, scope: ConditionScope = {}): Steps<ServiceCondition> {
+  const summary = new SlotSummary(view, service, scope)
+  yield* summary.read()
+  const [reason, message = ''] = judge(service, summary, scope)
+  const { desired, started, running, stable, serving, completed, stopping, lastError } = summary
+  const specVersion = service.specVersion?.index ?? 0
+  return {
+    state: stateOfReason(reason),
+    reason,
+    message,
+    specVersion,
+    desired,
+    started,
+    running,
+    stable,
+    serving,
+    completed,
+    stopping,
+    lastError,
+  }
+}
+
+function judge(service: Service, slots: SlotSummary, { onlyTasks }: ConditionScope): [ConditionReason, string?] {
+  if (service.spec?.schedule && !onlyTasks) return ['scheduled']
+  if (service.jobStatus?.imported) return ['completed']
+  if (service.halt && slots.desired === 0) return ['stopped']
+  const update = onlyTasks ? null : service.updateStatus
+  if (update?.state === UpdateState.UPDATE_PAUSED) return ['update_paused', update.message]
+  if (update?.state === UpdateState.ROLLBACK_PAUSED) return ['rollback_paused', update.message]
+  // Only an automatic rollback leaves no previous specification.
+  if (update?.state === UpdateState.ROLLBACK_COMPLETED && service.previousSpec === null)
+    return ['rolled_back', update.message]
+  if (update?.blockedReason) return [update.blockedReason as ConditionReason, update.blockedMessage]
+
+  // During an update, its own settings decide about failures.
+  const isInUpdate = update !== null && isUpdating(service)
+  if (slots.failure && !isInUpdate && !slots.isOutdated) return slots.failure
+  if (slots.blocked) return slots.blocked
+  if (slots.desired === 0 && isGlobal(service)) return ['unschedulable', 'no suitable node']
+  const activity = activityText(slots.starting)
+  if (isInUpdate || slots.isOutdated) {
+    const reason = update?.state === UpdateState.ROLLBACK_STARTED ? 'rolling_back' : 'updating'
+    return [reason, activity || 'waiting for the update delay or the monitor period']
+  }
+  if (slots.runsToCompletion && slots.completed >= slots.desired) return ['completed']
+  if (isJob(service)) return ['job_running', activity]
+  if (slots.running < slots.desired) return ['starting', activity]
+  return slots.stable < slots.desired ? ['monitoring', 'waiting for the monitor period'] : ['stable']
+}
+
+/** Counts a service's slots. `ServiceCondition` explains the counts. */
+class SlotSummary {
+  desired = 0
+  started = 0
+  running = 0
+  stable = 0
+  serving = 0
+  completed = 0
+  stopping = 0
+  lastError = ''
+  /** Whether a task of another specification still has to be replaced. */
+  isOutdated = false
+  failure: [ConditionReason, string] | null = null
+  blocked: [ConditionReason, string] | null = null
+  /** How many tasks are in each state before running. */
+  readonly starting: Record<string, number> = {}
+  readonly runsToCompletion: boolean
+
+  constructor(
+    private readonly view: View,
+    private readonly service: Service,
+    private readonly scope: ConditionScope,
+  ) {
+    const restart = service.spec?.task?.restart?.condition ?? RestartCondition.RESTART_ANY
+    this.runsToCompletion = isJob(service) || restart !== RestartCondition.RESTART_ANY
+  }
+
+  *read(): Steps {
+    const { view, service, scope } = this
+    const slots = new Map<string, Task[]>()
+    for (const task of view.iterateTasksOfService(service.id)) {
+      yield
+      const key = isGlobal(service) ? task.nodeId : String(task.slot)
+      if (!this.#isInScope(key)) continue
+      if (task.desiredState === TaskState.TASK_REMOVE) {
+        if (!isTerminal(task) && !this.#isLost(task)) this.stopping++
+      } else if ((task.jobIteration?.index ?? 0) === (service.jobStatus?.jobIteration ?? 0)) {
+        if (!slots.has(key)) slots.set(key, [])
+        slots.get(key)!.push(task)
+      }
+    }
+    if (isGlobal(service)) return yield* this.#readNodes(slots)
+    const replicas = service.spec?.mode?.replicatedJob?.totalCompletions ?? desiredReplicas(service)
+    const wanted = service.halt?.all ? 0 : Math.max(0, replicas - (service.halt?.places.length ?? 0))
+    // Without a task history, a slot can be empty for a moment. A scale-down can leave any numbers.
+    const hasSlot = (key: string): boolean => this.#isInScope(key) && (slots.size > 0 || Number(key) <= replicas)
+    this.desired = scope.slot ? Math.min(wanted, Number(hasSlot(scope.slot))) : wanted
+    this.stopping += Math.max(0, slots.size - this.desired)
+    for (const slot of slots.values()) yield this.#add(slot)
+  }
+
+  *#readNodes(slots: ReadonlyMap<string, Task[]>): Steps {
+    const { spec, jobStatus } = this.service
+    const chosen = new Set(jobStatus?.nodes?.ids)
+    for (const node of this.view.list('node')) {
+      yield
+      const slot = slots.get(node.id) ?? []
+      const getsTask =
+        this.#isInScope(node.id) &&
+        !isInvalidNode(node) &&
+        node.spec?.availability === NodeAvailability.ACTIVE &&
+        (!jobStatus || chosen.has(node.id) || slot.length > 0) &&
+        matchesConstraints(spec?.task?.placement?.constraints ?? [], node)
+      if (!getsTask && !slot.some(isWanted)) continue
+      this.desired++
+      this.#add(slot)
+    }
+  }
+
+  #add(slot: Task[]): undefined {
+    slot.sort(byCreation)
+    const live = slot.filter((t) => isWanted(t) && !isTerminal(t) && !(isRunning(t) && this.#isLost(t)))
+    if (live.some(isRunning)) this.serving++
+    this.isOutdated ||= live.some((t) => !this.#isUpToDate(t))
+    const current = live.filter((t) => this.#isCurrent(t))
+    const newest = slot.at(-1)
+    const isComplete =
+      newest && this.runsToCompletion && stateOf(newest) === TaskState.TASK_COMPLETE && this.#isCurrent(newest)
+    if (isComplete) this.completed++
+    if (isComplete || current.some(isStable)) this.stable++
+    if (isComplete || current.some((t) => stateOf(t) >= TaskState.TASK_STARTING)) this.started++
+    if (isComplete || current.some(isRunning)) this.running++
+    else if (newest) this.#explain(slot, current.at(-1))
+  }
+
+  /** Notes why a slot has no running task. `next` is the one that is meant to run. */
+  #explain(slot: readonly Task[], next: Task | undefined): void {
+    const failures = this.#failuresInRow(slot.filter((t) => t !== next))
+    const error = failures[0] ? errorOf(failures[0]) || 'its task has failed' : ''
+    this.lastError ||= error
+    const newest = slot.at(-1)!
+    const restart = newest.spec?.restart
+    const isLastAttempt =
+      (restart?.condition === RestartCondition.RESTART_NONE && !isGlobal(this.service)) ||
+      (newest === failures[0] && (restart?.condition === RestartCondition.RESTART_NONE || !!restart?.maxAttempts))
+    // A task is shut down in the same transaction that creates its replacement.
+    if (isLastAttempt && !slot.some(isWanted) && this.#isCurrent(newest))
+      this.failure = ['task_failed', error || errorOf(newest) || 'its task was stopped, and is not restarted']
+    else if (failures.length >= CRASH_LOOP_FAILURES) this.failure ??= ['crash_loop', error]
+    if (!next?.status) return
+    const { state, err } = next.status
+    const name = STATE_NAMES.get(state)!
+    this.starting[name] = (this.starting[name] ?? 0) + 1
+    if (state < TaskState.TASK_ASSIGNED && err)
+      this.blocked ??= [state === TaskState.TASK_NEW ? 'no_address' : 'unschedulable', err]
+  }
+
+  /** The latest first, back to the last task that was stable, stopped or of another specification. */
+  #failuresInRow(slot: readonly Task[]): Task[] {
+    const failures: Task[] = []
+    for (const task of slot.toReversed()) {
+      if (endReason(task) === TaskEndReason.END_HOST_DOWN) continue
+      if (!hasEndedByItself(task) || !this.#isCurrent(task)) break
+      failures.push(task)
+      if (isStable(task) && !isJob(this.service)) break
+    }
+    return failures
+  }
+
+  #isInScope(key: string): boolean {
+    return (!this.scope.slot || key === this.scope.slot) && !isHalted(this.service, key)
+  }
+
+  #isLost(task: Task): boolean {
+    return isLostNode(this.view.get('node', task.nodeId))
+  }
+
+  /** A job is not run again for a new value of a secret, so its iteration alone says which tasks count. */
+  #isUpToDate(task: Task): boolean {
+    const { service } = this
+    return this.scope.onlyTasks || isJob(service) || !isDirty(task, service, this.view.get('node', task.nodeId))
+  }
+
+  #isCurrent(task: Task): boolean {
+    return task.replace === null && this.#isUpToDate(task)
+  }
+}

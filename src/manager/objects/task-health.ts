@@ -1,0 +1,41 @@
+// Whether a task works, from what its status records (docs/internals/orchestration.md, "Task health").
+import { type Task, TaskEndReason, TaskState } from '#proto'
+import { ENFORCER_MESSAGE, isTerminal, isWanted, stateOf } from './task.js'
+
+/** Whether the task runs, and is meant to. */
+export const isRunning = (task: Task): boolean => isWanted(task) && stateOf(task) === TaskState.TASK_RUNNING
+
+/** Whether the task has run for its monitor period. It may have ended since. */
+export const isStable = (task: Task): boolean => task.status?.isStable ?? false
+
+/** Why the task has ended; END_UNSPECIFIED if it has not. */
+export function endReason(task: Task): TaskEndReason {
+  if (!isTerminal(task)) return TaskEndReason.END_UNSPECIFIED
+  const { endReason: stored, state, isInterrupted, message } = task.status!
+  if (stored !== TaskEndReason.END_UNSPECIFIED) return stored
+  // Older versions record no reason.
+  if (isInterrupted || state === TaskState.TASK_ORPHANED) return TaskEndReason.END_HOST_DOWN
+  if (state === TaskState.TASK_REJECTED)
+    return message.startsWith(ENFORCER_MESSAGE) ? TaskEndReason.END_EVICTED : TaskEndReason.END_REJECTED
+  return state === TaskState.TASK_COMPLETE || state === TaskState.TASK_FAILED
+    ? TaskEndReason.END_EXITED
+    : TaskEndReason.END_STOPPED
+}
+
+/** Whether the task exited with any status, was unhealthy or could not start. Its host and the managers had no part. */
+export function hasEndedByItself(task: Task): boolean {
+  const reason = endReason(task)
+  return (
+    reason === TaskEndReason.END_EXITED ||
+    reason === TaskEndReason.END_UNHEALTHY ||
+    reason === TaskEndReason.END_REJECTED
+  )
+}
+
+/** The same, except for an exit with status 0. */
+export const hasFailedByItself = (task: Task): boolean =>
+  hasEndedByItself(task) && stateOf(task) !== TaskState.TASK_COMPLETE
+
+/** The error of a task that has ended, for messages. */
+export const errorOf = (task: Task): string =>
+  task.status?.err || (stateOf(task) === TaskState.TASK_COMPLETE ? 'task: exited with status 0' : '')

@@ -1,0 +1,132 @@
+import { type Node, NodeState, type Service, type Task } from '#proto'
+import { type Clock, forEachInSteps, type Steps, type Timer } from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import {
+  hasFeature,
+  isDirty,
+  isManager,
+  isPaused,
+  isRunning,
+  isStable,
+  isUpdating,
+  monitorMsOf,
+  NANOS_PER_MS,
+  statusMs,
+  throwUnavailable,
+  WorkLoop,
+} from '../objects/index.js'
+import type { ReadView, Store, StoreEvent, Transaction } from '../store/contract.js'
+
+/** How long an agent's report may be overdue, in ms. It is lost if an older manager has handled it. */
+const REPORT_TIMEOUT_MS = 60_000
+const WRITES_PER_PASS = 1000
+
+/**
+ * Times the monitor period of the tasks for which no agent does: those of older nodes and leaders, and all of them while
+ * an older manager would drop the agents' reports. A new leader starts each period again.
+ */
+export class StabilityTracker {
+  readonly #loop: WorkLoop
+  /** By task id. */
+  readonly #timers = new Map<string, Timer>()
+  readonly #due = new Set<string>()
+  readonly #olderManagers = new Set<string>()
+
+  constructor(private readonly modules: { readonly store: Store; readonly clock: Clock; readonly logger: Logger }) {
+    this.#loop = new WorkLoop(() => this.#pass(), modules)
+  }
+
+  start(): void {
+    this.#loop.follow(
+      this.modules.store,
+      (view) => this.#read(view),
+      ({ events }) => {
+        for (const event of events) this.#onEvent(event)
+      },
+    )
+  }
+
+  stop(): Promise<void> {
+    for (const id of this.#timers.keys()) this.#forget(id)
+    return this.#loop.stop()
+  }
+
+  /** This also follows a failed write. Nodes could not report failures either then, so periods that are over start again. */
+  *#read(view: ReadView): Steps {
+    for (const id of this.#due) this.#forget(id)
+    for (const node of view.list('node')) this.#noteVersion(node)
+    yield* forEachInSteps(view.iterate('task'), (task) => this.#track(task))
+  }
+
+  #onEvent(event: StoreEvent): void {
+    const { store } = this.modules
+    if (event.action === 'remove') {
+      this.#forget(event.object.id)
+      this.#olderManagers.delete(event.object.id)
+    } else if (event.kind === 'task') this.#track(event.object)
+    else if (event.kind === 'node') {
+      this.#noteVersion(event.object)
+      if (isReporting(event.old) !== isReporting(event.object))
+        for (const task of store.view().tasksOfNode(event.object.id)) this.#track(task)
+    } else if (event.kind === 'service' && event.old && monitorMsOf(event.object) < monitorMsOf(event.old))
+      for (const task of store.view().iterateTasksOfService(event.object.id)) {
+        this.#forget(task.id)
+        this.#track(task)
+      }
+  }
+
+  #noteVersion(node: Node): void {
+    if (isManager(node) && !hasFeature(node, 'task-health')) this.#olderManagers.add(node.id)
+    else this.#olderManagers.delete(node.id)
+  }
+
+  #track(task: Task): void {
+    const { store, clock } = this.modules
+    const service = isRunning(task) && !isStable(task) ? store.view().get('service', task.serviceId) : null
+    const node = service && store.view().get('node', task.nodeId)
+    if (!service || !node || !isReporting(node)) this.#forget(task.id)
+    else if (!this.#timers.has(task.id)) {
+      const onDue = (): void => {
+        this.#due.add(task.id)
+        this.#loop.kick()
+      }
+      this.#timers.set(task.id, clock.after(this.#periodMs(task, service, node), onDue))
+    }
+  }
+
+  #periodMs(task: Task, service: Service, node: Node): number {
+    const serviceMs = monitorMsOf(service)
+    if (task.monitor === null) {
+      // Most tasks that are found after an upgrade have run for long.
+      const ranMs = isUpdating(service) || isPaused(service) ? 0 : this.modules.clock.now() - statusMs(task)
+      return ranMs >= serviceMs ? 0 : serviceMs
+    }
+    const taskMs = task.monitor / NANOS_PER_MS
+    // An update that shortens the period does not replace the task.
+    if (serviceMs < taskMs && !isDirty(task, service, node)) return serviceMs
+    return hasFeature(node, 'task-health') && this.#olderManagers.size === 0 ? taskMs + REPORT_TIMEOUT_MS : taskMs
+  }
+
+  #forget(taskId: string): void {
+    this.#timers.get(taskId)?.cancel()
+    this.#timers.delete(taskId)
+    this.#due.delete(taskId)
+  }
+
+  async #pass(): Promise<void> {
+    const ids = [...this.#due].slice(0, WRITES_PER_PASS)
+    if (ids.length === 0) return
+    throwUnavailable(await this.modules.store.batch(ids.map((id) => (tx) => markStable(tx, id))))
+    for (const id of ids) this.#forget(id)
+    if (this.#due.size > 0) this.#loop.continueLater()
+  }
+}
+
+/** Whether the leader would hear of a failure on the node. */
+const isReporting = (node: Node | null): boolean =>
+  node?.status?.state === NodeState.NODE_READY && !node.status.unresponsive
+
+function markStable(tx: Transaction, id: string): void {
+  const task = tx.get('task', id)
+  if (task && isRunning(task)) tx.update('task', { ...task, status: { ...task.status!, isStable: true } })
+}
