@@ -25,7 +25,13 @@ const SINCE_0_2_0: readonly string[] = [
   'backup-retention',
 ]
 
-const SINCE_0_3_0: readonly string[] = ['task-health', 'stable-releases', 'deployments', 'cluster-time']
+const SINCE_0_3_0: readonly string[] = [
+  'task-health',
+  'stable-releases',
+  'deployments',
+  'cluster-time',
+  'halt-until-update',
+]
 
 /** The features by the release that added them, the oldest first. */
 const RELEASES: readonly (readonly [string, readonly string[]])[] = [

@@ -24,6 +24,7 @@ export { autoscalePolicy, desiredReplicas, lookUp, NO_LEADER, stackOf, volumeJob
 export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'
 export { diskProblems, missingAddressProblem } from './problems/index.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
+export { checkPlannedTasks } from './scheduler/index.js'
 export { isGrantedTo, isRestricted, type PlannedStack, requireAdmin } from './stack-policy/index.js'
 export * from './store/index.js'
 export { type ClusterVolume, listVolumes } from './volumes/index.js'

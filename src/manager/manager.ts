@@ -666,6 +666,7 @@ class SwarmManager implements Manager {
         // An older leader would ignore these fields, and run the service.
         if (r.dryRun || r.stopped || r.completed)
           requireManagers(this.#store.view(), 'service-import', 'the import of a service')
+        if (r.untilUpdate) requireManagers(this.#store.view(), 'halt-until-update', 'the import of an ended service')
         return at().create(checked(r), caller)
       },
       update: async (r, caller) => at().update(checked(r), caller),

@@ -220,6 +220,7 @@ const FOR_ADMINS: readonly string[] = [
   'DELETE /shoal/registries',
   'GET /shoal/registries',
   'POST /shoal/registries',
+  'POST /shoal/services/check-placement',
   'POST /shoal/services/create',
   'POST /shoal/stacks/:name/grants',
   'GET /shoal/swarm/maintenance',

@@ -24,6 +24,7 @@ const NOT_AUDITED = new Set([
   'POST /exec/:id/resize',
   'POST /shoal/access/bind',
   'POST /shoal/containers/check',
+  'POST /shoal/services/check-placement',
   'POST /shoal/images/recognise',
   'POST /shoal/networks/examine',
   'POST /shoal/stacks/:name/check',

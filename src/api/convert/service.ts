@@ -188,7 +188,9 @@ export function serviceJson(
           },
         }
       : {}),
-    ...(s.halt ? { Halt: { All: s.halt.all, Places: s.halt.places } } : {}),
+    ...(s.halt
+      ? { Halt: { All: s.halt.all, Places: s.halt.places, ...(s.halt.untilUpdate && { UntilUpdate: true }) } }
+      : {}),
     ...(s.jobStatus
       ? {
           JobStatus: {

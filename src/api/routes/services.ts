@@ -2,6 +2,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { AnySpec, CreateRequest, ObjectKind, type Service } from '#proto'
 import { forbidden, invalid, isKind } from '../../common/index.js'
 import { generateName } from '../../engine/index.js'
+import { checkPlannedTasks } from '../../manager/index.js'
 import { object, unknownFields } from '../body.js'
 import { idOf, toListFilters, update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
@@ -93,12 +94,33 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
         spec: AnySpec.create({ service: withLabelSettings(serviceSpecFrom(body, auth(request)), null) }),
         dryRun: bool(q, 'dryRun'),
         stopped: bool(q, 'stopped'),
+        untilUpdate: bool(q, 'untilUpdate'),
         completed: bool(q, 'completed'),
       }),
       request.caller,
     )
     reply.code(made.object ? 201 : 200)
     return { ID: made.object ? idOf(made.object) : '', Warnings: warnings(made.warnings, body) }
+  })
+
+  app.post('/shoal/services/check-placement', async (request) => {
+    const { Services } = object<{ Services?: ({ Spec?: ServiceSpecJson; NodeIDs?: string[] } | null)[] }>(
+      request.body,
+      { Services: [{ Spec: SERVICE_BODY, NodeIDs: 'string[]' }] },
+      'placement',
+    )
+    const planned = (Services ?? []).map((given) => {
+      if (!given?.Spec) throw invalid('badBody', 'placement.Services: each needs a Spec')
+      return { spec: withLabelSettings(serviceSpecFrom(given.Spec, auth(request)), null), nodeIds: given.NodeIDs ?? [] }
+    })
+    const list = async (kind: ObjectKind) => (await control().list({ kind, filters: [] })).objects
+    const cluster = {
+      nodes: (await list(ObjectKind.KIND_NODE)).map((o) => o.node!),
+      services: (await list(ObjectKind.KIND_SERVICE)).map((o) => o.service!),
+      tasks: (await list(ObjectKind.KIND_TASK)).map((o) => o.task!),
+    }
+    const refused = checkPlannedTasks(cluster, planned)
+    return { Refused: refused.map((r) => ({ Service: r.service, NodeID: r.nodeId, Reason: r.reason })) }
   })
 
   app.post<P>('/services/:id/update', async (request) => {

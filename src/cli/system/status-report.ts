@@ -49,6 +49,6 @@ export interface ServiceState {
     readonly CompletedTasks?: number
   }
   readonly UpdateStatus?: { readonly State: string }
-  readonly Halt?: { readonly All: boolean; readonly Places: readonly string[] }
+  readonly Halt?: { readonly All: boolean; readonly Places: readonly string[]; readonly UntilUpdate?: boolean }
   readonly JobStatus?: { readonly NextExecution?: string }
 }

@@ -84,7 +84,7 @@ function problemText({ Subject, Cause, Since, Remedy, Log }: ReportedProblem, no
 /** The column STATE; "" if all tasks run. */
 function serviceState(service: ServiceState, problems: readonly ReportedProblem[]): string {
   const { Halt, UpdateStatus, ServiceStatus } = service
-  if (Halt?.All) return 'stopped'
+  if (Halt?.All) return Halt.UntilUpdate ? 'stopped until its next update' : 'stopped'
   if (Halt?.Places.length) return `stopped: ${Halt.Places.join(', ')}`
   if (isJob(service)) return jobState(service)
   const update = UPDATE_STATES[UpdateStatus?.State ?? '']

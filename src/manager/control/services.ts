@@ -40,11 +40,12 @@ import {
   requireManagers,
   splitVersion,
 } from '../objects/index.js'
-import { beginRun, missingDependencies, newIteration } from '../orchestrator/index.js'
+import { beginRun, isDirty, missingDependencies, newIteration } from '../orchestrator/index.js'
 import { registryOf } from '../registries/index.js'
 import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'
 import { withAuthor } from '../stacks/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
+import { sampleTask } from '../volumes/uses.js'
 import { checkAlternativeSyntax } from './alternative-syntax.js'
 import { checkManagerPorts } from './manager-ports.js'
 import { presentIngress } from './networks.js'
@@ -53,7 +54,7 @@ import { applyServiceAction } from './service-actions.js'
 import { checkServiceLimits } from './service-limits.js'
 import { checkServiceSpec } from './validate-service.js'
 
-type CreateOptions = Partial<Pick<CreateRequest, 'dryRun' | 'stopped' | 'completed' | 'replaces'>>
+type CreateOptions = Partial<Pick<CreateRequest, 'dryRun' | 'stopped' | 'untilUpdate' | 'completed' | 'replaces'>>
 
 /**
  * Creates, changes and removes services. It decides what an update means for the specification that is kept for a
@@ -91,6 +92,7 @@ export class ServiceControl {
   ): string[] {
     checkServiceSpec(given, null, this.clock.now())
     if (options.completed && !isJob(given.mode)) throw badSpec('only a job can be created as completed')
+    if (options.untilUpdate && !options.stopped) throw badSpec('untilUpdate needs stopped')
     const spec = resolveNetworks(tx, preserveExtensions(given, null), null)
     authorizeSpec(tx, caller, { kind: 'service', spec })
     checkServiceLimits(tx, spec, null)
@@ -101,7 +103,7 @@ export class ServiceControl {
       author: caller?.user ?? '',
       specVersion: Version.create(),
       jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, this.clock.now(), options.completed === true) : null,
-      halt: options.stopped ? Halt.create({ all: true }) : null,
+      halt: options.stopped ? Halt.create({ all: true, untilUpdate: options.untilUpdate ?? false }) : null,
     })
     const admitted = this.#admit(tx, { old: null, next, isRollback: false, nowMs: this.clock.now() })
     if (!options.dryRun) tx.create('service', admitted.service)
@@ -199,6 +201,7 @@ export class ServiceControl {
       // This is not the version that the write will get. It only has to differ from the one before.
       specVersion: Version.create({ index: service.meta?.version?.index ?? 0 }),
       updateStatus: statusAfterUpdate(service, spec, this.clock.now()),
+      halt: service.halt?.untilUpdate && runsAgain(service, spec) ? null : service.halt,
       jobStatus: nextIteration(tx, service, spec, this.clock.now()),
     }
   }
@@ -249,6 +252,12 @@ function warningsFor(given: ServiceSpec | null, stored: Service | null): string[
       : []),
     ...(stored?.halt?.all ? [`service ${name} is stopped: its tasks start with: shoal service start ${name}`] : []),
   ]
+}
+
+/** Whether the update gives new tasks to a service whose tasks have ended. */
+function runsAgain(service: Service, spec: ServiceSpec): boolean {
+  if (isJob(spec.mode) || !equal(spec.mode, service.spec!.mode)) return true
+  return isDirty(sampleTask(service), { ...service, spec }, null)
 }
 
 /** A job runs as soon as it is made, unless it has a schedule or has completed in another cluster. */

@@ -329,7 +329,8 @@ function remarksOf(service: Service): string[] {
   const update = service.updateStatus
   const { spec } = service
   return [
-    ...(service.halt?.all ? ['stopped by hand, until it is started again'] : []),
+    ...(service.halt?.untilUpdate ? ['its tasks had ended before its import, and its next update runs them'] : []),
+    ...(service.halt?.all && !service.halt.untilUpdate ? ['stopped by hand, until it is started again'] : []),
     ...(spec?.mode?.replicated && desiredReplicas(service) === 0 ? ['0 replicas are asked for'] : []),
     ...(spec?.schedule && service.jobStatus?.next
       ? [

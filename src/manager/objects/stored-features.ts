@@ -18,6 +18,11 @@ interface StoredFeature {
  */
 const STORED_FEATURES: readonly StoredFeature[] = [
   { feature: 'users', what: "the cluster's users", isInUse: (view) => Boolean(view.cluster()?.access) },
+  {
+    feature: 'halt-until-update',
+    what: 'the state of imported services that have not run yet',
+    isInUse: (view) => view.list('service').some((service) => service.halt?.untilUpdate),
+  },
   { feature: 'stack-policy', what: 'the grants of stacks', isInUse: (view) => view.list('stackAllowlist').length > 0 },
   {
     feature: 'maintenance',

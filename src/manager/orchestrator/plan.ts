@@ -45,7 +45,7 @@ export function* planService(input: {
   }
   if (mode?.replicated) {
     yield* planRestarts(draft)
-    yield* planUpdate(draft, yield* planReplicas(draft), input.memory)
+    yield* planUpdate(draft, yield* planReplicas(draft, view), input.memory)
   } else if (mode?.global) yield* planUpdate(draft, yield* planGlobal(draft, view.list('node')), input.memory)
   else if (mode?.replicatedJob || mode?.globalJob) {
     const nodes = view.list('node')

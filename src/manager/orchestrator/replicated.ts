@@ -2,10 +2,10 @@ import type { Task } from '#proto'
 import { TaskState } from '#proto'
 import { forEachInSteps, mapInSteps, type Steps } from '../../common/index.js'
 import { desiredReplicas, isWanted, REPLICAS_MAX, stateOf } from '../objects/index.js'
-import { preferenceValue } from '../placement/index.js'
+import { importedSlots, preferenceValue } from '../placement/index.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { restartsExhausted } from './restart.js'
-import { currentTasks, NEW_SLOTS_PER_PLAN, type ServiceDraft } from './service-draft.js'
+import { currentTasks, NEW_SLOTS_PER_PLAN, type PlanView, type ServiceDraft } from './service-draft.js'
 
 interface Slot {
   readonly key: string
@@ -17,7 +17,7 @@ interface Slot {
  * go first, then those in the fullest zones and nodes; with a volume for each slot, the highest go first.
  * Returns the slots that stay, in order of their number.
  */
-export function* planReplicas(draft: ServiceDraft): Steps<readonly string[]> {
+export function* planReplicas(draft: ServiceDraft, view: PlanView): Steps<readonly string[]> {
   const replicas = desiredReplicas(draft.service)
   const isUsedUp = restartsExhausted(draft)
   const occupiedSlots: Slot[] = []
@@ -46,9 +46,10 @@ export function* planReplicas(draft: ServiceDraft): Steps<readonly string[]> {
   // Earlier versions accepted services above the limit. They keep their tasks, and do not grow.
   const target = Math.min(replicas, REPLICAS_MAX)
   const fresh: string[] = []
-  for (let number = 1; taken.size < target && fresh.length < NEW_SLOTS_PER_PLAN; number++) {
+  const numbers = slotNumbers(draft, view)
+  while (taken.size < target && fresh.length < NEW_SLOTS_PER_PLAN) {
     yield
-    const key = String(number)
+    const key = String(numbers.next().value)
     if (taken.has(key)) continue
     taken.add(key)
     fresh.push(key)
@@ -63,6 +64,12 @@ export function* planReplicas(draft: ServiceDraft): Steps<readonly string[]> {
     .filter((key) => !halted.has(key))
     .concat(fresh)
     .sort((a, b) => Number(a) - Number(b))
+}
+
+/** Docker's slots may have gaps, and an imported service keeps their numbers. */
+function* slotNumbers(draft: ServiceDraft, view: PlanView): Generator<number, never> {
+  yield* importedSlots(view.list('node'), draft.service.spec?.annotations?.name ?? '').keys()
+  for (let number = 1; ; number++) yield number
 }
 
 function removeSlot(draft: ServiceDraft, key: string): void {

@@ -1,5 +1,6 @@
 export { matchesConstraints, parseConstraint } from '../objects/index.js'
 export { FILTERS } from './filters.js'
+export { importedSlots } from './imported-slots.js'
 export { hostPortsOf, NodeInfo, ServiceCounts } from './node-info.js'
 export { placeGroup, preferenceValue } from './placement.js'
 export { checkPlacement, placementWarnings, requirePlacementManagers } from './placement-checks.js'

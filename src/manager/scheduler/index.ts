@@ -1,1 +1,2 @@
+export { checkPlannedTasks } from './imported-tasks.js'
 export { Scheduler } from './scheduler.js'

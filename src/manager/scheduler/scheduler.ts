@@ -23,6 +23,7 @@ import { claimGeneric, fits, reservationsOf } from '../placement/resources.js'
 import type { Commit, ReadView, Store, StoreEvent, Transaction } from '../store/contract.js'
 import { type VolumeAssignment, VolumePlacement } from '../volumes/placement.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
+import { importedPlacement } from './imported-tasks.js'
 import { chooseNode } from './volume-constraints.js'
 
 /**
@@ -226,12 +227,14 @@ export class Scheduler {
       // Tasks whose volumes restrict them are placed one by one, and first, so that the others spread around them. So are
       // successors, each as if its predecessor had stopped.
       const tasks: Task[] = []
+      const chooseImported = importedPlacement(batch.tasks[0], volumes, state)
       for (const task of batch.tasks) {
         const constraint = volumes.constraintOf(task)
         const isSuccessor = this.#successors.get(task.predecessorId) === task.id
         const predecessor = isSuccessor ? state.view.get('task', task.predecessorId) : null
         if (predecessor !== null) this.#nodes.get(predecessor.nodeId)?.forget(predecessor.id)
-        const choice = constraint.kind === 'none' && predecessor === null ? null : chooseNode(task, constraint, state)
+        const isFree = constraint.kind === 'none' && predecessor === null
+        const choice = chooseImported?.(task) ?? (isFree ? null : chooseNode(task, constraint, state))
         if (choice === null) tasks.push(task)
         else if (choice.node === null) leavePending(task, choice.reason)
         else place(task, choice.node)

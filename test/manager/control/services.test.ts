@@ -61,6 +61,19 @@ const mount = (m: Partial<Mount>): ServiceSpec =>
 const secretRef = (id: string, name: string, target = name): SecretReference =>
   SecretReference.create({ secretId: id, secretName: name, target: FileTarget.create({ name: target }) })
 
+test('a service that is stopped until an update starts with one that changes its tasks or replicas', async (t) => {
+  const staysStopped = async (next: ServiceSpec, untilUpdate = true): Promise<boolean> => {
+    const lab = await ControlLab.create()
+    const made = await lab.control.create({ spec: { ...NOTHING, service: spec() }, stopped: true, untilUpdate })
+    await lab.update(KIND, made.object!.service!.id, { service: next })
+    return (await lab.get(KIND, 'web')).service!.halt !== null
+  }
+  t.false(await staysStopped(task({ forceUpdate: 1 })))
+  t.false(await staysStopped(spec({ mode: ServiceMode.create({ replicated: ReplicatedMode.create() }) })))
+  t.true(await staysStopped(spec()))
+  t.true(await staysStopped(task({ forceUpdate: 1 }), false))
+})
+
 /** Specs that are refused, and what Docker says to each. */
 const REFUSED: readonly [string, ServiceSpec, string | RegExp][] = [
   ['no name', spec({ annotations: named('') }), 'meta: name must be provided'],
