@@ -21,6 +21,8 @@ export interface ClusterNetworkProvider {
   get(id: string): NetworkRecord | null
   /** Adds the names of the network's services and endpoints to the table. */
   names(networkId: string, into: NameTableBuilder): void
+  /** Names that only the container at this address has for others, from its name to theirs. */
+  aliases(networkId: string, address: string): Readonly<Record<string, string>>
   services(networkId: string): ServiceList
   /** The hidden gateway bridge that gives containers on cluster networks external connectivity. Created on demand. */
   egress(): Promise<NetworkRecord>

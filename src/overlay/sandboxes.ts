@@ -348,6 +348,7 @@ export class Sandboxes {
     this.#discovery.invalidate(networkId, only)
     const on = [...this.#live.values()].filter((s) => s.attachments.some((a) => a.record.networkId === networkId))
     if (on.length === 0) return
+    for (const s of on) this.#discovery.updateAliases(s)
     // One broken container must not block the update of the others.
     const balanced = Promise.allSettled(
       on.map(async (s) => {

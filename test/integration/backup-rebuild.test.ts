@@ -74,6 +74,12 @@ test('the target alone brings back a service with its images, and it serves only
   const rebuild = succeeds(m2, ['backup', 'rebuild', '--advertise-addr', m2.address, '--key-file', '-', target], key)
   await Promise.race([rebuild, inTask(m2, 'app_web', 'grep empty /data/page')])
   t.is(await visit(m2), '')
+  for (const name of ['web', 'app_web', 'tasks.web'])
+    t.is(
+      await inTask(m2, 'app_web', `wget -Y off -qO- http://${name}/page`),
+      'empty',
+      'a restore command reaches its task',
+    )
   t.is(await inTask(m2, 'app_web', 'touch /go; cat /version'), '2')
   t.notRegex(await rebuild, /WARNING/)
   t.is(await until('the page is served', 60, () => visit(m2)), 'saved')

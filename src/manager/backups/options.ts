@@ -64,3 +64,5 @@ export const RESULT_BYTES_MAX = 64 * 1024
 export const RESULT_TEXT_LENGTH_MAX = 2_000
 /** After this long, in ms, restic itself takes a lock for stale. */
 export const LOCK_EXPIRY_MS = 30 * 60_000
+/** A restore whose command has not finished after this long is a problem, since its service gets no traffic. In ms. */
+export const SLOW_LOAD_MS = 2 * 60_000

@@ -4,7 +4,7 @@ import { millis } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
 import { isPartlyLoaded } from './failed-restores.js'
 import { activeRun, shortId, volumeOfJob } from './jobs.js'
-import { FAILURE_SHOWN_MS, OVERDUE_MS } from './options.js'
+import { FAILURE_SHOWN_MS, OVERDUE_MS, SLOW_LOAD_MS } from './options.js'
 import { shrinkageRemedy, shrinkageText } from './shrinkage.js'
 import { VolumeCatalog } from './volume-catalog.js'
 
@@ -61,6 +61,12 @@ function problemOf(job: BackupJob, nowMs: number): Problem | null {
       ...{ kind: 'restore_waiting', subject, sinceMs: millis(active.started) },
       cause: 'is not restored yet: no node meets the placement of its services',
       remedy: `join or label a node, or choose one: shoal volume restore --force --node NODE ${volume}`,
+    }
+  if (active?.restore?.isEmptied && nowMs - millis(active.started) > SLOW_LOAD_MS)
+    return {
+      ...{ kind: 'restore_waiting', subject, sinceMs: millis(active.started) },
+      cause: 'is not restored yet: its tasks get no traffic until the restore command has finished',
+      remedy: `wait, or if the command hangs: shoal backup cancel ${volume}`,
     }
   if (isPartlyLoaded(job) && !active?.restore) {
     const restore = job.runs.findLast((run) => run.restore)

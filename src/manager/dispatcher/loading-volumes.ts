@@ -1,7 +1,7 @@
 import type { BackupJob, Task } from '#proto'
 import { unloadedCopyIds } from '../backups/unloaded-copies.js'
 
-/** Tracks the tasks that mount a volume whose dump is not loaded. They get no traffic. */
+/** Tracks the tasks that mount a volume whose dump is not loaded. They get traffic only from each other. */
 export class LoadingVolumes {
   /** By backup job. */
   readonly #copyIds = new Map<string, readonly string[]>()
@@ -9,8 +9,14 @@ export class LoadingVolumes {
   readonly #tasks = new Map<string, Task>()
 
   isLoading(task: Task): boolean {
-    if (task.volumes.length === 0) return false
-    return [...this.#copyIds.values()].some((copyIds) => mountsAny(task, copyIds))
+    return this.copyIdOf(task) !== ''
+  }
+
+  /** The unloaded copy that the task mounts; "" if there is none. */
+  copyIdOf(task: Task): string {
+    return (
+      task.volumes.find(({ copyId }) => [...this.#copyIds.values()].some((ids) => ids.includes(copyId)))?.copyId ?? ''
+    )
   }
 
   /** `task`: null if it has ended. */

@@ -55,6 +55,7 @@ function endpointsOf(
   nodes: Descriptions,
   availability: Availability,
   targetPorts: Record<string, number> = {},
+  loadingCopyId = '',
 ): Map<string, NetworkEndpoint> {
   const found = new Map<string, NetworkEndpoint>()
   if (!hasEndpoints(task) || availability === 'removed') return found
@@ -79,7 +80,7 @@ function endpointsOf(
         ready: availability === 'ready',
         targetPorts: n.network.spec?.ingress ? targetPorts : {},
         // The ingress and gateway networks have no DNS names, and their updates go to many nodes.
-        ...(n.network.spec?.ingress || n.network.spec?.gateway ? {} : { hostNames, stack }),
+        ...(n.network.spec?.ingress || n.network.spec?.gateway ? {} : { hostNames, stack, loadingCopyId }),
       }),
     )
   }
@@ -311,7 +312,8 @@ export class NetworkState {
   #endpoints(old: Task | null, now: Task | null): void {
     const before = endpointsOf(old, this.#nodes, 'notReady')
     const availability = now ? this.#availability.availabilityOf(now.id) : 'removed'
-    const after = endpointsOf(now, this.#nodes, availability, now ? this.#targetPorts.of(now) : {})
+    const loadingCopyId = now && isWanted(now) ? this.#loading.copyIdOf(now) : ''
+    const after = endpointsOf(now, this.#nodes, availability, now ? this.#targetPorts.of(now) : {}, loadingCopyId)
     for (const [networkId, endpoint] of after) {
       const was = this.#networks.get(networkId)?.endpoints.get(endpoint.id)
       if (was && sameEndpoint(was, endpoint)) continue
@@ -351,6 +353,7 @@ const sameEndpoint = (a: NetworkEndpoint, b: NetworkEndpoint): boolean =>
   a.name === b.name &&
   a.serviceId === b.serviceId &&
   a.stack === b.stack &&
+  a.loadingCopyId === b.loadingCopyId &&
   equal(a.targetPorts, b.targetPorts) &&
   a.hostNames.join('\0') === b.hostNames.join('\0') &&
   a.aliases.join('\0') === b.aliases.join('\0')

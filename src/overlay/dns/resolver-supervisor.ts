@@ -104,6 +104,11 @@ export class ResolverSupervisor {
     else this.#sandboxes.set(id, { netns, box, line, sentLine: this.#orphans.delete(id) ? '' : null })
   }
 
+  setMemberships(id: string, memberships: SandboxDnsConfig['memberships']): void {
+    const entry = this.#sandboxes.get(id)
+    if (entry) this.set(id, entry.netns, { ...entry.box, memberships })
+  }
+
   /** When `flush` has resolved, the namespace has no sockets any more. */
   drop(id: string): void {
     if (this.#sandboxes.get(id)?.sentLine != null) this.#orphans.add(id)

@@ -185,11 +185,23 @@ export class Discovery {
     if (this.#models.size >= MAX_MODELS) this.#models.clear()
   }
 
+  /** To be called when one of the container's networks has changed. The resolver gets them with the next `flush`. */
+  updateAliases(s: SandboxState): void {
+    this.#resolver.setMemberships(s.spec.id, this.#memberships(s))
+  }
+
+  #memberships(s: SandboxState): SandboxDnsConfig['memberships'] {
+    return s.attachments
+      .filter((a) => !a.hidden)
+      .map(({ record: { networkId, ipv4Address, ipv6Address }, links }) => ({
+        network: networkId,
+        aliases: { ...this.deps.cluster.aliases(networkId, ipv4Address || ipv6Address), ...links },
+      }))
+  }
+
   #dnsConfig(s: SandboxState): SandboxDnsConfig {
     return {
-      memberships: s.attachments
-        .filter((a) => !a.hidden)
-        .map(({ record, links }) => ({ network: record.networkId, aliases: links ?? {} })),
+      memberships: this.#memberships(s),
       stack: s.spec.stack,
       servers: this.#upstreams(s),
     }

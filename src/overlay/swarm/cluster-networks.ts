@@ -33,6 +33,7 @@ import {
   endpointsAt,
   isEncrypted,
   isNodeLocal,
+  loadingAliases,
   localSpecOf,
   type NetworkState,
   recordOf,
@@ -208,6 +209,11 @@ export class ClusterNetworks implements ClusterNetworkProvider {
   names(networkId: string, into: NameTableBuilder): void {
     const e = this.#entries.get(networkId)
     if (e && !e.record.ingress) addNames(e.state, into)
+  }
+
+  aliases(networkId: string, address: string): Readonly<Record<string, string>> {
+    const e = this.#entries.get(networkId)
+    return e ? loadingAliases(e.state, address) : {}
   }
 
   services(networkId: string): ServiceList {

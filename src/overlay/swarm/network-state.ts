@@ -248,7 +248,23 @@ function addEndpointNames(s: NetworkState, into: NameTableBuilder): void {
     if (e.name !== '') for (const a of addressesOf(e)) into.reverse(a, e.name)
   }
   const ofReady = into.defined()
-  for (const e of endpoints) if (!e.ready) add(e, hostNames(e), ofReady)
+  for (const e of endpoints) if (!e.ready) add(e, e.loadingCopyId ? [e.name, ...hostNames(e)] : hostNames(e), ofReady)
+}
+
+/**
+ * The names that only the task at this address has for others. While a dump is loaded, the tasks that mount its volume
+ * are not ready, but the restore command has to reach them by their services' names.
+ */
+export function loadingAliases(s: NetworkState, address: string): Record<string, string> {
+  const own = endpointsAt(s, new Set([address])).find((e) => e.loadingCopyId)
+  if (!own) return {}
+  const loading = Object.values(s.endpoints).filter((e) => e.loadingCopyId === own.loadingCopyId)
+  // Among the replicas of its own service, the task itself counts.
+  const entries = [...loading, own].flatMap((e) => {
+    const service = s.services[e.serviceId]
+    return lower(service ? serviceNames({ ...service, stack: '' }) : []).map((name) => [name, e.name.toLowerCase()])
+  })
+  return Object.fromEntries(entries)
 }
 
 /** Docker's option for encryption. Its value does not matter. */

@@ -10,6 +10,7 @@ import {
   advance,
   applyUpdate,
   balancedServices,
+  loadingAliases,
   type NetworkState,
   recordOf,
 } from '../../../src/overlay/swarm/network-state.js'
@@ -202,4 +203,20 @@ test('the mesh routes remote tasks by the gateway of their node', (t) => {
     { service: 'web', protocol: 'tcp', publishedPort: 8080, targetPort: 80, backends: ['10.0.0.2', '10.0.0.3'] },
   ])
   t.like(recordOf(s), { scope: 'swarm', ingress: true, driver: 'overlay', name: 'ov1' })
+})
+
+test("only the tasks that mount a loading volume reach each other by their services' names", (t) => {
+  const loading = (serviceId: string, loadingCopyId: string) => ({ ready: false, serviceId, loadingCopyId })
+  const endpoints = [
+    at('db.1', 'n1', '10.0.1.2', loading('db', 'one')),
+    at('db.2', 'n1', '10.0.1.3', loading('db', 'two')),
+    at('tool.1', 'n1', '10.0.1.4', loading('tool', 'one')),
+    at('web.1', 'n1', '10.0.1.5'),
+  ]
+  const s = state(null, fullUpdate(net, 1, { endpoints, services: [service('db', '10.0.1.9')] }))
+  t.deepEqual(
+    endpoints.map((e) => loadingAliases(s, e.address).db),
+    ['db.1', 'db.2', 'db.1', undefined],
+  )
+  t.like(balancedServices(s), [{ backends: [] }])
 })
