@@ -7,6 +7,7 @@ import {
   checkOtherClusters,
   chooseSnapshot,
   imageRepository,
+  misdatedWarnings,
   parseCredentials,
   parseKey,
   parseTargetUrl,
@@ -224,7 +225,8 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
         ...{ nowMs: clock.now(), newId: newObjectId },
         imageKeys: snapshot.images,
       })
-      for (const text of checkOtherClusters(all, snapshot, { atMs: at, hasServices: plan.hasServices }))
+      const others = checkOtherClusters(all, snapshot, { atMs: at, hasServices: plan.hasServices })
+      for (const text of [...others, ...misdatedWarnings(snapshot, clock.now())])
         onProgress({ status: `WARNING: ${text}` })
       const images = await rebuildImages(backend, imageRepository(access), plan.images, { onProgress, signal })
       const nodeId = await m.cluster.restore({

@@ -6,6 +6,7 @@ import {
   BackupOperation,
   type BackupRepository,
   type BackupResult,
+  type BackupSnapshot,
   type BackupStatus,
   Backups,
   BackupTarget,
@@ -23,12 +24,13 @@ import { conflict, invalid, Limiter, newObjectId, notFound, ShoalError, unavaila
 import { printable } from '../../common/printable.js'
 import type { Loop } from '../feature/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { lookUp, requireManagers } from '../objects/index.js'
+import { lookUp, requireManagers, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { BackupCoordinator, type CoordinatorModules } from './coordinator.js'
-import { backupId, chooseSnapshot, hasId, volumeOfJob } from './jobs.js'
+import { backupId, chooseSnapshot, hasId, jobOf, stateJobId, volumeOfJob } from './jobs.js'
 import { callNode } from './node-client.js'
 import { LISTINGS_MAX, RECONNECT_DELAY_MS, RESTIC_CALL_MS, STATE_WAIT_MS, TARGETS_MAX } from './options.js'
+import { inJobOrder } from './order.js'
 import {
   acknowledgeShrinkage,
   cancelRun,
@@ -224,7 +226,7 @@ export class BackupService {
     for (const name of newName === '' ? [volume] : [volume, newName]) checkVolumeName(name)
     if (atMs !== 0 && id !== '') throw invalid('conflictingOptions', 'give either a time or a snapshot')
     const target = sourceTarget(store.view(), volume, request.target)
-    const { snapshots } = await this.#callSelf(volumeRepository(accessOf(store.view(), target), volume), { list: {} })
+    const snapshots = await this.#backups(target, volume)
     const view = store.view()
     const nodeId = request.node === '' ? '' : lookUp(view, 'node', request.node).id
     const candidates = id === '' ? new VolumeCatalog(view).ownBackups(volume, snapshots, nodeId) : snapshots
@@ -278,34 +280,44 @@ export class BackupService {
     const first = findTarget(view, target)
     const targets = target === '' ? targetsOf(view) : [first]
     const listings = await Promise.all(
-      targets.map(async (t) => (volume === '' ? this.#listTarget(view, t) : [await this.#listing(view, t, volume)])),
+      targets.map(async (t) => (volume === '' ? this.#listTarget(view, t) : [await this.#listing(t, volume)])),
     )
     return { listings: listings.flat() }
   }
 
   /** The snapshots of the swarm's state name the volumes, also those of another cluster. */
   async #listTarget(view: ReadView, target: BackupTarget): Promise<BackupListing[]> {
-    const state = await this.#listing(view, target, '')
+    const state = await this.#listing(target, '')
     if (state.error !== '') return [state]
     const own = view.list('backupJob').filter((job) => job.lastBackup?.target === target.id)
     const volumes = new Set([
       ...state.snapshots.flatMap((s) => s.volumes),
       ...own.flatMap((job) => volumeOfJob(job.id) ?? []),
     ])
-    return [...(await Promise.all([...volumes].sort().map((volume) => this.#listing(view, target, volume)))), state]
+    return [...(await Promise.all([...volumes].sort().map((volume) => this.#listing(target, volume)))), state]
   }
 
-  async #listing(view: ReadView, target: BackupTarget, volume: string): Promise<BackupListing> {
+  async #listing(target: BackupTarget, volume: string): Promise<BackupListing> {
     const listing = BackupListing.create({ volume, target: target.id })
     try {
       if (volume !== '') checkVolumeName(volume)
-      const access = accessOf(view, target)
-      const repository = volume === '' ? stateRepository(access, '') : volumeRepository(access, volume)
-      const { snapshots } = await this.#listings.run(() => this.#callSelf(repository, { list: {} }))
-      return { ...listing, snapshots }
+      return { ...listing, snapshots: await this.#listings.run(() => this.#backups(target, volume)) }
     } catch (e) {
       return { ...listing, error: ShoalError.from(e).message }
     }
+  }
+
+  /** Oldest first. `volume`: "" for the swarm's state. */
+  async #backups(target: BackupTarget, volume: string): Promise<BackupSnapshot[]> {
+    const { store, clock } = this.modules
+    const access = accessOf(store.view(), target)
+    const repository = volume === '' ? stateRepository(access, '') : volumeRepository(access, volume)
+    const { snapshots } = await this.#callSelf(repository, { list: {} })
+    return inJobOrder(
+      snapshots,
+      jobOf(store.view(), volume === '' ? stateJobId(target.id) : volumeJobId(volume)),
+      clock.now(),
+    )
   }
 
   /** Runs restic on the leader's node. Errors name it, since the user may have asked another manager. */

@@ -1,4 +1,5 @@
 import { type BackupJob, type BackupRun, type BackupSnapshot, JobResult } from '#proto'
+import { sequenceOf } from '../../common/backup-sequence.js'
 import { copyKey, partlyLoadedCopyId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { findVolume, saveVolume } from '../volumes/homes.js'
@@ -51,7 +52,9 @@ export function afterRestore(tx: Transaction, name: string, job: BackupJob, nowM
 
 /** Whether the backup is the one that has shrunk, or a later one. */
 export const isShrunken = ({ shrinkage }: BackupJob, backup: BackupSnapshot | null): boolean =>
-  shrinkage !== null && backup !== null && backup.timeMs >= shrinkage.timeMs
+  shrinkage !== null &&
+  backup !== null &&
+  sequenceOf(backup) >= Math.max(shrinkage.timeMs, sequenceOf(shrinkage.previous) + 1)
 
 /** A partly loaded copy stays so when it is moved. Other data, as after `volume adopt`, is backed up again. */
 export function followPartialLoad(view: ReadView, name: string, job: BackupJob): BackupJob {

@@ -146,10 +146,13 @@ export function chooseSnapshot(
       throw notFound('noBackup', `there is no backup ${printable(id, 80)} of ${what}: see "shoal backup ls"`)
     return found[0]
   }
-  const chosen = all.findLast((s) => isMadeUpTo(s, atMs))
+  if (atMs === 0) return all.at(-1)!
+  // A time refers to the times that are listed, even if a clock was wrong.
+  const byTime = all.toSorted((a, b) => a.timeMs - b.timeMs)
+  const chosen = byTime.findLast((s) => isMadeUpTo(s, atMs))
   if (chosen) return chosen
   throw notFound(
     'noBackup',
-    `there is no backup of ${what} up to ${timeText(atMs)}: the oldest is of ${timeText(all[0]!.timeMs)}`,
+    `there is no backup of ${what} up to ${timeText(atMs)}: the oldest is of ${timeText(byTime[0]!.timeMs)}`,
   )
 }

@@ -19,6 +19,7 @@ import { commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
 import { confirmLabels } from './confirmation.js'
 import { isShrunken, withRepairedCopy } from './failed-restores.js'
 import { activeRun, backupId, endRun, jobOf, saveJob, stateJobId, volumeOfJob, withRun } from './jobs.js'
+import { misdatedWarnings } from './order.js'
 import type { Policy } from './policy.js'
 import { checkRestorePlacement } from './restore-placement.js'
 import { beginBackup, isRestoreSource, newRun, type PlanContext, requireComplete, writableTarget } from './schedules.js'
@@ -147,7 +148,7 @@ export function startRestore(
   const node = request.node === '' ? defaultNode(tx, catalog, request, snapshot) : lookUp(tx, 'node', request.node)
   requireVolumeNode(node)
   requireBackupNode(node)
-  const warnings = checkRestorePlacement(tx, catalog, name, node)
+  const warnings = [...checkRestorePlacement(tx, catalog, name, node), ...misdatedWarnings(snapshot, ctx.nowMs)]
   const source = jobOf(tx, volumeJobId(volume))
   if (isShrunken(source, snapshot))
     warnings.push(`the backup ${shrinkageText(source.shrinkage!)}: --snapshot restores that one`)

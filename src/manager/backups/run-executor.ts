@@ -38,6 +38,7 @@ import {
 } from './jobs.js'
 import { callNode, type NodeAccess } from './node-client.js'
 import { STATE_KEEP, SWITCH_TIMEOUT_MS, TASK_START_TIMEOUT_MS } from './options.js'
+import { inJobOrder } from './order.js'
 import { type Policy, widestKeep } from './policy.js'
 import { requireRestoreCommand } from './requests.js'
 import { checkRestorePlacement } from './restore-placement.js'
@@ -275,10 +276,12 @@ export class RunExecutor {
 
   async #chooseSnapshot(repository: () => BackupRepository, source: string): Promise<BackupSnapshot> {
     const id = newObjectId()
-    const { snapshots } = await this.#call(() => ({ id, repository: repository(), list: {} }))
+    const { store, clock } = this.modules
+    const listed = await this.#call(() => ({ id, repository: repository(), list: {} }))
+    const snapshots = inJobOrder(listed.snapshots, jobOf(store.view(), this.jobId), clock.now())
     const what = `volume ${source} on target ${this.run.target}`
     const { atMs } = this.run.restore!
-    const own = new VolumeCatalog(this.modules.store.view()).ownBackups(source, snapshots, '')
+    const own = new VolumeCatalog(store.view()).ownBackups(source, snapshots, '')
     const hasOwn = own.some((backup) => isMadeUpTo(backup, atMs))
     const snapshot = chooseSnapshot(hasOwn ? own : snapshots, { atMs }, what)
     await this.#save({ snapshot })

@@ -7,6 +7,7 @@ import {
   type BackupSnapshot,
   VerifyOperation,
 } from '#proto'
+import { sequenceOf } from '../../common/backup-sequence.js'
 import { newObjectId, notFound, ShoalError, type Timer, timeText, unavailable } from '../../common/index.js'
 import { millis, WorkLoop } from '../objects/index.js'
 import type { Commit, ReadView } from '../store/index.js'
@@ -14,6 +15,7 @@ import { type CoordinatorModules, concernsBackups } from './coordinator.js'
 import { backupId, chooseSnapshot, jobOf, volumeOfJob } from './jobs.js'
 import { callNode } from './node-client.js'
 import { RECONNECT_DELAY_MS, SCHEDULE_POLL_MS } from './options.js'
+import { inJobOrder } from './order.js'
 import { accessOf, findTarget, imageRepository, stateRepository, volumeRepository } from './targets.js'
 import { VERIFY_COMMAND_LABEL } from './verification-policy.js'
 import { activeVerification, endVerification, isBackingUp, reconcileVerifications } from './verifications.js'
@@ -132,14 +134,15 @@ export class VerificationCoordinator {
     const volume = volumeOfJob(jobId)
     const access = accessOf(store.view(), findTarget(store.view(), run.target))
     const repository = volume === null ? stateRepository(access, '') : volumeRepository(access, volume)
-    const { lastBackup } = jobOf(store.view(), jobId)
-    const last = lastBackup?.target === run.target ? lastBackup : null
+    const job = jobOf(store.view(), jobId)
+    const last = job.lastBackup?.target === run.target ? job.lastBackup : null
     const { snapshots } = await this.#call(run, { id: newObjectId(), repository, list: {} }, signal)
     const what = `${volume === null ? "the swarm's state" : `volume ${volume}`} on target ${run.target}`
-    const snapshot = chooseSnapshot(snapshots, { atMs: 0, id: run.snapshot ? backupId(run.snapshot) : '' }, what)
+    const ordered = inJobOrder(snapshots, job, clock.now())
+    const snapshot = chooseSnapshot(ordered, { atMs: 0, id: run.snapshot ? backupId(run.snapshot) : '' }, what)
     const lastMs = last?.snapshot?.timeMs ?? 0
     // An older backup must not pass in place of the last one.
-    if (!run.snapshot && snapshot.timeMs < lastMs)
+    if (!run.snapshot && sequenceOf(snapshot) < sequenceOf(last?.snapshot))
       throw notFound('noBackup', `the backup of ${timeText(lastMs)} has disappeared from target ${run.target}`)
     const imageCount = snapshot.timeMs === lastMs ? (last?.imageCount ?? 0) : 0
     const verify =

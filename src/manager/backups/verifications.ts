@@ -1,5 +1,7 @@
 // Verifications in the store. Pure. They are kept apart from a job's other runs, and never delay a backup or a restore.
+
 import { type BackupJob, type BackupRun, BackupVerification, JobResult, type Node, NodeState } from '#proto'
+import { sequenceOf } from '../../common/backup-sequence.js'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import { equal, hasFeature, hostnameOf, millis, nextDue, timestamp } from '../objects/index.js'
@@ -22,9 +24,8 @@ export function activeVerification(job: BackupJob | null): BackupRun | null {
 export function lastVerification(job: BackupJob | null): BackupRun | null {
   const runs = job?.verification?.runs ?? []
   const ended = runs.filter((run) => run.result !== JobResult.RUN_UNDER_WAY && run.error !== CANCELLED)
-  const timeOf = (run: BackupRun): number => run.snapshot?.timeMs ?? 0
   const resolves = (later: BackupRun, failed: BackupRun): boolean =>
-    later.error === '' && (later.target !== failed.target || timeOf(later) >= timeOf(failed))
+    later.error === '' && (later.target !== failed.target || sequenceOf(later.snapshot) >= sequenceOf(failed.snapshot))
   const open = ended.findLast((run, i) => run.error !== '' && !ended.slice(i + 1).some((later) => resolves(later, run)))
   return open ?? ended.at(-1) ?? null
 }

@@ -2,6 +2,7 @@ import { access } from 'node:fs/promises'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { type BackupRepository, BackupSnapshot } from '#proto'
+import { sequenceOf } from '../../common/backup-sequence.js'
 import { internal, notFound, parseTime, ShoalError } from '../../common/index.js'
 import { COMMAND_TIMEOUT_MS, FORGET_BATCH, OPEN_RETRIES_MAX, OPEN_TIMEOUT_MS, STALL_TIMEOUT_MS } from './options.js'
 import { type ResticCall, type ResticHost, runRestic } from './restic.js'
@@ -97,8 +98,7 @@ export class Repository {
       // The target may still take a new backup. `forget` tries again after it, and reports the failure.
       if (!hasCode(e, 'notRemoved') && !hasCode(e, 'targetDenied')) throw e
     })
-    const latest = all?.findLast((s) => s.tags?.includes(COMPLETE))
-    return latest ? snapshotOf(latest) : null
+    return backupsOf(all ?? []).at(-1) ?? null
   }
 
   async removeLocks(): Promise<void> {
@@ -159,7 +159,8 @@ export class Repository {
 
   /** Makes a saved snapshot a backup. Returns it with its new id. */
   commit(saved: SavedSnapshot, about: Partial<BackupSnapshot>): Promise<BackupSnapshot> {
-    return this.#setTags(saved.id, BackupSnapshot.create({ ...about, sizeBytes: saved.sizeBytes }))
+    const sequenceMin = sequenceOf(backupsOf(this.#listed).at(-1)) + 1
+    return this.#setTags(saved.id, BackupSnapshot.create({ ...about, sizeBytes: saved.sizeBytes, sequenceMin }))
   }
 
   /** Changes what a backup's tags say. Returns it with its new id; the one that users see stays. */
@@ -232,7 +233,7 @@ export class Repository {
       const args = ['snapshots', '--json', '--no-lock']
       const output = await this.#run({ args, timeoutMs: OPEN_TIMEOUT_MS, retriesMax: OPEN_RETRIES_MAX })
       const all = (JSON.parse(output.toString()) as SnapshotJson[] | null) ?? []
-      this.#listed = all.sort((a, b) => parseTime(a.time) - parseTime(b.time))
+      this.#listed = all
       return all
     } catch (e) {
       if (!hasCode(e, 'noRepository')) throw e
@@ -279,7 +280,7 @@ function backupsOf(all: readonly SnapshotJson[]): BackupSnapshot[] {
     const other = byId.get(id)
     if (!other || backup.isPinned || (!other.isPinned && backup.firstId !== '')) byId.set(id, backup)
   }
-  return [...byId.values()]
+  return [...byId.values()].sort((a, b) => sequenceOf(a) - sequenceOf(b))
 }
 
 function tagsOf(backup: BackupSnapshot): string[] {
@@ -292,6 +293,7 @@ function tagsOf(backup: BackupSnapshot): string[] {
     ...backup.images.map((key) => `image=${key}`),
     backup.nodeId && `node-id=${backup.nodeId}`,
     backup.firstId && `id=${backup.firstId}`,
+    backup.sequenceMin > 0 ? `sequence=${backup.sequenceMin}` : '',
     backup.hasHome ? HOME : '',
     backup.isManual ? MANUAL : '',
     backup.isPinned ? PINNED : '',
@@ -311,6 +313,7 @@ function snapshotOf({ id, time, hostname, tags = [] }: SnapshotJson): BackupSnap
     id,
     timeMs: Math.floor(parseTime(time)),
     sizeBytes: Number(values('size')[0]) || 0,
+    sequenceMin: Number(values('sequence').find((text) => /^\d{1,15}$/.test(text)) ?? 0),
     mode: values('mode')[0] ?? '',
     hostname: values('node')[0] ?? hostname,
     volumes: values('volume'),

@@ -1,4 +1,5 @@
 import type { BackupRetention, BackupSnapshot } from '#proto'
+import { sequenceOf } from '../../common/backup-sequence.js'
 
 type Keep = BackupRetention['keep']
 
@@ -37,11 +38,12 @@ export function expiredBackups(
   const periods = Object.entries(PERIODS).filter(([name]) => (counts[name] ?? 0) > 0)
   if (periods.length === 0) return []
   const counted = others.filter((s) => !s.isPinned && s.isManual === added.isManual && isOfSameVolume(s, added))
-  // Backups with a later time show that a clock is or was wrong. They neither expire nor displace others.
-  const newestFirst = [added, ...counted.filter((s) => s.timeMs <= added.timeMs).reverse()]
+  // An older node's backup has no sequence, so a wrong clock may put it before others. It displaces none of those.
+  const newestFirst = [added, ...counted.filter((s) => sequenceOf(s) <= sequenceOf(added)).reverse()]
   const kept = new Set<BackupSnapshot>()
   for (const [name, periodOf] of periods) {
-    const newestOfEach = newestFirst.filter((s, i) => i === 0 || periodOf(s) !== periodOf(newestFirst[i - 1]!))
+    const seen = new Set<string | number>()
+    const newestOfEach = newestFirst.filter((s) => !seen.has(periodOf(s)) && seen.add(periodOf(s)))
     for (const backup of newestOfEach.slice(0, counts[name])) kept.add(backup)
   }
   return newestFirst.filter((s) => !kept.has(s) && (s.firstId || s.id) !== verifiedId)

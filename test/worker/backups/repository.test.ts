@@ -127,3 +127,22 @@ test('what a backup has written to a target that ran full is removed', async (t)
   const entries = readdirSync(join(dirname(data), 'repository/data'), { recursive: true, withFileTypes: true })
   t.is(entries.filter((entry) => entry.isFile()).length, 0)
 })
+
+test('a backup that is dated in the future comes before the next one, and expires like any other', async (t) => {
+  const { repository, backUp, listed, intercept, ctx, retention } = setUp(t)
+  intercept('backup) set -- "$@" --time "2099-01-01 00:00:00";;')
+  await backUp(10)
+  intercept('')
+  const keepsTwo = BackupVolumeOperation.create({
+    volume: 'db',
+    mode: 'live',
+    retention: { ...retention, keep: { last: 2 } },
+  })
+  await backUpVolume(ctx, keepsTwo)
+  t.deepEqual(
+    repository.ownBackups().map((s) => s.timeMs > Date.parse('2098')),
+    [true, false],
+  )
+  await backUp(12)
+  t.deepEqual(listed(), ['12'])
+})
