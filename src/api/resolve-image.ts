@@ -1,5 +1,6 @@
 import { FindImageResponse } from '#proto'
 import { isKind, ShoalError, unlessAborted } from '../common/index.js'
+import { printable } from '../common/printable.js'
 import type { Descriptor, Image, RemoteImage } from '../runtime/index.js'
 import { parseReference, repositoryOf, withDefaultTag } from '../runtime/index.js'
 import type { ApiModules } from './contract.js'
@@ -35,6 +36,19 @@ export async function resolveImage(
     m.logger.debug('failed to look up image on nodes', { name, error: String(e) })
     return FindImageResponse.create()
   })
+  const image = await chooseImage(m, name, found, fromRegistry)
+  if (found.workerBuildDigest === '' || found.workerBuildDigest === image.descriptor.digest) return image
+  const worker = printable(found.workerBuildHostname)
+  const unused = `worker ${worker} has a newer build of ${name}, which is not used: build it on a manager, or run "shoal node update --label-add shoal.images=trusted ${worker}"`
+  return { ...image, warning: image.warning ? `${image.warning}; ${unused}` : unused }
+}
+
+async function chooseImage(
+  m: Pick<ApiModules, 'engine' | 'logger' | 'clock'>,
+  name: string,
+  found: FindImageResponse,
+  fromRegistry: (signal?: AbortSignal) => Promise<RemoteImage>,
+): Promise<ResolvedImage> {
   if (found.digest !== '' && !found.isPublished) {
     const built = await withPlatform(m, name, found.digest)
     const inRegistry = namesRegistry(name) ? await digestInRegistry(m, fromRegistry) : null

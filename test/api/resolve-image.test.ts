@@ -42,3 +42,11 @@ test('a built image that takes precedence over another one in a named registry g
   await clock.advance(2_000)
   t.like(await silent, { descriptor: { digest: 'node' }, warning: undefined })
 })
+
+test("a worker's newer build is named unless it is the one that is used", async (t) => {
+  const build = { workerBuildHostname: 'w1', workerBuildDigest: 'built' }
+  t.regex((await setUp(build).resolve('app', refused)).warning!, /^worker w1 has a newer build of app/)
+  const { resolve } = setUp({ ...build, digest: 'built', isPublished: true })
+  t.falsy((await resolve('app', refused)).warning)
+  t.regex((await resolve('app', remote('other'))).warning!, /^worker w1/)
+})

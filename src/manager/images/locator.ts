@@ -54,7 +54,8 @@ export class ImageLocator {
   find(request: FindImageRequest): Promise<FindImageResponse> {
     return this.modules.link.read(
       async () => {
-        const { isDone, gaveUp, isLook, ...lookup } = request
+        const { isDone, gaveUp, isLook, isCheck, ...lookup } = request
+        if (isCheck) return this.#directory.check(lookup)
         if (isLook) return this.#directory.query(lookup)
         if (!isDone && !gaveUp) return this.#directory.find(lookup)
         this.#directory.done(lookup, isDone)

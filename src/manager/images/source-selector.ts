@@ -8,7 +8,7 @@ import {
   type PermitImageRequest,
 } from '#proto'
 import { type Clock, forbidden, invalid } from '../../common/index.js'
-import { directAddressOf, isWanted } from '../objects/index.js'
+import { directAddressOf, hostnameOf, isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import {
   BUSY_NODE_TIMEOUT_MS,
@@ -19,7 +19,7 @@ import {
   RESOLVE_TIMEOUT_MS,
 } from './options.js'
 import { PeerTracker } from './peer-tracker.js'
-import { latest, type ResolvedTag, resolveTag } from './tag-resolution.js'
+import { isTrusted, latest, newestWorkerBuild, type ResolvedTag, resolveTag } from './tag-resolution.js'
 
 export interface SourceSelectorModules {
   readonly store: Store
@@ -118,7 +118,39 @@ export class ImageSourceSelector {
     }
     const isPublished = best?.isPublished ?? false
     const isFromRegistry = best?.isFallback ? (latest(answers)?.isPublished ?? false) : isPublished
-    return FindImageResponse.create({ digest: best?.digest ?? '', isPublished, isFromRegistry })
+    const build = newestWorkerBuild(this.modules.store.view(), answers)
+    const builder = nodes.find((node) => node.id === build?.nodeId)
+    return FindImageResponse.create({
+      digest: best?.digest ?? '',
+      isPublished,
+      isFromRegistry,
+      ...(builder && { workerBuildHostname: hostnameOf(builder), workerBuildDigest: build!.answer!.digest }),
+    })
+  }
+
+  /** Resolves a tag for a node that has it. Every start of such a task asks, so other workers are queried only if they matter. */
+  async check(lookup: ImageLookup): Promise<FindImageResponse> {
+    this.#authorize(lookup)
+    const { store, ask } = this.modules
+    const nodes = store
+      .view()
+      .list('node')
+      .filter((node) => !node.status?.unresponsive)
+    const query = ImageQuery.create({ reference: lookup.reference })
+    const deciding = nodes.filter((node) => node.id === lookup.nodeId || isTrusted(node))
+    let answers = await ask(
+      deciding.map((node) => node.id),
+      query,
+      BUSY_NODE_TIMEOUT_MS,
+    )
+    if (!answers.some(({ answer }) => answer?.digest && !answer.isCopy))
+      answers = await ask(
+        nodes.map((node) => node.id),
+        query,
+        QUERY_TIMEOUT_MS,
+      )
+    const { digest = '', isPublished = false } = resolveTag(store.view(), lookup, answers) ?? {}
+    return FindImageResponse.create({ digest, isPublished })
   }
 
   done({ nodeId, digest }: ImageLookup, hasIt: boolean): void {

@@ -6,7 +6,7 @@ import type { ReadView } from '../store/index.js'
 export const IMAGES_LABEL = 'shoal.images'
 
 const hasLabel = (node: Node): boolean => node.spec?.annotations?.labels[IMAGES_LABEL] === 'trusted'
-const isTrusted = (node: Node | null): boolean => node !== null && (isManager(node) || hasLabel(node))
+export const isTrusted = (node: Node | null): boolean => node !== null && (isManager(node) || hasLabel(node))
 
 /** The image that nodes have under a name. */
 export interface ResolvedTag {
@@ -24,8 +24,9 @@ export interface ResolvedTag {
 export function resolveTag(
   view: Pick<ReadView, 'get' | 'list'>,
   { nodeId }: { readonly nodeId: string },
-  answers: readonly NodeAnswer[],
+  given: readonly NodeAnswer[],
 ): ResolvedTag | null {
+  const answers = withoutOutdatedCopies(view, given)
   const trusted = latest(answers.filter((a) => a.nodeId === nodeId || isTrusted(view.get('node', a.nodeId))))
   if (trusted) return { digest: trusted.digest, isPublished: trusted.isPublished, isFallback: false }
   const best = latest(answers)
@@ -34,6 +35,25 @@ export function resolveTag(
   // A node that has pulled the name knows that it is a registry's. No other worker overrules that.
   if (all.some((a) => a.isPublished) && all.some((a) => a.digest !== best.digest)) return null
   return { digest: best.digest, isPublished: true, isFallback: true }
+}
+
+/** A fetched copy no longer counts once a node with at least the same trust has given the name to another image. */
+function withoutOutdatedCopies(view: Pick<ReadView, 'get'>, answers: readonly NodeAnswer[]): NodeAnswer[] {
+  const trusts = (a: NodeAnswer): boolean => isTrusted(view.get('node', a.nodeId))
+  const originals = answers.filter((a) => present([a]).length > 0 && !a.answer!.isCopy)
+  const replaces = ({ digest, createdMs, taggedMs }: ImageAnswer, copy: ImageAnswer): boolean =>
+    digest !== copy.digest && Math.max(createdMs, taggedMs) > Math.max(copy.createdMs, copy.taggedMs)
+  return answers.filter(
+    (a) => !a.answer?.isCopy || !originals.some((o) => replaces(o.answer!, a.answer!) && (trusts(o) || !trusts(a))),
+  )
+}
+
+/** The answer of an untrusted worker that has built or loaded a newer image of the name than all other nodes have. */
+export function newestWorkerBuild(view: Pick<ReadView, 'get'>, answers: readonly NodeAnswer[]): NodeAnswer | undefined {
+  const newest = present(answers)
+    .filter((a) => !a.isCopy)
+    .sort((a, b) => b.createdMs - a.createdMs)[0]
+  return answers.find((a) => a.answer === newest && !newest.isPublished && !isTrusted(view.get('node', a.nodeId)))
 }
 
 /** Images that were built in the cluster take precedence over those of a registry, and among them the latest. */

@@ -16,6 +16,9 @@ export interface SharedImage {
   /** Whether a registry is known to have the image under the requested name. */
   readonly isPublished: boolean
   readonly createdMs: number
+  /** Whether it has the name from a pull, and not from a build, `load` or `tag` on this host. */
+  readonly isPulled?: boolean
+  readonly taggedMs?: number
 }
 
 /** The longest wait for a notification that a file has grown, in milliseconds. After this, the file is read anyway. */
@@ -47,6 +50,8 @@ export class ImageShare {
       id: record.id,
       isPublished: this.isPublished(record, reference),
       createdMs: Number.isNaN(created) ? 0 : created,
+      isPulled: Boolean(found.reference?.manifest) && !found.reference?.parts && !record.isMadeHere,
+      taggedMs: record.lastTaggedMs,
     }
   }
 

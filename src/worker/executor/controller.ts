@@ -51,7 +51,8 @@ export interface ControllerModules {
   /** The pulls that this node's tasks are waiting for. */
   readonly pulls: SingleFlight<void>
   /** Missing if images only come from registries. */
-  readonly images?: Pick<ImageDistribution, 'fetch' | 'isBuilt' | 'credentials'>
+  readonly images?: Pick<ImageDistribution, 'fetch' | 'isBuilt' | 'credentials'> &
+    Partial<Pick<ImageDistribution, 'isOutdated'>>
   /** Missing if no secret has a driver. */
   readonly fetchSecret?: FetchSecret
   /** Missing if no backups run on this node. */
@@ -187,16 +188,17 @@ export class ContainerController implements TaskController {
     if (local && this.modules.preferLocalImages) return
     if (local && (image.includes('@sha256:') || image.startsWith('sha256:'))) return
     const { images } = this.modules
-    if (local && (await images?.isBuilt(image))) return
+    const isUsable = local !== null && !(await images?.isOutdated?.(image))
+    if (isUsable && (await images?.isBuilt(image))) return
     const registryAuth = this.#task.spec?.container?.pullOptions?.registryAuth
     const fromRegistry = async () => {
       const own = registryAuth && JSON.parse(Buffer.from(registryAuth, 'base64url').toString('utf8'))
       return this.engine.images.pull(image, { auth: hasLogin(own) ? own : await images?.credentials(image), signal })
     }
     try {
-      await (images && !local ? images.fetch(image, { signal }, fromRegistry) : fromRegistry())
+      await (images && !isUsable ? images.fetch(image, { signal }, fromRegistry) : fromRegistry())
     } catch (e) {
-      if (signal.aborted || !local) throw rejected(e)
+      if (signal.aborted || !isUsable) throw rejected(e)
       this.logger.warn('pull failed, using the local image', { image, error: (e as Error).message })
     }
   }

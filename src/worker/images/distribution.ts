@@ -102,6 +102,23 @@ export class ImageDistribution {
     return (await this.deps.images.share.find(reference))?.isPublished === false
   }
 
+  /**
+   * Whether the managers resolve a tag to another image than the one that this node has fetched. What was built or
+   * loaded here stays, and so does any image while no manager answers. Newer images of a registry are not looked for.
+   */
+  async isOutdated(reference: string): Promise<boolean> {
+    const swarm = this.deps.swarm()
+    const here = await this.deps.images.share.find(reference)
+    if (!swarm || !here?.isPulled) return false
+    try {
+      const found = await this.#find(swarm, { reference, isLook: true, isCheck: true })
+      return found.digest !== '' && found.digest !== here.digest && !(here.isPublished && found.isPublished)
+    } catch (e) {
+      this.deps.logger.warn('failed to look up image on nodes, using the local one', { reference, error: String(e) })
+      return false
+    }
+  }
+
   /** Whether the image is here already. If it is, it gets this name too. */
   async has(reference: string, digest: string): Promise<boolean> {
     const { share } = this.deps.images
@@ -266,6 +283,8 @@ export class ImageDistribution {
       isWhole: here !== null,
       isPublished: (here ?? pending)?.isPublished ?? false,
       createdMs: here?.createdMs ?? 0,
+      isCopy: here?.isPulled === true && !here.isPublished,
+      taggedMs: Math.floor(here?.taggedMs ?? 0),
       port: callerIds.length > 0 ? await this.#server.listen(swarm) : 0,
       fromIds: here ? [] : [...(pending?.sources ?? [])].flatMap((s) => [...s.senders]),
     })

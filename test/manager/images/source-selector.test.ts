@@ -152,3 +152,25 @@ test("a silent node delays the resolution of a registry's tag by a second, and m
   for (const unresponsive of [false, true])
     for (const known of [{}, { digest: OLD, createdMs: 1 }]) t.like(await resolve(known, unresponsive), { digest: NEW })
 })
+
+test("a node's copy of a tag gives way to a rebuilt, retagged or pushed image, and not to an older one", async (t) => {
+  const resolved = async (nodeId: string, answer: Partial<ImageAnswer>, asker = 'a') => {
+    const { has, directory } = cluster({ a: [task('app')] })
+    has.set(asker, { digest: OLD, createdMs: 5, isCopy: true }).set(nodeId, { digest: NEW, ...answer })
+    return (await directory.check({ nodeId: asker, reference: 'app', avoid: [], digest: '' })).digest
+  }
+  for (const answer of [{ createdMs: 6 }, { createdMs: 1, taggedMs: 6 }, { createdMs: 6, isPublished: true }])
+    t.is(await resolved('m', answer), NEW)
+  t.is(await resolved('m', { createdMs: 1, taggedMs: 1 }), OLD)
+  t.is(await resolved('b', { createdMs: 6 }), NEW)
+  t.is(await resolved('b', { createdMs: 6 }, 'm'), OLD, "a worker does not replace a manager's image")
+})
+
+test("a query names an untrusted worker's build if that is the newest", async (t) => {
+  const { has, directory } = cluster({})
+  const query = () => directory.query({ nodeId: 'm', reference: 'app', avoid: [], digest: '' })
+  has.set('m', { digest: OLD, createdMs: 5 }).set('a', { digest: NEW, createdMs: 6 })
+  t.like(await query(), { digest: OLD, workerBuildHostname: 'a', workerBuildDigest: NEW })
+  has.set('a', { digest: NEW, createdMs: 4 })
+  t.like(await query(), { workerBuildDigest: '' })
+})

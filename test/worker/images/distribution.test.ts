@@ -19,3 +19,22 @@ test('an image that neither the registry nor a node has: the error names both', 
   const error = await t.throwsAsync(fetching, { message: 'No such image: app (and no node has the image)' })
   t.like(error, { kind: 'notFound', code: 'noSuchImage' })
 })
+
+test('a fetched image is outdated if the managers have another build; an own build is not', async (t) => {
+  const isOutdated = (here: object, found: Partial<FindImageResponse> | null) =>
+    new ImageDistribution({
+      clock: systemClock,
+      logger: nullLogger,
+      swarm: () => ({ nodeId: 'n1' }) as never,
+      images: { share: { find: async () => ({ digest: 'old', isPulled: true, ...here }) } } as never,
+      transport: {
+        find: async () => (found ? FindImageResponse.create(found) : Promise.reject(new Error('no leader'))),
+      } as never,
+      server: () => ({ close() {} }) as never,
+    }).isOutdated('app')
+  t.true(await isOutdated({}, { digest: 'new' }))
+  t.true(await isOutdated({ isPublished: true }, { digest: 'new' }))
+  t.false(await isOutdated({ isPublished: true }, { digest: 'new', isPublished: true }))
+  t.false(await isOutdated({ isPulled: false }, { digest: 'new' }))
+  for (const found of [{ digest: 'old' }, {}, null]) t.false(await isOutdated({}, found))
+})
