@@ -40,7 +40,7 @@ export function resolveEnvironment(model: Mapping, lookup: Lookup): void {
 }
 
 /** Adds what a project implies: the default network, dependencies between services, and the names of its resources. */
-export function normalize(model: Mapping, name: string, lookup: Lookup): void {
+export function normalize(model: Mapping, name: string | null, lookup: Lookup): void {
   let usesDefault = false
   for (const [, s] of each(model.services)) {
     if (s.pull_policy === 'if_not_present') s.pull_policy = 'missing'
@@ -56,7 +56,7 @@ export function normalize(model: Mapping, name: string, lookup: Lookup): void {
     // An image mount may name a service, for the image that the service builds.
     for (const v of items(s.volumes)) {
       const source = v.type === 'image' && isMapping(model.services) ? model.services[String(v.source)] : null
-      if (isMapping(source) && source.build && !source.image) v.source = `${name}-${v.source}`
+      if (name !== null && isMapping(source) && source.build && !source.image) v.source = `${name}-${v.source}`
     }
     implyDependencies(s)
   }
@@ -70,9 +70,8 @@ export function normalize(model: Mapping, name: string, lookup: Lookup): void {
     if (!isMapping(all)) continue
     for (const [key, v] of Object.entries(all)) {
       const resource = isMapping(v) ? v : mapping()
-      resource.name ??= /^(true|yes|y|on)$/i.test(scalarText((resource.external ?? false) as string))
-        ? key
-        : `${name}_${key}`
+      if (/^(true|yes|y|on)$/i.test(scalarText((resource.external ?? false) as string))) resource.name ??= key
+      else if (name !== null) resource.name ??= `${name}_${key}`
       all[key] = resource
     }
   }

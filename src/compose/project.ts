@@ -49,6 +49,8 @@ export interface ProjectOptions {
    * secrets get no default target.
    */
   readonly isStack?: boolean
+  /** False leaves out the names that follow from the project's, so that the result can be deployed under any name. */
+  readonly addsNames?: boolean
   readonly warn: (text: string) => void
 }
 
@@ -72,7 +74,7 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
   const lookup: Lookup = (n) => (n === 'COMPOSE_PROJECT_NAME' ? name : o.lookup(n))
   const model = loader.model(o.files, { directory: o.directory, lookup, chain: [] })
   if (Object.keys(model).length === 0) throw composeError(`${o.files[0]}: the file is empty`)
-  if (normalizes) normalize(model, name, lookup)
+  if (normalizes) normalize(model, o.addsNames === false ? null : name, lookup)
   if (o.isStack) dropUnknownDependencies(model, o.warn)
   const project = assemble(model, name, o)
   if (o.isChecked ?? true) checkProject(project, model, !o.isStack)

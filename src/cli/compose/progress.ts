@@ -66,6 +66,8 @@ export class Progress {
   #isMute = false
   #hasRows: boolean
   #timer: NodeJS.Timeout | null = null
+  /** Printed by `close`, below all progress. */
+  lastWarning = ''
 
   constructor(
     readonly cli: Cli,
@@ -118,6 +120,8 @@ export class Progress {
     if (this.#rows.size > 0) this.#draw()
     this.#rows.clear()
     this.#drawn = 0
+    if (this.lastWarning) this.warn(this.lastWarning)
+    this.lastWarning = ''
   }
 
   #draw(): void {

@@ -41,6 +41,8 @@ export interface DeployFlags {
   readonly dryRun?: boolean
   readonly prune?: boolean
   readonly resolveImage: Resolve
+  /** `--resolve-image always` was given, and is not only the default. */
+  readonly requiresDigests?: boolean
   readonly rollbackOnFailure?: boolean
   readonly waitTimeout?: number
   readonly withRegistryAuth?: boolean
@@ -70,8 +72,10 @@ export async function deploy(context: Context, p: Project, f: DeployFlags, progr
   const images = new ImageResolver(api, f.resolveImage, once(context.warn), f.withRegistryAuth)
   await images.resolveAll(p, existing.services)
   await buildMissingImages(context, api, p, images, f, progress)
+  if (f.requiresDigests) images.requireResolved(p)
   const planned = (): StackPlan => planStack(p, existing, finder(files), images.pin)
   const plan = planned()
+  progress.lastWarning = images.keptWarning()
   await checkPermissions(api, p.name, plannedChanges(p, plan, files))
   const warn = once(context.warn)
   for (const warning of labelWarnings(

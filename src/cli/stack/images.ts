@@ -3,6 +3,7 @@ import { serviceImageName as plain } from '../../common/spec-normal-form.js'
 import { LABEL, type Project } from '../../compose/index.js'
 import { isJob, type Service, type ServiceSpec, STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
+import { Exit } from '../command.js'
 import { credentials, registryAuthHeader, registryOf } from '../registry-auth.js'
 
 /** Whether the images of services are resolved to digests: always, only if the name has changed, or never. */
@@ -13,6 +14,7 @@ export class ImageResolver {
   readonly #digests = new Map<string, ImageDigest | null>()
   /** Why names could not be resolved. */
   readonly #errors = new Map<string, string>()
+  readonly #kept = new Set<string>()
   /** Ids of the images that were built here, by name. */
   readonly built = new Map<string, string>()
 
@@ -50,6 +52,33 @@ export class ImageResolver {
     return this.#digests.get(image) !== null
   }
 
+  /** Why the lookup has failed. An image that was built here needs none. */
+  #failure(image: string, isBuilt: boolean): string | undefined {
+    const found = this.#digests.get(image)
+    return found?.isCached ? found.warning : found || isBuilt ? undefined : this.#errors.get(image)
+  }
+
+  /** @throws Exit if the lookup of an image has failed */
+  requireResolved(p: Project): void {
+    const services = Object.values(p.services)
+    const built = new Set(services.flatMap((s) => (s.build ? s.image! : [])))
+    const errors = [...new Set(services.map((s) => s.image!))].flatMap((image) => {
+      const failure = this.#failure(image, built.has(image))
+      return failure ? `failed to resolve the digest of ${plain(image)}: ${failure}` : []
+    })
+    const remedy = 'Nothing was deployed; try again, or omit --resolve-image always'
+    if (errors.length > 0) throw new Exit(1, [...errors, remedy].join('\n'))
+  }
+
+  /** Names the services that `pin` has left with their image after a failed lookup; "" if there are none. */
+  keptWarning(): string {
+    const names = [...this.#kept].join(', ')
+    return (
+      names &&
+      `the old image stays in ${names}, since the lookup of its tag failed: deploy again when the registry answers`
+    )
+  }
+
   /** The specification with the exact image that nodes are to run. */
   pin = (spec: ServiceSpec, old: Service | null): ServiceSpec => {
     const { ContainerSpec, Placement } = spec.TaskTemplate
@@ -79,6 +108,7 @@ export class ImageResolver {
     const error = found ? undefined : this.#errors.get(image)
     // An unreachable registry is no reason to replace tasks.
     if (before && isSame) {
+      if (this.#failure(image, false)) this.#kept.add(spec.Name)
       if (error)
         this.warn(`failed to resolve the digest of ${plain(image)}, so a newer image is not deployed: ${error}`)
       return withImage(before.TaskTemplate.ContainerSpec.Image, before.TaskTemplate.Placement?.Platforms)

@@ -32,6 +32,11 @@ const fileFlags = (c: Command): Command =>
     .option('--env-file <file>', 'file of variables for interpolation; .env is not read by default', collect)
     .option('--profile <name>', 'specify a profile to enable', collect)
 
+interface ProgressFlags {
+  readonly progress: string
+  readonly quiet?: boolean
+}
+
 /** `stack` deploys Compose files to the swarm. */
 export function registerStack(parent: Command, cli: Cli): void {
   const warn = (text: string): void => cli.err(`WARNING: ${text}\n`)
@@ -47,13 +52,14 @@ export function registerStack(parent: Command, cli: Cli): void {
     .option('--rollback-on-failure', 'roll back the whole stack if a service fails')
     .option('--wait-timeout <seconds>', 'maximum time to wait for the services to converge', whole)
     .option('--with-registry-auth', 'send registry authentication details to the nodes')
-    .action(async (name: string | undefined, f: DeployFlags & FileFlags & { progress: string; quiet?: boolean }) => {
+    .action(async (name: string | undefined, f: DeployFlags & FileFlags & ProgressFlags, command: Command) => {
       if (!['always', 'changed', 'never'].includes(f.resolveImage))
         throw new Exit(1, `invalid --resolve-image ${JSON.stringify(f.resolveImage)}: use always, changed or never`)
       const context = new Context(cli, () => ({ ansi: 'auto', progress: f.progress }))
       const progress = new Progress(cli, style(context, f.quiet))
+      const requiresDigests = f.resolveImage === 'always' && command.getOptionValueSource('resolveImage') === 'cli'
       try {
-        await deploy(context, withSeccompProfiles(stackProject(name, f, warn)), f, progress)
+        await deploy(context, withSeccompProfiles(stackProject(name, f, warn)), { ...f, requiresDigests }, progress)
       } finally {
         progress.close()
       }
@@ -62,7 +68,9 @@ export function registerStack(parent: Command, cli: Cli): void {
     parent.command('config').description('Outputs the final config file, after doing merges and interpolations'),
   )
     .argument('[stack]')
-    .action((name: string | undefined, f: FileFlags) => cli.out(projectYaml(stackProject(name, f, warn))))
+    .action((name: string | undefined, f: FileFlags) =>
+      cli.out(projectYaml(stackProject(name, f, warn, { addsNames: name !== undefined }))),
+    )
   parent
     .command('ls')
     .alias('list')

@@ -22,7 +22,12 @@ export const stackLabels = (stack: string, own: Readonly<Record<string, string>>
  * Reads the files of a stack. As with docker's command, a .env beside them is only read if it is named: what a cluster
  * runs must not depend on the directory from which it was deployed.
  */
-export function stackProject(name: string | undefined, f: FileFlags, warn: (text: string) => void): Project {
+export function stackProject(
+  name: string | undefined,
+  f: FileFlags,
+  warn: (text: string) => void,
+  { addsNames = true } = {},
+): Project {
   if (name !== undefined && !/^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/.test(name))
     throw new Exit(1, `invalid stack name: ${JSON.stringify(name)}: only letters, digits, - _ and . are allowed`)
   const found = findProject(
@@ -39,8 +44,9 @@ export function stackProject(name: string | undefined, f: FileFlags, warn: (text
     warn,
   )
   if (found.files.length === 0) throw new Exit(1, 'Specify a Compose file (with --compose-file)')
-  const p = loadProject(disk, { ...found, isStack: true, warn })
+  const p = loadProject(disk, { ...found, isStack: true, addsNames, warn })
   checkForSwarm(p, warn)
+  if (!addsNames) return p
   const services = Object.entries(p.services).map(([n, s]) => [n, { ...s, image: imageOf(p, n) }])
   return { ...p, services: Object.fromEntries(services) }
 }

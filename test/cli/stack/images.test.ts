@@ -72,3 +72,22 @@ test('a rollback to an image that is nowhere is refused', async (t) => {
   await t.notThrowsAsync(rollBack('old', async () => ({ Error: '' })))
   await t.notThrowsAsync(rollBack('old', () => Promise.reject(new ApiError('page not found', 404))))
 })
+
+test('a failed lookup fails a deploy that requires digests; otherwise the services that keep their image are named', async (t) => {
+  const p = stackOf(`services: {web: {image: '${IMAGE}'}}`)
+  const resolved = async (get: () => Promise<object>) => {
+    const images = new ImageResolver({ get } as unknown as Api, 'always', () => {})
+    await images.resolveAll(p, [])
+    images.pin(specOf(`image: '${IMAGE}'`), deployed('old'))
+    return images
+  }
+  const found = { Descriptor: { digest: 'new' }, Warning: 'refused' }
+  for (const get of [() => Promise.reject(new Error('refused')), async () => ({ ...found, Cached: true })]) {
+    const images = await resolved(get)
+    t.throws(() => images.requireResolved(p), { message: /refused\nNothing was deployed/ })
+    t.regex(images.keptWarning(), /^the old image stays in s_web/)
+  }
+  const images = await resolved(async () => found)
+  t.notThrows(() => images.requireResolved(p))
+  t.is(images.keptWarning(), '')
+})
