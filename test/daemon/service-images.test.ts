@@ -31,7 +31,9 @@ test('clean-up keeps the images of current and previous specifications; without 
   const revisions = ['pulled', 'other', 'new'].map((image, i) =>
     StackRevision.create({ stack: 's', number: i + 1, services: [spec(image)] }),
   )
-  t.deepEqual(await kept(images(revisions)), ['new', 'old', 'pulled', 'other'], "also those of a stack's revisions")
+  t.deepEqual(await kept(images(revisions)), ['new', 'old', 'other'], "also those of a stack's previous revision")
+  const afterFailure = revisions.with(1, { ...revisions[1]!, description: 'deploy (failed)' })
+  t.deepEqual(await kept(images(afterFailure)), ['new', 'old', 'pulled'], 'or of the last one that worked')
   const noManager = () => Promise.reject(new Error('no manager'))
   t.deepEqual(await kept(noManager), ['new', 'old', 'other'])
   t.deepEqual(await kept(noManager, false), [])

@@ -229,7 +229,7 @@ const expiredVersions = (tx: Transaction, kind: PayloadKind, name: string): Payl
 /** Removes each group of versions of which none is needed. */
 function removeUnneeded(tx: Transaction, kind: PayloadKind, groups: readonly (readonly Payload[])[]): void {
   if (groups.length === 0) return
-  const specs = retainedSpecs(tx)
+  const specs = retainedSpecs(tx, { allRevisions: true })
   const ids = new Set(specs.flatMap((spec) => payloadReferences(spec, kind).map((r) => r.id)))
   const names = new Set(specs.flatMap((spec) => namesInLabels(spec, kind)))
   for (const target of tx.list('backupTarget')) names.add(target.credentialsSecret)

@@ -29,7 +29,7 @@ export function renameObjection(view: ReadView, node: Node, hostname: string): s
   }
   for (const service of view.list('service')) {
     // A rollback brings back the previous constraints.
-    const gained = [service.spec, service.previousSpec]
+    const gained = [service.spec, service.previousSpec, service.stableSpec]
       .flatMap((spec) => spec?.task?.placement?.constraints ?? [])
       .find(isGained)
     if (gained) return `it would then meet the constraint ${gained} of service ${service.spec?.annotations?.name}`

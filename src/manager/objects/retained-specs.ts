@@ -1,10 +1,20 @@
-import type { ServiceSpec } from '#proto'
+import type { ServiceSpec, StackRevision } from '#proto'
 import type { ReadView } from '../store/index.js'
+import { hasSucceeded, rollbackRevision } from './stack.js'
 
-/** The specifications that services have, are about to get, or can be rolled back to. What they refer to must be kept. */
-export function retainedSpecs(view: Pick<ReadView, 'list'>): ServiceSpec[] {
+/**
+ * The specifications that services have, are about to get, or would be rolled back to. What they refer to must be kept.
+ * `allRevisions` adds those that need `stack rollback STACK REVISION`, whose images would take too much space.
+ */
+export function retainedSpecs(view: Pick<ReadView, 'list'>, { allRevisions = false } = {}): ServiceSpec[] {
+  const byStack = new Map<string, StackRevision[]>()
+  for (const r of view.list('stackRevision')) byStack.set(r.stack, [...(byStack.get(r.stack) ?? []), r])
+  const revisions = [...byStack.values()].flatMap((all) =>
+    allRevisions ? all : [all.findLast(hasSucceeded), rollbackRevision(all)],
+  )
   return [
     ...view.list('service').flatMap((s) => (s.pendingDelete ? [] : [s.spec, s.previousSpec, s.stableSpec])),
-    ...view.list('stackRevision').flatMap((revision) => revision.services),
+    ...revisions.flatMap((revision) => revision?.services ?? []),
+    ...view.list('deploymentStep').flatMap((step) => [step.spec, step.previousSpec]),
   ].filter((spec) => spec != null)
 }

@@ -1,13 +1,5 @@
-import {
-  type Annotations,
-  type Deployment,
-  DeploymentState,
-  RevisionOutcome,
-  type ServiceSpec,
-  type StackRevision,
-} from '#proto'
+import { type Annotations, type Deployment, DeploymentState, RevisionOutcome, type StackRevision } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
-import type { ReadView } from '../store/index.js'
 
 /** The specification of a service, network, secret or config. */
 interface LabelledSpec {
@@ -38,15 +30,4 @@ export function rollbackRevision(revisions: readonly StackRevision[]): StackRevi
   const isUndecided = previous?.outcome === RevisionOutcome.OUTCOME_PENDING && !previous.isPartial
   if (revisions.at(-1)?.isRollback && isUndecided) return previous
   return revisions.slice(0, -1).findLast(hasSucceeded) ?? previous
-}
-
-/** The specifications that deployments in progress, or a rollback of a stack without a revision number, may write. */
-export function stackRollbackSpecs(view: Pick<ReadView, 'list'>): ServiceSpec[] {
-  const byStack = new Map<string, StackRevision[]>()
-  for (const r of view.list('stackRevision')) byStack.set(r.stack, [...(byStack.get(r.stack) ?? []), r])
-  const targets = [...byStack.values()].flatMap((all) => [all.findLast(hasSucceeded), rollbackRevision(all)])
-  return [
-    ...targets.flatMap((revision) => revision?.services ?? []),
-    ...view.list('deploymentStep').flatMap((step) => [step.spec ?? [], step.previousSpec ?? []].flat()),
-  ]
 }

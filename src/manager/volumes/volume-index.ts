@@ -176,7 +176,7 @@ export class VolumeIndex {
   *#loadTasks(): Steps<ReadonlyMap<string, readonly TaskUse[]>> {
     const tasks = new Map<string, TaskUse[]>()
     for (const service of this.view.list('service')) {
-      if (!mountsNamedVolume(service.spec) && !mountsNamedVolume(service.previousSpec)) continue
+      if (![service.spec, service.previousSpec, service.stableSpec].some(mountsNamedVolume)) continue
       for (const task of this.view.tasksOfService(service.id)) {
         for (const use of holdsNode(task) ? volumeUses(task) : [])
           add(tasks, use.name, { task, use, isPerNode: isPerNode(service, use) })
