@@ -17,6 +17,8 @@ import type { ReplicatedStore, Transaction } from './store/index.js'
 const READMIT_MS = 24 * 3_600_000
 /** How long to wait, in ms, after the first write has failed. */
 const RETRY_MS = 500
+/** How often an idle leader stores the cluster time, in ms. A restart of all managers prolongs waits by about as much. */
+const STORE_TIME_MS = 60_000
 
 export interface LeadershipModules {
   readonly store: ReplicatedStore
@@ -99,10 +101,13 @@ export class Leadership {
       new RootRotator(store, clock, logger.child({ component: 'ca' })),
       ...this.modules.startFeatureLoops(modules),
     ]
+    // After a failure, the next write stores the time.
+    const timer = clock.every(STORE_TIME_MS / 4, () => void store.storeTime(STORE_TIME_MS).catch(() => {}))
     this.#components = {
       tracker,
       async stop() {
         watch()
+        timer.cancel()
         tracker.stop()
         await Promise.all(loops.map(async (loop) => loop.stop()))
       },

@@ -216,7 +216,7 @@ export class ClusterNode implements ClusterBackend {
     return {
       ...this.#dataPath.status,
       missingAddress: this.#addresses.missing?.report ?? null,
-      addressChangedAt: changedMs ? { seconds: Math.floor(changedMs / 1000), nanos: 0 } : null,
+      addressChangedAt: changedMs ? { seconds: Math.floor(changedMs / 1000), nanos: 0, clockOffsetMs: 0 } : null,
     }
   }
 

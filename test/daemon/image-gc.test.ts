@@ -50,7 +50,7 @@ test('a clean-up does what system prune does, and is done once', async (t) => {
       return { SpaceReclaimed: 10 }
     },
   }
-  const until = { seconds: systemClock.now() / 1000 + 60, nanos: 0 }
+  const until = { seconds: systemClock.now() / 1000 + 60, nanos: 0, clockOffsetMs: 0 }
   const cleaner = new Pruner({ clock: systemClock, logger: nullLogger, cleanUp: (wanted) => systemPrune(api, wanted) })
   const asked = (fields: Partial<CleanUp>): Promise<void> =>
     new Promise((resolve) =>
@@ -66,6 +66,6 @@ test('a clean-up does what system prune does, and is done once', async (t) => {
   ])
   t.like(cleaner.cleaned, { id: '1', reclaimedBytes: 40, error: '' })
   void asked({ id: '1' })
-  void asked({ id: '2', until: { seconds: 1, nanos: 0 } })
+  void asked({ id: '2', until: { seconds: 1, nanos: 0, clockOffsetMs: 0 } })
   t.is(calls.length, 4, 'neither again nor long after')
 })

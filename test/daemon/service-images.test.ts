@@ -41,7 +41,7 @@ test('clean-up keeps the images of current and previous specifications; without 
 
 test('a cluster prune is not repeated by the next daemon, even if it was interrupted', async (t) => {
   const cleanUpFile = join(await temporaryDir(t), 'prune.json')
-  const until = { seconds: systemClock.now() / 1000 + 600, nanos: 0 }
+  const until = { seconds: systemClock.now() / 1000 + 600, nanos: 0, clockOffsetMs: 0 }
   let runs = 0
   const daemon = (id: string, hangs = false): Promise<Pruner> =>
     new Promise((resolve) => {

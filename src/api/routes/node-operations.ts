@@ -46,7 +46,7 @@ export function registerNodeOperations(app: FastifyInstance, m: ApiModules): voi
     const untilMs = m.clock.now() + PRUNE_TIMEOUT_MS
     const cleanUp = CleanUp.create({
       id: `${untilMs}`,
-      until: { seconds: Math.floor(untilMs / 1000), nanos: 0 },
+      until: { seconds: Math.floor(untilMs / 1000), nanos: 0, clockOffsetMs: 0 },
       all: b.All ?? false,
       volumes: b.Volumes ?? false,
       filters: b.Filters ?? [],

@@ -60,7 +60,7 @@ export async function sendLogs(
   const since =
     query.sinceMs === null
       ? null
-      : { seconds: Math.floor(query.sinceMs / 1000), nanos: Math.floor((query.sinceMs % 1000) * 1e6) }
+      : { seconds: Math.floor(query.sinceMs / 1000), nanos: Math.floor((query.sinceMs % 1000) * 1e6), clockOffsetMs: 0 }
   const gone = clientGone(request)
   const responses = m.cluster.control().logs(
     {

@@ -1,6 +1,7 @@
 import { AlertAcknowledgement, type AlertReceiver, type AlertState } from '#proto'
 import { type Clock, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { clusterMs } from '../objects/index.js'
 import { type ClusterStatus, COMMITS_FAILING } from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { Delivery } from './delivery.js'
@@ -71,7 +72,7 @@ export class AlertNotifier {
   #record(status: ClusterStatus, state: AlertState): void {
     // `QuorumAlert` announces that one, since it cannot be queued.
     const problems = status.problems.filter((p) => p.kind !== COMMITS_FAILING)
-    const transitions = this.#tracker.due(problems, state.firing)
+    const transitions = this.#tracker.due(problems, state.firing, clusterMs(this.modules.store.now()))
     if (this.#isWriting || withTransitions(state, transitions) === state) return
     this.#isWriting = true
     void this.modules.store

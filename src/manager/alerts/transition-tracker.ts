@@ -26,9 +26,9 @@ export class TransitionTracker {
     this.#shortages.clear()
   }
 
-  /** The transitions that are due. To be called with each evaluation. */
-  due(problems: readonly ActiveProblem[], firing: readonly Alert[]): Transitions {
-    const [nowMs, monotonicMs] = [this.clock.now(), this.clock.monotonic()]
+  /** The transitions that are due. To be called with each evaluation. `nowMs`: the cluster time. */
+  due(problems: readonly ActiveProblem[], firing: readonly Alert[], nowMs: number): Transitions {
+    const monotonicMs = this.clock.monotonic()
     const active = new Set(problems.flatMap(heldKeys))
     const announced = new Set(firing.map((alert) => alert.key))
     this.#absentSince = new Map(
@@ -49,7 +49,7 @@ export class TransitionTracker {
       })
     const ends = [...this.#absentSince].map(([key, sinceMs]) => {
       const ageMs = monotonicMs - sinceMs
-      return { key, atMs: nowMs - ageMs, remainingMs: RESOLVE_DELAY_MS - ageMs }
+      return { key, atMs: this.clock.now() - ageMs, remainingMs: RESOLVE_DELAY_MS - ageMs }
     })
     const remaining = [...beginnings, ...ends].map((t) => t.remainingMs)
     const firstMs = remaining.reduce((a, b) => Math.min(a, b), 0)

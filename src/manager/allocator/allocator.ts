@@ -14,7 +14,6 @@ import {
   stateOf,
   type TaskBatch,
   TaskQueue,
-  timestamp,
   WorkLoop,
   writePendingReason,
   writePlanned,
@@ -201,7 +200,6 @@ export class Allocator {
   async #pass(): Promise<void> {
     const { store, logger } = this.#modules
     const view = store.view()
-    const nowMs = Math.floor(this.#modules.clock.now())
     const writes: Write[] = []
     this.#planNodes(view, writes)
     const networks = this.#planNetworks(view, writes)
@@ -219,7 +217,7 @@ export class Allocator {
       }) as ReadView['list'],
     }
     const endpoints = this.#planServices(view, reads, writes)
-    this.#planTasks(view, reads, endpoints, writes, nowMs)
+    this.#planTasks(view, reads, endpoints, writes)
     for (const id of this.#deletingNetworks) {
       if (!isUnused(id, view)) continue
       writes.push({
@@ -352,7 +350,6 @@ export class Allocator {
     reads: Pick<ReadView, 'get' | 'byName' | 'list'>,
     endpoints: ReadonlyMap<string, Endpoint>,
     writes: Write[],
-    nowMs: number,
   ): void {
     for (const { task, batch } of tasksOf(this.#tasks.batches())) {
       const { id } = task
@@ -369,7 +366,7 @@ export class Allocator {
         batch.endRetry()
         if (task.status?.err !== result.reason)
           writes.push({
-            write: writePendingReason({ taskId: id, state: TaskState.TASK_NEW, reason: result.reason, nowMs }),
+            write: writePendingReason({ taskId: id, state: TaskState.TASK_NEW, reason: result.reason }),
             undo: () => {},
           })
         continue
@@ -387,7 +384,7 @@ export class Allocator {
             endpoint: endpoint === null ? present.endpoint : taskEndpoint(present, endpoint),
             status: {
               ...present.status,
-              timestamp: timestamp(nowMs),
+              timestamp: this.#modules.store.now(),
               ...PENDING_STATUS,
               err: '',
             },

@@ -92,6 +92,6 @@ export interface CpuSample {
   readonly cpus: number
   /** The same without the part of the interval before the task's container started. */
   readonly cpusWhileRunning: number
-  /** The earliest time at which the measured interval can have begun, in ms since 1970 by the leader's clock. */
+  /** The earliest time at which the measured interval can have begun, in ms of cluster time. */
   readonly beganMs: number
 }

@@ -3,9 +3,10 @@ import { type Clock, invalid, newObjectId, type Rng } from '../../common/index.j
 import type { Logger } from '../../common/log.js'
 import { seedRaftState } from '../../raft/index.js'
 import { withUsersDisabled } from '../access/index.js'
-import { newNode, newSigningRequest, readIdentity, signer, signLeaf, timestamp } from '../ca/index.js'
+import { newNode, newSigningRequest, readIdentity, signer, signLeaf } from '../ca/index.js'
 import type { NodeIdentity } from '../contract.js'
 import { withMaintenanceCancelled } from '../maintenance/index.js'
+import { timestamp } from '../objects/index.js'
 import { withoutStaleRun } from './jobs.js'
 import type { Backup } from './swarm-backup-file.js'
 import { withoutPendingVerification } from './verifications.js'
@@ -54,7 +55,7 @@ export async function restoreManager(
   const used = new Set(state.nodes.map((n) => n.ingressIndex))
   let ingressIndex = 1
   while (used.has(ingressIndex)) ingressIndex++
-  const now = timestamp(clock.now())
+  const now = timestamp(clock.now(), state.chain?.clusterMs || clock.now())
   const node = {
     ...newNode(identity.nodeId, NodeRole.MANAGER, NodeAvailability.ACTIVE, identity.cert, ingressIndex),
     meta: Meta.create({ version: Version.create({ index }), createdAt: now, updatedAt: now }),

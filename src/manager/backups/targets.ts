@@ -3,7 +3,7 @@ import { posix } from 'node:path'
 import { BackupRepository, type BackupTarget } from '#proto'
 import { fileText, invalid, notFound, type ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { millis } from '../objects/index.js'
+import { clusterMs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 
 /** What is needed to open a target's repositories. */
@@ -158,7 +158,7 @@ export const stateRepository = (access: TargetAccess, clusterId: string): Backup
 
 /** The targets, in the order in which they were added. */
 export const targetsOf = (view: ReadView): BackupTarget[] =>
-  [...view.list('backupTarget')].sort((a, b) => millis(a.meta?.createdAt ?? null) - millis(b.meta?.createdAt ?? null))
+  [...view.list('backupTarget')].sort((a, b) => clusterMs(a.meta?.createdAt) - clusterMs(b.meta?.createdAt))
 
 /** The target of this name. For "", the first one that can be written, else the first. @throws notFound */
 export function findTarget(view: ReadView, name: string): BackupTarget {

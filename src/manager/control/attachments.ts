@@ -19,7 +19,6 @@ import {
   unavailable,
 } from '../../common/index.js'
 import { type Rate, TokenBuckets } from '../../common/token-bucket.js'
-import { timestamp } from '../ca/index.js'
 import { badSpec, lookUp, objectNotFound } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 
@@ -67,7 +66,7 @@ export class AttachmentControl {
         throw badSpec('an attachment needs the id of its container: 64 hexadecimal digits')
       const { addresses, aliases, containerId, nodeId } = request
       const networks = [NetworkAttachmentConfig.create({ target: network.id, addresses, aliases })]
-      const now = timestamp(this.clock.now())
+      const { now } = tx
       tx.create(
         'task',
         Task.create({

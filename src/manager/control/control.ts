@@ -28,7 +28,7 @@ import { explainService, type ServiceVerdict } from '../explain/explain.js'
 import { explainedSlots } from '../explain/explained-slots.js'
 import type { Admission } from '../feature/index.js'
 import { networkUsage, type SubnetUsage } from '../ipam/usage.js'
-import { isHidden, lookUp, objectNotFound, serviceStatuses } from '../objects/index.js'
+import { clusterMs, isHidden, lookUp, objectNotFound, serviceStatuses } from '../objects/index.js'
 import { requireAdmin } from '../stack-policy/index.js'
 import type { Kind, Store } from '../store/index.js'
 import { AttachmentControl } from './attachments.js'
@@ -188,11 +188,11 @@ export class LeaderControl implements ControlApi {
 
   async explain(reference: string, place: string | null): Promise<ServiceVerdict> {
     await this.modules.raft.readBarrier()
-    const view = this.modules.store.view()
-    const { clock } = this.modules
+    const { store, clock } = this.modules
+    const view = store.view()
     const service = lookUp(view, 'service', reference)
     const slots = await runInSlices(explainedSlots(view, service, place), { clock })
-    const verdict = explainService(view, service, place, clock.now(), slots)
+    const verdict = explainService(view, service, place, clusterMs(store.now()), slots)
     if (place !== null && verdict.tasks.length === 0)
       throw notFound('taskNotFound', `service ${verdict.name} has no task ${place}`, { service: verdict.serviceId })
     return verdict

@@ -115,7 +115,7 @@ export class NodeControl {
 
   /** No node will report on these tasks again, so their addresses and volumes are freed. */
   #orphanTasks(tx: Transaction, nodeId: string): void {
-    const now = timestamp(this.clock.now())
+    const { now } = tx
     for (const task of tx.tasksOfNode(nodeId)) {
       if ((task.status?.state ?? 0) > TaskState.TASK_RUNNING) continue
       const status = TaskStatus.create({

@@ -1,6 +1,14 @@
 // What a change of a service does to an earlier update that is in progress or paused.
-import { type Service, type ServiceSpec, type TaskSpec, UpdateFailureAction, UpdateState, UpdateStatus } from '#proto'
-import { equal, timestamp } from '../objects/index.js'
+import {
+  type Service,
+  type ServiceSpec,
+  type TaskSpec,
+  type Timestamp,
+  UpdateFailureAction,
+  UpdateState,
+  UpdateStatus,
+} from '#proto'
+import { equal } from '../objects/index.js'
 import { isPaused } from '../orchestrator/index.js'
 
 type RollbackTarget = Pick<Service, 'previousSpec' | 'previousSpecVersion'>
@@ -26,13 +34,13 @@ export function rollbackTarget(service: Service, spec: ServiceSpec): RollbackTar
  * The status after a change that continues or resumes an update with the same tasks; otherwise null. Without it, the
  * slots that have failed or are being monitored would count as updated.
  */
-export function statusAfterUpdate(service: Service, spec: ServiceSpec, nowMs: number): UpdateStatus | null {
+export function statusAfterUpdate(service: Service, spec: ServiceSpec, now: Timestamp): UpdateStatus | null {
   const status = service.updateStatus
   if (service.halt?.all || !equal(taskWithoutAuth(service.spec!), taskWithoutAuth(spec))) return null
   if (isPaused(service) || status?.isRetry)
     return UpdateStatus.create({
       state: UpdateState.UPDATE_UPDATING,
-      startedAt: timestamp(Math.floor(nowMs)),
+      startedAt: now,
       message: 'update in progress',
       isRetry: true,
     })

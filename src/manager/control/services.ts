@@ -33,6 +33,7 @@ import {
   ingressPortsOf,
   isNodeLocalNetwork,
   lookUp,
+  millis,
   nextDue,
   objectNotFound,
   payloadName,
@@ -128,7 +129,7 @@ export class ServiceControl {
     const given = request.rollback ? null : (request.spec?.service ?? null)
     const specWarnings = given ? checkServiceSpec(given, service.spec, this.clock.now()) : []
     const next = request.rollback
-      ? rolledBack(tx, service, this.clock.now(), caller)
+      ? rolledBack(tx, service, tx.now, caller)
       : this.#updated(tx, service, request, caller)
     checkServiceLimits(tx, next.spec!, service.spec)
     const admitted = this.#admit(tx, { old: service, next, isRollback: request.rollback, nowMs: this.clock.now() })
@@ -200,7 +201,7 @@ export class ServiceControl {
       ...rollbackTarget(service, spec),
       // This is not the version that the write will get. It only has to differ from the one before.
       specVersion: Version.create({ index: service.meta?.version?.index ?? 0 }),
-      updateStatus: statusAfterUpdate(service, spec, this.clock.now()),
+      updateStatus: statusAfterUpdate(service, spec, tx.now),
       halt: service.halt?.untilUpdate && runsAgain(service, spec) ? null : service.halt,
       jobStatus: nextIteration(tx, service, spec, this.clock.now()),
     }
@@ -287,8 +288,8 @@ const dueAfter = (schedule: Schedule, nowMs: number): Timestamp | null => {
   return due === null ? null : timestamp(due)
 }
 
-/** Only tasks created from `nowMs` on count for the rollback, since the spec may have had failures earlier. */
-function rolledBack(view: ReadView, service: Service, nowMs: number, caller: Caller | null): Service {
+/** Only tasks created from `now` on count for the rollback, since the spec may have had failures earlier. */
+function rolledBack(view: ReadView, service: Service, now: Timestamp, caller: Caller | null): Service {
   if (!service.previousSpec)
     throw refused(
       'noPreviousSpec',
@@ -313,10 +314,10 @@ function rolledBack(view: ReadView, service: Service, nowMs: number, caller: Cal
       ? null
       : UpdateStatus.create({
           state: UpdateState.ROLLBACK_STARTED,
-          startedAt: timestamp(nowMs),
+          startedAt: now,
           message: 'manually requested rollback',
         }),
-    jobStatus: nextIteration(view, service, service.previousSpec, nowMs),
+    jobStatus: nextIteration(view, service, service.previousSpec, millis(now)),
   }
 }
 

@@ -12,7 +12,6 @@ import {
 } from '#proto'
 import { type Clock, isKind, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { timestamp } from '../ca/index.js'
 import {
   acceptedStatus,
   DESCRIPTION_COST_MIN,
@@ -22,6 +21,7 @@ import {
   withDescription,
 } from '../node-reports/index.js'
 import {
+  clusterMs,
   ENFORCED_MESSAGE,
   equal,
   isDrained,
@@ -262,7 +262,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     // The observed state never goes back. Orphaned is the last state.
     if (reported.state < stored.state || reported.state < TaskState.TASK_ASSIGNED) return null
     const isStable = stored.isStable || (reported.isStable && reported.state >= TaskState.TASK_RUNNING)
-    const next = { ...reported, isStable, appliedBy: this.selfId, appliedAt: timestamp(this.clock.now()) }
+    const next = { ...reported, isStable, appliedBy: this.selfId, appliedAt: this.store.now() }
     const isSame =
       next.state === stored.state &&
       equal({ ...stored, isStable, appliedBy: next.appliedBy, appliedAt: next.appliedAt }, next)
@@ -368,13 +368,12 @@ export class NodeLivenessTracker implements ReportReceiver {
 
   /** Orphans the tasks of nodes that have been down for a day, which releases their addresses and names. */
   #orphan(): void {
-    const now = this.clock.now()
+    const now = this.store.now()
     const view = this.store.view()
     const writes: ((tx: Transaction) => void)[] = []
     for (const node of view.list('node')) {
       if (node.status?.state !== NodeState.NODE_DOWN) continue
-      const since = (node.meta?.updatedAt?.seconds ?? 0) * 1000
-      if (now - since < ORPHAN_MS) continue
+      if (clusterMs(now) - clusterMs(node.meta?.updatedAt) < ORPHAN_MS) continue
       for (const { id } of view.tasksOfNode(node.id))
         writes.push((tx) => {
           const task = tx.get('task', id)
@@ -383,7 +382,7 @@ export class NodeLivenessTracker implements ReportReceiver {
           const status = TaskStatus.create({
             ...task.status,
             state: TaskState.TASK_ORPHANED,
-            timestamp: timestamp(now),
+            timestamp: now,
             message: 'orphaned: its node is down for 24 hours',
           })
           tx.update('task', { ...task, status })

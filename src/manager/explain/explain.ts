@@ -5,6 +5,7 @@ import { autoscaleRemarks } from '../autoscale/explain.js'
 import {
   autoscalePolicy,
   byCreation,
+  clusterMs,
   desiredReplicas,
   isGlobal,
   isHalted,
@@ -247,7 +248,7 @@ function explainState(view: View, service: Service, task: Task, nowMs: number): 
   if (state === TaskState.TASK_NEW) return error || 'waits for its addresses'
   if (state === TaskState.TASK_PENDING) return error || 'waits for the scheduler'
   if (state === TaskState.TASK_RUNNING) return `runs on ${node}`
-  const startMs = millis(task.startAfter)
+  const startMs = clusterMs(task.startAfter)
   if (task.predecessorId !== '' && startMs <= nowMs && state < TaskState.TASK_READY)
     return `on ${node}; pulling the image and creating the container, before the old task is stopped`
   if (task.desiredState === TaskState.TASK_READY)

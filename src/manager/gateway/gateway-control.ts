@@ -9,6 +9,7 @@ import {
   GatewayState,
   PublishMode,
   type RenewDomainRequest,
+  type Timestamp,
 } from '#proto'
 import { type Clock, conflict, notFound, unavailable } from '../../common/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
@@ -104,7 +105,7 @@ export class GatewayControl {
     return view
       .list('domain')
       .filter(isInUse)
-      .map((domain) => summarizeDomain(view, domain, nodes))
+      .map((domain) => summarizeDomain(view, domain, this.modules.store.now(), nodes))
   }
 
   /** Adds what DNS and port 80 look like from this manager. @throws notFound */
@@ -113,7 +114,12 @@ export class GatewayControl {
     const domain = findDomain(view, name)
     // Any name that a wildcard matches shows its DNS records.
     const probed = domain.id.replace('*', 'shoal-check')
-    return explainDomain(view, domain, await probeDomain(probed, view.cluster()?.gateway?.spec?.resolvers ?? []))
+    return explainDomain(
+      view,
+      domain,
+      this.modules.store.now(),
+      await probeDomain(probed, view.cluster()?.gateway?.spec?.resolvers ?? []),
+    )
   }
 
   /** Has a certificate ordered now. @throws notFound; conflict if that is impossible, or risks the CA's rate limits */
@@ -179,10 +185,9 @@ export class GatewayControl {
   }
 
   async #requestRenewal({ name }: RenewDomainRequest): Promise<Empty> {
-    const { store, clock } = this.modules
-    await store.update((tx) => {
+    await this.modules.store.update((tx) => {
       const domain = findDomain(tx, name)
-      const refusal = whyNoRenewal(tx, domain, clock.now())
+      const refusal = whyNoRenewal(tx, domain, tx.now)
       if (refusal) throw conflict('notRenewable', `cannot renew ${domain.id}: ${refusal}`)
       tx.update('domain', { ...domain, renewalRequested: true })
     })
@@ -207,13 +212,13 @@ function findDomain(view: ReadView, name: string): Domain {
   throw notFound('domainNotFound', `domain ${quoted(name)} not found: see \`shoal domain ls\``)
 }
 
-function whyNoRenewal(view: ReadView, domain: Domain, nowMs: number): string | null {
+function whyNoRenewal(view: ReadView, domain: Domain, now: Timestamp): string | null {
   const gateway = view.cluster()?.gateway
   const secret = secretOf(domain.tls)
   if (!gateway?.enabled) return 'the gateway is not enabled'
   if (domain.tls === 'none') return 'it is served without TLS'
   if (secret) return `its certificate is a secret: shoal secret update ${secret} FILE`
-  return sourceFor(domain, gateway) === null ? certificateError(view, domain) : renewalRefusal(domain, gateway, nowMs)
+  return sourceFor(domain, gateway) === null ? certificateError(view, domain) : renewalRefusal(domain, gateway, now)
 }
 
 /** The state with new settings. The root keeps its key when its suffixes change. */

@@ -1,15 +1,14 @@
 import { setMaxListeners } from 'node:events'
 import type { Dispatcher } from 'undici'
-import type { Domain, DomainCertificate, GatewayState } from '#proto'
+import type { Domain, DomainCertificate, GatewayState, Timestamp } from '#proto'
 import { type Clock, isKind, type Rng, ShoalError, type Timer, timeText } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { isInFuture, WorkLoop } from '../objects/index.js'
+import { clusterMs, millis, WorkLoop } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { AcmeClient } from './acme-client.js'
 import { AcmeError } from './acme-error.js'
 import { completeOrder, createOrder, fetchRenewalWindow } from './acme-order.js'
 import { newKey, parseKeyPair, toDomainCertificate } from './certificate.js'
-import { needsClockCorrection, withCorrectedTimes } from './clock-correction.js'
 import { isServing } from './gateway-nodes.js'
 import {
   ARI_INTERVAL,
@@ -49,10 +48,7 @@ export interface IssuerModules {
   readonly isConnected: (nodeId: string) => boolean
 }
 
-/**
- * What only this leader knows about a domain. A new leader starts without it, and so does one whose clock was set back.
- * Times are in ms since 1970.
- */
+/** What only this leader knows about a domain. A new leader starts without it. Times are in ms of cluster time. */
 interface Progress {
   /** Nothing is done for the domain before this. */
   pausedUntilMs: number
@@ -78,8 +74,6 @@ export class CertificateIssuer {
   readonly #progress = new Map<string, Progress>()
   #acme: { readonly key: string; readonly client: AcmeClient; readonly agent: Dispatcher } | null = null
   #timer: Timer | null = null
-  /** The wall clock minus the monotonic one at the last pass, in ms. */
-  #clockOffsetMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly modules: IssuerModules) {
     setMaxListeners(0, this.#stop.signal)
@@ -107,43 +101,39 @@ export class CertificateIssuer {
     const gateway = view.cluster()?.gateway
     this.#timer?.cancel()
     if (!gateway?.enabled) return
-    const clockOffsetMs = clock.now() - clock.monotonic()
-    if (isInFuture(this.#clockOffsetMs, clockOffsetMs)) this.#progress.clear()
-    this.#clockOffsetMs = clockOffsetMs
+    const now = store.now()
+    const nowMs = clusterMs(now)
     for (const name of this.#progress.keys()) if (!view.get('domain', name)) this.#progress.delete(name)
     // A validation that no gateway answers would only use up the CA's limit.
     const canValidate = view.list('node').some((node) => isServing(view, node))
     // Timers are bounded, and the wall clock may be stepped.
-    let wakeMs = clock.now() + HOUR_MS
+    let wakeMs = nowMs + HOUR_MS
     // Counted apart, so that a CA that hangs does not delay internal certificates.
     const free = { remote: ORDERS_MAX, local: INTERNAL_ISSUES_MAX }
     for (const job of this.#running.values()) free[job.isRemote ? 'remote' : 'local']--
     for (const domain of view.list('domain')) {
-      const job = this.#running.has(domain.id) ? null : this.#nextJob(domain, gateway)
+      const job = this.#running.has(domain.id) ? null : this.#nextJob(domain, gateway, now)
       if (!job || (job.isRemote && !canValidate)) continue
       const atMs = Math.max(job.atMs, this.#progressOf(domain.id).pausedUntilMs)
-      if (atMs > clock.now()) wakeMs = Math.min(wakeMs, atMs)
+      if (atMs > nowMs) wakeMs = Math.min(wakeMs, atMs)
       else if (free[job.isRemote ? 'remote' : 'local']-- > 0) this.#start(domain.id, job)
     }
-    this.#timer = clock.after(wakeMs - clock.now(), () => this.#loop.kick())
+    this.#timer = clock.after(wakeMs - nowMs, () => this.#loop.kick())
   }
 
-  #nextJob(domain: Domain, gateway: GatewayState): Job | null {
-    const atMs = nextAttemptMs(domain, gateway)
+  #nextJob(domain: Domain, gateway: GatewayState, now: Timestamp): Job | null {
+    const atMs = nextAttemptMs(domain, gateway, now)
     if (atMs === null) return null
     const { certificate, failure } = domain
-    const nowMs = Math.floor(this.modules.clock.now())
-    if (needsClockCorrection(domain, nowMs))
-      return { atMs: 0, isRemote: false, run: () => this.#update(domain.id, (d) => withCorrectedTimes(d, nowMs)) }
     if (domain.tls === 'internal') {
-      const isNotYetValid = certificate !== null && isInFuture(certificate.notBeforeMs, nowMs)
+      const isNotYetValid = certificate !== null && certificate.notBeforeMs > millis(now)
       return { atMs: isNotYetValid ? 0 : atMs, isRemote: false, run: () => this.#issueInternal(domain, gateway) }
     }
     const { ari, recheckAtMs } = this.#progressOf(domain.id)
     let job = { atMs, run: () => this.#order(domain, gateway) }
     // An order that is due comes first.
     const consider = (other: typeof job): void => {
-      if (job.atMs > Math.max(other.atMs, nowMs)) job = other
+      if (job.atMs > Math.max(other.atMs, clusterMs(now))) job = other
     }
     if (failure?.checkError)
       consider({ atMs: Math.max(recheckAtMs, earliestRetryMs(domain)), run: () => this.#recheck(domain, gateway) })
@@ -156,11 +146,11 @@ export class CertificateIssuer {
   }
 
   #start(name: string, { isRemote, run }: Job): void {
-    const { clock, logger } = this.modules
+    const { logger } = this.modules
     const done = run()
       .catch((caught: unknown) => {
         if (this.#stop.signal.aborted) return
-        this.#progressOf(name).pausedUntilMs = clock.now() + COMMIT_RETRY_MS
+        this.#progressOf(name).pausedUntilMs = this.#nowMs() + COMMIT_RETRY_MS
         logger.warn('failed to update domain, retrying', { domain: name, error: ShoalError.from(caught).message })
       })
       .finally(() => {
@@ -177,11 +167,11 @@ export class CertificateIssuer {
       { name, key, nowMs },
     )
     const certificate = toDomainCertificate(parseKeyPair(chain + key), { name, source: 'internal', nowMs })
-    await this.#update(name, (d) => (d.tls === 'internal' ? withCertificate(d, certificate) : d))
+    await this.#update(name, (d, now) => (d.tls === 'internal' ? withCertificate(d, certificate, now) : d))
   }
 
   async #order(domain: Domain, gateway: GatewayState): Promise<void> {
-    const { clock, rng, logger } = this.modules
+    const { store, clock, rng, logger } = this.modules
     const name = domain.id
     const progress = this.#progressOf(name)
     const client = this.#client(gateway)
@@ -192,9 +182,9 @@ export class CertificateIssuer {
         const verdict = await this.#check(name, gateway)
         checkError = verdict.error
         if (checkError !== '' && !domain.failure && !domain.renewalRequested) {
-          progress.checkFailedMs ??= clock.now()
-          progress.pausedUntilMs = clock.now() + CHECK_RETRY_MS
-          if (clock.now() < progress.checkFailedMs + CHECK_GRACE_MS) return
+          progress.checkFailedMs ??= this.#nowMs()
+          progress.pausedUntilMs = this.#nowMs() + CHECK_RETRY_MS
+          if (this.#nowMs() < progress.checkFailedMs + CHECK_GRACE_MS) return
         }
         progress.checkFailedMs = null
         if (verdict.isForeign) throw new AcmeError('refused', 'not ordered: the domain points to another cluster')
@@ -207,14 +197,14 @@ export class CertificateIssuer {
       const certificate = acceptChain(chain + order.key, { name, source: order.directory, nowMs: clock.now() })
       checkReplacement(domain.certificate, certificate, clock.now())
       // If this commit fails, the order is still stored, and the next attempt downloads the same certificate.
-      await this.#update(name, (d) => (d.tls === 'acme' ? withCertificate(d, certificate) : d))
+      await this.#update(name, (d, now) => (d.tls === 'acme' ? withCertificate(d, certificate, now) : d))
       logger.info('certificate issued', { domain: name, serial: certificate.serial, issuer: certificate.issuer })
     } catch (caught) {
       if (!(caught instanceof AcmeError) || this.#stop.signal.aborted) throw caught
       client.reset()
       logger.warn('failed to obtain certificate', { domain: name, error: caught.message })
-      progress.recheckAtMs = clock.now() + RECHECK_MS
-      const attempt = { settings: settingsOf(domain, gateway), checkError, nowMs: clock.now(), random: rng.random() }
+      progress.recheckAtMs = this.#nowMs() + RECHECK_MS
+      const attempt = { settings: settingsOf(domain, gateway), checkError, now: store.now(), random: rng.random() }
       await this.#update(name, (d) => (d.tls === 'acme' ? withFailure(d, caught, attempt) : d))
     }
   }
@@ -222,7 +212,7 @@ export class CertificateIssuer {
   /** Ends the backoff once the operator has corrected DNS or opened port 80. */
   async #recheck({ id: name }: Domain, gateway: GatewayState): Promise<void> {
     const { error } = await this.#check(name, gateway)
-    this.#progressOf(name).recheckAtMs = this.modules.clock.now() + RECHECK_MS
+    this.#progressOf(name).recheckAtMs = this.#nowMs() + RECHECK_MS
     if (error === '')
       await this.#update(name, (d) => ({ ...d, failure: d.failure && { ...d.failure, checkError: '', retryAtMs: 0 } }))
   }
@@ -253,15 +243,15 @@ export class CertificateIssuer {
       await this.#update(name, (d) =>
         d.certificate?.serial === certificate.serial ? { ...d, certificate: { ...d.certificate, renewAtMs } } : d,
       )
-    this.#progressOf(name).ari = { serial: certificate.serial, atMs: clock.now() + waitMs }
+    this.#progressOf(name).ari = { serial: certificate.serial, atMs: this.#nowMs() + waitMs }
   }
 
   /** Resolves with false if the domain is gone. */
-  #update(name: string, change: (domain: Domain) => Domain): Promise<boolean> {
+  #update(name: string, change: (domain: Domain, now: Timestamp) => Domain): Promise<boolean> {
     this.#stop.signal.throwIfAborted()
     return this.modules.store.update((tx) => {
       const domain = tx.get('domain', name)
-      if (domain) tx.update('domain', change(domain))
+      if (domain) tx.update('domain', change(domain, tx.now))
       return domain !== null
     })
   }
@@ -279,6 +269,10 @@ export class CertificateIssuer {
       this.#acme = { key, agent, client: new AcmeClient(options, modules) }
     }
     return this.#acme.client
+  }
+
+  #nowMs(): number {
+    return clusterMs(this.modules.store.now())
   }
 
   #progressOf(name: string): Progress {

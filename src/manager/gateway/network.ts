@@ -19,7 +19,7 @@ import { conflict, invalid, newObjectId } from '../../common/index.js'
 import { addressAt, formatCidr, parseCidr, sizeOf } from '../../common/ip.js'
 import { parseRoutes, routesOf } from '../ipam/host-routes.js'
 import { SubnetPool } from '../ipam/subnet-pool.js'
-import { gatewayNetwork, isGatewayAttachment, isTerminal, isWanted, timestamp } from '../objects/index.js'
+import { gatewayNetwork, isGatewayAttachment, isTerminal, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { isGatewayNode } from './gateway-nodes.js'
 import { quoted } from './labels.js'
@@ -103,7 +103,7 @@ const isLive = (task: Task): boolean => isWanted(task) && !isTerminal(task)
  * Gives each gateway node one attachment to the network, and removes all others. As for a standalone container, the
  * attachment makes the node a member of the network, and is not affected by a drain.
  */
-export function reconcileAttachments(tx: Transaction, nowMs: number): void {
+export function reconcileAttachments(tx: Transaction): void {
   const network = gatewayNetwork(tx)
   if (!network) return
   const missing = new Set(tx.list('node').flatMap((n) => (isGatewayNode(tx, n) ? [n.id] : [])))
@@ -130,7 +130,7 @@ export function reconcileAttachments(tx: Transaction, nowMs: number): void {
           attachment: NetworkAttachmentSpec.create({ containerId, gateway: true }),
           networks: [NetworkAttachmentConfig.create({ target: network.id, addresses })],
         }),
-        status: TaskStatus.create({ timestamp: timestamp(nowMs), state: TaskState.TASK_NEW, message: 'created' }),
+        status: TaskStatus.create({ timestamp: tx.now, state: TaskState.TASK_NEW, message: 'created' }),
         desiredState: TaskState.TASK_RUNNING,
       }),
     )

@@ -2,12 +2,12 @@ import type { Domain, Node } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { timeText } from '../../common/index.js'
 import {
+  clusterMs,
   hasFeature,
   holdsNode,
   isLostNode,
   joinsGateway,
   maintenanceDeadlineMs,
-  millis,
   usesGateway,
 } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
@@ -28,7 +28,7 @@ import { isInUse } from './schedule.js'
 import { certificateError } from './summaries.js'
 
 /** Gateways that do not serve, labels that do not apply, failed orders, and certificates near their expiry. */
-export const gatewayProblems: ProblemRule = (view, nowMs) => {
+export const gatewayProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) => {
   const isEnabled = view.cluster()?.gateway?.enabled ?? false
   if (!isEnabled && !view.list('service').some(usesGateway)) return []
   const domains = view.list('domain').filter(isInUse)
@@ -45,7 +45,7 @@ export const gatewayProblems: ProblemRule = (view, nowMs) => {
   return [
     ...problems,
     ...unboundProblems(view),
-    ...nodes.flatMap((node) => nodeProblems(view, node, nowMs)),
+    ...nodes.flatMap((node) => nodeProblems(view, node, clusterNowMs)),
     ...nodes.flatMap((node) => versionProblems(node, domains)),
     ...domains.flatMap((domain) => [...failureProblems(view, domain, nodes), ...expiryProblems(domain, nowMs)]),
   ]
@@ -106,7 +106,7 @@ const isolationProblems = (view: ReadView): Problem[] =>
     }))
 
 function nodeProblems(view: ReadView, node: Node, nowMs: number): Problem[] {
-  const changedMs = Math.max(...[node, view.cluster()].map((object) => millis(object?.meta?.updatedAt ?? null)))
+  const changedMs = Math.max(...[node, view.cluster()].map((object) => clusterMs(object?.meta?.updatedAt)))
   const error = gatewayError(view, node) ?? (nowMs > changedMs + START_OVERDUE_MS ? 'it has not finished starting' : '')
   if (!error) return []
   const progressMs = maintenanceDeadlineMs(node)

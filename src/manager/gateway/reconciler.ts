@@ -1,10 +1,12 @@
-import { Domain, DomainFailure } from '#proto'
+import { Domain, DomainFailure, type Timestamp } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
+  clusterMs,
   equal,
   gatewayNetwork,
   isGatewayAttachment,
+  millis,
   throwUnavailable,
   usesGateway,
   WorkLoop,
@@ -47,17 +49,16 @@ export class DomainReconciler {
   }
 
   async #pass(): Promise<void> {
-    const { store, clock, logger } = this.modules
+    const { store, logger } = this.modules
     const view = store.view()
-    const nowMs = clock.now()
-    const writes = this.#areDomainsDirty ? planDomains(view, nowMs) : []
+    const writes = this.#areDomainsDirty ? planDomains(view, store.now()) : []
     if (view.cluster()?.gateway?.binding === null) writes.unshift(bindStoredSettings)
     const hasNetwork = gatewayNetwork(view) !== null
     const isEnabled = view.cluster()?.gateway?.enabled ?? false
     // An automatic rollback can bring back a domain after the network was pruned.
     if (!hasNetwork && (isEnabled || (this.#areDomainsDirty && view.list('service').some(isLiveUser))))
       writes.push((tx) => ensureGatewayNetwork(tx))
-    if (hasNetwork && this.#areNodesDirty) writes.push((tx) => reconcileAttachments(tx, nowMs))
+    if (hasNetwork && this.#areNodesDirty) writes.push(reconcileAttachments)
     this.#areDomainsDirty = false
     this.#areNodesDirty = false
     if (writes.length === 0) return
@@ -79,11 +80,11 @@ const affectsAttachments = (e: StoreEvent): boolean =>
   e.kind === 'task' ? isGatewayAttachment(e.object) : e.kind === 'node' || e.kind === 'cluster' || e.kind === 'network'
 
 /** The writes that bring the domains up to date. Each reads its domain again, since the issuer writes them too. */
-function planDomains(view: ReadView, nowMs: number): ((tx: Transaction) => void)[] {
+function planDomains(view: ReadView, now: Timestamp): ((tx: Transaction) => void)[] {
   const { domains } = new RoutingTable(view)
   const names = new Set([...domains.keys(), ...view.list('domain').map((d) => d.id)])
   return [...names].flatMap((name) => {
-    const next = (at: ReadView): Domain | null => nextDomain(at, name, domains.get(name) ?? null, nowMs)
+    const next = (at: ReadView): Domain | null => nextDomain(at, name, domains.get(name) ?? null, now)
     if (equal(view.get('domain', name), next(view))) return []
     return (tx: Transaction): void => {
       const [stored, wanted] = [tx.get('domain', name), next(tx)]
@@ -93,10 +94,10 @@ function planDomains(view: ReadView, nowMs: number): ((tx: Transaction) => void)
   })
 }
 
-function nextDomain(view: ReadView, name: string, desired: DesiredDomain | null, nowMs: number): Domain | null {
+function nextDomain(view: ReadView, name: string, desired: DesiredDomain | null, now: Timestamp): Domain | null {
   const stored = view.get('domain', name) ?? Domain.create({ id: name })
   if (!desired)
-    return isWorthKeeping(stored, nowMs)
+    return isWorthKeeping(stored, now)
       ? { ...stored, routes: [], redirectTo: '', serviceIds: [], renewalRequested: false }
       : null
   const isSameMode = stored.tls === desired.tls
@@ -108,14 +109,14 @@ function nextDomain(view: ReadView, name: string, desired: DesiredDomain | null,
     ...(isSameMode ? {} : { order: null, failure: null, renewalRequested: false }),
   }
   const secretName = secretOf(domain.tls)
-  return secretName === null ? domain : withSecret(view, domain, secretName, nowMs)
+  return secretName === null ? domain : withSecret(view, domain, secretName, millis(now))
 }
 
 /** A service that is created again must neither order a second certificate, nor escape a backoff. */
-const isWorthKeeping = ({ certificate, failure, order, meta }: Domain, nowMs: number): boolean =>
-  (!!certificate?.source.startsWith('https://') && certificate.notAfterMs > nowMs) ||
-  (!!failure?.settings && failure.retryAtMs + HOUR_MS > nowMs) ||
-  (order !== null && (meta?.updatedAt?.seconds ?? 0) * 1000 + DAY_MS > nowMs)
+const isWorthKeeping = ({ certificate, failure, order, meta }: Domain, now: Timestamp): boolean =>
+  (!!certificate?.source.startsWith('https://') && certificate.notAfterMs > millis(now)) ||
+  (!!failure?.settings && failure.retryAtMs + HOUR_MS > clusterMs(now)) ||
+  (order !== null && clusterMs(meta?.updatedAt) + DAY_MS > clusterMs(now))
 
 function withSecret(view: ReadView, domain: Domain, secretName: string, nowMs: number): Domain {
   const secret = view.byName('secret', secretName)

@@ -1,7 +1,17 @@
-// When certificates are ordered, renewed and retried. Pure.
+// When certificates are ordered, renewed and retried. Pure. The times of a certificate are wall times, and backoffs and
+// rate limits are in cluster time.
+
 import { createHash } from 'node:crypto'
-import { type Domain, type DomainCertificate, DomainFailure, type DomainOrder, type GatewayState } from '#proto'
+import {
+  type Domain,
+  type DomainCertificate,
+  DomainFailure,
+  type DomainOrder,
+  type GatewayState,
+  type Timestamp,
+} from '#proto'
 import { timeText } from '../../common/index.js'
+import { clusterMs, millis, toClusterMs, toWallMs } from '../objects/index.js'
 import type { AcmeError } from './acme-error.js'
 import type { RenewalWindow } from './acme-order.js'
 import { hasSuffix, internalSuffixes } from './labels.js'
@@ -40,13 +50,13 @@ export function currentOrder({ order }: Domain, { spec, accountThumbprint }: Gat
   return isOwn && order?.directory === spec?.acmeDirectory ? order : null
 }
 
-/** When the next attempt to get a certificate is due, in ms since 1970; null if there will be none. */
-export function nextAttemptMs(domain: Domain, gateway: GatewayState): number | null {
+/** When the next attempt to get a certificate is due, in cluster time; null if there will be none. */
+export function nextAttemptMs(domain: Domain, gateway: GatewayState, now: Timestamp): number | null {
   const source = gateway.enabled && isInUse(domain) ? sourceFor(domain, gateway) : null
   if (source === null) return null
   const { certificate, failure, order, renewalRequested } = domain
   const isUrgent = certificate?.source !== source || renewalRequested || order !== null
-  const dueMs = isUrgent ? 0 : certificate.renewAtMs
+  const dueMs = isUrgent ? 0 : toClusterMs(certificate.renewAtMs, now)
   if (!failure || failure.settings !== settingsOf(domain, gateway)) return dueMs
   // Also if the certificate is not due: a renewal on request is retried like any other.
   return Math.max(renewalRequested ? 0 : failure.retryAtMs, earliestRetryMs(domain))
@@ -59,12 +69,13 @@ export function earliestRetryMs({ failure, failedValidationsMs }: Domain): numbe
 }
 
 /** Why a renewal on request would risk the CA's rate limits; null if it would not. */
-export function renewalRefusal(domain: Domain, gateway: GatewayState, nowMs: number): string | null {
+export function renewalRefusal(domain: Domain, gateway: GatewayState, now: Timestamp): string | null {
+  const nowMs = clusterMs(now)
   const retryMs = domain.failure?.settings === settingsOf(domain, gateway) ? earliestRetryMs(domain) : 0
-  if (retryMs > nowMs) return `the CA's rate limits allow no further attempt before ${timeText(retryMs)}`
+  if (retryMs > nowMs) return `the CA's rate limits allow no further attempt before ${timeText(toWallMs(retryMs, now))}`
   const oldest = domain.certificate?.source === sourceFor(domain, gateway) && domain.issuedMs.at(-CERTIFICATES_PER_WEEK)
   if (oldest && oldest + WEEK_MS > nowMs)
-    return `${CERTIFICATES_PER_WEEK} certificates were issued for it within a week, so the CA's rate limit is near: try again after ${timeText(oldest + WEEK_MS)}`
+    return `${CERTIFICATES_PER_WEEK} certificates were issued for it within a week, so the CA's rate limit is near: try again after ${timeText(toWallMs(oldest + WEEK_MS, now))}`
   return null
 }
 
@@ -82,8 +93,8 @@ export function renewalInWindow(certificate: DomainCertificate, window: RenewalW
 }
 
 /** The domain with a new certificate, which is due after two thirds of its lifetime unless ARI says otherwise. */
-export function withCertificate(domain: Domain, certificate: DomainCertificate): Domain {
-  const { notBeforeMs, notAfterMs, obtainedMs, source } = certificate
+export function withCertificate(domain: Domain, certificate: DomainCertificate, now: Timestamp): Domain {
+  const { notBeforeMs, notAfterMs, source } = certificate
   const twoThirdsMs = notBeforeMs + ((notAfterMs - notBeforeMs) * 2) / 3
   const earlier = domain.certificate?.source === source ? domain.issuedMs : []
   return {
@@ -92,7 +103,7 @@ export function withCertificate(domain: Domain, certificate: DomainCertificate):
     order: null,
     failure: null,
     renewalRequested: false,
-    issuedMs: source === 'internal' ? [] : [...earlier, obtainedMs].slice(-CERTIFICATES_PER_WEEK),
+    issuedMs: source === 'internal' ? [] : [...earlier, clusterMs(now)].slice(-CERTIFICATES_PER_WEEK),
   }
 }
 
@@ -100,15 +111,15 @@ export function withCertificate(domain: Domain, certificate: DomainCertificate):
 export function withFailure(
   domain: Domain,
   error: Pick<AcmeError, 'kind' | 'message' | 'fields'>,
-  attempt: { readonly settings: string; readonly checkError: string; readonly nowMs: number; readonly random: number },
+  attempt: { readonly settings: string; readonly checkError: string; readonly now: Timestamp; readonly random: number },
 ): Domain {
-  const nowMs = Math.floor(attempt.nowMs)
+  const nowMs = clusterMs(attempt.now)
   const isRepeated = domain.failure?.settings === attempt.settings
   const count = isRepeated ? domain.failure!.count + 1 : 1
   const isTransient = error.kind === 'unavailable' || error.kind === 'unreadable'
   const { minMs, maxMs } = isTransient && error.fields.type !== 'rateLimited' ? UNAVAILABLE_BACKOFF : REFUSED_BACKOFF
   const backoffMs = Math.min(maxMs, minMs * 2 ** (count - 1)) * (1 + attempt.random * BACKOFF_JITTER)
-  const blockedUntilMs = error.fields.retryAtMs ?? 0
+  const blockedUntilMs = error.fields.retryAtMs ? toClusterMs(error.fields.retryAtMs, attempt.now) : 0
   const validations = isRepeated || !domain.failure ? domain.failedValidationsMs : []
   return {
     ...domain,
@@ -120,7 +131,7 @@ export function withFailure(
     failure: DomainFailure.create({
       error: error.message,
       count,
-      sinceMs: domain.failure?.sinceMs ?? nowMs,
+      sinceMs: domain.failure?.sinceMs ?? millis(attempt.now),
       retryAtMs: Math.floor(Math.max(nowMs + backoffMs, blockedUntilMs)),
       blockedUntilMs,
       settings: attempt.settings,

@@ -7,8 +7,9 @@ import {
   type Node,
   NodeState,
   TaskState,
+  type Timestamp,
 } from '#proto'
-import { isWanted, stateOf } from '../objects/index.js'
+import { isWanted, stateOf, toWallMs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { currentStatus, gatewayError, isServing, nodeName, selectedNodes, supportsDomain } from './gateway-nodes.js'
 import { secretOf } from './labels.js'
@@ -104,8 +105,14 @@ export function certificateError(view: ReadView, domain: Domain, nodes = selecte
   return ''
 }
 
-export function summarizeDomain(view: ReadView, domain: Domain, nodes = selectedNodes(view)): DomainSummary {
+export function summarizeDomain(
+  view: ReadView,
+  domain: Domain,
+  now: Timestamp,
+  nodes = selectedNodes(view),
+): DomainSummary {
   const gateway = view.cluster()?.gateway
+  const attemptMs = gateway ? nextAttemptMs(domain, gateway, now) : null
   const certificate = domain.tls === 'none' ? null : domain.certificate
   const servedBy = nodes.filter((node) => {
     const status = isServing(view, node) && supportsDomain(node, domain) ? currentStatus(view, node) : null
@@ -127,7 +134,7 @@ export function summarizeDomain(view: ReadView, domain: Domain, nodes = selected
       notBeforeMs: certificate.notBeforeMs,
       notAfterMs: certificate.notAfterMs,
     },
-    nextAttemptMs: gateway ? nextAttemptMs(domain, gateway) : null,
+    nextAttemptMs: attemptMs && toWallMs(attemptMs, now),
     error: certificateError(view, domain, nodes),
     failedAttempts: domain.failure?.count ?? 0,
     servedBy: servedBy.map(nodeName).sort(),
@@ -160,11 +167,12 @@ function summarizeRoute(view: ReadView, route: DomainRoute): Omit<RouteSummary, 
 export function explainDomain(
   view: ReadView,
   domain: Domain,
+  now: Timestamp,
   { dnsError, addresses }: Reachability,
 ): DomainExplanation {
   const names = new Map(selectedNodes(view).map((node) => [healthIdOf(node.id), nodeName(node)]))
   return {
-    ...summarizeDomain(view, domain),
+    ...summarizeDomain(view, domain, now),
     dnsError,
     addresses: addresses.map(({ address, healthId, error }) => {
       const gateway = names.get(healthId) ?? ''

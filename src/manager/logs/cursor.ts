@@ -14,7 +14,7 @@ export class LogCursor {
     if (this.#time === null) return null
     this.#repeats = this.#count
     // Nodes compare `since` in milliseconds, so it is rounded down.
-    return { ...request, tail: -1, since: { seconds: this.#time.seconds, nanos: 0 } }
+    return { ...request, tail: -1, since: { seconds: this.#time.seconds, nanos: 0, clockOffsetMs: 0 } }
   }
 
   /** Moves past the line. Returns false if it was passed on before. */

@@ -9,8 +9,7 @@ import {
   StepPhase,
 } from '#proto'
 import { isServing } from '../gateway/gateway-nodes.js'
-import { CLOCK_CORRECTION_MS, correctedDue, nextDue, parseScheduleText } from '../objects/index.js'
-import { correctTimes } from './clock-correction.js'
+import { CLOCK_CORRECTION_MS, correctedDue, millis, nextDue, parseScheduleText } from '../objects/index.js'
 import type { MaintenanceDraft } from './draft.js'
 import { READY_TIMEOUT_MS, SCHEDULE_CATCH_UP_MS } from './options.js'
 import { planOperation, rankOf } from './plan.js'
@@ -37,7 +36,6 @@ const ACTIVE_PHASES: Readonly<Partial<Record<StepPhase, Advance>>> = {
 }
 
 export function advance(draft: MaintenanceDraft, newId: () => string): void {
-  correctTimes(draft)
   const { operation, unfinalized } = draft.state
   const isRollbackPaused =
     operation?.kind === MaintenanceKind.KIND_ROLLBACK && operation.state === OperationState.OPERATION_PAUSED
@@ -49,7 +47,7 @@ export function advance(draft: MaintenanceDraft, newId: () => string): void {
 
 /** Makes the operation the cluster's present one. */
 export function begin(draft: MaintenanceDraft, operation: MaintenanceOperation, id: string): void {
-  draft.state = { ...draft.state, operation: { ...operation, id, changedMs: draft.nowMs } }
+  draft.recordProgress({ ...operation, id })
   advanceOperation(draft)
 }
 
@@ -88,10 +86,10 @@ export function endCancelled(draft: MaintenanceDraft): void {
 
 function beginNextStep(draft: MaintenanceDraft): void {
   const { view, nowMs } = draft
-  const { steps, kind, changedMs } = draft.operation
+  const { steps, kind, changedMs, changedClusterMs } = draft.operation
   const blockers = summary(clusterBlockers(view, draft.operation))
   if (blockers !== '') {
-    if (nowMs - changedMs < READY_TIMEOUT_MS) draft.waitFor(blockers)
+    if (nowMs - (changedClusterMs || changedMs) < READY_TIMEOUT_MS) draft.waitFor(blockers)
     else draft.end(OperationState.OPERATION_PAUSED, blockers)
     return
   }
@@ -109,7 +107,8 @@ function beginNextStep(draft: MaintenanceDraft): void {
 }
 
 function advanceSchedule(draft: MaintenanceDraft, newId: () => string): void {
-  const { view, nowMs } = draft
+  const { view } = draft
+  const nowMs = millis(draft.now)
   const rebootSchedule = view.cluster()?.spec?.rebootSchedule ?? ''
   const { nextRebootMs: dueMs, operation } = draft.state
   const isChanged = rebootSchedule !== draft.state.rebootSchedule

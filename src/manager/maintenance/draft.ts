@@ -8,9 +8,11 @@ import {
   OperationState,
   StepPhase,
   type Task,
+  type Timestamp,
   type UnfinalizedUpgrade,
   type UpdateOrder,
 } from '#proto'
+import { clusterMs, millis, toWallMs } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { PHASE_TIMEOUT_MS } from './options.js'
 
@@ -20,14 +22,17 @@ import { PHASE_TIMEOUT_MS } from './options.js'
  */
 export class MaintenanceDraft {
   state: MaintenanceState
+  /** The cluster time of `now`. */
+  readonly nowMs: number
   readonly #stored: MaintenanceState
   readonly #nodes = new Map<string, Node>()
   readonly #tasks: Task[] = []
 
   constructor(
     readonly view: ReadView,
-    readonly nowMs: number,
+    readonly now: Timestamp,
   ) {
+    this.nowMs = clusterMs(now)
     this.#stored = view.cluster()?.maintenance ?? MaintenanceState.create()
     this.state = this.#stored
   }
@@ -55,17 +60,14 @@ export class MaintenanceDraft {
 
   /** Moves the step to a phase, with a new deadline. */
   enter(step: MaintenanceStep, phase: StepPhase, change: Partial<MaintenanceStep> = {}): void {
-    this.updateStep(step, { ...change, phase, deadlineMs: this.nowMs + PHASE_TIMEOUT_MS })
-    this.updateOperation({ changedMs: this.nowMs, message: '' })
+    const deadlineClusterMs = this.nowMs + PHASE_TIMEOUT_MS
+    this.updateStep(step, { ...change, phase, deadlineClusterMs, deadlineMs: toWallMs(deadlineClusterMs, this.now) })
+    this.recordProgress({ message: '' })
   }
 
-  /** Gives the step's phase, and the request to its node, a new deadline. */
-  restartTimeout(step: MaintenanceStep): void {
-    const deadlineMs = this.nowMs + PHASE_TIMEOUT_MS
-    this.updateStep(step, { deadlineMs })
-    const node = this.node(step.nodeId)
-    if (node?.maintenanceRequest)
-      this.#nodes.set(node.id, { ...node, maintenanceRequest: { ...node.maintenanceRequest, deadlineMs } })
+  /** Changes the operation, and notes when. */
+  recordProgress(change: Partial<MaintenanceOperation>): void {
+    this.updateOperation({ ...change, changedMs: millis(this.now), changedClusterMs: this.nowMs })
   }
 
   /** Ends the step, and undoes what it has changed on its node. */
@@ -84,7 +86,7 @@ export class MaintenanceDraft {
     for (const step of this.operation.steps)
       if (step.phase === StepPhase.STEP_DOWNLOADING || step.phase === StepPhase.STEP_MANUAL)
         this.endStep(step, StepPhase.STEP_PENDING)
-    this.updateOperation({ state, message, changedMs: this.nowMs })
+    this.recordProgress({ state, message })
   }
 
   fail(step: MaintenanceStep, reason: string): void {

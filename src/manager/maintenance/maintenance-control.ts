@@ -10,6 +10,7 @@ import {
 import { newObjectId } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
 import { LeaderCalls } from '../leader/index.js'
+import { toWallMs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { cancel, finalize, requireUnblocked, start } from './commands.js'
 import type { MaintenanceApi, MaintenancePlan } from './contract.js'
@@ -40,8 +41,12 @@ export class MaintenanceControl implements MaintenanceApi {
     return this.#calls.call('Start', request)
   }
 
+  /** For display: `finalizeMs` is a wall time here. */
   async status(): Promise<MaintenanceState> {
-    return (await this.#currentView()).cluster()?.maintenance ?? MaintenanceState.create()
+    const state = (await this.#currentView()).cluster()?.maintenance ?? MaintenanceState.create()
+    if (!state.unfinalized?.finalizeMs) return state
+    const finalizeMs = toWallMs(state.unfinalized.finalizeMs, this.modules.store.now())
+    return { ...state, unfinalized: { ...state.unfinalized, finalizeMs } }
   }
 
   cancel({ isReboot }: { readonly isReboot: boolean }): Promise<MaintenanceOperation> {
@@ -57,9 +62,8 @@ export class MaintenanceControl implements MaintenanceApi {
   }
 
   #update<T>(decide: (draft: MaintenanceDraft) => T): Promise<T> {
-    const { store, clock } = this.modules
-    return store.update((tx) => {
-      const draft = new MaintenanceDraft(tx, Math.floor(clock.now()))
+    return this.modules.store.update((tx) => {
+      const draft = new MaintenanceDraft(tx, tx.now)
       const result = decide(draft)
       draft.writeTo(tx)
       return result

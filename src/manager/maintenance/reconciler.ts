@@ -39,7 +39,7 @@ export class MaintenanceReconciler {
     const cluster = store.view().cluster()
     if (!cluster?.maintenance && !cluster?.spec?.rebootSchedule) return
     await store.update((tx) => {
-      const draft = new MaintenanceDraft(tx, Math.floor(clock.now()))
+      const draft = new MaintenanceDraft(tx, tx.now)
       advance(draft, newId)
       draft.writeTo(tx)
     })

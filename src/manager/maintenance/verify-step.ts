@@ -14,7 +14,7 @@ export function resultOf({ maintenanceRequest, description }: Node): Maintenance
 
 /** Waits, or pauses the operation once the phase's deadline has passed. `failure` continues "node NAME: ". */
 export function waitOrFail(draft: MaintenanceDraft, step: MaintenanceStep, waiting: string, failure: string): void {
-  if (draft.nowMs < step.deadlineMs) draft.waitFor(waiting)
+  if (draft.nowMs < (step.deadlineClusterMs || step.deadlineMs)) draft.waitFor(waiting)
   else draft.fail(step, `after ${PHASE_TIMEOUT_MS / 60_000} minutes, ${failure}`)
 }
 

@@ -34,7 +34,7 @@ export function requireManagers(view: ReadView, feature: string, what: string): 
     )
 }
 
-/** Until when the node is expected to be away for an upgrade or a reboot, in ms since 1970; undefined if it is not. */
+/** Until when the node is expected to be away for an upgrade or a reboot, in cluster time; undefined if it is not. */
 export function maintenanceDeadlineMs({ maintenanceRequest: request }: Node): number | undefined {
   return request && request.action !== MaintenanceAction.MAINTENANCE_DOWNLOAD ? request.deadlineMs : undefined
 }

@@ -1,7 +1,6 @@
 import type { TaskState } from '#proto'
 import type { Store, Transaction } from '../store/contract.js'
 import { stateOf } from './task.js'
-import { timestamp } from './time.js'
 import { throwUnavailable } from './work-loop.js'
 
 /** A write that a pass has planned from what it read. */
@@ -31,11 +30,11 @@ export async function writePlanned<W extends PlannedWrite>(
 
 /** Writes into a task's status why it stays in this state. If it has left it, there is nothing to write. */
 export const writePendingReason =
-  (waiting: { readonly taskId: string; readonly state: TaskState; readonly reason: string; readonly nowMs: number }) =>
+  (waiting: { readonly taskId: string; readonly state: TaskState; readonly reason: string }) =>
   (tx: Transaction): boolean => {
-    const { taskId, state, reason, nowMs } = waiting
+    const { taskId, state, reason } = waiting
     const task = tx.get('task', taskId)
     if (task?.status != null && stateOf(task) === state && task.status.err !== reason)
-      tx.update('task', { ...task, status: { ...task.status, timestamp: timestamp(nowMs), err: reason } })
+      tx.update('task', { ...task, status: { ...task.status, timestamp: tx.now, err: reason } })
     return true
   }

@@ -1,6 +1,6 @@
 import type { NetworkAttachmentConfig, Node, PortConfig, Service, ServiceSpec, Task } from '#proto'
 import { NodeAvailability, NodeState, PublishMode, TaskMoveState, TaskState } from '#proto'
-import { millis } from './time.js'
+import { clusterMs } from './time.js'
 
 /** Whether the task has ended. The observed state says how. */
 export const isTerminal = (task: Task): boolean => task.status !== null && task.status.state > TaskState.TASK_RUNNING
@@ -22,11 +22,11 @@ export const hasUnfinishedMove = (task: Task): boolean =>
 /** Whether the task runs beside the successor that a move has created. The move decides which of them stays. */
 export const isMoving = (task: Task): boolean => task.move?.state === TaskMoveState.TASK_MOVE_STARTED && isWanted(task)
 
-/** When the last status was applied, in ms, by the manager's clock if known: nodes' may be wrong. */
-export const statusMs = (task: Task): number => millis(task.status?.appliedAt ?? task.status?.timestamp ?? null)
+/** When the last status was applied, in ms of cluster time. */
+export const statusMs = (task: Task): number => clusterMs(task.status?.appliedAt ?? task.status?.timestamp)
 
-/** When the task was created, in ms. */
-export const createdMs = (task: Task): number => millis(task.meta?.createdAt ?? null)
+/** When the task was created, in ms of cluster time. */
+export const createdMs = (task: Task): number => clusterMs(task.meta?.createdAt)
 /**
  * Sorts tasks by creation. On a tie, the one with the higher desired state is older; then the id decides, so that every
  * manager sorts alike.

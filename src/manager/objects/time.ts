@@ -4,17 +4,23 @@ import { millisOf } from '../../common/index.js'
 /** Nanoseconds in a millisecond. Durations in specifications are in nanoseconds, and clocks here count milliseconds. */
 export const NANOS_PER_MS = 1e6
 
-/** From ms since 1970 to the stored form. */
-export function timestamp(ms: number): Timestamp {
-  const seconds = Math.floor(ms / 1000)
-  return { seconds, nanos: Math.round((ms - seconds * 1000) * NANOS_PER_MS) }
+/** From ms since 1970 to the stored form. A time that is measured from later has to come from the store's `now`. */
+export function timestamp(wallMs: number, clusterTimeMs = wallMs): Timestamp {
+  const seconds = Math.floor(wallMs / 1000)
+  const nanos = Math.round((wallMs - seconds * 1000) * NANOS_PER_MS)
+  return { seconds, nanos, clockOffsetMs: Math.round(wallMs - clusterTimeMs) }
 }
 
-/** From the stored form to ms since 1970; 0 if it is absent. */
+/** The wall time in ms since 1970, for display, schedules and certificates; 0 if it is absent. */
 export const millis = (t: Timestamp | null): number => (t ? millisOf(t.seconds, t.nanos) : 0)
 
-/** How far the managers' clocks may differ, in ms, before the times that an earlier leader has stored are corrected. */
-const SKEW_MAX_MS = 5_000
+/** The cluster time in ms, for durations, deadlines and order; 0 if it is absent. */
+export const clusterMs = (t: Timestamp | null | undefined): number => (t ? millis(t) - t.clockOffsetMs : 0)
 
-/** Whether the time of a past event was taken from a clock that was ahead. */
-export const isInFuture = (eventMs: number, nowMs: number): boolean => eventMs > nowMs + SKEW_MAX_MS
+export const addMs = (t: Timestamp, ms: number): Timestamp => timestamp(millis(t) + ms, clusterMs(t) + ms)
+
+/** Converts a cluster time to what the wall clock shows then, unless it is set after `now`. */
+export const toWallMs = (clusterTimeMs: number, now: Timestamp): number => clusterTimeMs + now.clockOffsetMs
+
+/** The inverse of `toWallMs`. */
+export const toClusterMs = (wallMs: number, now: Timestamp): number => wallMs - now.clockOffsetMs

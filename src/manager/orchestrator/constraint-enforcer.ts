@@ -1,6 +1,6 @@
 import type { Node, Service, Task, TaskStatus } from '#proto'
 import { NodeAvailability, TaskState, UpdateOrder } from '#proto'
-import { byCreation, ENFORCER_MESSAGE, holdsNode, isWanted, replacementOrder, timestamp } from '../objects/index.js'
+import { byCreation, ENFORCER_MESSAGE, holdsNode, isWanted, replacementOrder } from '../objects/index.js'
 import {
   fits,
   matchesConstraints,
@@ -59,26 +59,21 @@ function isLeftToUpdate(service: Service | null): boolean {
 
 /** Sets a terminal state from the manager's side, if the task still occupies its node. */
 const terminate =
-  (
-    taskId: string,
-    nowMs: number,
-    why: Pick<TaskStatus, 'state' | 'message' | 'err'>,
-    applies = (_: Task) => true,
-  ): Unit =>
+  (taskId: string, why: Pick<TaskStatus, 'state' | 'message' | 'err'>, applies = (_: Task) => true): Unit =>
   (tx) => {
     const task = tx.get('task', taskId)
     if (task === null || task.status === null || !holdsNode(task) || !applies(task)) return
-    const now = timestamp(nowMs)
+    const { now } = tx
     tx.update('task', { ...task, status: { ...task.status, ...why, timestamp: now, appliedAt: now } })
   }
 
 /** Rejects the task. The orchestrator decides about its desired state, and replaces it as its restart policy says. */
-export const reject = (taskId: string, nowMs: number): Unit =>
-  terminate(taskId, nowMs, { state: TaskState.TASK_REJECTED, message: ENFORCER_MESSAGE, err: REASON }, isWanted)
+export const reject = (taskId: string): Unit =>
+  terminate(taskId, { state: TaskState.TASK_REJECTED, message: ENFORCER_MESSAGE, err: REASON }, isWanted)
 
 /** Orphans a task whose node was removed. The dispatcher orphans those of a node that stays down. */
-export const orphan = (taskId: string, nowMs: number): Unit =>
-  terminate(taskId, nowMs, {
+export const orphan = (taskId: string): Unit =>
+  terminate(taskId, {
     state: TaskState.TASK_ORPHANED,
     message: 'task orphaned',
     err: 'its node was removed',

@@ -1,13 +1,14 @@
-import type { Cluster, Service, Task } from '#proto'
+import type { Cluster, Service, Task, Timestamp } from '#proto'
 import { Annotations, Endpoint, Meta, TaskState, TaskStatus, Task as TaskType } from '#proto'
 import type { Rng } from '../../common/index.js'
 import {
+  addMs,
+  clusterMs,
   isJob,
   monitorMsOf,
   NANOS_PER_MS,
   networksOf,
   PENDING_STATUS,
-  timestamp,
   usesGateway,
 } from '../objects/index.js'
 
@@ -37,13 +38,12 @@ export function newTask(options: {
   readonly slot: number
   readonly nodeId: string
   readonly desiredState: TaskState
-  readonly nowMs: number
-  /** Without it, the task may start at once. */
+  readonly now: Timestamp
+  /** In cluster time. Without it, the task may start at once. */
   readonly startAfterMs?: number
   readonly predecessorId?: string
 }): Task {
-  const { service } = options
-  const now = timestamp(options.nowMs)
+  const { service, now } = options
   return TaskType.create({
     id: options.id,
     meta: Meta.create({ createdAt: now, updatedAt: now }),
@@ -59,7 +59,7 @@ export function newTask(options: {
     endpoint: Endpoint.create({ spec: service.spec?.endpoint ?? null }),
     logDriver: service.spec?.task?.logDriver ?? options.cluster?.spec?.taskDefaultsLogDriver ?? null,
     jobIteration: isJob(service) ? { index: service.jobStatus?.jobIteration ?? 0 } : null,
-    startAfter: options.startAfterMs === undefined ? null : timestamp(options.startAfterMs),
+    startAfter: options.startAfterMs === undefined ? null : addMs(now, options.startAfterMs - clusterMs(now)),
     predecessorId: options.predecessorId ?? '',
     monitor: Math.round(monitorMsOf(service) * NANOS_PER_MS),
   })

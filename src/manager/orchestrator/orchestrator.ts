@@ -4,6 +4,7 @@ import type { Clock, Rng, Steps, Timer } from '../../common/index.js'
 import { isKind, mapInSteps, runAtOnce, runInSlices } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
+  clusterMs,
   desiredReplicas,
   equal,
   holdsNode,
@@ -171,7 +172,6 @@ export class Orchestrator {
   async #pass(): Promise<void> {
     const { store, clock, logger } = this.#modules
     const view = store.view()
-    const nowMs = Math.floor(clock.now())
     const begunMs = clock.monotonic()
     const units: { readonly unit: Unit; readonly again: () => void }[] = []
 
@@ -185,7 +185,7 @@ export class Orchestrator {
       const tasks = view.tasksOfNode(id)
       nodeBudget -= tasks.length
       const again = (): void => void this.#dirtyNodes.add(id)
-      for (const unit of this.#planNode(view, id, tasks, nowMs)) units.push({ unit, again })
+      for (const unit of this.#planNode(view, id, tasks)) units.push({ unit, again })
     }
 
     const attachments = [...this.#dirtyAttachments]
@@ -226,7 +226,7 @@ export class Orchestrator {
   }
 
   *#planService(view: ReadView, id: string): Steps<ServicePlan> {
-    const { clock, rng } = this.#modules
+    const { store, rng } = this.#modules
     this.#timers.get(id)?.cancel()
     this.#timers.delete(id)
     const service = view.get('service', id)
@@ -239,16 +239,16 @@ export class Orchestrator {
       service,
       cluster: view.cluster(),
       view,
-      nowMs: Math.floor(clock.now()),
+      now: store.now(),
       newId: () => objectIdFrom(rng),
       memory: this.#progressOf(id),
     })
     const units = yield* draft.units()
-    if (draft.wakeAtMs !== Number.POSITIVE_INFINITY) this.#setTimer(id, draft.wakeAtMs - Math.floor(clock.now()))
+    if (draft.wakeAtMs !== Number.POSITIVE_INFINITY) this.#setTimer(id, draft.wakeAtMs - clusterMs(store.now()))
     return { units, size: draft.storedCount }
   }
 
-  *#planNode(view: ReadView, id: string, tasks: readonly Task[], nowMs: number): Iterable<Unit> {
+  *#planNode(view: ReadView, id: string, tasks: readonly Task[]): Iterable<Unit> {
     const node = view.get('node', id)
     for (const task of tasks) {
       if (task.serviceId === '') this.#dirtyAttachments.add(task.id)
@@ -257,9 +257,9 @@ export class Orchestrator {
     if (node === null) {
       for (const task of tasks) {
         if (task.spec?.attachment != null) yield (tx) => tx.get('task', task.id) && tx.remove('task', task.id)
-        else if (holdsNode(task)) yield orphan(task.id, nowMs)
+        else if (holdsNode(task)) yield orphan(task.id)
       }
-    } else if (!isLostNode(node)) for (const task of unfitTasks(node, view)) yield reject(task.id, nowMs)
+    } else if (!isLostNode(node)) for (const task of unfitTasks(node, view)) yield reject(task.id)
     if (node !== null) yield* replaceUnstartedTasks(node, tasks)
   }
 

@@ -1,7 +1,7 @@
 // While an update is paused, its version is known to fail. So tasks of the old version are replaced by that version.
 import { type Service, ServiceSpec, type Task, TaskState, UpdateState } from '#proto'
 import { resolveNetwork } from '../ipam/networks.js'
-import { isPaused, isWanted, millis, networksOf, rulesFor, stateOf, statusMs } from '../objects/index.js'
+import { clusterMs, isPaused, isWanted, networksOf, rulesFor, stateOf, statusMs } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { endedByItself } from './restart-history.js'
 
@@ -12,7 +12,7 @@ export function needsRetry(task: Task, service: Service): boolean {
   const status = service.updateStatus
   if (!status?.isRetry || task.specVersion?.index === service.specVersion?.index) return false
   const monitoredMs = statusMs(task) + rulesFor(service, false).monitorMs
-  return stateOf(task) !== TaskState.TASK_RUNNING || monitoredMs > millis(status.startedAt)
+  return stateOf(task) !== TaskState.TASK_RUNNING || monitoredMs > clusterMs(status.startedAt)
 }
 
 /** The newest task of an empty slot that is of the old version, or that ran until it was stopped. */

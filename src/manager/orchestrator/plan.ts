@@ -1,8 +1,6 @@
-import type { Cluster, Service } from '#proto'
-import { TaskState } from '#proto'
+import { type Cluster, type Service, TaskState, type Timestamp } from '#proto'
 import { forEachInSteps, type Steps, someInSteps } from '../../common/index.js'
 import { isLostNode, stackOf, stateOf } from '../objects/index.js'
-import { needsClockCorrection, planClockCorrection } from './clock-correction.js'
 import { planGlobal } from './global.js'
 import { planGlobalJob, planReplicatedJob } from './jobs.js'
 import { planReplicas } from './replicated.js'
@@ -10,7 +8,7 @@ import { planPromotions, planRestarts } from './restart.js'
 import { type Outcome, planSchedule } from './scheduled-jobs.js'
 import { type PlanView, planDuplicates, ServiceDraft } from './service-draft.js'
 import { LINGER_TASKS_MAX, planReaping } from './task-reaper.js'
-import { newUpdateProgress, planUpdate, type UpdateProgress } from './updater.js'
+import { planUpdate, type UpdateProgress } from './updater.js'
 
 /**
  * Decides everything about one service at one moment. It is pure except for `memory`, which carries what the store
@@ -21,21 +19,16 @@ export function* planService(input: {
   readonly service: Service
   readonly cluster: Cluster | null
   readonly view: PlanView
-  readonly nowMs: number
+  readonly now: Timestamp
   readonly newId: () => string
   readonly memory: UpdateProgress
 }): Steps<ServiceDraft> {
   const { service, view } = input
-  const draft = new ServiceDraft(service, input.cluster, input.nowMs, view, input.newId)
+  const draft = new ServiceDraft(service, input.cluster, input.now, view, input.newId)
   yield* draft.load()
   const mode = service.spec?.mode
   if (service.pendingDelete) {
     yield* planRemoval(draft, input.memory, tasksOfStack(service, view))
-    return draft
-  }
-  if (needsClockCorrection(draft)) {
-    Object.assign(input.memory, newUpdateProgress())
-    yield* planClockCorrection(draft)
     return draft
   }
   yield* planHalts(draft)

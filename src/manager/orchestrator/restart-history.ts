@@ -1,6 +1,5 @@
-import type { RestartHistory, RestartRecord, Task } from '#proto'
-import { TaskState } from '#proto'
-import { ENFORCER_MESSAGE, millis, NANOS_PER_MS, stateOf, statusMs, timestamp } from '../objects/index.js'
+import { type RestartHistory, type RestartRecord, type Task, TaskState, type Timestamp } from '#proto'
+import { clusterMs, ENFORCER_MESSAGE, NANOS_PER_MS, stateOf, statusMs } from '../objects/index.js'
 
 /**
  * Up to this many failures within the restart window are stored one by one. Beyond that, those in the same fraction of
@@ -30,34 +29,38 @@ export function attemptsBefore(task: Task, slot: readonly Task[]): number {
  * used an attempt. Since each task carries it, old tasks can be deleted and a new leader counts the same.
  */
 export function restartHistory(task: Task, earlier: readonly Task[]): RestartHistory {
-  const ends: number[] = []
+  const ends: (Timestamp | null)[] = []
   let records: readonly RestartRecord[] = []
   for (const t of earlier.toReversed()) {
     if (t.specVersion?.index !== task.specVersion?.index || t.jobIteration?.index !== task.jobIteration?.index) break
     // The task was restarted by hand, so earlier attempts do not count.
     if (t.replace !== null) break
-    if (usesAttempt(t)) ends.push(statusMs(t))
+    if (usesAttempt(t)) ends.push(t.status!.appliedAt ?? t.status!.timestamp)
     if (t.restartHistory !== null) {
       records = t.restartHistory.records
       break
     }
   }
-  for (const endMs of ends.reverse()) records = withFailure(records, windowMsOf(task), endMs)
+  for (const end of ends.reverse()) records = withFailure(records, windowMsOf(task), end)
   return { records: [...records] }
 }
 
 const windowMsOf = (task: Task): number => (task.spec?.restart?.window ?? 0) / NANOS_PER_MS
 
 const withinWindow = (records: readonly RestartRecord[], windowMs: number, nowMs: number): readonly RestartRecord[] =>
-  windowMs > 0 ? records.filter((r) => millis(r.last) > nowMs - windowMs) : records
+  windowMs > 0 ? records.filter((r) => clusterMs(r.last) > nowMs - windowMs) : records
 
-function withFailure(all: readonly RestartRecord[], windowMs: number, endMs: number): readonly RestartRecord[] {
+function withFailure(
+  all: readonly RestartRecord[],
+  windowMs: number,
+  last: Timestamp | null,
+): readonly RestartRecord[] {
+  const endMs = clusterMs(last)
   const records = withinWindow(all, windowMs, endMs)
-  const last = timestamp(endMs)
   const newest = records.at(-1)
   const fraction = (ms: number): number => Math.floor((ms * EXACT_RECORDS) / windowMs)
   const isMerged =
     newest !== undefined &&
-    (windowMs <= 0 || (records.length >= EXACT_RECORDS && fraction(millis(newest.last)) >= fraction(endMs)))
+    (windowMs <= 0 || (records.length >= EXACT_RECORDS && fraction(clusterMs(newest.last)) >= fraction(endMs)))
   return isMerged ? [...records.slice(0, -1), { count: newest.count + 1, last }] : [...records, { count: 1, last }]
 }

@@ -3,6 +3,7 @@ import { RestartCondition, TaskState, UpdateOrder } from '#proto'
 import type { Steps } from '../../common/index.js'
 import { DEFAULT_RESTART_DELAY_MS, DEFAULT_STOP_GRACE_MS } from '../../common/spec-normal-form.js'
 import {
+  clusterMs,
   createdMs,
   isInvalidNode,
   isJob,
@@ -10,7 +11,6 @@ import {
   isPaused,
   isTerminal,
   isWanted,
-  millis,
   NANOS_PER_MS,
   rulesFor,
   stateOf,
@@ -83,7 +83,7 @@ export function* planRestarts(draft: ServiceDraft): Steps {
       }
       // A task that fails before its own delay is over has to wait for that. Otherwise a bad image would be tried in a
       // tight loop.
-      const startAfterMs = millis(task.startAfter)
+      const startAfterMs = clusterMs(task.startAfter)
       if (ended && task.desiredState === TaskState.TASK_READY && startAfterMs > draft.nowMs) {
         draft.wakeAt(startAfterMs)
         continue
@@ -133,7 +133,7 @@ export function* planPromotions(draft: ServiceDraft): Steps {
     yield
     for (const task of slot) {
       if (task.desiredState !== TaskState.TASK_READY || isTerminal(task)) continue
-      const startAfterMs = millis(task.startAfter)
+      const startAfterMs = clusterMs(task.startAfter)
       if (startAfterMs > draft.nowMs) {
         draft.wakeAt(startAfterMs)
         continue
@@ -146,7 +146,7 @@ export function* planPromotions(draft: ServiceDraft): Steps {
       // A second writer is worse than a slot that waits.
       if (stopping.some((t) => draft.writesAtHome(t))) continue
       // A predecessor is stopped only after the pull, however long that took.
-      const sinceMs = Math.max(createdMs(task), ...stopping.map((t) => millis(t.meta?.updatedAt ?? null)))
+      const sinceMs = Math.max(createdMs(task), ...stopping.map((t) => clusterMs(t.meta?.updatedAt)))
       const giveUpMs = sinceMs + Math.max(0, ...stopping.map(graceMs)) + PREDECESSOR_TIMEOUT_MS
       if (stopping.length > 0 && giveUpMs > draft.nowMs) draft.wakeAt(giveUpMs)
       else draft.setDesired(task, wantedState)

@@ -9,6 +9,7 @@ import {
   NANOS_PER_MS,
   nextDue,
   timestamp,
+  toClusterMs,
 } from '../objects/index.js'
 import { matchesConstraints } from '../placement/index.js'
 import type { ServiceDraft } from './service-draft.js'
@@ -75,7 +76,8 @@ const ended = (status: JobStatus, result: JobResult, nowMs: number): JobStatus =
  * and says what became of it. Due times that passed without a manager count as one.
  */
 export function* planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan: () => Steps<Outcome>): Steps {
-  const { service, nowMs } = draft
+  const { service, now } = draft
+  const nowMs = millis(now)
   const spec = service.spec!
   const schedule = spec.schedule!
   const before = service.jobStatus ?? JobStatus.create()
@@ -103,7 +105,7 @@ export function* planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan:
     status = { ...status, next: following === null ? null : timestamp(following) }
   }
   if (status !== before) draft.changeService((s) => ({ ...s, jobStatus: status }))
-  if (status.next !== null && !isDue) draft.wakeAt(millis(status.next))
+  if (status.next !== null && !isDue) draft.wakeAt(toClusterMs(millis(status.next), now))
 }
 
 /** Whether the run is late because it was due while the last one was still going on. */

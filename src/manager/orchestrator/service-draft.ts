@@ -1,9 +1,20 @@
-import type { Cluster, Node, Service, Task, TaskState, UpdateState } from '#proto'
-import { NodeAvailability, TaskState as State, UpdateOrder, UpdateStatus } from '#proto'
+import {
+  type Cluster,
+  type Node,
+  NodeAvailability,
+  type Service,
+  TaskState as State,
+  type Task,
+  type TaskState,
+  type Timestamp,
+  UpdateOrder,
+  type UpdateState,
+  UpdateStatus,
+} from '#proto'
 import type { Steps } from '../../common/index.js'
 import {
   byCreation,
-  createdMs,
+  clusterMs,
   hasFullDisk,
   holdsNode,
   isDirty,
@@ -17,8 +28,6 @@ import {
   isWanted,
   rulesFor,
   stateOf,
-  statusMs,
-  timestamp,
   type UpdateRules,
 } from '../objects/index.js'
 import { matchesConstraints } from '../placement/index.js'
@@ -65,18 +74,20 @@ export class ServiceDraft {
   #hasAvailableNode: boolean | undefined
   /** How many tasks the store has. */
   storedCount = 0
-  /** The latest creation or status of a stored task, in ms of the wall clock. */
-  latestTaskEventMs = 0
-  /** The earliest wall-clock time (ms) at which the plan could change; Infinity if never. */
+  /** The cluster time of `now`. */
+  readonly nowMs: number
+  /** The earliest cluster time (ms) at which the plan could change; Infinity if never. */
   wakeAtMs = Number.POSITIVE_INFINITY
 
   constructor(
     readonly service: Service,
     readonly cluster: Cluster | null,
-    readonly nowMs: number,
+    readonly now: Timestamp,
     private readonly view: PlanView,
     private readonly newId: () => string,
-  ) {}
+  ) {
+    this.nowMs = clusterMs(now)
+  }
 
   /** Reads the service's tasks. It has to come before everything else. */
   *load(): Steps {
@@ -86,7 +97,6 @@ export class ServiceDraft {
     )
     for (const task of this.view.iterateTasksOfService(service.id)) {
       this.storedCount++
-      this.latestTaskEventMs = Math.max(this.latestTaskEventMs, createdMs(task), statusMs(task))
       this.#add(this.#keyOf(task), task)
       if (mayOverlap) this.#hasWriterAtHome ||= this.writesAtHome(task)
       if (isPaused(service) && !this.#oldTask && isServing(task) && this.isDirty(task)) this.#oldTask = task
@@ -241,7 +251,7 @@ export class ServiceDraft {
       slot: global ? 0 : Number(options.key),
       nodeId: global ? options.key : '',
       desiredState: options.desiredState,
-      nowMs: this.nowMs,
+      now: this.now,
       predecessorId: options.predecessor?.id ?? '',
       ...(options.startAfterMs === undefined ? {} : { startAfterMs: options.startAfterMs }),
     })
@@ -271,7 +281,7 @@ export class ServiceDraft {
     const index = slot?.findIndex((t) => t.id === task.id) ?? -1
     if (!slot || index < 0 || slot[index]!.desiredState >= desiredState) return
     const { meta } = slot[index]!
-    slot[index] = { ...slot[index]!, desiredState, meta: meta && { ...meta, updatedAt: timestamp(this.nowMs) } }
+    slot[index] = { ...slot[index]!, desiredState, meta: meta && { ...meta, updatedAt: this.now } }
     this.#desired.set(task.id, desiredState)
   }
 
@@ -284,7 +294,7 @@ export class ServiceDraft {
   }
 
   setUpdateStatus(state: UpdateState, message: string, options: { started?: boolean; completed?: boolean } = {}): void {
-    const now = timestamp(this.nowMs)
+    const { now } = this
     this.changeService((service) => ({
       ...service,
       updateStatus: UpdateStatus.create({
@@ -326,7 +336,7 @@ export class ServiceDraft {
     const units: Unit[] = [...this.#otherUnits]
     const { service } = this
     const planned = service.specVersion?.index
-    const now = timestamp(this.nowMs)
+    const { now } = this
     const guard = (tx: Transaction): boolean => {
       const present = tx.get('service', service.id)
       return (
@@ -387,13 +397,7 @@ export class ServiceDraft {
   }
 }
 
-function setDesired(
-  tx: Transaction,
-  id: string,
-  desiredState: TaskState,
-  now: ReturnType<typeof timestamp>,
-  handsOver = false,
-): void {
+function setDesired(tx: Transaction, id: string, desiredState: TaskState, now: Timestamp, handsOver = false): void {
   const task = tx.get('task', id)
   if (task === null || task.desiredState >= desiredState) return
   const replace = handsOver ? UpdateOrder.START_FIRST : task.replace

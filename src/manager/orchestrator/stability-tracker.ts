@@ -2,6 +2,7 @@ import { type Node, NodeState, type Service, type Task } from '#proto'
 import { type Clock, forEachInSteps, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
+  clusterMs,
   hasFeature,
   isDirty,
   isManager,
@@ -98,7 +99,7 @@ export class StabilityTracker {
     const serviceMs = monitorMsOf(service)
     if (task.monitor === null) {
       // Most tasks that are found after an upgrade have run for long.
-      const ranMs = isUpdating(service) || isPaused(service) ? 0 : this.modules.clock.now() - statusMs(task)
+      const ranMs = isUpdating(service) || isPaused(service) ? 0 : clusterMs(this.modules.store.now()) - statusMs(task)
       return ranMs >= serviceMs ? 0 : serviceMs
     }
     const taskMs = task.monitor / NANOS_PER_MS

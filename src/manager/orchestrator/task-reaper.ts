@@ -47,8 +47,7 @@ export const LINGER_TASKS_MAX = LINGER_MAX_MS / LINGER_PER_TASK_MS
 function* shouldLinger(draft: ServiceDraft, memory: UpdateProgress, stackTaskCount: number): Steps<boolean> {
   const { nowMs } = draft
   const isLeaving = yield* someInSteps(draft.tasks(), (t) => t.desiredState === TaskState.TASK_REMOVE && isTerminal(t))
-  const isSetBack = memory.lingerUntilMs > nowMs + LINGER_MAX_MS
-  if (isLeaving && (memory.lingerUntilMs === 0 || isSetBack))
+  if (isLeaving && memory.lingerUntilMs === 0)
     memory.lingerUntilMs = nowMs + Math.min(LINGER_MAX_MS, Math.max(LINGER_MIN_MS, stackTaskCount * LINGER_PER_TASK_MS))
   if (isLeaving && memory.lingerUntilMs > nowMs) {
     draft.wakeAt(memory.lingerUntilMs)

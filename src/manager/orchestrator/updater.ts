@@ -2,16 +2,15 @@ import type { Node, Task } from '#proto'
 import { TaskState, UpdateFailureAction, UpdateOrder, UpdateState, UpdateStatus } from '#proto'
 import { filterInSteps, forEachInSteps, mapInSteps, type Steps, someInSteps } from '../../common/index.js'
 import {
+  clusterMs,
   createdMs,
   errorOf,
   holdsNode,
   isPaused,
   isTerminal,
   isWanted,
-  millis,
   stateOf,
   statusMs,
-  timestamp,
   type UpdateRules,
 } from '../objects/index.js'
 import { mayBeDeadlocked } from './deadlock.js'
@@ -105,7 +104,7 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
   }
   const isRollback = status?.state === UpdateState.ROLLBACK_STARTED
   const rules = draft.updateRules(isRollback)
-  const startedMs = isActive ? millis(status?.startedAt ?? null) : draft.nowMs
+  const startedMs = isActive ? clusterMs(status?.startedAt) : draft.nowMs
   yield* syncProgress(draft, slots, memory, startedMs)
 
   yield* forEachInSteps(mixed, ({ key }) => memory.updated.add(key))
@@ -341,7 +340,7 @@ function applyFailureAction(
       `update paused ${cause}; it is not rolled back, since this has been removed: ${missing}`,
     )
   else if (action === UpdateFailureAction.FAILURE_ROLLBACK && draft.service.previousSpec !== null) {
-    const startedAt = timestamp(draft.nowMs)
+    const startedAt = draft.now
     draft.changeService((service) => ({
       ...service,
       spec: service.previousSpec,
@@ -371,7 +370,7 @@ function finishStopFirst(draft: ServiceDraft, slot: SlotView, mayStop: (isPrepar
   const successor = slot.clean.find((t) => draft.predecessorOf(t))
   if (successor !== undefined) {
     // `planPromotions` sets the timer for a restart delay.
-    const isPrepared = stateOf(successor) === TaskState.TASK_READY && millis(successor.startAfter) <= draft.nowMs
+    const isPrepared = stateOf(successor) === TaskState.TASK_READY && clusterMs(successor.startAfter) <= draft.nowMs
     if (!(isPrepared || mayBeDeadlocked(draft, successor)) || !mayStop(isPrepared)) return false
   } else if (!slot.clean.some(holdsNode)) {
     // The order was changed while a successor waited for room. It would start beside the old task.

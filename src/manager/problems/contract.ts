@@ -23,7 +23,7 @@ export interface Problem {
   readonly sinceMs?: number
   /** The task whose log may show the cause. */
   readonly taskId?: string
-  /** When the cluster last made progress on it, as in a rolling update, in ms since the epoch. Alerts wait from then. */
+  /** When the cluster last made progress on it, as in a rolling update, in ms of cluster time. Alerts wait from then. */
   readonly progressMs?: number
   /**
    * Set if the subject runs too few tasks. Alerts count that time across kinds of problems, and with `restarting` also
@@ -32,8 +32,11 @@ export interface Problem {
   readonly shortage?: 'starting' | 'restarting'
 }
 
-/** Finds one component's problems in the store. Pure; its cost must not grow with the task history. */
-export type ProblemRule = (view: ReadView, nowMs: number) => readonly Problem[]
+/**
+ * Finds one component's problems in the store. Pure; its cost must not grow with the task history. `nowMs` is the wall
+ * time, and the default of `clusterNowMs`.
+ */
+export type ProblemRule = (view: ReadView, nowMs: number, clusterNowMs?: number) => readonly Problem[]
 
 /** A problem that exists now. */
 export interface ActiveProblem extends Problem {

@@ -1,7 +1,9 @@
+import type { Timestamp } from '#proto'
 import { type Clock, Emitter, isKind, runInSlices, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { RaftNode } from '../../raft/index.js'
 import { NO_LEADER_MS } from '../leader/index.js'
+import { clusterMs, millis } from '../objects/index.js'
 import type { Commit, ReadView, Store } from '../store/index.js'
 import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, StatusSource } from './contract.js'
 import { nodeProblems } from './node-rules.js'
@@ -17,7 +19,7 @@ const DELAY_MIN_MS = 100
 const DELAY_FACTOR = 50
 
 export interface MonitorModules {
-  readonly store: Pick<Store, 'view' | 'onCommit'>
+  readonly store: Pick<Store, 'now' | 'view' | 'onCommit'>
   readonly raft: Pick<RaftNode, 'status' | 'onStatus'>
   /** Resolves when this replica has everything that was committed before. @throws unavailable without a leader */
   readonly catchUp: () => Promise<void>
@@ -92,9 +94,9 @@ export class StatusMonitor implements StatusSource {
     if (!this.#isFollowing || this.#backlog !== null)
       return { hasLeader: !lost, isCurrent: false, nodes: [], services: [], problems: [] }
     const view = this.modules.store.view()
-    const nowMs = this.modules.clock.now()
+    const now = this.modules.store.now()
     const nodes = view.list('node')
-    const evaluated = this.#services.evaluate(view, nowMs)
+    const evaluated = this.#services.evaluate(view, clusterMs(now))
     const services = evaluated.map((s) => s.summary)
     const tasksOn = (id: string): number => services.reduce((sum, s) => sum + (s.tasksByNode.get(id) ?? 0), 0)
     const problems = this.#track([
@@ -102,7 +104,7 @@ export class StatusMonitor implements StatusSource {
       ...swarmProblems(nodes),
       ...nodes.flatMap((node) => nodeProblems(node, () => tasksOn(node.id))),
       ...evaluated.flatMap((s) => s.problems),
-      ...this.modules.rules.flatMap((rule) => this.#runRule(rule, view, nowMs)),
+      ...this.modules.rules.flatMap((rule) => this.#runRule(rule, view, now)),
     ])
     return { hasLeader: !lost, isCurrent: true, nodes, services, problems }
   }
@@ -176,10 +178,10 @@ export class StatusMonitor implements StatusSource {
   }
 
   /** A rule that throws must not hide the other problems, nor end its own. */
-  #runRule(rule: ProblemRule, view: ReadView, nowMs: number): readonly Problem[] {
+  #runRule(rule: ProblemRule, view: ReadView, now: Timestamp): readonly Problem[] {
     const last = this.#ruleResults.get(rule)
     try {
-      this.#ruleResults.set(rule, { problems: rule(view, nowMs), hasFailed: false })
+      this.#ruleResults.set(rule, { problems: rule(view, millis(now), clusterMs(now)), hasFailed: false })
     } catch (e) {
       if (!last?.hasFailed) this.modules.logger.error('failed to evaluate rule', { rule: rule.name, error: String(e) })
       this.#ruleResults.set(rule, { problems: last?.problems ?? [], hasFailed: true })
@@ -204,7 +206,7 @@ export class StatusMonitor implements StatusSource {
     const { clock, store } = this.modules
     const startMs = clock.monotonic()
     const hasStore = (): boolean => this.#isFollowing && this.#backlog === null && !this.#isStopped
-    const steps = this.#services.refresh(() => store.view(), clock.now())
+    const steps = this.#services.refresh(() => store.view(), clusterMs(store.now()))
     while (hasStore() && !steps.next().done) yield
     this.#isPublishing = false
     if (this.#isStopped) return

@@ -1,6 +1,6 @@
 import type { Node } from '#proto'
 import { runInSlices, type Timer } from '../../common/index.js'
-import { equal, holdsNode, isWanted, stateOf, WorkLoop } from '../objects/index.js'
+import { clusterMs, equal, holdsNode, isWanted, stateOf, WorkLoop } from '../objects/index.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import type { Commit, StoreEvent } from '../store/contract.js'
 import { planAffinityMoves } from './affinity-moves.js'
@@ -95,7 +95,7 @@ export class AutoRebalancer {
     const { signal } = this.#stopped
     if (this.#isAffinityDue) {
       this.#isAffinityDue = false
-      const plan = await runInSlices(planAffinityMoves(store.view(), clock.now()), { clock, signal })
+      const plan = await runInSlices(planAffinityMoves(store.view(), clusterMs(store.now())), { clock, signal })
       await this.#queue(plan.moves, 'affinity')
       this.#retryTimer?.cancel()
       if (plan.hasViolations) this.#retryTimer = clock.after(AFFINITY_RETRY_MS, () => this.#checkAffinitySoon())
@@ -103,7 +103,13 @@ export class AutoRebalancer {
     if (!this.#isRebalanceDue) return
     const view = store.view()
     const services = view.list('service').filter((service) => !service.pendingDelete)
-    const steps = planRebalance({ view, services, maxMoves: MOVES_MAX, isAutomatic: true, nowMs: clock.now() })
+    const steps = planRebalance({
+      view,
+      services,
+      maxMoves: MOVES_MAX,
+      isAutomatic: true,
+      nowMs: clusterMs(store.now()),
+    })
     const plan = await runInSlices(steps, { clock, signal })
     // A node has changed meanwhile.
     if (!this.#isRebalanceDue) return

@@ -1,6 +1,6 @@
 import { type Service, type Task, TaskMoveState, TaskState } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { hasUnfinishedMove, hostnameOf, isDirty, isWanted, millis, stateOf } from '../objects/index.js'
+import { clusterMs, hasUnfinishedMove, hostnameOf, isDirty, isWanted, stateOf } from '../objects/index.js'
 import { hasFailed } from '../placement/crash-loop.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { serviceName } from '../placement/placement-labels.js'
@@ -71,7 +71,7 @@ export function* candidatesOf(
   for (const task of view.iterateTasksOfService(service.id)) {
     yield
     if (hasUnfinishedMove(task)) return skip('is being rebalanced already', true)
-    const failedMs = task.move?.state === TaskMoveState.TASK_MOVE_FAILED ? millis(task.move.endedAt) : 0
+    const failedMs = task.move?.state === TaskMoveState.TASK_MOVE_FAILED ? clusterMs(task.move.endedAt) : 0
     if (isAutomatic && failedMs > nowMs - RETRY_FAILED_MS && task.move?.specVersion === specIndex(service))
       return skip('had a failed move a short time ago', true)
     if (!isWanted(task)) continue

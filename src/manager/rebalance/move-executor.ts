@@ -1,7 +1,7 @@
 import type { Task } from '#proto'
 import type { Clock, Steps, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { hasUnfinishedMove, throwUnavailable, WorkLoop } from '../objects/index.js'
+import { clusterMs, hasUnfinishedMove, throwUnavailable, WorkLoop } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import type { Commit, ReadView, Store, Transaction } from '../store/contract.js'
@@ -73,7 +73,7 @@ export class MoveExecutor {
           old?.spec?.availability === node.spec?.availability
         if (event.action === 'remove') this.#nodeChangedMs.delete(node.id)
         else if (isSame) continue
-        else this.#nodeChangedMs.set(node.id, this.modules.clock.now())
+        else this.#nodeChangedMs.set(node.id, clusterMs(this.modules.store.now()))
         concernsAll = true
       }
     }
@@ -92,9 +92,9 @@ export class MoveExecutor {
   }
 
   async #pass(): Promise<void> {
-    const { store, clock, logger, newId } = this.modules
+    const { store, logger, newId } = this.modules
     const view = store.view()
-    const nowMs = Math.floor(clock.now())
+    const nowMs = clusterMs(store.now())
     const nodeChangedMs = (id: string): number => this.#nodeChangedMs.get(id) ?? 0
     const writes: { readonly serviceId: string; readonly write: (tx: Transaction) => void }[] = []
     for (const serviceId of this.#dirty) {

@@ -1,6 +1,6 @@
 import { type MoveTarget, type Task, TaskMove, TaskMoveState, TaskState, UpdateOrder } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { hasUnfinishedMove, isWanted, stateOf, throwUnavailable, timestamp } from '../objects/index.js'
+import { hasUnfinishedMove, isWanted, stateOf, throwUnavailable } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/contract.js'
 import { describeMove, specIndex } from './candidates.js'
 import type { MoveStatus } from './contract.js'
@@ -49,31 +49,30 @@ export interface Ending {
 
 /** Ends the task's move, if it is still unfinished. A running task is only stopped while the other one runs. */
 export const endMove =
-  (taskId: string, { state, error, stop }: Ending, nowMs: number) =>
+  (taskId: string, { state, error, stop }: Ending) =>
   (tx: Transaction): void => {
     const task = tx.get('task', taskId)
     if (!task?.move || !hasUnfinishedMove(task)) return
     const successor = successorOf(tx, task)
-    const ended = { ...task, move: { ...task.move, state, error, endedAt: timestamp(nowMs) } }
+    const ended = { ...task, move: { ...task.move, state, error, endedAt: tx.now } }
     if (stop === 'old') {
-      if (successor !== null && isRunning(successor)) tx.update('task', shutDown(ended, nowMs))
+      if (successor !== null && isRunning(successor)) tx.update('task', shutDown(ended))
       return
     }
     tx.update('task', ended)
     if (successor === null || !isWanted(successor)) return
     // An unassigned successor is bound to the target node, so it must not be what remains of the slot.
     if (stateOf(successor) < TaskState.TASK_ASSIGNED) tx.remove('task', successor.id)
-    else if (stop === 'new' && isRunning(task)) tx.update('task', shutDown(successor, nowMs))
+    else if (stop === 'new' && isRunning(task)) tx.update('task', shutDown(successor))
   }
 
 /** With `replace`, the node of a running task delays the stop until load balancers have dropped it. */
-function shutDown(task: Task, nowMs: number): Task {
+function shutDown(task: Task): Task {
   if (!isWanted(task)) return task
   return {
     ...task,
     desiredState: TaskState.TASK_SHUTDOWN,
     replace: isRunning(task) ? UpdateOrder.START_FIRST : task.replace,
-    meta: task.meta && { ...task.meta, updatedAt: timestamp(nowMs) },
   }
 }
 

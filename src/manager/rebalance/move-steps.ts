@@ -1,14 +1,5 @@
 import { NodeAvailability, NodeState, type Service, type Task, TaskMoveState, TaskState } from '#proto'
-import {
-  holdsNode,
-  isDirty,
-  isInFuture,
-  isInvalidNode,
-  isTerminal,
-  isWanted,
-  statusMs,
-  updateRules,
-} from '../objects/index.js'
+import { holdsNode, isDirty, isInvalidNode, isTerminal, isWanted, statusMs, updateRules } from '../objects/index.js'
 import { newTask } from '../orchestrator/new-task.js'
 import { restartHistory } from '../orchestrator/restart-history.js'
 import type { ReadView, Transaction } from '../store/contract.js'
@@ -26,7 +17,7 @@ export interface MoveStepInput {
   readonly tasks: readonly Task[]
   /** Whether a service that this one has to run with is still being moved. */
   readonly mustWait: boolean
-  /** When the state of a node last changed, in ms of the wall clock. The scheduler then needs time for another attempt. */
+  /** When the state of a node last changed, in ms of cluster time. The scheduler then needs time for another attempt. */
   readonly nodeChangedMs: (nodeId: string) => number
   readonly nowMs: number
   readonly newId: () => string
@@ -36,7 +27,7 @@ export interface MoveStep {
   readonly writes: readonly ((tx: Transaction) => void)[]
   /** Why moves fail in this step. */
   readonly failures: readonly string[]
-  /** When to plan again if nothing changes before, in ms of the wall clock; Infinity: never. */
+  /** When to plan again if nothing changes before, in ms of cluster time; Infinity: never. */
   readonly wakeAtMs: number
 }
 
@@ -55,7 +46,7 @@ export function planMoveStep(input: MoveStepInput): MoveStep {
   const busySlots = new Set<number>()
   const queued: Task[] = []
   for (const task of rules.delayMs > 0 ? view.iterateTasksOfService(service.id) : []) {
-    const delayEndMs = task.createdByMove !== null && isRunning(task) ? endOf(statusMs(task), rules.delayMs, nowMs) : 0
+    const delayEndMs = task.createdByMove !== null && isRunning(task) ? statusMs(task) + rules.delayMs : 0
     if (delayEndMs <= nowMs) continue
     busySlots.add(task.slot)
     wakeAtMs = Math.min(wakeAtMs, delayEndMs)
@@ -75,20 +66,16 @@ export function planMoveStep(input: MoveStepInput): MoveStep {
   const writes: ((tx: Transaction) => void)[] = []
   for (const task of queued) {
     const obstacle = failures.length > 0 ? 'another move of the service failed' : obstacleOf(input, task)
-    if (obstacle !== null) writes.push(endMove(task.id, cancelled(obstacle, 'neither'), nowMs))
+    if (obstacle !== null) writes.push(endMove(task.id, cancelled(obstacle, 'neither')))
     else if (!input.mustWait && busySlots.size < rules.parallelism && isResponsive(view, task.move!.toNodeId)) {
       busySlots.add(task.slot)
       writes.push(startMove(input, task))
     }
   }
   // A failure is written after the cancellations that follow from it. A leader that takes over in between finds it again.
-  for (const { task, ending } of endings) writes.push(endMove(task.id, ending, nowMs))
+  for (const { task, ending } of endings) writes.push(endMove(task.id, ending))
   return { writes, failures, wakeAtMs }
 }
-
-/** When a period ends. If the clock was set back since its start, it is over. */
-const endOf = (sinceMs: number, durationMs: number, nowMs: number): number =>
-  isInFuture(sinceMs, nowMs) ? nowMs : sinceMs + durationMs
 
 export const cancelled = (error: string, stop: Ending['stop']): Ending => ({
   state: TaskMoveState.TASK_MOVE_CANCELLED,
@@ -117,7 +104,7 @@ function obstacleOf({ view, service }: MoveStepInput, task: Task): string | null
   return null
 }
 
-/** Returns how a started move ends now, or else when to check it again (ms of the wall clock). */
+/** Returns how a started move ends now, or else when to check it again (ms of cluster time). */
 function checkStarted(input: MoveStepInput, task: Task, monitorMs: number): Ending | number {
   const { view, service, nowMs } = input
   const { toNodeId } = task.move!
@@ -132,28 +119,29 @@ function checkStarted(input: MoveStepInput, task: Task, monitorMs: number): Endi
   if (isTerminal(successor) || !isWanted(successor)) return failed(successor.status?.err || 'the new task ended')
   if (!isResponsive(view, toNodeId)) return Number.POSITIVE_INFINITY
   if (isRunning(successor)) {
-    const monitoredMs = endOf(statusMs(successor), monitorMs, nowMs)
+    const monitoredMs = statusMs(successor) + monitorMs
     return monitoredMs > nowMs ? monitoredMs : COMPLETED
   }
   if (holdsNode(successor) || !successor.status?.err) return Number.POSITIVE_INFINITY
-  const timeoutMs = endOf(Math.max(statusMs(successor), input.nodeChangedMs(toNodeId)), PENDING_TIMEOUT_MS, nowMs)
+  const timeoutMs = Math.max(statusMs(successor), input.nodeChangedMs(toNodeId)) + PENDING_TIMEOUT_MS
   return timeoutMs > nowMs ? timeoutMs : failed(successor.status.err)
 }
 
 /** Creates the successor. It has its node from the start, and the scheduler applies its filters to that node. */
-function startMove({ view, service, nowMs, newId }: MoveStepInput, planned: Task): (tx: Transaction) => void {
+function startMove({ view, service, newId }: MoveStepInput, planned: Task): (tx: Transaction) => void {
   const { slot } = planned
   const cluster = view.cluster()
   const nodeId = planned.move!.toNodeId
-  const bare = newTask({ id: newId(), service, cluster, slot, nodeId, desiredState: TaskState.TASK_RUNNING, nowMs })
   return (tx) => {
     const task = tx.get('task', planned.id)
     const present = tx.get('service', service.id)
     if (task?.move?.state !== TaskMoveState.TASK_MOVE_QUEUED) return
     if (present === null || specIndex(present) !== specIndex(service) || !isRunning(task)) return
     if (tx.tasksOfSlot(service.id, slot).some((t) => t.id !== task.id && isWanted(t)))
-      return endMove(task.id, cancelled('the task is being replaced', 'neither'), nowMs)(tx)
+      return endMove(task.id, cancelled('the task is being replaced', 'neither'))(tx)
     const move = { ...task.move, state: TaskMoveState.TASK_MOVE_STARTED }
+    const desiredState = TaskState.TASK_RUNNING
+    const bare = newTask({ id: newId(), service, cluster, slot, nodeId, desiredState, now: tx.now })
     const history = (bare.spec?.restart?.maxAttempts ?? 0) > 0 ? restartHistory(bare, [task]) : null
     tx.update('task', { ...task, move })
     tx.create('task', { ...bare, createdByMove: move, restartHistory: history })

@@ -2,7 +2,7 @@ import type * as grpc from '@grpc/grpc-js'
 import { CancelMovesResponse, Empty, QueueMovesResponse, Rebalance } from '#proto'
 import { type Clock, filterInSteps, newObjectId, runInSlices } from '../../common/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { hasUnfinishedMove, lookUp, requireManagers, throwUnavailable } from '../objects/index.js'
+import { clusterMs, hasUnfinishedMove, lookUp, requireManagers, throwUnavailable } from '../objects/index.js'
 import { PLACEMENT_FEATURE } from '../placement/placement-labels.js'
 import type { Store } from '../store/contract.js'
 import type { MoveStatus, RebalanceApi, RebalancePlan, RebalanceRequest } from './contract.js'
@@ -33,7 +33,7 @@ export class RebalanceControl implements RebalanceApi {
       Cancel: async () => {
         const tasks = await runInSlices(filterInSteps(store.view().iterate('task'), hasUnfinishedMove), { clock })
         const ending = cancelled('cancelled by an operator', 'new')
-        throwUnavailable(await store.batch(tasks.map((task) => endMove(task.id, ending, Math.floor(clock.now())))))
+        throwUnavailable(await store.batch(tasks.map((task) => endMove(task.id, ending))))
         return CancelMovesResponse.create({ count: tasks.length })
       },
     })
@@ -69,7 +69,13 @@ export class RebalanceControl implements RebalanceApi {
       request.services.length === 0
         ? view.list('service').filter((service) => !service.pendingDelete)
         : [...new Set(request.services.map((reference) => lookUp(view, 'service', reference)))]
-    const steps = planRebalance({ view, services, maxMoves: request.maxMoves, isAutomatic: false, nowMs: clock.now() })
+    const steps = planRebalance({
+      view,
+      services,
+      maxMoves: request.maxMoves,
+      isAutomatic: false,
+      nowMs: clusterMs(this.modules.store.now()),
+    })
     const plan = await runInSlices(steps, { clock })
     if (request.isDryRun || plan.moves.length === 0) return { ...plan, id: '' }
     const id = newObjectId()

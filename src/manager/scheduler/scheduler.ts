@@ -1,15 +1,14 @@
-import type { Node, Task } from '#proto'
-import { TaskState } from '#proto'
+import { type Node, type Task, TaskState, type Timestamp } from '#proto'
 import { type Clock, newObjectId, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
+  clusterMs,
   equal,
   isTerminal,
   isWanted,
   type PlannedWrite,
   stateOf,
   TaskQueue,
-  timestamp,
   WorkLoop,
   writePendingReason,
   writePlanned,
@@ -203,13 +202,14 @@ export class Scheduler {
   }
 
   async #pass(): Promise<void> {
-    const nowMs = Math.floor(this.#modules.clock.now())
+    const now = this.#modules.store.now()
+    const nowMs = clusterMs(now)
     this.#arrived = 0
     const writes: (PlannedWrite & { readonly task: Task; readonly nodeId: string })[] = []
     const state = { view: this.#modules.store.view(), nodes: this.#nodes, counts: this.#counts, nowMs }
     const volumes = new VolumePlacement(state.view)
     const place = (task: Task, node: NodeInfo): void => {
-      const assigned = assign(task, node, nowMs)
+      const assigned = assign(task, node, now)
       const volumeAssignment = volumes.assign(task, node.node, this.#modules.newId ?? newObjectId)
       node.updateTask(assigned)
       this.#pending.delete(task)
@@ -218,7 +218,7 @@ export class Scheduler {
     }
     const leavePending = (task: Task, reason: string): void => {
       if (task.status?.err === reason) return
-      const write = writePendingReason({ taskId: task.id, state: TaskState.TASK_PENDING, reason, nowMs })
+      const write = writePendingReason({ taskId: task.id, state: TaskState.TASK_PENDING, reason })
       writes.push({ task, nodeId: task.nodeId, write })
     }
     const { clock } = this.#modules
@@ -299,7 +299,7 @@ const groupOf = (task: Task): string =>
       ? task.id
       : `${task.serviceId}/${task.specVersion?.index ?? task.id}`
 
-function assign(task: Task, node: NodeInfo, nowMs: number): Task {
+function assign(task: Task, node: NodeInfo, now: Timestamp): Task {
   const wants = reservationsOf(task)
   return {
     ...task,
@@ -308,7 +308,7 @@ function assign(task: Task, node: NodeInfo, nowMs: number): Task {
       wants.generic.length > 0 && fits(wants, node.available) ? claimGeneric(wants, node.available) : [],
     status: {
       ...task.status!,
-      timestamp: timestamp(nowMs),
+      timestamp: now,
       state: TaskState.TASK_ASSIGNED,
       message: 'scheduler assigned task to node',
       err: '',

@@ -83,14 +83,15 @@ export interface ReadView {
 
 /** Reads see the transaction's own writes. If the function throws, none of its writes happens. */
 export interface Transaction extends ReadView {
+  /** When it began, as the `meta` of its writes has it. */
+  readonly now: Timestamp
   /** The version is filled in when the change is applied. @throws conflict `nameInUse` | `exists` */
   create<K extends Kind>(kind: K, object: Tables[K]): void
   /**
    * @throws conflict `outOfSequence` ("update out of sequence") unless meta.version is the stored one; notFound if the
    * object is gone
-   * @param createdAt corrects the creation time, which otherwise stays as it is stored
    */
-  update<K extends Kind>(kind: K, object: Tables[K], createdAt?: Timestamp): void
+  update<K extends Kind>(kind: K, object: Tables[K]): void
   /**
    * The same for a client, by the version that it has read. What only managers have written since does not matter, but
    * another specification does.
@@ -121,6 +122,8 @@ export interface Commit {
 export interface Store {
   /** The Raft index that was applied last. */
   readonly version: number
+  /** The wall time and the cluster time. Read them with `millis` and `clusterMs`. */
+  now(): Timestamp
   /** The applied state. It costs nothing, and does not change when later commits come. */
   view(): ReadView
   /**

@@ -14,10 +14,10 @@ const PIECE_BYTES_MAX = 1024 * 1024
  * which `decodeState` keeps. Protobuf messages may be joined, so each object is encoded once and by itself; a large one
  * is a piece without being copied again.
  */
-export function* encodeState(state: State): Generator<Uint8Array> {
+export function* encodeState(state: State, clusterMs: number): Generator<Uint8Array> {
   let small: Uint8Array[] = []
   let bytes = 0
-  for (const message of messages(state)) {
+  for (const message of messages(state, clusterMs)) {
     if (bytes + message.length > PIECE_BYTES && bytes > 0) {
       yield small.length === 1 ? small[0]! : Buffer.concat(small, bytes)
       small = []
@@ -33,29 +33,32 @@ export function* encodeState(state: State): Generator<Uint8Array> {
   if (bytes > 0) yield Buffer.concat(small, bytes)
 }
 
-function* messages(state: State): Generator<Uint8Array> {
-  yield StoreSnapshot.encode(StoreSnapshot.create({ chain: StoreChain.create({ sequence: state.chain }) }))
+function* messages(state: State, clusterMs: number): Generator<Uint8Array> {
+  yield StoreSnapshot.encode(StoreSnapshot.create({ chain: StoreChain.create({ sequence: state.chain, clusterMs }) }))
   for (const kind of KINDS)
     for (const object of state.iterate(kind))
       yield StoreSnapshot.encode(StoreSnapshot.create({ [`${kind}s`]: [object] }))
 }
 
 /** Decodes a state, wherever it was cut into pieces. Bytes within objects share the memory of their piece. */
-export async function decodeState(index: number, pieces: AsyncIterable<Uint8Array>): Promise<State> {
+export async function decodeState(
+  index: number,
+  pieces: AsyncIterable<Uint8Array>,
+): Promise<{ readonly state: State; readonly clusterMs: number }> {
   const edit = {}
   let state = State.empty()
-  let chain = 0
+  let chain = StoreChain.create()
   let lastTask: Task | null = null
   for await (const fields of wholeFields(pieces)) {
     const part = StoreSnapshot.decode(fields)
-    chain = part.chain?.sequence ?? chain
+    chain = part.chain ?? chain
     for (const kind of KINDS)
       for (const object of part[`${kind}s`] as Tables[Kind][]) {
         if (kind === 'task') lastTask = withSharedParts(object as Task, lastTask, state)
         state = state.put(kind, freeze(kind === 'task' ? lastTask! : object), edit)
       }
   }
-  return state.at(index, chain)
+  return { state: state.at(index, chain.sequence), clusterMs: chain.clusterMs }
 }
 
 /** Splits the bytes at field boundaries, so that each part can be decoded by itself. */

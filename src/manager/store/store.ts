@@ -1,8 +1,10 @@
 import { randomBytes } from 'node:crypto'
-import { Meta, StoreAction, StoreChain, type Task, Timestamp, Version } from '#proto'
+import { Meta, StoreAction, StoreChain, type Task, type Timestamp, Version } from '#proto'
 import { type Clock, conflict, Emitter, invalid, type ShoalError, unavailable } from '../../common/index.js'
 import type { AppliedProposal, ProposalOutcome, StateMachine } from '../../raft/index.js'
+import { clusterMs } from '../objects/time.js'
 import type { Edit } from './btree.js'
+import { ClusterClock } from './cluster-clock.js'
 import type { Commit, Kind, Proposer, ReadView, Store, StoreEvent, Tables, Transaction } from './contract.js'
 import { STORE_DEFAULTS, type StoreOptions } from './options.js'
 import { ReadVersions } from './read-versions.js'
@@ -33,6 +35,8 @@ export interface ReplicatedStore extends Store, StateMachine {
   connect(proposer: Proposer): void
   /** To be called with true only when everything in the log up to the election is applied. */
   setLeading(leading: boolean): void
+  /** Stores the cluster time, unless a write has done so within the last `maxAgeMs`. @throws as `update` */
+  storeTime(maxAgeMs: number): Promise<void>
 }
 
 /** Creates an empty store. */
@@ -58,11 +62,23 @@ class RaftStore implements ReplicatedStore {
   #headChain = 0
   #leading = false
   #proposer: Proposer | null = null
+  readonly #time: ClusterClock
 
   constructor(
     private readonly clock: Clock,
     private readonly options: StoreOptions,
-  ) {}
+  ) {
+    this.#time = new ClusterClock(clock)
+  }
+
+  now(): Timestamp {
+    return this.#time.now()
+  }
+
+  async storeTime(maxAgeMs: number): Promise<void> {
+    this.#mayWrite()
+    if (clusterMs(this.now()) - this.#time.storedMs >= maxAgeMs) await this.#send([], this.#head)
+  }
 
   get version(): number {
     return this.#applied.version
@@ -86,6 +102,7 @@ class RaftStore implements ReplicatedStore {
 
   setLeading(leading: boolean): void {
     this.#leading = leading
+    if (leading) this.#time.lead(this.#applied)
     if (leading && this.#inFlight.size === 0) this.#rewind()
   }
 
@@ -194,9 +211,7 @@ class RaftStore implements ReplicatedStore {
   }
 
   #begin(on: State = this.#head): StagedTransaction {
-    const ms = this.clock.now()
-    const seconds = Math.floor(ms / 1000)
-    const now = freeze(Timestamp.create({ seconds, nanos: Math.floor((ms - seconds * 1000) * 1e6) }))
+    const now = freeze(this.now())
     return new StagedTransaction(on, PROVISIONAL + ++this.#transactions, now, (kind, staged, read) =>
       this.#reads.isCurrent(read, this.#applied.get(kind, staged.id), staged),
     )
@@ -211,7 +226,8 @@ class RaftStore implements ReplicatedStore {
   /** Resolves when the changes are applied here. The caller has just staged them on the present head. */
   #send(changes: readonly Change[], staged: State): Promise<void> {
     const sequence = ++this.#sequence
-    const chain = StoreAction.create({ chain: StoreChain.create({ sequence, after: this.#headChain }) })
+    const link = StoreChain.create({ sequence, after: this.#headChain, clusterMs: clusterMs(this.now()) })
+    const chain = StoreAction.create({ chain: link })
     const done = new Promise<void>((resolve, reject) => {
       this.#inFlight.set(sequence, { sequence, changes, settle: (e) => (e ? reject(e) : resolve()) })
     })
@@ -294,10 +310,13 @@ class RaftStore implements ReplicatedStore {
         }
         continue
       }
-      if (link) chain = link.sequence
+      if (link) {
+        chain = link.sequence
+        this.#time.follow(link.clusterMs, state, this.#leading)
+      }
       for (const action of actions) {
         const change = fromAction(action)
-        if (change) state = applyChange(state, change, index, edit, events)
+        if (change) state = applyChange(state, change, index, edit, events, this.#time)
       }
       if (pending) settled.push(() => pending.settle(null))
     }
@@ -339,11 +358,13 @@ class RaftStore implements ReplicatedStore {
   }
 
   snapshot(): Iterable<Uint8Array> {
-    return encodeState(this.#applied)
+    return encodeState(this.#applied, this.#time.storedMs)
   }
 
   async restore(index: number, pieces: AsyncIterable<Uint8Array>): Promise<void> {
-    this.#applied = await decodeState(index, pieces)
+    const snapshot = await decodeState(index, pieces)
+    this.#applied = snapshot.state
+    this.#time.follow(snapshot.clusterMs, snapshot.state, false)
     this.#reads.clear()
     const dropped = [...this.#inFlight.values()]
     for (const p of dropped) this.#forget(p)
@@ -367,7 +388,14 @@ function put(state: State, changes: readonly Change[], edit: Edit): State {
  * Deterministic and lenient: the creation of an object that exists replaces it, and an update or removal of one that is
  * gone does nothing. So one odd entry cannot stop every manager for good. The proposer has checked the change before.
  */
-function applyChange(state: State, change: Change, index: number, edit: Edit, events: StoreEvent[]): State {
+function applyChange(
+  state: State,
+  change: Change,
+  index: number,
+  edit: Edit,
+  events: StoreEvent[],
+  time: ClusterClock,
+): State {
   const { kind, object } = change
   const old = state.get(kind, object.id)
   if (change.action === 'remove') {
@@ -376,7 +404,8 @@ function applyChange(state: State, change: Change, index: number, edit: Edit, ev
     return state.drop(kind, object.id, edit)
   }
   if (change.action === 'update' && !old) return state
-  const meta = Meta.create({ ...object.meta, version: Version.create({ index }) })
+  const createdAt = kind === 'task' ? time.createdAt(object as Task, old as Task | null) : object.meta?.createdAt
+  const meta = Meta.create({ ...object.meta, createdAt: createdAt ?? null, version: Version.create({ index }) })
   const previous = events.at(-1)
   const similar = (old ?? (previous?.kind === 'task' ? previous.object : null)) as Task | null
   const compact = kind === 'task' ? withSharedParts(object as Task, similar, state) : object

@@ -17,7 +17,7 @@ export class StagedTransaction implements Transaction {
      * transaction.
      */
     private readonly provisional: number,
-    private readonly now: Timestamp,
+    readonly now: Timestamp,
     /** Whether a client that has read this version knows the specification of `staged`. */
     private readonly isCurrent: (kind: Specified, staged: Tables[Specified], read: Version | null) => boolean,
   ) {}
@@ -34,7 +34,7 @@ export class StagedTransaction implements Transaction {
     this.#put('create', kind, object, this.now)
   }
 
-  update<K extends Kind>(kind: K, object: Tables[K], createdAt?: Timestamp): void {
+  update<K extends Kind>(kind: K, object: Tables[K]): void {
     const stored = this.state.get(kind, object.id)
     if (!stored) throw notFound(`${kind}NotFound`, `${kind} ${object.id} not found`, { kind, id: object.id })
     if (stored.meta?.version?.index !== object.meta?.version?.index)
@@ -45,7 +45,7 @@ export class StagedTransaction implements Transaction {
         given: object.meta?.version?.index,
       })
     this.#nameIsFree(kind, object)
-    this.#put('update', kind, object, createdAt ?? stored.meta?.createdAt ?? this.now)
+    this.#put('update', kind, object, stored.meta?.createdAt ?? this.now)
   }
 
   updateAsRead<K extends Specified>(kind: K, object: Tables[K], read: Version | null): void {

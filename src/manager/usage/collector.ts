@@ -3,12 +3,13 @@ import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { USAGE_INTERVAL_MS } from '../../common/usage.js'
 import type { CpuSample } from '../autoscale/recommendation.js'
+import { clusterMs } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { type Figures, History } from './history.js'
 import { CPU_MARGIN, FORWARD_MS, REPORT_MAX_AGE_MS, RUN_MIN_MS, TRAFFIC_MAX } from './options.js'
 
 export interface CollectorModules {
-  readonly store: Pick<Store, 'view'>
+  readonly store: Pick<Store, 'now' | 'view'>
   readonly clock: Clock
   readonly logger: Logger
 }
@@ -79,7 +80,7 @@ export class UsageCollector {
       const share = runMs > 0 ? Math.min(1, Math.max(runMs, RUN_MIN_MS) / report.intervalMs) : 1
       tasks.set(task.id, { ...figures, serviceId: task.serviceId, cpusWhileRunning: figures.cpus / share })
     }
-    const beganMs = clock.now() - FORWARD_MS - report.intervalMs
+    const beganMs = clusterMs(this.modules.store.now()) - FORWARD_MS - report.intervalMs
     this.#reports.set(node.id, { receivedMs: clock.monotonic(), beganMs, tasks })
   }
 

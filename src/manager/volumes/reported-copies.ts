@@ -1,6 +1,6 @@
 // When the managers believe a node that reports a copy of a volume with a home. A former home knows all the ids.
 import { CopyState, type Node, type Volume } from '#proto'
-import { isLostNode, isManager, millis } from '../objects/index.js'
+import { clusterMs, isLostNode, isManager } from '../objects/index.js'
 import { type NodeCopy, type VolumeIndex, volumeName } from './volume-index.js'
 
 /** How long before its former node was marked down a host may have joined again, in ms. */
@@ -21,9 +21,9 @@ export function claimants(index: VolumeIndex, volume: Volume): readonly Node[] {
  * change, so it was never sent the copy's id, and not long before the home went down.
  */
 export function rejoinedHome(index: VolumeIndex, volume: Volume): Node | null {
-  const downMs = millis(index.view.get('node', volume.home)?.meta?.updatedAt ?? null)
-  const earliestMs = Math.max(millis(volume.meta?.updatedAt ?? null), downMs - REJOIN_OVERLAP_MS)
-  const hasJoinedSince = (node: Node): boolean => millis(node.meta?.createdAt ?? null) > earliestMs
+  const downMs = clusterMs(index.view.get('node', volume.home)?.meta?.updatedAt)
+  const earliestMs = Math.max(clusterMs(volume.meta?.updatedAt), downMs - REJOIN_OVERLAP_MS)
+  const hasJoinedSince = (node: Node): boolean => clusterMs(node.meta?.createdAt) > earliestMs
   return claimants(index, volume).find((node) => isManager(node) || hasJoinedSince(node)) ?? null
 }
 

@@ -8,6 +8,7 @@ import {
   PortProtocol,
   PublishMode,
   type Task,
+  Timestamp,
 } from '#proto'
 import { type Clock, isKind, millisOf, ShoalError, type SingleFlight } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -377,11 +378,11 @@ export class ContainerController implements TaskController {
 }
 
 /** Parses RFC 3339 with up to nine digits of fraction, without loss. */
-function timestampOf(time: string): { seconds: number; nanos: number } {
+function timestampOf(time: string): Timestamp {
   const m = /^(.*?)(?:\.(\d+))?(Z|[+-]\d\d:\d\d)$/.exec(time)
-  if (!m) return { seconds: 0, nanos: 0 }
-  return {
+  if (!m) return Timestamp.create()
+  return Timestamp.create({
     seconds: Math.floor(Date.parse(`${m[1]}${m[3]}`) / 1000),
     nanos: Number((m[2] ?? '').padEnd(9, '0').slice(0, 9)),
-  }
+  })
 }

@@ -73,8 +73,8 @@ export class ControlLab {
 
   members: { raftId: number; nodeId: string; address: string; reachable: boolean; learner: boolean }[] = []
 
-  static async create(): Promise<ControlLab> {
-    const store = createStore({ clock: systemClock })
+  static async create(storeClock = systemClock): Promise<ControlLab> {
+    const store = createStore({ clock: storeClock })
     store.connect(new MemoryLog().proposer(store))
     store.setLeading(true)
     root ??= createRoot(Date.now())

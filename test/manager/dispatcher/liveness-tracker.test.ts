@@ -251,6 +251,8 @@ test('tasks of a node that is down for a day are orphaned, others are not', asyn
   t.is(d.state('a'), NODE_DOWN)
   const state = (id: string): TaskState | undefined => d.store.view().get('task', id)?.status?.state
   for (let h = 0; h < 24 * 60 + 2; h++) {
+    // The wall clock is a week ahead at first, and then a week behind.
+    d.clock.offsetMs = (h < 60 ? 7 : -7) * 24 * 3_600_000
     t.is(d.state('a'), NODE_DOWN)
     if (h < 24 * 60 - 2) t.is(state('running'), TaskState.TASK_RUNNING, `minute ${h}`)
     await d.clock.advance(60_000)

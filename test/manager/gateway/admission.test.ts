@@ -25,7 +25,7 @@ import { parseDomainLabels } from '../../../src/manager/gateway/labels.js'
 import { gatewayAttachment } from '../../../src/manager/gateway/network.js'
 import { gatewayProblems } from '../../../src/manager/gateway/problems.js'
 import { createInternalRoot, issueInternal } from '../../../src/manager/gateway/x509.js'
-import { gatewayNetwork } from '../../../src/manager/objects/index.js'
+import { gatewayNetwork, timestamp } from '../../../src/manager/objects/index.js'
 import { isDirty, newTask } from '../../../src/manager/orchestrator/index.js'
 import { until } from '../../support/until.js'
 import { named, spec } from '../control/lab.js'
@@ -216,7 +216,7 @@ test("the first domain replaces a service's tasks, and later ones do not; its ne
   }
   const plain = await lab.service('web', {})
   const taskOf = (service: typeof plain) =>
-    newTask({ id: 't', service, cluster: null, slot: 1, nodeId: '', desiredState: 512, nowMs: 0 })
+    newTask({ id: 't', service, cluster: null, slot: 1, nodeId: '', desiredState: 512, now: timestamp(0) })
   const first = await relabel(plain.id, 'a.test')
   t.true(isDirty(taskOf(plain), first, null))
   t.false(isDirty(taskOf(first), await relabel(plain.id, 'a.test,b.test'), null))

@@ -13,6 +13,7 @@ import { domainStatus } from '../../../src/common/domain-status.js'
 import { RESTRICTED_SERVICE_ID } from '../../../src/common/gateway.js'
 import { failingDomainProblems } from '../../../src/manager/gateway/failing-domains.js'
 import { type RouteSummary, summarizeDomain } from '../../../src/manager/gateway/summaries.js'
+import { timestamp } from '../../../src/manager/objects/index.js'
 import { startCluster } from '../support/cluster.js'
 
 test('a domain that gateways report as failing is one problem, unless its service was stopped', async (t) => {
@@ -38,8 +39,12 @@ test('a domain that gateways report as failing is one problem, unless its servic
     'domain_failing shop.test: answers only with errors on n1, n2: the gateway cannot connect to port 81 of service web',
   ])
   const view = c.store.view()
-  const [{ failingOn }] = summarizeDomain(view, view.get('domain', 'shop.test')!, view.list('node').slice(0, 3))
-    .routes as [RouteSummary]
+  const [{ failingOn }] = summarizeDomain(
+    view,
+    view.get('domain', 'shop.test')!,
+    timestamp(0),
+    view.list('node').slice(0, 3),
+  ).routes as [RouteSummary]
   t.deepEqual(failingOn, ['n1', 'n2'])
   const json = { Gateways: 3, TLS: 'none', ServedBy: ['n1'], Routes: [{ ReadyTasks: 1, FailingOn: failingOn }] }
   t.is(domainStatus(json as never, 0), 'failing')

@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import test, { type ExecutionContext } from 'ava'
 import { ObjectKind } from '#proto'
-import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../src/manager/gateway/options.js'
+import { BACKOFF_JITTER, DAY_MS, HOUR_MS, MINUTE_MS } from '../../../src/manager/gateway/options.js'
 import { gatewayProblems } from '../../../src/manager/gateway/problems.js'
 import { until } from '../../support/until.js'
 import { problem } from './fake-ca.js'
@@ -264,7 +264,8 @@ for (const count of [1, 2])
     const { retryAtMs } = await lab.until(NAME, (d) =>
       d.failure!.retryAtMs < lab.clock.now() + HOUR_MS ? d.failure : null,
     )
-    t.is(retryAtMs, lab.clock.now() + 5 * MINUTE_MS)
+    const backoffMs = count * 5 * MINUTE_MS
+    t.true(retryAtMs >= lab.clock.now() + backoffMs && retryAtMs <= lab.clock.now() + backoffMs * (1 + BACKOFF_JITTER))
     t.is(lab.domain(NAME)!.failedValidationsMs.length, 1)
     await lab.advanceTo(retryAtMs)
     await certificate(lab)

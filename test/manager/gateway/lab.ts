@@ -20,14 +20,17 @@ export const pointingTo = (nodeId: string): Reachability => ({
 
 /** A leader with one gateway node and a fake CA, on a fake clock. */
 export class DomainLab {
-  readonly clock = new FakeClock(Math.floor(Date.now() / 1000) * 1000)
-  readonly ca = new FakeCa(this.clock)
+  readonly ca
   readonly gateway: GatewayControl
   reachability = pointingTo(NODE_ID)
   probes = 0
   #issuer: CertificateIssuer | null = null
 
-  private constructor(readonly control: ControlLab) {
+  private constructor(
+    readonly control: ControlLab,
+    readonly clock: FakeClock,
+  ) {
+    this.ca = new FakeCa(this.clock)
     this.gateway = new GatewayControl({
       store: control.store,
       clock: this.clock,
@@ -38,7 +41,8 @@ export class DomainLab {
   }
 
   static async create(t: ExecutionContext): Promise<DomainLab> {
-    const lab = new DomainLab(await ControlLab.create())
+    const clock = new FakeClock(Math.floor(Date.now() / 1000) * 1000)
+    const lab = new DomainLab(await ControlLab.create(clock), clock)
     await lab.control.node(
       { id: NODE_ID, role: NodeRole.MANAGER },
       { hostname: 'm1', features: ['gateway', 'acme-eab', 'gateway-route-options'] },

@@ -1,6 +1,7 @@
 import test from 'ava'
 import { ObjectKind, TaskState } from '#proto'
 import { seededRng } from '../../../src/common/index.js'
+import { timestamp } from '../../../src/manager/objects/index.js'
 import { newTask, objectIdFrom } from '../../../src/manager/orchestrator/index.js'
 import { named, spec } from '../control/lab.js'
 import { DomainLab } from './lab.js'
@@ -15,7 +16,15 @@ test("tasks that an update has yet to replace keep their port; a label's change 
   const startTask = async (): Promise<string> => {
     const service = lab.store.view().get('service', id)!
     const desiredState = TaskState.TASK_RUNNING
-    const task = newTask({ id: objectIdFrom(rng), service, cluster: null, slot: 1, nodeId: '', desiredState, nowMs: 0 })
+    const task = newTask({
+      id: objectIdFrom(rng),
+      service,
+      cluster: null,
+      slot: 1,
+      nodeId: '',
+      desiredState,
+      now: timestamp(0),
+    })
     await lab.store.update((tx) => tx.create('task', task))
     return task.id
   }

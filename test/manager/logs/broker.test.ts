@@ -16,7 +16,7 @@ import { leadingStore } from '../support/cluster.js'
 import { FakeClock } from '../support/fake-clock.js'
 
 const line = (taskId: string, seconds: number, text: string): LogLine =>
-  LogLine.create({ taskId, timestamp: { seconds, nanos: 0 }, stream: 1, data: Buffer.from(text) })
+  LogLine.create({ taskId, timestamp: { seconds, nanos: 0, clockOffsetMs: 0 }, stream: 1, data: Buffer.from(text) })
 
 /** A service whose nodes answer as the test says. An error in place of a chunk ends the node's session. */
 async function cluster() {

@@ -29,7 +29,7 @@ const services = [
 const task = (id: string, name: string, slot: number, nodeId: string, state: TaskState, at: number): Task =>
   Task.create({
     ...{ id, serviceId: name, slot, nodeId, serviceAnnotations: Annotations.create({ name }) },
-    meta: Meta.create({ createdAt: { seconds: at, nanos: 0 } }),
+    meta: Meta.create({ createdAt: { seconds: at, nanos: 0, clockOffsetMs: 0 } }),
     status: TaskStatus.create({
       state,
       container: ContainerStatus.create({ containerId: id === 'new' ? '' : id.padEnd(64, '0') }),

@@ -60,7 +60,7 @@ class ArbitraryWorker {
 
   statuses(): TaskStatusUpdate[] {
     return this.some(() => {
-      const timestamp = { seconds: this.pick([-1, 0, 9e15]), nanos: 0 }
+      const timestamp = { seconds: this.pick([-1, 0, 9e15]), nanos: 0, clockOffsetMs: 0 }
       const status = TaskStatus.create({
         state: this.pick([0, 512, 704, 832, 9999]) as never,
         err: this.text(),

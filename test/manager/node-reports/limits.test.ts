@@ -76,7 +76,7 @@ test("a task's status is limited in size and rate, but a new state is written at
       TaskStatusUpdate.create({ taskId, status: TaskStatus.create({ state: TaskState.TASK_RUNNING, ...fields }) }),
     ])
   const ports = Array(50_000).fill(PortConfig.create({ targetPort: 80 }))
-  await report({ err: 'e'.repeat(1e6), ports, timestamp: { seconds: 9e15, nanos: 0 } })
+  await report({ err: 'e'.repeat(1e6), ports, timestamp: { seconds: 9e15, nanos: 0, clockOffsetMs: 0 } })
   t.true(TaskStatus.encode(stored()).length <= STATUS_BYTES_MAX)
   t.regex(stored().err, /^e+…$/)
   t.is(stored().timestamp!.seconds, Math.floor(c.base.clock.now() / 1000))

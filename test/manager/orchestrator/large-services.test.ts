@@ -187,7 +187,7 @@ test('each step of a plan reads one task at most, and a plan fills a limited num
       tasksOfNode: () => [],
       iterateTasksOfService: () => watched,
     },
-    nowMs: c.clock.now(),
+    now: c.store.now(),
     newId: () => c.id('task'),
     memory: newUpdateProgress(),
   })

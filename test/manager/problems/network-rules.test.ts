@@ -136,7 +136,8 @@ test('a broken path that lasts becomes an alert', async (t) => {
     tx.update('node', { ...tx.get('node', 'n1')!, description: node('n1', ['n2']).description })
     tx.update('node', { ...tx.get('node', 'n2')!, description: node('n2', ['n1']).description })
   })
-  const due = (): string[] => new TransitionTracker(c.clock).due(monitor.current().problems, []).begun.map((p) => p.key)
+  const due = (): string[] =>
+    new TransitionTracker(c.clock).due(monitor.current().problems, [], c.clock.now()).begun.map((p) => p.key)
   await c.clock.advance(1000)
   t.deepEqual(due(), [])
   await c.clock.advance(FIRING_DELAY_MS)

@@ -25,6 +25,7 @@ import { ADMISSIONS } from '../../../src/manager/features.js'
 import { isWanted } from '../../../src/manager/objects/index.js'
 import { STABLE_MS } from '../../../src/manager/rebalance/auto-rebalancer.js'
 import { RETRY_FAILED_MS } from '../../../src/manager/rebalance/candidates.js'
+import { ignoresClockSteps } from '../support/clock-steps.js'
 import { MS, RUNS, type ServiceOptions, startCluster, type TestCluster } from '../support/cluster.js'
 import { create, explained, rebalance, rebalanceApi, reserveCpus } from '../support/placement.js'
 
@@ -102,6 +103,17 @@ test('moves complete, whenever the clock is set back during them', async (t) => 
     await c.stop()
   }
 })
+
+test('the delay between moves ignores steps of the clock', (t) =>
+  ignoresClockSteps(
+    t,
+    async () => (await unbalanced({ replicas: 4, ...updates({ monitor: 3_000 * MS, delay: 9_000 * MS }) })).c,
+    async (c) => {
+      const { id } = await rebalance(c)
+      await c.clock.advance(30_000)
+      t.deepEqual(await states(c, id), ['completed', 'completed'])
+    },
+  ))
 
 test('moves survive leader changes and writes with an unknown outcome, also without task history', async (t) => {
   const { c, web } = await unbalanced({ replicas: 6 }, 0)

@@ -425,7 +425,7 @@ export class TestCluster {
     await this.store.update((tx) => {
       const task = tx.get('task', taskId)
       if (task?.status == null || task.status.state >= state) return
-      const now = timestamp(this.clock.now())
+      const { now } = tx
       tx.update('task', {
         ...task,
         status: { ...task.status, state, timestamp: now, appliedAt: now, message: 'reported', err: '' },

@@ -2,7 +2,6 @@ import { type Assignments, NodeDescription, NodeState, type Task, TaskState, typ
 import { FEATURES } from '../../../src/common/features.js'
 import { type Clock, Emitter, nullLogger } from '../../../src/common/index.js'
 import { AssignmentSet } from '../../../src/manager/dispatcher/assignments.js'
-import { timestamp } from '../../../src/manager/objects/index.js'
 import type { Transaction } from '../../../src/manager/store/index.js'
 import { volumeUses } from '../../../src/manager/volumes/index.js'
 import { type Executor, type TaskController, VolumeAgent, withVolumes } from '../../../src/worker/index.js'
@@ -245,7 +244,7 @@ export class SimulatedHost {
     this.#report?.((tx) => {
       const task = tx.get('task', taskId)
       if (task && status.state > (task.status?.state ?? 0))
-        tx.update('task', { ...task, status: { ...status, appliedAt: timestamp(this.world.clock.now()) } })
+        tx.update('task', { ...task, status: { ...status, appliedAt: tx.now } })
     })
   }
 }

@@ -7,7 +7,7 @@ import { FakeClock } from '../../manager/support/fake-clock.js'
 /** What a node reports for a request that is valid for ten minutes, and how often it has pruned. */
 async function pruneWithClockAhead(aheadMs: number): Promise<{ report: CleanedUp | null; runs: number }> {
   const clock = new FakeClock()
-  const cleanUp = CleanUp.create({ id: 'p1', until: { seconds: clock.now() / 1000 + 600, nanos: 0 } })
+  const cleanUp = CleanUp.create({ id: 'p1', until: { seconds: clock.now() / 1000 + 600, nanos: 0, clockOffsetMs: 0 } })
   clock.offsetMs = aheadMs
   let runs = 0
   const prune = async (): Promise<number> => {

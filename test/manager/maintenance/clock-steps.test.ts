@@ -1,6 +1,8 @@
-// Upgrades and reboots that began while the leader's clock was ahead.
+// Upgrades and reboots while the leader's wall clock is set ahead or back.
+
 import test from 'ava'
 import { OperationState, StepPhase } from '#proto'
+import { ignoresClockSteps } from '../support/clock-steps.js'
 import { DAY_MS, MaintenanceCluster, MINUTE_MS, reboot, upgradeTo } from './cluster.js'
 
 async function ahead(): Promise<MaintenanceCluster> {
@@ -46,6 +48,24 @@ test('an upgrade is finalized a week after the clock was set back', async (t) =>
   await c.run(upgradeTo('0.2.1'))
   c.clock.offsetMs = 0
   await c.clock.advance(MINUTE_MS)
-  const leftMs = c.store.view().cluster()!.maintenance!.unfinalized!.finalizeMs - c.clock.now()
+  const leftMs = (await c.api.status()).unfinalized!.finalizeMs - c.clock.now()
   t.true(leftMs <= 7 * DAY_MS && leftMs >= 7 * DAY_MS - MINUTE_MS, `${leftMs} ms`)
+})
+
+test('a reboot and its deadlines ignore steps of the clock', (t) =>
+  ignoresClockSteps(t, ahead, async (c) => {
+    t.is(await c.run(reboot()), OperationState.OPERATION_COMPLETED)
+  }))
+
+test('a clock that is ahead does not finalize an upgrade', (t) =>
+  ignoresClockSteps(t, ahead, async (c) => {
+    t.is(await c.run(upgradeTo('0.2.1')), OperationState.OPERATION_COMPLETED)
+    await c.clock.advance(MINUTE_MS)
+    t.truthy((await c.api.status()).unfinalized)
+  }))
+
+test('an older leader finds the deadline of a step as a wall time', async (t) => {
+  const c = await ahead()
+  await c.api.start(reboot())
+  t.is(c.operation.steps[0]!.deadlineMs, c.clock.now() + 15 * MINUTE_MS)
 })

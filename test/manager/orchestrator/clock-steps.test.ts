@@ -1,7 +1,10 @@
-// Services whose tasks were created while the leader's clock was ahead.
+// Services while the leader's wall clock is set ahead or back.
+
 import test from 'ava'
 import {
   NodeAvailability,
+  RestartCondition,
+  RestartPolicy,
   type ServiceSpec,
   TaskState,
   UpdateConfig,
@@ -9,7 +12,8 @@ import {
   UpdateOrder,
   UpdateState,
 } from '#proto'
-import { byCreation, createdMs } from '../../../src/manager/objects/index.js'
+import { byCreation, createdMs, millis } from '../../../src/manager/objects/index.js'
+import { ignoresClockSteps } from '../support/clock-steps.js'
 import { MS, RUNS, startCluster, type TestCluster } from '../support/cluster.js'
 
 const HOUR_MS = 3_600_000
@@ -95,3 +99,27 @@ test('a start-first drain gives each task of the node one successor after the cl
   t.is(c.running(id).filter((task) => task.nodeId !== nodeId).length, 3)
   t.is(c.tasks(id).length, 3 + leaving)
 })
+
+const twoNodes = () => startCluster(2, { behaviours: BEHAVIOURS })
+
+test('restart delays and windows ignore steps of the clock', (t) =>
+  ignoresClockSteps(t, twoNodes, async (c) => {
+    const id = await c.createService('web', { replicas: 0, image: 'crashes' })
+    const condition = RestartCondition.RESTART_ANY
+    const restart = RestartPolicy.create({ condition, delay: 8_000 * MS, maxAttempts: 2, window: 60_000 * MS })
+    const { mode } = c.serviceSpec('web', { replicas: 1 })
+    await c.updateService(id, (spec) => ({ ...spec, mode, task: { ...spec.task!, restart } }))
+    await c.clock.advance(60_000)
+    t.is(c.tasks(id).length, 3)
+  }))
+
+test('an update ignores steps of the clock, and shows wall times', (t) =>
+  ignoresClockSteps(t, twoNodes, async (c) => {
+    const id = await c.createService('web', { replicas: 3 })
+    await c.clock.advance(10_000)
+    await c.updateService(id, withImage('v2', UpdateOrder.START_FIRST))
+    await c.clock.advance(200)
+    t.true(Math.abs(millis(c.service(id).updateStatus!.startedAt) - c.clock.now()) <= 200)
+    await c.clock.advance(60_000)
+    t.is(c.updateState(id), UpdateState.UPDATE_COMPLETED)
+  }))
