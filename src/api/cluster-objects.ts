@@ -32,6 +32,7 @@ export function update(
     version: versionOf(q),
     spec,
     rollback: false,
+    toStable: false,
     registryAuthFrom: '',
     onlyRegistryAuth: false,
     rotateWorkerToken: false,

@@ -16,7 +16,7 @@ export interface Attempt {
 /** How many tasks of a slot have to exit in a row. The default task history keeps four beside the current one. */
 const EXITS_MIN = 3
 /** A task that lived longer than this, in ms, is not part of a crash loop. Kubernetes resets its back-off after as long. */
-const LIFETIME_MAX_MS = 10 * 60_000
+export const LIFETIME_MAX_MS = 10 * 60_000
 /** A crash loop is over when a task has run for twice as long as those before it lived, and at least this long, in ms. */
 const RECOVERY_MIN_MS = 30_000
 

@@ -10,6 +10,11 @@ export const CONDITION_REASONS = {
   failed: ['task_failed', 'crash_loop', 'update_paused', 'rollback_paused', 'rolled_back'],
 } as const
 
+/** A task is stable after this long, in ms, whatever its monitor period. Timers overflow above it. */
+export const MONITOR_MAX_MS = 24 * 86_400_000
+/** After this many failures in a row, a slot's next task is expected to fail too. */
+export const CRASH_LOOP_FAILURES = 3
+
 export type ConditionState = keyof typeof CONDITION_REASONS
 export type ConditionReason = (typeof CONDITION_REASONS)[ConditionState][number]
 

@@ -67,6 +67,7 @@ export function clusterEvent({ action, object, old }: WatchEvent): ClusterEvent 
     ...(stack && { stack }),
   })
   if (action === 'update' && object?.node && old?.node && isVolumeReport(old.node, object.node)) return null
+  if (action === 'update' && service && old?.service && isStableSpecRecord(old.service, service)) return null
   if (object?.node)
     return event('node', object.node.id, {
       name: object.node.spec?.annotations?.name || object.node.description?.hostname || '',
@@ -92,6 +93,18 @@ function isVolumeReport(a: Node, b: Node): boolean {
     description: { ...n.description, volumes: [], volumeTransfers: [] },
   })
   return !isDeepStrictEqual(a.description, b.description) && isDeepStrictEqual(rest(a), rest(b))
+}
+
+/** Whether the managers have only recorded that the specification is stable. */
+function isStableSpecRecord(a: Service, b: Service): boolean {
+  const rest = (s: Service): object => ({
+    ...s,
+    meta: null,
+    stableSpec: null,
+    stableSpecVersion: null,
+    unstableSpecVersions: [],
+  })
+  return a.stableSpecVersion?.index !== b.stableSpecVersion?.index && isDeepStrictEqual(rest(a), rest(b))
 }
 
 const changed = (name: string, before: string, after: string): Record<string, string> =>

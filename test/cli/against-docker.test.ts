@@ -303,7 +303,8 @@ run('swarm objects, once there is a swarm', (t) => {
     'echo hello | @@ config create c~ - | wc -c',
     '@@ config inspect --pretty c~',
     '@@ service create -d -q --no-resolve-image --name w~ --replicas 2 --secret s~ --config source=c~,target=/cc,mode=0400 -e A=b -l x=y --limit-memory 64m --log-driver json-file --log-opt max-size=1m --constraint node.role==manager --update-parallelism 2 --update-order start-first --health-cmd true %image sleep 1000 | wc -c',
-    '@@ service inspect --pretty w~',
+    // Only shoal shows the condition.
+    '@@ service inspect --pretty w~ | grep -v ^Condition:',
     '@@ service update -q -d --env-add C=d --env-rm A --label-add q=r --label-rm x --limit-memory 32m --constraint-add node.hostname!=zz --replicas 3 --secret-rm s~ w~',
     // Without what the tasks have done meanwhile.
     "@@ service inspect -f '{{json .Spec.Labels}} {{json .Spec.TaskTemplate.ContainerSpec.Env}} {{json .Spec.TaskTemplate.ContainerSpec.Configs}} {{json .Spec.TaskTemplate.Placement}} {{json .Spec.TaskTemplate.Resources}} {{json .Spec.Mode}}' w~",

@@ -1,9 +1,13 @@
 import test from 'ava'
+import { healthJson } from '../../src/api/convert/service.js'
 import { ApiError } from '../../src/cli/api.js'
 import { Poller } from '../../src/cli/polling.js'
 import { waitForMovedReplicas } from '../../src/cli/volume/move.js'
 import { runningReplicas } from '../../src/cli/volume/stopped-tasks.js'
+import { runAtOnce } from '../../src/common/index.js'
 import type { Task } from '../../src/compose/stack/index.js'
+import { serviceCondition } from '../../src/manager/objects/index.js'
+import { RUNS, startCluster } from '../manager/support/cluster.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 
 const nodes = { Source: { NodeID: 'n1', Hostname: 'w1' }, Target: { NodeID: 'n2', Hostname: 'w2' } }
@@ -70,3 +74,28 @@ test('a move does not wait for replicas that it has not stopped, or that are not
   t.is(await outcomeOf([[running], [task(0, 'n2', 'failed', 'long ago'), task(1, 'n1', 'shutdown')]]), 'done')
   t.is(await outcomeOf([[running], new ApiError('service db not found', 404)]), 'done')
 })
+
+for (const [runMs, outcome] of [
+  [null, /^done$/],
+  [1000, /does not run there/],
+] as const)
+  test(`by the managers' condition, a replica that runs for ${runMs ?? 'unlimited'} ms ends the wait with ${outcome}`, async (t) => {
+    const c = await startCluster(2, { behaviours: { nginx: { ...RUNS, runMs } } })
+    t.teardown(() => c.stop())
+    const id = await c.createService('db')
+    const get = async <T>(path: string, query?: object): Promise<T> =>
+      (path === '/nodes'
+        ? []
+        : healthJson(c.service(id), runAtOnce(serviceCondition(c.store.view(), c.service(id), query)))) as T
+    const waiting = waitForMovedReplicas(
+      new Poller({ get }, () => {}, c.clock),
+      [{ service: 'db', task: running }],
+      nodes,
+      () => {},
+    ).then(
+      () => 'done',
+      (e: Error) => e.message,
+    )
+    await c.clock.advance(30_000)
+    t.regex(await waiting, outcome)
+  })

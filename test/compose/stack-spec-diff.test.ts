@@ -3,7 +3,7 @@ import { Endpoint, Node, NodeDescription, Service, Task } from '#proto'
 import { serviceSpecFrom } from '../../src/api/convert/service.js'
 import { differences } from '../../src/compose/stack/spec-diff.js'
 import type { ServiceSpec } from '../../src/compose/stack/types.js'
-import { isDirty } from '../../src/manager/orchestrator/new-task.js'
+import { isDirty } from '../../src/manager/objects/index.js'
 
 const withTargets = (...targets: string[]): ServiceSpec => ({
   Name: 'web',

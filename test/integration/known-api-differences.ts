@@ -83,6 +83,12 @@ const EXPLAINED: readonly Explanation[] = [
     why: "the description gives a host's network; dockerd sends the cluster's object",
   },
   {
+    operation: /^GET \/(tasks|services)(\/\{id\})? 200$/,
+    pointer: /\/(Status\/(Stable|EndReason)|Condition|StableSpec)$/,
+    message: UNKNOWN,
+    why: 'the health of tasks and services, an extension',
+  },
+  {
     operation: /^GET \/system\/df 200$/,
     pointer: /^\/(LayersSize|Images|Containers|Volumes|BuildCache|BuilderSize)$/,
     message: UNKNOWN,

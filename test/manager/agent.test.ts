@@ -116,7 +116,7 @@ test.serial(
       await leader.manager.stop()
       lab.managers.splice(lab.managers.indexOf(leader), 1)
       await until('the new leader sees all running', async () => {
-        const { statuses } = await f1.manager.control.serviceStatuses({ serviceIds: [service.id] })
+        const { statuses } = await f1.manager.control.serviceStatuses({ serviceIds: [service.id], condition: null })
         return statuses[0]!.runningTasks === 4
       })
       t.deepEqual(nodes.flatMap(running).sort(), before.sort())
@@ -180,7 +180,7 @@ test.serial(
         await update(other, (s) => ({ ...s, mode: { ...s.mode!, replicated: { replicas } } }))
         await lab.restart(m)
         await until('it has caught up', async () => {
-          const { statuses } = await m.manager.control.serviceStatuses({ serviceIds: [service.id] })
+          const { statuses } = await m.manager.control.serviceStatuses({ serviceIds: [service.id], condition: null })
           return statuses[0]!.desiredTasks === replicas && statuses[0]!.runningTasks === replicas
         })
       }

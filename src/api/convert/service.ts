@@ -1,4 +1,5 @@
 import {
+  type Condition,
   EndpointMode,
   type EndpointSpec,
   type Service,
@@ -149,6 +150,15 @@ const endpointSpecJson = (e: EndpointSpec): NonNullable<ServiceSpecJson['Endpoin
   Mode: endpointModes.to(e.mode),
   ...(e.ports.length > 0 ? { Ports: e.ports.map(portJson) } : {}),
 })
+
+/** What `?condition=` adds to a service. */
+export function healthJson(s: Service, condition: Condition | null | undefined): object {
+  if (!condition) return {}
+  return {
+    Condition: Object.fromEntries(Object.entries(condition).map(([k, v]) => [k[0]!.toUpperCase() + k.slice(1), v])),
+    ...(s.stableSpec && { StableSpec: serviceSpecJson(s.stableSpec) }),
+  }
+}
 
 /** A service as docker writes it. */
 export function serviceJson(

@@ -1,4 +1,4 @@
-import { type NetworkAttachment, type Task, TaskState } from '#proto'
+import { type NetworkAttachment, type Task, TaskEndReason, TaskState } from '#proto'
 import { annotationsJson, driverJson, metaJson, timeJson, versionJson } from './proto.js'
 import { networkSpecJson } from './swarm.js'
 import { genericJson, portJson, taskSpecJson } from './task-spec.js'
@@ -61,6 +61,8 @@ export function taskJson(t: Task): object {
       State: stateName(s?.state ?? TaskState.TASK_NEW),
       ...(s?.message ? { Message: s.message } : {}),
       ...(s?.err ? { Err: s.err } : {}),
+      ...(s?.isStable ? { Stable: true } : {}),
+      ...(s?.endReason ? { EndReason: END_REASONS[s.endReason] } : {}),
       ...(s?.container
         ? {
             ContainerStatus: {
@@ -93,3 +95,12 @@ export const taskSummaryJson = (t: Task, isUpToDate: boolean): object => ({
   DesiredState: stateName(t.desiredState),
   UpToDate: isUpToDate,
 })
+
+const END_REASONS = {
+  [TaskEndReason.END_EXITED]: 'exited',
+  [TaskEndReason.END_UNHEALTHY]: 'unhealthy',
+  [TaskEndReason.END_REJECTED]: 'rejected',
+  [TaskEndReason.END_HOST_DOWN]: 'host_down',
+  [TaskEndReason.END_EVICTED]: 'evicted',
+  [TaskEndReason.END_STOPPED]: 'stopped',
+} as const

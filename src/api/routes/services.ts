@@ -6,7 +6,7 @@ import { checkPlannedTasks } from '../../manager/index.js'
 import { object, unknownFields } from '../body.js'
 import { idOf, toListFilters, update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
-import { serviceJson, serviceSpecFrom, withHostAddresses } from '../convert/service.js'
+import { healthJson, serviceJson, serviceSpecFrom, withHostAddresses } from '../convert/service.js'
 import { withServiceDefaults } from '../convert/service-defaults.js'
 import type { ServiceSpecJson } from '../convert/service-json.js'
 import { withLabelSettings } from '../convert/service-labels.js'
@@ -24,9 +24,17 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
   const control = () => m.cluster.control()
   const service = async (reference: string): Promise<Service> =>
     (await control().get({ kind: ObjectKind.KIND_SERVICE, reference: reference })).object!.service!
-  const statuses = async (ids: string[]) => {
-    const { statuses: found } = await control().serviceStatuses({ serviceIds: ids })
-    return new Map(found.map((s) => [s.serviceId, s]))
+  /** Counts and conditions read all tasks of the services, so they are given only on request. */
+  const servicesJson = async (services: readonly Service[], hasStatus: boolean, q: Query) => {
+    const scope = { onlyTasks: text(q, 'condition') === 'tasks', slot: text(q, 'slot') }
+    const condition = scope.onlyTasks || bool(q, 'condition') ? scope : null
+    if (!hasStatus && !condition) return services.map((s) => serviceJson(s))
+    const { statuses } = await control().serviceStatuses({ serviceIds: services.map((s) => s.id), condition })
+    const byId = new Map(statuses.map((s) => [s.serviceId, s]))
+    return services.map((s) => ({
+      ...serviceJson(s, hasStatus ? byId.get(s.id) : undefined),
+      ...healthJson(s, byId.get(s.id)?.condition),
+    }))
   }
 
   app.get('/services', async (request) => {
@@ -34,13 +42,12 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
     const filters = Filters.parse(q, ['id', 'label', 'mode', 'name', 'runtime'])
     const { objects } = await control().list({ kind: ObjectKind.KIND_SERVICE, filters: toListFilters(filters) })
     const services = objects.flatMap((o) => (o.service ? [o.service] : []))
-    const status = bool(q, 'status') ? await statuses(services.map((s) => s.id)) : null
-    return services.map((s) => serviceJson(s, status?.get(s.id)))
+    return servicesJson(services, bool(q, 'status'), q)
   })
 
   app.get<P>('/services/:id', async (request) => {
     const withDefaults = bool(request.query as Query, 'insertDefaults')
-    const json = serviceJson(await service(request.params.id))
+    const json = (await servicesJson([await service(request.params.id)], false, request.query as Query))[0]!
     return withDefaults ? { ...json, Spec: withServiceDefaults(json.Spec) } : json
   })
 
@@ -129,16 +136,23 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
     if (from !== 'spec' && from !== 'previous-spec')
       throw invalid('badParameter', `registryAuthFrom: "${from}" is not one of spec, previous-spec`)
     const rollback = text(q, 'rollback') || 'none' // which docker 29 always says
-    if (rollback !== 'none' && rollback !== 'previous')
-      throw invalid('badParameter', `rollback: "${rollback}" is not one of none, previous`)
+    if (rollback !== 'none' && rollback !== 'previous' && rollback !== 'stable')
+      throw invalid('badParameter', `rollback: "${rollback}" is not one of none, previous, stable`)
     const body = await withNetworks(object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
-    const { id, spec: old } = await service(request.params.id)
+    const { id, spec: old, stableSpec } = await service(request.params.id)
+    // Checked here, since an older leader would take the request for a plain rollback.
+    if (rollback === 'stable' && !stableSpec)
+      throw invalid(
+        'noStableSpec',
+        `service ${old?.annotations?.name} has no stable spec: it is a job, its tasks have never been stable, or the upgrade of the managers is not finalized. Roll back to its previous spec, or update it`,
+      )
     const given = withHostAddresses(serviceSpecFrom(body, auth(request)), body, old)
     // A rollback does not use the body.
-    const spec = rollback === 'previous' ? given : withLabelSettings(given, old)
+    const spec = rollback !== 'none' ? given : withLabelSettings(given, old)
     const done = await control().update(
       update(ObjectKind.KIND_SERVICE, id, q, AnySpec.create({ service: spec }), {
-        rollback: rollback === 'previous',
+        rollback: rollback !== 'none',
+        toStable: rollback === 'stable',
         registryAuthFrom: from,
         onlyRegistryAuth: bool(q, 'onlyRegistryAuth'),
       }),

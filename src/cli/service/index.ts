@@ -1,4 +1,7 @@
+import { versionNeededFor } from '../../common/features.js'
+import type { ConditionJson } from '../../common/service-condition.js'
 import { pinImage, scaleSpec, tagged } from '../../common/service-updates.js'
+import { isEquivalent } from '../../common/spec-normal-form.js'
 import type { Api } from '../api.js'
 import { registerServiceStats } from '../cluster-stats.js'
 import {
@@ -44,6 +47,7 @@ export interface ServiceJson {
   JobStatus?: { NextExecution?: string; Runs?: readonly RunJson[] }
   Endpoint?: { Ports?: { Protocol: string; TargetPort: number; PublishedPort?: number; PublishMode: string }[] }
   ServiceStatus?: { RunningTasks: number; DesiredTasks: number; CompletedTasks: number }
+  Condition?: ConditionJson
   /** What an operator stopped. Only Shoal's engines have it. */
   Halt?: { All: boolean; Places: string[] }
   UpdateStatus?: { State: string; Message: string; StartedAt?: string; CompletedAt?: string }
@@ -51,10 +55,12 @@ export interface ServiceJson {
 
 const COLUMNS = { ID: 'ID', Name: 'NAME', Mode: 'MODE', Replicas: 'REPLICAS', Image: 'IMAGE', Ports: 'PORTS' }
 
-/** Brings back the specification before the last update. */
-async function rollBack(api: Api, cli: Cli, s: ServiceJson): Promise<void> {
+/** Brings back the specification before the last update, or the last stable one. */
+async function rollBack(api: Api, cli: Cli, s: ServiceJson, to: 'previous' | 'stable' = 'previous'): Promise<void> {
+  if (to === 'stable' && !(await api.get<ServiceJson>(`/services/${s.ID}`, { condition: true })).Condition)
+    throw new Exit(1, `--stable needs ${versionNeededFor('stable-releases')} on the managers`)
   const done = await api.post<{ Warnings: string[] | null }>(`/services/${s.ID}/update`, {
-    query: { version: s.Version.Index, rollback: 'previous' },
+    query: { version: s.Version.Index, rollback: to },
     body: s.Spec,
   })
   for (const w of done.Warnings ?? []) cli.err(`${w}\n`)
@@ -145,6 +151,7 @@ export function registerService(parent: Command, cli: Cli): void {
       await checkGpus(api, f)
       await checkAutoscaleSupport(api, f)
       const s = await getService(api, name)
+      let acceptsRollback = f.rollback === true
       if (f.rollback) await rollBack(api, cli, s)
       else {
         const wanted = (f.image as string | undefined) ?? s.Spec.TaskTemplate.ContainerSpec?.Image ?? ''
@@ -155,6 +162,9 @@ export function registerService(parent: Command, cli: Cli): void {
             : f.image
         const body = updateSpec(s.Spec, { ...(await resolveRemoved(api, f)), image })
         await resolveReferences(api, body, f)
+        // A rollback goes on if the update only scales.
+        acceptsRollback =
+          s.UpdateStatus?.State === 'rollback_started' && isEquivalent({ ...body, Mode: s.Spec.Mode }, s.Spec)
         const done = await api.post<{ Warnings: string[] | null }>(`/services/${s.ID}/update`, {
           query: { version: s.Version.Index, registryAuthFrom: 'spec' },
           body,
@@ -163,7 +173,7 @@ export function registerService(parent: Command, cli: Cli): void {
         for (const w of done.Warnings ?? []) cli.err(`${w}\n`)
       }
       cli.out(`${name}\n`)
-      const options = { quiet: f.quiet === true, acceptsRollback: f.rollback === true, startsRun: f.force === true }
+      const options = { quiet: f.quiet === true, acceptsRollback, startsRun: f.force === true }
       if (!detached(f)) await waitForConvergence(pollerFor(api, cli), cli, s.ID, options)
     })
 
@@ -173,10 +183,11 @@ export function registerService(parent: Command, cli: Cli): void {
     .argument('<service>')
     .option('-d, --detach', 'exit immediately instead of waiting for the service to converge')
     .option('-q, --quiet', 'suppress progress output')
+    .option('--stable', 'revert to the last configuration whose tasks were stable, not to the previous one')
     .action(async (name: string, f: Record<string, unknown>) => {
       const api = await cli.api()
       const s = await getService(api, name)
-      await rollBack(api, cli, s)
+      await rollBack(api, cli, s, f.stable ? 'stable' : 'previous')
       cli.out(`${name}\n`)
       const options = { quiet: f.quiet === true, acceptsRollback: true }
       if (!detached(f)) await waitForConvergence(pollerFor(api, cli), cli, s.ID, options)
@@ -190,7 +201,7 @@ export function registerService(parent: Command, cli: Cli): void {
     .action(async (wanted: string[], f: Record<string, unknown>) => {
       const api = await cli.api()
       const failures: string[] = []
-      const ids: string[] = []
+      const waits: (() => Promise<void>)[] = []
       for (const w of wanted) {
         const i = w.lastIndexOf('=')
         if (i <= 0 || !/^\d+$/.test(w.slice(i + 1)))
@@ -208,12 +219,12 @@ export function registerService(parent: Command, cli: Cli): void {
           })
           for (const warning of done.Warnings ?? []) cli.err(`${warning}\n`)
           cli.out(`${w.slice(0, i)} scaled to ${w.slice(i + 1)}\n`)
-          ids.push(s.ID)
+          const acceptsRollback = s.UpdateStatus?.State === 'rollback_started'
+          waits.push(() => waitForConvergence(pollerFor(api, cli), cli, s.ID, { acceptsRollback }))
         } catch (e) {
           failures.push(`${w.slice(0, i)}: ${(e as Error).message}`)
         }
       }
-      const waits = ids.map((id) => () => waitForConvergence(pollerFor(api, cli), cli, id))
       await waitForAll(detached(f) ? [] : waits, failures)
     })
 
@@ -248,12 +259,14 @@ export function registerService(parent: Command, cli: Cli): void {
     .option('--pretty', 'print the information in a human friendly format')
     .action(async (names: string[], f: { format?: string; pretty?: boolean }) => {
       const api = await cli.api()
+      // The plain output stays as docker's.
+      const condition = f.pretty || /\.(Condition|StableSpec)\b/.test(f.format ?? '') || undefined
       await inspectAll(
         cli,
         names,
         async (n) => {
           try {
-            return await api.get(`/services/${encodeURIComponent(n)}`, { insertDefaults: true })
+            return await api.get(`/services/${encodeURIComponent(n)}`, { insertDefaults: true, condition })
           } catch (e) {
             if ((e as { status?: number }).status === 404) throw new Exit(1, `Error: no such service: ${n}`)
             throw e

@@ -1,20 +1,18 @@
 import { printable } from '../../common/printable.js'
-import { hasEnded, type Task } from '../../compose/stack/index.js'
+import { hasEnded, type Service, type Task } from '../../compose/stack/index.js'
 import { type Cli, type Command, Exit, forEach } from '../command.js'
 import {
   DOWN_NODE_TIMEOUT_MS,
   downText,
   hostnameOf,
-  NOTICE_DELAY_MS,
   type NodeJson,
   type Poller,
   pollerFor,
   Stopwatch,
 } from '../polling.js'
-import { TaskMonitor } from '../stack/monitor.js'
-import { changesOnly, POLL_MS, VERIFY_MS, waitForAll, waitForConvergence } from './converge.js'
+import { changesOnly, waitForAll, waitForConvergence } from './converge.js'
 import { taskReference } from './explain.js'
-import { REPLACEMENT_DELAY_MS } from './rollout.js'
+import { pollCondition } from './wait.js'
 
 const VERBS = {
   restart: 'Restart services or individual tasks',
@@ -36,7 +34,7 @@ export function registerServiceLifecycle(parent: Command, cli: Cli): void {
       await forEach(cli, references, async (reference) => {
         const { service, task } = taskReference(reference)
         const isWaiting = verb !== 'stop' && !f.detach
-        const before = isWaiting ? await tasksAt(api, service, task) : []
+        const before = isWaiting ? await api.get<Task[]>('/tasks', { filters: { service: [service] } }) : []
         await api.post(`/shoal/services/${encodeURIComponent(service)}/${verb}`, { query: { task } })
         if (!isWaiting) return
         const isReplaced = (t: Task): boolean =>
@@ -59,20 +57,18 @@ export function registerServiceLifecycle(parent: Command, cli: Cli): void {
   }
 }
 
-/** The tasks of a slot. `place` is the slot number, for a global service a node's name or id, or "" for all slots. */
-async function tasksAt(api: Pick<Poller, 'get'>, service: string, place: string): Promise<readonly Task[]> {
-  const tasks = await api.get<Task[]>('/tasks', { filters: { service: [service] } })
-  if (place === '') return tasks
-  if (tasks.some((t) => t.Slot) || place === '0') return tasks.filter((t) => (t.Slot ?? 0) === Number(place))
-  const nodes = await api.get<NodeJson[]>('/nodes')
-  const ids = nodes.filter((n) => isNamed(n, place)).map((n) => n.ID)
-  return tasks.filter((t) => ids.includes(t.NodeID ?? ''))
+/** `place` is a slot number or, for a global service, a node's name or id. */
+async function slotOf(poller: Poller, service: string, place: string): Promise<string> {
+  const { Mode } = (await poller.get<Service>(`/services/${encodeURIComponent(service)}`)).Spec
+  if (!Mode.Global && !Mode.GlobalJob) return String(Number(place))
+  const nodes = await poller.get<NodeJson[]>('/nodes')
+  return (nodes.find((n) => isNamed(n, place)) ?? nodes.find((n) => n.ID.startsWith(place)))?.ID ?? place
 }
 
 const isNamed = (node: NodeJson, name: string): boolean =>
   node.ID === name || hostnameOf(node).toLowerCase() === name.toLowerCase()
 
-/** Waits until a task that is not among `replaced` has run for five seconds in that slot, or has completed. */
+/** Waits until the slot has a new task that is stable, or has completed. */
 export async function waitForReplacement(
   poller: Poller,
   cli: Pick<Cli, 'out'>,
@@ -80,28 +76,20 @@ export async function waitForReplacement(
   replaced: ReadonlySet<string>,
 ): Promise<void> {
   const { service, task } = taskReference(reference)
-  const { clock } = poller
   const notify = changesOnly(poller.notify)
-  const monitor = new TaskMonitor(VERIFY_MS, new Set())
-  const stopwatch = new Stopwatch()
-  for (; ; await clock.sleep(POLL_MS)) {
-    const fresh = (await tasksAt(poller, service, task)).filter((t) => !replaced.has(t.ID))
-    const active = fresh.find((t) => !hasEnded(t) && t.DesiredState !== 'shutdown')
-    const state = active?.Status.State ?? (fresh.length === 0 ? 'not created yet' : 'ended')
-    const isStable = monitor.areStable(fresh, clock.monotonic())
-    if (state === 'running' && active?.DesiredState === 'running' && isStable) return cli.out(`${reference} runs\n`)
-    if (fresh.some((t) => t.Status.State === 'complete')) return cli.out(`${reference} is complete\n`)
-
-    const error = printable(fresh.findLast((t) => t.Status.Err)?.Status.Err ?? '')
-    const elapsedMs = stopwatch.elapsedMs(state, clock.monotonic())
-    if (state === 'ended' && elapsedMs >= REPLACEMENT_DELAY_MS)
-      throw new Exit(1, `${reference} is not running: ${error || 'its task has exited'}`)
-    if (error) notify(`${reference}: ${error}`)
-    else if (state !== 'running' && elapsedMs >= NOTICE_DELAY_MS) notify(`${reference}: its new task is ${state}`)
-    if (active?.NodeID || elapsedMs < DOWN_NODE_TIMEOUT_MS) continue
+  const absent = new Stopwatch()
+  const target = { service, slot: await slotOf(poller, service, task), isReplaced: (t: Task) => replaced.has(t.ID) }
+  for await (const { condition, error, activity, blockedMs } of pollCondition(poller, target)) {
+    const { State, Reason, Desired } = condition
+    if (State === 'available' && Desired > 0)
+      return cli.out(`${reference} ${Reason === 'stable' ? 'runs' : 'is complete'}\n`)
+    if (Reason === 'task_failed') throw new Exit(1, `${reference} is not running: ${printable(error)}`)
+    if (error || activity) notify(`${reference}: ${printable(error || activity)}`)
+    // A global service gets no task on a node that is down or drained.
+    const absentMs = absent.elapsedMs(Desired === 0 ? 'absent' : '', poller.clock.monotonic())
+    if (Math.max(blockedMs, absentMs) < DOWN_NODE_TIMEOUT_MS) continue
     const down = await poller.downNodes()
-    // A global service gets no task on a node that is drained either.
-    if (down.length > 0 || !active)
+    if (down.length > 0 || Desired === 0)
       throw new Exit(
         1,
         `${reference} is not running: ${down.length > 0 ? downText(down) : 'no task was created'}; see shoal service explain ${service}`,

@@ -1,4 +1,5 @@
 import { goDuration } from '../../common/duration.js'
+import { printable } from '../../common/printable.js'
 import { ago, binarySize } from '../format/units.js'
 import type { ServiceJson } from './index.js'
 
@@ -74,6 +75,10 @@ export function prettyService(service: object): string {
       ` Total Completions:\t${mode.ReplicatedJob.TotalCompletions}`,
     )
   else out.push('Service Mode:\tGlobalJob')
+  if (s.Condition) {
+    const { State, Reason, Message } = s.Condition
+    out.push(`Condition:\t${State} (${Reason})${Message && `: ${printable(Message)}`}`)
+  }
   if (s.UpdateStatus?.State)
     out.push(
       'UpdateStatus:',

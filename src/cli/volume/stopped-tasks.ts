@@ -1,16 +1,13 @@
 // Waits for the tasks that a move or a restore of their volume has stopped to run again.
+
 import { printable } from '../../common/printable.js'
-import { hasEnded, type Task } from '../../compose/stack/index.js'
+import type { Task } from '../../compose/stack/index.js'
 import { ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import { DOWN_NODE_TIMEOUT_MS, NOTICE_DELAY_MS, type Poller, Stopwatch } from '../polling.js'
+import { changesOnly } from '../service/converge.js'
+import { pollCondition } from '../service/wait.js'
 import { type ClusterVolumeJson, type NodeName, volumePath } from './cluster.js'
-
-const POLL_MS = 200
-/** How many tasks of a replica may end before one runs. */
-const ATTEMPTS_MAX = 3
-/** How long a replica may be without a task before it counts as stopped or removed, in ms. */
-const NO_TASK_MS = 5000
 
 /** A running task, and the name of its service. */
 export interface Replica {
@@ -24,8 +21,7 @@ export interface Destination {
   readonly undo: string
 }
 
-const isWanted = (task: Task): boolean => task.DesiredState === 'running' || task.DesiredState === 'ready'
-const isRunning = (task: Task): boolean => isWanted(task) && task.Status.State === 'running'
+const isRunning = (task: Task): boolean => task.DesiredState === 'running' && task.Status.State === 'running'
 
 function nullIfNotFound(caught: unknown): null {
   if (caught instanceof ApiError && caught.status === 404) return null
@@ -45,7 +41,7 @@ export async function runningReplicas(poller: Poller, name: string): Promise<Rep
 }
 
 /**
- * Waits until each replica has a running task again.
+ * Waits until each replica has a stable task again.
  *
  * @throws Exit if its tasks fail, or none reaches the node
  */
@@ -56,7 +52,7 @@ export async function waitForReplicas(
   print: (line: string) => void,
 ): Promise<void> {
   for (const replica of replicas) {
-    const error = await waitForReplica(poller, replica, node, print)
+    const error = await waitForReplica(poller, replica, node, print).catch(nullIfNotFound)
     if (error === null) continue
     const { service } = replica
     throw new Exit(
@@ -77,31 +73,21 @@ async function waitForReplica(
 ): Promise<string | null> {
   const { clock } = poller
   const startMs = clock.monotonic()
-  const [absent, blocked] = [new Stopwatch(), new Stopwatch()]
-  // Ended tasks may leave the task history between two polls.
-  const attempts = new Set<string>()
-  let failure: string | null = null
-  let isAnnounced = false
-  for (; ; await clock.sleep(POLL_MS)) {
-    const tasks = (await tasksOf(poller, service)).filter((task) => task.Slot === former.Slot)
-    if (tasks.some(isRunning)) return null
-    const current = tasks.find((task) => isWanted(task) && !hasEnded(task))
-    for (const { ID, NodeID, CreatedAt, Status } of tasks) {
-      if (NodeID !== target.NodeID || Date.parse(CreatedAt) <= Date.parse(former.CreatedAt)) continue
-      attempts.add(ID)
-      if (Status.State === 'failed' || Status.State === 'rejected') failure = Status.Err || 'its task has failed'
-    }
-    const ended = [...attempts].filter((id) => id !== current?.ID).length
-    if (ended >= ATTEMPTS_MAX) return failure ?? `${ended} tasks have ended`
-
-    const isTargetDown = (await poller.downNodes()).some((node) => node.ID === target.NodeID)
-    const isBlocked = isTargetDown || (current !== undefined && !current.NodeID)
+  const down = new Stopwatch()
+  const notify = changesOnly(print)
+  const slot = former.Slot ? String(former.Slot) : target.NodeID
+  const isReplaced = (task: Task): boolean =>
+    !isRunning(task) && Date.parse(task.CreatedAt) <= Date.parse(former.CreatedAt)
+  for await (const { condition, error, blockedMs } of pollCondition(poller, { service, slot, isReplaced })) {
+    if (condition.State === 'failed') return error
+    if (condition.State === 'available' && condition.Desired > 0) return null
+    const isDown = (await poller.downNodes()).some((node) => node.ID === target.NodeID)
+    if (condition.State === 'available' && !isDown) break
     const nowMs = clock.monotonic()
-    if (absent.elapsedMs(current || isTargetDown ? '' : 'absent', nowMs) >= NO_TASK_MS) return failure
-    if (blocked.elapsedMs(isBlocked ? 'blocked' : '', nowMs) >= DOWN_NODE_TIMEOUT_MS)
-      return isTargetDown ? 'the node is down' : current?.Status.Err || 'its task is not scheduled'
-    if (isAnnounced || nowMs - startMs < NOTICE_DELAY_MS) continue
-    print(`waiting for service ${service} to start on ${target.Hostname}`)
-    isAnnounced = true
+    if (Math.max(blockedMs, down.elapsedMs(isDown ? 'down' : '', nowMs)) >= DOWN_NODE_TIMEOUT_MS)
+      return isDown ? 'the node is down' : error || 'its task is not scheduled'
+    if (nowMs - startMs >= NOTICE_DELAY_MS && condition.Reason !== 'monitoring')
+      notify(`waiting for service ${service} to start on ${target.Hostname}`)
   }
+  return null
 }

@@ -7,6 +7,7 @@ import {
   clampReplicas,
   desiredReplicas,
   equal,
+  hasStableSpec,
   refused,
   specPolicy,
   timestamp,
@@ -36,7 +37,10 @@ export function admitAutoscale(view: ReadView, { old, next, isRollback, nowMs }:
 
   if (!policy) {
     // The status stays while a rollback, also an automatic one, can turn autoscaling on again.
-    const autoscale = oldPolicy && { ...old.autoscale!, replicas: given, atMaximumSince: null }
+    const autoscale =
+      old?.autoscale && (oldPolicy || (!hasStableSpec(next) && specPolicy(next.stableSpec)))
+        ? { ...old.autoscale, replicas: given, atMaximumSince: null }
+        : null
     const count =
       given === current ? `keeps its ${replicasText(given)}` : `goes from ${current} to ${replicasText(given)}`
     const warnings = oldPolicy ? [`service ${nameOf(next)} is no longer autoscaled, and ${count}`] : tolerated

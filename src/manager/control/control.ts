@@ -178,7 +178,9 @@ export class LeaderControl implements ControlApi {
       if (!service || isHidden('service', service)) throw objectNotFound('service', id)
       return service
     })
-    const statuses = await runInSlices(serviceStatuses(view, services), { clock: this.modules.clock })
+    const statuses = await runInSlices(serviceStatuses(view, services, request.condition), {
+      clock: this.modules.clock,
+    })
     return ServiceStatusResponse.create({ statuses })
   }
 

@@ -51,7 +51,12 @@ function redact<K extends Kind>(kind: K, object: Tables[K]): Tables[K] {
   }
   if (kind === 'service') {
     const service = object as Tables['service']
-    return { ...service, spec: withoutAuth(service.spec), previousSpec: withoutAuth(service.previousSpec) } as Tables[K]
+    return {
+      ...service,
+      spec: withoutAuth(service.spec),
+      previousSpec: withoutAuth(service.previousSpec),
+      stableSpec: withoutAuth(service.stableSpec),
+    } as Tables[K]
   }
   if (kind === 'task') {
     const task = object as Tables['task']

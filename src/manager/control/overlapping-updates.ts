@@ -1,59 +1,63 @@
-// What a change of a service does to an earlier update that is in progress or paused.
-import {
-  type Service,
-  type ServiceSpec,
-  type TaskSpec,
-  type Timestamp,
-  UpdateFailureAction,
-  UpdateState,
-  UpdateStatus,
-} from '#proto'
-import { equal } from '../objects/index.js'
-import { isPaused } from '../orchestrator/index.js'
+// What a change of a service does to its earlier specifications, and to an update that has not finished.
+import { type Service, type ServiceSpec, type Timestamp, UpdateFailureAction, UpdateState, UpdateStatus } from '#proto'
+import { isEquivalent } from '../../common/spec-normal-form.js'
+import { equal, hasStableSpec, isPaused, isUpdating, usesGateway, withStableSpec } from '../objects/index.js'
 
-type RollbackTarget = Pick<Service, 'previousSpec' | 'previousSpecVersion'>
-
-/**
- * What a rollback returns to after the change to `spec`. Usually that is the present spec. One whose update has not
- * completed may never have worked, so it does not become the target of a retry, of scaling or of an automatic rollback.
- */
-export function rollbackTarget(service: Service, spec: ServiceSpec): RollbackTarget {
-  const { previousSpec, previousSpecVersion } = service
-  const state = service.updateStatus?.state
-  const isUnfinished = state === UpdateState.UPDATE_UPDATING || state === UpdateState.UPDATE_PAUSED
-  if (isUnfinished && previousSpec !== null) {
-    // The scaling is not part of the update, so a rollback does not undo it.
-    if (onlyScales(service, spec)) return { previousSpec: { ...previousSpec, mode: spec.mode }, previousSpecVersion }
-    const isAutomatic = spec.update?.failureAction === UpdateFailureAction.FAILURE_ROLLBACK
-    if (isAutomatic || retriesPausedUpdate(service, spec)) return { previousSpec, previousSpecVersion }
+/** Gives `next`, which has a new specification, its update status and the targets of rollbacks. */
+export function withHistory(old: Service, next: Service, now: Timestamp): Service {
+  const spec = next.spec!
+  const isScaling = !equal(old.spec!.mode, spec.mode) && isEquivalent({ ...old.spec!, mode: spec.mode }, spec)
+  // Scaling is not part of an update, so a rollback of that update does not undo it.
+  const scaled = (earlier: ServiceSpec | null): ServiceSpec | null =>
+    earlier && isScaling ? { ...earlier, mode: spec.mode } : earlier
+  const updated = {
+    ...next,
+    stableSpec: scaled(hasStableSpec(old) ? old.spec : old.stableSpec),
+    ...(keepsPreviousSpec(old, spec, isScaling) ? { previousSpec: scaled(old.previousSpec) } : asPreviousSpec(old)),
+    updateStatus: old.halt?.all || !hasSameTasks(old.spec!, spec) ? null : continuedStatus(old, isScaling, now),
   }
-  return { previousSpec: service.spec, previousSpecVersion: service.specVersion }
+  const replacesNoTask =
+    hasSameTasks(old.spec!, spec) &&
+    isEquivalent(old.spec!.endpoint, spec.endpoint) &&
+    usesGateway(old) === usesGateway(next)
+  return hasStableSpec(old) && replacesNoTask ? withStableSpec(updated) : updated
 }
 
-/**
- * The status after a change that continues or resumes an update with the same tasks; otherwise null. Without it, the
- * slots that have failed or are being monitored would count as updated.
- */
-export function statusAfterUpdate(service: Service, spec: ServiceSpec, now: Timestamp): UpdateStatus | null {
+/** The fields that make the present specification the previous one. */
+export function asPreviousSpec(
+  service: Service,
+): Pick<Service, 'previousSpec' | 'previousSpecVersion' | 'unstableSpecVersions'> {
+  const { spec, specVersion, stableSpec, previousSpecVersion } = service
+  const unstableSpecVersions = service.unstableSpecVersions.filter(({ index }) => index === previousSpecVersion?.index)
+  if (specVersion && stableSpec && !hasStableSpec(service)) unstableSpecVersions.push(specVersion)
+  return { previousSpec: spec, previousSpecVersion: specVersion, unstableSpecVersions }
+}
+
+/** Scaling and a retry belong to the unfinished update. An automatic rollback needs its target where none is stable. */
+function keepsPreviousSpec(
+  { spec: present, previousSpec, updateStatus }: Service,
+  spec: ServiceSpec,
+  isScaling: boolean,
+): boolean {
+  const state = updateStatus?.state
+  if (state === UpdateState.ROLLBACK_STARTED) return isScaling
+  if (previousSpec === null || (state !== UpdateState.UPDATE_UPDATING && state !== UpdateState.UPDATE_PAUSED))
+    return false
+  if (isScaling || spec.update?.failureAction === UpdateFailureAction.FAILURE_ROLLBACK) return true
+  const unforced = { ...spec, task: { ...spec.task!, forceUpdate: present!.task!.forceUpdate } }
+  return state === UpdateState.UPDATE_PAUSED && isEquivalent(present, unforced)
+}
+
+/** The status after a change that replaces no task. Without one, slots that have failed or are not stable would count as updated. */
+function continuedStatus(service: Service, isScaling: boolean, now: Timestamp): UpdateStatus | null {
   const status = service.updateStatus
-  if (service.halt?.all || !equal(taskWithoutAuth(service.spec!), taskWithoutAuth(spec))) return null
+  const state = UpdateState.UPDATE_UPDATING
   if (isPaused(service) || status?.isRetry)
-    return UpdateStatus.create({
-      state: UpdateState.UPDATE_UPDATING,
-      startedAt: now,
-      message: 'update in progress',
-      isRetry: true,
-    })
-  return status?.state === UpdateState.UPDATE_UPDATING && onlyScales(service, spec) ? status : null
+    return UpdateStatus.create({ state, startedAt: now, message: 'update in progress', isRetry: true })
+  return status?.state === state || (isUpdating(service) && isScaling) ? status : null
 }
 
-const onlyScales = ({ spec: present }: Service, spec: ServiceSpec): boolean =>
-  present !== null && !equal(present.mode, spec.mode) && equal({ ...present, mode: spec.mode }, spec)
+const hasSameTasks = (a: ServiceSpec, b: ServiceSpec): boolean => isEquivalent(taskWithoutAuth(a), taskWithoutAuth(b))
 
-function retriesPausedUpdate({ spec: failed, updateStatus }: Service, spec: ServiceSpec): boolean {
-  if (updateStatus?.state !== UpdateState.UPDATE_PAUSED || !failed?.task || !spec.task) return false
-  return equal(failed, { ...spec, task: { ...spec.task, forceUpdate: failed.task.forceUpdate } })
-}
-
-const taskWithoutAuth = ({ task }: ServiceSpec): TaskSpec | null =>
+const taskWithoutAuth = ({ task }: ServiceSpec): ServiceSpec['task'] =>
   task?.container ? { ...task, container: { ...task.container, pullOptions: null } } : task

@@ -23,13 +23,15 @@ import {
   UpdateStatus,
   Version,
 } from '#proto'
-import { type Clock, newObjectId, unimplemented } from '../../common/index.js'
+import { type Clock, isKind, newObjectId, unimplemented } from '../../common/index.js'
 import { timestamp } from '../ca/index.js'
 import type { Admission, AdmittedService, ServiceChange } from '../feature/index.js'
 import {
   badSpec,
   checkUnlessStored,
   equal,
+  hasStableSpec,
+  hasUnstableSpec,
   ingressPortsOf,
   isNodeLocalNetwork,
   lookUp,
@@ -40,6 +42,7 @@ import {
   refused,
   requireManagers,
   splitVersion,
+  withStableSpec,
 } from '../objects/index.js'
 import { beginRun, isDirty, missingDependencies, newIteration } from '../orchestrator/index.js'
 import { registryOf } from '../registries/index.js'
@@ -50,7 +53,7 @@ import { sampleTask } from '../volumes/uses.js'
 import { checkAlternativeSyntax } from './alternative-syntax.js'
 import { checkManagerPorts } from './manager-ports.js'
 import { presentIngress } from './networks.js'
-import { rollbackTarget, statusAfterUpdate } from './overlapping-updates.js'
+import { asPreviousSpec, withHistory } from './overlapping-updates.js'
 import { applyServiceAction } from './service-actions.js'
 import { checkServiceLimits } from './service-limits.js'
 import { checkServiceSpec } from './validate-service.js'
@@ -126,14 +129,27 @@ export class ServiceControl {
       this.#storeRegistryAuth(tx, service, request)
       return []
     }
+    const name = service.spec?.annotations?.name
+    if (request.toStable && hasStableSpec(service)) return [`service ${name} already has its stable spec`]
     const given = request.rollback ? null : (request.spec?.service ?? null)
     const specWarnings = given ? checkServiceSpec(given, service.spec, this.clock.now()) : []
+    const target = request.toStable && {
+      previousSpec: service.stableSpec,
+      previousSpecVersion: service.stableSpecVersion,
+    }
     const next = request.rollback
-      ? rolledBack(tx, service, tx.now, caller)
+      ? rolledBack(tx, { ...service, ...target }, tx.now, caller)
       : this.#updated(tx, service, request, caller)
     checkServiceLimits(tx, next.spec!, service.spec)
     const admitted = this.#admit(tx, { old: service, next, isRollback: request.rollback, nowMs: this.clock.now() })
-    tx.updateAsRead('service', withAuthor(admitted.service, service, caller), request.version)
+    // Admissions may have changed the specification.
+    const stored = hasStableSpec(admitted.service) ? withStableSpec(admitted.service) : admitted.service
+    tx.updateAsRead('service', withAuthor(stored, service, caller), request.version)
+    if (request.rollback && hasUnstableSpec(stored))
+      return [
+        `the previous spec of service ${name} had failed or never became stable; to return to the last one that worked: shoal service rollback --stable ${name}`,
+        ...admitted.warnings,
+      ]
     return [...warningsFor(given, admitted.service), ...specWarnings, ...admitted.warnings]
   }
 
@@ -142,12 +158,14 @@ export class ServiceControl {
     const pullOptions = request.spec?.service?.task?.container?.pullOptions
     if (!pullOptions?.registryAuth || request.rollback)
       throw badSpec('onlyRegistryAuth needs the header X-Registry-Auth, and cannot be combined with a rollback')
-    const { spec, previousSpec } = service
-    const isSameRegistry = previousSpec !== null && imageRegistry(previousSpec) === imageRegistry(spec)
+    const renewed = (spec: ServiceSpec | null): ServiceSpec | null =>
+      spec && imageRegistry(spec) === imageRegistry(service.spec) ? withAuth(spec, pullOptions) : spec
+    const { spec, previousSpec, stableSpec } = service
     const next = {
       ...service,
-      spec: withAuth(spec!, pullOptions),
-      previousSpec: isSameRegistry ? withAuth(previousSpec, pullOptions) : previousSpec,
+      spec: renewed(spec),
+      previousSpec: renewed(previousSpec),
+      stableSpec: renewed(stableSpec),
     }
     tx.updateAsRead('service', next, request.version)
   }
@@ -187,24 +205,25 @@ export class ServiceControl {
     )
     authorizeSpec(tx, caller, { kind: 'service', spec }, service.spec)
     checkAgainstCluster(tx, spec, service.id)
-    return this.replaced(tx, service, spec)
+    const next = this.replaced(tx, service, spec)
+    if (next === service || mayReturnToStable(tx, service, caller)) return next
+    return { ...next, ...asPreviousSpec(service), stableSpec: null, stableSpecVersion: null }
   }
 
   /** The service after an update to `spec`. */
   replaced(tx: Transaction, service: Service, spec: ServiceSpec): Service {
     // A repeated request must not end the monitoring of its update, nor make the new spec the target of a rollback.
     if (service.updateStatus?.state === UpdateState.UPDATE_UPDATING && equal(service.spec, spec)) return service
-    return {
+    const next = {
       ...service,
       spec,
       endpoint: withoutRemovedPorts(service.endpoint, spec),
-      ...rollbackTarget(service, spec),
       // This is not the version that the write will get. It only has to differ from the one before.
       specVersion: Version.create({ index: service.meta?.version?.index ?? 0 }),
-      updateStatus: statusAfterUpdate(service, spec, tx.now),
       halt: service.halt?.untilUpdate && runsAgain(service, spec) ? null : service.halt,
       jobStatus: nextIteration(tx, service, spec, this.clock.now()),
     }
+    return withHistory(service, next, tx.now)
   }
 
   operate(request: OperateRequest, caller: Caller | null = null): Promise<void> {
@@ -228,6 +247,18 @@ export class ServiceControl {
     if (!service || service.pendingDelete) throw objectNotFound('service', id)
     authorizeObject(tx, caller, { kind: 'service', spec: service.spec })
     tx.update('service', { ...service, pendingDelete: true, author: caller?.user ?? '' })
+  }
+}
+
+/** A deployer could otherwise get back what an administrator has taken away, by an update that fails and is rolled back. */
+function mayReturnToStable(view: ReadView, service: Service, caller: Caller | null): boolean {
+  if (service.stableSpec === null || hasStableSpec(service)) return true
+  try {
+    authorizeSpec(view, caller, { kind: 'service', spec: service.stableSpec }, service.spec)
+    return true
+  } catch (caught) {
+    if (isKind(caught, 'forbidden')) return false
+    throw caught
   }
 }
 
@@ -308,8 +339,7 @@ function rolledBack(view: ReadView, service: Service, now: Timestamp, caller: Ca
     spec: service.previousSpec,
     endpoint: withoutRemovedPorts(service.endpoint, service.previousSpec),
     specVersion: service.previousSpecVersion,
-    previousSpec: service.spec,
-    previousSpecVersion: service.specVersion,
+    ...asPreviousSpec(service),
     updateStatus: isJob(service.spec?.mode ?? null)
       ? null
       : UpdateStatus.create({

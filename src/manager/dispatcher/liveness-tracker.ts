@@ -6,6 +6,7 @@ import {
   NodeStatus,
   type ReportBatch,
   Task,
+  TaskEndReason,
   TaskState,
   TaskStatus,
   type TaskStatusUpdate,
@@ -258,7 +259,9 @@ export class NodeLivenessTracker implements ReportReceiver {
     const stored = task.status ?? TaskStatus.create()
     // The task stays rejected. But its node has stopped it now, so its addresses can be released.
     const reported =
-      mayStillRun(task) && status.state > TaskState.TASK_RUNNING ? { ...stored, message: ENFORCED_MESSAGE } : status
+      mayStillRun(task) && status.state > TaskState.TASK_RUNNING
+        ? { ...stored, message: ENFORCED_MESSAGE, mayStillRun: false }
+        : status
     // The observed state never goes back. Orphaned is the last state.
     if (reported.state < stored.state || reported.state < TaskState.TASK_ASSIGNED) return null
     const isStable = stored.isStable || (reported.isStable && reported.state >= TaskState.TASK_RUNNING)
@@ -382,6 +385,7 @@ export class NodeLivenessTracker implements ReportReceiver {
           const status = TaskStatus.create({
             ...task.status,
             state: TaskState.TASK_ORPHANED,
+            endReason: TaskEndReason.END_HOST_DOWN,
             timestamp: now,
             message: 'orphaned: its node is down for 24 hours',
           })

@@ -15,12 +15,7 @@ export const hasFeature = (node: Node, feature: string): boolean =>
  * @throws conflict `managersTooOld`, `upgradeNotFinalized`
  */
 export function requireManagers(view: ReadView, feature: string, what: string): void {
-  const old = view
-    .list('node')
-    .filter((n) => n.role === NodeRole.MANAGER || n.spec?.desiredRole === NodeRole.MANAGER)
-    // A node without a description has not registered yet, so its version is unknown.
-    .filter((n) => n.description !== null && !hasFeature(n, feature))
-    .map((n) => n.description?.hostname || n.id)
+  const old = managersWithout(view, feature)
   if (old.length > 0)
     throw conflict(
       'managersTooOld',
@@ -33,6 +28,19 @@ export function requireManagers(view: ReadView, feature: string, what: string): 
       `${what} would prevent a rollback of the upgrade to ${upgrade.version}: run shoal swarm upgrade --finalize first`,
     )
 }
+
+/** Whether `requireManagers` would accept the feature. */
+export const managersSupport = (view: Pick<ReadView, 'list' | 'cluster'>, feature: string): boolean =>
+  (view.cluster()?.maintenance?.unfinalized?.features.includes(feature) ?? true) &&
+  managersWithout(view, feature).length === 0
+
+const managersWithout = (view: Pick<ReadView, 'list'>, feature: string): string[] =>
+  view
+    .list('node')
+    .filter((n) => n.role === NodeRole.MANAGER || n.spec?.desiredRole === NodeRole.MANAGER)
+    // A node without a description has not registered yet, so its version is unknown.
+    .filter((n) => n.description !== null && !hasFeature(n, feature))
+    .map((n) => n.description?.hostname || n.id)
 
 /** Until when the node is expected to be away for an upgrade or a reboot, in cluster time; undefined if it is not. */
 export function maintenanceDeadlineMs({ maintenanceRequest: request }: Node): number | undefined {

@@ -1,16 +1,9 @@
-import {
-  NodeAvailability,
-  RestartCondition,
-  type Service,
-  type Task,
-  TaskEndReason,
-  TaskState,
-  UpdateState,
-} from '#proto'
+import { NodeAvailability, RestartCondition, type Service, type Task, TaskState, UpdateState } from '#proto'
 import type { Steps } from '../../common/index.js'
 import {
   activityText,
   type ConditionReason,
+  CRASH_LOOP_FAILURES,
   type ServiceCondition,
   stateOfReason,
 } from '../../common/service-condition.js'
@@ -30,10 +23,8 @@ import {
   isWanted,
   stateOf,
 } from './task.js'
-import { endReason, errorOf, hasEndedByItself, isRunning, isStable } from './task-health.js'
+import { errorOf, failuresInRow, hasEndedByItself, isRunning, isStable, isUnschedulable } from './task-health.js'
 
-/** After this many failures in a row, a slot's next task is expected to fail too. */
-const CRASH_LOOP_FAILURES = 3
 const STATE_NAMES = new Map(
   Object.entries(TaskState).map(([name, state]) => [state, name.slice('TASK_'.length).toLowerCase()]),
 )
@@ -185,36 +176,25 @@ class SlotSummary {
 
   /** Notes why a slot has no running task. `next` is the one that is meant to run. */
   #explain(slot: readonly Task[], next: Task | undefined): void {
-    const failures = this.#failuresInRow(slot.filter((t) => t !== next))
-    const error = failures[0] ? errorOf(failures[0]) || 'its task has failed' : ''
+    const last = slot.findLast((t) => t !== next)
+    const failed = last && hasEndedByItself(last) && this.#isCurrent(last) ? last : null
+    const error = failed ? errorOf(failed) || 'its task has failed' : ''
+    const failures = next?.earlierFailures ?? (failed ? failuresInRow(failed) : 0)
     this.lastError ||= error
     const newest = slot.at(-1)!
     const restart = newest.spec?.restart
     const isLastAttempt =
       (restart?.condition === RestartCondition.RESTART_NONE && !isGlobal(this.service)) ||
-      (newest === failures[0] && (restart?.condition === RestartCondition.RESTART_NONE || !!restart?.maxAttempts))
+      (newest === failed && (restart?.condition === RestartCondition.RESTART_NONE || !!restart?.maxAttempts))
     // A task is shut down in the same transaction that creates its replacement.
     if (isLastAttempt && !slot.some(isWanted) && this.#isCurrent(newest))
       this.failure = ['task_failed', error || errorOf(newest) || 'its task was stopped, and is not restarted']
-    else if (failures.length >= CRASH_LOOP_FAILURES) this.failure ??= ['crash_loop', error]
+    else if (failures >= CRASH_LOOP_FAILURES) this.failure ??= ['crash_loop', error || `${failures} tasks have ended`]
     if (!next?.status) return
     const { state, err } = next.status
     const name = STATE_NAMES.get(state)!
     this.starting[name] = (this.starting[name] ?? 0) + 1
-    if (state < TaskState.TASK_ASSIGNED && err)
-      this.blocked ??= [state === TaskState.TASK_NEW ? 'no_address' : 'unschedulable', err]
-  }
-
-  /** The latest first, back to the last task that was stable, stopped or of another specification. */
-  #failuresInRow(slot: readonly Task[]): Task[] {
-    const failures: Task[] = []
-    for (const task of slot.toReversed()) {
-      if (endReason(task) === TaskEndReason.END_HOST_DOWN) continue
-      if (!hasEndedByItself(task) || !this.#isCurrent(task)) break
-      failures.push(task)
-      if (isStable(task) && !isJob(this.service)) break
-    }
-    return failures
+    if (isUnschedulable(next)) this.blocked ??= [state === TaskState.TASK_NEW ? 'no_address' : 'unschedulable', err]
   }
 
   #isInScope(key: string): boolean {

@@ -3,10 +3,15 @@ import type { Steps } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
 import { desiredReplicas } from './replicas.js'
 import { activeRun } from './schedule.js'
+import { type ConditionScope, serviceCondition } from './service-condition.js'
 import { TaskCounts } from './task-counts.js'
 
-/** Counts the tasks of these services. */
-export function* serviceStatuses(view: ReadView, services: readonly Service[]): Steps<ServiceStatus[]> {
+/** Counts the tasks of these services. With a scope, it adds their conditions. */
+export function* serviceStatuses(
+  view: ReadView,
+  services: readonly Service[],
+  scope: ConditionScope | null = null,
+): Steps<ServiceStatus[]> {
   const statuses: ServiceStatus[] = []
   for (const service of services) {
     const counts = new TaskCounts()
@@ -14,7 +19,10 @@ export function* serviceStatuses(view: ReadView, services: readonly Service[]): 
       counts.add(task)
       yield
     }
-    statuses.push(serviceStatus(counts, service))
+    statuses.push({
+      ...serviceStatus(counts, service),
+      condition: scope && (yield* serviceCondition(view, service, scope)),
+    })
     yield
   }
   return statuses

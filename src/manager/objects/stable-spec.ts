@@ -14,3 +14,19 @@ export function stableSpecOf(service: Service): ServiceSpec | null {
   const isUnfinished = state === UpdateState.UPDATE_UPDATING || state === UpdateState.UPDATE_PAUSED
   return service.stableSpec ?? (isUnfinished ? service.previousSpec : service.spec)
 }
+
+/** Whether the present specification is the stable one. */
+export const hasStableSpec = (service: Service): boolean =>
+  service.stableSpec !== null && service.stableSpecVersion?.index === service.specVersion?.index
+
+/** Makes the present specification the stable one. */
+export const withStableSpec = (service: Service): Service => ({
+  ...service,
+  stableSpec: service.spec,
+  stableSpecVersion: service.specVersion,
+  unstableSpecVersions: service.unstableSpecVersions.filter(({ index }) => index !== service.specVersion?.index),
+})
+
+/** Whether a rollback has brought back a specification that was replaced without having become stable. */
+export const hasUnstableSpec = (service: Service): boolean =>
+  service.unstableSpecVersions.some(({ index }) => index === service.specVersion?.index)

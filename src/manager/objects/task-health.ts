@@ -1,12 +1,17 @@
 // Whether a task works, from what its status records (docs/internals/orchestration.md, "Task health").
+
 import { type Task, TaskEndReason, TaskState } from '#proto'
-import { ENFORCER_MESSAGE, isTerminal, isWanted, stateOf } from './task.js'
+import { LIFETIME_MAX_MS } from '../../common/crash-loop.js'
+import { createdMs, ENFORCER_MESSAGE, isTerminal, isWanted, stateOf, statusMs } from './task.js'
 
 /** Whether the task runs, and is meant to. */
 export const isRunning = (task: Task): boolean => isWanted(task) && stateOf(task) === TaskState.TASK_RUNNING
 
 /** Whether the task has run for its monitor period. It may have ended since. */
 export const isStable = (task: Task): boolean => task.status?.isStable ?? false
+
+/** Whether the task has found no address or no node. */
+export const isUnschedulable = (task: Task): boolean => stateOf(task) < TaskState.TASK_ASSIGNED && !!task.status?.err
 
 /** Why the task has ended; END_UNSPECIFIED if it has not. */
 export function endReason(task: Task): TaskEndReason {
@@ -35,6 +40,13 @@ export function hasEndedByItself(task: Task): boolean {
 /** The same, except for an exit with status 0. */
 export const hasFailedByItself = (task: Task): boolean =>
   hasEndedByItself(task) && stateOf(task) !== TaskState.TASK_COMPLETE
+
+/** How many tasks of its slot have ended by themselves in a row, up to this one. A service's task that lived long is the first. */
+export function failuresInRow(task: Task): number {
+  if (!hasEndedByItself(task) || task.replace !== null) return 0
+  const isLongLived = isStable(task) && statusMs(task) - createdMs(task) > LIFETIME_MAX_MS
+  return 1 + (isLongLived && task.jobIteration === null ? 0 : task.earlierFailures)
+}
 
 /** The error of a task that has ended, for messages. */
 export const errorOf = (task: Task): string =>

@@ -74,7 +74,7 @@ const NODE_LOCAL = new Set(['host', 'bridge', 'none'])
 /** Whether the name or driver means such a network. */
 export const isNodeLocalNetwork = (nameOrDriver: string): boolean => NODE_LOCAL.has(nameOrDriver)
 
-/** The message that the constraint enforcer writes into a task's status. */
+/** The message that the constraint enforcer writes into a task's status. Older versions record nothing else. */
 export const ENFORCER_MESSAGE = 'task rejected by constraint enforcer'
 
 /** The same once the task's node has said that the container is gone. */
@@ -85,7 +85,8 @@ export const ENFORCED_MESSAGE = 'task rejected by constraint enforcer, and ended
  * until the node reports that it has stopped, or the object is deleted.
  */
 export const mayStillRun = (task: Task): boolean =>
-  stateOf(task) === TaskState.TASK_REJECTED && task.status?.message === ENFORCER_MESSAGE
+  stateOf(task) === TaskState.TASK_REJECTED &&
+  (task.status?.endReason ? task.status.mayStillRun : task.status?.message === ENFORCER_MESSAGE)
 
 /**
  * Whether the task's addresses stay allocated: its container may exist, or be created. A task that was shut down before

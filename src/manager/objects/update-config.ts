@@ -1,5 +1,6 @@
 import type { Service, UpdateConfig } from '#proto'
 import { PublishMode, UpdateFailureAction, UpdateOrder, UpdateState } from '#proto'
+import { hasUnstableSpec } from './stable-spec.js'
 import { NANOS_PER_MS } from './time.js'
 
 /** How long a new task is watched, in ms, if the service has no update settings. Docker shows the same default. */
@@ -46,5 +47,8 @@ export function rulesFor(service: Service, isRollback: boolean): UpdateRules {
 
 /** How long a task that is created now has to run to be stable, in ms. */
 export function monitorMsOf(service: Service): number {
-  return rulesFor(service, service.updateStatus?.state === UpdateState.ROLLBACK_STARTED).monitorMs
+  const { monitorMs } = rulesFor(service, false)
+  if (service.updateStatus?.state !== UpdateState.ROLLBACK_STARTED) return monitorMs
+  // A shorter period must not make a specification stable that has failed in its update.
+  return Math.max(rulesFor(service, true).monitorMs, hasUnstableSpec(service) ? monitorMs : 0)
 }

@@ -1,5 +1,5 @@
 import type { Node, Service, Task, TaskStatus } from '#proto'
-import { NodeAvailability, TaskState, UpdateOrder } from '#proto'
+import { NodeAvailability, TaskEndReason, TaskState, UpdateOrder } from '#proto'
 import { byCreation, ENFORCER_MESSAGE, holdsNode, isWanted, replacementOrder } from '../objects/index.js'
 import {
   fits,
@@ -59,7 +59,7 @@ function isLeftToUpdate(service: Service | null): boolean {
 
 /** Sets a terminal state from the manager's side, if the task still occupies its node. */
 const terminate =
-  (taskId: string, why: Pick<TaskStatus, 'state' | 'message' | 'err'>, applies = (_: Task) => true): Unit =>
+  (taskId: string, why: Partial<TaskStatus>, applies = (_: Task) => true): Unit =>
   (tx) => {
     const task = tx.get('task', taskId)
     if (task === null || task.status === null || !holdsNode(task) || !applies(task)) return
@@ -69,7 +69,17 @@ const terminate =
 
 /** Rejects the task. The orchestrator decides about its desired state, and replaces it as its restart policy says. */
 export const reject = (taskId: string): Unit =>
-  terminate(taskId, { state: TaskState.TASK_REJECTED, message: ENFORCER_MESSAGE, err: REASON }, isWanted)
+  terminate(
+    taskId,
+    {
+      state: TaskState.TASK_REJECTED,
+      message: ENFORCER_MESSAGE,
+      err: REASON,
+      endReason: TaskEndReason.END_EVICTED,
+      mayStillRun: true,
+    },
+    isWanted,
+  )
 
 /** Orphans a task whose node was removed. The dispatcher orphans those of a node that stays down. */
 export const orphan = (taskId: string): Unit =>
@@ -77,4 +87,5 @@ export const orphan = (taskId: string): Unit =>
     state: TaskState.TASK_ORPHANED,
     message: 'task orphaned',
     err: 'its node was removed',
+    endReason: TaskEndReason.END_HOST_DOWN,
   })

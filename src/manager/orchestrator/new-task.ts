@@ -42,6 +42,7 @@ export function newTask(options: {
   /** In cluster time. Without it, the task may start at once. */
   readonly startAfterMs?: number
   readonly predecessorId?: string
+  readonly earlierFailures?: number
 }): Task {
   const { service, now } = options
   return TaskType.create({
@@ -61,6 +62,7 @@ export function newTask(options: {
     jobIteration: isJob(service) ? { index: service.jobStatus?.jobIteration ?? 0 } : null,
     startAfter: options.startAfterMs === undefined ? null : addMs(now, options.startAfterMs - clusterMs(now)),
     predecessorId: options.predecessorId ?? '',
+    earlierFailures: options.earlierFailures ?? 0,
     monitor: Math.round(monitorMsOf(service) * NANOS_PER_MS),
   })
 }

@@ -7,10 +7,17 @@ import {
   clusterMs,
   desiredReplicas,
   equal,
+  hasFeature,
+  hasStableSpec,
   holdsNode,
   isDrained,
   isGlobal,
+  isJob,
   isLostNode,
+  isManager,
+  isPaused,
+  isStable,
+  isUpdating,
   stateOf,
   throwUnavailable,
   WorkLoop,
@@ -147,7 +154,12 @@ export class Orchestrator {
         }
         break
       case 'task':
-        if (event.action === 'update' && !concernsPlans(event.old, event.object)) break
+        if (
+          event.action === 'update' &&
+          !concernsPlans(event.old, event.object) &&
+          !this.#isAwaitedStable(event.old, event.object)
+        )
+          break
         if (event.object.serviceId === '') this.#dirtyAttachments.add(event.object.id)
         else this.#dirtyServices.add(event.object.serviceId)
         // The global tasks of a drained node wait for its other tasks.
@@ -157,16 +169,30 @@ export class Orchestrator {
       case 'node':
         if (event.action === 'update' && !concernsPlacement(event.old, event.object)) break
         this.#dirtyNodes.add(event.object.id)
+        // It may have been the last manager that would drop stable specifications.
+        if (event.old && isManager(event.old) && !hasFeature(event.old, 'stable-releases'))
+          for (const service of this.#modules.store.view().list('service')) this.#dirtyServices.add(service.id)
         break
       case 'volume':
         // A drain and an update treat the tasks at a volume's home differently.
         if (event.action !== 'update' && event.object.home !== '') this.#dirtyNodes.add(event.object.home)
         break
       case 'cluster':
-        if (event.old?.spec?.taskHistoryRetentionLimit !== event.object.spec?.taskHistoryRetentionLimit)
+        // Stable specifications are recorded once an upgrade is finalized.
+        if (
+          event.old?.spec?.taskHistoryRetentionLimit !== event.object.spec?.taskHistoryRetentionLimit ||
+          (event.old?.maintenance?.unfinalized && !event.object.maintenance?.unfinalized)
+        )
           for (const service of this.#modules.store.view().list('service')) this.#dirtyServices.add(service.id)
         break
     }
+  }
+
+  /** Whether the task has become stable, and an update or the record of a stable specification waits for that. */
+  #isAwaitedStable(old: Task, task: Task): boolean {
+    if (isStable(old) === isStable(task)) return false
+    const service = this.#modules.store.view().get('service', task.serviceId)
+    return service !== null && !isJob(service) && (isUpdating(service) || isPaused(service) || !hasStableSpec(service))
   }
 
   async #pass(): Promise<void> {

@@ -1,23 +1,19 @@
 // While an update is paused, its version is known to fail. So tasks of the old version are replaced by that version.
-import { type Service, ServiceSpec, type Task, TaskState, UpdateState } from '#proto'
+import { type Service, ServiceSpec, type Task, UpdateState } from '#proto'
 import { resolveNetwork } from '../ipam/networks.js'
-import { clusterMs, isPaused, isWanted, networksOf, rulesFor, stateOf, statusMs } from '../objects/index.js'
+import { isPaused, isRunning, isStable, isWanted, networksOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { endedByItself } from './restart-history.js'
+import { endedWithoutShutdown } from './restart-history.js'
 
-export const isServing = (task: Task): boolean => isWanted(task) && stateOf(task) === TaskState.TASK_RUNNING
-
-/** Whether a resumed update replaces the task: it is from before, and had not run for the monitor period by then. */
-export function needsRetry(task: Task, service: Service): boolean {
-  const status = service.updateStatus
-  if (!status?.isRetry || task.specVersion?.index === service.specVersion?.index) return false
-  const monitoredMs = statusMs(task) + rulesFor(service, false).monitorMs
-  return stateOf(task) !== TaskState.TASK_RUNNING || monitoredMs > clusterMs(status.startedAt)
-}
+/** Whether a resumed update replaces the task: it is from before, and is not running stably. */
+export const needsRetry = (task: Task, { updateStatus, specVersion }: Service): boolean =>
+  updateStatus?.isRetry === true &&
+  task.specVersion?.index !== specVersion?.index &&
+  !(isRunning(task) && isStable(task))
 
 /** The newest task of an empty slot that is of the old version, or that ran until it was stopped. */
 export const lastWorkingTask = (slot: readonly Task[], isOld: (task: Task) => boolean): Task | undefined =>
-  slot.findLast((task) => isOld(task) || (task.status?.container != null && !endedByItself(task)))
+  slot.findLast((task) => isOld(task) || (task.status?.container != null && !endedWithoutShutdown(task)))
 
 type DependencyView = Pick<ReadView, 'get' | 'byName' | 'list'>
 

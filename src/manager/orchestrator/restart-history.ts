@@ -1,5 +1,5 @@
 import { type RestartHistory, type RestartRecord, type Task, TaskState, type Timestamp } from '#proto'
-import { clusterMs, ENFORCER_MESSAGE, NANOS_PER_MS, stateOf, statusMs } from '../objects/index.js'
+import { clusterMs, hasEndedByItself, NANOS_PER_MS, stateOf, statusMs } from '../objects/index.js'
 
 /**
  * Up to this many failures within the restart window are stored one by one. Beyond that, those in the same fraction of
@@ -8,14 +8,10 @@ import { clusterMs, ENFORCER_MESSAGE, NANOS_PER_MS, stateOf, statusMs } from '..
 const EXACT_RECORDS = 64
 
 /** Whether the task exited, failed or was rejected, as opposed to being stopped by the orchestrator. */
-export const endedByItself = (task: Task): boolean => {
+export const endedWithoutShutdown = (task: Task): boolean => {
   const state = stateOf(task)
   return state === TaskState.TASK_COMPLETE || state === TaskState.TASK_FAILED || state === TaskState.TASK_REJECTED
 }
-
-/** Whether the task's end counts as a restart attempt. It does not if its node went down, or stopped being eligible. */
-export const usesAttempt = (task: Task): boolean =>
-  endedByItself(task) && !task.status?.isInterrupted && !task.status?.message.startsWith(ENFORCER_MESSAGE)
 
 /** How many restart attempts the slot had used, within the restart window, when this task of it ended. */
 export function attemptsBefore(task: Task, slot: readonly Task[]): number {
@@ -35,7 +31,7 @@ export function restartHistory(task: Task, earlier: readonly Task[]): RestartHis
     if (t.specVersion?.index !== task.specVersion?.index || t.jobIteration?.index !== task.jobIteration?.index) break
     // The task was restarted by hand, so earlier attempts do not count.
     if (t.replace !== null) break
-    if (usesAttempt(t)) ends.push(t.status!.appliedAt ?? t.status!.timestamp)
+    if (hasEndedByItself(t)) ends.push(t.status!.appliedAt ?? t.status!.timestamp)
     if (t.restartHistory !== null) {
       records = t.restartHistory.records
       break

@@ -5,18 +5,18 @@ import { DEFAULT_RESTART_DELAY_MS, DEFAULT_STOP_GRACE_MS } from '../../common/sp
 import {
   clusterMs,
   createdMs,
+  hasEndedByItself,
   isInvalidNode,
   isJob,
   isMoving,
   isPaused,
+  isStable,
   isTerminal,
   isWanted,
   NANOS_PER_MS,
-  rulesFor,
   stateOf,
-  statusMs,
 } from '../objects/index.js'
-import { attemptsBefore, endedByItself, usesAttempt } from './restart-history.js'
+import { attemptsBefore, endedWithoutShutdown } from './restart-history.js'
 import type { ServiceDraft } from './service-draft.js'
 
 /**
@@ -48,7 +48,7 @@ export function restartRules(spec: TaskSpec | null, job: boolean): RestartRules 
 export function mayRestart(task: Task, slot: readonly Task[], rules: RestartRules): boolean {
   if (rules.condition === RestartCondition.RESTART_NONE) return false
   if (rules.condition === RestartCondition.RESTART_ON_FAILURE && stateOf(task) === TaskState.TASK_COMPLETE) return false
-  return rules.maxAttempts === 0 || !usesAttempt(task) || attemptsBefore(task, slot) < rules.maxAttempts
+  return rules.maxAttempts === 0 || !hasEndedByItself(task) || attemptsBefore(task, slot) < rules.maxAttempts
 }
 
 /** Whether a slot's restarts are exhausted: its newest task is terminal, and the policy forbids another one. */
@@ -115,13 +115,11 @@ function handOver(draft: ServiceDraft, key: string, task: Task, later: readonly 
   if (running !== undefined) {
     // A successor with another specification is monitored first, as in an update.
     const isUpdate = draft.isDirty(task) && !draft.isDirty(running)
-    const monitoredMs = isUpdate ? statusMs(running) + rulesFor(draft.service, false).monitorMs : 0
-    if (monitoredMs > draft.nowMs) draft.wakeAt(monitoredMs)
-    else draft.handOver(task)
+    if (!isUpdate || isStable(running)) draft.handOver(task)
   } else if (successors.length === 0) {
     // The failures of a paused update do not count against the old version.
     const last = later.findLast((t) => !isPaused(draft.service) || draft.isDirty(t) === draft.isDirty(task))
-    if (last !== undefined && endedByItself(last) && !mayRestart(last, later, rules)) return
+    if (last !== undefined && endedWithoutShutdown(last) && !mayRestart(last, later, rules)) return
     draft.create({ key, desiredState: TaskState.TASK_RUNNING, replaces: task })
   }
 }

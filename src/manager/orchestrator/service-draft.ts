@@ -3,6 +3,7 @@ import {
   type Node,
   NodeAvailability,
   type Service,
+  type ServiceSpec,
   TaskState as State,
   type Task,
   type TaskState,
@@ -15,6 +16,7 @@ import type { Steps } from '../../common/index.js'
 import {
   byCreation,
   clusterMs,
+  failuresInRow,
   hasFullDisk,
   holdsNode,
   isDirty,
@@ -24,8 +26,10 @@ import {
   isLostNode,
   isMoving,
   isPaused,
+  isRunning,
   isTerminal,
   isWanted,
+  managersSupport,
   rulesFor,
   stateOf,
   type UpdateRules,
@@ -35,13 +39,20 @@ import type { ReadView, Transaction } from '../store/contract.js'
 import { inheritedLocation, usesAtHome } from '../volumes/policy.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
 import { asOfTask, newTask } from './new-task.js'
-import { hasDependencies, isServing, lastWorkingTask, missingDependencies, needsRetry } from './paused-update.js'
+import { hasDependencies, lastWorkingTask, missingDependencies, needsRetry } from './paused-update.js'
 import { restartHistory } from './restart-history.js'
 
 /** What a plan reads. */
 export type PlanView = Pick<
   ReadView,
-  'get' | 'list' | 'byName' | 'tasksOfService' | 'iterateTasksOfService' | 'countTasksOfService' | 'tasksOfNode'
+  | 'cluster'
+  | 'get'
+  | 'list'
+  | 'byName'
+  | 'tasksOfService'
+  | 'iterateTasksOfService'
+  | 'countTasksOfService'
+  | 'tasksOfNode'
 >
 
 /** The most empty slots that one plan fills. Its writes cause the next plan, so the others follow. */
@@ -99,7 +110,7 @@ export class ServiceDraft {
       this.storedCount++
       this.#add(this.#keyOf(task), task)
       if (mayOverlap) this.#hasWriterAtHome ||= this.writesAtHome(task)
-      if (isPaused(service) && !this.#oldTask && isServing(task) && this.isDirty(task)) this.#oldTask = task
+      if (isPaused(service) && !this.#oldTask && isRunning(task) && this.isDirty(task)) this.#oldTask = task
       if (service.spec?.mode?.replicatedJob && this.#isOfEarlierRun(task) && this.#mayRun(task))
         this.#earlierRunTask = task
       yield
@@ -186,9 +197,13 @@ export class ServiceDraft {
     return this.view.list('node').some((node) => matchesConstraints(constraints, node))
   }
 
-  /** The secrets, configs and networks that a rollback needs, and that have been removed. */
-  missingForRollback(): string[] {
-    return missingDependencies(this.service.previousSpec, this.view)
+  /** The secrets, configs and networks that the specification needs, and that have been removed. */
+  missingFor(spec: ServiceSpec | null): string[] {
+    return missingDependencies(spec, this.view)
+  }
+
+  managersSupport(feature: string): boolean {
+    return managersSupport(this.view, feature)
   }
 
   /** The task that keeps running while this one is prepared; undefined once it is being stopped. */
@@ -252,6 +267,8 @@ export class ServiceDraft {
       nodeId: global ? options.key : '',
       desiredState: options.desiredState,
       now: this.now,
+      earlierFailures:
+        options.replaces && (old || !this.isDirty(options.replaces)) ? failuresInRow(options.replaces) : 0,
       predecessorId: options.predecessor?.id ?? '',
       ...(options.startAfterMs === undefined ? {} : { startAfterMs: options.startAfterMs }),
     })
@@ -308,7 +325,8 @@ export class ServiceDraft {
   }
 
   changeService(change: (service: Service) => Service): void {
-    this.#serviceChange = change
+    const earlier = this.#serviceChange
+    this.#serviceChange = earlier ? (service) => change(earlier(service)) : change
   }
 
   /** Adds a write that no other step of this plan depends on. */

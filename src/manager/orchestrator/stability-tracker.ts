@@ -1,6 +1,7 @@
 import { type Node, NodeState, type Service, type Task } from '#proto'
 import { type Clock, forEachInSteps, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { MONITOR_MAX_MS } from '../../common/service-condition.js'
 import {
   clusterMs,
   hasFeature,
@@ -91,7 +92,7 @@ export class StabilityTracker {
         this.#due.add(task.id)
         this.#loop.kick()
       }
-      this.#timers.set(task.id, clock.after(this.#periodMs(task, service, node), onDue))
+      this.#timers.set(task.id, clock.after(Math.min(this.#periodMs(task, service, node), MONITOR_MAX_MS), onDue))
     }
   }
 

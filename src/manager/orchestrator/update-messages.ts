@@ -1,5 +1,5 @@
 import type { Node, Task } from '#proto'
-import { TaskState } from '#proto'
+import { type Service, TaskState } from '#proto'
 import type { CONDITION_REASONS } from '../../common/service-condition.js'
 import { equal, hasFullDisk, hostnameOf, stateOf } from '../objects/index.js'
 import type { ServiceDraft } from './service-draft.js'
@@ -18,10 +18,13 @@ export const failureCause = (taskId: string, error: string): string =>
   `due to failure or early termination of task ${taskId}${error === '' ? '' : `: ${error}`}`
 
 /** The message of a finished rollback. An automatic one keeps its cause, since it can be over before a client polls. */
-export function rollbackCompleted(message: string): string {
-  const cause = /^update rolled back (due to .*)/s.exec(withoutReason(message))?.[1]
-  return cause === undefined ? 'rollback completed' : `rollback completed; the update was rolled back ${cause}`
-}
+export const rollbackCompleted = ({ previousSpec, updateStatus }: Service): string =>
+  previousSpec === null
+    ? withoutReason(updateStatus!.message).replace(
+        'update rolled back',
+        'rollback completed; the update was rolled back',
+      )
+    : 'rollback completed'
 
 /** Why a new task has no address or no node, and the remedy. `keepsOld`: the old task of its slot still runs. */
 export function pendingReason(task: Task, keepsOld: boolean): Blocked {

@@ -5,18 +5,26 @@ import {
   clusterMs,
   createdMs,
   errorOf,
+  hasEndedByItself,
   holdsNode,
+  isGlobal,
   isPaused,
+  isRunning,
+  isStable,
   isTerminal,
+  isUnschedulable,
+  isUpdating,
   isWanted,
+  monitorMsOf,
   stateOf,
   statusMs,
   type UpdateRules,
 } from '../objects/index.js'
 import { mayBeDeadlocked } from './deadlock.js'
-import { isServing } from './paused-update.js'
+import { restartsExhausted } from './restart.js'
 import { runsOnce } from './runs-once.js'
 import type { ServiceDraft } from './service-draft.js'
+import { automaticRollbackTarget, recordStableSpec } from './stable-spec.js'
 import {
   type Blocked,
   failingReason,
@@ -29,7 +37,7 @@ import {
 
 /**
  * The leader's in-memory state of a rolling update. A new leader starts empty, and derives the updated slots from the
- * tasks. Only the run time of a terminated task is lost; it then counts as a failure.
+ * tasks.
  */
 export interface UpdateProgress {
   /** Identifies the update, by the start in its status and the version of the specification. */
@@ -38,13 +46,6 @@ export interface UpdateProgress {
   readonly updated: Set<string>
   /** From a slot to its latest failure. */
   readonly failed: Map<string, Failure>
-  /** From a task to when it was first seen running, in ms of the wall clock. */
-  readonly runningSince: Map<string, number>
-  /**
-   * From a slot to when its new task first ran or failed, in ms of the wall clock. What becomes of the slot later does
-   * not hold the update up.
-   */
-  readonly settled: Map<string, number>
   /** Whether a new task that exits with 0 has succeeded: see `runsOnce`. */
   runsOnce: boolean
   /** Until when removed terminal tasks stay listed, in ms of the wall clock; 0 if there are none. */
@@ -58,6 +59,8 @@ interface Failure {
   readonly error: string
   /** Whether an earlier task of this update failed in the same slot. */
   readonly isRepeated: boolean
+  /** When the first of them did. */
+  readonly sinceMs: number
 }
 
 /** The memory of a service without an update. */
@@ -65,8 +68,6 @@ export const newUpdateProgress = (): UpdateProgress => ({
   update: '',
   updated: new Set(),
   failed: new Map(),
-  runningSince: new Map(),
-  settled: new Map(),
   runsOnce: false,
   lingerUntilMs: 0,
 })
@@ -75,6 +76,8 @@ interface SlotView {
   readonly key: string
   readonly clean: readonly Task[]
   readonly stale: readonly Task[]
+  /** The up-to-date tasks that were created since the update began, also those that have ended. */
+  readonly created: readonly Task[]
 }
 
 /**
@@ -94,21 +97,21 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
     return
   }
   yield* forEachInSteps(keys, (key) => keepOneStale(draft, key))
-  const slots = yield* mapInSteps(keys, (key) => viewSlot(draft, key))
+  const isActive = isUpdating(service)
+  const startedMs = isActive ? clusterMs(status?.startedAt) : draft.nowMs
+  const slots = yield* mapInSteps(keys, (key) => viewSlot(draft, key, startedMs))
   const dirty = yield* filterInSteps(slots, (s) => s.clean.length === 0 && s.stale.length > 0)
   const mixed = yield* filterInSteps(slots, (s) => s.clean.length > 0 && s.stale.some(isWanted))
-  const isActive = status?.state === UpdateState.UPDATE_UPDATING || status?.state === UpdateState.ROLLBACK_STARTED
   if (!isActive) {
-    if (dirty.length + mixed.length === 0) return
+    if (dirty.length + mixed.length === 0) return yield* recordStableSpec(draft, keys)
     draft.setUpdateStatus(UpdateState.UPDATE_UPDATING, 'update in progress', { started: true })
   }
   const isRollback = status?.state === UpdateState.ROLLBACK_STARTED
   const rules = draft.updateRules(isRollback)
-  const startedMs = isActive ? clusterMs(status?.startedAt) : draft.nowMs
   yield* syncProgress(draft, slots, memory, startedMs)
 
   yield* forEachInSteps(mixed, ({ key }) => memory.updated.add(key))
-  const failure = isActive ? yield* recordFailures(draft, memory, rules, startedMs) : null
+  const failure = isActive ? yield* recordFailures(draft, slots, memory) : null
   const total = memory.updated.size + (yield* filterInSteps(dirty, (s) => !memory.updated.has(s.key))).length
   if (failure !== null && rules.onFailure !== UpdateFailureAction.FAILURE_CONTINUE)
     if (memory.failed.size / Math.max(1, total) > rules.maxFailureRatio) {
@@ -123,9 +126,7 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
   const unplaced = (yield* filterInSteps(slots, (s) => isUnplaced(s, memory))).length
   const mayStop = (isPrepared: boolean): boolean => (isPrepared || unplaced === 0) && down++ < rules.parallelism
   const overlapping = yield* filterInSteps(mixed, (slot) =>
-    rules.order === UpdateOrder.STOP_FIRST
-      ? !finishStopFirst(draft, slot, mayStop)
-      : !finishStartFirst(draft, slot, memory, rules),
+    rules.order === UpdateOrder.STOP_FIRST ? !finishStopFirst(draft, slot, mayStop) : !finishStartFirst(draft, slot),
   )
   // A failed slot is dirty again if its old task was kept and the restart policy has given up on the new one.
   const remaining = yield* filterInSteps(dirty, (s) => !memory.failed.has(s.key))
@@ -166,14 +167,14 @@ const isUnplaced = ({ key, clean, stale }: SlotView, memory: UpdateProgress): bo
   !memory.failed.has(key) &&
   stale.length === 0 &&
   clean.length > 0 &&
-  clean.every((t) => t.predecessorId === '' && stateOf(t) < TaskState.TASK_ASSIGNED && t.status?.err)
+  clean.every((t) => t.predecessorId === '' && isUnschedulable(t))
 
 /** A task that is still starting would be stopped at once, for a replacement that may fit nowhere. */
-const isSafeToReplace = (task: Task): boolean => isServing(task) || !holdsNode(task)
+const isSafeToReplace = (task: Task): boolean => isRunning(task) || !holdsNode(task)
 
 /** A running task is not stopped for a replacement that its node would refuse. The other slots are updated meanwhile. */
 function blockingNode(draft: ServiceDraft, slot: SlotView): Node | null {
-  const serving = slot.stale.find(isServing)
+  const serving = slot.stale.find(isRunning)
   return serving ? draft.blockingNode(serving) : null
 }
 
@@ -189,7 +190,7 @@ function* blockedReason(
   for (const slot of slots) {
     yield
     if (!memory.updated.has(slot.key)) continue
-    const pending = slot.clean.find((t) => isWanted(t) && stateOf(t) < TaskState.TASK_ASSIGNED && t.status?.err)
+    const pending = slot.clean.find((t) => isWanted(t) && isUnschedulable(t))
     if (pending) return pendingReason(pending, overlapping.includes(slot))
   }
   const failing = overlapping.map((s) => memory.failed.get(s.key)).find((f) => f?.isRepeated)
@@ -217,8 +218,6 @@ function cancelPreparation(draft: ServiceDraft, key: string): void {
   }
 }
 
-const isRunning = (task: Task): boolean => stateOf(task) === TaskState.TASK_RUNNING
-
 /** Stops a task beside which another one serves. If it gets requests, load balancers first have time to drop it. */
 function retire(draft: ServiceDraft, task: Task): void {
   if (isRunning(task)) draft.handOver(task)
@@ -239,14 +238,14 @@ function keepOneStale(draft: ServiceDraft, key: string): void {
   for (const task of stale) if (task !== best) retire(draft, task)
 }
 
-function viewSlot(draft: ServiceDraft, key: string): SlotView {
+function viewSlot(draft: ServiceDraft, key: string, startedMs: number): SlotView {
   const slot = draft.slot(key)
   const wanted = slot.filter(isWanted)
   const current = wanted.length > 0 ? wanted : slot.slice(-1)
   const clean: Task[] = []
   const stale: Task[] = []
   for (const task of current) (draft.isDirty(task) ? stale : clean).push(task)
-  return { key, clean, stale }
+  return { key, clean, stale, created: slot.filter((t) => createdMs(t) >= startedMs && !draft.isDirty(t)) }
 }
 
 /**
@@ -264,66 +263,63 @@ function* syncProgress(
     memory.update = update
     memory.updated.clear()
     memory.failed.clear()
-    memory.runningSince.clear()
-    memory.settled.clear()
     memory.runsOnce = yield* runsOnce(draft)
-    for (const { key } of slots) {
-      yield
-      const isNew = draft.slot(key).some((t) => createdMs(t) >= startedMs && !draft.isDirty(t))
-      if (isNew && draft.slot(key).some((t) => createdMs(t) < startedMs)) memory.updated.add(key)
-    }
   }
   const present = new Set<string>()
-  yield* forEachInSteps(slots, (s) => present.add(s.key))
+  for (const { key, created } of slots) {
+    yield
+    present.add(key)
+    if (created.length > 0 && draft.slot(key).some((t) => createdMs(t) < startedMs && draft.isDirty(t)))
+      memory.updated.add(key)
+  }
   for (const key of memory.updated) {
     yield
-    if (!present.has(key)) {
-      memory.updated.delete(key)
-      memory.failed.delete(key)
-      memory.settled.delete(key)
-      continue
-    }
-    for (const task of draft.slot(key)) {
-      if (stateOf(task) !== TaskState.TASK_RUNNING || memory.runningSince.has(task.id)) continue
-      memory.runningSince.set(task.id, statusMs(task))
-      if (createdMs(task) >= startedMs && !draft.isDirty(task)) settle(memory, key, task)
-    }
+    if (present.has(key)) continue
+    memory.updated.delete(key)
+    memory.failed.delete(key)
   }
 }
 
 const hasSucceeded = (task: Task, memory: UpdateProgress): boolean =>
   memory.runsOnce && stateOf(task) === TaskState.TASK_COMPLETE
 
-const settle = (memory: UpdateProgress, key: string, task: Task): void => {
-  if (!memory.settled.has(key)) memory.settled.set(key, statusMs(task))
-}
-
-/** Records this update's tasks that failed before or within the monitor period. Returns the latest. */
+/** Records this update's tasks that ended before they were stable. Returns the latest. */
 function* recordFailures(
   draft: ServiceDraft,
+  slots: readonly SlotView[],
   memory: UpdateProgress,
-  rules: UpdateRules,
-  startedMs: number,
 ): Steps<Failure | null> {
   let latest: Failure | null = null
-  for (const key of memory.updated) {
+  for (const { key, clean, created } of slots) {
     yield
-    for (const task of draft.slot(key)) {
-      if (createdMs(task) < startedMs || !isTerminal(task)) continue
+    for (const task of created) {
       const known = memory.failed.get(key)
       if (known !== undefined && createdMs(task) <= known.createdMs) continue
-      const state = stateOf(task)
-      if (state === TaskState.TASK_SHUTDOWN || state === TaskState.TASK_ORPHANED) continue
-      if (draft.isDirty(task) || hasSucceeded(task, memory)) continue
-      const since = memory.runningSince.get(task.id)
-      if (since !== undefined && statusMs(task) - since > rules.monitorMs) continue
-      latest = { taskId: task.id, createdMs: createdMs(task), error: errorOf(task), isRepeated: known !== undefined }
+      if (isStable(task) || hasSucceeded(task, memory)) continue
+      // The loss of a host is no failure, unless the restart policy leaves the slot without a task.
+      const isLast =
+        !isWanted(task) &&
+        clean.includes(task) &&
+        task.replace === null &&
+        restartsExhausted(draft)(task, draft.slot(key))
+      if (!isLast && (!hasEndedByItself(task) || mayHaveBeenStable(task, draft))) continue
+      latest = {
+        taskId: task.id,
+        createdMs: createdMs(task),
+        error: errorOf(task),
+        isRepeated: known !== undefined,
+        sinceMs: known?.sinceMs ?? statusMs(task),
+      }
+      memory.updated.add(key)
       memory.failed.set(key, latest)
-      settle(memory, key, task)
     }
   }
   return latest ?? [...memory.failed.values()].at(-1) ?? null
 }
+
+/** Nobody has timed a task that ended under an older leader. If it may have been stable, its replacement decides. */
+const mayHaveBeenStable = (task: Task, draft: ServiceDraft): boolean =>
+  task.monitor === null && statusMs(task) - createdMs(task) > monitorMsOf(draft.service)
 
 function applyFailureAction(
   draft: ServiceDraft,
@@ -332,19 +328,19 @@ function applyFailureAction(
   failure: Failure,
 ): void {
   const cause = failureCause(failure.taskId, failure.error)
-  const missing = action === UpdateFailureAction.FAILURE_ROLLBACK ? draft.missingForRollback().join(', ') : ''
+  const target = action === UpdateFailureAction.FAILURE_ROLLBACK ? automaticRollbackTarget(draft.service) : null
+  const missing = target ? draft.missingFor(target.spec).join(', ') : ''
   if (isRollback) draft.setUpdateStatus(UpdateState.ROLLBACK_PAUSED, `rollback paused ${cause}`)
   else if (missing !== '')
     draft.setUpdateStatus(
       UpdateState.UPDATE_PAUSED,
       `update paused ${cause}; it is not rolled back, since this has been removed: ${missing}`,
     )
-  else if (action === UpdateFailureAction.FAILURE_ROLLBACK && draft.service.previousSpec !== null) {
+  else if (target !== null) {
     const startedAt = draft.now
     draft.changeService((service) => ({
       ...service,
-      spec: service.previousSpec,
-      specVersion: service.previousSpecVersion,
+      ...automaticRollbackTarget(service),
       previousSpec: null,
       previousSpecVersion: null,
       updateStatus: UpdateStatus.create({
@@ -376,14 +372,14 @@ function finishStopFirst(draft: ServiceDraft, slot: SlotView, mayStop: (isPrepar
     // The order was changed while a successor waited for room. It would start beside the old task.
     for (const task of slot.clean) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
     replaceStopFirst(draft, slot)
-    return !slot.stale.some(isServing)
+    return !slot.stale.some(isRunning)
   }
   for (const task of slot.stale) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
   return true
 }
 
 /** Stops the old task of a slot when the new one has run for the monitor period. Returns false if it stays for now. */
-function finishStartFirst(draft: ServiceDraft, slot: SlotView, memory: UpdateProgress, rules: UpdateRules): boolean {
+function finishStartFirst(draft: ServiceDraft, slot: SlotView): boolean {
   const prepared = slot.clean.find((t) => draft.predecessorOf(t))
   if (prepared !== undefined) {
     // The order was changed. This task may have been placed where there is no room for both.
@@ -392,12 +388,7 @@ function finishStartFirst(draft: ServiceDraft, slot: SlotView, memory: UpdatePro
     return false
   }
   const successor = slot.clean.find(isRunning)
-  if (successor === undefined) return false
-  const monitoredMs = (memory.runningSince.get(successor.id) ?? statusMs(successor)) + rules.monitorMs
-  if (monitoredMs > draft.nowMs && slot.stale.some(isRunning)) {
-    draft.wakeAt(monitoredMs)
-    return false
-  }
+  if (successor === undefined || (!isStable(successor) && slot.stale.some(isRunning))) return false
   for (const task of slot.stale) draft.handOver(task)
   return true
 }
@@ -415,9 +406,9 @@ function isBusy(
 ): boolean {
   if (!memory.updated.has(slot.key) || slot.clean.length === 0) return false
   const running = slot.clean.find((t) => isRunning(t) || hasSucceeded(t, memory))
-  if (running === undefined) return true
+  if (running === undefined) return slot.clean.some(isWanted) && (moreToDo || !slot.created.some(isStable))
   if (!moreToDo || rules.delayMs === 0) return false
-  const freeMs = (memory.runningSince.get(running.id) ?? statusMs(running)) + rules.delayMs
+  const freeMs = statusMs(running) + rules.delayMs
   draft.wakeAt(freeMs)
   return freeMs > draft.nowMs
 }
@@ -431,7 +422,7 @@ function replace(draft: ServiceDraft, slot: SlotView, rules: UpdateRules): void 
 
 /** An old task that runs stays until the new one is prepared. Any other is stopped at once. */
 function replaceStopFirst(draft: ServiceDraft, slot: SlotView): void {
-  const predecessor = slot.stale.find(isServing)
+  const predecessor = slot.stale.find(isRunning)
   if (predecessor !== undefined) {
     draft.create({ key: slot.key, desiredState: TaskState.TASK_READY, predecessor })
     return
@@ -441,10 +432,7 @@ function replaceStopFirst(draft: ServiceDraft, slot: SlotView): void {
   draft.create({ key: slot.key, desiredState: mustWait ? TaskState.TASK_READY : TaskState.TASK_RUNNING })
 }
 
-/**
- * Ends the update when all slots are new and the last one has been watched for `monitor`, or a little longer than the
- * delay.
- */
+/** Ends the update when each slot with a new task has had a stable one, or a tolerated failure a monitor period ago. */
 function* complete(
   draft: ServiceDraft,
   slots: readonly SlotView[],
@@ -452,15 +440,33 @@ function* complete(
   rules: UpdateRules,
   isRollback: boolean,
 ): Steps {
-  const watchMs = rules.monitorMs < rules.delayMs ? rules.delayMs + 1_000 : rules.monitorMs
-  let lastMs = 0
-  for (const { key } of slots) {
-    lastMs = Math.max(lastMs, memory.settled.get(key) ?? 0)
+  // The nodes of a global service are all away, so nothing shows that the update works.
+  if (
+    slots.length === 0 &&
+    isGlobal(draft.service) &&
+    draft.hasNodeFor(draft.service.spec?.task?.placement?.constraints ?? [])
+  )
+    return
+  let endMs = 0
+  for (const { key, clean, created } of slots) {
     yield
+    const failure = memory.failed.get(key)
+    if (failure) endMs = Math.max(endMs, failure.sinceMs + rules.monitorMs)
+    if (failure || created.length === 0) continue
+    // A replica that was added meanwhile may never find a node.
+    if (!memory.updated.has(key) && clean.every(isUnschedulable)) continue
+    if (![...created, ...clean].some((t) => isStable(t) || hasSucceeded(t, memory))) return
+    // As in Swarm, a delay that is longer than the monitor period also follows the last task.
+    if (rules.monitorMs < rules.delayMs && isRunning(created[0]!))
+      endMs = Math.max(endMs, statusMs(created[0]!) + rules.delayMs + 1_000)
   }
-  if (lastMs + watchMs > draft.nowMs) draft.wakeAt(lastMs + watchMs)
-  else if (isRollback) {
-    const message = rollbackCompleted(draft.service.updateStatus?.message ?? '')
+  if (endMs > draft.nowMs) return draft.wakeAt(endMs)
+  yield* recordStableSpec(
+    draft,
+    slots.map((slot) => slot.key),
+  )
+  if (isRollback) {
+    const message = rollbackCompleted(draft.service)
     draft.setUpdateStatus(UpdateState.ROLLBACK_COMPLETED, message, { completed: true })
   } else draft.setUpdateStatus(UpdateState.UPDATE_COMPLETED, 'update completed', { completed: true })
 }

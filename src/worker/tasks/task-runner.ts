@@ -2,6 +2,7 @@ import { type ContainerStatus, Task, TaskEndReason, TaskState, type TaskStatus, 
 import type { Clock, Timer } from '../../common/index.js'
 import { ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { MONITOR_MAX_MS } from '../../common/service-condition.js'
 import type { TaskController, TaskExit } from '../contract.js'
 import { CLEANUP_MAX_MS, CLEANUP_MIN_MS, HANDOVER_MS, STABLE_BATCH_MS, TRANSIENT_STATUS_DELAY_MS } from '../options.js'
 import { nextStep, type StatusChange, withState } from './state-machine.js'
@@ -212,7 +213,8 @@ export class TaskRunner {
   /** A daemon that restarts within the period starts it again: nobody has checked the task's health meanwhile. */
   #startMonitor(): void {
     const { monitor, status } = this.#task
-    if (monitor !== null && !status?.isStable && this.#monitorTimer === null) this.#markStableAfter(monitor / 1e6)
+    if (monitor !== null && !status?.isStable && this.#monitorTimer === null)
+      this.#markStableAfter(Math.min(monitor / 1e6, MONITOR_MAX_MS))
   }
 
   #markStableAfter(ms: number): void {
@@ -398,6 +400,7 @@ function sameForContainer(a: Task, b: Task): boolean {
       startAfter: null,
       replace: null,
       monitor: null,
+      earlierFailures: 0,
       spec: t.spec?.container ? { ...t.spec, container: { ...t.spec.container, pullOptions: null } } : t.spec,
     })
   return Buffer.compare(bare(a), bare(b)) === 0

@@ -133,8 +133,8 @@ test('services get a virtual address a network, tasks an address each, and nodes
 
 test('a network with no free address is named on the task, which runs when one is given back', async (t) => {
   const c = await startCluster(1)
-  await c.addNetwork('tiny', ipam('10.9.0.0/29'))
-  const web = await c.createService('web', { replicas: 6, networks: ['tiny'] })
+  const tiny = await c.addNetwork('tiny', ipam('10.9.0.0/29'))
+  const web = await c.createService('web', { replicas: 6, networks: [tiny] })
   await c.clock.advance(1_000)
   t.is(c.running(web).length, 4, 'five free: one for the service, four for tasks')
   const waiting = c.tasks(web).filter((x) => stateOf(x) === TaskState.TASK_NEW)

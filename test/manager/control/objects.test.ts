@@ -46,6 +46,7 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         previousSpecVersion: null,
         stableSpec: null,
         stableSpecVersion: null,
+        unstableSpecVersions: [],
         endpoint: null,
         updateStatus: null,
         jobStatus: null,

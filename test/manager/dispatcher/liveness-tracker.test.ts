@@ -416,3 +416,19 @@ test('a node that installs a package is unresponsive at once, but down only afte
   t.is(f.state('installs'), NODE_DOWN)
   f.tracker.stop()
 })
+
+test('becoming stable keeps the time since which a task runs, and a later status does not undo it', async (t) => {
+  const f = await startTracker([node('a', NODE_READY)])
+  await f.store.update((tx) => tx.create('task', Task.create({ id: 't', nodeId: 'a' })))
+  const report = async (state: TaskState, isStable: boolean) => {
+    await f.pass(1000)
+    await f.tell({
+      nodeId: 'a',
+      statuses: [TaskStatusUpdate.create({ taskId: 't', status: TaskStatus.create({ state, isStable }) })],
+    })
+    return f.store.view().get('task', 't')!.status!
+  }
+  const running = await report(TaskState.TASK_RUNNING, false)
+  t.deepEqual(await report(TaskState.TASK_RUNNING, true), { ...running, isStable: true })
+  t.like(await report(TaskState.TASK_FAILED, false), { state: TaskState.TASK_FAILED, isStable: true })
+})

@@ -1,5 +1,14 @@
 import test from 'ava'
-import { NodeState, OperateRequest, Placement, RestartCondition, RestartPolicy, ServiceAction, TaskState } from '#proto'
+import {
+  NodeState,
+  OperateRequest,
+  Placement,
+  RestartCondition,
+  RestartPolicy,
+  ServiceAction,
+  ServiceMode,
+  TaskState,
+} from '#proto'
 import { nullLogger, runAtOnce, SLICE_STEPS } from '../../../src/common/index.js'
 import { ServiceControl } from '../../../src/manager/control/services.js'
 import { explainService } from '../../../src/manager/explain/explain.js'
@@ -156,11 +165,10 @@ test('changes of single tasks replan a large service no more often than the thro
 test('each step of a plan reads one task at most, and a plan fills a limited number of slots', async (t) => {
   const { c, large } = await withPending()
   await c.stop()
-  await c.updateService(large, (spec) => ({
-    ...spec,
-    mode: { ...spec.mode!, replicated: { replicas: 2 ** 40 } },
-    task: { ...spec.task!, forceUpdate: 1 },
-  }))
+  await c.updateService(large, (spec) => ({ ...spec, task: { ...spec.task!, forceUpdate: 1 } }))
+  // Earlier versions accepted any number.
+  const spec = { ...c.service(large).spec!, mode: ServiceMode.create({ replicated: { replicas: 2 ** 40 } }) }
+  await c.store.update((tx) => tx.update('service', { ...c.service(large), spec }))
   const view = c.store.view()
   const read = new Set<string>()
   const watched = view.tasksOfService(large).map(
@@ -179,6 +187,7 @@ test('each step of a plan reads one task at most, and a plan fills a limited num
     service: c.service(large),
     cluster: view.cluster(),
     view: {
+      cluster: () => view.cluster(),
       get: (kind, id) => view.get(kind, id),
       list: (kind) => view.list(kind),
       byName: (kind, name) => view.byName(kind, name),
@@ -279,7 +288,7 @@ test('tasks that are restored from a snapshot share the specification of their s
 test('a node that is Unknown for a moment causes no plan, and one that is Down does', async (t) => {
   const c = await startCluster(2)
   const web = await c.createService('web', { replicas: 4 })
-  await c.clock.advance(5000)
+  await c.clock.advance(6000)
   const plans = countPlans(c, web)
   for (const state of [NodeState.NODE_UNKNOWN, NodeState.NODE_READY]) await c.setNode('n1', { state })
   await c.clock.advance(1000)

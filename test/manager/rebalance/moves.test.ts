@@ -61,6 +61,7 @@ test('moves are start-first, keep to parallelism, monitor and delay, and leave t
     replicas: 8,
     ...updates({ parallelism: 2, monitor: 3_000 * MS, delay: 10_000 * MS }),
   })
+  await c.clock.advance(3_000) // until its spec is recorded as stable
   const service = c.service(web)
   const seen = watchRunning(c, web)
   t.is((await rebalance(c, { isDryRun: true })).moves.length, 4)

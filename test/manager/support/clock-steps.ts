@@ -17,7 +17,11 @@ export async function ignoresClockSteps<C extends TestCluster>(
     const c = await create()
     const writes: string[] = []
     c.checks.push(({ events }) => {
-      for (const e of events) writes.push(`${c.clock.monotonic()} ${e.action} ${e.kind} ${e.object.id}`)
+      for (const e of events) {
+        // The control API gives a service a random id.
+        const name = e.kind === 'service' ? e.object.spec?.annotations?.name : e.object.id
+        writes.push(`${c.clock.monotonic()} ${e.action} ${e.kind} ${name}`)
+      }
     })
     c.clock.offsetMs += stepMs
     const timer = c.clock.every(3_700, () => {

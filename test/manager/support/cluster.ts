@@ -1,6 +1,7 @@
 import type { NodeDescription, Schedule, Service, ServiceSpec, Task, TaskSpec } from '#proto'
 import {
   Annotations,
+  AnySpec,
   Cluster,
   ClusterSpec,
   ContainerSpec,
@@ -31,7 +32,7 @@ import { ServiceControl } from '../../../src/manager/control/services.js'
 import { startCoreLoops } from '../../../src/manager/core-loops.js'
 import type { Feature, Loop } from '../../../src/manager/feature/index.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
-import { isTerminal, isWanted, nextDue, stateOf, timestamp } from '../../../src/manager/objects/index.js'
+import { isRunning, isTerminal, isWanted, nextDue, stateOf, timestamp } from '../../../src/manager/objects/index.js'
 import { objectIdFrom } from '../../../src/manager/orchestrator/index.js'
 import { rebalance } from '../../../src/manager/rebalance/index.js'
 import { type Commit, createStore } from '../../../src/manager/store/index.js'
@@ -136,6 +137,8 @@ export class TestCluster {
   /** Nodes that do not answer: what they do is not seen, what is sent to them is lost. */
   readonly #silent = new Set<string>()
   readonly #busy = new Map<string, string>()
+  /** By task id: when its monitor period ends, on the monotonic clock. */
+  readonly #stableAtMs = new Map<string, number>()
   #ids = 0
 
   constructor(seed = 1) {
@@ -212,6 +215,7 @@ export class TestCluster {
           spec: NodeSpec.create({ annotations: Annotations.create({ labels }), availability: NodeAvailability.ACTIVE }),
           description: NodeDescriptionType.create({
             hostname: id,
+            features: this.imitatesNodes ? ['task-health'] : [],
             platform: { os: 'linux', architecture: 'x86_64' },
             resources: { nanoCpus: 8e9, memoryBytes: 16 * 2 ** 30, generic: [], pids: 0 },
             ...description,
@@ -292,7 +296,7 @@ export class TestCluster {
         ServiceType.create({
           id,
           spec: this.serviceSpec(name, options),
-          specVersion: { index: this.log.entries + 1 },
+          specVersion: { index: 0 },
           jobStatus: mode?.replicatedJob || mode?.globalJob ? this.#jobStatus(options.spec?.schedule ?? null) : null,
         }),
       ),
@@ -306,36 +310,24 @@ export class TestCluster {
     return JobStatus.create(schedule ? { next: timestamp(nextDue(schedule, now)!) } : { lastExecution: timestamp(now) })
   }
 
-  /** As the control API does: previous spec kept, version raised when the task part changed, status cleared. */
-  /** As `docker service rollback`. */
-  async rollBack(id: string): Promise<void> {
-    const version = this.service(id).meta?.version ?? null
-    await new ServiceControl(this.store, this.clock, ADMISSIONS).update(
-      UpdateRequest.create({ id, version, rollback: true }),
-    )
-    await this.clock.settle()
+  /** As `shoal service rollback`; after a paused update with `--stable`, as `shoal status` recommends. */
+  async rollBack(
+    id: string,
+    toStable = this.updateState(id) === UpdateState.UPDATE_PAUSED && this.service(id).stableSpec !== null,
+  ): Promise<string[]> {
+    return this.#update(id, { rollback: true, toStable })
   }
 
   async updateService(id: string, change: (spec: ServiceSpec) => ServiceSpec): Promise<void> {
-    await this.store.update((tx) => {
-      const service = tx.get('service', id)!
-      const spec = change(service.spec!)
-      const jobStatus = service.jobStatus
-      tx.update('service', {
-        ...service,
-        spec,
-        previousSpec: service.spec,
-        previousSpecVersion: service.specVersion,
-        specVersion: { index: this.log.entries + 1 },
-        updateStatus: null,
-        jobStatus: jobStatus && {
-          ...jobStatus,
-          jobIteration: jobStatus.jobIteration + 1,
-          lastExecution: timestamp(this.clock.now()),
-        },
-      })
-    })
+    await this.#update(id, { spec: AnySpec.create({ service: change(this.service(id).spec!) }) })
+  }
+
+  async #update(id: string, request: Partial<UpdateRequest>): Promise<string[]> {
+    const version = this.service(id).meta?.version ?? null
+    const control = new ServiceControl(this.store, this.clock, ADMISSIONS)
+    const { warnings } = await control.update(UpdateRequest.create({ id, version, ...request }))
     await this.clock.settle()
+    return warnings
   }
 
   /** As `shoal service restart|stop|start`. */
@@ -400,7 +392,23 @@ export class TestCluster {
         startMs,
         failsIn === TaskState.TASK_STARTING ? TaskState.TASK_FAILED : TaskState.TASK_RUNNING,
       )
-    else if (state === TaskState.TASK_RUNNING && runMs !== null) this.#later(task, 'run', runMs, end)
+    else if (state === TaskState.TASK_RUNNING) {
+      if (runMs !== null) this.#later(task, 'run', runMs, end)
+      if (task.monitor !== null && (runMs === null || runMs > task.monitor / MS)) this.#monitor(task, task.monitor / MS)
+    }
+  }
+
+  #monitor({ id, nodeId }: Task, ms: number): void {
+    if (
+      this.#stableAtMs.has(id) ||
+      !this.store.view().get('node', nodeId)?.description?.features.includes('task-health')
+    )
+      return
+    this.#stableAtMs.set(id, this.clock.monotonic() + ms)
+    this.clock.after(ms, () => {
+      if (this.#silent.has(nodeId)) this.#stableAtMs.delete(id)
+      else this.#reportUntilHeard(id, TaskState.TASK_RUNNING)
+    })
   }
 
   #later(task: Task, step: string, ms: number, state: TaskState): void {
@@ -424,11 +432,18 @@ export class TestCluster {
   async report(taskId: string, state: TaskState): Promise<void> {
     await this.store.update((tx) => {
       const task = tx.get('task', taskId)
-      if (task?.status == null || task.status.state >= state) return
+      if (task?.status == null || task.status.state > state) return
+      const isDue =
+        isRunning(task) && this.clock.monotonic() >= (this.#stableAtMs.get(taskId) ?? Number.POSITIVE_INFINITY)
+      const isStable = task.status.isStable || isDue
+      if (task.status.state === state) {
+        if (isStable !== task.status.isStable) tx.update('task', { ...task, status: { ...task.status, isStable } })
+        return
+      }
       const { now } = tx
       tx.update('task', {
         ...task,
-        status: { ...task.status, state, timestamp: now, appliedAt: now, message: 'reported', err: '' },
+        status: { ...task.status, state, isStable, timestamp: now, appliedAt: now, message: 'reported', err: '' },
       })
     })
   }

@@ -2,10 +2,21 @@ import { readdir, readFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { Assignment, Assignments, Secret, SecretSpec, type Task, TaskState, type TaskStatus, UpdateOrder } from '#proto'
+import {
+  Assignment,
+  Assignments,
+  Secret,
+  SecretSpec,
+  type Task,
+  TaskEndReason,
+  TaskState,
+  type TaskStatus,
+  UpdateOrder,
+} from '#proto'
 import { type Clock, nullLogger, ShoalError, systemClock } from '../../../src/common/index.js'
 import { HANDOVER_MS, TRANSIENT_STATUS_DELAY_MS } from '../../../src/worker/options.js'
 import { nextStep, TaskSet } from '../../../src/worker/tasks/index.js'
+import { FakeClock } from '../../manager/support/fake-clock.js'
 import { until } from '../../support/until.js'
 import { FakeExecutor, FakeHost } from '../fake-executor.js'
 import { task, temporaryDir } from '../support.js'
@@ -89,7 +100,33 @@ test('a container that ended with its host makes the task failed and interrupted
   executor.host.containers.get('t1')!.isInterrupted = true
   executor.host.exit('t1', 0)
   await until('failed', () => states('t1').includes(S.TASK_FAILED))
-  t.true(last('t1')!.isInterrupted)
+  t.like(last('t1'), { isInterrupted: true, endReason: TaskEndReason.END_HOST_DOWN })
+})
+
+test('a task is stable after its monitor period on the monotonic clock, also across a restart of the daemon', async (t) => {
+  const clock = new FakeClock()
+  const first = await setup(t, { clock })
+  const { host } = first.executor
+  const periods = { short: 5e9, long: 10e9, exits: 5e9 }
+  await first.set.apply(full(...Object.entries(periods).map(([id, monitor]) => ({ ...task(id), monitor }))))
+  await until('waited for', () => Object.keys(periods).every((id) => first.executor.calls.includes(`wait ${id}`)))
+  clock.offsetMs += 60_000
+  await clock.advance(4900)
+  t.false(first.last('short')!.isStable)
+  host.exit('exits', 1)
+  await until('failed', () => first.states('exits').includes(S.TASK_FAILED))
+  await clock.advance(500)
+  t.like(first.last('exits'), { isStable: false, endReason: TaskEndReason.END_EXITED })
+  t.true(first.last('short')!.isStable)
+  await first.set.stop()
+
+  const second = await setup(t, { clock, host, dir: first.dir })
+  await until('adopted', () => ['short', 'long'].every((id) => second.executor.calls.includes(`wait ${id}`)))
+  host.exit('short', 1)
+  await until('failed', () => second.states('short').includes(S.TASK_FAILED))
+  t.deepEqual([second.last('short')!.isStable, second.last('long')!.isStable], [true, false])
+  await clock.advance(10_500)
+  t.true(second.last('long')!.isStable)
 })
 
 test('a task whose predecessor still runs is reported as ready without delay', async (t) => {

@@ -1,0 +1,173 @@
+import test, { type ExecutionContext } from 'ava'
+import {
+  AnySpec,
+  Caller,
+  Mount,
+  MountType,
+  NodeRole,
+  Placement,
+  RestartCondition,
+  RestartPolicy,
+  ServiceAction,
+  type ServiceSpec,
+  TaskState,
+  UpdateConfig,
+  UpdateFailureAction,
+  UpdateRequest,
+  UpdateState,
+  UserRole,
+} from '#proto'
+import { runAtOnce } from '../../../src/common/index.js'
+import { ServiceControl } from '../../../src/manager/control/services.js'
+import { type ConditionScope, isStable, serviceCondition } from '../../../src/manager/objects/index.js'
+import { MS, RUNS, type ServiceOptions, startCluster } from '../support/cluster.js'
+
+const { FAILURE_PAUSE, FAILURE_ROLLBACK } = UpdateFailureAction
+const BAD = { ...RUNS, runMs: 6000, end: TaskState.TASK_FAILED }
+const withContainer = (s: ServiceSpec, change: object): ServiceSpec => ({
+  ...s,
+  task: { ...s.task!, container: { ...s.task!.container!, ...change } },
+})
+
+async function setup(
+  t: ExecutionContext,
+  options: ServiceOptions = {},
+  failureAction: UpdateFailureAction = FAILURE_PAUSE,
+  history = 5,
+) {
+  const c = await startCluster(2, { behaviours: { bad: BAD, worse: BAD, once: { ...RUNS, runMs: 1000 } }, history })
+  t.teardown(() => c.stop())
+  const update = UpdateConfig.create({ parallelism: 1, monitor: 10_000 * MS, failureAction })
+  const id = await c.createService('web', { ...options, spec: { update, ...options.spec } })
+  /** The condition after so many seconds. */
+  const after = async (seconds: number, scope?: ConditionScope) => {
+    await c.clock.advance(seconds * 1000)
+    return runAtOnce(serviceCondition(c.store.view(), c.service(id), scope))
+  }
+  const deploy = (image: string) => c.updateService(id, (s) => withContainer(s, { image }))
+  const images = () => [c.service(id).spec, c.service(id).stableSpec].map((s) => s?.task?.container?.image)
+  return { c, id, after, deploy, images }
+}
+
+test('a new service is available, and its spec stable, after the monitor period', async (t) => {
+  const { c, id, after, images } = await setup(t, { replicas: 2 })
+  t.like(await after(0), { state: 'progressing', reason: 'starting', desired: 2, running: 0 })
+  t.like(await after(9), { reason: 'monitoring', running: 2, stable: 0 })
+  t.is(c.service(id).stableSpec, null)
+  t.like(await after(2), { state: 'available', reason: 'stable', stable: 2, serving: 2 })
+  t.deepEqual(images(), ['nginx', 'nginx'])
+  await c.operate(id, ServiceAction.SERVICE_RESTART, '2')
+  t.like(await after(1, { slot: '1' }), { reason: 'stable', desired: 1 })
+  t.like(await after(0, { slot: '2' }), { reason: 'monitoring', desired: 1 })
+  await c.operate(id, ServiceAction.SERVICE_STOP)
+  t.like(await after(1), { reason: 'stopped', desired: 0 })
+})
+
+const nowhere = { placement: Placement.create({ constraints: ['node.hostname==none'] }) }
+const CASES: [string, ServiceOptions, string][] = [
+  ['tasks that keep exiting', { image: 'bad' }, 'crash_loop'],
+  [
+    'a task that is not restarted',
+    { image: 'bad', task: { restart: RestartPolicy.create({ condition: RestartCondition.RESTART_NONE }) } },
+    'task_failed',
+  ],
+  ['a task without a node', { task: nowhere }, 'unschedulable'],
+  ['a global service without a node', { task: nowhere, mode: { global: {} } }, 'unschedulable'],
+  ['a job', { image: 'once', mode: { replicatedJob: { totalCompletions: 3, maxConcurrent: 1 } } }, 'completed'],
+]
+for (const [name, options, reason] of CASES)
+  test(`even without a task history, the condition of ${name} is ${reason}, and no spec is stable`, async (t) => {
+    const { c, id, after } = await setup(t, options, FAILURE_PAUSE, 0)
+    t.like(await after(30), { reason })
+    t.is(c.service(id).stableSpec, null)
+  })
+
+test('tasks that keep exiting just after their monitor period are a crash loop', async (t) => {
+  const { after } = await setup(t, { image: 'bad', spec: { update: null } }, FAILURE_PAUSE, 2)
+  t.like(await after(30), { reason: 'crash_loop' })
+})
+
+test('after two failed updates, a plain rollback warns and one to the stable spec works', async (t) => {
+  const { c, id, after, deploy, images } = await setup(t)
+  await after(11)
+  for (const image of ['bad', 'worse']) {
+    await deploy(image)
+    t.like(await after(30), { reason: 'update_paused' })
+  }
+  t.regex((await c.rollBack(id, false)).join(), /had failed .* rollback --stable web$/)
+  t.like(await after(30), { reason: 'rollback_paused' })
+  t.deepEqual(images(), ['bad', 'nginx'])
+  t.deepEqual(await c.rollBack(id, true), [])
+  t.like(await after(30), { reason: 'stable' })
+  t.deepEqual(await c.rollBack(id, true), ['service web already has its stable spec'])
+  t.deepEqual(images(), ['nginx', 'nginx'])
+})
+
+test('scaling during an automatic rollback keeps its status', async (t) => {
+  const { c, id, after, deploy } = await setup(t, {}, FAILURE_ROLLBACK)
+  await after(11)
+  await deploy('bad')
+  t.like(await after(7), { reason: 'rolling_back' })
+  await c.updateService(id, (s) => ({ ...s, mode: { ...s.mode!, replicated: { replicas: 3 } } }))
+  t.like(await after(30), { reason: 'rolled_back', stable: 3 })
+  t.like(await after(0, { onlyTasks: true }), { reason: 'stable' })
+})
+
+test('a shorter monitor period also applies to the tasks that run', async (t) => {
+  const { c, id, after } = await setup(t)
+  await after(1)
+  await c.updateService(id, (s) => ({ ...s, update: { ...s.update!, monitor: 1000 * MS } }))
+  t.like(await after(2), { reason: 'stable' })
+})
+
+for (const [image, end] of [
+  ['good', 'good'],
+  ['bad', 'nginx'],
+] as const)
+  test(`a ${image} update that an older leader began ends at ${end}; that is recorded once all managers are upgraded`, async (t) => {
+    const { c, id, after, deploy, images } = await setup(t, { replicas: 2 }, FAILURE_ROLLBACK)
+    const setFeatures = (features: string[]) =>
+      c.store.update((tx) => {
+        for (const n of tx.list('node'))
+          tx.update('node', { ...n, role: NodeRole.MANAGER, description: { ...n.description!, features } })
+      })
+    await setFeatures([])
+    await after(11)
+    await deploy(image)
+    await after(2)
+    await c.stop()
+    await c.store.update((tx) => {
+      for (const task of c.tasks(id))
+        tx.update('task', { ...task, monitor: null, status: { ...task.status!, isStable: false } })
+    })
+    c.start()
+    await after(9)
+    t.false(c.running(id).some(isStable))
+    t.like(await after(30), { stable: 2 })
+    t.deepEqual(images(), [end, undefined])
+    await setFeatures(['task-health', 'stable-releases'])
+    await after(1)
+    t.deepEqual(images(), [end, end])
+  })
+
+test("a deployer's failed update does not bring back a mount that an administrator has removed", async (t) => {
+  const annotations = { name: 'shop_web', labels: { 'com.docker.stack.namespace': 'shop' } }
+  const { c, id, after } = await setup(t, { spec: { annotations } }, FAILURE_ROLLBACK)
+  await c.updateService(id, (s) =>
+    withContainer(s, { mounts: [Mount.create({ type: MountType.BIND, source: '/etc', target: '/host' })] }),
+  )
+  t.like(await after(30), { reason: 'stable' })
+  await c.updateService(id, (s) => withContainer(s, { mounts: [] }))
+  const { meta, spec } = c.service(id)
+  await new ServiceControl(c.store, c.clock, []).update(
+    UpdateRequest.create({
+      id,
+      version: meta!.version,
+      spec: AnySpec.create({ service: withContainer(spec!, { image: 'bad' }) }),
+    }),
+    Caller.create({ user: 'ci', role: UserRole.DEPLOYER, stacks: ['shop'] }),
+  )
+  await after(60)
+  t.is(c.updateState(id), UpdateState.ROLLBACK_COMPLETED)
+  t.deepEqual(c.service(id).spec, spec)
+})

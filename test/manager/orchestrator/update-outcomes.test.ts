@@ -1,0 +1,7 @@
+import test from 'ava'
+import { updateEpisode } from '../support/update-episode.js'
+
+for (const first of [0, 100, 200])
+  test.serial(`under faults, good releases complete and bad ones do not: seeds from ${first}`, async (t) => {
+    for (let seed = first; seed < first + 100; seed++) t.is(await updateEpisode(seed), null)
+  })
