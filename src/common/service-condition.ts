@@ -47,6 +47,9 @@ export interface ServiceCondition {
 /** A condition as the API serves it. */
 export type ConditionJson = { readonly [K in keyof ServiceCondition as Capitalize<K>]: ServiceCondition[K] }
 
+export const conditionJson = (condition: Readonly<Record<keyof ServiceCondition, unknown>>): ConditionJson =>
+  Object.fromEntries(Object.entries(condition).map(([k, v]) => [k[0]!.toUpperCase() + k.slice(1), v])) as ConditionJson
+
 export const stateOfReason = (reason: ConditionReason): ConditionState =>
   (Object.keys(CONDITION_REASONS) as ConditionState[]).find((state) =>
     CONDITION_REASONS[state].some((r) => r === reason),

@@ -1,6 +1,7 @@
 import { access } from './access/index.js'
 import { audit } from './audit/index.js'
 import { backups } from './backups/index.js'
+import { stackWriter } from './control/index.js'
 import type { Admission, ApiModules, Feature, FeatureApi, Loop, LoopModules } from './feature/index.js'
 import { gateway } from './gateway/index.js'
 import { labels } from './labels/index.js'
@@ -23,7 +24,7 @@ const BY_NAME = {
   rebalance,
   maintenance,
   usage,
-  stacks,
+  stacks: stacks(({ store, clock }) => stackWriter(store, clock, ADMISSIONS)),
   stackPolicy,
   audit,
   registries,

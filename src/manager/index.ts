@@ -20,7 +20,15 @@ export { formatUnlockKey, openNodeKey, parseUnlockKey, sealNodeKey } from './key
 export type { MaintenanceApi } from './maintenance/index.js'
 export { createManager } from './manager.js'
 export type { TaskContainer } from './node-proxy/task-containers.js'
-export { autoscalePolicy, desiredReplicas, lookUp, NO_LEADER, stackOf, volumeJobId } from './objects/index.js'
+export {
+  autoscalePolicy,
+  desiredReplicas,
+  lookUp,
+  NO_LEADER,
+  rollbackRevision,
+  stackOf,
+  volumeJobId,
+} from './objects/index.js'
 export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'
 export { diskProblems, missingAddressProblem } from './problems/index.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'

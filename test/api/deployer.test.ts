@@ -79,6 +79,32 @@ for (const docker of DOCKERS)
     await client('stack', 'rm', 'blog')
   })
 
+test.serial('a deploy is validated whole, outlives its command, and is superseded by the next', async (t) => {
+  t.timeout(240_000)
+  const file = (more: string): string => `services:\n  a: {image: registry.invalid/a:1, ${more}}\n`
+  const deploy = (text: string, ...flags: string[]) =>
+    team.shoal('admin', ['stack', 'deploy', '--resolve-image', 'never', ...flags, '-c', '-', 'own'], text)
+  const before = await names()
+  const invalid = await deploy(`${file('ports: ["81:80"]')}  b: {image: registry.invalid/b:1, ports: ["81:80"]}\n`)
+  t.regex(invalid.stderr, /service own_b: port '81' is already in use .*\nNo service was removed or changed/)
+  t.deepEqual(await names(), before)
+
+  // The worker starts no task.
+  const first = deploy(file('hostname: one'), '--rollback-on-failure')
+  await until('the service is created', async () => (await names()).includes('own_a'))
+  succeeds(t, await deploy(file('hostname: two'), '--detach'))
+  t.regex((await first).stderr, /the deploy was superseded by a newer deploy \(user admin\), and is not rolled back/)
+  const wait = (...flags: string[]) => team.shoal('admin', ['stack', 'wait', ...flags, 'own'])
+  t.regex((await wait('--wait-timeout', '0')).stderr, /timeout: stack own is still being deployed/)
+  succeeds(t, await team.shoal('admin', ['stack', 'rm', '--detach', 'own']))
+  const deployments = await team.must<Json[]>('admin', 'GET', '/shoal/stacks/own/deployments')
+  t.deepEqual(
+    deployments.map((d) => d.State),
+    ['superseded', 'cancelled'],
+  )
+  t.regex((await wait()).stderr, /Nothing found in stack: own/)
+})
+
 test.serial('a rollback of a stack, and a missing external object, are checked first too', async (t) => {
   t.timeout(240_000)
   const file = (more: string): string => `services:\n  a:\n    image: registry.invalid/a:1\n${more}`

@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { join, resolve } from 'node:path'
 import type { FastifyInstance } from 'fastify'
-import { Caller, UserRole } from '#proto'
+import { Caller, UserRequest, UserRole } from '#proto'
 import { type Api, type ApiModules, createApi } from '../../src/api/index.js'
 import { notFound, nullLogger, STACK_LABEL, systemClock, systemRng } from '../../src/common/index.js'
 import { type LabManager, ManagerLab } from '../manager/lab.js'
@@ -102,6 +102,11 @@ export class Team {
   }
 
   async #listen(): Promise<void> {
+    // The leader looks up the user of a deployment.
+    const { access } = this.at.manager.features
+    await access.enable({ names: [], port: 0, isSshOnly: true })
+    for (const [name, caller] of Object.entries(CALLERS))
+      if (caller) await access.create(UserRequest.create({ name, role: caller.role, stacks: caller.stacks }))
     const callers = new WeakMap<object, Caller | null>()
     const addHooks = (message: unknown): void => {
       const app = (message as { fastify: FastifyInstance }).fastify

@@ -100,8 +100,10 @@ export async function killAt(
   await cut.told(lines)
   if (moment.laterMs) await clock.sleep(moment.laterMs)
   await l.killDaemon(host)
-  const { stderr } = await cut.end
+  // A deploy waits for the daemon, which continues it.
+  if (verb !== 'deploy') await cut.end
   await l.startDaemon(host)
+  const { stderr } = await cut.end
   if (verb === 'deploy')
     await until('the manager leads again', 60, async () => (await docker(host, ['node', 'ls'])).status === 0)
   const found = await things(host, verb)

@@ -74,6 +74,8 @@ const FOR_VIEWERS: Rules = {
   'GET /shoal/stacks/:name/logs': { target: stackInPath },
   'GET /shoal/stacks/:name/revisions': { target: stackInPath, filter: filters.byRole },
   'GET /shoal/stacks/:name/volumes': { target: stackInPath, filter: filters.byRole },
+  'GET /shoal/stacks/:name/deployments': { target: stackInPath },
+  'GET /shoal/stacks/:name/deployments/:id': { target: stackInPath },
   'GET /shoal/stacks/:name/grants': { target: stackInPath },
   'GET /shoal/status': { filter: filters.status },
   'GET /shoal/changes': { filter: filters.changes },
@@ -105,6 +107,8 @@ const FOR_DEPLOYERS: Rules = {
   'POST /shoal/configs/:id/rollback': { target: objectInPath('config'), filter: filters.payloadUsers },
   'POST /shoal/stacks/:name/revisions/begin': { target: stackInPath },
   'POST /shoal/stacks/:name/revisions/end': { target: stackInPath },
+  'POST /shoal/stacks/:name/deployments': { target: stackInPath },
+  'POST /shoal/stacks/:name/deployments/cancel': { target: stackInPath },
   'POST /shoal/stacks/:name/check': { target: stackInPath },
   'POST /containers/:id/exec': { target: containerInPath },
   // container-entry.ts admits only the user who has created the exec.

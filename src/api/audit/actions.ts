@@ -58,6 +58,8 @@ const NAMES: ReadonlyMap<string, string> = new Map([
   ['POST /shoal/registries', 'registry login'],
   ['DELETE /shoal/registries', 'registry logout'],
   ['POST /shoal/stacks/:name/grants', 'stack allow'],
+  ['POST /shoal/stacks/:name/deployments', 'stack deploy'],
+  ['POST /shoal/stacks/:name/deployments/cancel', 'stack deploy cancel'],
 ])
 
 const hasDryRunField = (request: FastifyRequest): boolean => bodyField(request.body, 'DryRun') === true
@@ -105,6 +107,7 @@ export function actionOf(request: FastifyRequest): Action {
 function nameOf({ query, body }: FastifyRequest, key: string): string {
   if (key === 'POST /secrets/:id/update' && (query as { version?: unknown }).version === '0') return SECRET_COMPARE
   if (key === 'POST /shoal/swarm/upgrade' && bodyField(body, 'Rollback') === true) return 'swarm upgrade rollback'
+  if (key === 'POST /shoal/stacks/:name/deployments' && bodyField(body, 'RollbackTo')) return 'stack rollback'
   return NAMES.get(key) ?? nameFromRoute(key)
 }
 

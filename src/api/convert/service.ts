@@ -12,6 +12,7 @@ import {
   UpdateState,
 } from '#proto'
 import { invalid } from '../../common/index.js'
+import { conditionJson } from '../../common/service-condition.js'
 import { enumNames } from './enum-names.js'
 import { annotationsFrom, annotationsJson, metaJson, timeJson } from './proto.js'
 import { autoscaleJson } from './service-autoscale.js'
@@ -155,7 +156,7 @@ const endpointSpecJson = (e: EndpointSpec): NonNullable<ServiceSpecJson['Endpoin
 export function healthJson(s: Service, condition: Condition | null | undefined): object {
   if (!condition) return {}
   return {
-    Condition: Object.fromEntries(Object.entries(condition).map(([k, v]) => [k[0]!.toUpperCase() + k.slice(1), v])),
+    Condition: conditionJson(condition),
     ...(s.stableSpec && { StableSpec: serviceSpecJson(s.stableSpec) }),
   }
 }

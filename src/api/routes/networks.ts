@@ -266,7 +266,7 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
 }
 
 /** Refuses wrong addresses, MTUs and options. Conflicts with other networks are found when the network is made. */
-function checkConfig(b: CreateBody, driver: string): void {
+export function checkConfig(b: CreateBody, driver: string): void {
   if (b.Scope && !['local', 'swarm', 'global'].includes(b.Scope))
     throw invalid('networkConfig', `invalid Scope "${b.Scope}": use local or swarm`)
   const incomplete = b.IPAM?.Config?.find((c) => !c.Subnet && isSet(c))

@@ -1,5 +1,5 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { AnySpec, CreateRequest, ObjectKind, type Service } from '#proto'
+import { AnySpec, CreateRequest, ObjectKind, type Service, type ServiceSpec } from '#proto'
 import { forbidden, invalid, isKind } from '../../common/index.js'
 import { generateName } from '../../engine/index.js'
 import { checkPlannedTasks } from '../../manager/index.js'
@@ -51,51 +51,22 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
     return withDefaults ? { ...json, Spec: withServiceDefaults(json.Spec) } : json
   })
 
-  /** Replaces local network ids by names. Managers know only the predefined networks, by name. */
-  const withNetworks = async (spec: ServiceSpecJson): Promise<ServiceSpecJson> => {
-    for (const n of [...(spec.Networks ?? []), ...(spec.TaskTemplate?.Networks ?? [])]) {
-      const local = m.engine.networks
-        .networks()
-        .find((x) => x.scope === 'local' && (x.id === n.Target || x.name === n.Target))
-      if (!local) continue
-      if (PREDEFINED.has(local.name)) n.Target = local.name
-      else if (local.id === n.Target || !(await isInSwarm(local.name)))
-        throw forbidden(
-          'notForServices',
-          `The network ${local.name} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
-        )
-    }
-    return spec
-  }
-  const isInSwarm = (network: string): Promise<boolean> =>
-    control()
-      .get({ kind: ObjectKind.KIND_NETWORK, reference: network })
-      .then(
-        () => true,
-        (e: unknown) => {
-          if (isKind(e, 'notFound')) return false
-          throw e
-        },
-      )
-
   app.post('/services/create', async (request, reply) => {
-    const body = await withNetworks(object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
+    const body = await withNetworks(m, object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
     const spec = serviceSpecFrom({ ...body, Name: body.Name || generateName(m.rng, () => false) }, auth(request))
     const made = await control().create(
       { spec: AnySpec.create({ service: withLabelSettings(spec, null) }) },
       request.caller,
     )
     reply.code(201)
-    // No registry is asked: an image that this node does not have gives no warning.
-    const image = await m.engine.images.get(spec.task?.container?.image ?? '').catch(() => null)
-    const unnamed = imageVolumeWarnings(spec, Object.keys(image?.config.config?.Volumes ?? {}))
+    const unnamed = await unnamedVolumeWarnings(m, spec)
     return { ID: idOf(made.object), Warnings: warnings([...made.warnings, ...unnamed], body) }
   })
 
   /** For `migrate swarm`. A route of its own, since a daemon that ignored these parameters would start the service. */
   app.post('/shoal/services/create', async (request, reply) => {
     const q = request.query as Query
-    const body = await withNetworks(object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
+    const body = await withNetworks(m, object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
     const made = await control().create(
       CreateRequest.create({
         spec: AnySpec.create({ service: withLabelSettings(serviceSpecFrom(body, auth(request)), null) }),
@@ -138,7 +109,7 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
     const rollback = text(q, 'rollback') || 'none' // which docker 29 always says
     if (rollback !== 'none' && rollback !== 'previous' && rollback !== 'stable')
       throw invalid('badParameter', `rollback: "${rollback}" is not one of none, previous, stable`)
-    const body = await withNetworks(object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
+    const body = await withNetworks(m, object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
     const { id, spec: old, stableSpec } = await service(request.params.id)
     // Checked here, since an older leader would take the request for a plain rollback.
     if (rollback === 'stable' && !stableSpec)
@@ -173,8 +144,43 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
   })
 }
 
+/** Replaces local network ids by names. Managers know only the predefined networks, by name. */
+export async function withNetworks(m: ApiModules, spec: ServiceSpecJson): Promise<ServiceSpecJson> {
+  for (const n of [...(spec.Networks ?? []), ...(spec.TaskTemplate?.Networks ?? [])]) {
+    const local = m.engine.networks
+      .networks()
+      .find((x) => x.scope === 'local' && (x.id === n.Target || x.name === n.Target))
+    if (!local) continue
+    if (PREDEFINED.has(local.name)) n.Target = local.name
+    else if (local.id === n.Target || !(await isInSwarm(m, local.name)))
+      throw forbidden(
+        'notForServices',
+        `The network ${local.name} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
+      )
+  }
+  return spec
+}
+
+const isInSwarm = (m: ApiModules, network: string): Promise<boolean> =>
+  m.cluster
+    .control()
+    .get({ kind: ObjectKind.KIND_NETWORK, reference: network })
+    .then(
+      () => true,
+      (e: unknown) => {
+        if (isKind(e, 'notFound')) return false
+        throw e
+      },
+    )
+
+export async function unnamedVolumeWarnings(m: ApiModules, spec: ServiceSpec): Promise<readonly string[]> {
+  // No registry is asked: an image that this node does not have gives no warning.
+  const image = await m.engine.images.get(spec.task?.container?.image ?? '').catch(() => null)
+  return imageVolumeWarnings(spec, Object.keys(image?.config.config?.Volumes ?? {}))
+}
+
 /** The managers' warnings, and one for each field that this engine does not know. */
-function warnings(given: readonly string[], body: ServiceSpecJson): readonly string[] | null {
+export function warnings(given: readonly string[], body: ServiceSpecJson): readonly string[] | null {
   const ignored = unknownFields(body, SERVICE_BODY).map(ignoredText)
   const { Privileges, Isolation } = body.TaskTemplate?.ContainerSpec ?? {}
   const forWindows = [

@@ -1,18 +1,24 @@
 import type { FastifyInstance } from 'fastify'
 import { ObjectKind, StackCheckpoint } from '#proto'
 import { notFound, STACK_LABEL } from '../../common/index.js'
+import { rollbackRevision } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { timeJson } from '../convert/proto.js'
 import { serviceSpecJson } from '../convert/service.js'
 import { type Query, text } from '../query.js'
+import { registerDeployments } from './deployments.js'
 import { sendLogs } from './tasks.js'
 
 type P = { Params: { name: string } }
 
+/** In the order of `RevisionOutcome`. */
+const OUTCOMES = ['unknown', 'pending', 'succeeded', 'failed']
 const CHECKPOINTS = { begin: StackCheckpoint.CHECKPOINT_BEGIN, end: StackCheckpoint.CHECKPOINT_END } as const
 
-/** The logs and the history of a stack (docs/api.md). */
+/** The logs, history and deployments of a stack (docs/api.md). */
 export function registerStacks(app: FastifyInstance, m: ApiModules): void {
+  registerDeployments(app, m)
+
   app.get<P>('/shoal/stacks/:name/logs', async (request, reply) => {
     const stack = request.params.name
     const filters = [{ key: 'label', values: [`${STACK_LABEL}=${stack}`] }]
@@ -21,15 +27,18 @@ export function registerStacks(app: FastifyInstance, m: ApiModules): void {
     return sendLogs(m, request, reply, { serviceIds: objects.map((o) => o.service!.id), taskIds: [], stack }, false)
   })
 
-  app.get<P>('/shoal/stacks/:name/revisions', async (request) =>
-    (await m.cluster.features().stacks.revisions(request.params.name)).map((r) => ({
+  app.get<P>('/shoal/stacks/:name/revisions', async (request) => {
+    const revisions = await m.cluster.features().stacks.revisions(request.params.name)
+    return revisions.map((r) => ({
       Revision: r.number,
       CreatedAt: timeJson(r.meta?.createdAt ?? null),
       Description: r.description,
       Authors: r.authors,
+      Outcome: OUTCOMES[r.outcome] === 'pending' && r !== revisions.at(-1) ? 'superseded' : OUTCOMES[r.outcome],
+      RollbackTarget: r === rollbackRevision(revisions),
       Services: r.services.map(serviceSpecJson),
-    })),
-  )
+    }))
+  })
 
   for (const [verb, checkpoint] of Object.entries(CHECKPOINTS))
     app.post<P>(`/shoal/stacks/:name/revisions/${verb}`, async (request, reply) => {

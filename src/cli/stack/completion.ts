@@ -15,6 +15,7 @@ export const STACK_ARGUMENTS: Readonly<Record<string, readonly (CompletionSource
   'stack revoke': [STACKS],
   'stack rollback': [STACKS],
   'stack status': [STACKS],
+  'stack wait': [STACKS],
   'stack ps': [STACKS],
   'stack rm': [STACKS, '...'],
   'stack services': [STACKS],

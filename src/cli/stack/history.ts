@@ -10,6 +10,7 @@ const COLUMNS = {
   Created: 'CREATED',
   Author: 'AUTHOR',
   Description: 'DESCRIPTION',
+  Outcome: 'OUTCOME',
   Changes: 'CHANGES',
 }
 /** The length of the column CHANGES without `--no-trunc`, in characters. */
@@ -22,6 +23,9 @@ export interface Revision {
   readonly Description: string
   /** The users who made its changes. Older daemons do not send it. */
   readonly Authors?: readonly string[]
+  /** Neither do they send these two. */
+  readonly Outcome?: string
+  readonly RollbackTarget?: boolean
   readonly Services: readonly ServiceSpec[]
 }
 
@@ -47,26 +51,6 @@ export async function fetchRevisions(api: Api, stack: string): Promise<Revision[
   return revisions
 }
 
-/** Makes all changes of `change` one revision, also if it fails. */
-export async function asOneRevision(
-  api: Api,
-  stack: string,
-  description: string,
-  change: () => Promise<void>,
-): Promise<void> {
-  // A deploy also works without a history, as with older managers or dockerd.
-  const mark = (verb: string, query = {}): Promise<unknown> =>
-    api.post(`${stackPath(stack)}/revisions/${verb}`, { query }).catch(() => {})
-  await mark('begin')
-  try {
-    await change()
-  } catch (e) {
-    await mark('end', { description: `${description} (failed)` })
-    throw e
-  }
-  await mark('end', { description })
-}
-
 /** Prints the revisions of a stack, each with what it has changed. */
 export async function printHistory(cli: Cli, stack: string, f: ListFlags): Promise<void> {
   const revisions = await fetchRevisions(await cli.api(), stack)
@@ -78,13 +62,20 @@ export async function printHistory(cli: Cli, stack: string, f: ListFlags): Promi
       Created: `${humanDuration(Math.max(0, Date.now() - Date.parse(r.CreatedAt)))} ago`,
       CreatedAt: r.CreatedAt,
       Author: printable(r.Authors?.join(',') ?? '') || (f.format ? '' : '-'),
-      Description: r.Description || 'update',
+      Description: f.format ? r.Description || 'update' : descriptionText(r),
+      Outcome: r.Outcome ?? 'unknown',
       Changes: isShortened ? printable(shortDigests(changes), CHANGES_LENGTH_MAX) : printable(changes),
     }
   })
   const hasAuthors = revisions.some((r) => r.Authors?.length)
-  const shown = Object.keys(COLUMNS).filter((column) => hasAuthors || column !== 'Author')
+  const shown = Object.keys(COLUMNS).filter((column) => column !== 'Outcome' && (hasAuthors || column !== 'Author'))
   printList(cli, rows, { columns: COLUMNS, shown, id: 'Revision' }, f)
+}
+
+/** The table has no column for the outcome. */
+function descriptionText({ Description, Outcome }: Revision): string {
+  if (Outcome === 'succeeded') return Description.replace('(failed)', '(converged later)') || 'update'
+  return Description || (Outcome === 'failed' ? 'update (failed)' : 'update')
 }
 
 const shortDigests = (text: string): string => text.replace(/@sha256:([0-9a-f]{7})[0-9a-f]{57}/g, '@$1')

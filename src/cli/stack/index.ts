@@ -25,6 +25,7 @@ import { requireVisible } from './permissions.js'
 import { type FileFlags, stackProject, withSeccompProfiles } from './project.js'
 import { removeStacks, stackRows } from './remove.js'
 import { type RollbackFlags, restoreRevision } from './restore-revision.js'
+import { waitForStack } from './wait.js'
 
 const fileFlags = (c: Command): Command =>
   c
@@ -144,6 +145,22 @@ function registerOperations(parent: Command, cli: Cli): void {
     .option('-t, --timestamps', 'show timestamps')
     .action((stack: string, f: LogFlags) => printStackLogs(cli, named(stack), f))
   parent
+    .command('wait')
+    .description('Wait until the last deploy of a stack has ended; exits with status 1 if it has failed')
+    .argument('<stack>')
+    .option('--progress <type>', 'set type of progress output (auto, tty, plain, quiet)', 'auto')
+    .option('-q, --quiet', 'suppress progress output')
+    .option('--wait-timeout <seconds>', 'maximum time to wait; the deploy continues', whole)
+    .action(async (stack: string, f: { progress: string; quiet?: boolean; waitTimeout?: number }) => {
+      const context = new Context(cli, () => ({ ansi: 'auto', progress: f.progress }))
+      const progress = new Progress(cli, style(context, f.quiet))
+      try {
+        await waitForStack(await context.api(), { stack: named(stack), timeoutSeconds: f.waitTimeout }, progress)
+      } finally {
+        progress.close()
+      }
+    })
+  parent
     .command('history')
     .description('List the revisions of a stack')
     .argument('<stack>')
@@ -153,7 +170,7 @@ function registerOperations(parent: Command, cli: Cli): void {
     .action((stack: string, f: ListFlags) => printHistory(cli, named(stack), f))
   parent
     .command('rollback')
-    .description('Roll back all services of a stack to its previous revision, or to the given one')
+    .description('Roll back all services of a stack to the last revision that worked, or to the given one')
     .argument('<stack>')
     .argument('[revision]')
     .option('-d, --detach', 'exit immediately instead of waiting for the services to converge')

@@ -5,7 +5,7 @@ import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { timestamp } from '../container/session.js'
 import { stackNotFound, stackPath } from './history.js'
-import { stackFilter } from './watch.js'
+import { stackFilter } from './queries.js'
 
 /** How many tasks' prefixes are cached while logs are followed. */
 const PREFIXES_MAX = 10_000

@@ -2,11 +2,12 @@ import { STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { pollerFor } from '../polling.js'
+import { cancelDeployment } from './deployment.js'
 import { requireVisible } from './permissions.js'
+import { stackFilter } from './queries.js'
 import { waitForRemovedTasks } from './removed-tasks.js'
 import { remove } from './retry.js'
 import type { Stored } from './secrets-configs.js'
-import { stackFilter } from './watch.js'
 
 interface Labelled {
   readonly Id: string
@@ -28,6 +29,7 @@ export async function removeStacks(cli: Cli, stacks: readonly string[], isDetach
   const api = await cli.api()
   const failures: string[] = []
   for (const stack of stacks) {
+    await cancelDeployment(api, stack)
     const query = { filters: stackFilter(stack) }
     const [services, secrets, configs, networks] = await listResources(api, query)
     if (services.length + secrets.length + configs.length + networks.length === 0) {

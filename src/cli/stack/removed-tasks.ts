@@ -1,8 +1,12 @@
 import { hasEnded, type Task } from '../../compose/stack/index.js'
-import { downText, hostnameOf, isDown, NOTICE_DELAY_MS, type NodeJson, nameList, type Poller } from '../polling.js'
-import { stackFilter } from './watch.js'
+import type { Api } from '../api.js'
+import type { Progress } from '../compose/progress.js'
+import { downText, hostnameOf, isDown, NOTICE_DELAY_MS, type NodeJson, nameList, Poller } from '../polling.js'
+import { stackFilter } from './queries.js'
 
 const POLL_MS = 250
+/** The longest wait for the tasks of removed services, in ms. */
+const SHUTDOWN_TIMEOUT_MS = 60_000
 
 /** Which tasks to wait for, and for how long. */
 export interface RemovedTasksOptions {
@@ -47,3 +51,19 @@ export async function waitForRemovedTasks(
 }
 
 const counted = (tasks: readonly Task[]): string => `${tasks.length} ${tasks.length === 1 ? 'task' : 'tasks'}`
+
+/** Directly after `stack rm` its tasks still run, and a new task would open the same volume as the old one. */
+export async function waitForPredecessors(api: Api, stack: string, progress: Progress): Promise<void> {
+  const row = 'Tasks of removed services'
+  let isShown = false
+  const poller = new Poller(api, (line) => {
+    isShown = true
+    progress.report(row, line)
+  })
+  const warning = await waitForRemovedTasks(poller, stack, {
+    isAwaited: (t) => t.Status.State === 'starting' || t.Status.State === 'running',
+    timeoutMs: SHUTDOWN_TIMEOUT_MS,
+  })
+  if (isShown) progress.report(row, warning ? 'Skipped' : 'Stopped')
+  if (warning) progress.warn(`deploying although ${warning}`)
+}

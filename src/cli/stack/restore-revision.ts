@@ -1,16 +1,25 @@
 import { printable } from '../../common/printable.js'
-import { planRollback, type RollbackPlan, type Service, serviceText } from '../../compose/stack/index.js'
+import {
+  isJob,
+  planRollback,
+  type RollbackPlan,
+  type Service,
+  type ServiceStep,
+  serviceText,
+} from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
-import { deployServices, removeService } from './deploy.js'
-import { asOneRevision, fetchRevisions, type Revision, stackPath } from './history.js'
+import { cancelDeployment, listDeployments, requestedServices, startDeployment } from './deployment.js'
+import { rollBackFromClient } from './fallback/deploy.js'
+import { fetchRevisions, type Revision, stackPath } from './history.js'
 import { authHeader } from './images.js'
 import { changedSpecs, checkPermissions } from './permissions.js'
 import { checkReplacements } from './preflight.js'
-import { StackWatcher, stackFilter, tasksOf } from './watch.js'
+import { stackFilter } from './queries.js'
+import { followDeployment } from './wait.js'
 
 /** The networks that every host has. Services refer to them by name. */
 const PREDEFINED_NETWORKS = ['host', 'bridge', 'none']
@@ -23,7 +32,7 @@ export interface RollbackFlags {
   readonly withRegistryAuth?: boolean
 }
 
-/** Returns a stack's services to a revision, by default the one before the last. That makes a new revision. */
+/** Returns a stack's services to a revision, by default the last that worked. That makes a new revision. */
 export async function restoreRevision(
   context: Context,
   { stack, number }: { readonly stack: string; readonly number: string | undefined },
@@ -31,34 +40,47 @@ export async function restoreRevision(
   progress: Progress,
 ): Promise<void> {
   const api = await context.api()
-  const revision = chooseRevision(stack, await fetchRevisions(api, stack), number)
-  const [services, tasks] = await Promise.all([
-    api.get<Service[]>('/services', { filters: stackFilter(stack) }),
-    tasksOf(api, stack),
-  ])
+  const revisions = await fetchRevisions(api, stack)
+  const revision = chooseRevision(stack, revisions, number)
+  if (number === undefined && revision !== revisions.at(-2))
+    context.warn(`returning to revision ${revision.Revision}, the last that worked: see shoal stack history ${stack}`)
+  const isRunByLeader = (await listDeployments(api, stack)) !== null
+  const services = await api.get<Service[]>('/services', { filters: stackFilter(stack) })
   const plan = planRollback(services, revision.Services)
   await checkPermissions(api, stack, { Services: changedSpecs(plan.services) })
   await checkReferences(api, plan, revision)
-  await checkReplacements(api, stack, plan.services, plan.orphans)
+  if (f.dryRun || !isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
   await checkImages(api, stack, plan, f)
   if (f.dryRun) return context.cli.out(planText(plan))
 
   for (const name of plan.skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
-  if (plan.services.length + plan.orphans.length === 0)
+  if (plan.services.length + plan.orphans.length === 0) {
+    await cancelDeployment(api, stack)
     return context.warn(`nothing to roll back: the services of ${stack} are those of revision ${revision.Revision}`)
-  const poller = new Poller(api, context.warn)
-  const watch = new StackWatcher(poller, stack, (f.waitTimeout ?? Number.POSITIVE_INFINITY) * 1000, { services, tasks })
-  await asOneRevision(api, stack, `rollback to ${revision.Revision}`, async () => {
-    // These go first, since they may have ports that the revision gives to other services.
-    await Promise.all(plan.orphans.map((s) => removeService(api, s, progress, [])))
-    // A revision has no `depends_on`, so all services are updated at once.
-    const p = { services: {} }
-    await deployServices({ api, p, watch, progress, undos: [], flags: f, warn: context.warn }, plan.services)
-  })
+  }
+  if (!isRunByLeader)
+    return rollBackFromClient({ api, progress, flags: f, warn: context.warn }, { stack, plan, revision, services })
+  // A deployment that is still in progress may update these before it is superseded.
+  const changed = new Set([...plan.services.map((s) => s.old), ...plan.orphans])
+  const kept = services
+    .filter((s) => !changed.has(s) && !isJob(s.Spec.Mode))
+    .map((old): ServiceStep => ({ service: old.Spec.Name, do: 'keep', spec: old.Spec, old, changes: [] }))
+  const request = {
+    Services: requestedServices([...plan.services, ...kept], { services: {} }, f.withRegistryAuth),
+    Prune: true,
+    Retain: revision.Services.map((spec) => spec.Name),
+    RollbackTo: revision.Revision,
+    TimeoutSeconds: f.waitTimeout,
+  }
+  const id = await startDeployment(api, stack, request, context.warn)
+  await followDeployment(new Poller(api, context.warn), { stack, id, detach: f.detach }, progress)
 }
 
 function chooseRevision(stack: string, revisions: readonly Revision[], number: string | undefined): Revision {
-  const found = number === undefined ? revisions.at(-2) : revisions.find((r) => String(r.Revision) === number)
+  const found =
+    number === undefined
+      ? (revisions.find((r) => r.RollbackTarget) ?? revisions.at(-2))
+      : revisions.find((r) => String(r.Revision) === number)
   if (found) return found
   if (number === undefined) throw new Exit(1, `stack ${stack} has no earlier revision`)
   const known = revisions.map((r) => r.Revision).join(', ')

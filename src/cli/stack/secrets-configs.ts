@@ -209,3 +209,6 @@ export const finder =
     if (!step) throw new Exit(1, `undefined ${kind} ${JSON.stringify(key)}`)
     return { id: step.id ?? '', name: step.name, hasVersions: step.hasVersions ?? false }
   }
+
+/** Its name in the progress output. */
+export const fileLabel = (s: FileStep): string => `${s.kind === 'secret' ? 'Secret' : 'Config'} ${s.name}`

@@ -3,6 +3,7 @@ export { replacing } from './host-options.js'
 export {
   type Existing,
   inactiveProfileWarnings,
+  type Pin,
   planStack,
   type ServiceStep,
   type StackPlan,

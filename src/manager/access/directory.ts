@@ -1,4 +1,4 @@
-import type { AccessState, User } from '#proto'
+import { type AccessState, Caller, type User } from '#proto'
 import { type ShoalError, timeText, unauthorized, unavailable } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
 import type { ReadView } from '../store/index.js'
@@ -72,6 +72,13 @@ export class UserDirectory {
         this.#isConfirming = false
       })
   }
+}
+
+/** A user with their present rights, for what the leader does on their behalf. @throws unauthorized */
+export function callerNamed(view: ReadView, name: string, nowMs: number): Caller {
+  const user = admit(view.cluster()?.access ?? null, { kind: 'name', name }, nowMs)
+  if (user instanceof Error) throw user
+  return Caller.create({ user: name, role: user.role, stacks: user.stacks })
 }
 
 const noQuorum = (cause?: unknown): ShoalError =>

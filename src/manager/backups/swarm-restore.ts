@@ -7,6 +7,7 @@ import { newNode, newSigningRequest, readIdentity, signer, signLeaf } from '../c
 import type { NodeIdentity } from '../contract.js'
 import { withMaintenanceCancelled } from '../maintenance/index.js'
 import { timestamp } from '../objects/index.js'
+import { withDeploymentsCancelled } from '../stacks/index.js'
 import { withoutStaleRun } from './jobs.js'
 import type { Backup } from './swarm-backup-file.js'
 import { withoutPendingVerification } from './verifications.js'
@@ -47,7 +48,7 @@ export async function restoreManager(
   const { clock, rng, logger } = modules
   const { manifest } = backup
   const index = manifest.index + INDEX_GAP
-  const state = withMaintenanceCancelled(StoreSnapshot.decode(backup.state))
+  const state = withMaintenanceCancelled(withDeploymentsCancelled(StoreSnapshot.decode(backup.state)))
   const cluster = state.clusters[0]
   if (!cluster)
     throw invalid('backupEmpty', 'the backup holds no cluster: it was made before its first manager was ready')

@@ -30,6 +30,7 @@ import type { Admission } from '../feature/index.js'
 import { networkUsage, type SubnetUsage } from '../ipam/usage.js'
 import { clusterMs, isHidden, lookUp, objectNotFound, serviceStatuses } from '../objects/index.js'
 import { requireAdmin } from '../stack-policy/index.js'
+import { supersedeDeployment } from '../stacks/index.js'
 import type { Kind, Store } from '../store/index.js'
 import { AttachmentControl } from './attachments.js'
 import { ClusterControl } from './clusters.js'
@@ -69,7 +70,10 @@ export class LeaderControl implements ControlApi {
     const { store, clock, raft, admissions } = modules
     this.#services = new ServiceControl(store, clock, admissions)
     this.#networks = new NetworkControl(store)
-    const replaced: ServiceUpdater = (tx, service, spec) => this.#services.replaced(tx, service, spec)
+    const replaced: ServiceUpdater = (tx, service, spec) => {
+      supersedeDeployment(tx, { from: service.spec, to: spec }, null)
+      return this.#services.replaced(tx, service, spec)
+    }
     this.#secrets = new PayloadControl(store, 'secret', replaced, clock, admissions)
     this.#configs = new PayloadControl(store, 'config', replaced, clock, admissions)
     this.#nodes = new NodeControl(store, clock, raft, admissions)

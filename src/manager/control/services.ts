@@ -47,7 +47,7 @@ import {
 import { beginRun, isDirty, missingDependencies, newIteration } from '../orchestrator/index.js'
 import { registryOf } from '../registries/index.js'
 import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'
-import { withAuthor } from '../stacks/index.js'
+import { supersedeDeployment, withAuthor } from '../stacks/index.js'
 import type { ReadView, Store, Tables, Transaction } from '../store/index.js'
 import { sampleTask } from '../volumes/uses.js'
 import { checkAlternativeSyntax } from './alternative-syntax.js'
@@ -69,6 +69,7 @@ export class ServiceControl {
     private readonly store: Store,
     private readonly clock: Clock,
     private readonly admissions: readonly Admission[],
+    private readonly beforeChange: typeof supersedeDeployment = supersedeDeployment,
   ) {}
 
   async create(
@@ -110,6 +111,7 @@ export class ServiceControl {
       halt: options.stopped ? Halt.create({ all: true, untilUpdate: options.untilUpdate ?? false }) : null,
     })
     const admitted = this.#admit(tx, { old: null, next, isRollback: false, nowMs: this.clock.now() })
+    this.beforeChange(tx, { from: null, to: spec }, caller)
     if (!options.dryRun) tx.create('service', admitted.service)
     return [...warningsFor(given, null), ...admitted.warnings]
   }
@@ -142,6 +144,7 @@ export class ServiceControl {
       : this.#updated(tx, service, request, caller)
     checkServiceLimits(tx, next.spec!, service.spec)
     const admitted = this.#admit(tx, { old: service, next, isRollback: request.rollback, nowMs: this.clock.now() })
+    this.beforeChange(tx, { from: service.spec, to: admitted.service.spec }, caller)
     // Admissions may have changed the specification.
     const stored = hasStableSpec(admitted.service) ? withStableSpec(admitted.service) : admitted.service
     tx.updateAsRead('service', withAuthor(stored, service, caller), request.version)
@@ -246,6 +249,7 @@ export class ServiceControl {
     const service = tx.get('service', id)
     if (!service || service.pendingDelete) throw objectNotFound('service', id)
     authorizeObject(tx, caller, { kind: 'service', spec: service.spec })
+    this.beforeChange(tx, { from: service.spec, to: null }, caller)
     tx.update('service', { ...service, pendingDelete: true, author: caller?.user ?? '' })
   }
 }

@@ -3,6 +3,7 @@
 import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
+import { isDeploying } from './stack.js'
 
 interface StoredFeature {
   /** The name in `common/features.ts`. */
@@ -22,6 +23,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: 'halt-until-update',
     what: 'the state of imported services that have not run yet',
     isInUse: (view) => view.list('service').some((service) => service.halt?.untilUpdate),
+  },
+  {
+    feature: 'deployments',
+    what: 'a deployment in progress',
+    isInUse: (view) => view.list('deployment').some(isDeploying),
   },
   { feature: 'stack-policy', what: 'the grants of stacks', isInUse: (view) => view.list('stackAllowlist').length > 0 },
   {

@@ -1,9 +1,10 @@
 import { Stacks } from '#proto'
-import type { Feature } from '../feature/index.js'
+import type { ApiModules, Feature } from '../feature/index.js'
+import type { StackWriter } from './contract.js'
 import { StackHistory } from './history.js'
 
-/** The revisions of stacks. */
-export const stacks: Feature<StackHistory> = {
-  api: { service: Stacks, create: (modules) => new StackHistory(modules) },
-  startLoops: (_, history) => [history.startRecorder()],
-}
+/** The revisions and deployments of stacks. */
+export const stacks = (createWriter: (modules: ApiModules) => StackWriter): Feature<StackHistory> => ({
+  api: { service: Stacks, create: (modules) => new StackHistory({ ...modules, writer: createWriter(modules) }) },
+  startLoops: (_, history) => [history.startLoops()],
+})

@@ -1,45 +1,73 @@
 import type * as grpc from '@grpc/grpc-js'
-import { type Caller, Empty, StackCheckpoint, StackCheckpointRequest, type StackRevision, Stacks } from '#proto'
-import { invalid, unavailable } from '../../common/index.js'
+import {
+  type Caller,
+  type Deployment,
+  DeploymentState,
+  type DeployRequest,
+  Empty,
+  StackCheckpoint,
+  StackCheckpointRequest,
+  type StackRevision,
+  Stacks,
+} from '#proto'
+import { invalid, runInSlices, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { Loop } from '../feature/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
+import { requireManagers } from '../objects/index.js'
 import { requireStack } from '../stack-policy/index.js'
-import { type RecorderModules, RevisionRecorder } from './recorder.js'
+import type { ReadView } from '../store/index.js'
+import type { DeploymentModules } from './contract.js'
+import { interrupt } from './end.js'
+import { RevisionRecorder } from './recorder.js'
 import { revisionsOf } from './revisions.js'
+import { DeploymentRunner } from './runner.js'
+import { type DeploymentStatus, deploymentStatus } from './status.js'
 
 const DESCRIPTION_LENGTH_MAX = 100
 
-export interface HistoryModules extends LeaderCallModules, RecorderModules {
+export interface HistoryModules extends LeaderCallModules, DeploymentModules {
   /** Resolves when this replica has everything that was committed before. */
-  readonly readBarrier: () => Promise<void>
+  readonly readBarrier: (signal?: AbortSignal) => Promise<void>
 }
 
-/** The revisions of stacks, on any manager. */
+interface LeaderLoops {
+  readonly recorder: RevisionRecorder
+  readonly runner: DeploymentRunner
+}
+
+/** The revisions and deployments of stacks, on any manager. */
 export class StackHistory {
   readonly #calls: LeaderCalls<typeof Stacks>
-  #recorder: RevisionRecorder | null = null
+  #loops: LeaderLoops | null = null
 
   constructor(private readonly modules: HistoryModules) {
     this.#calls = new LeaderCalls(modules, Stacks, {
       Checkpoint: async (request) => {
         if (request.stack === '') throw invalid('noStack', 'a stack name is required')
-        if (!this.#recorder) throw unavailable('notLeader', 'this manager is not the leader')
         const description = printable(request.description, DESCRIPTION_LENGTH_MAX)
-        await this.#recorder.checkpoint({ ...request, description }, request.author)
+        await this.#leader().recorder.checkpoint({ ...request, description }, request.author)
+        return Empty.create()
+      },
+      Deploy: async (request) => ({ warnings: await this.#leader().runner.accept(request) }),
+      CancelDeployment: async ({ stack, caller }) => {
+        requireStack(caller, stack)
+        await modules.store.update((tx) =>
+          interrupt(tx, stack, DeploymentState.DEPLOYMENT_CANCELLED, 'another command', caller),
+        )
         return Empty.create()
       },
     })
   }
 
-  /** Only the leader records. */
-  startRecorder(): Loop {
-    const recorder = new RevisionRecorder(this.modules)
-    this.#recorder = recorder
+  startLoops(): Loop {
+    const loops = { recorder: new RevisionRecorder(this.modules), runner: new DeploymentRunner(this.modules) }
+    this.#loops = loops
     return {
       stop: () => {
-        recorder.stop()
-        this.#recorder = null
+        this.#loops = null
+        loops.recorder.stop()
+        return loops.runner.stop()
       },
     }
   }
@@ -47,15 +75,51 @@ export class StackHistory {
   /** The oldest first. The last one has the stack's services as they are, apart from scaling. */
   async revisions(stack: string): Promise<readonly StackRevision[]> {
     await this.checkpoint(StackCheckpointRequest.create({ stack, checkpoint: StackCheckpoint.CHECKPOINT_FLUSH }))
-    const { link, readBarrier, store } = this.modules
-    await link.call(readBarrier, () => readBarrier())
-    return revisionsOf(store.view(), stack)
+    return revisionsOf(await this.#view(), stack)
   }
 
   /** Marks the beginning or end of a deploy. */
   async checkpoint(request: Omit<StackCheckpointRequest, 'author'>, caller: Caller | null = null): Promise<void> {
     requireStack(caller, request.stack)
     await this.#calls.call('Checkpoint', { ...request, author: caller?.user ?? '' })
+  }
+
+  /** Starts a deployment, and returns warnings. */
+  async deploy(request: DeployRequest): Promise<readonly string[]> {
+    await this.#viewOfDeployments()
+    return (await this.#calls.call('Deploy', request)).warnings
+  }
+
+  async cancelDeployment(stack: string, caller: Caller | null): Promise<void> {
+    await this.#viewOfDeployments()
+    await this.#calls.call('CancelDeployment', { stack, caller })
+  }
+
+  /** The oldest first. */
+  async deployments(stack: string): Promise<readonly Deployment[]> {
+    return (await this.#viewOfDeployments()).list('deployment').filter((d) => d.stack === stack)
+  }
+
+  async deployment(stack: string, id: string): Promise<DeploymentStatus> {
+    return runInSlices(deploymentStatus(await this.#viewOfDeployments(), stack, id), this.modules)
+  }
+
+  /** @throws conflict if the managers cannot run deployments */
+  async #viewOfDeployments(): Promise<ReadView> {
+    const view = await this.#view()
+    requireManagers(view, 'deployments', 'a deployment')
+    return view
+  }
+
+  async #view(): Promise<ReadView> {
+    const { link, readBarrier, store } = this.modules
+    await link.read(readBarrier, (_, signal) => readBarrier(signal))
+    return store.view()
+  }
+
+  #leader(): LeaderLoops {
+    if (!this.#loops) throw unavailable('notLeader', 'this manager is not the leader')
+    return this.#loops
   }
 
   handlers(): grpc.UntypedServiceImplementation {

@@ -1,9 +1,12 @@
-import { type Service, StackCheckpoint, type StackCheckpointRequest } from '#proto'
+import { RevisionOutcome, type Service, StackCheckpoint, type StackCheckpointRequest, UpdateState } from '#proto'
 import { type Clock, isKind, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { requireManagers, stackOf } from '../objects/index.js'
+import { describesFailure, requireManagers, stackOf } from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent } from '../store/index.js'
-import { isRevised, type NewRevision, record, specsOf, unrecordedAuthors } from './revisions.js'
+import { recordDeployment } from './end.js'
+import { type NewRevision, record, revisionsOf, snapshotOf, unrecordedAuthors } from './revisions.js'
+import { runningDeployment } from './steps.js'
+import { isRevised } from './stored-spec.js'
 
 /** Changes of different services are one revision until the stack has been unchanged for this long, in ms. */
 const QUIET_MS = 10_000
@@ -11,6 +14,7 @@ const QUIET_MS = 10_000
 const DEPLOY_MAX_MS = 30 * 60_000
 
 const UNFINISHED = 'deploy (unfinished)'
+const FAILED = { outcome: RevisionOutcome.OUTCOME_FAILED }
 
 /** Changes of a stack that are not recorded yet. */
 interface Unrecorded {
@@ -20,7 +24,7 @@ interface Unrecorded {
   readonly timer: Timer
 }
 
-type RevisionOptions = Omit<NewRevision, 'services' | 'description'> & { readonly description?: string }
+type RevisionOptions = Pick<NewRevision, 'stack' | 'countsReplicas'> & Partial<NewRevision>
 
 export interface RecorderModules {
   readonly store: Store
@@ -29,8 +33,9 @@ export interface RecorderModules {
 }
 
 /**
- * Records the revisions of stacks, on the leader. `shoal stack deploy` marks its beginning and end. Other clients do
- * not, so their revision ends when the stack has been quiet, or when one of its services changes a second time.
+ * Records the revisions that no deployment makes, on the leader. A command that runs a deploy itself marks its beginning
+ * and end. Other clients do not, so their revision ends when the stack has been quiet, or when one of its services
+ * changes a second time.
  */
 export class RevisionRecorder {
   readonly #unrecorded = new Map<string, Unrecorded>()
@@ -90,11 +95,19 @@ export class RevisionRecorder {
   }
 
   #onCommit(commit: Commit): void {
+    const view = this.modules.store.view()
+    // A new deployment has recorded all that came before it.
+    for (const { kind, action, object } of commit.events)
+      if (kind === 'deployment' && action === 'create') {
+        this.#forget(object.stack)
+        this.#authors.delete(object.stack)
+      }
     const changed = new Map<string, Service[]>()
     for (const event of commit.events)
       for (const stack of revisedStacks(event))
         changed.set(stack, [...(changed.get(stack) ?? []), event.object as Service])
     for (const [stack, services] of changed) {
+      if (runningDeployment(view, stack)) continue
       const ids = services.map((s) => s.id)
       const authors = services.map((s) => s.author)
       const { serviceIds = new Set<string>(), deployAfter } = this.#unrecorded.get(stack) ?? {}
@@ -102,12 +115,13 @@ export class RevisionRecorder {
         this.#addAuthors(stack, authors)
         continue
       }
-      const view = this.modules.store.view()
       const isRemoved = !view.list('service').some((s) => stackOf(s.spec) === stack && !s.pendingDelete)
       const isNewRevision = serviceIds.size === 0 || ids.some((id) => serviceIds.has(id))
+      const isRejected = services.some((s) => s.updateStatus?.state === UpdateState.ROLLBACK_STARTED && !s.previousSpec)
       if (isRemoved) this.#recordLater(view, { stack, countsReplicas: false })
       // With the replica counts, since a rollback has to return to the size that the stack had.
-      else if (isNewRevision) this.#recordLater(this.#before, { stack, countsReplicas: true })
+      else if (isNewRevision && !runningDeployment(this.#before, stack))
+        this.#recordLater(this.#before, { stack, countsReplicas: true, ...(isRejected && FAILED) })
       if (!isRemoved) this.#addAuthors(stack, authors)
       this.#postpone(stack, isNewRevision ? ids : [...serviceIds, ...ids])
     }
@@ -160,7 +174,13 @@ export class RevisionRecorder {
   #record(view: ReadView, revision: RevisionOptions): Promise<number> {
     return this.modules.store.update((tx) => {
       requireManagers(tx, 'stack-history', 'the history of stacks')
-      return record(tx, { description: '', ...revision, services: specsOf(view, revision.stack) })
+      const { stack, description = '' } = revision
+      const deployment = runningDeployment(tx, stack)
+      if (deployment) return recordDeployment(tx, deployment)
+      // The deployment has ended in a write that is still in flight, and that has recorded a later state.
+      if (runningDeployment(view, stack)) return revisionsOf(tx, stack).at(-1)?.number ?? 0
+      const failure = describesFailure(description) && { ...FAILED, isPartial: true }
+      return record(tx, { ...snapshotOf(view, stack), ...revision, description, ...failure })
     })
   }
 }

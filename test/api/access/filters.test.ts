@@ -111,8 +111,12 @@ test("another stack's objects are refused by name, id and id prefix", async (t) 
     ),
     'POST /shoal/secrets/bank_secret/update',
     'GET /shoal/configs/bank_config/versions',
-    ...['logs', 'revisions', 'volumes'].map((what) => `GET /shoal/stacks/bank/${what}`),
+    ...['logs', 'revisions', 'volumes', 'deployments', 'deployments/current'].map(
+      (what) => `GET /shoal/stacks/bank/${what}`,
+    ),
     'POST /shoal/stacks/bank/revisions/end',
+    'POST /shoal/stacks/bank/deployments',
+    'POST /shoal/stacks/bank/deployments/cancel',
     'GET /shoal/usage?node=any',
   ]
   for (const line of requests) {

@@ -1,6 +1,6 @@
 import test from 'ava'
-import { Moves, type MovesModules } from '../../../src/cli/stack/moves.js'
-import type { Undo } from '../../../src/cli/stack/rollback.js'
+import { Moves, type MovesModules } from '../../../src/cli/stack/fallback/moves.js'
+import type { Undo } from '../../../src/cli/stack/fallback/rollback.js'
 import type { ServiceSpec, ServiceStep } from '../../../src/compose/stack/index.js'
 import type { Json } from '../../../src/compose/stack/types.js'
 

@@ -1,6 +1,6 @@
 import test from 'ava'
 import type { Api } from '../../../src/cli/api.js'
-import { updateService } from '../../../src/cli/stack/update-service.js'
+import { updateService } from '../../../src/cli/stack/fallback/update-service.js'
 import type { Service, ServiceSpec } from '../../../src/compose/stack/index.js'
 
 const spec = (Image: string, { Replicas = 1, ForceUpdate = 0 } = {}): ServiceSpec => ({

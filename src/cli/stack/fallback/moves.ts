@@ -1,7 +1,7 @@
-import type { Service, ServiceSpec, ServiceStep } from '../../compose/stack/index.js'
-import type { Api } from '../api.js'
-import { Exit } from '../command.js'
-import type { Progress } from '../compose/progress.js'
+import type { Service, ServiceSpec, ServiceStep } from '../../../compose/stack/index.js'
+import type { Api } from '../../api.js'
+import { Exit } from '../../command.js'
+import type { Progress } from '../../compose/progress.js'
 import {
   conflictsWith,
   type DomainClaim,
@@ -9,7 +9,7 @@ import {
   isSameClaim,
   withClaims,
   withoutClaims,
-} from './domain-claims.js'
+} from '../domain-claims.js'
 import type { Undo } from './rollback.js'
 import { updateService } from './update-service.js'
 import type { StackWatcher } from './watch.js'

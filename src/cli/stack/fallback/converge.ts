@@ -1,6 +1,6 @@
-import { printable } from '../../common/printable.js'
-import { hasSchedule, isJob, type ServiceStep, type State } from '../../compose/stack/index.js'
-import type { Progress } from '../compose/progress.js'
+import { printable } from '../../../common/printable.js'
+import { hasSchedule, isJob, type ServiceStep, type State } from '../../../compose/stack/index.js'
+import type { Progress } from '../../compose/progress.js'
 import type { StackWatcher } from './watch.js'
 
 /** How long a new task is watched for failures, in nanoseconds. */

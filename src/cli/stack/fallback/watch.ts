@@ -1,23 +1,16 @@
-import { printable } from '../../common/printable.js'
-import { hasFailed, type Service, STACK, type State, slotOf, type Task } from '../../compose/stack/index.js'
-import type { Api } from '../api.js'
-import { Exit } from '../command.js'
-import { downText, type Poller } from '../polling.js'
-import { Rollout, readTasks, type Tasks } from '../service/rollout.js'
-import { TaskMonitor } from './monitor.js'
+import { printable } from '../../../common/printable.js'
+import { hasFailed, type Service, type State, slotOf, type Task } from '../../../compose/stack/index.js'
+import { Exit } from '../../command.js'
+import { downText, type Poller } from '../../polling.js'
+import { Rollout, readTasks, type Tasks } from '../../service/rollout.js'
+import { TaskMonitor } from '../monitor.js'
+import { stackFilter } from '../queries.js'
 
 const POLL_MS = 100
 /** How long to wait for an unschedulable task. A node may be about to return. */
 const PENDING_TIMEOUT_MS = 30_000
 /** A task that is younger than this and follows a failed one may be part of a crash loop. In ms. */
 const RESTARTED_MS = 60_000
-
-/** The filter for everything that belongs to a stack. */
-export const stackFilter = (stack: string): { label: string[] } => ({ label: [`${STACK.namespace}=${stack}`] })
-
-/** The tasks of a stack that belong to the newest specifications of their services. */
-export const tasksOf = (api: Api, stack: string): Promise<Task[]> =>
-  api.get<Task[]>('/tasks', { filters: { ...stackFilter(stack), '_up-to-date': ['true'] } })
 
 /** What to wait for. */
 export interface Wait {

@@ -1,5 +1,5 @@
-import { deployedSpec, type Service, type ServiceSpec, specChanges } from '../../compose/stack/index.js'
-import type { Api } from '../api.js'
+import { deployedSpec, type Service, type ServiceSpec, specChanges } from '../../../compose/stack/index.js'
+import type { Api } from '../../api.js'
 
 const ATTEMPTS = 5
 

@@ -1,8 +1,8 @@
-import { isJob, type Service, type ServiceSpec } from '../../compose/stack/index.js'
-import type { Api } from '../api.js'
-import type { Progress } from '../compose/progress.js'
+import { isJob, type Service, type ServiceSpec } from '../../../compose/stack/index.js'
+import type { Api } from '../../api.js'
+import type { Progress } from '../../compose/progress.js'
+import { createService, remove } from '../retry.js'
 import { convergeService } from './converge.js'
-import { createService, remove } from './retry.js'
 import type { StackWatcher } from './watch.js'
 
 /** How to undo one step of a deploy: remove what was created, or restore a service's specification. */

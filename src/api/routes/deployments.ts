@@ -1,0 +1,195 @@
+import type { FastifyInstance } from 'fastify'
+import {
+  type DeployedService,
+  type Deployment,
+  DeployRequest,
+  type NetworkSpec,
+  ObjectKind,
+  type ServiceSpec,
+} from '#proto'
+import {
+  checkStackSize,
+  DEPLOYMENT_STATES,
+  type DeploymentJson,
+  STEP_ACTIONS,
+  STEP_STATES,
+} from '../../common/deployment.js'
+import { MESSAGE_BYTES_MAX } from '../../common/grpc/parts.js'
+import { conflict, forbidden, invalid, ShoalError, STACK_LABEL } from '../../common/index.js'
+import { conditionJson } from '../../common/service-condition.js'
+import { object, strictObject } from '../body.js'
+import type { ApiModules } from '../contract.js'
+import { timeJson } from '../convert/proto.js'
+import { serviceSpecFrom, withHostAddresses } from '../convert/service.js'
+import type { ServiceSpecJson } from '../convert/service-json.js'
+import { withLabelSettings } from '../convert/service-labels.js'
+import { SERVICE_BODY } from '../convert/service-shape.js'
+import { volumeWarnings } from '../convert/service-volumes.js'
+import { configSpecFrom, DATA_SPEC_BODY, secretSpecFrom } from '../convert/swarm.js'
+import { CREATE, type CreateBody, checkConfig, PREDEFINED, swarmSpec } from './networks.js'
+import { unnamedVolumeWarnings, warnings, withNetworks } from './services.js'
+
+type P = { Params: { name: string; id: string } }
+type Optional<T> = { readonly [K in keyof T]?: T[K] | null }
+type DataSpecJson = Parameters<typeof secretSpecFrom>[0]
+
+type ServiceBody = Optional<{
+  Spec: object
+  DependsOn: Optional<{ Name: string; Condition: string; Optional: boolean }>[]
+  Force: boolean
+  UnchangedAt: number
+  RegistryAuth: string
+}>
+
+type Body = Optional<{
+  ID: string
+  Services: ServiceBody[]
+  Networks: CreateBody[]
+  Secrets: DataSpecJson[]
+  Configs: DataSpecJson[]
+  Prune: boolean
+  Retain: string[]
+  RollbackOnFailure: boolean
+  RollbackTo: number
+  TimeoutSeconds: number
+}>
+
+const DEPENDENCY = { Name: 'string', Condition: 'string', Optional: 'boolean' } as const
+const BODY = {
+  ID: 'string',
+  Services: [
+    { Spec: 'object', DependsOn: [DEPENDENCY], Force: 'boolean', UnchangedAt: 'number', RegistryAuth: 'string' },
+  ],
+  Networks: [CREATE],
+  Secrets: [DATA_SPEC_BODY],
+  Configs: [DATA_SPEC_BODY],
+  Prune: 'boolean',
+  Retain: 'string[]',
+  RollbackOnFailure: 'boolean',
+  RollbackTo: 'number',
+  TimeoutSeconds: 'number',
+} as const
+
+/** The deployments of a stack (docs/api.md, "Deployments"). */
+export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
+  const stacks = () => m.cluster.features().stacks
+
+  app.get<P>('/shoal/stacks/:name/deployments', async ({ params }) =>
+    (await stacks().deployments(params.name)).map(deploymentJson),
+  )
+
+  app.get<P>('/shoal/stacks/:name/deployments/:id', async ({ params }): Promise<DeploymentJson> => {
+    const { deployment, steps, conditions } = await stacks().deployment(params.name, params.id)
+    const Services = steps.map(({ name, action, state, dependencies, message }) => ({
+      Name: name,
+      Action: STEP_ACTIONS[action],
+      State: STEP_STATES[state],
+      DependsOn: dependencies.map((d) => d.name),
+      Message: message,
+      Condition: conditions.has(name) ? conditionJson(conditions.get(name)!) : undefined,
+    }))
+    return { ...deploymentJson(deployment), Services }
+  })
+
+  app.post<P>('/shoal/stacks/:name/deployments', async ({ params, body, caller }, reply) => {
+    const own: string[] = []
+    const request = {
+      ...(await requestFrom(m, params.name, strictObject<Body>(body, BODY, 'deployment'), own)),
+      caller,
+    }
+    const bytes = DeployRequest.encode(request).length
+    if (bytes > MESSAGE_BYTES_MAX)
+      throw invalid(
+        'limitExceeded',
+        `the deployment has ${bytes} bytes, more than the limit of ${MESSAGE_BYTES_MAX}: create large configs first, and declare them as external`,
+      )
+    const Warnings = [...(await stacks().deploy(request)), ...own]
+    return reply.code(201).send({ ID: request.id, Warnings })
+  })
+
+  app.post<P>('/shoal/stacks/:name/deployments/cancel', async ({ params, caller }, reply) => {
+    await stacks().cancelDeployment(params.name, caller)
+    return reply.code(204).send()
+  })
+}
+
+const deploymentJson = ({ id, meta, author, state, error, rollbackError }: Deployment): DeploymentJson => ({
+  ID: id,
+  CreatedAt: meta ? timeJson(meta.createdAt) : undefined,
+  Author: author,
+  State: DEPLOYMENT_STATES[state],
+  Error: error,
+  RollbackError: rollbackError,
+})
+
+/** Adds the warnings about services to `found`. */
+async function requestFrom(m: ApiModules, stack: string, body: Body, found: string[]): Promise<DeployRequest> {
+  const { Services, Networks, Secrets, Configs } = body
+  checkStackSize(stack, Services?.length ?? 0, [Networks ?? [], Secrets ?? [], Configs ?? []].flat().length)
+  for (const field of ['TimeoutSeconds', 'RollbackTo'] as const)
+    if ((body[field] ?? 0) < 0) throw invalid('badBody', `deployment.${field}: ${body[field]} is negative`)
+  const filters = [{ key: 'label', values: [`${STACK_LABEL}=${stack}`] }]
+  const { objects } = await m.cluster.control().list({ kind: ObjectKind.KIND_SERVICE, filters })
+  const stored = new Map(objects.map((o) => [o.service!.spec!.annotations?.name, o.service!.spec]))
+  const services: DeployedService[] = []
+  for (const service of Services ?? []) {
+    const json = object<ServiceSpecJson>(service.Spec ?? {}, SERVICE_BODY, 'service')
+    const old = stored.get(json.Name ?? '') ?? null
+    const spec = await specFrom(m, json, service.RegistryAuth ?? '', old)
+    const unchangedAt = service.UnchangedAt ? { index: service.UnchangedAt } : null
+    const ofVolumes = old ? volumeWarnings(spec, old) : await unnamedVolumeWarnings(m, spec)
+    if (!unchangedAt) found.push(...(warnings(ofVolumes, json) ?? []).map((warning) => `${json.Name}: ${warning}`))
+    const dependencies = (service.DependsOn ?? []).map((d) => ({
+      name: d.Name ?? '',
+      condition: d.Condition || 'service_started',
+      isOptional: d.Optional ?? false,
+    }))
+    services.push({ spec, dependencies, isForced: service.Force ?? false, unchangedAt })
+  }
+  return DeployRequest.create({
+    id: body.ID ?? '',
+    stack,
+    options: {
+      rollbackOnFailure: body.RollbackOnFailure ?? false,
+      rollbackTo: body.RollbackTo ?? 0,
+      timeoutMs: body.TimeoutSeconds == null ? null : Math.min(body.TimeoutSeconds * 1000, Number.MAX_SAFE_INTEGER),
+    },
+    services,
+    networks: await Promise.all((Networks ?? []).map((network) => networkFrom(m, network))),
+    secrets: (Secrets ?? []).map((secret) => secretSpecFrom(secret)),
+    configs: (Configs ?? []).map((config) => configSpecFrom(config)),
+    prune: body.Prune ?? false,
+    retained: body.Retain ?? [],
+  })
+}
+
+async function specFrom(
+  m: ApiModules,
+  json: ServiceSpecJson,
+  auth: string,
+  old: ServiceSpec | null,
+): Promise<ServiceSpec> {
+  try {
+    return withLabelSettings(withHostAddresses(serviceSpecFrom(await withNetworks(m, json), auth), json, old), old)
+  } catch (cause) {
+    const { kind, code, message } = ShoalError.from(cause)
+    throw new ShoalError(kind, code, `service ${json.Name}: ${message}`, {}, { cause })
+  }
+}
+
+async function networkFrom(m: ApiModules, body: CreateBody): Promise<NetworkSpec> {
+  const name = body.Name ?? ''
+  const driver = body.Driver || 'overlay'
+  if (PREDEFINED.has(name) || name === 'default')
+    throw forbidden('predefinedNetwork', `operation is not permitted on predefined ${name} network`)
+  if (driver !== 'overlay' && body.Scope !== 'swarm')
+    throw forbidden(
+      'notForServices',
+      `The network ${name} cannot be used with services. Only networks scoped to the swarm can be used, such as those created with the overlay driver.`,
+    )
+  if (m.engine.networks.networks().some((n) => n.scope === 'local' && n.name === name))
+    throw conflict('networkNameInUse', `network with name ${name} already exists`)
+  checkConfig(body, driver)
+  await m.engine.networks.requireDriver(driver)
+  return swarmSpec({ ...body, Name: name }, driver)
+}

@@ -1,0 +1,81 @@
+// Hands a deploy or rollback to the leader.
+import { randomUUID } from 'node:crypto'
+import type { DeploymentJson } from '../../common/deployment.js'
+import type { Project } from '../../compose/index.js'
+import { deployedSpec, isJob, replacing, type ServiceStep, STACK } from '../../compose/stack/index.js'
+import { type Api, ApiError } from '../api.js'
+import { Exit } from '../command.js'
+import { Poller } from '../polling.js'
+import { credentials, registryAuthHeader, registryOf } from '../registry-auth.js'
+import { stackPath } from './history.js'
+
+/**
+ * The stack's deployments. Null if the leader cannot run one, so that the command uses fallback/: with dockerd, an older
+ * manager, or an upgrade that is not finalized. A user without the right is refused there too.
+ */
+export async function listDeployments(api: Api, stack: string): Promise<DeploymentJson[] | null> {
+  try {
+    return await api.get<DeploymentJson[]>(`${stackPath(stack)}/deployments`)
+  } catch (e) {
+    if (e instanceof ApiError && [403, 404, 409].includes(e.status)) return null
+    throw e
+  }
+}
+
+export const isInProgress = ({ State }: DeploymentJson): boolean => State === 'running' || State === 'rolling_back'
+
+/** Ends the stack's deployment where it is, if one is in progress. */
+export async function cancelDeployment(api: Api, stack: string): Promise<void> {
+  if ((await listDeployments(api, stack))?.some(isInProgress)) await api.post(`${stackPath(stack)}/deployments/cancel`)
+}
+
+/** Returns the deployment's id. With that id the request can be repeated, as after an election. */
+export async function startDeployment(
+  api: Api,
+  stack: string,
+  request: object,
+  warn: (text: string) => void,
+): Promise<string> {
+  const body = { ID: randomUUID(), ...request }
+  const poller = new Poller({ get: (path) => api.post(path, { body }) }, warn)
+  try {
+    const { Warnings } = await poller.get<{ Warnings: string[] }>(`${stackPath(stack)}/deployments`)
+    for (const warning of Warnings) warn(warning)
+    return body.ID
+  } catch (e) {
+    throw e instanceof ApiError ? new Exit(1, `${e.message}\nNo service was removed or changed.`) : e
+  }
+}
+
+/** The `Services` of a request. `project` has their dependencies. */
+export function requestedServices(
+  steps: readonly ServiceStep[],
+  project: Pick<Project, 'services'>,
+  sendsLogin = false,
+): object[] {
+  const names = new Map(steps.map((s) => [s.service, s.spec.Name]))
+  const logins = new Map<string, string | undefined>()
+  const loginFor = (image: string): string | undefined => {
+    const registry = registryOf(image)
+    if (!logins.has(registry))
+      logins.set(registry, credentials(registry) ? registryAuthHeader(image)['X-Registry-Auth'] : undefined)
+    return logins.get(registry)
+  }
+  return steps.map(({ service, spec, old, do: action }) => {
+    const kept = action === 'keep' ? old : null
+    const pullsNoMore = kept && isJob(spec.Mode) && !kept.Spec.Schedule
+    return {
+      Spec: kept ? deployedSpec(kept) : action === 'update' ? replacing(old!.Spec, spec) : spec,
+      UnchangedAt: kept?.Version.Index,
+      Force: action === 'update' && (spec.TaskTemplate.ForceUpdate ?? 0) > (old!.Spec.TaskTemplate.ForceUpdate ?? 0),
+      RegistryAuth: sendsLogin && !pullsNoMore ? loginFor(spec.Labels[STACK.image] ?? '') : undefined,
+      DependsOn: Object.entries(project.services[service]?.depends_on ?? {})
+        .filter(([on]) => names.has(on))
+        .map(([on, { condition, required = true }]) => ({
+          Name: names.get(on),
+          Condition: condition,
+          Optional: !required,
+        })),
+    }
+  })
+}

@@ -1,0 +1,169 @@
+// Validates a request for a deployment, and stores it.
+import {
+  type DeployedService,
+  Deployment,
+  DeploymentState,
+  type DeploymentStep,
+  type DeployRequest,
+  StepAction,
+} from '#proto'
+import { checkStackSize } from '../../common/deployment.js'
+import { type Clock, conflict, invalid, ShoalError, SLICE_MS, STACK_LABEL, unavailable } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { equal, requireManagers, stackOf, withPayloadIds } from '../objects/index.js'
+import { requireStack } from '../stack-policy/index.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { ServiceBatch } from './apply.js'
+import type { DeploymentModules, Resource } from './contract.js'
+import { keepStep } from './convergence.js'
+import { interrupt } from './end.js'
+import { record, snapshotOf, specsOf, unrecordedAuthors } from './revisions.js'
+import { nameOf, serviceNamed, servicesOf, stepTo, storeSteps } from './steps.js'
+import { haveSameDefinitions, storedSpec } from './stored-spec.js'
+
+const CONDITIONS = ['service_started', 'service_healthy', 'service_completed_successfully']
+
+/**
+ * Returns warnings. A request with the id of a stored deployment changes nothing. No deployment may make progress
+ * meanwhile. @throws unavailable if the request should be repeated
+ */
+export async function acceptDeployment(modules: DeploymentModules, request: DeployRequest): Promise<string[]> {
+  const { store, writer } = modules
+  const { id, stack, options, caller } = request
+  requireStack(caller, stack)
+  checkRequest(request)
+  const known = store.view().get('deployment', id)
+  if (known?.stack === stack) return []
+  if (known) throw conflict('exists', `another stack has a deployment ${id}: choose another ID`)
+  requireManagers(store.view(), 'deployments', 'a deployment')
+  const warnings = await dryRun(modules, request)
+
+  const createdIds: string[] = []
+  for (const resource of resourcesOf(store.view(), request))
+    await store.update((tx) => {
+      const isNew = !tx.byName(resource.kind, nameOf(resource.spec))
+      const resourceId = writer.put(tx, resource, caller)
+      if (isNew) createdIds.push(resourceId)
+    })
+  const view = store.view()
+  const steps = stepsFor(view, request)
+  const author = caller?.user ?? ''
+  const deployment = Deployment.create({
+    id,
+    stack,
+    options,
+    author,
+    createdIds,
+    stepCount: steps.length,
+    isCurrent: true,
+  })
+  await storeSteps(store, deployment, steps)
+  await store.update((tx) => {
+    if (!haveSameDefinitions(specsOf(view, stack), specsOf(tx, stack)))
+      throw unavailable('stackChanged', `stack ${stack} has changed during the request: try again`)
+    const by = options?.rollbackTo ? 'a rollback' : 'a newer deploy'
+    const baseRevision =
+      interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller) ?? recordPresent(tx, stack)
+    tx.create('deployment', { ...deployment, baseRevision })
+  })
+  return warnings
+}
+
+const recordPresent = (tx: Transaction, stack: string): number =>
+  record(tx, { ...snapshotOf(tx, stack), description: '', authors: unrecordedAuthors(tx, stack), countsReplicas: true })
+
+function checkRequest({ id, stack, services, networks, secrets, configs }: DeployRequest): void {
+  const refuse = (message: string): never => {
+    throw invalid('badDeployment', printable(message, 500))
+  }
+  if (!/^[\w-]{1,64}$/.test(id) || id === 'current')
+    refuse(`invalid deployment ID "${id}": use up to 64 random letters, digits, _ and -`)
+  checkStackSize(stack, services.length, networks.length + secrets.length + configs.length)
+  for (const spec of [...services.map((s) => s.spec), ...networks, ...secrets, ...configs])
+    if (stack === '' || stackOf(spec) !== stack) refuse(`${nameOf(spec)} needs the label ${STACK_LABEL}=${stack}`)
+  const byName = new Map(services.map((s) => [nameOf(s.spec), s]))
+  const visited = new Map<DeployedService, 'open' | 'done'>()
+  const visit = (service: DeployedService): void => {
+    const own = nameOf(service.spec)
+    if (byName.get(own) !== service) refuse(`service ${own} is listed twice`)
+    if (visited.get(service) === 'open') refuse(`service ${own} depends on itself: remove a dependency of the cycle`)
+    if (visited.has(service)) return
+    visited.set(service, 'open')
+    for (const { name, condition } of service.dependencies) {
+      if (!CONDITIONS.includes(condition))
+        refuse(`service ${own}: invalid condition "${condition}": use ${CONDITIONS.join(', ')}`)
+      visit(byName.get(name) ?? refuse(`service ${own} depends on ${name}, which the deployment does not have`))
+    }
+    visited.set(service, 'done')
+  }
+  services.forEach(visit)
+}
+
+/** Makes all changes in a transaction that is not proposed. Returns warnings. */
+async function dryRun({ store, clock, writer }: DeploymentModules, request: DeployRequest): Promise<string[]> {
+  const { stack, caller } = request
+  const tx = store.dryRun()
+  const check = checker(clock)
+  const warnings: string[] = []
+  const checkService = async ({ name }: DeploymentStep, run: () => readonly string[]): Promise<unknown> =>
+    warnings.push(...(await check(`service ${name}`, run)).map((warning) => `${name}: ${warning}`))
+  for (const resource of resourcesOf(tx, request))
+    await check(`${resource.kind} ${nameOf(resource.spec)}`, () => writer.put(tx, resource, caller))
+  const steps = stepsFor(tx, request)
+  const batch = new ServiceBatch(tx, { writer, stack, caller }, steps)
+  for (const step of steps) await checkService(step, () => batch.write(step))
+  for (const step of steps.filter(({ spec, action }) => spec && action !== StepAction.STEP_KEEP))
+    await checkService(step, () => writer.serviceWarnings(tx, serviceNamed(tx, stack, step.name)!))
+  return warnings
+}
+
+/** Runs checks, and names the object in their errors. It pauses between them, since each may read all services. */
+function checker(clock: Clock): <T>(object: string, run: () => T) => Promise<T> {
+  let startMs = clock.monotonic()
+  return async (object, run) => {
+    if (clock.monotonic() - startMs > SLICE_MS) {
+      await clock.sleep(0)
+      startMs = clock.monotonic()
+    }
+    try {
+      return run()
+    } catch (cause) {
+      const { kind, code, message } = ShoalError.from(cause)
+      // From a forwarded call, that kind would mean that the leader is too old.
+      throw new ShoalError(kind === 'unimplemented' ? 'invalid' : kind, code, `${object}: ${message}`, {}, { cause })
+    }
+  }
+}
+
+/** An earlier attempt, or another deploy, may have created a network since the client has looked. */
+const resourcesOf = (view: ReadView, { stack, networks, secrets, configs }: DeployRequest): Resource[] => [
+  ...networks
+    .filter((spec) => stackOf(view.byName('network', nameOf(spec))?.spec) !== stack)
+    .map((spec) => ({ kind: 'network' as const, spec })),
+  ...secrets.map((spec) => ({ kind: 'secret' as const, spec })),
+  ...configs.map((spec) => ({ kind: 'config' as const, spec })),
+]
+
+function stepsFor(view: ReadView, { stack, services, prune, retained, options }: DeployRequest): DeploymentStep[] {
+  const names = new Set([...services.map((s) => nameOf(s.spec)), ...retained])
+  const pruned = prune ? servicesOf(view, stack).filter((s) => !names.has(nameOf(s.spec))) : []
+  const needed = new Set(services.flatMap((s) => s.dependencies.map((d) => d.name)))
+  const steps = services.flatMap(({ spec: given, dependencies, isForced, unchangedAt }) => {
+    const spec = withPayloadIds(view, given!)
+    const service = serviceNamed(view, stack, nameOf(spec))
+    // An earlier deployment may have updated the service since the client has read it.
+    const isKept =
+      service &&
+      unchangedAt &&
+      (unchangedAt.index === service.meta?.version?.index || equal(storedSpec(service.spec!), storedSpec(spec)))
+    if (!isKept) return { ...stepTo(service, spec), dependencies, isForced }
+    const step = {
+      ...keepStep(view, service),
+      dependencies,
+      spec: spec.task?.container?.pullOptions?.registryAuth ? spec : null,
+    }
+    // A rollback answers only for what has changed.
+    return options?.rollbackTo && step.wasStable && !needed.has(step.name) ? [] : step
+  })
+  return [...pruned.map((service) => stepTo(service, null)), ...steps]
+}

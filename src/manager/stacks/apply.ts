@@ -1,0 +1,163 @@
+// Writes the services of a deployment's steps.
+import {
+  type Caller,
+  type DeploymentStep,
+  PublishMode,
+  type Service,
+  type ServiceSpec,
+  StepAction,
+  StepState,
+} from '#proto'
+import { ShoalError } from '../../common/index.js'
+import { isGlobal } from '../objects/index.js'
+import type { Kind, Transaction } from '../store/index.js'
+import type { StackWriter } from './contract.js'
+import { isRolledBack } from './convergence.js'
+import { isApplied, nameOf, serviceNamed } from './steps.js'
+import { Claims, withClaims, withoutClaims } from './transfers.js'
+
+export interface WriteContext {
+  readonly writer: StackWriter
+  readonly stack: string
+  readonly caller: Caller | null
+}
+
+/**
+ * Writes several services in one transaction. The checks of each do not see those that are still to be written, so only
+ * the final state has to be free of conflicts.
+ */
+export class ServiceBatch {
+  readonly #unwritten: Set<string>
+  readonly #tx: Transaction
+
+  constructor(
+    tx: Transaction,
+    private readonly context: WriteContext,
+    steps: readonly DeploymentStep[],
+  ) {
+    const changed = steps.filter((step) => step.action !== StepAction.STEP_KEEP)
+    this.#unwritten = new Set(changed.map((step) => step.name))
+    const isVisible = (service: Service): boolean => !this.#unwritten.has(nameOf(service.spec))
+    const overrides = {
+      list: (kind: Kind) => (kind === 'service' ? tx.list(kind).filter(isVisible) : tx.list(kind)),
+      servicesPublishing: (...port: Parameters<Transaction['servicesPublishing']>) =>
+        tx.servicesPublishing(...port).filter(isVisible),
+    }
+    this.#tx = new Proxy(tx, {
+      get(_, key): unknown {
+        const member: unknown = Reflect.get(Object.hasOwn(overrides, key) ? overrides : tx, key)
+        return typeof member === 'function' ? member.bind(tx) : member
+      },
+    })
+  }
+
+  /** Returns warnings. @throws the control API's refusal, with the step's name in the field `step` */
+  write(step: DeploymentStep): readonly string[] {
+    this.#unwritten.delete(step.name)
+    try {
+      return this.#write(step)
+    } catch (cause) {
+      const { kind, code, message } = ShoalError.from(cause)
+      throw new ShoalError(kind, code, message, { step: step.name }, { cause })
+    }
+  }
+
+  #write({ name, action, spec, isForced }: DeploymentStep): readonly string[] {
+    const tx = this.#tx
+    const { writer, stack, caller } = this.context
+    const service = serviceNamed(tx, stack, name)
+    if (action === StepAction.STEP_KEEP) {
+      if (service && spec) writer.storeLogin(tx, service, spec, caller)
+      return []
+    }
+    if (service && action === StepAction.STEP_UPDATE) {
+      // The service may have been restarted since the deployment began.
+      const forceUpdate = service.spec!.task!.forceUpdate + Number(isForced)
+      return writer.updateService(tx, service, { ...spec!, task: spec!.task && { ...spec!.task, forceUpdate } }, caller)
+    }
+    if (service) writer.removeService(tx, service, caller)
+    return spec ? writer.createService(tx, spec, caller) : []
+  }
+}
+
+/**
+ * Applies the steps that are `ready`, out of `all`. A port or domain changes its service in the transaction that writes
+ * the new one, whether the step of the old one comes before, with or after that.
+ */
+export function applySteps(
+  tx: Transaction,
+  context: WriteContext,
+  { all, ready }: Record<'all' | 'ready', readonly DeploymentStep[]>,
+): void {
+  const serviceOf = (step: DeploymentStep): Service | null => serviceNamed(tx, context.stack, step.name)
+  const specOf = (step: DeploymentStep): ServiceSpec | null => serviceOf(step)?.spec ?? null
+  const claimed = new Claims(all)
+  // Global tasks cannot move, so two rolling updates could each wait for a host port that the other's old task has.
+  const releasing = ready.filter(
+    (step) =>
+      step.state === StepState.STEP_PENDING &&
+      step.action === StepAction.STEP_UPDATE &&
+      isGlobal(serviceOf(step)!) &&
+      claimed.takenFrom(step.previousSpec, step).some((claim) => claim.port?.publishMode === PublishMode.HOST),
+  )
+  const written = ready.filter((step) => !releasing.includes(step))
+  const others = all.filter((step) => !ready.some(({ id }) => id === step.id))
+  const now = new Claims(written)
+  const later = new Claims([...releasing, ...others.filter((step) => !isApplied(step))])
+  const holders = others.filter((step) => now.takenFrom(specOf(step), step).length > 0)
+  const batch = new ServiceBatch(tx, context, [...holders, ...ready])
+
+  const write = (step: DeploymentStep): unknown => {
+    const old = specOf(step)
+    const taken = now.takenFrom(old, step)
+    const retained = later.takenFrom(old, step).filter((claim) => !taken.includes(claim))
+    try {
+      if (step.spec && retained.length > 0) return batch.write({ ...step, spec: withClaims(step.spec, old!, retained) })
+    } catch {
+      // The new specification cannot have them, as a job cannot have a domain. Any other error comes again below.
+    }
+    return batch.write(step)
+  }
+  const asUpdate = (step: DeploymentStep): DeploymentStep => ({
+    ...step,
+    action: StepAction.STEP_UPDATE,
+    isForced: false,
+  })
+  const release = (step: DeploymentStep, claims: Claims): unknown =>
+    batch.write({ ...asUpdate(step), spec: withoutClaims(specOf(step)!, claims.takenFrom(specOf(step), step)) })
+  const setState = (step: DeploymentStep, state: StepState, message = step.message): void =>
+    tx.update('deploymentStep', { ...step, state, message })
+
+  for (const step of holders) {
+    const service = serviceOf(step)!
+    if (!isApplied(step) || step.state === StepState.STEP_FAILED) release(step, now)
+    else if (isRolledBack(service)) {
+      release(step, now)
+      setState(step, StepState.STEP_FAILED, `rolled back: ${service.updateStatus!.message}`)
+    } else {
+      write(asUpdate(step))
+      setState(step, StepState.STEP_APPLIED)
+    }
+  }
+  for (const step of releasing) {
+    release(step, claimed)
+    setState(step, StepState.STEP_RELEASING)
+  }
+  for (const step of written) {
+    write(step)
+    setState(step, step.action === StepAction.STEP_REMOVE ? StepState.STEP_CONVERGED : StepState.STEP_APPLIED)
+  }
+  for (const step of [...holders, ...ready])
+    dropFromRollback(tx, serviceOf(step), step, releasing.includes(step) ? claimed : now)
+}
+
+/** The service's own rollback must not claim what another service has now. */
+function dropFromRollback(tx: Transaction, service: Service | null, step: DeploymentStep, claims: Claims): void {
+  if (!service) return
+  const [previousSpec, stableSpec] = [service.previousSpec, service.stableSpec].map((spec) => {
+    const taken = claims.takenFrom(spec, step)
+    return taken.length > 0 ? withoutClaims(spec!, taken) : spec
+  })
+  if (previousSpec !== service.previousSpec || stableSpec !== service.stableSpec)
+    tx.update('service', { ...service, previousSpec: previousSpec ?? null, stableSpec: stableSpec ?? null })
+}

@@ -1,0 +1,95 @@
+// How a deployment ends, and the revision that it leaves.
+import {
+  type Caller,
+  type Deployment,
+  DeploymentState,
+  RevisionOutcome,
+  type ServiceSpec,
+  StepAction,
+  type StoreSnapshot,
+} from '#proto'
+import { isDeploying, stackOf } from '../objects/index.js'
+import type { Transaction } from '../store/index.js'
+import { isRolledBack } from './convergence.js'
+import { record, specsOf } from './revisions.js'
+import { currentDeployment, hasFailed, isApplied, nameOf, runningDeployment, serviceNamed, stepsOf } from './steps.js'
+import { isRevised } from './stored-spec.js'
+
+/** Stores a deployment that has a final state. Returns the number of the stack's last revision. */
+export function endDeployment(tx: Transaction, deployment: Deployment): number {
+  tx.update('deployment', deployment)
+  return recordDeployment(tx, deployment)
+}
+
+/** Records the stack's services as the deployment's one revision, in place of what was recorded for it before. */
+export function recordDeployment(tx: Transaction, deployment: Deployment): number {
+  const { stack, state, options, author, baseRevision, firstStep } = deployment
+  const services = specsOf(tx, stack)
+  // All old services may be pruned before a new one is created. The history is still needed then.
+  if (services.length === 0 && baseRevision > 0) return baseRevision
+  const steps = stepsOf(tx, deployment)
+  const isRestored = state === DeploymentState.DEPLOYMENT_ROLLED_BACK
+  const works = isRestored || state === DeploymentState.DEPLOYMENT_SUCCEEDED
+  const isFailed = !works && (firstStep > 0 || steps.some(hasFailed))
+  const isPartial = steps.some((step) => {
+    const service = serviceNamed(tx, stack, step.name)
+    return step.action !== StepAction.STEP_KEEP && (!isApplied(step) || (service !== null && isRolledBack(service)))
+  })
+  const note = isRestored ? ' (rolled back)' : isFailed ? ' (failed)' : isPartial ? ' (unfinished)' : ''
+  return record(tx, {
+    stack,
+    services,
+    description: (options?.rollbackTo ? `rollback to ${options.rollbackTo}` : 'deploy') + note,
+    authors: author ? [author] : [],
+    countsReplicas: true,
+    after: baseRevision,
+    outcome: works
+      ? RevisionOutcome.OUTCOME_SUCCEEDED
+      : isFailed
+        ? RevisionOutcome.OUTCOME_FAILED
+        : RevisionOutcome.OUTCOME_PENDING,
+    isPartial,
+    isRollback: Boolean(options?.rollbackTo),
+  })
+}
+
+/**
+ * Leaves the stack without a current deployment. One in progress ends where it is, without a rollback; then the number
+ * of the last revision is returned.
+ */
+export function interrupt(
+  tx: Transaction,
+  stack: string,
+  state: DeploymentState,
+  by: string,
+  caller: Caller | null,
+): number | null {
+  const current = currentDeployment(tx, stack)
+  if (current && isDeploying(current))
+    return endDeployment(tx, {
+      ...current,
+      state,
+      error: caller ? `${by} (user ${caller.user})` : by,
+      isCurrent: false,
+    })
+  if (current) tx.update('deployment', { ...current, isCurrent: false })
+  return null
+}
+
+/** To be called before a client's change of a service is written. Scaling and restarts supersede no deployment. */
+export function supersedeDeployment(
+  tx: Transaction,
+  { from, to }: Record<'from' | 'to', ServiceSpec | null>,
+  caller: Caller | null,
+): void {
+  const by = `${from && to ? 'an update' : to ? 'the creation' : 'the removal'} of service ${nameOf(from ?? to)}`
+  for (const stack of new Set([stackOf(from), stackOf(to)]))
+    if (stack !== '' && (!from || !to || !runningDeployment(tx, stack) || isRevised(from, to)))
+      interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller)
+}
+
+/** The state as a backup restores it. Its deployments may have failed or been superseded long ago. */
+export function withDeploymentsCancelled(state: StoreSnapshot): StoreSnapshot {
+  const cancelled = { state: DeploymentState.DEPLOYMENT_CANCELLED, error: 'the restore of the swarm from a backup' }
+  return { ...state, deployments: state.deployments.map((d) => (isDeploying(d) ? { ...d, ...cancelled } : d)) }
+}

@@ -1,0 +1,55 @@
+import {
+  type Deployment,
+  type DeploymentStep,
+  HostOptions,
+  Schedule,
+  type Service,
+  type ServiceSpec,
+  StepAction,
+} from '#proto'
+import { equal, hasSucceeded } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import { keepStep } from './convergence.js'
+import { revisionsOf } from './revisions.js'
+import { isApplied, nameOf, serviceNamed, servicesOf, stepsOf, stepTo } from './steps.js'
+import { isRevised, storedSpec } from './stored-spec.js'
+
+/** The steps from a failed deployment to the last revision that worked, or else to what the stack was before. Pure. */
+export function rollbackSteps(view: ReadView, deployment: Deployment): DeploymentStep[] {
+  const { stack, baseRevision } = deployment
+  const services = servicesOf(view, stack)
+  const changes = new Map(
+    stepsOf(view, deployment)
+      .filter((s) => s.action !== StepAction.STEP_KEEP)
+      .map((s) => [s.name, s]),
+  )
+  const target = revisionsOf(view, stack).findLast((r) => r.number <= baseRevision && hasSucceeded(r))?.services ?? [
+    ...services.flatMap(({ spec }) => (changes.has(nameOf(spec)) ? [] : spec!)),
+    ...[...changes.values()].flatMap((step) => step.previousSpec ?? []),
+  ]
+  const names = new Set(target.map(nameOf))
+  const restored = target.flatMap((spec) => {
+    // Running the previous job again would not undo what the new one did.
+    if ((spec.mode?.replicatedJob || spec.mode?.globalJob) && !spec.schedule) return []
+    const service = serviceNamed(view, stack, nameOf(spec))
+    const change = changes.get(nameOf(spec))
+    if (service && !isRevised(service.spec!, spec) && !(change && isApplied(change))) return []
+    if (service && equal(storedSpec(service.spec!), storedSpec(spec))) return keepStep(view, service)
+    return stepTo(service, restorable(spec, service, change))
+  })
+  return [...services.filter((s) => !names.has(nameOf(s.spec))).map((s) => stepTo(s, null)), ...restored]
+}
+
+/** A revision has no registry credentials. And an update keeps the extensions that are absent, instead of empty. */
+function restorable(spec: ServiceSpec, service: Service | null, change: DeploymentStep | undefined): ServiceSpec {
+  const container = spec.task!.container!
+  const known = [service?.spec, change?.previousSpec, service?.stableSpec, service?.previousSpec].map(
+    (s) => s?.task?.container,
+  )
+  const pullOptions = known.find((c) => c?.image === container.image && c.pullOptions)?.pullOptions ?? null
+  return {
+    ...spec,
+    schedule: spec.schedule ?? Schedule.create(),
+    task: { ...spec.task!, container: { ...container, pullOptions, host: container.host ?? HostOptions.create() } },
+  }
+}

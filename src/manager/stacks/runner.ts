@@ -1,0 +1,255 @@
+import { type Caller, type Deployment, DeploymentState, DeploymentStep, type DeployRequest, StepState } from '#proto'
+import { isKind, Mutex, runInSlices, ShoalError, type Timer } from '../../common/index.js'
+import { truncated } from '../../common/printable.js'
+import { callerNamed } from '../access/index.js'
+import { clusterMs, isDeploying, WorkLoop } from '../objects/index.js'
+import { requireStack } from '../stack-policy/index.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { acceptDeployment } from './accept.js'
+import { applySteps } from './apply.js'
+import type { DeploymentModules } from './contract.js'
+import { type Conditions, conditionsOf } from './convergence.js'
+import { endDeployment } from './end.js'
+import { planDeployment } from './plan.js'
+import { decidedRevisions } from './revisions.js'
+import { rollbackSteps } from './rollback.js'
+import { deploymentIdOf, errorOfSteps, isWaiting, stepsOf, storeSteps, writeEach } from './steps.js'
+import { changesClaims } from './transfers.js'
+
+/** How long after a change of the store a deployment is planned again, in ms. */
+const REACTION_MS = 50
+/** How often timeouts and the outcomes of revisions are checked, in ms. */
+const CHECK_INTERVAL_MS = 1000
+/** One transaction applies at most this many steps, or bytes of steps. It writes several times these bytes. */
+const BATCH_STEPS = 20
+const BATCH_BYTES = 128 * 1024
+/** How many deployments that have ended are kept: for each stack, and in all. */
+const ENDED_PER_STACK_MAX = 10
+const ENDED_MAX = 200
+const MESSAGE_LENGTH_MAX = 2000
+
+/** Runs the deployments of all stacks, and stores the outcomes of revisions. Only on the leader. */
+export class DeploymentRunner {
+  readonly #loop: WorkLoop
+  readonly #mutex = new Mutex()
+  readonly #timers = new Map<number, Timer>()
+  /** By step. A new leader starts these periods again, since nodes need time to reconnect. */
+  readonly #blocked = new Map<string, { readonly running: number; readonly sinceMs: number }>()
+  #needsCleanUp = true
+
+  constructor(private readonly modules: DeploymentModules) {
+    const { store } = modules
+    this.#loop = new WorkLoop(() => this.#mutex.run(() => this.#pass()), modules)
+    const resync = (): void => {
+      this.#needsCleanUp = true
+    }
+    this.#loop.follow(store, resync, ({ events }) => {
+      this.#needsCleanUp ||= events.some((event) => event.kind === 'deployment')
+      if (events.some(({ kind }) => kind === 'deployment' || kind === 'deploymentStep')) this.#loop.kick()
+      else if (!this.#timers.has(REACTION_MS))
+        this.#kickAfter(store.view().list('deployment').some(isDeploying) ? REACTION_MS : CHECK_INTERVAL_MS)
+    })
+    this.#loop.kick()
+  }
+
+  /** Returns warnings. */
+  accept(request: DeployRequest): Promise<string[]> {
+    return this.#mutex.run(() => {
+      this.#needsCleanUp = true
+      return acceptDeployment(this.modules, request)
+    })
+  }
+
+  async stop(): Promise<void> {
+    await this.#loop.stop()
+    await this.#mutex.idle()
+    for (const timer of this.#timers.values()) timer.cancel()
+  }
+
+  #kickAfter(ms: number): void {
+    if (this.#timers.has(ms)) return
+    const kick = (): void => {
+      this.#timers.delete(ms)
+      this.#loop.kick()
+    }
+    this.#timers.set(ms, this.modules.clock.after(ms, kick))
+  }
+
+  async #pass(): Promise<void> {
+    const { store, clock } = this.modules
+    const running = store.view().list('deployment').filter(isDeploying)
+    if (running.length > 0) this.#kickAfter(CHECK_INTERVAL_MS)
+    else this.#blocked.clear()
+    const results = await Promise.allSettled(running.map((deployment) => this.#advance(deployment)))
+    for (const result of results) if (result.status === 'rejected') throw result.reason
+    await writeEach(store, await runInSlices(decidedRevisions(store.view()), { clock }), (tx, revision) => {
+      if (tx.get('stackRevision', revision.id)?.meta === revision.meta) tx.update('stackRevision', revision)
+    })
+    if (this.#needsCleanUp) await this.#cleanUp()
+  }
+
+  async #advance(deployment: Deployment): Promise<void> {
+    const { store, clock } = this.modules
+    const view = store.view()
+    const steps = stepsOf(view, deployment)
+    const watched = steps.filter(({ state }) => state === StepState.STEP_APPLIED || state === StepState.STEP_RELEASING)
+    if (watched.length === 0 && !steps.some(isWaiting)) return this.#finish(deployment, errorOfSteps(steps))
+    const conditions = await runInSlices(conditionsOf(view, deployment.stack, watched), { clock })
+    const elapsedMs = clusterMs(store.now()) - clusterMs(deployment.meta?.updatedAt)
+    const blockedMs = this.#timeBlocked(watched, conditions)
+    const { ended, ready } = planDeployment({ view, deployment, steps, conditions, elapsedMs, blockedMs })
+    await this.#storeEnded(deployment, ended)
+    for (const batch of batchesOf(ready)) await this.#apply(deployment, batch)
+  }
+
+  #timeBlocked(steps: readonly DeploymentStep[], conditions: Conditions): (name: string) => number {
+    const nowMs = this.modules.clock.monotonic()
+    const periods = new Map<string, number>()
+    for (const { id, name } of steps) {
+      const condition = conditions.get(name)
+      const known = this.#blocked.get(id)
+      if (condition?.state !== 'blocked') this.#blocked.delete(id)
+      else if (known?.running === condition.running) periods.set(name, nowMs - known.sinceMs)
+      else this.#blocked.set(id, { running: condition.running, sinceMs: nowMs })
+    }
+    return (name) => periods.get(name) ?? 0
+  }
+
+  #storeEnded(deployment: Deployment, steps: readonly DeploymentStep[]): Promise<void> {
+    return writeEach(this.modules.store, steps, (tx, step) => {
+      if (isUnchanged(tx, deployment))
+        tx.update('deploymentStep', { ...step, message: truncated(step.message, MESSAGE_LENGTH_MAX) })
+    })
+  }
+
+  async #apply(deployment: Deployment, ready: readonly DeploymentStep[]): Promise<void> {
+    const { writer } = this.modules
+    try {
+      await this.#update(deployment, (tx) => {
+        const context = { writer, stack: deployment.stack, caller: this.#caller(tx, deployment) }
+        applySteps(tx, context, { all: stepsOf(tx, deployment), ready })
+      })
+    } catch (caught) {
+      const { kind, code, message, fields } = ShoalError.from(caught)
+      if (kind === 'unavailable' || code === 'outOfSequence') throw caught
+      // The next pass applies the others.
+      const named = ready.filter((step) => step.name === fields.step)
+      const refused = named.length > 0 ? named : ready
+      await this.#storeEnded(
+        deployment,
+        refused.map((step) => ({ ...step, state: StepState.STEP_SKIPPED, message })),
+      )
+    }
+  }
+
+  async #finish(deployment: Deployment, error: string): Promise<void> {
+    const { store, logger } = this.modules
+    const { id, stack, options, stepCount } = deployment
+    const isRollback = deployment.state === DeploymentState.DEPLOYMENT_ROLLING_BACK
+    if (error && !isRollback && options?.rollbackOnFailure) {
+      const steps = rollbackSteps(store.view(), deployment)
+      const next = {
+        ...deployment,
+        state: DeploymentState.DEPLOYMENT_ROLLING_BACK,
+        error,
+        firstStep: stepCount,
+        stepCount: steps.length,
+      }
+      await storeSteps(store, next, steps)
+      logger.warn('deployment failed, rolling back', { stack, id, error })
+      return this.#update(deployment, (tx) => tx.update('deployment', next))
+    }
+    if (!error) await this.#removeUnused(deployment, isRollback ? deployment.createdIds : [])
+    const result = isRollback
+      ? {
+          state: error ? DeploymentState.DEPLOYMENT_ROLLBACK_FAILED : DeploymentState.DEPLOYMENT_ROLLED_BACK,
+          rollbackError: error,
+        }
+      : { state: error ? DeploymentState.DEPLOYMENT_FAILED : DeploymentState.DEPLOYMENT_SUCCEEDED, error }
+    await this.#update(deployment, (tx) => endDeployment(tx, { ...deployment, ...result }))
+    logger.info(`${isRollback ? 'rollback of deployment' : 'deployment'} ${error ? 'failed' : 'succeeded'}`, {
+      stack,
+      id,
+      error,
+    })
+  }
+
+  /** Removes these objects, and outdated secrets and configs. What is in use, or the user may not remove, stays. */
+  async #removeUnused(deployment: Deployment, ids: readonly string[]): Promise<void> {
+    const { store, writer, logger } = this.modules
+    const attempt = async (remove: (caller: Caller | null) => Promise<void>): Promise<void> => {
+      try {
+        if (isUnchanged(store.view(), deployment)) await remove(this.#caller(store.view(), deployment))
+      } catch (e) {
+        if (isKind(e, 'unavailable')) throw e
+        logger.warn('failed to remove an object of a stack', {
+          stack: deployment.stack,
+          error: ShoalError.from(e).message,
+        })
+      }
+    }
+    for (const kind of ['secret', 'config', 'network'] as const)
+      for (const id of ids) if (store.view().get(kind, id)) await attempt((caller) => writer.remove(kind, id, caller))
+    await attempt(() => this.#update(deployment, (tx) => writer.removeOutdatedPayloads(tx, deployment.stack)))
+  }
+
+  /** The deployment's user with the rights that they have now. @throws if they may no longer deploy the stack */
+  #caller(view: ReadView, { author, stack }: Deployment): Caller | null {
+    const caller = author === '' ? null : callerNamed(view, author, this.modules.clock.now())
+    requireStack(caller, stack)
+    return caller
+  }
+
+  #update(deployment: Deployment, write: (tx: Transaction) => unknown): Promise<void> {
+    return this.modules.store.update((tx) => {
+      if (isUnchanged(tx, deployment)) write(tx)
+    })
+  }
+
+  /** Removes old deployments and their steps. Those of the others that have ended lose specifications and credentials. */
+  async #cleanUp(): Promise<void> {
+    const { store } = this.modules
+    this.#needsCleanUp = false
+    const counts = new Map<string, number>()
+    const ended = store
+      .view()
+      .list('deployment')
+      .filter((d) => !isDeploying(d))
+    const expired = ended.toReversed().filter(({ stack }, i) => {
+      counts.set(stack, (counts.get(stack) ?? 0) + 1)
+      return i >= ENDED_MAX || counts.get(stack)! > ENDED_PER_STACK_MAX
+    })
+    await writeEach(store, expired, (tx, { id }) => tx.remove('deployment', id))
+    const view = store.view()
+    const ownerOf = (step: DeploymentStep): Deployment | null => view.get('deployment', deploymentIdOf(step))
+    const stale = view.list('deploymentStep').filter((step) => {
+      const owner = ownerOf(step)
+      return !owner || (!isDeploying(owner) && (step.spec ?? step.previousSpec))
+    })
+    await writeEach(store, stale, (tx, step) =>
+      ownerOf(step)
+        ? tx.update('deploymentStep', { ...step, spec: null, previousSpec: null })
+        : tx.remove('deploymentStep', step.id),
+    )
+  }
+}
+
+/** A client can supersede a deployment between its plan and the writes. */
+const isUnchanged = (view: ReadView, { id, state }: Deployment): boolean => view.get('deployment', id)?.state === state
+
+/** Services that may exchange ports or domains stay together, which saves each of them an update. */
+function* batchesOf(steps: readonly DeploymentStep[]): Generator<DeploymentStep[]> {
+  let batch: DeploymentStep[] = []
+  let bytes = 0
+  for (const step of [...steps.filter(changesClaims), ...steps.filter((s) => !changesClaims(s))]) {
+    const size = DeploymentStep.encode(step).length
+    if (batch.length === BATCH_STEPS || (batch.length > 0 && bytes + size > BATCH_BYTES)) {
+      yield batch
+      batch = []
+      bytes = 0
+    }
+    batch.push(step)
+    bytes += size
+  }
+  if (batch.length > 0) yield batch
+}

@@ -1,0 +1,36 @@
+import { Deployment, DeploymentState, type DeploymentStep, StepState } from '#proto'
+import { notFound, type Steps } from '../../common/index.js'
+import type { ReadView } from '../store/index.js'
+import { type Conditions, conditionsOf, judged, observedStep } from './convergence.js'
+import { currentDeployment, errorOfSteps, isApplied, servicesOf, stepsOf } from './steps.js'
+
+export interface DeploymentStatus {
+  readonly deployment: Deployment
+  readonly steps: readonly DeploymentStep[]
+  readonly conditions: Conditions
+}
+
+/**
+ * The deployment with this id, or the "current" one. If another client has made the stack's last change, that is one
+ * without an id, made from the conditions of the services. @throws notFound
+ */
+export function* deploymentStatus(view: ReadView, stack: string, id: string): Steps<DeploymentStatus> {
+  const deployment = id === 'current' ? currentDeployment(view, stack) : view.get('deployment', id)
+  if (deployment?.stack === stack) {
+    const steps = stepsOf(view, deployment)
+    return { deployment, steps, conditions: yield* conditionsOf(view, stack, steps.filter(isApplied)) }
+  }
+  if (id !== 'current') throw notFound('deploymentNotFound', `stack ${stack} has no deployment ${id}`)
+  const observed = servicesOf(view, stack).map((service) => observedStep(view, service))
+  if (observed.length === 0) throw notFound('stackNotFound', `stack ${stack} not found`)
+  const conditions = yield* conditionsOf(view, stack, observed)
+  const steps = observed.map((step) => judged(step, conditions.get(step.name)!))
+  const error = errorOfSteps(steps)
+  const isRunning = steps.some((step) => step.state === StepState.STEP_APPLIED)
+  const state = error
+    ? DeploymentState.DEPLOYMENT_FAILED
+    : isRunning
+      ? DeploymentState.DEPLOYMENT_RUNNING
+      : DeploymentState.DEPLOYMENT_SUCCEEDED
+  return { deployment: Deployment.create({ stack, state, error }), steps, conditions }
+}

@@ -1,0 +1,86 @@
+import { type Deployment, DeploymentStep, type Service, type ServiceSpec, StepAction, StepState } from '#proto'
+import { isDeploying, stackOf } from '../objects/index.js'
+import type { ReadView, Store, Transaction } from '../store/index.js'
+
+/** How many services the error of a deployment names. */
+const ERRORS_MAX = 50
+
+export const nameOf = (spec: Pick<ServiceSpec, 'annotations'> | null): string => spec?.annotations?.name ?? ''
+
+export const servicesOf = (view: ReadView, stack: string): Service[] =>
+  view.list('service').filter((s) => stackOf(s.spec) === stack && !s.pendingDelete)
+
+/** Null also if a service outside the stack has the name. */
+export function serviceNamed(view: ReadView, stack: string, name: string): Service | null {
+  const service = view.byName('service', name)
+  return stackOf(service?.spec) === stack ? service : null
+}
+
+/** The deployment that is in progress, or has made the stack's last change. */
+export const currentDeployment = (view: ReadView, stack: string): Deployment | undefined =>
+  view.list('deployment').find((d) => d.stack === stack && d.isCurrent)
+
+export const runningDeployment = (view: ReadView, stack: string): Deployment | undefined =>
+  view.list('deployment').find((d) => d.stack === stack && isDeploying(d))
+
+/** The steps of the deploy or, once that has begun, of its rollback. */
+export const stepsOf = (view: ReadView, { id, firstStep, stepCount }: Deployment): DeploymentStep[] =>
+  Array.from({ length: stepCount }, (_, i) => view.get('deploymentStep', `${id}/${firstStep + i}`)!)
+
+export const deploymentIdOf = (step: DeploymentStep): string => step.id.split('/')[0]!
+
+export const isWaiting = ({ state }: DeploymentStep): boolean =>
+  state === StepState.STEP_PENDING || state === StepState.STEP_RELEASING
+
+export const isApplied = (step: DeploymentStep): boolean => !isWaiting(step) && step.state !== StepState.STEP_SKIPPED
+
+export const hasFailed = ({ state }: DeploymentStep): boolean =>
+  state === StepState.STEP_FAILED || state === StepState.STEP_SKIPPED
+
+/** The step that gives a service this specification, or removes it. */
+export function stepTo(service: Service | null, spec: ServiceSpec | null): DeploymentStep {
+  const previousSpec = service?.spec ?? null
+  return DeploymentStep.create({
+    name: nameOf(spec ?? previousSpec),
+    action: actionOf(previousSpec, spec),
+    spec,
+    previousSpec,
+  })
+}
+
+function actionOf(from: ServiceSpec | null, to: ServiceSpec | null): StepAction {
+  if (!from || !to) return to ? StepAction.STEP_CREATE : StepAction.STEP_REMOVE
+  const isSameMode = (['global', 'replicatedJob', 'globalJob'] as const).every((m) => !from.mode?.[m] === !to.mode?.[m])
+  return isSameMode ? StepAction.STEP_UPDATE : StepAction.STEP_REPLACE
+}
+
+/** Steps have no effect until their deployment counts them. Those of an interrupted attempt are overwritten. */
+export const storeSteps = (
+  store: Store,
+  { id: owner, firstStep }: Deployment,
+  steps: readonly DeploymentStep[],
+): Promise<void> =>
+  writeEach(store, steps, (tx, step, i) => {
+    const id = `${owner}/${firstStep + i}`
+    if (tx.get('deploymentStep', id)) tx.remove('deploymentStep', id)
+    tx.create('deploymentStep', { ...step, id })
+  })
+
+/** One transaction for each item. @throws the first error */
+export async function writeEach<T>(
+  store: Store,
+  items: readonly T[],
+  write: (tx: Transaction, item: T, index: number) => void,
+): Promise<void> {
+  const error = (await store.batch(items.map((item, i) => (tx: Transaction) => write(tx, item, i)))).find(Boolean)
+  if (error) throw error
+}
+
+/** One line for each service that has failed by itself, and not because of a dependency. */
+export function errorOfSteps(steps: readonly DeploymentStep[]): string {
+  const lines = steps
+    .filter((s) => s.state === StepState.STEP_FAILED || (hasFailed(s) && s.message))
+    .map((s) => `service ${s.name}: ${s.message}`)
+  const more = lines.splice(ERRORS_MAX).length
+  return [...lines, ...(more > 0 ? [`and ${more} more services`] : [])].join('\n')
+}
