@@ -26,6 +26,10 @@ export class ApiError extends Error {
   }
 }
 
+/** Whether the daemon lacks the route, as dockerd and older versions do. Only the text tells that from a missing object. */
+export const isUnknownRoute = (e: unknown): e is ApiError =>
+  e instanceof ApiError && e.status === 404 && e.message.includes('page not found')
+
 /** A client of one engine's API. Calls reject with `ApiError`. */
 export interface EngineClient {
   readonly host: string

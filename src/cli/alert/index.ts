@@ -1,7 +1,7 @@
 import { buffer } from 'node:stream/consumers'
+import { isUnknownRoute } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
 import { fileText } from '../../common/file-text.js'
-import { ApiError } from '../api.js'
 import { type Cli, type Command, Exit, forEach, type ListFlags, printList } from '../command.js'
 
 const FORMATS = ['json', 'slack', 'discord', 'ntfy']
@@ -99,7 +99,7 @@ async function urlOf(flag: string | undefined): Promise<string | undefined> {
 
 const supported = <T>(call: Promise<T>): Promise<T> =>
   call.catch((e: unknown) => {
-    if (!(e instanceof ApiError) || !e.message.endsWith('page not found')) throw e
+    if (!isUnknownRoute(e)) throw e
     throw new Exit(
       1,
       `this daemon has no alerts: it is an older shoald, or dockerd. Upgrade and restart it: this needs ${versionNeededFor('alerts')}`,

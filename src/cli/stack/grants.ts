@@ -1,4 +1,5 @@
-import { type Api, ApiError } from '../api.js'
+import { isUnknownRoute } from '../../common/engine-client.js'
+import { type Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, type ListFlags, printList } from '../command.js'
 import { stackNotFound, stackPath } from './history.js'
 
@@ -60,5 +61,5 @@ function grantsOf(flags: GrantFlags): Grant[] {
 
 const withGrants = <T>(api: Api, stack: string, call: (api: Api, path: string) => Promise<T>): Promise<T> =>
   call(api, `${stackPath(stack)}/grants`).catch((e: unknown) => {
-    throw e instanceof ApiError && e.message.endsWith('page not found') ? stackNotFound(stack, e) : e
+    throw isUnknownRoute(e) ? stackNotFound(stack, e) : e
   })

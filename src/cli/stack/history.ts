@@ -1,4 +1,5 @@
 import { humanDuration } from '../../common/duration.js'
+import { isUnknownRoute } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
 import { printable } from '../../common/printable.js'
 import { type ServiceSpec, specChanges } from '../../compose/stack/index.js'
@@ -34,7 +35,7 @@ export const stackPath = (stack: string): string => `/shoal/stacks/${encodeURICo
 
 /** The error for a 404 of a stack's path. */
 export function stackNotFound(stack: string, e?: ApiError): Exit {
-  return e?.message.endsWith('page not found')
+  return isUnknownRoute(e)
     ? new Exit(
         1,
         `this daemon lacks this command: it is an older shoald, or dockerd. Upgrade and restart it: this needs ${versionNeededFor('stack-history')}`,

@@ -1,4 +1,5 @@
 // What `stack deploy` checks before it changes anything.
+import { isUnknownRoute } from '../../common/engine-client.js'
 import type { Project } from '../../compose/index.js'
 import {
   type Existing,
@@ -9,7 +10,7 @@ import {
   type ServiceStep,
   volumesOf,
 } from '../../compose/stack/index.js'
-import { type Api, ApiError } from '../api.js'
+import { type Api } from '../api.js'
 import { Exit } from '../command.js'
 import { stackPath } from './history.js'
 
@@ -47,7 +48,7 @@ export async function checkReplacements(
   const body = { Services: created.map((s) => s.spec), Replaces: changed.map((s) => s.ID) }
   await api.post(`${stackPath(stack)}/check`, { body }).catch((e: Error) => {
     // dockerd and older versions of Shoal do not have this route.
-    if (e instanceof ApiError && e.status === 404 && e.message.endsWith('page not found')) return
+    if (isUnknownRoute(e)) return
     throw new Exit(1, `${e.message}\nNo service was removed.`)
   })
 }

@@ -1,5 +1,5 @@
 import { systemClock } from '../../common/clock.js'
-import { ApiError, type EngineClient } from '../../common/engine-client.js'
+import { type EngineClient, isUnknownRoute } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
 import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit } from '../command.js'
@@ -82,7 +82,7 @@ async function requiringSupport(command: Promise<void>): Promise<void> {
   try {
     await command
   } catch (e) {
-    if (!(e instanceof ApiError) || e.status !== 404 || !e.message.includes('page not found')) throw e
+    if (!isUnknownRoute(e)) throw e
     throw new Exit(
       1,
       `this needs ${versionNeededFor('maintenance')}, and this daemon is an older shoald, or dockerd. Upgrade by hand: run shoal swarm backup; then, on one host after the other, managers first, install the new package and wait until shoal node ls shows the node as Ready`,
