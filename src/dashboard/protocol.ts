@@ -83,6 +83,8 @@ export interface ServiceView {
   readonly mounts: readonly string[]
   /** Their IDs. */
   readonly networks: readonly string[]
+  /** As the managers judge it. Older ones send none. */
+  readonly condition?: { readonly reason: string; readonly desired: number }
   readonly canRollBack: boolean
   /** Null without a previous specification. */
   readonly rollback: RollbackView | null

@@ -1,5 +1,7 @@
 import type { Node, Service, Task } from '#proto'
-import { equal, usesGateway } from './objects/index.js'
+import { type Steps } from '../common/index.js'
+import { type ServiceCondition } from '../common/service-condition.js'
+import { equal, serviceCondition, usesGateway } from './objects/index.js'
 import { isDirty } from './orchestrator/index.js'
 import type { Commit, Kind, ReadView, Store, StoreEvent } from './store/index.js'
 
@@ -42,6 +44,10 @@ export class ChangeTracker {
   /** The rest of the list that is being delivered. */
   #list: Iterator<readonly [TrackedKind, string]> | null = null
   #needsList = true
+  /** The ids of the services whose condition may have changed; null for all. */
+  #outdated: Set<string> | null = null
+  /** By service id, as of the last `updateConditions`. */
+  readonly conditions = new Map<string, ServiceCondition>()
   readonly stop: () => void
 
   /** `onChange` is called within a commit, and must not do more than wake the reader. */
@@ -58,6 +64,21 @@ export class ChangeTracker {
   get hasChanges(): boolean {
     const hasPending = KINDS.some((kind) => this.#pending[kind].size > 0)
     return this.#needsList || this.#list !== null || hasPending || this.#otherKinds.size > 0
+  }
+
+  /** Evaluates the conditions that may have changed. A service with a new condition is reported as changed. */
+  *updateConditions(): Steps {
+    const view = this.store.view()
+    const ids = this.#outdated ?? view.list('service').map(({ id }) => id)
+    this.#outdated = new Set()
+    for (const id of this.conditions.keys()) if (!visibleService(view, id)) this.conditions.delete(id)
+    for (const id of ids) {
+      const service = visibleService(view, id)
+      const condition = service && (yield* serviceCondition(view, service))
+      if (!condition || equal(condition, this.conditions.get(id))) continue
+      this.conditions.set(id, condition)
+      this.#mark('service', id, 'update')
+    }
   }
 
   /** Takes the changes of at most `limit` objects. */
@@ -119,6 +140,9 @@ export class ChangeTracker {
   }
 
   #record({ reset, events }: Commit): void {
+    if (reset || events.some(({ kind }) => kind === 'node')) this.#outdated = null
+    for (const { kind, object } of events)
+      if (kind === 'service' || kind === 'task') this.#outdated?.add(kind === 'task' ? object.serviceId : object.id)
     if (reset) this.#needsList = true
     if (this.#needsList) return
     for (const event of events) {

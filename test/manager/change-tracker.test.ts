@@ -1,5 +1,6 @@
 import test from 'ava'
 import { Task, TaskState } from '#proto'
+import { runAtOnce } from '../../src/common/index.js'
 import { type ChangeBatch, ChangeTracker } from '../../src/manager/change-tracker.js'
 import type { Commit } from '../../src/manager/store/index.js'
 import { startCluster, type TestCluster } from './support/cluster.js'
@@ -112,4 +113,21 @@ test('a snapshot that replaces the store begins a new list', async (t) => {
   const batches = reader.takeAll()
   t.like(batches, [{ beginsList: true, endsList: true }])
   t.deepEqual(batches.map(sizeOf), [2])
+})
+
+test('a service is reported again when its tasks change its condition', async (t) => {
+  const c = await startCluster(1)
+  const web = await c.createService('web')
+  const { tracker } = new Reader(c.store)
+  const reasonsAfter = async (ms: number) => {
+    await c.clock.advance(ms)
+    tracker.take(100)
+    runAtOnce(tracker.updateConditions())
+    return tracker.take(100).service.updated.map(({ id }) => tracker.conditions.get(id)?.reason)
+  }
+  t.deepEqual(await reasonsAfter(1000), ['monitoring'])
+  t.deepEqual(await reasonsAfter(60_000), ['stable'])
+  t.deepEqual(await reasonsAfter(1000), [])
+  await c.report(c.running(web)[0]!.id, TaskState.TASK_FAILED)
+  t.deepEqual(await reasonsAfter(100), ['starting'])
 })

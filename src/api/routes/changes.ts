@@ -1,6 +1,8 @@
 import type { Writable } from 'node:stream'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { runInSlices } from '../../common/index.js'
+import { type ServiceCondition } from '../../common/service-condition.js'
 import type { ChangeBatch, Changes, Kind, Monitoring, Problem } from '../../manager/index.js'
 import { filterResponse } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
@@ -8,6 +10,7 @@ import { serviceJson } from '../convert/service.js'
 import { nodeJson } from '../convert/swarm.js'
 import { taskSummaryJson } from '../convert/task.js'
 import { monitoringOf } from '../monitoring.js'
+import { bool, type Query } from '../query.js'
 import { problemJson } from '../status-report.js'
 import { clientGone, startStream } from '../streams.js'
 
@@ -15,6 +18,8 @@ import { clientGone, startStream } from '../streams.js'
 const BATCH_MAX = 250
 /** How long changes are collected after a line, in ms. */
 const COALESCE_MS = 25
+/** The shortest time between two evaluations of conditions, in ms. They read all tasks of the changed services. */
+const CONDITIONS_MS = 250
 /** After this time without a change an empty line is sent, by which clients detect a dead connection. In ms. */
 const KEEP_ALIVE_MS = 5000
 
@@ -65,15 +70,28 @@ async function sendChanges(
   })
   gone.addEventListener('abort', () => wake())
   out.on('drain', () => wake())
+  const isOpen = (): boolean => !gone.aborted && cluster.monitoring() === monitoring
+  const followConditions = async (): Promise<void> => {
+    while (isOpen()) {
+      const startMs = clock.monotonic()
+      await runInSlices(tracker.updateConditions(), { clock })
+      wake()
+      await clock.sleep(Math.max(CONDITIONS_MS, 10 * (clock.monotonic() - startMs)))
+    }
+  }
+  if (bool(request.query as Query, 'condition')) followConditions().catch((e: Error) => out.destroy(e))
   try {
-    while (!gone.aborted && cluster.monitoring() === monitoring) {
+    while (isOpen()) {
       if (out.writableNeedDrain || !(tracker.hasChanges || hasNewProblems || isKeepAliveDue)) {
         await new Promise<void>((resolve) => {
           wake = resolve
         })
         continue
       }
-      const line = { ...batchJson(tracker.take(BATCH_MAX)), ...(hasNewProblems && { Problems: problems }) }
+      const line = {
+        ...batchJson(tracker.take(BATCH_MAX), tracker.conditions),
+        ...(hasNewProblems && { Problems: problems }),
+      }
       hasNewProblems = isKeepAliveDue = false
       out.write(`${JSON.stringify(filterResponse(request, line))}\n`)
       await (tracker.hasChanges ? nextIteration() : clock.sleep(COALESCE_MS))
@@ -85,12 +103,20 @@ async function sendChanges(
   }
 }
 
-function batchJson(batch: ChangeBatch): object {
+function batchJson(batch: ChangeBatch, conditions: ReadonlyMap<string, ServiceCondition>): object {
   const stale = new Set(batch.otherKinds.flatMap((kind) => LISTS[kind] ?? []))
   return {
     ...(batch.beginsList && { Reset: true }),
     Nodes: changesJson(batch.node, nodeJson),
-    Services: changesJson(batch.service, (service) => serviceJson(service)),
+    Services: changesJson(batch.service, (service) => {
+      const condition = conditions.get(service.id)
+      return {
+        ...serviceJson(service),
+        Condition:
+          condition &&
+          Object.fromEntries(Object.entries(condition).map(([k, v]) => [k[0]!.toUpperCase() + k.slice(1), v])),
+      }
+    }),
     Tasks: changesJson(batch.task, ({ task, isUpToDate }) => taskSummaryJson(task, isUpToDate)),
     ...(batch.endsList && { Synced: true }),
     ...(stale.size > 0 && { Stale: [...stale] }),

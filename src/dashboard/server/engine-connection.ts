@@ -95,7 +95,7 @@ export class EngineConnection {
       attempt.signal.addEventListener('abort', () => reject(attempt.signal.reason))
     })
     const discard = (late: Readable): void => void late.destroy()
-    const opening = this.#engine.stream('GET', '/shoal/changes')
+    const opening = this.#engine.stream('GET', '/shoal/changes', { query: { condition: true } })
     attempt.signal.addEventListener('abort', () => opening.then(discard, () => {})) // its error is thrown below
     const stream = await Promise.race([
       withDeadline(opening, { clock, timeoutMs: LIMITS.connectTimeoutMs, discard }),

@@ -79,6 +79,7 @@ export interface ServiceJson {
     readonly StartedAt?: string
     readonly CompletedAt?: string
   }
+  readonly Condition?: { readonly Reason: string; readonly Desired: number }
   readonly Autoscale?: { readonly Replicas?: number }
 }
 

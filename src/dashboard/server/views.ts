@@ -64,6 +64,7 @@ export function serviceView(s: ServiceJson): ServiceView {
     configs: (TaskTemplate?.ContainerSpec?.Configs ?? []).map((config) => config.ConfigName),
     mounts: (TaskTemplate?.ContainerSpec?.Mounts ?? []).map((mount) => redactSecrets(mountText(mount))),
     networks: [...(TaskTemplate?.Networks ?? []), ...(s.Spec.Networks ?? [])].map((network) => network.Target),
+    ...(s.Condition && { condition: { reason: s.Condition.Reason, desired: s.Condition.Desired } }),
     canRollBack: s.PreviousSpec !== undefined,
     rollback: rollbackView(s),
     update: update

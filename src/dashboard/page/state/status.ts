@@ -126,6 +126,16 @@ const ROLLOUTS: Readonly<Record<string, Status>> = {
   rollback_paused: { tone: 'error', label: 'rollback paused' },
 }
 
+/** By the reason of a service's condition. For other reasons, the status says how many of its tasks run. */
+const CONDITION_STATUSES: Readonly<Record<string, Status>> = {
+  monitoring: { tone: 'progress', label: 'monitoring' },
+  completed: { tone: 'neutral', label: 'complete' },
+  stopped: { tone: 'neutral', label: 'stopped' },
+  unschedulable: { tone: 'error', label: 'unschedulable' },
+  task_failed: { tone: 'error', label: 'failed' },
+  crash_loop: { tone: 'error', label: 'crash loop' },
+}
+
 /** The kinds of problems that are a service's status, whatever its tasks do at the moment. */
 const PROBLEM_STATUSES: Readonly<Record<string, Status>> = {
   crash_loop: { tone: 'error', label: 'crash loop' },
@@ -141,9 +151,14 @@ export function serviceStatus(
 ): ServiceStatus {
   const runningTasks = tasks.filter(isRunning)
   const running = runningTasks.length
-  const desired = service.replicas ?? new Set(tasks.filter(isActive).map(slotOf)).size
+  const isJob = service.mode.endsWith('-job')
+  const desired =
+    (isJob ? null : service.condition?.desired) ?? service.replicas ?? new Set(tasks.filter(isActive).map(slotOf)).size
   const rollout = ROLLOUTS[service.update?.state ?? '']
-  const ofTasks = rollout ?? (service.mode.endsWith('-job') ? jobStatus(tasks) : replicaStatus(running, desired))
+  const ofTasks =
+    rollout ??
+    CONDITION_STATUSES[service.condition?.reason ?? ''] ??
+    (isJob ? jobStatus(tasks) : replicaStatus(running, desired))
   const own = problems.filter(({ subject }) => subject.type === 'service' && subject.name === service.name)
   const status = rollout?.tone === 'error' ? rollout : withProblems(ofTasks, own)
   const upToDate = runningTasks.filter((t) => t.isUpToDate).length
