@@ -1,6 +1,6 @@
 import { humanDuration } from './duration.js'
 
-/** One task of a slot, reduced to what shows a crash loop. Times are in ms since 1970. */
+/** One task of a slot, reduced to what shows a crash loop. Times are in ms. */
 export interface Attempt {
   /** `exited`: it ended by itself, whatever its exit status. `stopped`: the cluster ended it. */
   readonly state: 'starting' | 'running' | 'exited' | 'stopped'
@@ -9,7 +9,7 @@ export interface Attempt {
   readonly stateMs: number
   /** Equal for tasks that were created from the same specification. */
   readonly spec: string
-  /** It exited because its host or daemon went down. */
+  /** It ended because its host or daemon went down, or it was evicted. */
   readonly isInterrupted?: boolean
 }
 

@@ -1,8 +1,8 @@
-import { AutoscaleDecision, type AutoscaleStatus, type Service, type Task, UpdateState } from '#proto'
+import { AutoscaleDecision, type AutoscaleStatus, type Service, type Task } from '#proto'
 import type { AutoscalePolicy } from '../../common/autoscale.js'
 import { type Clock, runInSlices, ShoalError, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { autoscalePolicy, desiredReplicas, equal, reservedCpus, timestamp } from '../objects/index.js'
+import { autoscalePolicy, desiredReplicas, equal, isUpdating, reservedCpus, timestamp } from '../objects/index.js'
 import type { Commit, ReadView, Store, Transaction } from '../store/index.js'
 import { AT_MAXIMUM_MS, DECISIONS_MAX, EVALUATE_MS } from './options.js'
 import { becameUnhealthy, OverloadedSlots } from './overloaded-slots.js'
@@ -153,11 +153,7 @@ const mayBeAboveTarget = ({ missingTasks, cpuPercent, targetPercent }: Autoscale
 function restricted(service: Service, recommendation: Recommendation): Recommendation {
   const replicas = desiredReplicas(service)
   if (service.halt?.all) return { ...recommendation, replicas, reason: 'the service is stopped' }
-  const state = service.updateStatus?.state
-  if (
-    recommendation.replicas < replicas &&
-    (state === UpdateState.UPDATE_UPDATING || state === UpdateState.ROLLBACK_STARTED)
-  )
+  if (recommendation.replicas < replicas && isUpdating(service))
     return { ...recommendation, replicas, reason: 'below the target, but an update is in progress' }
   return recommendation
 }

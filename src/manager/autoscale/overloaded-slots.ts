@@ -1,13 +1,10 @@
-import { type Task, TaskState } from '#proto'
-import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
-import { stateOf } from '../objects/index.js'
+import { type Task, TaskEndReason, TaskState } from '#proto'
+import { endReason, stateOf } from '../objects/index.js'
 import { OVERLOAD_MS } from './options.js'
 
 /** Whether a task that was healthy, and so got requests, has now failed its health check. */
 export const becameUnhealthy = (old: Task, task: Task): boolean =>
-  stateOf(old) === TaskState.TASK_RUNNING &&
-  stateOf(task) === TaskState.TASK_FAILED &&
-  (task.status?.err.startsWith(UNHEALTHY_ERROR) ?? false)
+  stateOf(old) === TaskState.TASK_RUNNING && endReason(task) === TaskEndReason.END_UNHEALTHY
 
 /**
  * The CPU usage of one service's tasks that failed their health check above the target. Under such a load no task may

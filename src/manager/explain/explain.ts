@@ -1,5 +1,4 @@
-import type { Node, Service, Task } from '#proto'
-import { RestartCondition, TaskState, Task as TaskType } from '#proto'
+import { type Node, RestartCondition, type Service, type Task, TaskState, Task as TaskType, UpdateState } from '#proto'
 import { rfc3339, runAtOnce } from '../../common/index.js'
 import { autoscaleRemarks } from '../autoscale/explain.js'
 import {
@@ -7,16 +6,19 @@ import {
   byCreation,
   clusterMs,
   desiredReplicas,
+  hasFailedByItself,
   isGlobal,
   isHalted,
   isJob,
+  isPaused,
   isTerminal,
+  isUpdating,
   isWanted,
   millis,
   stateOf,
   usesIngress,
 } from '../objects/index.js'
-import { earlierExits, hasFailed } from '../placement/crash-loop.js'
+import { earlierExits } from '../placement/crash-loop.js'
 import { Explanation, filtersFor } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
@@ -88,7 +90,7 @@ class NodeSet {
       for (const task of view.tasksOfNode(id)) {
         if (task.id === without?.id) continue
         node.updateTask(task)
-        if (hasFailed(task)) node.recordFailure(task)
+        if (hasFailedByItself(task)) node.recordFailure(task)
       }
   }
 
@@ -329,6 +331,7 @@ function verdictsWithout(
 function remarksOf(service: Service): string[] {
   const update = service.updateStatus
   const { spec } = service
+  const isRolledBack = update?.state === UpdateState.ROLLBACK_COMPLETED && service.previousSpec === null
   return [
     ...(service.halt?.untilUpdate ? ['its tasks had ended before its import, and its next update runs them'] : []),
     ...(service.halt?.all && !service.halt.untilUpdate ? ['stopped by hand, until it is started again'] : []),
@@ -338,7 +341,7 @@ function remarksOf(service: Service): string[] {
           `runs by its schedule "${spec.schedule.cron}", next at ${rfc3339(millis(service.jobStatus.next)).slice(0, 19)}Z`,
         ]
       : []),
-    ...(update?.message && !/completed$/.test(update.message) ? [update.message] : []),
+    ...(update?.message && (isUpdating(service) || isPaused(service) || isRolledBack) ? [update.message] : []),
     ...(usesIngress(service) && service.endpoint === null ? ['its published ports are not allocated yet'] : []),
     ...autoscaleRemarks(service),
   ]

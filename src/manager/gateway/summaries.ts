@@ -6,10 +6,9 @@ import {
   GatewaySpec,
   type Node,
   NodeState,
-  TaskState,
   type Timestamp,
 } from '#proto'
-import { isWanted, stateOf, toWallMs } from '../objects/index.js'
+import { isRunning, toWallMs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { currentStatus, gatewayError, isServing, nodeName, selectedNodes, supportsDomain } from './gateway-nodes.js'
 import { secretOf } from './labels.js'
@@ -154,7 +153,7 @@ function summarizeRoute(view: ReadView, route: DomainRoute): Omit<RouteSummary, 
     service: serviceName(view.get('service', serviceIdOf(route))),
     readyTasks: view
       .tasksOfService(serviceIdOf(route))
-      .filter((t) => isWanted(t) && stateOf(t) === TaskState.TASK_RUNNING)
+      .filter(isRunning)
       .filter((t) => t.networks.some((n) => n.network?.spec?.gateway)).length,
     protocol: h2cOnly ? 'h2c-only' : h2c ? 'h2c' : 'http',
     allow: access?.allow ?? [],

@@ -1,4 +1,5 @@
 // What has to be true of the cluster before and after a node's step. Pure.
+
 import {
   JobResult,
   MaintenanceKind,
@@ -7,22 +8,14 @@ import {
   NodeState,
   Reachability,
   type RunningTasks,
+  type Service,
   StepPhase,
-  type Task,
-  TaskState,
 } from '#proto'
+import { runAtOnce } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { type ServiceCondition } from '../../common/service-condition.js'
 import { isShoalVersion } from '../../common/shoal-version.js'
-import {
-  desiredReplicas,
-  hostnameOf,
-  isGlobal,
-  isJob,
-  isLostNode,
-  isManager,
-  isWanted,
-  stateOf,
-} from '../objects/index.js'
+import { hostnameOf, isJob, isLostNode, isManager, isRunning, serviceCondition } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { BOOT_ID_LENGTH_MAX, NAMES_MAX, NODE_TEXT_MAX } from './options.js'
 
@@ -86,33 +79,30 @@ export function clusterBlockers(view: ReadView, operation: MaintenanceOperation 
   return blockers
 }
 
-export const isRunning = (view: ReadView, task: Task): boolean =>
-  isWanted(task) && stateOf(task) === TaskState.TASK_RUNNING && !isLostNode(view.get('node', task.nodeId))
-
-const countSlots = (tasks: readonly Task[]): number => new Set(tasks.map((task) => task.slot || task.nodeId)).size
-
-const countRunning = (view: ReadView, serviceId: string): number =>
-  countSlots(view.tasksOfService(serviceId).filter((task) => isRunning(view, task)))
+const conditionOf = (view: ReadView, service: Service): ServiceCondition =>
+  runAtOnce(serviceCondition(view, service, { onlyTasks: true }))
 
 /** The services that run a task on the node, with their running tasks on all nodes. */
 export function servicesOn(view: ReadView, nodeId: string): RunningTasks[] {
-  const running = view.tasksOfNode(nodeId).filter((task) => isRunning(view, task))
+  const running = view.tasksOfNode(nodeId).filter(isRunning)
   return [...new Set(running.map((task) => task.serviceId))].flatMap((serviceId) => {
     const service = view.get('service', serviceId)
-    return service && !isJob(service) ? [{ serviceId, count: countRunning(view, serviceId) }] : []
+    return service && !isJob(service) ? [{ serviceId, count: conditionOf(view, service).serving }] : []
   })
 }
 
-/** The services that run fewer tasks than `before`, unless they were scaled down, stopped or removed since. */
-export function degradedServices(view: ReadView, before: readonly RunningTasks[]): string[] {
+/**
+ * The services that run fewer tasks than `before`, unless they were scaled down, stopped or removed since. With
+ * `mustBeStable`, also those whose tasks have not run for their monitor period.
+ */
+export function degradedServices(view: ReadView, before: readonly RunningTasks[], mustBeStable = false): string[] {
   return before.flatMap(({ serviceId, count }) => {
     const service = view.get('service', serviceId)
-    if (!service || service.pendingDelete || service.halt?.all) return []
-    const desired = isGlobal(service)
-      ? countSlots(view.tasksOfService(serviceId).filter(isWanted))
-      : desiredReplicas(service) - (service.halt?.places.length ?? 0)
-    const expected = Math.min(count, desired)
-    const running = countRunning(view, serviceId)
-    return running < expected ? [`service ${service.spec?.annotations?.name} runs ${running} of ${expected} tasks`] : []
+    if (!service || service.pendingDelete) return []
+    const { desired, serving, completed, running, stable } = conditionOf(view, service)
+    const name = `service ${service.spec?.annotations?.name}`
+    const expected = Math.min(count, desired - completed)
+    if (serving < expected) return `${name} runs ${serving} of ${expected} tasks`
+    return mustBeStable && stable < Math.min(expected + completed, running) ? `${name} is in its monitor period` : []
   })
 }

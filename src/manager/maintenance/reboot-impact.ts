@@ -1,11 +1,10 @@
 import { MountType, type Node, NodeState, Reachability, type Service, type Task, UpdateOrder } from '#proto'
 import { isGatewayNode, isServing } from '../gateway/gateway-nodes.js'
-import { holdsNode, isGlobal, isJob, isManager, isWanted } from '../objects/index.js'
+import { holdsNode, isGlobal, isJob, isLostNode, isManager, isRunning, isWanted } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/index.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import type { ReadView } from '../store/index.js'
-import { isRunning } from './readiness.js'
 
 /** What the reboot of one node means for the cluster. */
 export interface RebootImpact {
@@ -40,9 +39,11 @@ export class RebootImpacts {
       if (!service || isJob(service) || !isWanted(task) || !holdsNode(task)) continue
       const stop = (reason: string): void => void stopped.add(`service ${service.spec?.annotations?.name} (${reason})`)
       const runsElsewhere = (): boolean =>
-        view.tasksOfService(service.id).some((other) => other.nodeId !== node.id && isRunning(view, other))
+        view
+          .tasksOfService(service.id)
+          .some((other) => other.nodeId !== node.id && isRunning(other) && !isLostNode(view.get('node', other.nodeId)))
       if (isGlobal(service)) {
-        if (isRunning(view, task) && !runsElsewhere()) stop('it runs on no other node')
+        if (isRunning(task) && !runsElsewhere()) stop('it runs on no other node')
         continue
       }
       // Also of a task that is starting or restarting: a drain would separate it from its data.
@@ -51,7 +52,7 @@ export class RebootImpacts {
         stop(data)
         continue
       }
-      if (!isRunning(view, task)) continue
+      if (!isRunning(task)) continue
       const target = this.#findTarget(task)
       if (target) {
         target.updateTask({ ...task, nodeId: target.node.id })

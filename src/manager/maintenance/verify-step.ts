@@ -18,7 +18,7 @@ export function waitOrFail(draft: MaintenanceDraft, step: MaintenanceStep, waiti
   else draft.fail(step, `after ${PHASE_TIMEOUT_MS / 60_000} minutes, ${failure}`)
 }
 
-/** Ends the step when the node and the services that it ran have been ready for a while. */
+/** Ends the step when the node and the services that it ran have been ready for a while, and their tasks are stable. */
 export function verifyStep(draft: MaintenanceDraft, step: MaintenanceStep, node: Node): void {
   const reason = whyNotRecovered(draft, step, node)
   if (reason !== null) {
@@ -27,7 +27,13 @@ export function verifyStep(draft: MaintenanceDraft, step: MaintenanceStep, node:
   } else if (step.stableSinceMs === 0) {
     draft.updateStep(step, { stableSinceMs: draft.nowMs })
     draft.waitFor('')
-  } else if (draft.nowMs - step.stableSinceMs >= STABLE_MS) draft.endStep(step, StepPhase.STEP_DONE)
+  } else if (draft.nowMs - step.stableSinceMs >= STABLE_MS) {
+    const unstable = summary(degradedServices(draft.view, step.services, true))
+    // Tasks that have run throughout are accepted, since a monitor period can be longer than the phase.
+    const isLongEnough = draft.nowMs - step.stableSinceMs >= PHASE_TIMEOUT_MS
+    if (unstable === '' || isLongEnough) draft.endStep(step, StepPhase.STEP_DONE)
+    else draft.waitFor(unstable)
+  }
 }
 
 function whyNotRecovered({ view }: MaintenanceDraft, step: MaintenanceStep, node: Node): string | null {

@@ -2,6 +2,7 @@
 
 import { type Task, TaskEndReason, TaskState } from '#proto'
 import { LIFETIME_MAX_MS } from '../../common/crash-loop.js'
+import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
 import { createdMs, ENFORCER_MESSAGE, isTerminal, isWanted, stateOf, statusMs } from './task.js'
 
 /** Whether the task runs, and is meant to. */
@@ -16,10 +17,11 @@ export const isUnschedulable = (task: Task): boolean => stateOf(task) < TaskStat
 /** Why the task has ended; END_UNSPECIFIED if it has not. */
 export function endReason(task: Task): TaskEndReason {
   if (!isTerminal(task)) return TaskEndReason.END_UNSPECIFIED
-  const { endReason: stored, state, isInterrupted, message } = task.status!
+  const { endReason: stored, state, isInterrupted, message, err } = task.status!
   if (stored !== TaskEndReason.END_UNSPECIFIED) return stored
   // Older versions record no reason.
   if (isInterrupted || state === TaskState.TASK_ORPHANED) return TaskEndReason.END_HOST_DOWN
+  if (state === TaskState.TASK_FAILED && err.startsWith(UNHEALTHY_ERROR)) return TaskEndReason.END_UNHEALTHY
   if (state === TaskState.TASK_REJECTED)
     return message.startsWith(ENFORCER_MESSAGE) ? TaskEndReason.END_EVICTED : TaskEndReason.END_REJECTED
   return state === TaskState.TASK_COMPLETE || state === TaskState.TASK_FAILED

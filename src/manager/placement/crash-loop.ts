@@ -1,6 +1,6 @@
 import { type Task, TaskState } from '#proto'
 import { type Attempt, crashLoop, exitsInRow, timesSince } from '../../common/crash-loop.js'
-import { createdMs, stateOf, statusMs } from '../objects/index.js'
+import { createdMs, hasEndedByItself, isTerminal, stateOf, statusMs } from '../objects/index.js'
 
 /** What happened in a slot before its current task. */
 export interface EarlierExits {
@@ -38,7 +38,7 @@ export function attemptOf(task: Task, isJob: boolean): Attempt & { readonly task
     state: attemptState(stateOf(task), isJob),
     createdMs: createdMs(task),
     stateMs: statusMs(task),
-    isInterrupted: task.status?.isInterrupted ?? false,
+    isInterrupted: isTerminal(task) && !hasEndedByItself(task),
   }
 }
 
@@ -47,10 +47,4 @@ function attemptState(state: TaskState, isJob: boolean): Attempt['state'] {
   if (state === TaskState.TASK_RUNNING) return 'running'
   if (state === TaskState.TASK_COMPLETE) return isJob ? 'stopped' : 'exited'
   return state === TaskState.TASK_FAILED || state === TaskState.TASK_REJECTED ? 'exited' : 'stopped'
-}
-
-/** Whether the task has failed by itself. */
-export const hasFailed = (task: Task): boolean => {
-  const state = stateOf(task)
-  return task.nodeId !== '' && (state === TaskState.TASK_FAILED || state === TaskState.TASK_REJECTED)
 }

@@ -1,5 +1,5 @@
 import { type Task, TaskState } from '#proto'
-import { BATCH_TASKS, byCreation, isWanted, stateOf, TaskCounts } from '../objects/index.js'
+import { BATCH_TASKS, byCreation, isRunning, isWanted, stateOf, TaskCounts } from '../objects/index.js'
 
 /** How many replaced tasks of a slot are indexed. A crash loop needs three. */
 const REPLACED_MAX = 10
@@ -9,7 +9,6 @@ export const SAMPLE_SLOTS = 500
 /** A slot number or, for global services, a node id. */
 type SlotKey = number | string
 
-const isRunning = (task: Task): boolean => stateOf(task) === TaskState.TASK_RUNNING
 const isHealthy = (task: Task): boolean =>
   isRunning(task) || (task.jobIteration !== null && stateOf(task) === TaskState.TASK_COMPLETE)
 
@@ -75,7 +74,7 @@ export class RecentTasks {
 
   #count(task: Task, by: 1 | -1): void {
     this.counts.add(task, by)
-    if (!isWanted(task) || !isRunning(task)) return
+    if (!isRunning(task)) return
     const count = (this.runningByNode.get(task.nodeId) ?? 0) + by
     if (count > 0) this.runningByNode.set(task.nodeId, count)
     else this.runningByNode.delete(task.nodeId)

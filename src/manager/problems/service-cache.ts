@@ -1,6 +1,14 @@
 import type { Service, Task, TaskState } from '#proto'
-import { forEachInSteps, type Steps } from '../../common/index.js'
-import { isInvalidNode, isWanted, matchesConstraints, serviceStatus, stateOf } from '../objects/index.js'
+import { forEachInSteps, runAtOnce, type Steps } from '../../common/index.js'
+import {
+  isGlobal,
+  isInvalidNode,
+  isWanted,
+  matchesConstraints,
+  serviceCondition,
+  serviceStatus,
+  stateOf,
+} from '../objects/index.js'
 import { attemptOf } from '../placement/crash-loop.js'
 import type { Commit, ReadView } from '../store/index.js'
 import type { Problem, ServiceSummary } from './contract.js'
@@ -51,7 +59,7 @@ export class ServiceCache {
     // A global service may no longer need a task on that node.
     if (hasNodeChanged)
       for (const [id, { summary, problems }] of this.#results)
-        if (summary.service.spec?.mode?.global && problems.length > 0) this.#results.delete(id)
+        if (isGlobal(summary.service) && problems.length > 0) this.#results.delete(id)
   }
 
   /** Evaluates the changed services ahead of `evaluate`, with one step for each slot. Commits may come in between. */
@@ -93,6 +101,8 @@ export class ServiceCache {
       const constraints = service.spec?.task?.placement?.constraints ?? []
       return node !== null && !isInvalidNode(node) && matchesConstraints(constraints, node)
     }
+    const sample = { get: view.get.bind(view), list: view.list.bind(view), iterateTasksOfService: () => slots.flat() }
+    const condition = () => runAtOnce(serviceCondition(sample, service))
     return {
       summary: {
         service,
@@ -101,7 +111,7 @@ export class ServiceCache {
         tasksByNode: new Map(tasks.runningByNode),
         restarts: this.#restarts.get(service.id) ?? 0,
       },
-      problems: serviceProblems({ service, status, slots }, { nowMs, nodeName: nameOfNode, isEligible }),
+      problems: serviceProblems({ service, status, slots, condition }, { nowMs, nodeName: nameOfNode, isEligible }),
     }
   }
 

@@ -1,18 +1,13 @@
-import {
-  JobResult,
-  RestartCondition,
-  type Service,
-  type ServiceStatus,
-  type Task,
-  TaskState,
-  UpdateState,
-} from '#proto'
+import { JobResult, type Service, type ServiceStatus, type Task, TaskState, UpdateState } from '#proto'
+import { type ServiceCondition } from '../../common/service-condition.js'
 import {
   createdMs,
-  ENFORCER_MESSAGE,
-  isGlobal,
+  equal,
+  hasFailedByItself,
   isHalted,
   isJob,
+  isPaused,
+  isUpdating,
   isWanted,
   millis,
   stateOf,
@@ -29,6 +24,8 @@ export interface ServiceState {
   readonly service: Service
   readonly status: ServiceStatus
   readonly slots: readonly (readonly Task[])[]
+  /** Judges `slots`. Those of a large service are a sample, so the counts are left out. */
+  readonly condition: () => Pick<ServiceCondition, 'reason'>
 }
 
 type Finding = Omit<Problem, 'subject' | 'taskId'> & { readonly task?: Task | undefined }
@@ -69,17 +66,27 @@ export function serviceProblems(state: ServiceState, context: HistoryContext): P
   })
 }
 
+/** The command that brings back the last specification that worked, if a plain rollback would not. */
+function stableRollback(service: Service): string | null {
+  const { stableSpec, spec, previousSpec } = service
+  if (!stableSpec || [spec, previousSpec].some((other) => equal(other?.task, stableSpec.task))) return null
+  return `shoal service rollback --stable ${nameOf(service)}`
+}
+
+const rollbackCommand = (service: Service): string =>
+  stableRollback(service) ?? `shoal service rollback ${nameOf(service)}`
+
 function pausedUpdate(service: Service, history: TaskHistory): Finding[] {
-  const { state, message = '' } = service.updateStatus ?? {}
-  if (state !== UpdateState.UPDATE_PAUSED && state !== UpdateState.ROLLBACK_PAUSED) return []
-  const failure = /failure/.test(message) ? history.lastFailure() : null
+  if (!isPaused(service)) return []
+  const { state, message } = service.updateStatus!
+  const failure = history.lastFailure()
   const isNamed = !failure || message.includes(failure.task?.status?.err ?? '')
-  const rollback = state === UpdateState.UPDATE_PAUSED ? `, or shoal service rollback ${nameOf(service)}` : ''
+  const rollback = state === UpdateState.UPDATE_PAUSED ? rollbackCommand(service) : stableRollback(service)
   return [
     {
       kind: 'update_paused',
       cause: isNamed ? message : `${message}; ${failure.text}`,
-      remedy: `correct the service with shoal service update${rollback}`,
+      remedy: `correct the service with shoal service update${rollback ? `, or ${rollback}` : ''}`,
       task: failure?.task,
     },
   ]
@@ -87,7 +94,8 @@ function pausedUpdate(service: Service, history: TaskHistory): Finding[] {
 
 function blockedUpdate(service: Service): Finding[] {
   const cause = service.updateStatus?.message ?? ''
-  if (!cause.includes('; blocked: ')) return []
+  // An older leader stores no reason.
+  if (!service.updateStatus?.blockedReason && !cause.includes('; blocked: ')) return []
   return [{ kind: 'update_blocked', cause, remedy: `see shoal service explain ${nameOf(service)}` }]
 }
 
@@ -107,10 +115,9 @@ function failedRun(service: Service): Finding[] {
 }
 
 /** A job without a schedule has no runs, so only its tasks show that it has failed. */
-function failedJob({ service, slots }: ServiceState, context: HistoryContext): Finding[] {
-  if (!isJob(service) || service.spec?.schedule) return []
-  const failed = slots.filter((slot) => hasFailedPermanently(service, slot))
-  if (failed.length === 0) return []
+function failedJob({ service, slots, condition }: ServiceState, context: HistoryContext): Finding[] {
+  if (!isJob(service) || condition().reason !== 'task_failed') return []
+  const failed = slots.filter((slot) => !slot.some(isWanted))
   const name = nameOf(service)
   const exit = new TaskHistory(failed, true, context).lastExit()
   return [
@@ -122,23 +129,6 @@ function failedJob({ service, slots }: ServiceState, context: HistoryContext): F
     },
   ]
 }
-
-/** Whether a job's slot has not completed, and gets no further task. A restart is written with the end of its predecessor. */
-function hasFailedPermanently(service: Service, slot: readonly Task[]): boolean {
-  const task = slot.at(-1)!
-  const isCurrent = (task.jobIteration?.index ?? 0) === (service.jobStatus?.jobIteration ?? 0)
-  if (!isCurrent || task.desiredState !== TaskState.TASK_SHUTDOWN || task.replace !== null) return false
-  if (stateOf(task) === TaskState.TASK_COMPLETE) return false
-  if (isHalted(service, isGlobal(service) ? task.nodeId : String(task.slot))) return false
-  const { condition, maxAttempts } = task.spec?.restart ?? {}
-  if (condition !== RestartCondition.RESTART_NONE && !maxAttempts) return false
-  // A global job does not have to complete on a node that is no longer eligible.
-  return !isGlobal(service) || hasFailedByItself(task)
-}
-
-const hasFailedByItself = (task: Task): boolean =>
-  [TaskState.TASK_FAILED, TaskState.TASK_REJECTED].some((state) => state === stateOf(task)) &&
-  !task.status?.message.startsWith(ENFORCER_MESSAGE)
 
 function taskFindings(state: ServiceState, history: TaskHistory, context: HistoryContext): Finding[] {
   const { service, status, slots } = state
@@ -155,7 +145,7 @@ function taskFindings(state: ServiceState, history: TaskHistory, context: Histor
   const crashing = (cause: Cause, prefix = ''): Finding => ({
     kind: CRASH_LOOP,
     cause: prefix + cause.text,
-    remedy: `see shoal service logs ${name}; to undo an update: shoal service rollback ${name}`,
+    remedy: `see shoal service logs ${name}; to undo an update: ${rollbackCommand(service)}`,
     task: cause.task,
   })
   const missing = ({ text, task, isFinal }: Cause): Finding => ({
@@ -192,8 +182,7 @@ function wantedTasks({ service, status, slots }: ServiceState, context: HistoryC
  * stuck. Tasks that are only created are no progress. Undefined without an update.
  */
 function updateProgressMs({ service, slots }: ServiceState, waiting: readonly Task[]): number | undefined {
-  const state = service.updateStatus?.state
-  if (state !== UpdateState.UPDATE_UPDATING && state !== UpdateState.ROLLBACK_STARTED) return undefined
+  if (!isUpdating(service)) return undefined
   const running = slots.flat().filter((t) => stateOf(t) === TaskState.TASK_RUNNING)
   const lastStartMs = running.reduce((latest, t) => Math.max(latest, statusMs(t)), 0)
   return waiting.reduce((oldest, t) => Math.min(oldest, createdMs(t)), lastStartMs)

@@ -1,7 +1,14 @@
 import { type Service, type Task, TaskMoveState, TaskState } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { clusterMs, hasUnfinishedMove, hostnameOf, isDirty, isWanted, stateOf } from '../objects/index.js'
-import { hasFailed } from '../placement/crash-loop.js'
+import {
+  clusterMs,
+  hasFailedByItself,
+  hasUnfinishedMove,
+  hostnameOf,
+  isDirty,
+  isRunning,
+  isWanted,
+} from '../objects/index.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { serviceName } from '../placement/placement-labels.js'
 import type { PlacementPolicies } from '../placement/placement-policies.js'
@@ -29,7 +36,7 @@ export function* projectNodes(
   for (const serviceId of serviceIds)
     for (const task of view.iterateTasksOfService(serviceId)) {
       const node = nodes.get(task.nodeId)
-      if (hasFailed(task)) node?.recordFailure(task)
+      if (hasFailedByItself(task)) node?.recordFailure(task)
       if (isWanted(task) && task.move?.state === TaskMoveState.TASK_MOVE_QUEUED)
         projectMove(task, node, nodes.get(task.move.toNodeId))
       else node?.updateTask(hasUnfinishedMove(task) ? stopping(task) : task)
@@ -76,7 +83,7 @@ export function* candidatesOf(
       return skip('had a failed move a short time ago', true)
     if (!isWanted(task)) continue
     if (isDirty(task, service, view.get('node', task.nodeId))) return skip(UPDATING, true)
-    const isSettled = stateOf(task) === TaskState.TASK_RUNNING && task.replace === null && !bySlot.has(task.slot)
+    const isSettled = isRunning(task) && task.replace === null && !bySlot.has(task.slot)
     bySlot.set(task.slot, isSettled ? task : null)
   }
   const tasks = [...bySlot.values()].filter((task) => task !== null).sort((a, b) => a.slot - b.slot)

@@ -1,5 +1,5 @@
-import { MountType, PublishMode, type Service, UpdateOrder, UpdateState } from '#proto'
-import { isGlobal, isJob } from '../objects/index.js'
+import { MountType, PublishMode, type Service, UpdateOrder } from '#proto'
+import { isGlobal, isJob, isPaused, isUpdating } from '../objects/index.js'
 import { labelOf, REBALANCE_LABEL } from '../placement/placement-labels.js'
 
 /** The reason for a service that can be moved again when its update has ended. */
@@ -26,14 +26,6 @@ export function whyNotMovable(service: Service): string | null {
   }
   const port = spec?.endpoint?.ports.find((p) => p.publishMode === PublishMode.HOST)
   if (port !== undefined) return `publishes a host port (${port.publishedPort || `for ${port.targetPort}`})`
-  switch (service.updateStatus?.state) {
-    case UpdateState.UPDATE_UPDATING:
-    case UpdateState.ROLLBACK_STARTED:
-      return UPDATING
-    case UpdateState.UPDATE_PAUSED:
-    case UpdateState.ROLLBACK_PAUSED:
-      return 'has a paused update'
-    default:
-      return null
-  }
+  if (isUpdating(service)) return UPDATING
+  return isPaused(service) ? 'has a paused update' : null
 }

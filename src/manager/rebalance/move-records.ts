@@ -1,11 +1,9 @@
 import { type MoveTarget, type Task, TaskMove, TaskMoveState, TaskState, UpdateOrder } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { hasUnfinishedMove, isWanted, stateOf, throwUnavailable } from '../objects/index.js'
+import { hasUnfinishedMove, isRunning, isWanted, stateOf, throwUnavailable } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/contract.js'
 import { describeMove, specIndex } from './candidates.js'
 import type { MoveStatus } from './contract.js'
-
-export const isRunning = (task: Task): boolean => isWanted(task) && stateOf(task) === TaskState.TASK_RUNNING
 
 /**
  * Records moves in their tasks. Left out are tasks that have stopped since the plan was made, and services that have got

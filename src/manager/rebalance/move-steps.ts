@@ -1,11 +1,21 @@
 import { NodeAvailability, NodeState, type Service, type Task, TaskMoveState, TaskState } from '#proto'
-import { holdsNode, isDirty, isInvalidNode, isTerminal, isWanted, statusMs, updateRules } from '../objects/index.js'
+import {
+  holdsNode,
+  isDirty,
+  isInvalidNode,
+  isRunning,
+  isStable,
+  isTerminal,
+  isWanted,
+  statusMs,
+  updateRules,
+} from '../objects/index.js'
 import { newTask } from '../orchestrator/new-task.js'
 import { restartHistory } from '../orchestrator/restart-history.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { specIndex } from './candidates.js'
 import { UPDATING, whyNotMovable } from './movable.js'
-import { type Ending, endMove, isRunning, successorOf } from './move-records.js'
+import { type Ending, endMove, successorOf } from './move-records.js'
 
 /** How long a new task may be pending with an error before its move fails, in ms. */
 export const PENDING_TIMEOUT_MS = 10_000
@@ -55,7 +65,7 @@ export function planMoveStep(input: MoveStepInput): MoveStep {
     if (task.move?.state === TaskMoveState.TASK_MOVE_QUEUED) queued.push(task)
     if (task.move?.state !== TaskMoveState.TASK_MOVE_STARTED) continue
     busySlots.add(task.slot)
-    const outcome = checkStarted(input, task, rules.monitorMs)
+    const outcome = checkStarted(input, task)
     if (typeof outcome === 'number') wakeAtMs = Math.min(wakeAtMs, outcome)
     else endings.push({ task, ending: outcome })
   }
@@ -105,7 +115,7 @@ function obstacleOf({ view, service }: MoveStepInput, task: Task): string | null
 }
 
 /** Returns how a started move ends now, or else when to check it again (ms of cluster time). */
-function checkStarted(input: MoveStepInput, task: Task, monitorMs: number): Ending | number {
+function checkStarted(input: MoveStepInput, task: Task): Ending | number {
   const { view, service, nowMs } = input
   const { toNodeId } = task.move!
   const successor = successorOf(view, task)
@@ -118,10 +128,7 @@ function checkStarted(input: MoveStepInput, task: Task, monitorMs: number): Endi
   if (successor === null) return failed('the new task ended and was removed')
   if (isTerminal(successor) || !isWanted(successor)) return failed(successor.status?.err || 'the new task ended')
   if (!isResponsive(view, toNodeId)) return Number.POSITIVE_INFINITY
-  if (isRunning(successor)) {
-    const monitoredMs = statusMs(successor) + monitorMs
-    return monitoredMs > nowMs ? monitoredMs : COMPLETED
-  }
+  if (isStable(successor)) return COMPLETED
   if (holdsNode(successor) || !successor.status?.err) return Number.POSITIVE_INFINITY
   const timeoutMs = Math.max(statusMs(successor), input.nodeChangedMs(toNodeId)) + PENDING_TIMEOUT_MS
   return timeoutMs > nowMs ? timeoutMs : failed(successor.status.err)

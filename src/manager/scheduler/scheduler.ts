@@ -4,6 +4,7 @@ import type { Logger } from '../../common/log.js'
 import {
   clusterMs,
   equal,
+  hasFailedByItself,
   isTerminal,
   isWanted,
   type PlannedWrite,
@@ -13,7 +14,6 @@ import {
   writePendingReason,
   writePlanned,
 } from '../objects/index.js'
-import { hasFailed } from '../placement/crash-loop.js'
 import { Explanation } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { placeGroup } from '../placement/placement.js'
@@ -97,7 +97,7 @@ export class Scheduler {
     for (const task of view.iterate('task')) {
       yield
       this.#noteTask(task)
-      if (hasFailed(task)) this.#nodes.get(task.nodeId)?.recordFailure(task)
+      if (hasFailedByItself(task)) this.#nodes.get(task.nodeId)?.recordFailure(task)
     }
     if (this.#pending.isDue) this.#loop.kick()
   }
@@ -132,7 +132,7 @@ export class Scheduler {
         return
       }
       this.#noteTask(event.object)
-      if (event.action === 'update' && hasFailed(event.object) && !hasFailed(event.old))
+      if (event.action === 'update' && hasFailedByItself(event.object) && !hasFailedByItself(event.old))
         this.#nodes.get(event.object.nodeId)?.recordFailure(event.object)
     } else if (event.kind === 'node') this.#noteNode(event.action, event.object)
     else if (event.kind === 'volume' || event.kind === 'cluster') this.#retryUnschedulable()

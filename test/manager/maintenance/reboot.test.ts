@@ -14,12 +14,13 @@ import {
   RootCA,
   StepPhase,
   TaskState,
+  UpdateConfig,
   UpdateRequest,
 } from '#proto'
 import { ClusterControl } from '../../../src/manager/control/clusters.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
 import { holdsNode } from '../../../src/manager/objects/index.js'
-import { RUNS, type ServiceOptions } from '../support/cluster.js'
+import { MS, RUNS, type ServiceOptions } from '../support/cluster.js'
 import { DAY_MS, MaintenanceCluster, MINUTE_MS, reboot } from './cluster.js'
 
 const { OPERATION_COMPLETED: COMPLETED, OPERATION_PAUSED: PAUSED, OPERATION_CANCELLED: CANCELLED } = OperationState
@@ -306,4 +307,14 @@ test('a boot id as large as a description may be does not stop the reboot', asyn
   await c.reportMaintenance('w1', { bootId: 'b'.repeat(1_000_000) })
   t.is(await c.run(reboot()), COMPLETED)
   t.is(c.operation.steps[0]!.bootId.length, 64)
+})
+
+test('a task that keeps exiting within its monitor period after a reboot pauses the operation', async (t) => {
+  const c = await MaintenanceCluster.of('w1', 'w2')
+  const update = UpdateConfig.create({ monitor: 2 * MINUTE_MS * MS })
+  await c.createService('agent', { mode: { global: {} }, spec: { update } })
+  await c.clock.advance(3 * MINUTE_MS)
+  c.behaviours.set('nginx', { ...RUNS, runMs: MINUTE_MS, end: TaskState.TASK_FAILED })
+  t.is(await c.run(reboot()), OperationState.OPERATION_PAUSED)
+  t.deepEqual(c.did('reboot'), ['w1'])
 })

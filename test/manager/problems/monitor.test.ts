@@ -228,3 +228,29 @@ test('an unfinished switch from Docker is a problem of the node that runs it', a
   await c.clock.advance(1000)
   t.regex(lines(monitor).join('\n'), /^migration_unfinished n2: .*services may be down$/)
 })
+
+test('a crash loop lasts while the clock steps ahead and back', async (t) => {
+  const c = await startCluster(1, { behaviours })
+  const monitor = startMonitor(c)
+  await c.createService('web', { image: 'crash' })
+  await c.clock.advance(20_000)
+  for (let i = 0; i < 30; i++) {
+    c.clock.offsetMs = ((i % 3) - 1) * 3_600_000
+    await c.clock.advance(1000)
+    t.regex(lines(monitor).join(), /^crash_loop web: .*in the last \d+ seconds/)
+  }
+})
+
+test('the remedy is a rollback with --stable if the previous specification is not the one that worked', async (t) => {
+  const c = await startCluster(1, { behaviours })
+  const monitor = startMonitor(c)
+  const id = await c.createService('web', { image: 'crash' })
+  await c.clock.advance(20_000)
+  const remedyWith = async (image: string) => {
+    const specs = { stableSpec: c.serviceSpec('web', {}), previousSpec: c.serviceSpec('web', { image }) }
+    await c.store.update((tx) => tx.update('service', { ...tx.get('service', id)!, ...specs }))
+    return monitor.current().problems[0]!.remedy
+  }
+  t.regex(await remedyWith('nginx'), /shoal service rollback web$/)
+  t.regex(await remedyWith('absent'), /shoal service rollback --stable web$/)
+})
