@@ -10,9 +10,7 @@ import {
   isGlobal,
   isHalted,
   isJob,
-  isPaused,
   isTerminal,
-  isUpdating,
   isWanted,
   millis,
   stateOf,
@@ -331,7 +329,6 @@ function verdictsWithout(
 function remarksOf(service: Service): string[] {
   const update = service.updateStatus
   const { spec } = service
-  const isRolledBack = update?.state === UpdateState.ROLLBACK_COMPLETED && service.previousSpec === null
   return [
     ...(service.halt?.untilUpdate ? ['its tasks had ended before its import, and its next update runs them'] : []),
     ...(service.halt?.all && !service.halt.untilUpdate ? ['stopped by hand, until it is started again'] : []),
@@ -341,7 +338,7 @@ function remarksOf(service: Service): string[] {
           `runs by its schedule "${spec.schedule.cron}", next at ${rfc3339(millis(service.jobStatus.next)).slice(0, 19)}Z`,
         ]
       : []),
-    ...(update?.message && (isUpdating(service) || isPaused(service) || isRolledBack) ? [update.message] : []),
+    ...(update?.message && update.state !== UpdateState.UPDATE_COMPLETED ? [update.message] : []),
     ...(usesIngress(service) && service.endpoint === null ? ['its published ports are not allocated yet'] : []),
     ...autoscaleRemarks(service),
   ]

@@ -1,4 +1,5 @@
 // What `swarm restore` changes in the state of a backup.
+
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import test from 'ava'
@@ -19,10 +20,11 @@ import {
 } from '#proto'
 import { nullLogger, systemClock, systemRng } from '../../../src/common/index.js'
 import { readBackup, restoreManager } from '../../../src/manager/index.js'
+import { clusterMs, millis } from '../../../src/manager/objects/index.js'
 import { newVolume } from '../../../src/manager/volumes/homes.js'
 import { ManagerLab } from '../lab.js'
 
-test('the volumes are marked as from a backup, and a user that was removed since is not admitted', async (t) => {
+test('the cluster time continues, the volumes are marked as from a backup, and a user that was removed since is not admitted', async (t) => {
   const lab = await ManagerLab.create()
   t.teardown(() => lab.close())
   const at = lab.managers[0]!
@@ -30,7 +32,9 @@ test('the volumes are marked as from a backup, and a user that was removed since
   await access.enable({ names: [], port: 0, isSshOnly: true })
   await access.create(UserRequest.create({ name: 'ann', role: UserRole.ADMIN }))
   const backup = await readBackup(Readable.from(await at.manager.backup()), null)
-  const state = { ...StoreSnapshot.decode(backup.state), volumes: [newVolume('v1', 'db', {})] }
+  const saved = StoreSnapshot.decode(backup.state)
+  const chain = { ...saved.chain!, clusterMs: saved.chain!.clusterMs + 7 * 24 * 3_600_000 }
+  const state = { ...saved, chain, volumes: [newVolume('v1', 'db', {})] }
   await access.remove('ann')
   await at.manager.stop()
 
@@ -48,6 +52,9 @@ test('the volumes are marked as from a backup, and a user that was removed since
     message: /user ann is disabled, because the cluster was restored from a backup/,
   })
   t.like(directory.view().get('volume', 'v1'), { isFromBackup: true })
+  await restored.manager.features.access.remove('ann')
+  const { updatedAt } = directory.view().cluster()!.meta!
+  t.true(clusterMs(updatedAt) >= chain.clusterMs && millis(updatedAt) <= systemClock.now())
 })
 
 test('an upgrade or reboot that ran during the backup does not continue', async (t) => {
