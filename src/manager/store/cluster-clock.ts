@@ -13,7 +13,6 @@ export class ClusterClock {
   storedMs = 0
   /** The cluster time minus the monotonic time. While it is unknown, the wall time is used. */
   #originMs: number | null = null
-  #lastTaskCreatedMs = 0
 
   constructor(private readonly clock: Clock) {}
 
@@ -23,8 +22,7 @@ export class ClusterClock {
   }
 
   /** Follows an applied proposal or a snapshot. */
-  follow(storedMs: number, view: ReadView, isLeading: boolean): void {
-    if (storedMs > 0 !== this.storedMs > 0) this.#lastTaskCreatedMs = latestOf(view, createdMs)
+  follow(storedMs: number, isLeading: boolean): void {
     this.storedMs = storedMs
     if (isLeading) return
     if (storedMs > 0) this.#set(storedMs)
@@ -33,20 +31,9 @@ export class ClusterClock {
 
   /** Starts a term as the leader. Older versions store wall times, which may be later than the cluster time. */
   lead(view: ReadView): void {
-    const taskMs = latestOf(view, (task) => Math.max(createdMs(task), statusMs(task)))
-    this.#advanceTo(Math.max(taskMs, clusterMs(view.cluster()?.meta?.updatedAt)) + 1)
-  }
-
-  /** The creation time to store for a task. It keeps the tasks in order where an older manager has dropped offsets. */
-  createdAt(task: Task, old: Task | null): Timestamp | null {
-    const given = task.meta?.createdAt ?? null
-    if (this.#originMs === null) return given
-    let ms = createdMs(old ?? task)
-    if (old === null) {
-      if (ms < this.#lastTaskCreatedMs) ms = this.#lastTaskCreatedMs + 1
-      this.#lastTaskCreatedMs = ms
-    }
-    return ms === clusterMs(given) ? given : timestamp(millis(given), ms)
+    let latestMs = clusterMs(view.cluster()?.meta?.updatedAt)
+    for (const task of view.iterate('task')) latestMs = Math.max(latestMs, createdMs(task), statusMs(task))
+    this.#advanceTo(latestMs + 1)
   }
 
   #advanceTo(ms: number): void {
@@ -58,8 +45,16 @@ export class ClusterClock {
   }
 }
 
-function latestOf(view: ReadView, timeOf: (task: Task) => number): number {
-  let latestMs = 0
-  for (const task of view.iterate('task')) latestMs = Math.max(latestMs, timeOf(task))
-  return latestMs
+/** Keeps a task that an older leader has written, and so without its offset, in its place within its slot. Pure. */
+export function withOrderKept(task: Task, view: ReadView): Task {
+  const old = view.get('task', task.id)
+  const other = old ?? newestInSlot(task, view)
+  if (!task.meta || !other?.meta?.createdAt?.clockOffsetMs) return task
+  const ms = old ? createdMs(old) : Math.max(createdMs(task), createdMs(other) + 1)
+  return { ...task, meta: { ...task.meta, createdAt: timestamp(millis(task.meta.createdAt), ms) } }
 }
+
+const newestInSlot = ({ serviceId, slot, nodeId }: Task, view: ReadView): Task | undefined =>
+  slot === 0 && nodeId !== ''
+    ? view.tasksOfNode(nodeId).findLast((task) => task.serviceId === serviceId)
+    : view.tasksOfSlot(serviceId, slot).at(-1)

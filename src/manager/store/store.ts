@@ -4,7 +4,7 @@ import { type Clock, conflict, Emitter, invalid, type ShoalError, unavailable } 
 import type { AppliedProposal, ProposalOutcome, StateMachine } from '../../raft/index.js'
 import { clusterMs } from '../objects/time.js'
 import type { Edit } from './btree.js'
-import { ClusterClock } from './cluster-clock.js'
+import { ClusterClock, withOrderKept } from './cluster-clock.js'
 import type { Commit, Kind, Proposer, ReadView, Store, StoreEvent, Tables, Transaction } from './contract.js'
 import { STORE_DEFAULTS, type StoreOptions } from './options.js'
 import { ReadVersions } from './read-versions.js'
@@ -312,11 +312,12 @@ class RaftStore implements ReplicatedStore {
       }
       if (link) {
         chain = link.sequence
-        this.#time.follow(link.clusterMs, state, this.#leading)
+        this.#time.follow(link.clusterMs, this.#leading)
       }
       for (const action of actions) {
-        const change = fromAction(action)
-        if (change) state = applyChange(state, change, index, edit, events, this.#time)
+        const task = action.task && !link?.clusterMs ? withOrderKept(action.task, state) : action.task
+        const change = fromAction(task === action.task ? action : { ...action, task })
+        if (change) state = applyChange(state, change, index, edit, events)
       }
       if (pending) settled.push(() => pending.settle(null))
     }
@@ -364,7 +365,7 @@ class RaftStore implements ReplicatedStore {
   async restore(index: number, pieces: AsyncIterable<Uint8Array>): Promise<void> {
     const snapshot = await decodeState(index, pieces)
     this.#applied = snapshot.state
-    this.#time.follow(snapshot.clusterMs, snapshot.state, false)
+    this.#time.follow(snapshot.clusterMs, false)
     this.#reads.clear()
     const dropped = [...this.#inFlight.values()]
     for (const p of dropped) this.#forget(p)
@@ -388,14 +389,7 @@ function put(state: State, changes: readonly Change[], edit: Edit): State {
  * Deterministic and lenient: the creation of an object that exists replaces it, and an update or removal of one that is
  * gone does nothing. So one odd entry cannot stop every manager for good. The proposer has checked the change before.
  */
-function applyChange(
-  state: State,
-  change: Change,
-  index: number,
-  edit: Edit,
-  events: StoreEvent[],
-  time: ClusterClock,
-): State {
+function applyChange(state: State, change: Change, index: number, edit: Edit, events: StoreEvent[]): State {
   const { kind, object } = change
   const old = state.get(kind, object.id)
   if (change.action === 'remove') {
@@ -404,8 +398,7 @@ function applyChange(
     return state.drop(kind, object.id, edit)
   }
   if (change.action === 'update' && !old) return state
-  const createdAt = kind === 'task' ? time.createdAt(object as Task, old as Task | null) : object.meta?.createdAt
-  const meta = Meta.create({ ...object.meta, createdAt: createdAt ?? null, version: Version.create({ index }) })
+  const meta = Meta.create({ ...object.meta, version: Version.create({ index }) })
   const previous = events.at(-1)
   const similar = (old ?? (previous?.kind === 'task' ? previous.object : null)) as Task | null
   const compact = kind === 'task' ? withSharedParts(object as Task, similar, state) : object

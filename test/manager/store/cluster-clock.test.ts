@@ -55,7 +55,7 @@ class Member {
   /** Creates a task a second later. */
   async create(id: string) {
     await this.clock.advance(1000)
-    await this.store.update((tx) => tx.create('task', Task.create({ id })))
+    await this.store.update((tx) => tx.create('task', Task.create({ serviceId: 's', slot: 1, id })))
     return this.store.view().get('task', id)!
   }
 }
@@ -68,7 +68,7 @@ function writeAsOlder(
   kind: StoreActionKind = StoreActionKind.STORE_CREATE,
 ) {
   const after = log.at(-1)?.[0]!.chain!.sequence ?? 0
-  const task = Task.create({ id, meta: Meta.create({ createdAt: timestamp(wallMs) }) })
+  const task = Task.create({ serviceId: 's', slot: 1, id, meta: Meta.create({ createdAt: timestamp(wallMs) }) })
   log.push([
     StoreAction.create({ chain: StoreChain.create({ sequence: after + 1, after }) }),
     StoreAction.create({ kind, task }),
@@ -117,11 +117,14 @@ for (const [name, skewMs] of Object.entries({ ahead: WEEK_MS, behind: -WEEK_MS }
     a.clock.offsetMs = skewMs
     const tasks = [await a.create('z'), await a.create('y'), await a.create('x')]
     a.store.setLeading(false)
+    const restored = new Member(a.log, skewMs)
+    await restored.store.restore(a.store.version, Readable.from(a.store.snapshot()))
     writeAsOlder(a.log, 'y', millis(tasks[1]!.meta!.createdAt), StoreActionKind.STORE_UPDATE)
     writeAsOlder(a.log, 'w', a.clock.now() + 1)
     await a.lead().create('v')
     t.deepEqual(a.order, ['z', 'y', 'x', 'w', 'v'])
-    t.deepEqual(new Member(a.log).catchUp().store.view().list('task'), a.store.view().list('task'))
+    for (const other of [new Member(a.log), restored])
+      t.deepEqual([...other.catchUp().store.snapshot()], [...a.store.snapshot()])
   })
 }
 
