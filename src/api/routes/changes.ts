@@ -6,7 +6,7 @@ import { type ServiceCondition } from '../../common/service-condition.js'
 import type { ChangeBatch, Changes, Kind, Monitoring, Problem } from '../../manager/index.js'
 import { filterResponse } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
-import { serviceJson } from '../convert/service.js'
+import { healthJson, serviceJson } from '../convert/service.js'
 import { nodeJson } from '../convert/swarm.js'
 import { taskSummaryJson } from '../convert/task.js'
 import { monitoringOf } from '../monitoring.js'
@@ -108,15 +108,10 @@ function batchJson(batch: ChangeBatch, conditions: ReadonlyMap<string, ServiceCo
   return {
     ...(batch.beginsList && { Reset: true }),
     Nodes: changesJson(batch.node, nodeJson),
-    Services: changesJson(batch.service, (service) => {
-      const condition = conditions.get(service.id)
-      return {
-        ...serviceJson(service),
-        Condition:
-          condition &&
-          Object.fromEntries(Object.entries(condition).map(([k, v]) => [k[0]!.toUpperCase() + k.slice(1), v])),
-      }
-    }),
+    Services: changesJson(batch.service, (service) => ({
+      ...serviceJson(service),
+      ...healthJson(service, conditions.get(service.id)),
+    })),
     Tasks: changesJson(batch.task, ({ task, isUpToDate }) => taskSummaryJson(task, isUpToDate)),
     ...(batch.endsList && { Synced: true }),
     ...(stale.size > 0 && { Stale: [...stale] }),
