@@ -21,7 +21,7 @@ import { basename, join, resolve } from 'node:path'
 import { groupByProcess, isSystemTest, longestFirst } from '../build/test/runner/selection.js'
 import { TestRun } from '../build/test/runner/test-run.js'
 import { run as runToEnd } from '../build/test/support/run.js'
-import { commitSeed } from '../build/test/support/seed.js'
+import { testSeed } from '../build/test/support/seed.js'
 import { bundleTests } from './bundle-tests.mjs'
 import { globSync } from './glob.mjs'
 import { hostEnv } from './host-path.mjs'
@@ -70,7 +70,7 @@ const run = new TestRun({ isStrict: isCi, logFile: LOG, env: hostEnv, print })
 const started = performance.now()
 const elapsed = () => `${Math.round((performance.now() - started) / 1000)} s`
 const progress = setInterval(printProgress, process.stdout.isTTY ? 1000 : 60_000)
-print(`seed ${commitSeed()}; output of tests and daemons goes to ${LOG}`)
+print(`seed ${testSeed()}; output of tests and daemons goes to ${LOG}`)
 
 if (onlySanitizers) {
   if (await buildSanitized()) await runUnderSanitizers()

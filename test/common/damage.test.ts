@@ -11,9 +11,9 @@ import {
   salvageRecords,
   stringifyWithChecksum,
 } from '../../src/common/index.js'
-import { commitSeed } from '../support/seed.js'
+import { testSeed } from '../support/seed.js'
 
-const seed = commitSeed()
+const seed = testSeed()
 
 function scratch(t: ExecutionContext): string {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-damage-'))

@@ -13,9 +13,9 @@ import {
   tarHeader,
 } from '../../src/common/index.js'
 import { contains, formatCidr, formatIp, lastOf, parseCidr, parseIp } from '../../src/common/ip.js'
-import { commitSeed } from '../support/seed.js'
+import { testSeed } from '../support/seed.js'
 
-const SEED = commitSeed()
+const SEED = testSeed()
 
 /** Checks a property 500 times. `below(n)` returns a seeded integer from 0 to n - 1. */
 function property(title: string, check: (t: ExecutionContext, below: (n: number) => number) => void): void {

@@ -1,10 +1,12 @@
 // npm run soak -- api-fuzz [REQUESTS] [SEED]: 100,000 requests, most of them wrong somewhere, over the whole Engine API.
+
+import { soakSeed } from '../support/seed.js'
 import { sharedDir } from '../support/shared.js'
 import { fuzzApi, isFlat } from './api-fuzz.js'
 import { type LabHost, lab } from './support.js'
 
 const requests = Number(process.argv[2] ?? 100_000)
-const seed = Number(process.argv[3] ?? Date.now() % 100_000)
+const seed = soakSeed(process.argv[3])
 const description = sharedDir('spec/engine-api/swagger.yaml')
 if (!description) throw new Error('the API description spec/engine-api/swagger.yaml is not here; set SHOAL_SHARED')
 console.log(`seed ${seed}`)

@@ -1,4 +1,5 @@
 import test from 'ava'
+import { testSeed } from '../support/seed.js'
 import { needShared } from '../support/shared.js'
 import { fuzzApi } from './api-fuzz.js'
 import { type LabHost, lab } from './support.js'
@@ -9,7 +10,7 @@ test.serial(
     t.timeout(240_000)
     const description = needShared(t, 'spec/engine-api/swagger.yaml')
     if (description === null) return
-    const seed = Number(process.env.SHOAL_SEED ?? 11)
+    const seed = testSeed()
     t.log(`seed ${seed}`)
     const l = await lab('iaf', '10.92.10', 1, 0)
     try {

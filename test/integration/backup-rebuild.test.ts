@@ -5,6 +5,7 @@ import test from 'ava'
 import { netnsPath } from '../../src/lab/kernel.js'
 import { run } from '../support/run.js'
 import { requireProgram } from '../support/skip.js'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import { backupProblems, daemonLogs, fails, inTask, succeeds } from './backup-kit.js'
 import { type Lab, type LabHost, lab, running, swarm, until, webImage } from './support.js'
 
@@ -35,7 +36,7 @@ test('the target alone brings back a service with its images, and it serves only
   t.timeout(900_000)
   const [m1, m2, w1] = ['m1', 'm2', 'w1'].map((name) => l.host(name)) as [LabHost, LabHost, LabHost]
   const target = join(dir, 'target')
-  await swarm({ plan: { hosts: [m1] } })
+  await swarm({ plan: { hosts: [m1] } }, DEFAULT_TIMEOUTS)
   const base = await webImage(l, m1)
   const labels = {
     'shoal.backup.command': 'cat /data/page',

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { run } from '../support/run.js'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import {
   clock,
   type Lab,
@@ -44,7 +45,7 @@ test.serial(
     t.timeout(240_000)
     const [m1, m2, m3, w1] = l.plan.hosts as readonly [LabHost, LabHost, LabHost, LabHost]
     const group = { plan: { hosts: [m1, m2, w1] } }
-    await swarm(group)
+    await swarm(group, DEFAULT_TIMEOUTS)
     const image = await webImage(l, m1)
     const secret = join(dir, 'secret')
     writeFileSync(secret, 'whispered words')

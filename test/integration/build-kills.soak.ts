@@ -3,11 +3,12 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { seededRng } from '../../src/common/index.js'
+import { soakSeed } from '../support/seed.js'
 import { killBuilds } from './buildkit/kills.js'
 import { lab, ok, webImage } from './support.js'
 
 const rounds = Number(process.argv[2] ?? 200)
-const seed = Number(process.argv[3] ?? Date.now() % 100_000)
+const seed = soakSeed(process.argv[3])
 console.log(`seed ${seed}`)
 const dir = mkdtempSync(join(tmpdir(), 'shoal-build-kills-'))
 const l = await lab('sbk', '10.92.64', 1, 0)

@@ -8,6 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { intBetween, seededRng } from '../../src/common/index.js'
+import { soakSeed } from '../support/seed.js'
 import { enableClockJumps, setClock } from './clock-jump.js'
 import { checkHistory, type Operation } from './history.js'
 import { call, clock, type Lab, type LabHost, lab, nodes, ok, swarm, until } from './support.js'
@@ -15,7 +16,7 @@ import { call, clock, type Lab, type LabHost, lab, nodes, ok, swarm, until } fro
 const { values, positionals } = parseArgs({ options: { seed: { type: 'string' } }, allowPositionals: true })
 const minutes = Number(positionals[0] ?? 30)
 if (!(minutes > 0)) throw new Error(`npm run soak -- chaos [MINUTES]: ${positionals[0]} is no number of minutes`)
-const seed = values.seed === undefined ? Math.floor(clock.now()) % 2 ** 31 : Number(values.seed)
+const seed = soakSeed(values.seed)
 const rng = seededRng(seed)
 const KEYS = 6
 const CALL_MS = 6000

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { processesIn } from '../../src/lab/kernel.js'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import { clock, docker, type LabHost, lab, nodes, ok, running, swarm, tasks, until, webImage } from './support.js'
 
 /** Containers' processes of a host that run a command, seen from outside: what really runs. */
@@ -20,7 +21,7 @@ test.serial(
     const l = await lab('icl', '10.92.1', 3, 2)
     try {
       const [m1, m2, m3, , w2] = l.plan.hosts as [LabHost, LabHost, LabHost, LabHost, LabHost]
-      await swarm(l)
+      await swarm(l, DEFAULT_TIMEOUTS)
       const image = await webImage(l, m1)
 
       await ok(

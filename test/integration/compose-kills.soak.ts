@@ -1,5 +1,6 @@
 // npm run soak -- compose-kills [KILLS] [SEED]: the daemon dies at random moments of `up`, `down` and `stack deploy`.
 import { seededRng } from '../../src/common/index.js'
+import { soakSeed } from '../support/seed.js'
 import { killAt, left, prepare, VERBS } from './compose-kills.js'
 import { ComposeFolder } from './compose-kit.js'
 import { type LabHost, lab, ok, until, webImage } from './support.js'
@@ -11,7 +12,7 @@ const LINES = 24
 const LATER_MS = 40
 
 const kills = Number(process.argv[2] ?? 60)
-const seed = Number(process.argv[3] ?? Date.now() % 100_000)
+const seed = soakSeed(process.argv[3])
 console.log(`seed ${seed}`)
 const rng = seededRng(seed)
 const l = await lab('sck', '10.92.15', 1, 0)

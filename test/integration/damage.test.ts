@@ -4,11 +4,23 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import test from 'ava'
 import { run } from '../support/run.js'
-import { commitSeed } from '../support/seed.js'
+import { testSeed } from '../support/seed.js'
 import { knownOf } from './data-root.js'
-import { docker, type Lab, type LabHost, lab, ok, type Result, SHOALD, tasks, until, webImage } from './support.js'
+import {
+  docker,
+  initSwarm,
+  type Lab,
+  type LabHost,
+  lab,
+  ok,
+  type Result,
+  SHOALD,
+  tasks,
+  until,
+  webImage,
+} from './support.js'
 
-const seed = commitSeed()
+const seed = testSeed()
 
 /** Damage in these prevents the start. */
 const BLOCKING = [
@@ -63,7 +75,7 @@ test.before(async (t) => {
   const config = { interface: { types: ['docker.volumedriver/1.0'], socket: 'x.sock' }, entrypoint: ['/program'] }
   writeFileSync(join(plugin, 'config.json'), JSON.stringify(config))
   await ok(h, 'plugin', 'create', 'some/plugin', plugin)
-  await ok(h, 'swarm', 'init', '--advertise-addr', h.address)
+  await initSwarm(h)
   await docker(h, ['secret', 'create', 'password', '-'], { input: 'kept' })
   // A restart moves the logs of the databases into tables.
   await stopDaemon()

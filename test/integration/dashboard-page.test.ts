@@ -4,6 +4,7 @@ import { BrowserTab } from '../dashboard/browser-tab.js'
 import { launchChromium } from '../dashboard/chromium.js'
 import { spawnDashboard } from '../dashboard/dashboard-process.js'
 import { lab, nodes, ok, running, swarm, until, webImage } from './support.js'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 
 const WAIT_SECONDS = 180
 
@@ -15,7 +16,7 @@ test('an operator sees tasks, scales, reads a log, types into a terminal, and se
   t.teardown(() => cluster.down())
   const m1 = cluster.host('m1')
   const image = await webImage(cluster, m1)
-  await swarm(cluster)
+  await swarm(cluster, DEFAULT_TIMEOUTS)
   const create = (name: string, flags: readonly string[], script: string): Promise<string> =>
     ok(m1, 'service', 'create', '--detach', '--name', name, ...flags, image, 'sh', '-c', script)
   const follow = 'echo "<b>started</b>" >/tmp/log; exec tail -f /tmp/log'

@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { netnsPath } from '../../src/lab/kernel.js'
 import { type Result, run } from '../support/run.js'
 import { requireProgram } from '../support/skip.js'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import type { LoadReport } from './gateway-programs.js'
 import type { Teardowns } from './monitoring.js'
 import { call, type Lab, type LabHost, lab, swarm, until, webImage } from './support.js'
@@ -50,7 +51,7 @@ export class GatewayLab {
         await g.lab.killDaemon(g.hosts[2])
         await g.startDaemon(g.hosts[2])
       }
-      await swarm(g.lab)
+      await swarm(g.lab, DEFAULT_TIMEOUTS)
       g.image = await webImage(g.lab, g.hosts[0])
       await g.#startCa()
       return g

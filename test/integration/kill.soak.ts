@@ -1,9 +1,11 @@
 // npm run soak -- kill [ROUNDS] [SEED]: the daemon is killed with SIGKILL 200 times under a random workload.
+
+import { soakSeed } from '../support/seed.js'
 import { killDaemonAtRandom } from './kill.js'
 import { type LabHost, lab } from './support.js'
 
 const rounds = Number(process.argv[2] ?? 200)
-const seed = Number(process.argv[3] ?? Date.now() % 100_000)
+const seed = soakSeed(process.argv[3])
 console.log(`seed ${seed}`)
 const l = await lab('skl', '10.92.81', 1, 0)
 try {

@@ -1,4 +1,5 @@
 import test from 'ava'
+import { testSeed } from '../support/seed.js'
 import { killDaemonAtRandom } from './kill.js'
 import { type LabHost, lab } from './support.js'
 
@@ -8,7 +9,7 @@ test.serial(
     t.timeout(240_000)
     const l = await lab('ikl', '10.92.62', 1, 0)
     try {
-      const seed = Number(process.env.SHOAL_SEED ?? 11)
+      const seed = testSeed()
       t.log(`seed ${seed}`)
       const tally = await killDaemonAtRandom(l, l.plan.hosts[0] as LabHost, { rounds: 6, seed, log: (x) => t.log(x) })
       t.true(tally.acknowledged > tally.rounds)

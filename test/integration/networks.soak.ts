@@ -5,6 +5,7 @@ import { deepEqual } from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { loadNetNative } from '../../src/overlay/native.js'
+import { soakSeed } from '../support/seed.js'
 import { churnNetworks } from './networks.js'
 import { agreement, differencesOn } from './networks-check.js'
 import { call, clock, type Lab, type LabHost, lab, ok, running, swarm, tasks, webImage } from './support.js'
@@ -14,7 +15,7 @@ const numbers = process.argv
   .filter((w) => /^\d+$/.test(w))
   .map(Number)
 const words = process.argv.slice(2).filter((w) => !/^\d+$/.test(w))
-const [operations = 10_000, seed = Math.floor(clock.now()) % 100_000] = numbers
+const [operations = 10_000, seed = soakSeed()] = numbers
 const TASKS = 200
 const LARGE_MS = 600_000
 /** How long no daemon runs. */

@@ -6,6 +6,7 @@ import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { parseArgs } from 'node:util'
+import { soakSeed } from '../support/seed.js'
 import { requireProgram } from '../support/skip.js'
 import { BackupAuditor } from './operations/backup-auditor.js'
 import { rounds, type Step } from './operations/generator.js'
@@ -32,7 +33,7 @@ function readOptions(): Options {
     options: { seed: { type: 'string' }, plant: { type: 'string' } },
     allowPositionals: true,
   })
-  const [minutes, seed] = [Number(positionals[0] ?? 30), Number(values.seed ?? Date.now() % 1_000_000)]
+  const [minutes, seed] = [Number(positionals[0] ?? 30), soakSeed(values.seed)]
   const plant = CHECKS.find((check) => check === values.plant)
   if (!(minutes > 0) || positionals.length > 1) throw new Error(`"${positionals.join(' ')}" is no number of minutes`)
   if (!/^\d{1,9}$/.test(values.seed ?? '0')) throw new Error(`--seed ${values.seed}: give a number of up to 9 digits`)

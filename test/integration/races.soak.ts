@@ -1,9 +1,11 @@
 // npm run soak -- races [MINUTES] [SEED]: clients race for a handful of names on one daemon.
+
+import { soakSeed } from '../support/seed.js'
 import { faultsOf, raceClients } from './races.js'
 import { type LabHost, lab } from './support.js'
 
 const minutes = Number(process.argv[2] ?? 10)
-const seed = Number(process.argv[3] ?? Date.now() % 100_000)
+const seed = soakSeed(process.argv[3])
 console.log(`seed ${seed}`)
 const l = await lab('srace', '10.92.28', 1, 0)
 try {

@@ -1,4 +1,5 @@
 import test from 'ava'
+import { testSeed } from '../support/seed.js'
 import { faultsOf, raceClients } from './races.js'
 import { type Answered, legal, type Names, namesOf, possible } from './races-model.js'
 import { type LabHost, lab } from './support.js'
@@ -35,7 +36,7 @@ test('the model tells what may have happened from what cannot', (t) => {
 
 test.serial('clients that race for a handful of names see one order of things, and leave nothing behind', async (t) => {
   t.timeout(240_000)
-  const seed = Number(process.env.SHOAL_SEED ?? 11)
+  const seed = testSeed()
   const l = await lab('irace', '10.92.29', 1, 0)
   try {
     const tally = await raceClients(l, l.plan.hosts[0] as LabHost, { ms: 6000, seed, log: (x) => t.log(x) })

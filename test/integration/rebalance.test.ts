@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import type { LoadResult } from './http-load.js'
 import { docker, type LabHost, lab, nodes, ok, running, swarm, until, webImage } from './support.js'
 import { shoal } from './updates.js'
@@ -14,7 +15,7 @@ test.serial('after a host has returned, rebalance evens the spread and loses no 
   const l = await lab('irbl', '10.93.120', 1, 2)
   try {
     const [m1, , w2] = l.plan.hosts as [LabHost, LabHost, LabHost]
-    await swarm(l)
+    await swarm(l, DEFAULT_TIMEOUTS)
     const image = await webImage(l, m1)
     await ok(
       ...([m1, 'service', 'create', '-d', '--name', 'web', '--replicas', '6', '-p', '8080:80'] as const),

@@ -1,6 +1,7 @@
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import { docker, type LabHost, lab, nodes, ok, type Result, running, swarm, until, webImage } from './support.js'
 
 const SHOAL = join(dirname(fileURLToPath(import.meta.url)), '../../../bin/shoal')
@@ -11,7 +12,7 @@ test.serial('a swarm that lost two of three managers is recovered by one command
   const l = await lab('irc', '10.92.48', 3, 0)
   try {
     const [m1, m2, m3] = l.plan.hosts as [LabHost, LabHost, LabHost]
-    await swarm(l)
+    await swarm(l, DEFAULT_TIMEOUTS)
     const image = await webImage(l, m1)
     await ok(m1, 'service', 'create', '-d', '--name', 'web', '--constraint', 'node.hostname==m1', image)
     const [task] = await running(m1, 'web', 1, 60)

@@ -1,19 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import {
-  docker,
-  type LabHost,
-  lab,
-  nodes,
-  ok,
-  raiseHeartbeatTimeout,
-  running,
-  swarm,
-  tasks,
-  until,
-  webImage,
-} from './support.js'
+import { docker, type LabHost, lab, nodes, ok, running, swarm, tasks, until, webImage } from './support.js'
 import { SHOAL } from './updates.js'
 
 const SECRET = 'hunter2-is-on-no-disk'
@@ -81,7 +69,6 @@ test.serial('secrets and configs reach their tasks in memory only, and go with t
     for (const h of l.plan.hosts) t.deepEqual(filesWith(h.dataRoot, SECRET), [], `on ${h.name}'s disk`)
 
     // A killed daemon leaves the files as they are, and the next one does not take them away.
-    await raiseHeartbeatTimeout(m1)
     await l.killDaemon(w1)
     await l.startDaemon(w1)
     t.is(await inside('cat', '/run/secrets/password'), SECRET)

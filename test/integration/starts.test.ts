@@ -2,6 +2,7 @@
 import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import test from 'ava'
+import { testSeed } from '../support/seed.js'
 import { killAmongStarts, summary } from './starts.js'
 import { docker, handlesSignal, type Lab, type LabHost, lab, ok, until, webImage } from './support.js'
 
@@ -120,7 +121,7 @@ test.serial(
   'killed in the middle of commands and of its own start, the daemon answers within 10 s and ends nobody',
   async (t) => {
     t.timeout(240_000)
-    const seed = Number(process.env.SHOAL_SEED ?? 11)
+    const seed = testSeed()
     const tally = await killAmongStarts(l, h, { kills: 6, seed, log: (x) => t.log(x) })
     t.log(summary(tally))
     t.is(tally.kills, 6)

@@ -8,6 +8,7 @@ import { DOCKERS } from '../support/docker-clients.js'
 import { SHOALD } from '../support/programs.js'
 import { type Result, run } from '../support/run.js'
 import { requireProgram } from '../support/skip.js'
+import { presetElectionTimeout, TEST_TIMEOUTS } from '../support/timeouts.js'
 
 export { call, Lab, type LabHost, labDir, type Result, SHOALD }
 export const clock = systemClock
@@ -106,9 +107,24 @@ export function handlesSignal(host: LabHost, container: string, signal: NodeJS.S
   })
 }
 
-export async function swarm(l: { readonly plan: { readonly hosts: readonly LabHost[] } }): Promise<void> {
+/** Creates a swarm on one of the hosts. `others` may join it later. */
+export async function initSwarm(
+  first: LabHost,
+  others: readonly LabHost[] = [],
+  timeouts = TEST_TIMEOUTS,
+): Promise<void> {
+  for (const h of [first, ...others])
+    if (h.role === 'manager') await presetElectionTimeout(join(h.dataRoot, 'swarm'), timeouts)
+  const heartbeat = `${timeouts.dispatcherHeartbeatPeriod}ns`
+  await ok(first, 'swarm', 'init', '--advertise-addr', first.address, '--dispatcher-heartbeat', heartbeat)
+}
+
+export async function swarm(
+  l: { readonly plan: { readonly hosts: readonly LabHost[] } },
+  timeouts = TEST_TIMEOUTS,
+): Promise<void> {
   const [first, ...others] = l.plan.hosts as readonly [LabHost, ...LabHost[]]
-  await ok(first, 'swarm', 'init', '--advertise-addr', first.address)
+  await initSwarm(first, others, timeouts)
   for (const h of others) {
     const token = await ok(first, 'swarm', 'join-token', '-q', h.role)
     await ok(h, 'swarm', 'join', '--advertise-addr', h.address, '--token', token, `${first.address}:2377`)
@@ -118,11 +134,6 @@ export async function swarm(l: { readonly plan: { readonly hosts: readonly LabHo
     60,
     async () => (await nodes(first)).filter((n) => n.Status.State === 'ready').length === l.plan.hosts.length,
   )
-}
-
-/** For a test whose tasks must outlast a daemon's restart: on a busy machine that can take longer than the default 10 s. */
-export async function raiseHeartbeatTimeout(manager: LabHost): Promise<void> {
-  await ok(manager, 'swarm', 'update', '--dispatcher-heartbeat', '1m')
 }
 
 export interface NodeJson {

@@ -3,20 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import test from 'ava'
 import { run } from '../support/run.js'
-import {
-  docker,
-  type Lab,
-  type LabHost,
-  lab,
-  ok,
-  raiseHeartbeatTimeout,
-  running,
-  SHOALD,
-  swarm,
-  tasks,
-  until,
-  webImage,
-} from './support.js'
+import { docker, type Lab, type LabHost, lab, ok, running, SHOALD, swarm, tasks, until, webImage } from './support.js'
 import { shoal } from './updates.js'
 
 let l: Lab
@@ -29,7 +16,6 @@ test.before(async (t) => {
   l = await lab('itrec', '10.93.94', 1, 1)
   ;[m1, w1] = l.plan.hosts as [LabHost, LabHost]
   await swarm(l)
-  await raiseHeartbeatTimeout(m1)
   image = await webImage(l, m1)
 })
 test.after.always(() => l?.down())

@@ -4,6 +4,7 @@
 import { spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { intBetween, type Rng, seededRng } from '../../src/common/index.js'
+import { soakSeed } from '../support/seed.js'
 import {
   call,
   clock,
@@ -19,7 +20,7 @@ import {
   webImage,
 } from './support.js'
 
-const [minutes = 10, seed = Math.floor(clock.now()) % 100_000] = process.argv.slice(2).map(Number)
+const [minutes = 10, seed = soakSeed()] = process.argv.slice(2).map(Number)
 /** Of the service that nobody changes. */
 const STEADY = 10
 /** No fault lasts so long that a leader counts a node as down. */

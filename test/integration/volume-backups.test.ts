@@ -4,6 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { requireProgram } from '../support/skip.js'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import { daemonLogs, fails, inTask, resticAlone, shoal, succeeds } from './backup-kit.js'
 import { type Lab, type LabHost, lab, running, swarm, until, webImage } from './support.js'
 
@@ -31,7 +32,7 @@ const SAVED = 'saved\n70 750\n2'
 
 test('a backup is restored by restic alone, in place, and with the swarm on a new host', async (t) => {
   t.timeout(900_000)
-  await swarm({ plan: { hosts: [m1, l.host('w1')] } })
+  await swarm({ plan: { hosts: [m1, l.host('w1')] } }, DEFAULT_TIMEOUTS)
   const image = await webImage(l, m1)
   const deploy = (keep: string): string[] => {
     const volumes = { data: { labels: { 'shoal.backup.keep': keep } } }

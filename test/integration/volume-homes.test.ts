@@ -2,18 +2,7 @@
 import { closeSync, existsSync, fstatSync, mkdirSync, openSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import {
-  docker,
-  type LabHost,
-  lab,
-  ok,
-  raiseHeartbeatTimeout,
-  running,
-  swarm,
-  tasks,
-  until,
-  webImage,
-} from './support.js'
+import { docker, type LabHost, lab, ok, running, swarm, tasks, until, webImage } from './support.js'
 import { shoal } from './updates.js'
 import { Writer } from './volume-writer.js'
 
@@ -39,7 +28,6 @@ test.serial('a writer loses no number through updates, drains and moves', async 
       return true
     })
   await swarm(l)
-  await raiseHeartbeatTimeout(m1)
   // The daemon's setting was taken over, and a client that does not know it leaves it on.
   await ok(m1, 'swarm', 'update', '--task-history-limit', '0')
   t.regex(await succeeds('info'), /Volume Homes: true/)

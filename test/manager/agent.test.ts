@@ -19,6 +19,7 @@ import {
 import { nullLogger, systemClock, systemRng } from '../../src/common/index.js'
 import type { NodeIdentity } from '../../src/manager/index.js'
 import { type Agent, createAgent } from '../../src/worker/index.js'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 import { FakeExecutor } from '../worker/fake-executor.js'
 import { createService, EMPTY_SPEC, isReady, type LabManager, list, ManagerLab, serviceSpec } from './lab.js'
@@ -87,7 +88,7 @@ test.serial(
   'real agents run a service through scaling, an image update, the loss of the leader and removal',
   async (t) => {
     t.timeout(240_000)
-    const lab = await ManagerLab.create(3)
+    const lab = await ManagerLab.create(3, DEFAULT_TIMEOUTS)
     const nodes: RealNode[] = []
     try {
       const [f1, f2] = lab.followers() as [LabManager, LabManager]
@@ -165,7 +166,7 @@ test.serial(
   'managers restarted one after another from their disks lose nothing, and no container is touched',
   async (t) => {
     t.timeout(240_000)
-    const lab = await ManagerLab.create(3)
+    const lab = await ManagerLab.create(3, DEFAULT_TIMEOUTS)
     const nodes: RealNode[] = []
     try {
       for (const m of lab.managers) nodes.push(await worker(lab, m))

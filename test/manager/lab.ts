@@ -55,6 +55,7 @@ import {
   type NodeIdentity,
 } from '../../src/manager/index.js'
 import { freePort } from '../support/free-port.js'
+import { presetElectionTimeout, TEST_TIMEOUTS, type Timeouts } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 
 const logger = process.env['MANAGER_TEST_LOG'] ? createLogger('debug') : nullLogger
@@ -75,11 +76,16 @@ export class ManagerLab {
   readonly seals = new Map<string, Uint8Array | null>()
   clusterId = newObjectId()
 
-  private constructor(readonly dir: string) {}
+  private constructor(
+    readonly dir: string,
+    private readonly timeouts: Timeouts,
+  ) {}
 
-  static async create(count = 1, spec: Partial<ClusterSpec> = {}, dataPath?: DataPath): Promise<ManagerLab> {
-    const lab = new ManagerLab(await mkdtemp(join(tmpdir(), 'manager-test-')))
-    await lab.#first(spec, dataPath)
+  static async create(count = 1, spec: Partial<ClusterSpec & Timeouts> = {}, dataPath?: DataPath): Promise<ManagerLab> {
+    const settings = { ...TEST_TIMEOUTS, ...spec }
+    const { electionTick: _, ...clusterSpec } = settings
+    const lab = new ManagerLab(await mkdtemp(join(tmpdir(), 'manager-test-')), settings)
+    await lab.#first(clusterSpec, dataPath)
     for (let i = 1; i < count; i++) await lab.join()
     return lab
   }
@@ -120,6 +126,7 @@ export class ManagerLab {
   async #start(identity: NodeIdentity, bootstrap: ManagerOptions['bootstrap']): Promise<LabManager> {
     const address = `127.0.0.1:${await freePort()}`
     const dir = join(this.dir, identity.nodeId)
+    await presetElectionTimeout(dir, this.timeouts)
     const made: LabManager = { manager: this.#make({ identity, bootstrap, address, dir }), identity, address, dir }
     this.managers.push(made)
     await made.manager.start()

@@ -1,11 +1,12 @@
 import test from 'ava'
 import { GetRequest, ObjectKind, TaskState, UpdateRequest } from '#proto'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 import { createService, EMPTY_SPEC, list, ManagerLab, serviceSpec } from './lab.js'
 
 test('three managers: a service created at a follower runs, scales, and survives the loss of the leader', async (t) => {
   t.timeout(240_000)
-  const lab = await ManagerLab.create(3)
+  const lab = await ManagerLab.create(3, DEFAULT_TIMEOUTS)
   try {
     const follower = lab.followers()[0]!
     const agents = [await lab.worker(lab.managers[0]), await lab.worker(lab.managers[1]), await lab.worker(follower)]

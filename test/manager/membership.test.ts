@@ -3,6 +3,7 @@ import test from 'ava'
 import { ObjectKind, RemoveRequest, UpdateRequest } from '#proto'
 import { formatUnlockKey, NO_LEADER, openNodeKey, parseUnlockKey, sealNodeKey } from '../../src/manager/index.js'
 import { freePort } from '../support/free-port.js'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 import {
   codeOf,
@@ -115,7 +116,7 @@ test.serial('the last manager is not demoted, nor one that the quorum needs; a m
 
 test.serial('without a majority the API says so; force-new-cluster goes on with what the survivor has', async (t) => {
   t.timeout(240_000)
-  const lab = await ManagerLab.create(3)
+  const lab = await ManagerLab.create(3, DEFAULT_TIMEOUTS)
   try {
     const [a, b, c] = lab.managers as [LabManager, LabManager, LabManager]
     const service = await createService(b, serviceSpec('web', 1))
@@ -158,7 +159,7 @@ test.serial('without a majority the API says so; force-new-cluster goes on with 
 
 test.serial('autolock: a restarted manager needs the unlock key, and starts with it', async (t) => {
   t.timeout(240_000)
-  const lab = await ManagerLab.create(1)
+  const lab = await ManagerLab.create(1, DEFAULT_TIMEOUTS)
   try {
     const m = lab.managers[0]!
     await createService(m, serviceSpec('web', 1))
@@ -247,7 +248,7 @@ test.serial("while managers are locked a node's key is sealed, and opens with th
 
 test.serial('a manager that comes back with another address is found there, leader or not', async (t) => {
   t.timeout(240_000)
-  const lab = await ManagerLab.create(3)
+  const lab = await ManagerLab.create(3, DEFAULT_TIMEOUTS)
   try {
     // All have read of themselves: it is in the log before this.
     const early = await createService(lab.followers()[0]!, serviceSpec('early', 1))

@@ -36,6 +36,7 @@ import {
 import { dialGrpc, fromServiceError, serviceDefinition } from '../../src/common/grpc/index.js'
 import { newSigningRequest } from '../../src/manager/ca/index.js'
 import type { NodeIdentity } from '../../src/manager/index.js'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 import { ManagerLab, node, setRole } from './lab.js'
 
@@ -117,7 +118,7 @@ function table(): Map<string, Map<string, string>> {
 
 test('each call is open to whom the manual says, and to nobody else', async (t) => {
   t.timeout(240_000)
-  const lab = await ManagerLab.create(2)
+  const lab = await ManagerLab.create(2, DEFAULT_TIMEOUTS)
   t.teardown(() => lab.close())
   const at = lab.managers[0]!
   const worker = await lab.worker()

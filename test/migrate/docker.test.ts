@@ -145,7 +145,7 @@ run("dockerd's own image store: everything is taken over once, whole, and runs",
   t.regex(again.stdout, /\n0 migrated, 20 already present, 0 skipped, 0 failed\./)
   const docker = (...args: string[]) =>
     spawnSync(SHOAL, ['-H', `unix://${lab.host('m1').socket}`, ...args], { encoding: 'utf8' })
-  await until('the container has written', () => docker('logs', 'web').stdout.includes('seed'), 30_000)
+  await until('the container has written', () => docker('logs', 'web').stdout.includes('seed'))
   t.regex(
     docker('logs', 'web').stdout,
     /line 30\n(.|\n)*kept\nstored\nseed\n$/,

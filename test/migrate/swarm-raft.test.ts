@@ -7,7 +7,7 @@ import test, { type ExecutionContext } from 'ava'
 import { ShoalError, seededRng } from '../../src/common/index.js'
 import { readSecrets } from '../../src/migrate/swarm/index.js'
 import { mutate } from '../support/mutate.js'
-import { commitSeed } from '../support/seed.js'
+import { testSeed } from '../support/seed.js'
 
 interface Fixture {
   readonly unlockKey: string
@@ -75,7 +75,7 @@ for (const [title, [directory, spoil, message]] of Object.entries(DAMAGE))
   })
 
 test('random damage never gives a wrong value', async (t) => {
-  const seed = commitSeed()
+  const seed = testSeed()
   const rng = seededRng(seed)
   const { read, file, values } = fixture(t, '26.1-autolock')
   for (const directory of [WAL, SNAPSHOT, KEY]) {

@@ -7,6 +7,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { nativeDirectory } from '../../src/runtime/index.js'
 import { canRunContainers } from '../support/root.js'
+import { soakSeed } from '../support/seed.js'
 import { random } from './bpf.js'
 import { generated } from './bundles.js'
 import {
@@ -21,7 +22,7 @@ import {
   traces,
 } from './helpers.js'
 
-const [rounds = 2000, first = 1] = process.argv.slice(2).map(Number)
+const [rounds = 2000, first = soakSeed()] = process.argv.slice(2).map(Number)
 const runtime = join(nativeDirectory, process.env['SHOAL_TEST_RUNTIME'] ?? 'shoal-runtime-san')
 if (!canRunContainers) throw new Error('config-fuzz needs root and busybox')
 execFileSync('make', ['-s', '-C', 'native', 'sanitized'], { stdio: 'inherit' })

@@ -1,11 +1,12 @@
 // npm run soak -- differential [BUNDLES=200] [SEED=1]: generated bundles run by shoal-runtime, crun and runc must look alike from inside.
 
 import { canRunContainers } from '../support/root.js'
+import { soakSeed } from '../support/seed.js'
 import { disagreement } from './agreement.js'
 import { generated } from './bundles.js'
 import { makeDir, removeDir } from './helpers.js'
 
-const [bundles = 200, first = 1] = process.argv.slice(2).map(Number)
+const [bundles = 200, first = soakSeed()] = process.argv.slice(2).map(Number)
 if (!canRunContainers) {
   console.log('skipped: containers need root and busybox')
   process.exit(0)

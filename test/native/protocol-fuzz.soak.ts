@@ -4,10 +4,11 @@
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, rmdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { soakSeed } from '../support/seed.js'
 import { attack } from './fuzz-frames.js'
 import { bin, cgroupFolders, makeConfig, makeDir, makeImage, removeDir, TestContainer, traces } from './helpers.js'
 
-const [clients = 5000, first = 1] = process.argv.slice(2).map(Number)
+const [clients = 5000, first = soakSeed()] = process.argv.slice(2).map(Number)
 process.env['SHOAL_TEST_SHIM'] ??= 'shoal-shim-san'
 if (process.getuid?.() !== 0) throw new Error('protocol-fuzz needs root')
 execFileSync('make', ['-s', '-C', 'native', 'sanitized'], { stdio: 'inherit' })

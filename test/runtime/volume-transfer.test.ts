@@ -22,7 +22,7 @@ import { Transform, Writable } from 'node:stream'
 import test, { type ExecutionContext } from 'ava'
 import { seededRng } from '../../src/common/index.js'
 import { LayerTool } from '../../src/runtime/index.js'
-import { commitSeed } from '../support/seed.js'
+import { testSeed } from '../support/seed.js'
 import { requireProgram } from '../support/skip.js'
 import { until } from '../support/until.js'
 import { LAYER_TOOL, temporaryDirectory } from './image-kit.js'
@@ -171,7 +171,7 @@ test('a sender can be killed while its destination takes no more data', async (t
 })
 
 test('random changes between passes and between attempts end in an equal tree', async (t) => {
-  const seed = commitSeed()
+  const seed = testSeed()
   const rng = seededRng(seed)
   const below = (n: number): number => Math.floor(rng.random() * n)
   let attempt = transfer(t)

@@ -2,13 +2,13 @@ import { spawn } from 'node:child_process'
 import { availableParallelism } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import test from 'ava'
-import { commitSeed } from '../support/seed.js'
+import { testSeed } from '../support/seed.js'
 import { FAULT_KINDS, type FaultKind, PLANTS } from './plan.js'
 import { simulate } from './world.js'
 
-/** From 1 on, the same each time: a failure here is one that everybody sees. What is not known yet is found by new ones. */
+/** From 1 on. */
 const FIXED_SEEDS = 10
-/** From a first one that is drawn for each run. */
+/** From a first one that follows from `testSeed`. */
 const NEW_SEEDS = 40
 const STEPS = 10_000
 const DETERMINISM_SEEDS = 5
@@ -56,7 +56,7 @@ function simulateIn({ seed, runs, steps }: Range): Promise<{ clean: boolean; tex
 test.serial(`${FIXED_SEEDS + NEW_SEEDS} clusters under half of all faults keep every invariant`, async (t) => {
   t.timeout(30 * 60_000)
   const lanes = Math.max(1, Math.min(availableParallelism(), 4))
-  const drawn = 1_000_000 + commitSeed()
+  const drawn = 1_000_000 + testSeed()
   t.log(`seeds 1 to ${FIXED_SEEDS}, and ${NEW_SEEDS} from ${drawn} on`)
   const share = (first: number, count: number, lane: number): Range => {
     const from = Math.floor((count * lane) / lanes)

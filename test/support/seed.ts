@@ -1,11 +1,12 @@
-import { spawnSync } from 'node:child_process'
+import { randomInt } from 'node:crypto'
 
-/**
- * The seed of randomized unit tests and simulations, below 2^28: SHOAL_SEED, or the start of the commit's hash. Each
- * commit tries other cases, and a second run of one commit repeats the first.
- */
-export function commitSeed(): number {
-  if (process.env.SHOAL_SEED) return Number(process.env.SHOAL_SEED)
-  const commit = spawnSync('git', ['rev-parse', 'HEAD'], { encoding: 'utf8' }).stdout ?? ''
-  return Number.parseInt(commit.slice(0, 7), 16) || 1
+/** The seed of randomized tests: fixed, so that only a change of the code changes a result. SHOAL_SEED replaces it. */
+export const testSeed = (): number => Number(process.env.SHOAL_SEED || 11)
+
+/** The seed of a soak, which it prints: the given one, SHOAL_SEED, or a new one. */
+export function soakSeed(given: string | number | undefined = process.env.SHOAL_SEED || undefined): number {
+  const seed = Number(given ?? randomInt(1, 2 ** 28))
+  if (!Number.isSafeInteger(seed)) throw new Error(`invalid seed "${given}": give a whole number`)
+  console.log(`seed ${seed}`)
+  return seed
 }

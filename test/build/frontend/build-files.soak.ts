@@ -1,10 +1,11 @@
 // npm run soak -- build-files [COUNT] [SEED]: 100,000 random build files; each is a plan, or refused with its lines.
 import { seededRng } from '../../../src/common/index.js'
+import { soakSeed } from '../../support/seed.js'
 import { faultWith } from './any-text.js'
 import { randomFile } from './random-file.js'
 
 const count = Number(process.argv[2] ?? 100_000)
-const seed = Number(process.argv[3] ?? Date.now() % 100_000)
+const seed = soakSeed(process.argv[3])
 const rng = seededRng(seed)
 const begun = performance.now()
 let planned = 0

@@ -1,11 +1,11 @@
 import test from 'ava'
 import { seededRng } from '../../../src/common/index.js'
-import { commitSeed } from '../../support/seed.js'
+import { testSeed } from '../../support/seed.js'
 import { faultWith } from './any-text.js'
 import { randomFile } from './random-file.js'
 
 test('any text is a plan, or refused with its place', async (t) => {
-  const seed = Number(process.env.BUILD_RANDOM_SEED ?? commitSeed())
+  const seed = Number(process.env.BUILD_RANDOM_SEED ?? testSeed())
   const count = Number(process.env.BUILD_RANDOM_COUNT ?? 1000)
   const rng = seededRng(seed)
   let planned = 0

@@ -18,6 +18,7 @@ import {
   TaskState,
 } from '#proto'
 import { checkDispatcher } from '../../../src/worker/agent/stream.js'
+import { DEFAULT_TIMEOUTS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
 import { createService, EMPTY_SPEC, type FakeAgent, type LabManager, list, ManagerLab, serviceSpec } from '../lab.js'
 
@@ -31,7 +32,7 @@ test.serial(
   'a node that falls silent is down after 10 s and its task is replaced; one that comes back is ready',
   async (t) => {
     t.timeout(240_000)
-    const lab = await ManagerLab.create(1)
+    const lab = await ManagerLab.create(1, DEFAULT_TIMEOUTS)
     try {
       const m = lab.managers[0]!
       const [a, b] = [await lab.worker(), await lab.worker()]
@@ -60,7 +61,7 @@ test.serial(
 
 test.serial('a manager that was away tells nobody of what has changed meanwhile before it knows itself', async (t) => {
   t.timeout(240_000)
-  const lab = await ManagerLab.create(3)
+  const lab = await ManagerLab.create(3, DEFAULT_TIMEOUTS)
   try {
     const away = lab.followers()[0]!
     const stays = lab.followers()[1]!
@@ -91,7 +92,7 @@ test.serial('a manager that was away tells nobody of what has changed meanwhile 
 
 test.serial('a manager without a leader ends its sessions and takes none until it can report again', async (t) => {
   t.timeout(240_000)
-  const lab = await ManagerLab.create(3)
+  const lab = await ManagerLab.create(3, DEFAULT_TIMEOUTS)
   try {
     const alone = lab.followers()[0]!
     const others = lab.managers.filter((m) => m !== alone)
@@ -128,7 +129,7 @@ test.serial('a node learns when the cluster has it as ready', async (t) => {
 
 test.serial('a new leader finds the nodes by their reports: no node goes down, no task is recreated', async (t) => {
   t.timeout(240_000)
-  const lab = await ManagerLab.create(3)
+  const lab = await ManagerLab.create(3, DEFAULT_TIMEOUTS)
   try {
     const leader = lab.leader()!
     const [f1, f2] = lab.followers() as [LabManager, LabManager]

@@ -23,12 +23,12 @@ import { type Rng, runAtOnce, seededRng } from '../../../src/common/index.js'
 import { MOVES_MAX, type RebalancePlan } from '../../../src/manager/rebalance/contract.js'
 import { planRebalance } from '../../../src/manager/rebalance/plan.js'
 import type { ReadView } from '../../../src/manager/store/index.js'
-import { commitSeed } from '../../support/seed.js'
+import { testSeed } from '../../support/seed.js'
 import { leadingStore } from '../support/cluster.js'
 import { FakeClock } from '../support/fake-clock.js'
 import { reserveCpus } from '../support/placement.js'
 
-const SEED = commitSeed()
+const SEED = testSeed()
 
 interface NodeModel {
   readonly zone: string

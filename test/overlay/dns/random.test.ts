@@ -8,11 +8,11 @@ import { seededRng } from '../../../src/common/index.js'
 import { addressQuery } from '../../support/mock-dns.js'
 import { mutate } from '../../support/mutate.js'
 import { isRoot } from '../../support/root.js'
-import { commitSeed } from '../../support/seed.js'
+import { testSeed } from '../../support/seed.js'
 import { until } from '../../support/until.js'
 import { running } from '../support/resolver.js'
 
-const seed = Number(process.env.DNS_RANDOM_SEED ?? commitSeed())
+const seed = Number(process.env.DNS_RANDOM_SEED ?? testSeed())
 const count = Number(process.env.DNS_RANDOM_COUNT ?? 1000)
 /** Fewer than a container may have under way. */
 const AT_ONCE = 100

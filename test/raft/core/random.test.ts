@@ -8,7 +8,7 @@ import {
   NO_BYTES,
   type RaftId,
 } from '../../../src/raft/core/index.js'
-import { commitSeed } from '../../support/seed.js'
+import { testSeed } from '../../support/seed.js'
 import { bytes, Member, type MemberOptions } from './harness.js'
 
 /**
@@ -215,7 +215,7 @@ function run(seed: number, steps: number): RandomCluster {
 }
 
 test('random runs: one leader a term, the same entry at each index everywhere, and agreement once the faults end', (t) => {
-  const base = Number(process.env.RAFT_RANDOM_SEED ?? commitSeed())
+  const base = Number(process.env.RAFT_RANDOM_SEED ?? testSeed())
   const count = Number(process.env.RAFT_RANDOM_COUNT ?? 30)
   let applied = 0
   for (let i = 0; i < count; i++) applied += run(base + i, 3000).history.size

@@ -20,7 +20,7 @@ import { crc32c } from '../../../src/common/crc32c.js'
 import { nullLogger, ShoalError } from '../../../src/common/index.js'
 import { type Disk, nodeDisk, verifyLog } from '../../../src/raft/log/index.js'
 import { Sealer } from '../../../src/raft/log/seal.js'
-import { commitSeed } from '../../support/seed.js'
+import { testSeed } from '../../support/seed.js'
 import { content, entry, FRESH, hard, OWNER, open, range, scratch } from './fixture.js'
 
 const CONF = { voters: [4711], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false }
@@ -109,7 +109,7 @@ for (const shape of ['write-ahead file', 'table'] as const)
       // LevelDB's diary and lock hold nothing of ours.
       if (/\/(LOG|LOG\.old|LOCK)$/.test(file)) continue
       // Every fourth byte; other seeds take the others.
-      for (let at = commitSeed() % 4; at < bytes.length; at += 4) {
+      for (let at = testSeed() % 4; at < bytes.length; at += 4) {
         const copy = cp(dir, `${dir}-flip`)
         const changed = Buffer.from(bytes)
         changed[at]! ^= 1 << (at % 8)

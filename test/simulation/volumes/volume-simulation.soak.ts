@@ -1,7 +1,9 @@
 // npm run soak -- volume-simulation [SEEDS] [FIRST]: writers on volumes with homes, through failures, updates, drains and moves.
+
+import { soakSeed } from '../../support/seed.js'
 import { simulateVolumes } from './world.js'
 
-const [count = 500, first = 1] = process.argv.slice(2).map(Number)
+const [count = 500, first = soakSeed()] = process.argv.slice(2).map(Number)
 const totals = { seeds: count, failedSeeds: 0, moves: 0, failedMoves: 0 }
 for (let seed = first; seed < first + count; seed++) {
   const { violations, moves } = await simulateVolumes(seed)
