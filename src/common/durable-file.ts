@@ -1,5 +1,5 @@
-import { open, rename, rm } from 'node:fs/promises'
-import { dirname } from 'node:path'
+import { mkdir, open, rename, rm } from 'node:fs/promises'
+import { dirname, resolve } from 'node:path'
 
 /**
  * Writes a file. When this resolves its content is on the disk, but its name may not be (see `syncDirectory`). `flag`
@@ -27,6 +27,13 @@ export async function syncDirectory(path: string): Promise<void> {
   } finally {
     await d.close()
   }
+}
+
+/** Creates a directory and its missing parents. When this resolves, their names are on the disk. */
+export async function makeDurableDirectory(path: string): Promise<void> {
+  const first = await mkdir(resolve(path), { recursive: true, mode: 0o700 })
+  if (first === undefined) return
+  for (let made = resolve(path); made.startsWith(first); made = dirname(made)) await syncDirectory(dirname(made))
 }
 
 /**

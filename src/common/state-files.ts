@@ -1,10 +1,10 @@
-import { mkdir, readFile, rm } from 'node:fs/promises'
+import { readFile, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { replaceFile } from './durable-file.js'
+import { makeDurableDirectory, replaceFile } from './durable-file.js'
 
 /** Replaces a file, and makes its directory if that is missing. See `replaceFile`. */
 export async function writeDurable(path: string, data: string | Uint8Array, mode = 0o600): Promise<void> {
-  await mkdir(dirname(path), { recursive: true, mode: 0o700 })
+  await makeDurableDirectory(dirname(path))
   await replaceFile(path, data, { mode })
 }
 

@@ -1,5 +1,5 @@
 import type { SwarmInitRequest, SwarmJoinRequest } from '../api/index.js'
-import { type Clock, invalid, newObjectId, type ShoalError, unavailable } from '../common/index.js'
+import { type Clock, invalid, isOutOfSpace, newObjectId, type ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { type CaClient, defaultPoolFor, type ManagerOptions, type NodeIdentity } from '../manager/index.js'
 import type { NetworkService } from '../overlay/index.js'
@@ -147,10 +147,13 @@ export class SwarmJoin {
     node.state = state
     node.identity = identity
     const joins = bootstrap?.kind === 'join'
+    let progress: 'none' | 'saved' | 'started' = 'none'
     try {
       // Once a manager has joined, the others count on it. So it has to know of its membership even after a crash.
       if (joins) await node.store.save(state, identity)
+      progress = 'saved'
       if (bootstrap) await supervisor.start(bootstrap, unlockKeys)
+      progress = 'started'
       if (!joins) await node.store.save(state, identity)
       await runner.startAgent()
       await runner.waitUntilReady()
@@ -164,10 +167,16 @@ export class SwarmJoin {
       }
       // The next start of the daemon continues the join.
       if (joins && node.isStopping) throw e
-      if (joins && code === 'notSettled') {
+      // Without the log of a voter, the others may have no quorum. A learner is promoted before it has stored that.
+      const mayVote = progress === 'started' || code === 'notSettled' || (progress === 'saved' && isOutOfSpace(e))
+      if (joins && mayVote) {
         await runner.stop()
         await runner.tryResume()
-        throw joinTimeout()
+        if (code === 'notSettled') throw joinTimeout()
+        throw unavailable(
+          'joinIncomplete',
+          `this node has joined as a manager, but failed to start: ${(e as Error).message}; "shoal info" shows its state`,
+        )
       }
       await runner
         .leave(false)

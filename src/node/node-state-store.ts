@@ -98,9 +98,9 @@ export class NodeStateStore {
     return privateKey
   }
 
-  /** Removes that key, since the node has joined. */
+  /** Removes that key, since the node has joined. Never rejects: the next start tries again. */
   removeJoiningKey(): Promise<void> {
-    return removeTree(`${this.dir}.joining`)
+    return removeTree(`${this.dir}.joining`).catch(() => {})
   }
 
   async load(): Promise<{ readonly state: NodeState; readonly identity: NodeIdentity } | null> {
@@ -193,15 +193,18 @@ export class NodeStateStore {
     else await removeTree(staged.dir)
   }
 
-  /** From here on the node is in no swarm. The files that remain tell the next start that leaving was not finished. */
-  async leave(): Promise<void> {
+  /** Ends the membership, or rejects and changes nothing. `leave` makes that durable. */
+  async markLeft(): Promise<void> {
+    // The new name tells this apart from the loss of the file, which is damage. An earlier `saveState` must not undo it.
+    await this.#writes.run(() => rename(join(this.dir, FILES.state), join(this.dir, FILES.left)).catch(unlessMissing))
     this.#key = null
     this.#secret = null
-    // The new name tells this apart from the loss of the file, which is damage.
-    await rename(join(this.dir, FILES.state), join(this.dir, FILES.left)).catch((e: NodeJS.ErrnoException) => {
-      if (e.code !== 'ENOENT') throw e
-    })
-    await syncDirectory(this.dir).catch(() => {}) // the directory was never made
+  }
+
+  /** From here on the node is in no swarm. The files that remain tell the next start that leaving was not finished. */
+  async leave(): Promise<void> {
+    await this.markLeft()
+    await syncDirectory(this.dir).catch(unlessMissing)
   }
 
   /** Whether there are files but no membership: an `init`, `join` or `leave` was interrupted. */
@@ -215,6 +218,10 @@ export class NodeStateStore {
     await removeTree(this.dir, 'worker') // before node.json.left, without which it would look like damage
     await removeTree(this.dir)
   }
+}
+
+function unlessMissing(e: NodeJS.ErrnoException): void {
+  if (e.code !== 'ENOENT') throw e
 }
 
 const pendingKeyFile = (cert: string): string =>

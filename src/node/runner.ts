@@ -193,7 +193,13 @@ export class NodeRunner {
       logger.warn('failed to stop the agent before leaving the swarm', { error: String(caught) }),
     )
     await supervisor.stop()
-    await node.store.leave()
+    await node.store.markLeft().catch((e: Error) => {
+      // On disk the node is still a member.
+      node.status = 'error'
+      node.error = `failed to leave the swarm: ${e.message}`
+      this.#resumeLater()
+      throw e
+    })
     node.state = null
     node.identity = null
     node.status = 'inactive'

@@ -1,8 +1,9 @@
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
-import { type FileHandle, mkdir, open, readdir, readFile, rename, rm, statfs } from 'node:fs/promises'
+import { type FileHandle, open, readdir, readFile, rename, rm, statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import type { AbstractBatchOperation } from 'abstract-level'
 import { Level } from 'level'
+import { makeDurableDirectory } from '../../common/durable-file.js'
 import { scanLevelDb, syncDirectory } from '../../common/index.js'
 import { damaged } from './damage.js'
 import type { Disk, FileSink, FileSource, KeyValueStore, StoreOp } from './disk.js'
@@ -96,10 +97,7 @@ const isAbsent = (e: unknown): boolean => (e as NodeJS.ErrnoException).code === 
 /** The real disk, with LevelDB and the file system. A lock file in each database keeps a second process out. */
 export function nodeDisk(): Disk {
   return {
-    async makeDirectory(path) {
-      const first = await mkdir(path, { recursive: true, mode: 0o700 })
-      if (first !== undefined) await syncDirectory(dirname(first))
-    },
+    makeDirectory: makeDurableDirectory,
     async openStore(path) {
       // The witness detects the loss of acknowledged writes at the end of the log.
       const [damage] = (await scanLevelDb(path, { syncedSequence: 0 })).damage
