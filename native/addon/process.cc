@@ -10,6 +10,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -363,6 +364,19 @@ Napi::Value TryLock(const Napi::CallbackInfo &info) {
   return Napi::Boolean::New(info.Env(), false);
 }
 
+// Stops an ext4 file system without a flush, for a lab's power failure. The caller checks that the loop device is its own.
+Napi::Value ShutDownLoopFileSystem(const Napi::CallbackInfo &info) {
+  constexpr unsigned kLoopMajor = 7;
+  constexpr unsigned long kShutdown = _IOR('X', 125, uint32_t);  // EXT4_IOC_SHUTDOWN
+  uint32_t flags = 2;                                            // EXT4_GOING_FLAGS_NOLOGFLUSH
+  const int fd = info[0].As<Napi::Number>().Int32Value();
+  struct stat st {};
+  errno = EINVAL;
+  if (fstat(fd, &st) < 0 || major(st.st_dev) != kLoopMajor || ioctl(fd, kShutdown, &flags) < 0)
+    Throw(info.Env(), Fail("ioctl", "", "cannot shut down the file system of a loop device"));
+  return info.Env().Undefined();
+}
+
 }  // namespace
 
 void RegisterProcess(Napi::Env env, Napi::Object exports) {
@@ -373,5 +387,6 @@ void RegisterProcess(Napi::Env env, Napi::Object exports) {
   exports.Set("tryLock", Napi::Function::New(env, TryLock, "tryLock"));
   exports.Set("unreadBytes", Napi::Function::New(env, UnreadBytes, "unreadBytes"));
   exports.Set("mount", Napi::Function::New(env, Mount, "mount"));
+  exports.Set("shutDownLoopFileSystem", Napi::Function::New(env, ShutDownLoopFileSystem, "shutDownLoopFileSystem"));
   exports.Set("umount", Napi::Function::New(env, Umount, "umount"));
 }

@@ -131,7 +131,7 @@ export async function updateLab(lab: Lab, { plan, links }: Desired, session: Ses
 
   // A running host keeps its old specification until its restart, so that the next run finishes an interrupted one.
   // New hosts join before old ones leave, so that the swarm keeps its managers and has room for their tasks.
-  for (const host of resized) if (!lab.isUp(host)) await lab.kill(host)
+  for (const host of resized) if (!lab.isUp(host)) await lab.kill(host, { flushes: true })
   const restarting = [...resized, ...reconfigured].filter((h) => lab.isUp(h))
   const hosts = [...plan.hosts.map((h) => (restarting.includes(h) ? lab.host(h.name) : h)), ...removed]
   await lab.replan({ ...plan, hosts, stacks: { ...before.stacks, ...plan.stacks } })
@@ -142,7 +142,7 @@ export async function updateLab(lab: Lab, { plan, links }: Desired, session: Ses
   await lab.resume(removed.filter((h) => h.role === 'manager')).catch((e: Error) => session.warn(e.message))
   await waitForSwarm(lab, before.hosts)
   for (const host of restarting) {
-    await (resized.includes(host) ? lab.kill(host) : lab.stopDaemon(host))
+    await (resized.includes(host) ? lab.kill(host, { flushes: true }) : lab.stopDaemon(host))
     await lab.respecify(host)
     await lab.start(host)
     await waitForSwarm(lab, [host])

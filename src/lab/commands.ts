@@ -7,8 +7,11 @@ import { systemClock } from '../common/clock.js'
 import { conflict, invalid, notFound } from '../common/errors.js'
 import { createLab, currentManager, removeIfAbandoned, type Session, updateLab } from './apply.js'
 import { enginePath, SHOALD, shoalCommand } from './binaries.js'
+import { execCgroup } from './exec-cgroup.js'
 import { addFault, checkEndpoints, type FaultSpec, healBetween } from './faults.js'
 import type { LabFile } from './file.js'
+import { createCgroup } from './host-cgroup.js'
+import { processesIn, removeCgroup } from './kernel.js'
 import { Lab, requireRoot } from './lab.js'
 import { checkKernelSupport } from './links.js'
 import { checkSameNetwork } from './nat.js'
@@ -32,6 +35,7 @@ import {
   LINK_KEYS,
   type LinkTexts,
   parseCpus,
+  parseDisk,
   parseImpairment,
   parseMemory,
   parsePublish,
@@ -86,6 +90,7 @@ export interface UpFlags extends LimitFlags {
   readonly subnet?: string
   readonly engine?: string
   readonly swarm?: boolean
+  readonly disk?: string
   readonly internet?: boolean
   readonly publish?: readonly string[]
 }
@@ -111,6 +116,7 @@ async function describe(f: UpFlags, warn: Print): Promise<LabFile> {
     isolated: true,
     swarm: f.file !== undefined || (f.swarm ?? Boolean(f.simulated)),
     simulated: f.simulated ?? base.simulated,
+    ...(f.disk !== undefined && { diskBytes: parseDisk(f.disk) }),
     internet: f.internet ?? base.internet ?? false,
     publish: [...(base.publish ?? []), ...(f.publish ?? []).map(parsePublish)],
     hosts: base.hosts.map((host) => ({ ...limitsOf(f), ...engine, ...host })),
@@ -139,7 +145,9 @@ export async function up(f: UpFlags, output: Terminal | Print, contexts?: Contex
       if (!before.swarm) throw conflict('labExists', `lab "${name}" was created without --swarm or a file; ${again}`)
       if (subnet !== undefined && parseSubnet(subnet) !== before.subnet)
         throw conflict('subnetChanged', `lab "${name}" has the subnet ${before.subnet}, which cannot change; ${again}`)
-      const plan = planSpec({ ...spec, name, subnet: before.subnet }, before.hosts)
+      if (spec.diskBytes !== undefined && spec.diskBytes !== before.diskBytes)
+        throw conflict('diskChanged', `the disks of lab "${name}" cannot be added or resized; ${again}`)
+      const plan = planSpec({ ...spec, name, subnet: before.subnet, diskBytes: before.diskBytes }, before.hosts)
       checkSameNetwork(before, plan, again)
       await updateLab(existing, { plan, links }, session)
     })
@@ -213,16 +221,20 @@ const exitStatus = (child: ChildProcess): Promise<number> =>
   })
 
 /** Runs a command on a host. Resolves with its exit status. A lab without a host `client` has one on its switch. */
-export function exec(name: string, hostName: string, command: readonly string[]): Promise<number> {
+export async function exec(name: string, hostName: string, command: readonly string[]): Promise<number> {
   const lab = openRunning(name)
   const { plan } = lab
   const host = hostName === 'client' && !plan.hosts.some((h) => h.name === 'client') ? null : lab.host(hostName)
   const steps = hostSteps(plan, host, { detachesOthers: false })
   const address = `unix://${host?.socket ?? labSocket(name)}`
-  const env = { ...process.env, DOCKER_HOST: address, SHOAL_HOST: address }
+  const env = { ...process.env, DOCKER_HOST: address, SHOAL_HOST: address, SHOAL_LAB_EXEC: name }
   // The terminal sends these signals to the command too, which decides what to do.
   for (const signal of ['SIGINT', 'SIGQUIT'] as const) process.on(signal, () => {})
-  return exitStatus(spawn(ENTER, [...steps, '--', ...command], { stdio: 'inherit', env }))
+  const cgroup = host && execCgroup(plan, host)
+  const joining = cgroup ? createCgroup(cgroup).flatMap((file) => ['cgroup', file]) : []
+  const status = await exitStatus(spawn(ENTER, [...joining, ...steps, '--', ...command], { stdio: 'inherit', env }))
+  if (cgroup && processesIn(cgroup).length === 0) await removeCgroup(cgroup, lab.clock)
+  return status
 }
 
 /** Prints the log of a host's daemon. Resolves with an exit status. */
@@ -299,6 +311,7 @@ export async function rm(
   terminal: Terminal,
 ): Promise<void> {
   const lab = openRunning(name)
+  lab.requireMachineMounts()
   await lab.exclusive(async () => {
     const removed = [...new Set(hostNames)].map((host) => lab.host(host))
     if (!lab.plan.hosts.some((h) => h.role === 'manager' && !removed.includes(h)))

@@ -30,6 +30,7 @@ import {
   impairmentTexts,
   LINK_KEYS,
   parseCpus,
+  parseDisk,
   parseImpairment,
   parseMemory,
   parsePublish,
@@ -42,6 +43,7 @@ const FILE_BYTES_MAX = 1 << 20
 const TOP_KEYS = [
   'name',
   'subnet',
+  'disk',
   'internet',
   'gateway',
   'data-path',
@@ -209,6 +211,7 @@ function readLab(top: Partial<Record<(typeof TOP_KEYS)[number], Value>>, dir: st
   return {
     ...(top.name && { name: top.name.text() }),
     ...(top.subnet && { subnet: top.subnet.parse(parseSubnet) }),
+    ...(top.disk && { diskBytes: top.disk.parse(parseDisk) }),
     internet: top.internet?.boolean() ?? false,
     ...(top.gateway?.boolean() && { gateway: true }),
     ...network,
@@ -291,7 +294,7 @@ function parseShared(text: string, dir: string): SharedDirectory {
 export function labFileText({ plan, faults }: LabRecord, labEngine: string | undefined): string {
   const hosts = plan.hosts.map((host) => {
     const { name, role, site, hasMappedAddress, labels, cpus, memoryBytes, engine = labEngine, settings } = host
-    const memory = memoryBytes && (memoryBytes % 2 ** 20 === 0 ? `${memoryBytes / 2 ** 20}m` : memoryBytes)
+    const memory = sizeText(memoryBytes)
     return [name, { role, site, 'mapped-address': hasMappedAddress, labels, cpus, memory, engine, settings }]
   })
   const links = faults.flatMap(({ from, to, oneWay, impairment }) =>
@@ -314,6 +317,7 @@ export function labFileText({ plan, faults }: LabRecord, labEngine: string | und
   const file = {
     name: plan.name,
     subnet: plan.subnet,
+    disk: sizeText(plan.diskBytes),
     internet: plan.internet || undefined,
     gateway: plan.gateway,
     'data-path': plan.dataPath,
@@ -325,3 +329,6 @@ export function labFileText({ plan, faults }: LabRecord, labEngine: string | und
     typeof value === 'string' ? value.replaceAll('$', '$$$$') : value
   return stringify(file, escaped, { aliasDuplicateObjects: false })
 }
+
+const sizeText = (bytes: number | undefined): string | number | undefined =>
+  bytes && (bytes % 2 ** 20 === 0 ? `${bytes / 2 ** 20}m` : bytes)

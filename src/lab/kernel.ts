@@ -90,7 +90,8 @@ export async function bindShared(source: string, target: string): Promise<void> 
 /** Unmounts everything at or below `prefix`, also if it is in use. @throws if a mount remains */
 export const unmountBelow = (prefix: string): Promise<void> => unmountAll(() => mountsBelow(prefix))
 
-async function unmountAll(list: () => string[]): Promise<void> {
+/** Unmounts until `list` is empty. */
+export async function unmountAll(list: () => string[]): Promise<void> {
   for (let pass = 0; pass < UNMOUNT_PASSES; pass++) {
     const mounts = list()
     if (mounts.length === 0) return
@@ -163,15 +164,19 @@ export async function killAll(cgroup: string, clock: Clock): Promise<void> {
         'cannotKill',
         `processes ${pids.join(', ')} of ${cgroup} did not exit after SIGKILL`,
       )
-    for (const pid of pids) {
-      try {
-        process.kill(pid, 'SIGKILL')
-      } catch {
-        // It has exited already.
-      }
-    }
+    signalAll(pids, 'SIGKILL')
     thaw(cgroup)
     await clock.sleep(20)
+  }
+}
+
+export function signalAll(pids: readonly number[], signal: NodeJS.Signals): void {
+  for (const pid of pids) {
+    try {
+      process.kill(pid, signal)
+    } catch {
+      // It has exited already.
+    }
   }
 }
 

@@ -5,15 +5,17 @@ import type { Clock } from '../common/clock.js'
 import { conflict, forbidden, invalid, notFound } from '../common/errors.js'
 import { Mutex } from '../common/mutex.js'
 import { shoalCommand } from './binaries.js'
+import { killExecs } from './exec-cgroup.js'
 import { addFault, directions, type Fault, pruneFaults } from './faults.js'
 import { freezeHost, thawHost } from './host-cgroup.js'
+import { unmountDisk, waitUntilDetached } from './host-disk.js'
 import { mountHost, removeLabsDir, unmountUnshared, writeEtcFiles } from './host-mounts.js'
+import { mountStorage, powerOff, powerOn } from './host-power.js'
 import { writeSettings } from './host-settings.js'
 import { connectInternet, disconnectInternet, hasUplink } from './internet.js'
 import {
   hasNetns,
   killAll,
-  mountRun,
   netnsPath,
   processesIn,
   removeCgroup,
@@ -256,18 +258,31 @@ export class Lab {
       )
   }
 
+  /** A host's directory that is mounted inside `lab exec` is not shared with the machine, nor is its disk. @throws conflict */
+  requireMachineMounts(): void {
+    if (this.plan.diskBytes && process.env.SHOAL_LAB_EXEC)
+      throw conflict(
+        'insideLab',
+        `this command changes the disks of lab "${this.plan.name}": run it outside "lab exec"`,
+      )
+  }
+
   // ------------------------------------------------------------------------------------------------ hosts
 
-  /** Simulates a power failure: the link goes down, then all processes of the host are killed at once. */
-  kill(host: LabHost): Promise<void> {
+  /**
+   * Simulates a power failure: the link goes down, then all processes and mounts of the host end at once. A host with its
+   * own disk loses unflushed writes, unless it `flushes`.
+   */
+  kill(host: LabHost, { flushes = false }: { readonly flushes?: boolean } = {}): Promise<void> {
     return this.#locked(hostLock(host), async () => {
       if (this.isRunning) await setLinkUp(this.plan, host, false)
-      await killAll(host.cgroup, this.clock)
+      await powerOff(this.plan, host, this.clock, { flushes })
       await this.update(({ pids: { [host.name]: _, ...pids }, poweredOff, frozen }) => ({
         pids,
         poweredOff: [...without(poweredOff, host), host.name],
         frozen: without(frozen, host),
       }))
+      if (this.isRunning) await this.#mountStorage(host)
     })
   }
 
@@ -362,8 +377,10 @@ export class Lab {
 
   /** Powers off all hosts at once, and releases everything but the lab's files. Faults are kept. */
   async stop(): Promise<void> {
+    this.requireMachineMounts()
     await this.#release()
     await this.update(({ plan }) => ({ pids: {}, frozen: [], poweredOff: plan.hosts.map((h) => h.name) }))
+    if (this.plan.diskBytes) for (const host of this.plan.hosts) await waitUntilDetached(host, this.clock)
   }
 
   /**
@@ -371,6 +388,7 @@ export class Lab {
    * off. The daemons of other hosts are not restarted.
    */
   async replan(plan: LabPlan): Promise<void> {
+    this.requireMachineMounts()
     const before = this.plan
     const { added, removed } = diffHosts(before, plan)
     checkNetnsFree(netnsNames(plan).filter((name) => !netnsNames(before).includes(name)))
@@ -456,6 +474,10 @@ export class Lab {
     return host.engine ?? this.#record.engine.path
   }
 
+  #mountStorage(host: LabHost): Promise<void> {
+    return mountStorage(this.plan, host, this.#engineOf(host), this.clock)
+  }
+
   /** Creates what is missing of switch, cables, faults, uplink and relays. */
   #startNetwork(): Promise<void> {
     return this.#locked('network.lock', async () => {
@@ -482,7 +504,7 @@ export class Lab {
 
   async #startHosts(hosts: readonly LabHost[]): Promise<void> {
     // All are mounted before the first daemon starts, so that each daemon can detach the mounts of all others.
-    if (this.plan.isolated) for (const host of hosts) await mountHost(this.plan, host, this.#engineOf(host))
+    for (const host of this.plan.hosts) await this.#locked(hostLock(host), () => this.#mountStorage(host))
     await settleAll(hosts.map((host) => this.#startHost(host)))
   }
 
@@ -491,12 +513,7 @@ export class Lab {
       this.reload()
       if (this.isFrozen(host)) throw this.#frozenError(host)
       if (this.isUp(host)) throw conflict('hostUp', `host ${host.name} is up already`)
-      if (!this.isPoweredOn(host)) {
-        await unmountRun(host.execRoot)
-        await removeCgroup(host.cgroup, this.clock) // with the limits that it had
-        if (this.plan.isolated) await mountHost(this.plan, host, this.#engineOf(host))
-        await mountRun(host.execRoot)
-      }
+      if (!this.isPoweredOn(host)) await powerOn(this.plan, host, this.#engineOf(host), this.clock)
       return this.#spawnDaemon(host)
     })
     await waitForDaemon(this.plan, host, pid, this.clock)
@@ -545,8 +562,10 @@ export class Lab {
     const { plan, clock } = this
     await rm(join(plan.dir, NETWORK_READY), { force: true })
     await killAll(labCgroup(plan.name), clock)
+    await killExecs(plan, clock)
     if (plan.internet) await disconnectInternet(plan, clock)
     for (const host of plan.hosts) await unmountRun(host.execRoot)
+    if (plan.diskBytes) for (const host of plan.hosts) await unmountDisk(host)
     await unmountBelow(plan.dir)
     await removeNetworks(plan)
     await removeCgroup(labCgroup(plan.name), clock)

@@ -8,6 +8,8 @@ interface Native extends NetNative {
   umount(target: string, flags: number): Promise<void>
   /** Takes an exclusive flock(2) without waiting. It is released when the descriptor is closed. */
   tryLock(fd: number): boolean
+  /** Stops the ext4 file system that `fd` is on, without a flush. @throws if it is not on a loop device */
+  shutDownLoopFileSystem(fd: number): void
 }
 
 /** Loads the addon at the first call. */

@@ -73,6 +73,8 @@ export interface LabFeatures {
   readonly natSites?: readonly string[]
   /** The number of simulated workers in the swarm. */
   readonly simulated?: number
+  /** The size of each host's own disk. Without it, the data roots are directories of the machine. */
+  readonly diskBytes?: number
   readonly internet?: boolean
   /** Whether the managers are HTTPS gateways. */
   readonly gateway?: boolean
@@ -110,6 +112,7 @@ export interface LabOptions {
   readonly workers: number
   /** With simulated workers, the hosts form a swarm. */
   readonly simulated?: number
+  readonly diskBytes?: number
   readonly subnet: string
   /** The path of an engine that takes dockerd's flags. */
   readonly engine: string
@@ -195,6 +198,7 @@ export const planLab = (o: LabOptions): LabPlan =>
     name: o.name,
     subnet: o.subnet,
     hosts: numberedHosts(o),
+    ...(o.diskBytes && { diskBytes: o.diskBytes }),
     ...(o.simulated && { swarm: true, simulated: o.simulated }),
   })
 

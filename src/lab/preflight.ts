@@ -6,6 +6,7 @@ import { overlaps, parseCidr } from '../common/ip.js'
 import { binarySize } from '../common/size.js'
 import type { RouteState } from '../overlay/native.js'
 import { checkControllers } from './host-cgroup.js'
+import { checkDiskSupport } from './host-disk.js'
 import { isOwnPath, OWN_DIRS } from './host-mounts.js'
 import { uplinkName } from './internet.js'
 import { native } from './native.js'
@@ -79,6 +80,7 @@ export async function checkMachine(
       'notEnoughMemory',
       `not enough memory: ${simulated} simulated workers need ${binarySize(simulated * SIMULATED_BYTES)}, and ${binarySize(availableKb * 1024)} is available; use fewer`,
     )
+  if (plan.diskBytes) checkDiskSupport()
   for (const host of starting) checkControllers(host)
   const own = (before?.publish ?? []).filter((p) => isPublished(plan, p))
   for (const port of plan.publish ?? [])

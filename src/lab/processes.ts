@@ -10,6 +10,7 @@ import { call } from './api-client.js'
 import { onPath, SHOAL } from './binaries.js'
 import { applyLimits, createCgroup } from './host-cgroup.js'
 import { mountSteps } from './host-mounts.js'
+import { bootIdFile } from './host-power.js'
 import { configFile } from './host-settings.js'
 import { isListening, netnsPath, processesIn, startTicks } from './kernel.js'
 import { hostDir, LABS_DIR, type LabHost, type LabPlan, labCgroup } from './plan.js'
@@ -58,7 +59,11 @@ export const spawnDaemon = ({ plan, engine }: LabRecord, host: LabHost): number 
     steps: hostSteps(plan, host, { detachesOthers: true }),
     log: host.log,
     // A lab host warns about a disk that is mounted for it, not about the machine's.
-    env: { ...process.env, SHOAL_SHARED_DISKS: dirname(LABS_DIR) },
+    env: {
+      ...process.env,
+      SHOAL_SHARED_DISKS: dirname(LABS_DIR),
+      ...(plan.diskBytes && { SHOAL_BOOT_ID_FILE: bootIdFile(host) }),
+    },
     command: [
       host.engine ?? engine.path,
       ...['--data-root', host.dataRoot],

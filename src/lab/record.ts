@@ -12,6 +12,8 @@ import type { LabPlan } from './plan.js'
 
 export const RECORD = 'lab.json'
 const FORMAT = 2
+/** That of a lab with disks, whose hosts an earlier version would start with empty data roots. */
+const FORMAT_WITH_DISKS = 3
 const LOCK_POLL_MS = 10
 /** The longest operation is a deploy that builds images. */
 const LOCK_TIMEOUT_MS = 30 * 60_000
@@ -69,12 +71,15 @@ export function readRecord(dir: string): LabRecord | null {
     throw conflict('damagedLab', `cannot read ${file}: ${message}`)
   }
   if (stored.format === undefined) return { ...EMPTY_STATE, ...stored, hasHostRules: true }
-  if (stored.format > FORMAT) throw newerFormat(file, { found: stored.format, known: FORMAT })
+  if (stored.format > FORMAT_WITH_DISKS) throw newerFormat(file, { found: stored.format, known: FORMAT_WITH_DISKS })
   return { ...EMPTY_STATE, ...stored }
 }
 
 export const writeRecord = (dir: string, record: LabRecord): Promise<void> =>
-  replaceFile(join(dir, RECORD), JSON.stringify(record, null, 1))
+  replaceFile(
+    join(dir, RECORD),
+    JSON.stringify(record.plan.diskBytes ? { ...record, format: FORMAT_WITH_DISKS } : record, null, 1),
+  )
 
 /** Runs `work` with an exclusive lock on a file, which is created if necessary. A process that dies loses its locks. */
 export async function withFileLock<T>(file: string, clock: Clock, work: () => Promise<T>): Promise<T> {

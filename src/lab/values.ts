@@ -102,6 +102,11 @@ export function parseMemory(text: string): number {
   return bytes >= MEMORY_BYTES_MIN ? bytes : refuse('memory', text, 'use a size of at least 192m, such as 1g')
 }
 
+export function parseDisk(text: string): number {
+  const bytes = parseSize(text) ?? 0
+  return bytes >= 2 ** 29 && bytes <= 2 ** 40 ? bytes : refuse('disk', text, 'use a size from 512m to 1t, such as 10g')
+}
+
 export const parseRole = (text: string): HostSpec['role'] =>
   ROLES.find((role) => role === text) ?? refuse('role', text, `use one of ${ROLES.join(', ')}`)
 

@@ -161,7 +161,8 @@ test.serial('a frozen host does not answer; a new daemon takes over the containe
 
 test.serial('a snapshot brings back files, objects and faults; the lab starts after a reboot', async (t) => {
   await command.ok('link', 'a', 'b', '--rate', '100mbit')
-  await command.ok('save', 'one')
+  // The save powers off the host that it runs on.
+  t.regex(await command.ok('exec', 'm1', ...command.words('save', 'one').flat()), /saved snapshot/)
   t.regex(await command.refused('save', 'one'), /exists already/)
   t.regex(await command.refused('restore', 'two'), /its snapshots are one$/)
   await on('w1', 'rm /srv/labfile /mnt/nfs/file')

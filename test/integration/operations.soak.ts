@@ -9,6 +9,7 @@ import { parseArgs } from 'node:util'
 import { soakSeed } from '../support/seed.js'
 import { requireProgram } from '../support/skip.js'
 import { BackupAuditor } from './operations/backup-auditor.js'
+import { DISK_BYTES } from './operations/disk.js'
 import { rounds, type Step } from './operations/generator.js'
 import { postgresBin } from './operations/image.js'
 import { startLoad } from './operations/load.js'
@@ -100,7 +101,7 @@ mkdirSync(outDir, { recursive: true })
 const plantDir = mkdtempSync(join(tmpdir(), 'planted-'))
 const engine = plant ? plantedDaemon(PLANTS[plant], plantDir) : SHOALD
 // Runs with different seeds can share a machine.
-const l = await lab(`op${seed.toString(36)}`, `10.94.${seed % 256}`, 3, 2, [], engine)
+const l = await lab(`op${seed.toString(36)}`, `10.94.${seed % 256}`, 3, 2, [], engine, DISK_BYTES)
 const hasPassed = await Promise.race([soak(l, options, outDir), interrupted]).catch((e: Error) => {
   console.log(e)
   return false

@@ -50,6 +50,7 @@ export async function lab(
   workers: number,
   engineFlags: readonly string[] = [],
   engine = SHOALD,
+  diskBytes?: number,
 ): Promise<Lab> {
   requireProgram('docker')
   const maker = join(labDir(name), 'maker')
@@ -60,7 +61,7 @@ export async function lab(
     await Lab.open(name, clock).down()
   }
   const sign = (): void => writeFileSync(maker, `${process.pid} ${startTicks(process.pid)}`)
-  return Lab.up({ name, subnet, managers, workers, engine, engineFlags }, clock, sign)
+  return Lab.up({ name, subnet, managers, workers, engine, engineFlags, diskBytes }, clock, sign)
 }
 
 /** The lab's busybox image with a web page, on the host and in the registry. */

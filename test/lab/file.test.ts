@@ -120,8 +120,8 @@ test('a lab.json without a format is read, and one of a later format is refused'
   }
   writeFileSync(join(dir, 'lab.json'), JSON.stringify(old))
   t.like(readRecord(dir), { format: 2, pids: old.pids, faults: [], hasHostRules: true })
-  writeFileSync(join(dir, 'lab.json'), JSON.stringify({ ...old, format: 3 }))
-  t.throws(() => readRecord(dir), { message: /has format 3/ })
+  writeFileSync(join(dir, 'lab.json'), JSON.stringify({ ...old, format: 4 }))
+  t.throws(() => readRecord(dir), { message: /has format 4/ })
 })
 
 test('yes, no, on and off are booleans', (t) => {

@@ -80,6 +80,7 @@ function registerLifecycle(parent: Command, { named, print, terminal }: Scope): 
     .option('--swarm', 'form a swarm of the hosts, and create a context with the name of the lab')
     .option('-p, --publish <port>', 'forward [ADDRESS:]PORT:LAB-PORT[@HOST] from this machine into the lab', collect)
     .option('--internet', "give the hosts access to this machine's networks")
+    .option('--disk <size>', 'give each host a disk of this size, which loses unflushed writes at "lab kill"')
     .option('--managers <n>', 'number of managers m1, m2, ... (default 3)', unsigned)
     .option('--workers <n>', 'number of workers w1, w2, ... (default 2)', unsigned)
     .option(

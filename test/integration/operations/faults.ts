@@ -137,10 +137,10 @@ async function onNetwork(ctx: StepContext, choose: (host: string, others: string
 function keepFull(ctx: StepContext, name: string, dir: string): Promise<void> {
   return during(ctx, dir, name, async () => {
     for (const endMs = Date.now() + ctx.step.durationS * 1000; Date.now() < endMs; ) {
-      fillDisk(dir)
+      await fillDisk(dir)
       await clock.sleep(REFILL_INTERVAL_MS, ctx.signal)
     }
-    freeDisk(dir)
+    await freeDisk(dir)
   })
 }
 

@@ -10,7 +10,7 @@ import { type Lab, type LabHost, swarm, until } from '../support.js'
 import type { Received } from './alert-checks.js'
 import type { Endpoint } from './client.js'
 import type { Declared, Release } from './cluster-state.js'
-import { mountDisk } from './disk.js'
+import { mountTmpfs } from './disk.js'
 import { pushImages } from './image.js'
 import type { JournalEntry, Notification, Volume } from './observations.js'
 import { DOMAINS, MESH_PORT, STACK, type StackOptions, stackFile } from './stack.js'
@@ -50,12 +50,11 @@ export class Site {
     this.endpoints = [...viaGateways('db'), ...viaGateways('files'), viaMesh]
   }
 
-  /** Makes the lab's hosts a swarm that runs nothing yet. Each has a disk and a clock of its own, and the packages' settings. */
+  /** Makes the lab's hosts a swarm that runs nothing yet. Each has a clock of its own, and the packages' settings. */
   static async create(lab: Lab, teardowns: Teardowns): Promise<Site> {
     enableClockJumps(lab)
     const reinstall = async (host: LabHost): Promise<void> => {
       await lab.kill(host)
-      mountDisk(host.dataRoot)
       writeFileSync(configFile(host), readFileSync('packaging/daemon.json'))
       await lab.start(host)
     }
@@ -71,7 +70,7 @@ export class Site {
   async deploy(): Promise<Declared> {
     const { lab, ca, webhook } = this
     const shoal = (args: readonly string[], input = ''): Promise<string> => succeeds(lab.host('m1'), args, input)
-    mountDisk(this.targetDir)
+    mountTmpfs(this.targetDir)
     mkdirSync(this.#journalDir)
     chmodSync(this.#journalDir, 0o777)
     await ca.setAddress(DOMAINS.db, lab.host(GATEWAYS[0]!).address)

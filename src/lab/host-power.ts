@@ -1,0 +1,61 @@
+// What happens to a host's processes and mounts when its power goes off and on. Callers hold the host's lock.
+import { randomUUID } from 'node:crypto'
+import { writeFile } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import type { Clock } from '../common/clock.js'
+import { killExecs } from './exec-cgroup.js'
+import { discardUnflushedWrites, mountDisk, unmountDisk } from './host-disk.js'
+import { mountHost } from './host-mounts.js'
+import {
+  killAll,
+  mountRun,
+  mountsBelow,
+  processesIn,
+  removeCgroup,
+  signalAll,
+  unmountAll,
+  unmountRun,
+} from './kernel.js'
+import { hostDir, type LabHost, type LabPlan } from './plan.js'
+
+/** The boot id of a host with its own disk. A new one tells the daemon that unflushed layers may be lost. */
+export const bootIdFile = (host: LabHost): string => join(host.execRoot, 'boot-id')
+
+/** Kills all processes of a host, and removes its mounts. */
+export async function powerOff(
+  plan: LabPlan,
+  host: LabHost,
+  clock: Clock,
+  { flushes }: { readonly flushes: boolean },
+): Promise<void> {
+  try {
+    if (plan.diskBytes && !flushes) {
+      // A running process would see I/O errors, and the exit of a container can flush the disk.
+      signalAll(processesIn(host.cgroup), 'SIGSTOP')
+      await discardUnflushedWrites(host)
+    }
+  } finally {
+    await killAll(host.cgroup, clock)
+    await killExecs(plan, clock, host)
+  }
+  await unmountRun(host.execRoot)
+  // A file system at the data root or at one of its directories is a disk that the user has given the host.
+  const isDisk = (path: string): boolean => path === host.dataRoot || dirname(path) === host.dataRoot
+  await unmountAll(() => mountsBelow(hostDir(host)).filter((path) => path !== hostDir(host) && !isDisk(path)))
+  if (plan.diskBytes) await unmountDisk(host)
+}
+
+/** Mounts what is missing of a host's directories and disk. They can be used while it is off. */
+export async function mountStorage(plan: LabPlan, host: LabHost, engine: string, clock: Clock): Promise<void> {
+  if (plan.isolated) await mountHost(plan, host, engine)
+  if (plan.diskBytes) await mountDisk(host, plan.diskBytes, clock)
+}
+
+/** Prepares a host without processes for its daemon. */
+export async function powerOn(plan: LabPlan, host: LabHost, engine: string, clock: Clock): Promise<void> {
+  await unmountRun(host.execRoot)
+  await removeCgroup(host.cgroup, clock) // with the limits that it had
+  await mountStorage(plan, host, engine, clock)
+  await mountRun(host.execRoot)
+  if (plan.diskBytes) await writeFile(bootIdFile(host), randomUUID())
+}
