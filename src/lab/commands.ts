@@ -70,6 +70,12 @@ function openRunning(name: string): Lab {
   return lab
 }
 
+/** The machine would not see the namespaces and mounts that a command creates in the mount namespace of `lab exec`. */
+function requireOutsideExec(verb: string): void {
+  if (process.env.SHOAL_LAB_EXEC)
+    throw conflict('insideLab', `"lab ${verb}" has to mount on the machine: run it outside "lab exec"`)
+}
+
 interface LimitFlags {
   readonly cpus?: string
   readonly memory?: string
@@ -129,6 +135,7 @@ export async function up(f: UpFlags, output: Terminal | Print, contexts?: Contex
   const { print } = session
   const { links, name = DEFAULT_NAME, subnet, ...spec } = await describe(f, session.warn)
   requireRoot()
+  if (spec.diskBytes) requireOutsideExec('up')
   await removeIfAbandoned(Lab.find(name, systemClock))
   let context: string | undefined
   const createContext = (): void => {
@@ -281,6 +288,7 @@ export interface AddFlags extends LimitFlags {
 
 /** Adds a host. It joins the swarm if the lab has formed one. */
 export async function add(name: string, hostName: string, f: AddFlags, terminal: Terminal): Promise<void> {
+  requireOutsideExec('add')
   const lab = openRunning(name)
   const { site, labels } = f
   const role = f.role === undefined ? defaultRole(hostName) : parseRole(f.role)
@@ -311,7 +319,6 @@ export async function rm(
   terminal: Terminal,
 ): Promise<void> {
   const lab = openRunning(name)
-  lab.requireMachineMounts()
   await lab.exclusive(async () => {
     const removed = [...new Set(hostNames)].map((host) => lab.host(host))
     if (!lab.plan.hosts.some((h) => h.role === 'manager' && !removed.includes(h)))
@@ -356,6 +363,7 @@ export async function start(name: string, host: string, print: Print): Promise<v
     await lab.exclusive(() => applySimulated(lab, print))
     return print('the simulated workers are ready')
   }
+  if (!lab.isRunning) requireOutsideExec('start')
   if (!lab.isRunning && lab.plan.internet) await checkSubnet(lab.plan)
   await lab.start(lab.host(host))
   print(`${host} answers`)
@@ -378,6 +386,7 @@ export async function startAll(name: string, terminal: Terminal): Promise<void> 
   await lab.exclusive(async () => {
     const { plan } = lab
     checkNotRestoring(plan)
+    if (!lab.isRunning) requireOutsideExec('start')
     if (plan.internet) await checkSubnet(plan)
     await checkMachine(
       plan,
@@ -516,6 +525,7 @@ export async function healSome(name: string, a: string, b: string | undefined, p
 // -------------------------------------------------------------------------------------------------- snapshots
 
 export async function save(name: string, snapshot: string, replace: boolean, terminal: Terminal): Promise<void> {
+  requireOutsideExec('save')
   const lab = open(name)
   await lab.exclusive(async () => {
     await saveSnapshot(lab, snapshot, { replace })
@@ -525,6 +535,7 @@ export async function save(name: string, snapshot: string, replace: boolean, ter
 }
 
 export async function restore(name: string, snapshot: string, terminal: Terminal): Promise<void> {
+  requireOutsideExec('restore')
   const lab = open(name)
   await lab.exclusive(async () => {
     const { plan } = readSnapshot(lab.plan, snapshot)

@@ -12,7 +12,7 @@ const prefixOf = (plan: LabPlan, host?: LabHost): string => `${labCgroup(plan.na
 export const execCgroup = (plan: LabPlan, host: LabHost): string => `${prefixOf(plan, host)}${process.pid}`
 
 /**
- * Kills the commands on one host, or on all. The one that this process is part of keeps running, or a `lab save` in a
+ * Kills the commands on one host, or on all. The one that this process is part of keeps running, or a `lab kill` in a
  * script on a host would end halfway.
  */
 export async function killExecs(plan: LabPlan, clock: Clock, host?: LabHost): Promise<void> {

@@ -258,15 +258,6 @@ export class Lab {
       )
   }
 
-  /** A host's directory that is mounted inside `lab exec` is not shared with the machine, nor is its disk. @throws conflict */
-  requireMachineMounts(): void {
-    if (this.plan.diskBytes && process.env.SHOAL_LAB_EXEC)
-      throw conflict(
-        'insideLab',
-        `this command changes the disks of lab "${this.plan.name}": run it outside "lab exec"`,
-      )
-  }
-
   // ------------------------------------------------------------------------------------------------ hosts
 
   /**
@@ -377,7 +368,6 @@ export class Lab {
 
   /** Powers off all hosts at once, and releases everything but the lab's files. Faults are kept. */
   async stop(): Promise<void> {
-    this.requireMachineMounts()
     await this.#release()
     await this.update(({ plan }) => ({ pids: {}, frozen: [], poweredOff: plan.hosts.map((h) => h.name) }))
     if (this.plan.diskBytes) for (const host of this.plan.hosts) await waitUntilDetached(host, this.clock)
@@ -388,7 +378,6 @@ export class Lab {
    * off. The daemons of other hosts are not restarted.
    */
   async replan(plan: LabPlan): Promise<void> {
-    this.requireMachineMounts()
     const before = this.plan
     const { added, removed } = diffHosts(before, plan)
     checkNetnsFree(netnsNames(plan).filter((name) => !netnsNames(before).includes(name)))

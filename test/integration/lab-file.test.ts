@@ -161,8 +161,7 @@ test.serial('a frozen host does not answer; a new daemon takes over the containe
 
 test.serial('a snapshot brings back files, objects and faults; the lab starts after a reboot', async (t) => {
   await command.ok('link', 'a', 'b', '--rate', '100mbit')
-  // The save powers off the host that it runs on.
-  t.regex(await command.ok('exec', 'm1', ...command.words('save', 'one').flat()), /saved snapshot/)
+  await command.ok('save', 'one')
   t.regex(await command.refused('save', 'one'), /exists already/)
   t.regex(await command.refused('restore', 'two'), /its snapshots are one$/)
   await on('w1', 'rm /srv/labfile /mnt/nfs/file')

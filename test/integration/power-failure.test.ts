@@ -116,7 +116,7 @@ test.serial('a snapshot has the disks, and down releases them', async (t) => {
   const file = join(w1.dataRoot, 'saved')
   writeFileSync(file, 'before')
   t.regex(await command.refused('exec', 'm1', ...command.words('save', 'one').flat()), /run it outside "lab exec"/)
-  await command.ok('kill', 'm1')
+  t.is(await command.ok('exec', 'm1', ...command.words('kill', 'm1').flat()), 'm1 is off')
   await command.ok('save', 'one')
   writeFileSync(file, 'after')
   await command.ok('restore', 'one')
