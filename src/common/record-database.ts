@@ -98,6 +98,8 @@ export class RecordDatabase<V> {
       await this.#withReserve(() => level.open())
     } catch (caught) {
       if (!isOutOfSpace(caught)) throw caught
+      // A database that could not be created has no files to read.
+      await access(this.options.path).catch(() => Promise.reject(caught))
       return this.#readCopy()
     }
     this.#mark.write(this.#syncedSequence)

@@ -13,6 +13,7 @@ import { ClusterNode, type ClusterNodeModules } from '../../src/node/cluster-nod
 import { createAgent } from '../../src/worker/index.js'
 import { ManagerLab } from '../manager/lab.js'
 import { freePort } from '../support/free-port.js'
+import { testSeed } from '../support/seed.js'
 import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import { until } from '../support/until.js'
 import { FakeExecutor } from '../worker/fake-executor.js'
@@ -145,6 +146,11 @@ const OPERATIONS: Record<string, Operation> = {
   'leave of a manager': { prepare: (h) => h.init(), act: (h) => h.node.leave(true), to: 'none' },
 }
 
+/** All writes take two minutes of CPU time: `npm run soak -- write-failures`. */
+const STRIDE = process.env.SHOAL_ALL_WRITES ? 1 : 8
+/** The writes at which the membership begins or ends, and those after which other managers may count on this one. */
+const ALWAYS = /^(rename swarm\/node\.json|rm swarm\.joining|_open swarm\/worker) #1$/
+
 /** Returns the writes that the operation made. */
 async function attempt(lab: ManagerLab, { prepare, act, to }: Operation, failing: string): Promise<string[]> {
   const host = new Host(lab, await promises.mkdtemp(join(lab.dir, 'host-')), `127.0.0.1:${await freePort()}`)
@@ -184,17 +190,17 @@ for (const [name, operation] of Object.entries(OPERATIONS))
     t.teardown(() => lab.close())
     const writes = await attempt(lab, operation, 'no write')
     t.true(writes.length > 0)
+    const selected = writes.filter((write, i) => (i + testSeed()) % STRIDE === 0 || ALWAYS.test(write))
     const failures: string[] = []
-    for (const write of writes) {
+    for (const write of selected) {
       if (lab.managers[0]!.manager.status().members.length > 1) {
         await lab.close()
         lab = await ManagerLab.create(1, DEFAULT_TIMEOUTS)
       }
       await attempt(lab, operation, write).catch((e: Error) => {
-        console.error(name, e.message)
         failures.push(e.message)
       })
     }
-    t.log(`${writes.length} writes`)
+    t.log(`${selected.length} of ${writes.length} writes`)
     t.deepEqual(failures, [])
   })

@@ -3,7 +3,7 @@ import { type FileHandle, open, readdir, readFile, rename, rm, statfs } from 'no
 import { dirname } from 'node:path'
 import type { AbstractBatchOperation } from 'abstract-level'
 import { Level } from 'level'
-import { makeDurableDirectory } from '../../common/durable-file.js'
+import { makeDurableDirectory, replaceFile } from '../../common/durable-file.js'
 import { scanLevelDb, syncDirectory } from '../../common/index.js'
 import { damaged } from './damage.js'
 import type { Disk, FileSink, FileSource, KeyValueStore, StoreOp } from './disk.js'
@@ -111,11 +111,7 @@ export function nodeDisk(): Disk {
         if (isAbsent(e)) return null
         throw e
       }),
-    async replaceFile(path, bytes) {
-      const sink = new NodeFileSink(path, await open(`${path}.tmp`, 'w', 0o600))
-      await sink.write(bytes)
-      await sink.commit()
-    },
+    replaceFile,
     createFile: async (path) => new NodeFileSink(path, await open(`${path}.tmp`, 'w', 0o600)),
     openFile: async (path) => new NodeFileSource(await open(path, 'r')),
     async openInPlace(path) {

@@ -1,5 +1,5 @@
 import { Task, TaskState } from '#proto'
-import { RecordDatabase, ShoalError, unavailable } from '../../common/index.js'
+import { isOutOfSpace, RecordDatabase, ShoalError, unavailable } from '../../common/index.js'
 
 /** Where the records are. */
 export interface TaskStoreOptions {
@@ -28,12 +28,8 @@ export class TaskStore {
     } catch (cause) {
       if (cause instanceof ShoalError && cause.code === 'damaged') throw cause
       const { dir } = this.options
-      throw unavailable(
-        'taskRecords',
-        `failed to open the task database in ${dir}: is another daemon using this data root?`,
-        { dir },
-        { cause },
-      )
+      const reason = isOutOfSpace(cause) ? 'no space left on device' : 'is another daemon using this data root?'
+      throw unavailable('taskRecords', `failed to open the task database in ${dir}: ${reason}`, { dir }, { cause })
     }
   }
 
