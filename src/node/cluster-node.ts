@@ -175,6 +175,7 @@ export class ClusterNode implements ClusterBackend {
     await this.#node
       .exclusive(() => this.#runner.stop())
       .catch((e: unknown) => this.deps.logger.error('failed to stop the swarm node', { error: String(e) }))
+    await this.#node.store.idle()
   }
 
   // ---------------------------------------------------------------------------------------------- state

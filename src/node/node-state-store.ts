@@ -170,6 +170,11 @@ export class NodeStateStore {
     })
   }
 
+  /** Resolves when the writes that have begun are finished. */
+  idle(): Promise<void> {
+    return this.#writes.run(async () => {})
+  }
+
   /** Never rejects: the node works without the copy, as on a full disk, and the next start writes it. */
   async #updateCopy(text: string): Promise<void> {
     const file = join(this.dir, NODE_STATE_COPY)

@@ -91,7 +91,7 @@ test.serial('a moved volume is whole on its new home', async (t) => {
   await until('the volume can move', 60, () => succeeds(m1, ['volume', 'move', '--dry-run', 'data', 'w1']))
   await succeeds(m1, ['volume', 'move', 'data', 'w1'])
   await l.kill(w1)
-  t.true(read(table(w1)) === rows, `the table has ${read(table(w1)).length} of ${rows.length} bytes`)
+  t.true(read(table(w1)) === rows, 'the table is unchanged')
 })
 
 test.serial('lab kill loses an unflushed write, and keeps a flushed one', async (t) => {
