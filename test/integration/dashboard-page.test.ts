@@ -3,8 +3,8 @@ import test from 'ava'
 import { BrowserTab } from '../dashboard/browser-tab.js'
 import { launchChromium } from '../dashboard/chromium.js'
 import { spawnDashboard } from '../dashboard/dashboard-process.js'
-import { lab, nodes, ok, running, swarm, until, webImage } from './support.js'
 import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
+import { lab, nodes, ok, running, swarm, until, webImage } from './support.js'
 
 const WAIT_SECONDS = 180
 
