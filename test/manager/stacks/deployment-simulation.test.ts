@@ -1,6 +1,6 @@
 import test from 'ava'
 import { UpdateFailureAction } from '#proto'
-import { commitSeed } from '../../support/seed.js'
+import { testSeed } from '../../support/seed.js'
 import { type StackFile, TestStack } from './stack.js'
 
 const EPISODES = Number(process.env.SHOAL_EPISODES ?? 10)
@@ -8,7 +8,7 @@ const DEPLOYS = 8
 
 test('overlapping deployments under elections end on the newest good release that was not superseded', async (t) => {
   t.timeout(600_000)
-  const first = commitSeed()
+  const first = testSeed()
   for (let seed = first; seed < first + EPISODES; seed++) {
     const s = await TestStack.create(seed)
     const pick = <T>(...values: T[]): T => values[Math.floor(s.rng.random() * values.length)]!
