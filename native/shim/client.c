@@ -260,6 +260,7 @@ static int dispatch(struct client *c, const struct json *rq, const char *op, str
   if (!strcmp(op, "pause")) return op_freeze(true, e);
   if (!strcmp(op, "resume")) return op_freeze(false, e);
   if (!strcmp(op, "update")) return shim.runtime ? oci_update(j_get(rq, "resources"), e) : cgroup_apply(&shim.c.cg, j_get(rq, "resources"), e);
+  if (!strcmp(op, "connectLog")) return log_plugin_connect(&shim.log.plugin, j_gets(rq, "fifo"), e);
   if (!strcmp(op, "closeLog")) return log_reopen(&shim.log, e);
   if (!strcmp(op, "delete")) return op_delete(rq, e);
   if (!strcmp(op, "subscribe")) return 0;

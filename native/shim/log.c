@@ -37,20 +37,21 @@ static int compress_open(struct logger *l, const char *program, struct err *e) {
 }
 
 int log_open(struct logger *l, const struct json *conf, struct err *e) {
-  *l = (struct logger){.fd = -1, .dir = -1, .forward.fd = -1};
+  *l = (struct logger){.fd = -1, .dir = -1, .forward.fd = -1, .plugin.fifo.fd = -1};
   if (!conf) return 0;
   if (forward_open(&l->forward, j_get(conf, "forward"), e) < 0) return -1;
   STAGE("log");
   const char *driver = j_gets(conf, "driver"), *path = j_gets(conf, "path"), *mode = j_gets(conf, "mode");
   if (!driver || strcmp(driver, "json-file"))
     return fail(e, EINVAL, "parse", "log.driver", "the shim writes json-file logs only, not '%s'", driver ? driver : "");
-  if (!path && l->forward.on) return 0;
+  l->blocking = l->plugin.blocking = !mode || strcmp(mode, "non-blocking");
+  l->keep = l->plugin.buffer_bytes = (size_t)j_int(j_get(conf, "bufferBytes"), 1 << 20);
+  l->plugin.on = j_bool(j_get(conf, "plugin"), false);
+  if (!path && (l->forward.on || l->plugin.on)) return 0;
   if (!path || path[0] != '/') return fail(e, EINVAL, "parse", "log.path", "log.path must be absolute");
   l->path = xstrdup(path);
   l->max_size = j_int(j_get(conf, "maxSizeBytes"), 0);
   l->max_files = (int)j_int(j_get(conf, "maxFiles"), 1);
-  l->blocking = !mode || strcmp(mode, "non-blocking");
-  l->keep = (size_t)j_int(j_get(conf, "bufferBytes"), 1 << 20);
   if (j_items(j_get(conf, "extra"))) {
     autobuf b = {0};
     buf_str(&b, ",\"attrs\":");
@@ -196,6 +197,7 @@ bool log_retry(struct logger *l) {
 
 static bool emit(struct logger *l, int stream, const char *text, size_t n) {
   forward_line(&l->forward, stream, text, n);
+  log_plugin_line(&l->plugin, stream, text, n);
   if (l->fd < 0) return true;
   bool ok = true, full = l->max_size > 0 && l->size + (int64_t)l->batch.len >= l->max_size;
   if (l->batch.len && (full || l->batch.len >= LOG_BATCH)) {
@@ -208,6 +210,7 @@ static bool emit(struct logger *l, int stream, const char *text, size_t n) {
 }
 
 static bool flush(struct logger *l) {
+  log_plugin_flush(&l->plugin);
   bool ok = !l->batch.len || to_disk(l, &l->batch);
   l->batch.len = 0;
   return ok;
@@ -225,7 +228,7 @@ static size_t incomplete_character(const char *text, size_t n) {
 }
 
 bool log_write(struct logger *l, int stream, const char *data, size_t n) {
-  if (l->fd < 0 && !l->forward.on) return true;
+  if (l->fd < 0 && !l->forward.on && !l->plugin.on) return true;
   struct buf *part = &l->partial[stream];
   bool ok = true;
   while (n) {
@@ -253,7 +256,7 @@ bool log_write(struct logger *l, int stream, const char *data, size_t n) {
 }
 
 void log_finish(struct logger *l) {
-  if (l->fd < 0 && !l->forward.on) return;
+  if (l->fd < 0 && !l->forward.on && !l->plugin.on) return;
   for (int s = 0; s < 2; s++) {
     if (!l->partial[s].len) continue;
     (void)emit(l, s, l->partial[s].p, l->partial[s].len);
@@ -261,6 +264,11 @@ void log_finish(struct logger *l) {
     buf_free(&l->partial[s]);
   }
   forward_finish(&l->forward);
+  unsigned long long unread = log_plugin_finish(&l->plugin);
+  if (!unread) return;
+  autofree char *note = xasprintf("shoal-shim: the log plugin did not read %llu lines before the container's exit\n", unread);
+  (void)emit(l, 1, note, strlen(note));
+  (void)flush(l);
 }
 
 int log_reopen(struct logger *l, struct err *e) {

@@ -121,6 +121,11 @@ static void on_stdin(struct source *s, uint32_t ev) {
   flush_stdin(p);
 }
 
+// What is left when the process has ended is little, and its record must not wait.
+static bool must_hold(const struct proc *p) {
+  return !p->exited && (clients_full(p) || (!p->exec && log_plugin_is_blocked(&shim.log.plugin)));
+}
+
 // Edge-triggered and nothing wanted: a hang-up is still reported, but once, not for as long as it is held.
 static void hold(struct proc *p) {
   p->held = true;
@@ -130,7 +135,7 @@ static void hold(struct proc *p) {
 
 void proc_release(void) {
   for (struct proc *p = shim.procs; p; p = p->next) {
-    if (!p->held || (!p->exited && clients_full(p))) continue;
+    if (!p->held || must_hold(p)) continue;
     p->held = false;
     source_set(&p->out, EPOLLIN | (p->tty && p->to_stdin.len ? EPOLLOUT : 0));
     if (!p->tty) source_set(&p->err, EPOLLIN);
@@ -141,8 +146,7 @@ void proc_release(void) {
 static void pump(struct proc *p, struct source *s, int stream) {
   static char b[65536];
   for (int i = 0; i < 16 && s->fd >= 0; i++) {
-    // What is left when the process has ended is little, and its record must not wait.
-    if (!p->exited && clients_full(p)) return hold(p);
+    if (must_hold(p)) return hold(p);
     ssize_t n = RETRY(read(s->fd, b, sizeof b));
     if (n < 0 && errno == EAGAIN) {
       // The shim holds the terminal's other end itself, so there is no end of file: empty after the process's end is the end.

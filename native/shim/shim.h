@@ -76,8 +76,31 @@ int severity_of(int stream);
 void format_field(struct forward *f, const char *name, const char *value, size_t n);
 void format_message(struct forward *f, int severity, const char *text, size_t n, bool partial);  // queues it
 
+// log-plugin.c
+struct log_piece {
+  uint64_t time_ns;  // of the line's first piece
+  unsigned ordinal;  // 0: a whole line
+  bool is_last;
+};
+struct log_plugin {
+  bool on, blocking;
+  struct source fifo;
+  struct buf queue;            // encoded entries
+  size_t first, written;       // offsets in `queue`: the first unread entry, and the end of what the FIFO has taken
+  size_t entries;              // from `first` on
+  size_t buffer_bytes;         // that may wait for the FIFO
+  uint64_t lost;               // lines that were dropped and not reported yet
+  struct log_piece pieces[2];  // stdout, stderr
+};
+int log_plugin_connect(struct log_plugin *p, const char *path, struct err *e);
+void log_plugin_line(struct log_plugin *p, int stream, const char *text, size_t n);  // queues it
+void log_plugin_flush(struct log_plugin *p);
+bool log_plugin_is_blocked(const struct log_plugin *p);
+uint64_t log_plugin_finish(struct log_plugin *p);  // returns the number of lines that the plugin has not read
+
 struct logger {
   struct forward forward;
+  struct log_plugin plugin;
   int fd;  // -1: no file
   char *path, *attrs;
   int64_t size, max_size;

@@ -185,7 +185,14 @@ export class Daemon {
       containersGroup(cgroups.parent),
       users,
     )
-    const engine: Engine = createEngine(engineOptions, { ...modules('engine'), images, snapshots, volumes, networks })
+    const engine: Engine = createEngine(engineOptions, {
+      ...modules('engine'),
+      images,
+      snapshots,
+      volumes,
+      networks,
+      plugins,
+    })
     const managed = createPlugins(
       {
         dataRoot: o.dataRoot,
@@ -202,7 +209,13 @@ export class Daemon {
         plugins,
         driversInUse: () => {
           const ofNetworks = networks.networks().flatMap((n) => [n.driver, n.ipam.driver])
-          return new Set([...volumes.driversInUse(), ...ofNetworks.map((name) => plugins.canonical(name))])
+          const ofLogs = engine.containers
+            .list()
+            .flatMap((c) => (c.state.pid > 0 && c.hostConfig.LogConfig?.Type) || [])
+          return new Set([
+            ...volumes.driversInUse(),
+            ...[...ofNetworks, ...ofLogs].map((name) => plugins.canonical(name)),
+          ])
         },
         publish: (event) => engine.events.publish(event),
       },

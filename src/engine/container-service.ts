@@ -72,8 +72,8 @@ export class Containers implements ContainerService {
     return createContainer(this.ctx, body, options)
   }
 
-  checkMigrated(body: CreateContainerBody): void {
-    checkMigrated(this.ctx, body)
+  checkMigrated(body: CreateContainerBody): Promise<void> {
+    return checkMigrated(this.ctx, body)
   }
 
   async start(reference: string): Promise<void> {
@@ -197,6 +197,7 @@ export class Containers implements ContainerService {
     const container = this.#find(reference)
     if (!container.hasReadableLog)
       throw unimplemented('unreadableLog', 'configured logging driver does not support reading', { id: container.id })
+    if (container.record.pluginReadsLogs) return yield* this.ctx.logPlugins.read(container, query, signal)
     const isWriting = (): boolean => container.isRunning || container.record.status === 'restarting'
     yield* readLog(
       { path: container.logPath, maxFiles: maxLogFiles(container) },

@@ -6,6 +6,7 @@ import type { CdiRegistry } from './devices/cdi-registry.js'
 import type { EventHub } from './events.js'
 import type { HostInfo } from './host-info.js'
 import type { GarbageCollector } from './lifecycle/garbage-collector.js'
+import type { LogPlugins } from './logs/log-plugins.js'
 import type { AppArmor } from './security/apparmor.js'
 import type { PasswdCache } from './security/passwd-cache.js'
 import type { SeccompFilters } from './security/seccomp-filters.js'
@@ -42,6 +43,7 @@ export interface EngineContext extends EngineModules {
   readonly selinux: Selinux
   readonly accounts: PasswdCache
   readonly mounts: HostMounts
+  readonly logPlugins: LogPlugins
   readonly sweeper: GarbageCollector
   /** True once stop() has begun. From then on exits are recorded, but nothing is restarted. */
   readonly isStopping: () => boolean

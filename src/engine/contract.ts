@@ -231,7 +231,7 @@ export interface ContainerService {
     },
   ): Promise<{ readonly id: string; readonly warnings: readonly string[] }>
   /** @throws if a migrated container needs anything that this engine does not support, regardless of current state */
-  checkMigrated(body: CreateContainerBody): void
+  checkMigrated(body: CreateContainerBody): Promise<void>
   /**
    * @throws notModified if it runs already; invalid with fields {exitCode: 126 | 127} and docker's words if the program
    * cannot be run
@@ -394,6 +394,7 @@ export interface EngineModules {
   readonly snapshots: SnapshotService
   readonly volumes: VolumeService
   readonly networks: NetworkService
+  readonly plugins: import('../runtime/index.js').Plugins
 }
 
 /** A build command. It runs like a container, but is not listed and emits no events. */
@@ -446,6 +447,8 @@ export interface Engine {
   readonly volumes: VolumeService
   readonly networks: NetworkService
   confinement(): Promise<Confinement>
+  /** The built-in log drivers and the enabled log plugins. */
+  logDrivers(): Promise<readonly string[]>
   /** Reads the CDI spec files, as far as they have changed. */
   devices(): Promise<DeviceInventory>
   /**

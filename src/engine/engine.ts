@@ -16,6 +16,7 @@ import { prepareRootDir } from './lifecycle/launch.js'
 import { recover } from './lifecycle/recovery.js'
 import { sweepRemoved } from './lifecycle/removal.js'
 import { shutdownContainers } from './lifecycle/shutdown.js'
+import { LogPlugins } from './logs/log-plugins.js'
 import { guardVolumes } from './mounts/volume-guard.js'
 import { AppArmor } from './security/apparmor.js'
 import { PasswdCache } from './security/passwd-cache.js'
@@ -35,14 +36,17 @@ export interface NativeDeps {
 export function assembleEngine(options: EngineOptions, modules: EngineModules, native: NativeDeps): Engine {
   const logger = modules.logger.child({ component: 'engine' })
   const hub = new EventHub(modules.clock)
+  const store = new RecordStore({ path: join(options.dataRoot, 'engine'), scratchDir: options.execRoot })
+  const registry = new ContainerIndex()
   let isStopping = false
   const ctx: EngineContext = {
     ...modules,
     logger,
     options,
     runtime: native.runtime,
-    store: new RecordStore({ path: join(options.dataRoot, 'engine'), scratchDir: options.execRoot }),
-    registry: new ContainerIndex(),
+    store,
+    registry,
+    logPlugins: new LogPlugins({ ...modules, logger, store, registry }),
     hub,
     facts: readHostInfo(),
     cdi: new CdiRegistry(() => options.cdiSpecDirs ?? []),
@@ -78,6 +82,8 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
       }
     },
 
+    logDrivers: () => ctx.logPlugins.drivers(),
+
     devices: () => deviceInventory(ctx.cdi),
 
     runBuildCommand: (command, o) => runBuildCommand(ctx, command, o),
@@ -103,6 +109,11 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
       if (ctx.selinux.warning !== '') logger.warn(ctx.selinux.warning)
       // Containers that start meanwhile wait for the profile.
       await Promise.all([recover(ctx, records), ctx.apparmor.start()])
+      ctx.logPlugins.start()
+      // Not fatal, since only a running daemon can install the plugin.
+      await ctx.logPlugins
+        .check(options.logDriver)
+        .catch((caught: Error) => logger.warn('the default log driver is unavailable', { error: caught.message }))
     },
 
     async stop() {
@@ -110,6 +121,7 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
       state = 'stopped'
       isStopping = true
       await shutdownContainers(ctx)
+      await ctx.logPlugins.stop()
       offImages?.()
       offVolumes?.()
       await ctx.sweeper.flush()

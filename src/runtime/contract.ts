@@ -474,7 +474,7 @@ export interface ShimForward {
 /** How the shim writes a container's log. */
 export interface ShimLog {
   readonly driver: 'json-file'
-  /** Null if there is no file, only `forward`. */
+  /** Null if there is no file, only `forward` or `plugin`. */
   readonly path: string | null
   readonly maxSizeBytes: number
   readonly maxFiles: number
@@ -484,6 +484,8 @@ export interface ShimLog {
   readonly bufferBytes: number
   readonly extra: Readonly<Record<string, string>> | null
   readonly forward?: ShimForward | null
+  /** Whether lines also go to the FIFO of `connectLog`. */
+  readonly plugin?: boolean
 }
 
 /** Everything that the shim has to know to run a container. */
@@ -579,6 +581,8 @@ export interface LiveContainer {
   signal(signal: number, options?: { readonly all?: boolean }): Promise<void>
   pause(): Promise<void>
   resume(): Promise<void>
+  /** Sends the log to a plugin's FIFO, beginning with the entries that were not read from the previous one. */
+  connectLog(fifo: string): Promise<void>
   update(resources: Record<string, unknown>): Promise<void>
   onOom(listener: () => void): () => void
 }

@@ -29,7 +29,7 @@ export type { BuildCacheLimits, ImageOptions, RuntimeModules } from './options.j
 export { PluginClient } from './plugin/client.js'
 export { DEFAULT_PLUGIN_DIRS, type PluginDirs } from './plugin/discovery.js'
 export { PLUGIN_CONFIG_TYPE, PluginDistribution, type TransferOptions } from './plugin/distribution.js'
-export { type ManagedPlugin, Plugins } from './plugin/registry.js'
+export { type ManagedPlugin, type PluginHandle, Plugins } from './plugin/registry.js'
 export {
   hostPlatform,
   isIndex,

@@ -1,4 +1,5 @@
 // The API itself, over a real socket.
+
 import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { request, type Server } from 'node:http'
@@ -9,6 +10,7 @@ import { type Api, type ApiModules, type Authorizer, type ClusterState, createAp
 import type { BuildKit } from '../../src/buildkit/index.js'
 import { nullLogger, systemClock, unavailable } from '../../src/common/index.js'
 import type { Logger } from '../../src/common/log.js'
+import { LOG_DRIVERS } from '../../src/engine/logs/drivers.js'
 
 const dir = mkdtempSync(join(tmpdir(), 'shoal-api-'))
 test.after.always(() => rmSync(dir, { recursive: true, force: true }))
@@ -53,6 +55,7 @@ export async function listen(
     images: { list: async () => [], lineageOf: () => [], isCalled: () => false, ...parts.images },
     volumes: { list: async () => [], drivers: async () => ['local'] },
     events: { readers: 0, ...parts.events },
+    logDrivers: async () => LOG_DRIVERS,
     devices: async () => ({ specDirs: [], devices: [], gpus: [], hasGpuDriver: false, warnings: [] }),
   }
   const cluster = {

@@ -224,7 +224,7 @@ export function registerMigrate(app: FastifyInstance, m: ApiModules): void {
 
   /** Reports what of a container's configuration cannot work here, before anything is made. */
   app.post('/shoal/containers/check', async (request, reply) => {
-    containers.checkMigrated(object<CreateContainerBody>(request.body, CONTAINER_BODY, 'container'))
+    await containers.checkMigrated(object<CreateContainerBody>(request.body, CONTAINER_BODY, 'container'))
     return reply.code(204).send()
   })
 }

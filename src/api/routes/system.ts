@@ -2,7 +2,6 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { cpus, release, totalmem } from 'node:os'
 import type { FastifyInstance } from 'fastify'
 import { DOCKER_VERSION, rfc3339, shownProxy } from '../../common/index.js'
-import { LOG_DRIVERS } from '../../engine/index.js'
 import { object } from '../body.js'
 import { API_VERSION, type ApiModules, MIN_API_VERSION, type SystemInfo } from '../contract.js'
 import { swarmInfo } from '../convert/swarm.js'
@@ -113,6 +112,7 @@ async function info(m: ApiModules, apiVersion: string): Promise<object> {
   const host = await f.host()
   const swarm = await swarmInfo(m)
   const conflicts = engine.networks.subnetConflicts().map((c) => `WARNING: ${c.cause}; ${c.remedy}`)
+  const [logDrivers, volumeDrivers] = await Promise.all([engine.logDrivers(), engine.volumes.drivers()])
   const cdi = await engine.devices()
   const warnings = [
     ...host.warnings,
@@ -143,11 +143,11 @@ async function info(m: ApiModules, apiVersion: string): Promise<object> {
       ['Native Overlay Diff', 'true'],
     ],
     Plugins: {
-      Volume: await engine.volumes.drivers(),
+      Volume: volumeDrivers,
       // These are our own drivers, and the plugins that there are networks of, as with dockerd.
       Network: [...new Set([...NETWORK_DRIVERS, ...engine.networks.networks().map((n) => n.driver)])].sort(),
       Authorization: authorizers.length > 0 ? authorizers.map((a) => a.name) : null,
-      Log: LOG_DRIVERS,
+      Log: logDrivers,
     },
     MemoryLimit: host.memoryLimit,
     SwapLimit: host.swapLimit,

@@ -132,7 +132,7 @@ export class Container {
 
   get hasReadableLog(): boolean {
     const { Type, Config } = this.record.hostConfig.LogConfig ?? {}
-    return hasLocalLog(Type || 'json-file', Config ?? {})
+    return this.record.pluginReadsLogs || hasLocalLog(Type || 'json-file', Config ?? {})
   }
 
   #state(): ContainerState {

@@ -61,6 +61,10 @@ export interface ContainerRecord {
   appArmorProfile?: string
   /** What the devices of the last run add to every process; absent if nothing. */
   deviceProcess?: { readonly env: readonly string[]; readonly additionalGids: readonly number[] } | undefined
+  /** Whether the log plugin of the last run implements ReadLogs. Then there is no local cache. */
+  pluginReadsLogs?: boolean
+  /** Between StartLogging and StopLogging: the FIFO's path on the host, and the run of the plugin that reads it. */
+  logStream?: { readonly fifo: string; readonly pluginStartedMs: number | undefined }
   /** The SELinux labels; absent in older records. */
   labels?: Labels
 }

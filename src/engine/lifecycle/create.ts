@@ -67,6 +67,7 @@ export async function createContainer(
     : platform && !inherited
       ? await ctx.images.unpacked(reference, platform)
       : await ctx.images.get(inherited?.image ?? reference)
+  await ctx.logPlugins.check(HostConfig?.LogConfig?.Type || ctx.options.logDriver)
   const id = inherited?.id ?? newHexId()
   if (inherited && ctx.registry.has(id)) throw conflict('containerExists', `container ${id} already exists`, { id })
   const host = withDefaults(HostConfig ?? {}, ctx.options, ctx.facts.cgroupVersion)

@@ -45,6 +45,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
     const runtime = await runtimeProgram(hostConfig.Runtime || ctx.options.defaultRuntime, ctx.options)
     const edits = await requestedDeviceEdits(ctx.cdi, hostConfig)
     record.deviceProcess = edits ? { env: edits.env, additionalGids: edits.additionalGids } : undefined
+    await ctx.logPlugins.prepare(container)
     users = await openUserNamespace(ctx, container)
     undo.add('volumes', () => unmountAll(ctx, container))
     undo.add('shared memory', () => releaseShm(ctx, container))
@@ -110,6 +111,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
       const linux = spec['linux'] as Record<string, unknown>
       linux['seccomp'] = security.seccomp === 'default' ? defaultSeccompProfile(capabilities) : security.seccomp
     }
+    undo.add('log plugin', async () => ctx.logPlugins.disconnect(container))
     undo.add('shim', () => ctx.runtime.delete(container.id))
     // The shim needs the network namespace now, but not yet what is in it.
     const [live, joined] = await allSettled([
@@ -139,6 +141,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
     )
     const [height = 0, width = 0] = hostConfig.ConsoleSize ?? []
     if (config.Tty && height > 0 && width > 0) await live.resize(width, height)
+    await ctx.logPlugins.connect(container, live)
     await connectPending(container, live)
     await live.start()
     return live

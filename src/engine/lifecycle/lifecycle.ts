@@ -128,6 +128,7 @@ export async function handleExit(
   const { record } = container
   container.beginExit()
   container.live = null
+  ctx.logPlugins.disconnect(container)
   container.health?.stop()
   for (const exec of container.execs.values()) exec.onContainerExit()
   const ranMs = Math.max(0, exit.finishedAtMs - record.startedAtMs)

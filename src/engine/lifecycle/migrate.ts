@@ -35,13 +35,14 @@ export async function copyMigrated(
 }
 
 /** @throws for what cannot work here */
-export function checkMigrated(
+export async function checkMigrated(
   ctx: EngineContext,
   { HostConfig, NetworkingConfig: _, ...config }: CreateContainerBody,
-): void {
+): Promise<void> {
   const host = withDefaults(HostConfig ?? {}, ctx.options, ctx.facts.cgroupVersion)
   // The user's settings cannot be distinguished from the other engine's defaults, so only unsupported ones are
   // rejected.
   checkConfig(config, host, ctx.options, {})
   parseSecurity(host)
+  await ctx.logPlugins.check(host.LogConfig?.Type)
 }

@@ -38,6 +38,7 @@ export async function removeContainer(
           if (!(caught instanceof ShoalError) || caught.code !== 'notRunning') throw caught // it has ended by itself
         })
   }
+  if (options.force) ctx.logPlugins.cancelStart(container)
   await container.lock.run(async () => {
     if (container.isRemoved) return // it was removed while this waited
     if ((container.isRunning || container.isHeld) && !options.force)
@@ -90,6 +91,7 @@ export async function finishRemoval(ctx: EngineContext, container: Container, vo
   container.live = null
   container.health?.stop()
   await ctx.runtime.delete(container.id)
+  ctx.logPlugins.disconnect(container)
   if (ctx.networks.sandbox(container.id)) await ctx.networks.deleteSandbox(container.id)
   if (wasLive) await Promise.all([unmountAll(ctx, container), releaseShm(ctx, container)])
   container.flushDieEvent() // `die` must precede the `destroy` events

@@ -11,8 +11,20 @@ import { checkTag, expandTag } from './tag.js'
 /** Drivers whose lines go to a log server. */
 const FORWARDING: Readonly<Record<string, ForwardingDriver>> = { fluentd, gelf, journald, syslog }
 
-/** All drivers that a container can name. */
+/** The built-in drivers. */
 export const LOG_DRIVERS: readonly string[] = [...Object.keys(FORWARDING), 'json-file', 'local', 'none'].sort()
+
+/** Built into dockerd, and missing here. */
+const UNSUPPORTED = ['awslogs', 'etwlogs', 'gcplogs', 'logentries', 'splunk']
+
+/** Whether the name can only be that of a plugin. */
+export const isPluginDriver = (driver: string): boolean => driver !== '' && !LOG_DRIVERS.includes(driver)
+
+/** @throws invalid */
+export const refuseDriver = (driver: string): never =>
+  refuse(`logger: no log driver named '${driver}' is registered: use ${LOG_DRIVERS.join(', ')} or an enabled plugin`, {
+    driver,
+  })
 
 const COMMON = ['labels', 'labels-regex', 'env', 'env-regex', 'tag', 'mode', 'max-buffer-size']
 const FILES = [...COMMON, 'max-file', 'max-size', 'compress']
@@ -22,18 +34,21 @@ const optionsOf = (driver: string): readonly string[] =>
   isForwarded(driver) ? [...REMOTE, ...FORWARDING[driver]!.options] : FILES
 
 /**
- * Validates a driver and its options. Host-dependent checks (sockets, DNS) happen at container start. @throws invalid,
- * with Docker's messages
+ * Validates a driver and its options. Host-dependent checks (sockets, DNS) happen at container start, and so does a
+ * plugin's check of its own options. @throws invalid, with Docker's messages
  */
 export function checkLogDriver(driver: string, options: Options): void {
-  if (!LOG_DRIVERS.includes(driver)) refuse(`logger: no log driver named '${driver}' is registered`, { driver })
+  if (driver === '' || UNSUPPORTED.includes(driver)) refuseDriver(driver)
   if (driver === 'none') return
-  for (const key of Object.keys(options))
-    if (!optionsOf(driver).includes(key)) refuse(`unknown log opt '${key}' for ${driver} log driver`, { option: key })
   if (options.mode && !['blocking', 'non-blocking'].includes(options.mode))
     refuse(`logger: logging mode not supported: ${options.mode}`, { mode: options.mode })
   if (options['max-buffer-size'] && options.mode !== 'non-blocking')
     refuse(`logger: max-buffer-size option is only supported with 'mode=non-blocking'`)
+  files(driver, options)
+  parseFlag('cache-disabled', options)
+  if (isPluginDriver(driver)) return
+  for (const key of Object.keys(options))
+    if (!optionsOf(driver).includes(key)) refuse(`unknown log opt '${key}' for ${driver} log driver`, { option: key })
   for (const key of ['labels-regex', 'env-regex'])
     if (options[key])
       try {
@@ -42,8 +57,6 @@ export function checkLogDriver(driver: string, options: Options): void {
         refuse(`log opt ${key}: ${(e as Error).message}`, { option: key })
       }
   checkTag(options.tag ?? '')
-  files(driver, options)
-  parseFlag('cache-disabled', options)
   FORWARDING[driver]?.check(options)
 }
 
@@ -55,8 +68,8 @@ const LOCAL_MAX_SIZE_BYTES = 20 * 1024 ** 2
 const LOCAL_MAX_FILES = 5
 const DEFAULT_BUFFER_BYTES = 1024 ** 2
 
-/** Whether the driver sends its lines to a log server. */
-export const isForwarded = (driver: string): boolean => Object.hasOwn(FORWARDING, driver)
+/** Whether the driver sends its lines to a log server or a plugin. */
+export const isForwarded = (driver: string): boolean => Object.hasOwn(FORWARDING, driver) || isPluginDriver(driver)
 
 /** Whether there is a file that `logs` can read. */
 export const hasLocalLog = (driver: string, options: Options): boolean =>
@@ -118,14 +131,15 @@ export async function shimLog(container: Container, nativeDir: string): Promise<
   const bufferBytes = options['max-buffer-size'] ? parseSize(options['max-buffer-size']) : DEFAULT_BUFFER_BYTES
   return {
     driver: 'json-file',
-    path: hasLocalLog(driver, options) ? container.logPath : null,
+    path: hasLocalLog(driver, options) && !container.record.pluginReadsLogs ? container.logPath : null,
     maxSizeBytes: rotation.maxSizeBytes,
     maxFiles: rotation.maxFiles,
     compressor: isCompressed(driver, rotation) ? join(nativeDir, 'shoal-compress') : null,
     mode: options.mode === 'non-blocking' ? 'non-blocking' : 'blocking',
     bufferBytes,
     extra: isForwarded(driver) ? null : extraAttributes(container, options),
-    forward: isForwarded(driver)
+    plugin: isPluginDriver(driver),
+    forward: Object.hasOwn(FORWARDING, driver)
       ? await FORWARDING[driver]!.forward(container, options, {
           nativeDir,
           tag: expandTag(options.tag || '{{.ID}}', container),

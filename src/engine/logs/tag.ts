@@ -15,23 +15,30 @@ type TagContext = Pick<
 const textMap = (entries: Readonly<Record<string, string>> | null | undefined): object =>
   new Proxy({ ...entries }, { get: (map, key) => (typeof key === 'string' ? (map[key] ?? '') : undefined) })
 
-/** The fields and methods of dockerd's logger.Info. */
+/** The fields of dockerd's logger.Info, which plugins receive. */
+export const logInfo = (r: TagContext): object => ({
+  Config: r.hostConfig.LogConfig?.Config ?? {},
+  ContainerID: r.id,
+  ContainerName: `/${r.name}`,
+  ContainerEntrypoint: r.path,
+  ContainerArgs: r.args,
+  ContainerImageID: r.image,
+  ContainerImageName: r.imageReference,
+  ContainerCreated: new Date(r.createdMs).toISOString(),
+  ContainerEnv: r.config.Env ?? [],
+  ContainerLabels: r.config.Labels ?? {},
+  LogPath: '',
+  DaemonName: 'docker',
+})
+
+/** The same with its methods, for templates. */
 function infoOf(r: TagContext): object {
   const id = r.image.replace('sha256:', '')
   return {
     [ROW]: true,
+    ...logInfo(r),
     Config: textMap(r.hostConfig.LogConfig?.Config),
-    ContainerID: r.id,
-    ContainerName: `/${r.name}`,
-    ContainerEntrypoint: r.path,
-    ContainerArgs: r.args,
-    ContainerImageID: r.image,
-    ContainerImageName: r.imageReference,
-    ContainerCreated: new Date(r.createdMs).toISOString(),
-    ContainerEnv: r.config.Env ?? [],
     ContainerLabels: textMap(r.config.Labels),
-    LogPath: '',
-    DaemonName: 'docker',
     Command: [r.path, ...r.args].join(' '),
     ID: r.id.slice(0, 12),
     FullID: r.id,

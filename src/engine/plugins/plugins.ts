@@ -34,6 +34,7 @@ const STARTUP_TIMEOUT_MS = 10_000
 /** From docker's names of what plugins implement to the subsystems of the plugin API. */
 const SUBSYSTEMS: Readonly<Record<string, string>> = {
   authz: 'authz',
+  logdriver: 'LogDriver',
   secretprovider: 'secretprovider',
   volumedriver: 'VolumeDriver',
 }
@@ -56,7 +57,7 @@ export interface PluginServiceModules {
   readonly processes: PluginProcesses
   /** Where enabled plugins are found by those that use them. */
   readonly plugins: Plugins
-  /** The drivers of all present volumes. */
+  /** The drivers of all volumes, networks and running containers. */
   readonly driversInUse: () => ReadonlySet<string>
   readonly publish: EventService['publish']
 }
@@ -326,7 +327,7 @@ export class PluginService {
     if (this.deps.driversInUse().has(record.name))
       throw conflict(
         'pluginInUse',
-        `plugin ${record.name} is in use: volumes or networks of it exist; remove them, or use force`,
+        `plugin ${record.name} is in use: volumes, networks or running containers have it as their driver; remove them, or use force`,
         {
           name: record.name,
         },
@@ -347,6 +348,7 @@ export class PluginService {
       client: new PluginClient(p.name, { socket: this.deps.processes.socket(p) }, this.deps.clock),
       implements: p.config.Interface.Types.flatMap((t) => SUBSYSTEMS[/^docker\.([a-z]+)\//.exec(t)?.[1] ?? ''] ?? []),
       hostPath: (path) => this.deps.processes.hostPath(p, path),
+      startedMs: live.startedAtMs,
     })
     const sinceMs = this.deps.clock.monotonic()
     void live.exited

@@ -20,7 +20,7 @@ const MS_SHARED = 1 << 20
 const MNT_DETACH = 2
 
 /** Interfaces that dockerd would call and this engine does not. A plugin that is never asked must not seem to work. */
-const UNSUPPORTED_TYPES = /^docker\.(graphdriver|ipamdriver|logdriver|metricscollector|networkdriver)\//
+const UNSUPPORTED_TYPES = /^docker\.(graphdriver|ipamdriver|metricscollector|networkdriver)\//
 
 const SOCKET_POLL_INTERVAL_MS = 20
 const STOP_TIMEOUT_MS = 10_000

@@ -183,6 +183,10 @@ export class ShimContainer implements LiveContainer {
     this.#isPaused = true
   }
 
+  async connectLog(fifo: string): Promise<void> {
+    await this.connection.request('connectLog', { fifo })
+  }
+
   async resume(): Promise<void> {
     await this.connection.request('resume')
     this.#isPaused = false

@@ -1,6 +1,7 @@
-import { request as httpRequest } from 'node:http'
+import { once } from 'node:events'
+import { type ClientRequest, request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
-import { type Clock, internal, ShoalError } from '../../common/index.js'
+import { type Clock, internal, ShoalError, type Timer, unavailable } from '../../common/index.js'
 
 /** Where a plugin answers. */
 export type PluginAddress =
@@ -22,6 +23,14 @@ export interface CallOptions {
   readonly timeoutMs: number
   /** Whether to try again while nobody answers at the address, since the plugin may be restarting. */
   readonly retry?: boolean
+}
+
+/** How a response without a limit of size or time is read. */
+export interface StreamOptions {
+  readonly signal: AbortSignal
+  /** How long the plugin may send nothing, unless `mayBeIdle` held when that time began. */
+  readonly idleTimeoutMs: number
+  readonly mayBeIdle: () => boolean
 }
 
 /** docs: "plugin API", version 1.2. */
@@ -98,22 +107,46 @@ export class PluginClient {
           await this.clock.sleep(wait)
           continue
         }
-        if (caught instanceof ShoalError) throw caught
-        throw new ShoalError(
-          'unavailable',
-          'pluginUnreachable',
-          `plugin "${this.name}" is not responding at ${addressText(this.address)} (${method}: ${(caught as Error).message}); check that it is running`,
-          { plugin: this.name, method },
-          { cause: caught },
-        )
+        throw this.#unreachable(method, caught)
       }
     }
   }
 
-  #once(method: string, body: object, deadline: number): Promise<Record<string, unknown>> {
+  /** Yields the response's body as it arrives. @throws as `call` does */
+  async *stream(method: string, body: object, options: StreamOptions): AsyncGenerator<Buffer> {
+    const req = this.#send(method, body, options.signal)
+    let hasTimedOut = false
+    const startTimer = (mayBeIdle = options.mayBeIdle()): Timer =>
+      this.clock.after(options.idleTimeoutMs, () => {
+        hasTimedOut = !mayBeIdle
+        if (hasTimedOut) req.destroy()
+        else timer = startTimer()
+      })
+    let timer = startTimer()
+    req.on('error', () => {}) // once the response has begun, reading it fails too
+    try {
+      const [res] = (await once(req, 'response')) as [IncomingMessage]
+      const status = res.statusCode ?? 0
+      for await (const chunk of res as AsyncIterable<Buffer>) {
+        if (status !== 200) this.#parseResponse(method, status, chunk.toString())
+        timer.cancel()
+        yield chunk
+        timer = startTimer()
+      }
+      if (status !== 200) this.#parseResponse(method, status, '')
+    } catch (caught) {
+      throw hasTimedOut ? this.#timedOut(method) : this.#unreachable(method, caught)
+    } finally {
+      timer.cancel()
+      req.destroy()
+    }
+  }
+
+  #send(method: string, body: object, signal?: AbortSignal): ClientRequest {
     const data = Buffer.from(JSON.stringify(body))
     const { address } = this
     const options = {
+      signal,
       method: 'POST',
       path: `/${method}`,
       headers: { 'content-type': MEDIA_TYPE, accept: MEDIA_TYPE, host: 'plugin', 'content-length': data.length },
@@ -132,9 +165,14 @@ export class PluginClient {
               : {}),
           }),
     }
+    const isTls = 'host' in address && address.tls !== null
+    return (isTls ? httpsRequest : httpRequest)(options).end(data)
+  }
+
+  #once(method: string, body: object, deadline: number): Promise<Record<string, unknown>> {
     return new Promise((resolve, reject) => {
-      const isTls = 'host' in address && address.tls !== null
-      const req = (isTls ? httpsRequest : httpRequest)(options, (res) => {
+      const req = this.#send(method, body)
+      req.once('response', (res) => {
         const parts: Buffer[] = []
         let size = 0
         res.on('data', (b: Buffer) => {
@@ -156,16 +194,10 @@ export class PluginClient {
         })
       })
       const timer = this.clock.after(Math.max(0, deadline - this.clock.monotonic()), () =>
-        req.destroy(
-          new ShoalError('unavailable', 'pluginTimeout', `plugin "${this.name}" timed out on ${method}`, {
-            plugin: this.name,
-            method,
-          }),
-        ),
+        req.destroy(this.#timedOut(method)),
       )
       req.once('error', reject)
       req.once('close', () => timer.cancel())
-      req.end(data)
     })
   }
 
@@ -181,6 +213,21 @@ export class PluginClient {
     if (status !== 200) throw this.#failed(method, said || text.trim().slice(0, 500) || `status ${status}`, status)
     if (said) throw this.#failed(method, said, status)
     return fields
+  }
+
+  #unreachable(method: string, caught: unknown): ShoalError {
+    if (caught instanceof ShoalError) return caught
+    return new ShoalError(
+      'unavailable',
+      'pluginUnreachable',
+      `plugin "${this.name}" is not responding at ${addressText(this.address)} (${method}: ${(caught as Error).message}); check that it is running`,
+      { plugin: this.name, method },
+      { cause: caught },
+    )
+  }
+
+  #timedOut(method: string): ShoalError {
+    return unavailable('pluginTimeout', `plugin "${this.name}" timed out on ${method}`, { plugin: this.name, method })
   }
 
   #failed(method: string, said: string, status: number): ShoalError {

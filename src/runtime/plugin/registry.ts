@@ -17,6 +17,8 @@ export interface ManagedPlugin {
   readonly implements: readonly string[]
   /** Translates a path that the plugin sees to the host's. */
   readonly hostPath: (path: string) => Promise<string>
+  /** When its process started. */
+  readonly startedMs?: number
 }
 
 /** A plugin that answers, managed or not. */
@@ -24,6 +26,8 @@ export interface PluginHandle {
   readonly name: string
   readonly client: PluginClient
   readonly hostPath: (path: string) => Promise<string>
+  /** When its process started. Only known for managed plugins. */
+  readonly startedMs?: number
 }
 
 /**
@@ -35,6 +39,7 @@ export class Plugins {
   /** Managed plugins that do not run. Nobody waits for them. */
   readonly #dropped = new Set<string>()
   readonly #clients = new Map<string, PluginClient>()
+  readonly #listeners = new Set<() => void>()
 
   constructor(
     private readonly dirs: PluginDirs,
@@ -44,6 +49,13 @@ export class Plugins {
   add(plugin: ManagedPlugin): void {
     this.#managed.set(plugin.name, plugin)
     this.#dropped.delete(plugin.name)
+    for (const listener of this.#listeners) listener()
+  }
+
+  /** Calls the listener whenever a managed plugin has started. Returns the function that unsubscribes. */
+  onAdd(listener: () => void): () => void {
+    this.#listeners.add(listener)
+    return () => this.#listeners.delete(listener)
   }
 
   drop(name: string): void {

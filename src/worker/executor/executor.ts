@@ -10,7 +10,7 @@ import {
 } from '#proto'
 import { FEATURES } from '../../common/features.js'
 import { isKind, SingleFlight, type UserMaps } from '../../common/index.js'
-import { type Engine, LOG_DRIVERS } from '../../engine/index.js'
+import type { Engine } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
 import type { Dependencies, Executor, TaskController } from '../contract.js'
 import type { FetchSecret } from '../dependencies/index.js'
@@ -69,6 +69,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
   const describe = async (): Promise<NodeDescription> => {
     const membership = m.membership()
     const issuer = membership ? issuerOf(membership.ca) : null
+    const [logDrivers, volumeDrivers] = await Promise.all([m.engine.logDrivers(), m.engine.volumes.drivers()])
     const cdi = await m.engine.devices()
     return {
       hostname: hostname(),
@@ -86,8 +87,8 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       engineLabels: { ...options.labels },
       plugins: [
         ...['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'].map((name) => ({ type: 'Network', name })),
-        ...LOG_DRIVERS.map((name) => ({ type: 'Log', name })),
-        ...(await m.engine.volumes.drivers()).map((name) => ({ type: 'Volume', name })),
+        ...logDrivers.map((name) => ({ type: 'Log', name })),
+        ...volumeDrivers.map((name) => ({ type: 'Volume', name })),
       ],
       trustRoot: Buffer.from(membership?.ca ?? ''),
       certIssuerSubject: issuer?.subject ?? new Uint8Array(0),

@@ -9,6 +9,7 @@ import {
   createVolumeService,
   type LocalImageService,
   nativeDirectory,
+  Plugins,
 } from '../../../src/runtime/index.js'
 
 export interface WholeEngineOptions {
@@ -49,6 +50,7 @@ export async function wholeEngine(
       ...modules,
       images,
       volumes,
+      plugins: new Plugins({ sockets: [], specs: [] }, modules),
       snapshots: createSnapshotService({ images }),
       networks: createNetworkService(
         { root: join(root, 'data/networks'), runDir: join(root, 'run/networks'), instance },
