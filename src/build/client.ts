@@ -22,6 +22,8 @@ export interface ReceiveOptions {
 export interface CachedCopy {
   /** The file list written by the last transfer. Null if there was none: then the directory is empty. */
   readonly before: string | null
+  /** The copy's directories, the topmost first, for comparing contents. Without them only metadata is compared. */
+  readonly layers?: readonly string[]
   /**
    * Called once, at the first difference. Returns the directory as the last transfer left it, and the path for the new
    * file list, or null if none is wanted.
@@ -39,7 +41,7 @@ export interface ContentStore {
 
 /** The client of a build, with its files, secrets and credentials. */
 export interface BuildClient {
-  /** Stable for one directory on one client host. The cache key of copied files. */
+  /** The cache key of copied files. It is stable for one directory, but other directories may have it too. */
   readonly sharedKey: string
   /**
    * Receives files. Modes, links, times and extended attributes are the client's, and everything belongs to 0:0. Names
@@ -47,9 +49,10 @@ export interface BuildClient {
    */
   receive(options: ReceiveOptions): Promise<void>
   /**
-   * Brings a copy up to date. Only what has changed is sent. Returns false if nothing has.
+   * Brings a copy up to date. Only what has changed is written. Returns false if nothing has.
    *
-   * @throws notFound `noKeptList` if the list file of the last transfer cannot be read
+   * @throws notFound `noKeptList` if the list file of the last transfer cannot be read; conflict `staleCopy` if a file
+   *   differs in its contents alone
    */
   update(copy: CachedCopy, options: Omit<ReceiveOptions, 'into' | 'isReadOnce'>): Promise<boolean>
   /** A tar that was given on standard input. `id`: the one in `http://buildkit-session/ID`. */

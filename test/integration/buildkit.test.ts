@@ -1,7 +1,9 @@
 // Docker's own clients build over BuildKit's protocol. Which are installed decides what is tried: test/integration/buildkit/clients.ts.
+
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
+import { SHOAL } from '../../src/lab/index.js'
 import { skip } from '../support/skip.js'
 import { type BuildClient, buildClients, Context, type Files, hasCompose, ranSteps } from './buildkit/clients.js'
 import { imageContents } from './buildkit/image-contents.js'
@@ -79,6 +81,24 @@ each('a step runs again when something changes that it depends on', async (t, cl
     t.deepEqual(await build(...args), ran, what)
   }
 })
+
+each(
+  'a file with the name, size and mtime of a cached one is copied with its own contents',
+  async (t, client) => {
+    const Dockerfile = 'FROM scratch\nCOPY . /\nCOPY --from=more f /g\n'
+    for (const command of ['$DOCKER', SHOAL]) {
+      const c = context(t, client, { Dockerfile, 'a/app/f': 'a', 'b/app/f': 'b' })
+      const { stdout, text } = await c.shell(`
+      build() {
+        touch -d @1000.5 */app/f
+        ${command} build -f Dockerfile --build-context more=$2/app -o out $1/app >&2 && cat out/f out/g && rm -r out
+      }
+      build a a; build a b; build b b; printf c >b/app/f; build b b`)
+      t.is(stdout, 'aaabbbcc', text)
+    }
+  },
+  true,
+)
 
 function commandOf(pid: string): string {
   try {

@@ -4,6 +4,7 @@ import { type FileStat, Packet, PacketType } from '#proto/buildkit'
 import type { CachedCopy } from '../../build/client.js'
 import { rawPath } from '../wire/file-stat.js'
 import { type CachedList, CachedListWriter } from './cached-list.js'
+import { needsContentCheck } from './content-check.js'
 import { comparePaths, decodeEntry, FileList, type ListedEntry, rawName, toCachedEntry } from './file-list.js'
 
 /**
@@ -20,6 +21,8 @@ export interface ChangeHandler {
   folder(entry: ListedEntry): void
   /** Handles any other entry. */
   other(entry: ListedEntry): Promise<void>
+  /** Compares the contents of a file whose metadata is unchanged. */
+  check(entry: ListedEntry): Promise<void>
 }
 
 /**
@@ -38,9 +41,11 @@ export class Changes {
   #opened: Promise<OpenedCopy> | null = null
   #newList: CachedListWriter | null = null
   #isComplete = false
+  /** Whether the client sends the versions of files, so that the same message means the same contents. */
+  #hasVersions = false
 
   constructor(
-    private readonly copy: CachedCopy,
+    readonly copy: CachedCopy,
     /** The list in the file `copy.before`. */
     private readonly before: CachedList | null,
   ) {}
@@ -100,6 +105,7 @@ export class Changes {
   async #skipUnchanged(messages: readonly Buffer[], from: number): Promise<number> {
     const { before } = this
     if (!before || this.#old !== undefined || this.#removedDir !== null) return from
+    if (this.copy.layers && !this.#hasVersions) return from
     let at = from
     for (; at < messages.length; at++) {
       while (!before.isReady) await before.fill()
@@ -115,6 +121,7 @@ export class Changes {
   async #handleEntry(stat: FileStat, message: Buffer, handler: ChangeHandler): Promise<void> {
     const old = await this.#advanceOld(rawName(stat.path), handler)
     const entry = this.#list.add(stat)
+    this.#hasVersions ||= entry.version !== ''
     const isSame = old !== null && this.#isSame(entry, old)
     if (!isSame) await this.open()
     else if (!this.#opened) this.#sameBytes = this.before!.offset
@@ -126,6 +133,7 @@ export class Changes {
       return
     }
     if (old?.kind === 'folder') this.#removedDir = `${old.path}/`
+    if (isSame && this.copy.layers && needsContentCheck(entry)) await handler.check(entry)
     if (isSame) return
     if (old && this.#replaced.size < REPLACED_MAX) this.#replaced.add(entry.path)
     await handler.other(entry)
@@ -171,6 +179,7 @@ export class Changes {
     if (old.kind !== e.kind || old.target !== e.target || old.mode !== e.mode || old.modified !== e.modified)
       return false
     if (e.kind === 'file' && e.target !== '') return !this.#replaced.has(e.target) && this.#replaced.size < REPLACED_MAX
+    if (old.version !== e.version) return false
     const { size, device, attributes } = old
     return size === e.size && isDeepStrictEqual({ device, attributes }, { device: e.device, attributes: e.attributes })
   }

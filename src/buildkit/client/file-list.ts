@@ -10,6 +10,8 @@ export interface ListedEntry extends FileProperties {
   readonly id: number
   readonly path: string
   readonly kind: FileKind
+  /** Changes with the file's contents. Empty if the client does not send it. */
+  readonly version: string
 }
 
 /** An ancestor directory of the last entry. */
@@ -53,6 +55,7 @@ const entryOf = (stat: FileStat, id: number): ListedEntry => ({
   kind: kindOf(stat.mode),
   mode: permissionsOf(stat.mode),
   size: stat.size,
+  version: stat.version,
   modified: stat.modified,
   target: rawName(stat.link),
   device: { major: stat.deviceMajor, minor: stat.deviceMinor },

@@ -1,3 +1,4 @@
+import { createHash, type Hash } from 'node:crypto'
 import { type Codec, FileSync, type Method, Packet, PacketType } from '#proto/buildkit'
 import type { CachedCopy, ReceiveOptions } from '../../build/client.js'
 import { internal, invalid, type ShoalError } from '../../common/index.js'
@@ -7,6 +8,7 @@ import type { CallMetadata } from '../wire/duplex-call.js'
 import type { FileKind } from '../wire/file-mode.js'
 import { CachedList } from './cached-list.js'
 import { type ChangeHandler, Changes } from './changes.js'
+import { checkContent } from './content-check.js'
 import { DiskQueue } from './disk-queue.js'
 import { displayPath, type ListedEntry } from './file-list.js'
 import { SmallTreeWriter } from './small-tree-writer.js'
@@ -20,6 +22,8 @@ const REQUESTED_BYTES_MAX = 8 * 1024 * 1024
 const BUFFERED_BYTES_MAX = 8 * REQUESTED_BYTES_MAX
 /** Larger files are requested last, one by one, and are written as they arrive. */
 const SMALL_BYTES_MAX = 1024 * 1024
+/** How many cached files are open for comparison at a time. */
+const CHECKS_MAX = 32
 
 /** The tar types of files without contents. */
 const SPECIAL: Partial<Record<FileKind, TarType>> = {
@@ -54,9 +58,9 @@ export async function receiveFiles(
 }
 
 /**
- * Brings an earlier copy up to date. Only what differs is sent. Returns false if nothing does.
+ * Brings an earlier copy up to date. Only what differs is written. Returns false if nothing does.
  *
- * @throws notFound `noKeptList`
+ * @throws notFound `noKeptList`; conflict `staleCopy`
  */
 export async function updateFiles(
   connection: ClientConnection,
@@ -76,7 +80,11 @@ export async function updateFiles(
   }
 }
 
+/** `isCached`: its contents are only hashed and compared, so its size does not matter. */
+type WantedFile = ListedEntry & { readonly isCached?: boolean }
+
 interface PendingFile {
+  readonly hash: Hash | null
   readonly entry: ListedEntry
   /** The contents so far. It is empty for a large file, which is written as it arrives. */
   readonly pieces: Uint8Array[]
@@ -86,11 +94,13 @@ interface PendingFile {
 /** Requests the contents of changed files and writes them. Only data in flight is held in memory. */
 class Transfer implements ChangeHandler {
   readonly #writer: TreeWriter | SmallTreeWriter
-  readonly #small: DiskQueue<ListedEntry>
+  readonly #small: DiskQueue<WantedFile>
   readonly #large: DiskQueue<ListedEntry>
   /** Hard links are created last, since their targets may still be in flight. */
   readonly #hardLinks: DiskQueue<ListedEntry>
   readonly #pending = new Map<number, PendingFile>()
+  /** Cached files that have arrived and are not compared yet. */
+  readonly #unchecked: PendingFile[] = []
   #pendingBytes = 0
   /** Bytes of small files that are not complete. */
   #bufferedBytes = 0
@@ -131,6 +141,7 @@ class Transfer implements ChangeHandler {
     }
     await this.#writer.flush()
     await this.#requestMore()
+    await this.#checkReceived()
     if (this.#isDone || !this.changes.isComplete || this.#pending.size > 0) return
     for (let entry = await this.#hardLinks.peek(); entry; entry = await this.#hardLinks.peek()) {
       this.#writer.special(entry, 'hardLink')
@@ -157,6 +168,18 @@ class Transfer implements ChangeHandler {
     if (type && !isWhiteout) this.#writer.special(entry, type)
   }
 
+  async check(entry: ListedEntry): Promise<void> {
+    await this.#small.push({ ...entry, isCached: true })
+  }
+
+  async #checkReceived(): Promise<void> {
+    const { layers = [] } = this.changes.copy
+    while (this.#unchecked.length > 0)
+      await Promise.all(
+        this.#unchecked.splice(0, CHECKS_MAX).map((f) => checkContent(layers, f.entry, f.hash!.digest())),
+      )
+  }
+
   /** Requests as many small files as the limits allow, and then the large ones. */
   async #requestMore(): Promise<void> {
     while (this.#pending.size < REQUESTS_MAX) {
@@ -174,8 +197,8 @@ class Transfer implements ChangeHandler {
     this.#request(entry)
   }
 
-  #request(entry: ListedEntry): void {
-    this.#pending.set(entry.id, { entry, pieces: [], bytes: 0 })
+  #request(entry: WantedFile): void {
+    this.#pending.set(entry.id, { entry, hash: entry.isCached ? createHash('sha256') : null, pieces: [], bytes: 0 })
     this.#pendingBytes += entry.size
     this.#send(PacketType.REQUEST, entry.id)
   }
@@ -193,6 +216,7 @@ class Transfer implements ChangeHandler {
     const { entry, pieces } = pending
     this.o.onBytes(data.length)
     if (data.length === 0) this.#endFile(pending)
+    else if (pending.hash) pending.hash.update(data)
     else if (entry.size > SMALL_BYTES_MAX) {
       // Bytes that were appended since the file was listed are left out. The part that existed then is complete.
       const fits = data.subarray(0, Math.max(0, entry.size - pending.bytes))
@@ -206,9 +230,14 @@ class Transfer implements ChangeHandler {
     }
   }
 
-  #endFile({ entry, pieces, bytes }: PendingFile): void {
+  #endFile(file: PendingFile): void {
+    const { entry, pieces, bytes } = file
     this.#pending.delete(entry.id)
     this.#pendingBytes -= entry.size
+    if (file.hash) {
+      this.#unchecked.push(file)
+      return
+    }
     // For files that they cannot read, clients send nothing and report nothing.
     if (bytes === 0 && entry.size > 0)
       throw invalid(

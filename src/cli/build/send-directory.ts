@@ -67,7 +67,8 @@ export function walkDirectory(root: string, selection: Selection): SentFiles {
         link = Buffer.from(originals.get(inode) ?? '', 'latin1')
         if (link.length === 0) originals.set(inode, path)
       }
-      const stat = { ...asSent(fileStat(path, s, link)), uid: 0, gid: 0 }
+      const version = s.isFile() ? `${s.dev}:${s.ino}:${s.ctimeNs}` : ''
+      const stat = { ...asSent(fileStat(path, s, link)), uid: 0, gid: 0, version }
       if (wanted) {
         yield* waiting.splice(0)
         yield stat

@@ -11,8 +11,8 @@ import { digestOfJson, EMPTY, type Tree } from '../tree.js'
 const CHANGES_MAX = 16
 
 /**
- * Receives files of the client. The last copy of each directory is cached, so that only changes are sent. They become a
- * layer on top of the copy, which is immutable, so other builds can continue to use it.
+ * Receives files of the client. The last copy of each directory is cached, so that only changes are written. They become
+ * a layer on top of the copy, which is immutable, so other builds can continue to use it.
  */
 export async function receive(o: StepRun, step: LocalStep, onBytes: (bytes: number) => void): Promise<Tree> {
   const { folder, followPaths, excludePatterns } = step
@@ -22,8 +22,8 @@ export async function receive(o: StepRun, step: LocalStep, onBytes: (bytes: numb
     try {
       return await update(o, { step, key, before, onBytes })
     } catch (caught) {
-      // The copy comes from an earlier version, whose list is missing or in another form. All files are sent again.
-      if (ShoalError.from(caught).code !== 'noKeptList') throw caught
+      // The copy comes from an earlier version, or from another directory with the same key. All files are sent again.
+      if (!['noKeptList', 'staleCopy'].includes(ShoalError.from(caught).code)) throw caught
       return update(o, { step, key, before: EMPTY_SOURCE, onBytes })
     }
   })
@@ -46,14 +46,16 @@ async function update(o: StepRun, { step, key, before, onBytes }: Copy): Promise
   const { folder, followPaths, excludePatterns } = step
   const top = topOf(before)
   const opened: { draft: LayerDraft | null; tree: LayerProcess | null } = { draft: null, tree: null }
+  const layers = top ? treePaths(o.parts.store, before.layers) : []
   const copy: CachedCopy = {
+    layers,
     before: top && cache.layers.beside(top, LIST),
     open: async () => {
       const draft = await cache.layers.begin()
       opened.draft = draft
       const list = cache.layers.beside(draft.id, LIST)
       if (!top) return { into: draft.path, list }
-      const lower = treePaths(o.parts.store, before.layers).flatMap((path) => ['--lower', path])
+      const lower = layers.flatMap((path) => ['--lower', path])
       const { process, root } = await openDetachedMount(o.parts.store.tool, [
         ...lower,
         ...['--upper', draft.path, '--work', draft.work],
