@@ -451,6 +451,7 @@ class SwarmManager implements Manager {
         heartbeatTick: settings.heartbeatTick,
         electionTick: settings.electionTick,
         snapshotInterval: () => this.#settings.snapshotInterval || settings.snapshotInterval,
+        keepOldSnapshots: () => this.#settings.keepOldSnapshots ?? settings.keepOldSnapshots,
         entriesForSlowFollowers: settings.logEntriesForSlowFollowers,
       },
       {

@@ -11,11 +11,13 @@ const FILE = 'raft-settings.json'
 /**
  * Ticks and snapshot intervals as the operator set them in the cluster's specification. Raft needs them before it can
  * read that specification from its own log, so each manager keeps a copy beside the log. The snapshot interval
- * applies at once, and the others from the next start.
+ * and the number of old snapshots apply at once, and the others from the next start.
  */
 export class RaftSettings {
   /** As the cluster's specification has it now; 0 until the store has caught up. */
   snapshotInterval = 0
+  /** The same; null until then. */
+  keepOldSnapshots: number | null = null
   #saved: string | null = null
   #saving: Promise<void> = Promise.resolve()
   #stop: () => void = () => {}
@@ -63,6 +65,7 @@ export class RaftSettings {
     const sync = (): void => {
       const raft = store.view().cluster()?.spec?.raft
       this.snapshotInterval = raft?.snapshotInterval ?? 0
+      this.keepOldSnapshots = raft?.keepOldSnapshots ?? null
       const text = raft ? stringifyWithChecksum(raft) : null
       if (text === null || text === this.#saved) return
       this.#saved = text

@@ -152,6 +152,8 @@ export interface RaftNodeOptions {
   readonly electionTick: number
   /** In entries. A function is called after each apply, so that the interval can change while the member runs. */
   readonly snapshotInterval: number | (() => number)
+  /** How many snapshots before the current one are retained; by default none. */
+  readonly keepOldSnapshots?: () => number
   readonly entriesForSlowFollowers: number
 }
 

@@ -147,6 +147,7 @@ export class Member implements RaftNode {
       kek: options.kek,
       disk: platform.disk,
       logger: this.#logger,
+      keepOldSnapshots: options.keepOldSnapshots,
       init: initialLog(options, modules.rng),
       // This includes a change of the key and a snapshot. A member that continued without a log would answer heartbeats
       // and do nothing else.

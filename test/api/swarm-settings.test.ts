@@ -43,11 +43,3 @@ test('--force-new-cluster applies the options that are given, and keeps all othe
   t.is(updates[0]!.version!.index, 7)
   t.is(updates[1]!.spec!.node!.availability, NodeAvailability.DRAIN)
 })
-
-test('--max-snapshots gets a warning that it has no effect', async (t) => {
-  const { post } = await manager(t)
-  const warning = async (KeepOldSnapshots: number) =>
-    (await post('/swarm/update?version=7', { Raft: { KeepOldSnapshots } })).headers.warning
-  t.regex(String(await warning(2)), /--max-snapshots has no effect/)
-  t.is(await warning(0), undefined)
-})

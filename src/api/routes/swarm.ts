@@ -101,7 +101,6 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
         autoLockManagers: spec.autoLockManagers || (b.AutoLockManagers ?? false),
       },
     })
-    if (spec.raft?.keepOldSnapshots) warnInHeader(reply, OLD_SNAPSHOTS_WARNING)
     if (b.ForceNewCluster) {
       const AutoLockManagers = spec.autoLockManagers || (b.AutoLockManagers ?? false)
       await applySettings(control, cluster, { ...b.Spec, EncryptionConfig: { AutoLockManagers } })
@@ -179,8 +178,6 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
     const b = object<Parameters<typeof clusterSpecFrom>[0]>(request.body, CLUSTER_SPEC_BODY, 'swarm update')
     warnUnknownFields(m, reply, b, CLUSTER_SPEC_BODY)
     const before = await cluster()
-    const oldSnapshots = b.Raft?.KeepOldSnapshots
-    if (oldSnapshots && oldSnapshots !== before.spec?.raft?.keepOldSnapshots) warnInHeader(reply, OLD_SNAPSHOTS_WARNING)
     await control().update(
       update(ObjectKind.KIND_CLUSTER, before.id, q, AnySpec.create({ cluster: clusterSpecFrom(b) }), {
         rotateWorkerToken: bool(q, 'rotateWorkerToken'),
@@ -200,8 +197,6 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
   })
 }
 
-const OLD_SNAPSHOTS_WARNING =
-  '--max-snapshots has no effect: managers retain only the newest Raft snapshot. To keep earlier states, use `shoal swarm backup`'
 const FIXED_SETTINGS_WARNING =
   'the swarm keeps its data path port and its default address pools: --force-new-cluster cannot change them'
 

@@ -38,7 +38,7 @@ function specFlags(c: Command): Command {
     .option('--cert-expiry <duration>', 'validity period for node certificates', duration)
     .option('--dispatcher-heartbeat <duration>', 'heartbeat period', duration)
     .option('--external-ca <spec>', 'protocol=cfssl,url=... (repeatable)', collect)
-    .option('--max-snapshots <n>', 'has no effect: only the newest Raft snapshot is retained', unsigned)
+    .option('--max-snapshots <n>', 'number of additional Raft snapshots to retain', unsigned)
     .option('--reboot-schedule <cron>', 'when to reboot the nodes that require it, such as "0 4 * * 0", or "off"')
     .option('--snapshot-interval <n>', 'log entries between Raft snapshots', unsigned)
     .option('--task-history-limit <n>', 'task history retention limit per slot', unsigned)

@@ -56,6 +56,8 @@ export interface LogOptions {
   readonly logger: Logger
   /** Null: the log is on disk, and it is an error if it is not. Otherwise it is an error if there is one. */
   readonly init: LogInit | null
+  /** How many snapshots before the current one are retained; by default none. */
+  readonly keepOldSnapshots?: (() => number) | undefined
   /** Random bytes for keys, salts and nonces; by default those of node:crypto. */
   readonly randomBytes?: (length: number) => Uint8Array
   /** Called when a write has failed, whoever asked for it. That happens once, since all later writes are refused. */
@@ -433,11 +435,18 @@ export class DurableLog implements StorageReader {
   async #removeStaleSnapshots(newerToo = false): Promise<void> {
     const { snapshots } = this.epoch
     const { term, index } = this.pointer
-    for (const name of await this.options.disk.list(snapshots)) {
+    const names = await this.options.disk.list(snapshots)
+    const indexOf = (name: string): number => Number(/^\d+-(\d+)$/.exec(name)?.[1])
+    const retained = names
+      .filter((name) => indexOf(name) < index)
+      .sort((a, b) => indexOf(b) - indexOf(a))
+      .slice(0, Math.max(0, this.options.keepOldSnapshots?.() ?? 0))
+    for (const name of names) {
       const m = /^(\d+)-(\d+)(\.tmp)?$/.exec(name)
       // A newer one is just being received.
       if (
         name === snapshotName(term, index) ||
+        retained.includes(name) ||
         this.#pinned.has(name) ||
         (!newerToo && m !== null && Number(m[2]) > index)
       )
@@ -621,7 +630,7 @@ async function closeEpoch(epoch: Epoch): Promise<void> {
 export async function verifyLog(
   options: Omit<LogOptions, 'init'>,
 ): Promise<{ lastIndex: number; snapshotIndex: number; commit: number }> {
-  const log = await DurableLog.open({ ...options, init: null })
+  const log = await DurableLog.open({ ...options, init: null, keepOldSnapshots: () => Number.POSITIVE_INFINITY })
   try {
     const snapshot = log.currentSnapshot()
     if (snapshot !== null) for await (const _ of snapshot.pieces());

@@ -453,3 +453,18 @@ test('keys and records of a later format are refused with the version to use, no
   value[0] = 2
   t.regex(String(sealer.open(place, value)), /^has format 2, this shoald reads format 1: use the version of Shoal/)
 })
+
+test('the given number of old snapshots is retained, also after a restart', async (t) => {
+  const dir = await scratch()
+  const snapshots = () => [...filesUnder(dir)].flatMap((file) => /snap\/1-(\d+)$/.exec(file)?.[1] ?? []).sort()
+  const log = await open(dir, FRESH, { keepOldSnapshots: () => 2 })
+  for (let index = 1; index <= 5; index++) {
+    await log.append([entry(index)], hard(1, index, 9))
+    await log.saveSnapshot({ index, term: 1, confState: CONF }, MEMBERSHIP, [Buffer.from('state')], kept(100))
+  }
+  await log.close()
+  t.deepEqual(snapshots(), ['3', '4', '5'])
+  await (await open(dir, null, { keepOldSnapshots: () => 1 })).close()
+  t.deepEqual(snapshots(), ['4', '5'])
+  rmSync(dir, { recursive: true })
+})

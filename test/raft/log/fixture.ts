@@ -23,7 +23,7 @@ export const FRESH: LogInit = {
 export const open = (
   dir: string,
   init: LogInit | null = null,
-  more: { kek?: Uint8Array | null; disk?: Disk; nodeId?: string } = {},
+  more: { kek?: Uint8Array | null; disk?: Disk; nodeId?: string; keepOldSnapshots?: () => number } = {},
 ): Promise<DurableLog> =>
   DurableLog.open({ dir, nodeId: OWNER, kek: null, disk: nodeDisk(), logger: nullLogger, init, ...more })
 
