@@ -62,7 +62,6 @@ test('flags that contradict each other are refused', async (t) => {
     ['-d --build --no-build', '--build and --no-build are incompatible'],
     ['-d --force-recreate --no-recreate', '--force-recreate and --no-recreate are incompatible'],
     ['-d --always-recreate-deps --no-recreate', '--always-recreate-deps and --no-recreate are incompatible'],
-    ['-d -V --no-recreate', '--renew-anon-volumes and --no-recreate are incompatible'],
     ['--attach a --attach-dependencies', '--attach and --attach-dependencies are incompatible'],
     ['--attach c', 'no such service: c'],
   ] as const) {
@@ -213,7 +212,9 @@ test('down --volumes of a service removes the volumes that only it mounts', asyn
 volumes: {data: {}, shared: {}, uploads: {}}`,
   )
   t.is((await compose('up', '-d')).status, 0)
-  t.is((await compose('down', '--volumes', 'db')).status, 0)
+  const { status, stderr } = await compose('down', '--volumes', 'db')
+  t.is(status, 0)
+  t.deepEqual(stderr.match(/discards .*/g), ['discards the volume p_data'])
   t.deepEqual([...engine.volumes.keys()].sort(), ['p_shared', 'p_uploads'])
 })
 
@@ -234,4 +235,28 @@ test('.env can say what happens to orphans', async (t) => {
   const { stderr } = await compose('up', '-d')
   t.is(engine.containers.size, 1)
   t.is(stderr.match(/\.env:2: a variable in the value of HASH is not set/g)?.length, 1)
+})
+
+test('--renew-anon-volumes names what it discards, and nothing is recreated with --no-recreate', async (t) => {
+  const { engine, compose } = await project(t, 'services: {a: {image: a, volumes: [/data]}}')
+  await compose('up', '-d')
+  engine.mounts = [{ Type: 'volume', Name: 'f'.repeat(64), Destination: '/data' }]
+  engine.changes()
+  const kept = await compose('up', '-d', '-V', '--no-recreate')
+  t.deepEqual([kept.status, kinds(engine)], [0, []])
+  t.regex(kept.stderr, /no effect with --no-recreate/)
+  t.regex((await compose('up', '--dry-run', '-V')).stderr, /anonymous volume f{64} \(\/data of p-a-1\)/)
+})
+
+test('with --parallel 1, one container is replaced after the other', async (t) => {
+  const { engine, compose } = await project(t, 'services: {a: {image: a}, b: {image: b}}')
+  await compose('create')
+  engine.changes()
+  t.is((await compose('--parallel', '1', 'create', '--force-recreate')).status, 0)
+  t.deepEqual(
+    kinds(engine)
+      .join()
+      .match(/create|rename/g),
+    ['create', 'rename', 'create', 'rename'],
+  )
 })

@@ -19,6 +19,8 @@ export class MockEngine extends MockServer {
   readonly volumes = new Map<string, Json & { Name: string; Labels: Record<string, string> }>()
   /** Images that are not here and cannot be pulled. */
   readonly missing = new Set<string>()
+  /** Listed for every container. */
+  mounts: object[] = []
   readonly #listeners = new Set<ServerResponse>()
   #next = 1
 
@@ -69,7 +71,7 @@ export class MockEngine extends MockServer {
       Labels: c.Body.Labels ?? {},
       State: c.State,
       Status: c.State === 'running' ? 'Up 1 second' : 'Exited (0) 1 second ago',
-      Mounts: [],
+      Mounts: this.mounts,
       NetworkSettings: { Networks: networks },
       HostConfig: { NetworkMode: c.Body.HostConfig.NetworkMode },
     }

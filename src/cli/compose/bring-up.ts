@@ -3,6 +3,7 @@ import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
 import { fetchExisting, idsOf } from '../../compose/executor/engine.js'
 import type { Run } from '../../compose/executor/run-plan.js'
 import {
+  type Container,
   containerName,
   hashVersion,
   isTrue,
@@ -71,7 +72,6 @@ function check(f: CreateFlags): void {
   const contradictions: readonly (readonly [boolean | undefined, string])[] = [
     [f.forceRecreate && !f.recreate, '--force-recreate and --no-recreate'],
     [f.alwaysRecreateDeps && !f.recreate, '--always-recreate-deps and --no-recreate'],
-    [f.renewAnonVolumes && !f.recreate, '--renew-anon-volumes and --no-recreate'],
     [f.build && f.noBuild, '--build and --no-build'],
     [f.removeOrphans && isTrue(process.env.COMPOSE_IGNORE_ORPHANS), '--remove-orphans and COMPOSE_IGNORE_ORPHANS'],
   ]
@@ -117,6 +117,12 @@ export interface Up {
   readonly ids: ReadonlyMap<string, string>
 }
 
+/** A container's anonymous volumes, as text for messages. */
+export const anonymousVolumesOf = (c: Container): string[] =>
+  (c.Mounts ?? [])
+    .filter((m) => /^[0-9a-f]{64}$/.test(m.Name ?? ''))
+    .map((m) => `the anonymous volume ${m.Name} (${m.Destination} of ${containerName(c)})`)
+
 /** Shows the containers that are running already and need no change. */
 function reportRunning(plan: Plan, progress: Progress): void {
   const running = plan.kept.filter((c) => c.State === 'running')
@@ -138,6 +144,7 @@ export async function bringUp(
   o: BringUp,
 ): Promise<Up> {
   check(f)
+  if (f.renewAnonVolumes && !f.recreate) context.warn('--renew-anon-volumes has no effect with --no-recreate')
   const project = withScaleAndPlatform(context.project(services, f.deps), f.scale)
   const { images, ...existing } = await fetchExisting(api, project)
   // Query the version of the host's docker compose while images are pulled. The `await` below reports an error.
@@ -145,7 +152,7 @@ export async function bringUp(
   installed?.catch(() => {})
   const isDry = f.dryRun || context.flags().dryRun
   if (!isDry) await ensureImages(context, api, project, images, f, o.progress)
-  const recreate: Recreate = f.forceRecreate || f.renewAnonVolumes ? 'always' : f.recreate ? 'changed' : 'never'
+  const recreate: Recreate = !f.recreate ? 'never' : f.forceRecreate || f.renewAnonVolumes ? 'always' : 'changed'
   const options: PlanOptions = {
     recreate,
     recreateDependencies: f.alwaysRecreateDeps ? 'always' : f.recreate ? 'changed' : 'never',
@@ -157,6 +164,10 @@ export async function bringUp(
   }
   const plan = planUp(project, { ...existing, images: idsOf(images) }, options)
   for (const w of plan.warnings) context.warn(w)
+  for (const s of plan.steps)
+    if (f.renewAnonVolumes && s.do === 'create' && s.replaces)
+      for (const volume of anonymousVolumesOf(s.replaces))
+        context.warn(`--renew-anon-volumes replaces ${volume} with an empty one`)
   reportRunning(plan, o.progress)
   if (isDry) {
     for (const s of plan.steps) context.cli.out(`DRY-RUN MODE -  ${stepText(s)}\n`)
@@ -180,6 +191,7 @@ export async function bringUp(
       renewsAnonymousVolumes: f.renewAnonVolumes ?? false,
       envFiles: context.flags().envFile ?? [],
       warn: context.warn,
+      limited: context.limited,
       beforeStart: o.beforeStart ?? (async () => {}),
       ...(o.hookOutput ? { hookOutput: o.hookOutput } : {}),
     },

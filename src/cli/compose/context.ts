@@ -1,4 +1,5 @@
 import { ShoalError } from '../../common/errors.js'
+import { Limiter } from '../../common/mutex.js'
 import { disk } from '../../compose/host-files.js'
 import {
   type Container,
@@ -26,6 +27,7 @@ export interface ProjectFlags {
   readonly profile?: string[]
   readonly compatibility?: boolean
   readonly dryRun?: boolean
+  readonly parallel?: string
   readonly ansi: string
   readonly progress: string
 }
@@ -68,6 +70,18 @@ export class Context {
   /** Whether a variable of the shell or of the project's .env has a value that means yes. */
   isSet(name: string): boolean {
     return isTrue(this.#discover().lookup(name))
+  }
+
+  #limiter: Limiter | null = null
+
+  /** Runs an operation of the engine within the limit of --parallel. */
+  limited = <T>(work: () => Promise<T>): Promise<T> => {
+    if (!this.#limiter) {
+      const text = this.flags().parallel || this.#discovered?.lookup('COMPOSE_PARALLEL_LIMIT') || '-1'
+      if (Number.isNaN(Number(text))) this.warn(`ignoring the parallel limit "${text}": it is not a number`)
+      this.#limiter = new Limiter(Number(text) >= 1 ? Number(text) : Number.POSITIVE_INFINITY)
+    }
+    return this.#limiter.run(work)
   }
 
   #discovered: Omit<ProjectOptions, 'warn'> | null = null

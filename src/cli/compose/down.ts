@@ -12,7 +12,7 @@ import {
   withoutUnused,
 } from '../../compose/index.js'
 import { type Command, Exit, whole } from '../command.js'
-import { style } from './bring-up.js'
+import { anonymousVolumesOf, style } from './bring-up.js'
 import type { Context } from './context.js'
 import { Progress } from './progress.js'
 
@@ -78,6 +78,9 @@ export async function down(context: Context, services: readonly string[], flags:
     for (const { Name } of labelledVolumes.filter((v) => !declared.includes(v.Name)))
       context.warn(`the volume ${Name} is kept, since the files do not declare it: "shoal volume rm" removes it`)
   }
+  if (f.volumes && services.length > 0)
+    for (const volume of [...volumes.map((v) => `the volume ${v.Name}`), ...containers.flatMap(anonymousVolumesOf)])
+      context.warn(`--volumes discards ${volume}`)
   if (f.dryRun || context.flags().dryRun) {
     const lines = [
       ...containers.map((c) => `Container ${containerName(c)}`),

@@ -71,7 +71,7 @@ export async function ensureImages(
   await Promise.all(
     [...pulls].map(async ([image, s]) => {
       try {
-        await pullImage(api, image, s.platform ?? p.platform, shown)
+        await context.limited(() => pullImage(api, image, s.platform ?? p.platform, shown))
         changed.add(image)
       } catch (e) {
         if (!builders.has(image)) throw e

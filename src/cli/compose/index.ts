@@ -43,7 +43,7 @@ const projectFlags = (c: Command): Command =>
       'control when to print ANSI control characters ("never"|"always"|"auto")',
       process.env.COMPOSE_ANSI || 'auto',
     )
-    .option('--parallel <number>', 'control max parallelism (ignored: always unlimited)', '-1')
+    .option('--parallel <number>', 'maximum number of concurrent pulls, pushes, creations and starts, -1 for unlimited')
 
 /** Finds the verb among the words after `compose`; null if there is none. */
 function verbOf(words: readonly string[]): string | null {

@@ -138,7 +138,7 @@ async function push(
   })
 }
 
-/** Calls `act` for all at the same time. The first error is thrown once all calls have ended. */
+/** Calls `act` for all at the same time, within --parallel. The first error is thrown once all calls have ended. */
 async function each<T>(
   context: Context,
   quiet: boolean | undefined,
@@ -146,7 +146,7 @@ async function each<T>(
   act: (one: T, progress: Progress) => Promise<void>,
 ): Promise<void> {
   const progress = new Progress(context.cli, style(context, quiet))
-  const ends = await Promise.allSettled(all.map((one) => act(one, progress)))
+  const ends = await Promise.allSettled(all.map((one) => context.limited(() => act(one, progress))))
   progress.close()
   for (const e of ends) if (e.status === 'rejected') throw e.reason
 }

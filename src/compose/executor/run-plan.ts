@@ -29,6 +29,8 @@ export interface Run {
   readonly renewsAnonymousVolumes: boolean
   readonly envFiles: readonly string[]
   readonly warn: (text: string) => void
+  /** Runs a step's requests once fewer than the allowed number of steps are running. */
+  readonly limited?: (work: () => Promise<unknown>) => Promise<unknown>
   /** Called before a container starts, so that the caller can attach to it and misses no output. */
   readonly beforeStart: (id: string, name: string, service: string) => Promise<void>
   /** Where the output of a container's hooks is shown, if anywhere. */
@@ -96,7 +98,7 @@ async function perform(
   ): Promise<void> => {
     progress.report(resource, before)
     try {
-      await work()
+      await (run.limited?.(work) ?? work())
     } catch (e) {
       progress.report(resource, 'Error')
       throw 'service' in s ? withLocation(project, s.service, e) : e
