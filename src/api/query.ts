@@ -1,4 +1,4 @@
-import { invalid, parseUserTimeMs } from '../common/index.js'
+import { invalid, parseLenientTimeMs, parseUserTimeMs } from '../common/index.js'
 import { parseClientJson } from './client-json.js'
 
 /** The query of a request, as it was parsed. */
@@ -33,7 +33,7 @@ export function int<T>(q: Query, name: string, absent: T): number | T {
   return Number(v)
 }
 
-/** Reads a time as `parseUserTime` does. Returns ms since 1970; null if it is not given. */
+/** Reads a time as `parseUserTime` or `parseLenientTimeMs` does. Returns ms since 1970; null if it is not given. */
 export function timestamp(q: Query, name: string, nowMs: number): number | null {
   const v = first(q[name])
   if (v === undefined || v === '' || v === '0') return null
@@ -43,7 +43,7 @@ export function timestamp(q: Query, name: string, nowMs: number): number | null 
 /** Like `timestamp`, for a value that was read already. `name` is used in the message. @throws invalid `badParameter` */
 export function parseTimestamp(v: string, nowMs: number, name: string): number {
   // A bare date is midnight in UTC, whatever the daemon's time zone is.
-  const ms = parseUserTimeMs(/^\d{4}-\d\d-\d\d$/.test(v) ? `${v}Z` : v, nowMs)
+  const ms = parseUserTimeMs(/^\d{4}-\d\d-\d\d$/.test(v) ? `${v}Z` : v, nowMs) ?? parseLenientTimeMs(v)
   if (ms === null)
     throw invalid(
       'badParameter',

@@ -49,6 +49,18 @@ export function parseUserTimeMs(text: string, nowMs: number): number | null {
   return time && millisOf(time.seconds, time.nanos)
 }
 
+/**
+ * Reads what `Date.parse` understands beyond `parseUserTime`, such as "12/28/2026", "2026-12" and the zones of the United
+ * States, in ms since 1970. Null without a year, since `Date.parse` finds a date in any text with a number.
+ */
+export function parseLenientTimeMs(text: string): number | null {
+  if (!/\d{4}|\w[/ -]\w+,?[/ -]\d\d/.test(text)) return null
+  // `parseUserTime` has decided on its own forms. With dots, the day usually comes first.
+  if (/^\d+\.\d+\./.test(text) || FORMS.some((form) => form.test(text))) return null
+  const ms = Date.parse(text)
+  return Number.isNaN(ms) ? null : ms
+}
+
 /** Whether the text looks like milliseconds since 1970. As seconds, it would be after the year 30000. */
 export const isMilliseconds = (text: string): boolean => /^1\d{12}$/.test(text)
 

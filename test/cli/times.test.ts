@@ -21,10 +21,20 @@ for (const [name, read] of Object.entries(READERS))
     await t.throwsAsync(read('2026-02-30'), { message: /2026-02-30/ })
   })
 
-test('milliseconds are not taken for seconds, and --at refuses the future', async (t) => {
+test('milliseconds are not taken for seconds, and --at warns of the future', async (t) => {
   for (const name of ['--at', '--since', 'a prune filter']) await t.throwsAsync(READERS[name]!('1767323045000'))
-  for (const text of ['2062-01-02', '2026010203']) await t.throwsAsync(parseAt(text, NOW), { message: /in the future/ })
-  await t.notThrowsAsync(parseAt('2026-06-01T23:59Z', NOW))
+  const warnings: string[] = []
+  for (const text of ['2062-01-02', '2026010203', '2026-06-01T23:59Z'])
+    t.truthy(await parseAt(text, NOW, (w) => warnings.push(w)))
+  t.deepEqual(warnings.join('').match(/\S+(?= is in the future)/g), ['2062-01-02', '2026010203'])
+})
+
+test('a parameter may have the month first, no day, or a zone of the United States', (t) => {
+  const read = (text: string): number => parseTimestamp(text, NOW, 'since')
+  for (const text of ['12/28/2026', '12/28/26', '28-Dec-26']) t.is(read(text), new Date(2026, 11, 28).getTime())
+  t.is(read('2026-12'), Date.UTC(2026, 11))
+  for (const text of ['2026-12-28 15:00 EST', 'Dec 28, 2026 3:00 PM EST']) t.is(read(text), Date.UTC(2026, 11, 28, 20))
+  for (const text of ['backup 1', '02.01.2026', '28/12/2026']) t.throws(() => read(text), { message: /not a time/ })
 })
 
 test.serial('a bare date in a parameter is in UTC, also on a host in another time zone', (t) => {

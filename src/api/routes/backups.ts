@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { type BackupSnapshot, BackupTarget, StartRestoreRequest } from '#proto'
-import { conflict, invalid, isFarInFuture, newObjectId, notFound, timeText, unavailable } from '../../common/index.js'
+import { conflict, invalid, isMilliseconds, newObjectId, notFound, timeText, unavailable } from '../../common/index.js'
 import {
   type BackupApi,
   checkHasCredentials,
@@ -75,8 +75,8 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
   const atMs = (at: string): number => {
     if (at === '') return 0
     const ms = parseTimestamp(at, clock.now(), 'at')
-    if (isFarInFuture(ms, clock.now()))
-      throw invalid('badParameter', `parameter at: "${at}" is in the future; omit it for the latest backup`)
+    if (isMilliseconds(at))
+      throw invalid('badParameter', `parameter at: "${at}": give seconds since 1970, not milliseconds`)
     return Math.max(1, Math.floor(ms))
   }
 
