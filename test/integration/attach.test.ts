@@ -63,8 +63,11 @@ test.serial('single containers join an attachable network of the cluster, on a m
     t.not(inUse.status, 0)
 
     await ok(m1, 'rm', '-f', 'aa', 'cc')
-    await ok(w1, 'rm', '-f', 'bb')
+    await ok(w1, 'stop', '-t', '0', 'bb')
     await ok(m1, 'service', 'rm', 'web')
+    await until('the worker has dropped the network', 60, async () => !(await ok(w1, 'network', 'ls')).includes('open'))
+    await ok(w1, 'network', 'disconnect', 'open', 'bb')
+    t.is(await ok(w1, 'inspect', '-f', '{{len .NetworkSettings.Networks}}', 'bb'), '0')
     await until('no attachment is left', 60, async () => (await attachments(m1)).length === 0)
     await until('the network can go', 60, async () => (await docker(m1, ['network', 'rm', 'open'])).status === 0)
   } finally {

@@ -232,7 +232,8 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
     )
     const force = b.Force ?? false
     const { id } = await find(request.params.id, '').catch((e: unknown) => {
-      if (force && isKind(e, 'notFound')) return request.params
+      // The container's record may still have it.
+      if (isKind(e, 'notFound')) return request.params
       throw e
     })
     await containers.disconnect(b.Container ?? '', id, force)

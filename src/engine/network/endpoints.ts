@@ -352,10 +352,15 @@ export async function disconnect(
   networkReference: string,
   force: boolean,
 ): Promise<void> {
-  // Stopped containers may still refer to a removed network.
-  const network = force ? networkIfKnown(ctx, networkReference) : ctx.networks.findNetwork(networkReference)
-  const name = network?.name ?? networkReference
   const { record } = container
+  const [recordedName, recorded] =
+    Object.entries(record.endpoints).find(([name]) => name === networkReference) ??
+    Object.entries(record.endpoints).find(([, e]) => e.NetworkID?.startsWith(networkReference)) ??
+    []
+  // Stopped containers may refer to a removed network, or to one of the swarm, which a node has only while it is in use.
+  const mayBeAbsent = force || (!container.isRunning && isObjectId(recorded?.NetworkID ?? ''))
+  const network = mayBeAbsent ? networkIfKnown(ctx, networkReference) : ctx.networks.findNetwork(networkReference)
+  const name = network?.name ?? recordedName ?? networkReference
   if (record.networkMode === 'host' || name === 'host') throw hostNetworkError()
   if (!record.endpoints[name])
     throw conflict('notConnected', `container ${container.id} is not connected to network ${name}`)
