@@ -11,6 +11,7 @@ import {
   Service,
   ServiceLogsResponse,
 } from '#proto'
+import { forbidden } from '../../src/common/index.js'
 import { ask, serve } from './serve.js'
 
 test('fields that nobody here knows are named in a header where the answer has no place for warnings', async (t) => {
@@ -81,4 +82,11 @@ test('info warns of a swarm with two managers, where the docker command looks fo
       warned,
     )
   }
+})
+
+test('info answers while the leader refuses a manager that is being demoted', async (t) => {
+  const list = () => Promise.reject(forbidden('notManager', 'the node is a worker'))
+  const state = { localNodeState: 'active', controlAvailable: true, remoteManagers: [] } as const
+  const answer = await ask(await serve(t, { control: { list }, state, facts }), 'GET', '/info')
+  t.like(JSON.parse(answer.text), { Swarm: { LocalNodeState: 'active', Error: 'the node is a worker' } })
 })

@@ -17,7 +17,7 @@ import {
   type SecretSpec,
   UpdateOrder,
 } from '#proto'
-import { invalid, isKind } from '../../common/index.js'
+import { invalid } from '../../common/index.js'
 import type { ShapeOf } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { dataPathJson, nodeDataPathJson } from './data-path.js'
@@ -245,7 +245,7 @@ export async function swarmInfo(
         : {}),
     }
   } catch (e) {
-    if (!isKind(e, 'unavailable')) throw e
+    // The rest of /info does not depend on the managers, who refuse a node that is being demoted or removed.
     return { ...base, Error: (e as Error).message }
   }
 }
