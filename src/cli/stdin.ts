@@ -18,10 +18,14 @@ async function readUntil(isComplete: (text: string) => boolean): Promise<string>
 /** Reads one line of standard input; "" at its end. */
 export const readLine = async (): Promise<string> => (await readUntil((text) => text.includes('\n'))).split('\n')[0]!
 
-/** Reads a key from the first line that is not blank, without the whitespace around it. */
+/** What `swarm unlock-key` prints before the key, as far as it has been read. */
+const KEY_INTRODUCTION = /^\s*(?:Successfully rotated|To unlock a swarm).*?(?:following key:\s*|$)/s
+
+/** Reads a key from the first line that is not blank, or from the output of `swarm unlock-key`. */
 export async function readKey(): Promise<string> {
-  const text = await readUntil((read) => (process.stdin.isTTY ? read : read.trimStart()).includes('\n'))
-  return text.trimStart().split('\n')[0]!.trim()
+  const fromKey = (read: string): string => read.replace(KEY_INTRODUCTION, '').trimStart()
+  const text = await readUntil((read) => (process.stdin.isTTY ? read : fromKey(read)).includes('\n'))
+  return fromKey(text).split('\n')[0]!.trim()
 }
 
 /** Reads the value of `--password-stdin`, without its line end. */

@@ -18,3 +18,8 @@ test('a damaged context file is refused with the cause', async (t) => {
   await t.throwsAsync(unpackContext(Buffer.from(packed.toString('latin1'), 'utf16le')), { message: /saved as text/ })
   await t.throwsAsync(unpackContext(Buffer.alloc(0)), { message: /empty/ })
 })
+
+test('a line end after the archive is ignored', async (t) => {
+  for (const end of ['\n', '\r\n'])
+    t.deepEqual(await unpackContext(Buffer.concat([await packContext(context), Buffer.from(end)])), context)
+})

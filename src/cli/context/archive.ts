@@ -6,6 +6,8 @@ import type { ContextMeta } from './store.js'
 
 /** The limit of `docker context import`. */
 export const ARCHIVE_BYTES_MAX = 10 * 1024 * 1024
+const BLOCK_BYTES = 512
+const END_MARKER = Buffer.alloc(2 * BLOCK_BYTES)
 const TLS_FILE = /^tls\/docker\/((?:ca|cert|key)\.pem)$/
 
 export interface ContextFiles {
@@ -42,7 +44,9 @@ export async function unpackContext(bytes: Buffer): Promise<ContextFiles> {
 async function filesOf(bytes: Buffer): Promise<Map<string, Buffer>> {
   const files = new Map<string, Buffer>()
   const archive = extract()
-  archive.end(bytes)
+  // What follows the end-of-archive marker is ignored, such as a line end that an editor has added.
+  const blocks = bytes.subarray(0, bytes.length - (bytes.length % BLOCK_BYTES))
+  archive.end(blocks.subarray(-END_MARKER.length).equals(END_MARKER) ? blocks : bytes)
   for await (const entry of archive) files.set(entry.header.name.replace(/^\.\//, ''), await buffer(entry))
   return files
 }

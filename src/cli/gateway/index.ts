@@ -1,6 +1,6 @@
-import { buffer } from 'node:stream/consumers'
-import { fileText, readFileText } from '../../common/file-text.js'
+import { readFileText } from '../../common/file-text.js'
 import { type Cli, type Command, collect, Exit, inspectAll, type ListFlags, printList } from '../command.js'
+import { readPassword } from '../stdin.js'
 import { registerGatewayLogs } from './logs.js'
 import { type GatewayJson, getGateway } from './summary.js'
 
@@ -83,7 +83,7 @@ const enableBody = async (f: EnableFlags): Promise<object> => ({
   ACMERootCA: f.acmeCa && readRoot(f.acmeCa),
   ACMEProfile: f.acmeProfile,
   ACMEEABKeyID: f.acmeEabKid,
-  ACMEEABHMACKey: f.acmeEabHmacKey === '-' ? fileText(await buffer(process.stdin)).trim() : f.acmeEabHmacKey,
+  ACMEEABHMACKey: f.acmeEabHmacKey === '-' ? (await readPassword()).trim() : f.acmeEabHmacKey,
   Constraints: f.constraint?.filter(Boolean),
   TrustedProxies: f.trustedProxy?.filter(Boolean),
   InternalSuffixes: f.internalSuffix?.filter(Boolean),
