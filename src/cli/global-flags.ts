@@ -7,7 +7,7 @@ export function globalFlags(program: Command): Command {
     .option('-c, --context <name>', 'name of the context to use to connect to the daemon')
     .option('-D, --debug', 'enable debug mode')
     .option('-H, --host <address>', 'daemon socket to connect to')
-    .option('-l, --log-level <level>', 'set the logging level', 'info')
+    .option('-l, --log-level <level>', '"debug" adds stack traces to errors, "error" and "fatal" hide warnings', 'info')
     .option('--tls', 'use TLS; implied by --tlsverify')
     .option('--tlscacert <file>', 'trust certs signed only by this CA')
     .option('--tlscert <file>', 'path to TLS certificate file')

@@ -88,13 +88,17 @@ async function main(argv: readonly string[], cli: Cli & { flags: HostFlags }): P
   await program.parseAsync([...path, '--', ...read.rest], { from: 'user' })
 }
 
-const cli: Cli & { flags: HostFlags } = {
+const writeError = writerFor(() => process.stderr)
+const cli: Cli & { flags: HostFlags & { readonly logLevel?: string; readonly debug?: boolean } } = {
   flags: {},
   async api(): Promise<Api> {
     return (await import('./api.js')).Api.fromFlags(cli.flags)
   },
   out: writerFor(() => process.stdout),
-  err: writerFor(() => process.stderr),
+  err(text, mode): void {
+    const isHidden = /^(?:error|fatal)$/i.test(cli.flags.logLevel ?? '') && /^WARNING: .*\n$/.test(text)
+    if (!isHidden) writeError(text, mode)
+  },
 }
 // A pipe's reader may stop first (`| head`), which is no error.
 process.stdout.on('error', (e: NodeJS.ErrnoException) => {
@@ -105,7 +109,8 @@ setConnectAttemptTimeout()
 runToEnd('shoal', () => main(process.argv.slice(2), cli))
   .catch((e: unknown) => {
     const error = e as Error & { status?: number }
-    if (process.env.SHOAL_DEBUG) process.stderr.write(`${redactSecrets(error.stack ?? '')}\n`)
+    if (process.env.SHOAL_DEBUG || cli.flags.debug || cli.flags.logLevel === 'debug')
+      process.stderr.write(`${redactSecrets(error.stack ?? '')}\n`)
     if (error.message) cli.err(`${redactSecrets(error.message)}\n`)
     process.exitCode = e instanceof Exit || e instanceof UsageError ? e.status : 1
   })

@@ -188,6 +188,8 @@ export function warnings(given: readonly string[], body: ServiceSpecJson): reado
     ...(Isolation && Isolation !== 'default' ? ['Isolation'] : []),
   ].map((field) => `${field} only applies to Windows and has no effect`)
   const all = [...given, ...ignored, ...forWindows]
+  const { SwapBytes, Limits } = body.TaskTemplate?.Resources ?? {}
+  if ((SwapBytes ?? -1) >= 0 && !Limits?.MemoryBytes) all.push('SwapBytes has no effect without a memory limit')
   return all.length > 0 ? all : null
 }
 

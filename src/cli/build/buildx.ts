@@ -99,9 +99,14 @@ export function registerBuildx(parent: Command, cli: Cli): void {
     .option('--append', 'ignored: the daemon is the only node')
     .option('--node <node>', 'ignored')
     .option('--platform <platforms>', 'ignored: the daemon detects its platforms')
-    .action(async (_endpoint: string | undefined, f: { name: string; driver?: string }) => {
+    .action(async (endpoint: string | undefined, f: { name: string; driver?: string; [flag: string]: unknown }) => {
       if (f.driver && !['docker', 'docker-container'].includes(f.driver))
         throw new Exit(1, `--driver ${f.driver} is not supported: the daemon has its own builder, omit the flag`)
+      const ignored = Object.keys(f)
+        .filter((key) => f[key] && !['name', 'use', 'bootstrap', 'driver'].includes(key))
+        .map((key) => `--${key.replace(/[A-Z]/g, '-$&').toLowerCase()}`)
+      for (const what of endpoint ? [`the endpoint ${endpoint}`, ...ignored] : ignored)
+        cli.err(`WARNING: ${what} has no effect: builds use the daemon's builder, which daemon.json configures\n`)
       await worker(cli)
       cli.out(`${f.name}\n`)
     })
