@@ -37,6 +37,7 @@ const DEFAULTS: Rules<readonly unknown[]> = {
   maxconcurrent: [1, 0],
   memoryswappiness: [],
   mode: ['vip', 0],
+  monitor: [],
   order: ['stop-first', 0],
   parallelism: [],
   protocol: ['tcp', 0],
@@ -116,5 +117,6 @@ function normalize(value: unknown, parent: string, field: string): unknown {
   const entries = Object.entries(value)
     .map(([k, v]): [string, unknown] => [k, MAPS.has(field) ? String(v ?? '') : normalize(v, field, k.toLowerCase())])
     .filter(([, v]) => v !== undefined)
-  return entries.length > 0 ? Object.fromEntries(entries.sort(byKey)) : undefined
+  // A service's mode is given by which of its fields is present.
+  return entries.length > 0 || parent === 'mode' ? Object.fromEntries(entries.sort(byKey)) : undefined
 }

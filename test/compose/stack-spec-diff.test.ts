@@ -1,6 +1,8 @@
+import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { Endpoint, Node, NodeDescription, Service, Task } from '#proto'
 import { serviceSpecFrom } from '../../src/api/convert/service.js'
+import { isEquivalent, normalForm } from '../../src/common/spec-normal-form.js'
 import { differences } from '../../src/compose/stack/spec-diff.js'
 import type { ServiceSpec } from '../../src/compose/stack/types.js'
 import { isDirty } from '../../src/manager/objects/index.js'
@@ -82,5 +84,32 @@ test('each changed setting is named and replaces the task, also if its value is 
   for (const [after, text, before = task({})] of cases) {
     t.is(differences(before, after).join(', '), text)
     t.true(replacesTask(before, after), text)
+  }
+})
+
+test('each mode has a normal form of its own, and so has a monitor period of zero', (t) => {
+  const specs = [
+    ...['Replicated', 'Global', 'ReplicatedJob', 'GlobalJob'].map((mode) => ({ Mode: { [mode]: {} } })),
+    ...[{}, { Monitor: 0 }].map((more) => ({ UpdateConfig: { Parallelism: 1, ...more } })),
+  ].map((more) => ({ ...task({}), ...more }))
+  for (const all of [specs, specs.map((spec) => serviceSpecFrom(spec as never, ''))])
+    t.is(new Set(all.map((spec) => JSON.stringify(normalForm(spec)))).size, specs.length)
+})
+
+test('a change of any one value of a full specification is a difference, in JSON and in the store', (t) => {
+  const recorded = Object.values(JSON.parse(readFileSync('test/compose/stack/recorded.json', 'utf8'))) as object[]
+  for (const spec of [...recorded, ...recorded.map((json) => serviceSpecFrom(json, ''))]) {
+    const copy = structuredClone(spec)
+    const changeEach = (part: object, path: string): void => {
+      for (const [key, value] of Object.entries(part)) {
+        if (typeof value === 'object' || value === undefined) changeEach(value ?? {}, `${path}.${key}`)
+        else {
+          Object.assign(part, { [key]: typeof value === 'boolean' ? !value : value + 2 })
+          t.false(isEquivalent(spec, copy), `${path}.${key}`)
+          Object.assign(part, { [key]: value })
+        }
+      }
+    }
+    changeEach(copy, '')
   }
 })
