@@ -1,4 +1,11 @@
-import { type Annotations, type Deployment, DeploymentState, RevisionOutcome, type StackRevision } from '#proto'
+import {
+  type Annotations,
+  type Deployment,
+  DeploymentState,
+  RevisionOutcome,
+  type StackRevision,
+  type StoreSnapshot,
+} from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
 
 /** The specification of a service, network, secret or config. */
@@ -30,4 +37,10 @@ export function rollbackRevision(revisions: readonly StackRevision[]): StackRevi
   const isUndecided = previous?.outcome === RevisionOutcome.OUTCOME_PENDING && !previous.isPartial
   if (revisions.at(-1)?.isRollback && isUndecided) return previous
   return revisions.slice(0, -1).findLast(hasSucceeded) ?? previous
+}
+
+/** The state as a backup restores it. Its deployments may have failed or been superseded long ago. */
+export function withDeploymentsCancelled(state: StoreSnapshot): StoreSnapshot {
+  const cancelled = { state: DeploymentState.DEPLOYMENT_CANCELLED, error: 'the restore of the swarm from a backup' }
+  return { ...state, deployments: state.deployments.map((d) => (isDeploying(d) ? { ...d, ...cancelled } : d)) }
 }

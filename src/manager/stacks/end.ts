@@ -1,13 +1,5 @@
 // How a deployment ends, and the revision that it leaves.
-import {
-  type Caller,
-  type Deployment,
-  DeploymentState,
-  RevisionOutcome,
-  type ServiceSpec,
-  StepAction,
-  type StoreSnapshot,
-} from '#proto'
+import { type Caller, type Deployment, DeploymentState, RevisionOutcome, type ServiceSpec, StepAction } from '#proto'
 import { isDeploying, stackOf } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
 import { isRolledBack } from './convergence.js'
@@ -86,10 +78,4 @@ export function supersedeDeployment(
   for (const stack of new Set([stackOf(from), stackOf(to)]))
     if (stack !== '' && (!from || !to || !runningDeployment(tx, stack) || isRevised(from, to)))
       interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller)
-}
-
-/** The state as a backup restores it. Its deployments may have failed or been superseded long ago. */
-export function withDeploymentsCancelled(state: StoreSnapshot): StoreSnapshot {
-  const cancelled = { state: DeploymentState.DEPLOYMENT_CANCELLED, error: 'the restore of the swarm from a backup' }
-  return { ...state, deployments: state.deployments.map((d) => (isDeploying(d) ? { ...d, ...cancelled } : d)) }
 }

@@ -1,5 +1,5 @@
 export type { StackWriter } from './contract.js'
-export { supersedeDeployment, withDeploymentsCancelled } from './end.js'
+export { supersedeDeployment } from './end.js'
 export { stacks } from './feature.js'
 export { StackHistory } from './history.js'
 export { withAuthor } from './revisions.js'

@@ -17,8 +17,7 @@ import {
   UserRole,
 } from '#proto'
 import { RoutingTable } from '../../../src/manager/gateway/routing-table.js'
-import { isDeploying, rollbackRevision } from '../../../src/manager/objects/index.js'
-import { withDeploymentsCancelled } from '../../../src/manager/stacks/index.js'
+import { isDeploying, rollbackRevision, withDeploymentsCancelled } from '../../../src/manager/objects/index.js'
 import { RUNS } from '../support/cluster.js'
 import { annotations, type StackFile, TestStack } from './stack.js'
 
