@@ -32,6 +32,7 @@ interface ImageJson {
 /** The part of /info that the migration needs. */
 export interface Info {
   readonly DockerRootDir: string
+  readonly Swarm?: { readonly LocalNodeState?: string }
   readonly Plugins: { readonly Volume?: readonly string[] | null; readonly Network?: readonly string[] | null }
 }
 
@@ -40,7 +41,11 @@ export async function readState(api: Api, info: Info): Promise<ShoalState> {
   const list = await api.get<{ Id: Digest }[]>('/images/json', { all: '1' })
   const [images, { Volumes }, networks, containers] = await Promise.all([
     Promise.all(list.map(({ Id }) => api.get<ImageJson>(`/images/${Id}/json`))),
-    api.get<{ Volumes: { Name: string; Driver: string; Status?: { InheritedFrom?: string } }[] | null }>('/volumes'),
+    api.get<{
+      Volumes:
+        | { Name: string; Driver: string; Options?: VolumeSource['options']; Status?: { InheritedFrom?: string } }[]
+        | null
+    }>('/volumes'),
     api.get<{ Id: string; Name: string; IPAM: { Config?: { Subnet: string }[] | null } }[]>('/networks'),
     api.get<{ Id: string; Names: string[] }[]>('/containers/json', { all: '1' }),
   ])
@@ -48,7 +53,10 @@ export async function readState(api: Api, info: Info): Promise<ShoalState> {
     images: new Map(images.map((i) => [i.Id, { names: [...(i.RepoTags ?? []), ...(i.RepoDigests ?? [])] }])),
     layers: new Set(images.flatMap((i) => chainIds(i.RootFS.Layers ?? []))),
     volumes: new Map(
-      (Volumes ?? []).map((v) => [v.Name, { driver: v.Driver, engine: v.Status?.InheritedFrom ?? null }]),
+      (Volumes ?? []).map((v) => [
+        v.Name,
+        { driver: v.Driver, engine: v.Status?.InheritedFrom ?? null, options: v.Options },
+      ]),
     ),
     networks: networks.map((n) => ({
       id: n.Id,

@@ -13,3 +13,9 @@ export const renameNote = (before: string, after: string): string | null => (bef
 /** The reason why an object cannot be migrated under its name. */
 export const nameConflict = (what: string, name: string): string =>
   `another ${what} is called ${name} here: remove or rename that one, or use --rename`
+
+/** An image's name without its tag and digest. */
+export const repositoryOf = (name: string): string => name.replace(/@.*/, '').replace(/:[^:/]*$/, '')
+
+/** With the ID of a switch, the origin of the volumes that it has copied. */
+export const SWITCH_ORIGIN_PREFIX = 'docker swarm '

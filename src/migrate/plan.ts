@@ -1,6 +1,7 @@
 import { BlockList, isIPv6 } from 'node:net'
+import { isDeepStrictEqual } from 'node:util'
 import type { ImageSource, Inventory, Kind, NetworkSource, Skipped, VolumeSource } from './contract.js'
-import { freeName, nameConflict, RENAME_SUFFIX, renameNote } from './names.js'
+import { freeName, nameConflict, RENAME_SUFFIX, renameNote, SWITCH_ORIGIN_PREFIX } from './names.js'
 import { planContainers } from './plan-containers.js'
 import { select } from './select.js'
 import type { PlanOptions, ShoalState, Step } from './step.js'
@@ -14,7 +15,7 @@ export function makePlan(all: Inventory, state: ShoalState, o: PlanOptions): Ste
   const wants = (kind: Kind): boolean => o.only.length === 0 || o.only.includes(kind)
   const images = wants('images') ? planImages(chosen.images, state, o.rename) : []
   const networks = wants('networks') ? planNetworks(chosen.networks, state, o.rename) : []
-  const volumes = wants('volumes') ? planVolumes(chosen.volumes, state, all.engine, o.rename) : []
+  const volumes = wants('volumes') ? planVolumes(chosen.volumes, state, all.engine, o) : []
   const done = [...images, ...networks, ...volumes]
   const containers = wants('containers') ? planContainers(chosen.containers, all, state, done, o) : []
   return [...done, ...containers]
@@ -140,11 +141,19 @@ export function overlaps(a: string, b: string): boolean {
 
 // ----------------------------------------------------------------------------------------------------------- volumes
 
-function planVolumes(volumes: readonly VolumeSource[], state: ShoalState, engine: string, rename: boolean): Step[] {
+function planVolumes(
+  volumes: readonly VolumeSource[],
+  state: ShoalState,
+  engine: string,
+  { rename, isSwitched }: PlanOptions,
+): Step[] {
   return volumes.map((volume): Step => {
     const step = { kind: 'volumes' as const, name: volume.name, needs: [], volume }
     const isOurs = (name: string): boolean => {
       const here = state.volumes.get(name)
+      if (isSwitched && here?.engine?.startsWith(SWITCH_ORIGIN_PREFIX)) return true
+      // Both mount the same export or device.
+      if (volume.options?.device && isDeepStrictEqual(here?.options, volume.options)) return true
       return here?.engine === engine || (volume.driver !== 'local' && here?.driver === volume.driver)
     }
     const other = `${volume.name}${RENAME_SUFFIX}`

@@ -6,7 +6,10 @@ export interface ShoalState {
   /** The layers' chain ids. */
   readonly layers: ReadonlySet<Digest>
   /** `engine` is the one that the volume was migrated from; null if it was created here. */
-  readonly volumes: ReadonlyMap<string, { readonly driver: string; readonly engine: string | null }>
+  readonly volumes: ReadonlyMap<
+    string,
+    { readonly driver: string; readonly engine: string | null; readonly options?: VolumeSource['options'] }
+  >
   readonly networks: readonly { readonly id: string; readonly name: string; readonly subnets: readonly string[] }[]
   /** The containers' names by id. */
   readonly containers: ReadonlyMap<string, string>
@@ -21,6 +24,8 @@ export interface PlanOptions {
   readonly names: readonly string[]
   /** Whether an object gets another name if its own is taken. */
   readonly rename: boolean
+  /** Whether `migrate swarm` has switched this dockerd's services to Shoal, so that their volumes are here already. */
+  readonly isSwitched?: boolean
   /** Why the engine would refuse containers, by id. */
   readonly refusals: ReadonlyMap<string, string>
 }

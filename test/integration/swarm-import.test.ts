@@ -40,10 +40,15 @@ test.serial('a dry run stores nothing, and an imported job runs only after an up
   await t.throwsAsync(shoal.post('/shoal/services/create?completed=1', spec('x', { Global: {} })), {
     message: /only a job/,
   })
+  const NodeIDs = [(await shoal.get<{ ID: string }[]>('/nodes'))[0]!.ID, 'gone']
+  t.deepEqual(await shoal.post('/shoal/services/check-placement', { Services: [{ Spec: job, NodeIDs }] }), {
+    Refused: [{ Service: 'job', NodeID: 'gone', Reason: 'no such node' }],
+  })
   t.deepEqual(await shoal.get('/services'), [])
 
   await shoal.post('/shoal/services/create?completed=1', job)
   await shoal.post('/shoal/services/create?stopped=1', spec('once', { Replicated: { Replicas: 1 } }))
+  await shoal.post('/shoal/services/create?stopped=1&untilUpdate=1', spec('cron', { Replicated: { Replicas: 1 } }))
   const { ID } = await shoal.post<Service>('/shoal/services/create', spec('later', { Replicated: { Replicas: 1 } }))
   const tasks = (): Promise<Task[]> => shoal.get('/tasks')
   await until('the last service has run', 60, async () =>
@@ -54,8 +59,13 @@ test.serial('a dry run stores nothing, and an imported job runs only after an up
     [ID],
   )
   t.regex(await ok(host, 'service', 'ls', '--filter', 'name=job'), /2\/2 completed/)
+  // What the switch waits for.
+  const conditions = await shoal.get<Service[]>('/services?condition=1')
+  t.like(conditions.find((service) => service.ID === ID)!.Condition, { Running: 1, Stable: 1 })
   await ok(host, 'service', 'update', '--detach', '--force', '--no-resolve-image', 'job')
   await until('the job runs', 60, async () => (await tasks()).length === 3)
+  await ok(host, 'service', 'update', '--detach', '--force', '--no-resolve-image', 'cron')
+  await until('the update runs the service', 60, async () => (await tasks()).length === 4)
 })
 
 test.serial('a volume is copied once for each switch in each direction, and what it replaces is kept', async (t) => {

@@ -282,3 +282,14 @@ test("who holds a lock is read from the kernel's list", (t) => {
   t.deepEqual(lockHolders(locks, 77), [26774])
   t.deepEqual(lockHolders(locks, 1), [])
 })
+
+test('a container gets the volumes that a switch has imported, but not those that a revert has left', (t) => {
+  const options = { type: 'nfs', device: ':/media' }
+  const inventory = { volumes: [volume('uploads'), volume('media', { options, data: null })] }
+  const volumes: ShoalState['volumes'] = new Map([
+    ['uploads', { driver: 'local', engine: 'docker swarm one' }],
+    ['media', { driver: 'local', engine: null, options }],
+  ])
+  t.deepEqual(said(plan(inventory, { volumes }, { isSwitched: true, rename: true })), ['uploads there', 'media there'])
+  t.is(plan(inventory, { volumes })[0]!.action, 'left')
+})

@@ -1,15 +1,17 @@
 // Three hosts with both engines, in memory. The engines follow Swarm's rules for placement, drains, restarts and jobs.
 import type { Clock } from '../../src/common/index.js'
-import { invalid } from '../../src/common/index.js'
+import { IMPORTED_SLOTS_LABEL_PREFIX, invalid } from '../../src/common/index.js'
 import type { Engine, Host, HostFacts, Method, MigrationModules, VolumeCopy } from '../../src/migrate/swarm/contract.js'
 import {
   hasEnded,
   isJob,
   isRunning,
+  type MountPoint,
   mountsOf,
   type NodeSpec,
   restartsAlways,
   type ServiceSpec,
+  TASK_LABEL,
   type Task,
 } from '../../src/migrate/swarm/objects.js'
 import type { Progress } from '../../src/migrate/swarm/progress.js'
@@ -35,8 +37,10 @@ interface Stored<Spec> {
 type FakeTask = Omit<Task, 'Status' | 'DesiredState'> & {
   DesiredState: string
   Status: { State: string; Err?: string }
+  imageId?: string
+  mounts?: MountPoint[]
 }
-type FakeService = Stored<ServiceSpec> & { isHalted?: boolean; UpdateStatus?: { State: string } }
+type FakeService = Stored<ServiceSpec> & { isHalted?: boolean; updatedTo?: string; UpdateStatus?: { State: string } }
 type Named = { Name: string; Data?: string }
 
 export class FakeHost {
@@ -48,6 +52,12 @@ export class FakeHost {
   readonly nodeIds = { docker: '', shoal: '' }
   /** By engine: the names of the running containers that are no tasks. */
   readonly containers = { docker: [] as string[], shoal: [] as string[] }
+  /** By name: the volumes of the containers that were created, and not started. */
+  readonly created = new Map<string, string[]>()
+  /** By engine: the ID of the image app:1. */
+  readonly imageIds = { docker: 'sha256:1', shoal: 'sha256:1' }
+  readonly missingPaths: string[] = []
+  layerBytes = 0
   dockerRuns = true
   hasDocker = true
   isMasked = false
@@ -80,6 +90,8 @@ export class FakeSwarm {
   readonly homes = new Map<string, string>()
   /** Services whose tasks fail. */
   readonly failing = new Set<string>()
+  /** Services whose tasks run, and do not become stable. */
+  readonly unstable = new Set<string>()
   hasQuorum = true
   /** How many more inspections of the overlay network show no other node. */
   inspectionsWithoutPeers = 0
@@ -112,45 +124,107 @@ export class FakeSwarm {
     for (const task of this.tasks.filter(isRunning)) {
       const node = this.nodes.find(({ ID }) => ID === task.NodeID)!
       const isHalted = this.services.find(({ ID }) => ID === task.ServiceID)?.isHalted
-      if (!this.isUp(node) || node.Spec.Availability === 'drain' || isHalted)
-        Object.assign(task, { DesiredState: 'shutdown', Status: { State: 'shutdown' } })
+      if (!this.isUp(node) || node.Spec.Availability === 'drain' || isHalted) this.stop(task)
     }
     if (!this.hasQuorum || !this.nodes.some((node) => node.Spec.Role === 'manager' && this.isUp(node))) return
     for (const service of this.services.filter(({ isHalted }) => !isHalted)) {
-      const { Spec } = service
-      const own = this.tasks.filter((task) => task.ServiceID === service.ID)
-      if (own.length > 0 && (isJob(Spec) || this.failing.has(Spec.Name))) continue
-      if (own.length > 0 && !restartsAlways(Spec) && !Spec.TaskTemplate.ForceUpdate) continue
-      const active = own.filter((task) => !hasEnded(task))
-      const free = this.nodes.filter((node) => this.#fits(Spec, node) && !active.some((t) => t.NodeID === node.ID))
-      const missing = (Spec.Mode.Global ? this.nodes.length : (Spec.Mode.Replicated?.Replicas ?? 1)) - active.length
-      // A home takes all replicas.
-      const home = mountsOf(Spec).map(({ Source }) => this.homes.get(Source!))[0]
-      if (home && free.length > 0) free.push(...Array.from({ length: missing }, () => free[0]!))
-      for (const node of free.reverse().slice(0, Math.max(0, missing))) this.start(service, node.ID)
+      this.#fill(service)
+      this.#update(service)
+      for (const task of this.#pending(service)) {
+        const load = (id: string): number => this.running(service.Spec.Name).filter((t) => t.NodeID === id).length
+        const imported = this.#importedSlots(service).get(task.Slot!)
+        const [node] = this.nodes
+          .filter((n) => n.Spec.Availability === 'active' && this.fits(task.Spec, n) && (imported ?? n.ID) === n.ID)
+          .reverse()
+          .sort((a, b) => load(a.ID) - load(b.ID))
+        if (node) this.start(service, node.ID, task)
+      }
     }
   }
 
-  start({ ID, Spec }: FakeService, NodeID: string): void {
-    const fails = this.failing.has(Spec.Name)
-    const Status = fails
-      ? { State: 'failed', Err: 'task: non-zero exit (3)' }
-      : { State: isJob(Spec) ? 'complete' : 'running' }
-    const task = { ID: this.newId(), ServiceID: ID, NodeID, Slot: 1, DesiredState: 'running', Status }
-    this.tasks.push({ ...task, CreatedAt: new Date(this.#ids).toISOString() })
-    if (isJob(Spec)) this.jobRuns++
-    const volumes = this.hostOf(this.tasks.at(-1)!).volumes[this.engine]
-    for (const { Type, Source } of mountsOf(Spec))
-      if (Type === 'volume' && !volumes.has(Source!)) volumes.set(Source!, [])
+  /** As with a history limit of 1: its anonymous volumes are deleted, unless another container has them. */
+  stop(task: FakeTask): void {
+    Object.assign(task, { DesiredState: 'shutdown', Status: { State: 'shutdown' } })
+    for (const { Name = '' } of task.mounts ?? []) {
+      const { created, volumes } = this.hostOf(task)
+      if (Name.length === 64 && ![...created.values()].flat().includes(Name)) volumes[this.engine].delete(Name)
+    }
   }
 
-  #fits(spec: ServiceSpec, node: FakeSwarm['nodes'][number]): boolean {
-    const meets = (constraint: string): boolean => constraint.endsWith(`=${node.ID}`) === constraint.includes('==')
+  #pending = ({ ID }: FakeService): FakeTask[] =>
+    this.tasks.filter((task) => task.ServiceID === ID && task.Status.State === 'pending')
+
+  #importedSlots({ Spec: { Name } }: FakeService): Map<number, string> {
+    return new Map(
+      this.nodes.flatMap(
+        ({ ID, Spec }) =>
+          Spec.Labels?.[IMPORTED_SLOTS_LABEL_PREFIX + Name]?.split(',').map((slot) => [Number(slot), ID] as const) ??
+          [],
+      ),
+    )
+  }
+
+  #fill(service: FakeService): void {
+    const { Spec } = service
+    const own = this.tasks.filter((task) => task.ServiceID === service.ID)
+    if (own.length > 0 && (isJob(Spec) || this.failing.has(Spec.Name))) return
+    if (own.length > 0 && !restartsAlways(Spec) && !Spec.TaskTemplate.ForceUpdate) return
+    const active = own.filter((task) => !hasEnded(task))
+    if (Spec.Mode.Global) {
+      for (const node of this.nodes.filter((n) => n.Spec.Availability === 'active' && this.fits(Spec.TaskTemplate, n)))
+        if (!active.some((task) => task.NodeID === node.ID)) this.start(service, node.ID)
+      return
+    }
+    const slots = new Set([...this.#importedSlots(service).keys(), ...own.map((task) => task.Slot!), 1, 2, 3, 4])
+    for (const slot of [...slots].slice(0, Spec.Mode.Replicated?.Replicas ?? 1))
+      if (!active.some((task) => task.Slot === slot)) this.create(service, slot)
+  }
+
+  /** A new spec replaces the pending tasks that differ from it; with a delay, only one. */
+  #update(service: FakeService): void {
+    const { Spec } = service
+    if (service.updatedTo === JSON.stringify(Spec)) return
+    service.updatedTo = JSON.stringify(Spec)
+    const dirty = this.#pending(service).filter((t) => JSON.stringify(t.Spec) !== JSON.stringify(Spec.TaskTemplate))
+    for (const task of Spec.UpdateConfig?.Delay ? dirty.slice(0, 1) : dirty) {
+      this.stop(task)
+      this.create(service, task.Slot!)
+    }
+  }
+
+  create({ ID, Spec }: FakeService, Slot: number): FakeTask {
+    const task = { ID: this.newId(), ServiceID: ID, Slot, Spec: Spec.TaskTemplate, DesiredState: 'running' }
+    this.tasks.push({ ...task, Status: { State: 'pending' }, CreatedAt: new Date(this.#ids).toISOString() })
+    return this.tasks.at(-1)!
+  }
+
+  start(service: FakeService, NodeID: string, task = this.create(service, 0)): void {
+    const { Spec } = service
+    const Status = this.failing.has(Spec.Name)
+      ? { State: 'failed', Err: 'task: non-zero exit (3)' }
+      : { State: isJob(Spec) ? 'complete' : 'running' }
+    const host = this.hostOf(Object.assign(task, { NodeID, Status }))
+    if (isJob(Spec)) this.jobRuns++
+    task.imageId = host.imageIds[this.engine]
+    task.mounts = mountsOf(Spec).map(({ Type = 'bind', Source = '', Target: Destination = '' }) => {
+      if (Type !== 'volume') return { Type, Source, Destination }
+      const Name = Source || String(++this.#ids).padStart(64, this.engine === 'docker' ? 'd' : 'a')
+      if (!host.volumes[this.engine].has(Name)) host.volumes[this.engine].set(Name, [])
+      return { Type, Name, Source: `/var/lib/${this.engine}/volumes/${Name}/_data`, Destination }
+    })
+  }
+
+  runningOn = (host: FakeHost): FakeTask[] => this.tasks.filter((task) => isRunning(task) && this.hostOf(task) === host)
+  nameOf = ({ ServiceID }: Task): string => this.services.find(({ ID }) => ID === ServiceID)!.Spec.Name
+
+  fits({ Placement, ContainerSpec }: Task['Spec'], node: FakeSwarm['nodes'][number]): boolean {
+    const meets = (constraint: string): boolean =>
+      [node.ID, node.host.name].includes(constraint.split('=').at(-1)!) === constraint.includes('==')
     return (
       this.isUp(node) &&
-      node.Spec.Availability === 'active' &&
-      (spec.TaskTemplate.Placement?.Constraints ?? []).every(meets) &&
-      mountsOf(spec).every(({ Source }) => (this.homes.get(Source!) ?? node.ID) === node.ID)
+      (Placement?.Constraints ?? []).every(meets) &&
+      (Placement?.Platforms ?? []).every(({ OS }) => OS === 'linux') &&
+      (ContainerSpec?.Mounts ?? []).every(({ Source }) => (this.homes.get(Source!) ?? node.ID) === node.ID)
     )
   }
 }
@@ -217,7 +291,8 @@ export class FakeWorld {
   deploy(name: string, container: object, on: number[], more?: Partial<ServiceSpec>, task?: object): FakeService {
     const stored = this.docker.store(service(name, container, more, task))
     this.docker.services.push(stored)
-    for (const i of on) this.docker.start(stored, this.docker.nodes[i]!.ID)
+    for (const [n, i] of on.entries())
+      this.docker.start(stored, this.docker.nodes[i]!.ID, this.docker.create(stored, n + 1))
     return stored
   }
 
@@ -367,11 +442,25 @@ export class FakeWorld {
       listenAddress: '',
       dataPathAddress: '',
       freeBytes: host.freeBytes,
-      volumes: volumes.map(([Name]) => ({ Name, Driver: 'local', Mountpoint: '' })),
+      volumes: volumes.map(([Name]) => ({
+        Name,
+        Driver: 'local',
+        Mountpoint: `/var/lib/docker/volumes/${Name}/_data`,
+      })),
       usage: Object.fromEntries(volumes.map(([name, rows]) => [name, { bytes: 1e9, isEmpty: rows.length === 0 }])),
-      images: [],
+      images: [{ id: host.imageIds.docker, names: ['app:1'], bytes: 0 }],
       shoalImageIds: [],
-      containers: host.containers.docker.map((name) => ({ name, service: '', mounts: [] })),
+      containers: [
+        ...host.containers.docker.map((name) => ({ name, taskId: '', imageId: '', mounts: [], layerBytes: 0 })),
+        ...this.docker.runningOn(host).map((task) => ({
+          name: this.docker.nameOf(task),
+          taskId: task.ID,
+          imageId: task.imageId!,
+          mounts: task.mounts!,
+          layerBytes: host.layerBytes,
+        })),
+      ],
+      missingPaths: host.missingPaths,
     }
   }
 
@@ -379,20 +468,38 @@ export class FakeWorld {
   #handle(host: FakeHost, swarm: FakeSwarm, method: Method, target: string, body: Record<string, never>): unknown {
     const url = new URL(target, 'http://engine')
     const isMember = host.nodeIds[swarm.engine] !== ''
+    const [, kind, inspected] = /^\/(containers|images)\/(.+)\/json$/.exec(url.pathname) ?? []
+    if (kind === 'containers' && !host.created.has(inspected!)) throw new Refusal(404, 'No such container')
+    if (kind) return { Id: inspected }
     switch (url.pathname) {
+      case '/containers/create': {
+        const { Mounts } = body.HostConfig! as { Mounts: { Source: string }[] }
+        return void host.created.set(
+          url.searchParams.get('name')!,
+          Mounts.map(({ Source }) => Source),
+        )
+      }
+      case '/shoal/services/check-placement': {
+        const Refused = (body.Services! as { Spec: ServiceSpec; NodeIDs: string[] }[]).flatMap(({ Spec, NodeIDs }) =>
+          swarm.nodes
+            .filter((node) => NodeIDs.includes(node.ID) && !swarm.fits(Spec.TaskTemplate, node))
+            .map(({ ID }) => ({ Service: Spec.Name, NodeID: ID, Reason: 'scheduling constraints not satisfied' })),
+        )
+        return { Refused }
+      }
       case '/info':
       case '/version':
-      case '/images/app:1/json':
         return this.#info(host, swarm)
       case '/volumes':
         return { Volumes: [...host.volumes[swarm.engine].keys()].map((Name) => ({ Name, Driver: 'local' })) }
       case '/containers/json':
-        return swarm.tasks
-          .filter((task) => isRunning(task) && swarm.hostOf(task) === host)
-          .map(({ ServiceID }) => swarm.services.find(({ ID }) => ID === ServiceID)!.Spec)
-          .map((spec): object => ({
-            Names: [`/${spec.Name}`],
-            Mounts: mountsOf(spec).map(({ Source }) => ({ Name: Source })),
+        return swarm
+          .runningOn(host)
+          .map((task): object => ({
+            Names: [`/${swarm.nameOf(task)}.${task.ID}`],
+            Labels: { [TASK_LABEL]: task.ID },
+            ImageID: task.imageId,
+            Mounts: task.mounts,
             NetworkSettings: { Networks: { back: { NetworkID: 'network1' } } },
           }))
           .concat(url.search ? [] : host.containers[swarm.engine].map((name) => ({ Names: [`/${name}`], Mounts: [] })))
@@ -448,7 +555,13 @@ function handleControl(swarm: FakeSwarm, method: Method, url: URL, body: Record<
   const query = url.searchParams
   if (kind === 'swarm')
     return reference ? {} : { ID: swarm.engine, ...swarm.cluster, JoinTokens: { Worker: 'worker', Manager: 'manager' } }
-  if (kind === 'tasks') return swarm.tasks
+  if (kind === 'tasks')
+    return swarm.tasks.filter((task) => query.get('filters')?.includes(`"${task.ServiceID}"`) ?? true)
+  if (query.has('condition'))
+    return swarm.services.map((stored) => {
+      const Running = swarm.running(stored.Spec.Name).length
+      return { ...stored, Condition: { Running, Stable: swarm.unstable.has(stored.Spec.Name) ? 0 : Running } }
+    })
   if (kind === 'volumes') {
     if (action === 'adopt') return void swarm.homes.set(reference!, query.get('node')!)
     const hostname = (id: string): string => swarm.nodes.find(({ ID }) => ID === id)!.host.name

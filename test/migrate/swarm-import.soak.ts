@@ -1,17 +1,14 @@
-// npm run soak -- swarm-import [--wordpress IMAGES.tar] [--volume-mb N] [--managers N] [ROUND...]
+// npm run soak -- swarm-import [--wordpress IMAGES.tar] [--volume-mb N] [--managers N] [--containerd] [ROUND...]
 // Imports a swarm of the dockerd on the PATH, and reverts. The rounds are `plain`, which measures the downtime, and `kills`.
 import assert from 'node:assert/strict'
-import { execFileSync, spawnSync } from 'node:child_process'
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { readFileSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
-import { requireRoot } from '../support/root.js'
 import { sharedDir } from '../support/shared.js'
 import { requireProgram } from '../support/skip.js'
 import { until } from '../support/until.js'
-import { CGROUP, type LabHost, makePackage, REGISTRY, startHosts } from './swarm-lab.js'
+import { inNamespaces, type LabHost, makePackage, REGISTRY, startHosts } from './swarm-lab.js'
 import { PORTS, SECRET, writeStacks } from './swarm-stacks.js'
 
 const { values: flags, positionals } = parseArgs({
@@ -22,6 +19,7 @@ const { values: flags, positionals } = parseArgs({
     managers: { type: 'string', default: '1' },
     /** The docker command that deploys the stacks. That of version 20.10 knows no jobs in stack files. */
     docker: { type: 'string', default: process.env.DOCKER ?? 'docker' },
+    containerd: { type: 'boolean' },
     inside: { type: 'string' },
   },
 })
@@ -237,7 +235,7 @@ async function killsRound(lab: Lab): Promise<void> {
 const ROUNDS: Readonly<Record<string, (lab: Lab) => Promise<void>>> = { plain: plainRound, kills: killsRound }
 
 async function runRounds(work: string): Promise<void> {
-  const hosts = await startHosts(work)
+  const hosts = await startHosts(work, flags)
   try {
     const lab = await deployToDocker(work, hosts)
     for (const name of positionals.length > 0 ? positionals : Object.keys(ROUNDS)) {
@@ -252,18 +250,4 @@ async function runRounds(work: string): Promise<void> {
   }
 }
 
-requireRoot()
-if (flags.inside) {
-  await runRounds(flags.inside)
-  process.exit(0)
-} else {
-  const work = mkdtempSync(join(tmpdir(), 'shoal-swarm-import-'))
-  // The shell is the first process, and reaps orphans. All others end with it.
-  const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
-  const command = ['sh', '-c', '"$@"; exit $?', 'sh', ...process.argv, '--inside', work]
-  process.exitCode =
-    spawnSync('setpriv', ['--pdeathsig', 'KILL', 'unshare', ...namespaces, ...command], { stdio: 'inherit' }).status ??
-    1
-  rmSync(work, { recursive: true, force: true })
-  execFileSync('find', ['/sys/fs/cgroup', '-depth', '-type', 'd', '-path', `*/${CGROUP}*`, '-delete'])
-}
+await inNamespaces(flags.inside, runRounds)

@@ -1,14 +1,25 @@
 // Hosts in namespaces with a real dockerd and sshd. The caller runs in network, mount and PID namespaces of its own.
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { copyFileSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process'
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
+import { requireRoot } from '../support/root.js'
 import { requireProgram } from '../support/skip.js'
 import { until } from '../support/until.js'
 
 export const SUBNET = '10.97.8'
 export const REGISTRY = `${SUBNET}.254:5000`
 /** The parent of all control groups of the lab. */
-export const CGROUP = 'shoal-swarm-import'
+const CGROUP = 'shoal-swarm-import'
 
 export interface Outcome {
   readonly status: number | null
@@ -40,6 +51,7 @@ export class LabHost {
     readonly work: string,
     readonly name: string,
     private readonly number: number,
+    settings: object,
   ) {
     this.address = `${SUBNET}.${10 + number}`
     this.directory = join(work, name)
@@ -51,7 +63,10 @@ export class LabHost {
     unit('ssh.service', `${requireProgram('sshd')} -D -e -f /dev/null -h ${work}/key -o StrictModes=no`)
     write(at('etc/resolv.conf'), 'nameserver 127.0.0.1\n')
     write(at('etc/shadow'), 'root:*:::::::\n', 0o600)
-    write(at('etc/docker/daemon.json'), JSON.stringify({ 'insecure-registries': [REGISTRY], labels: [`rack=${name}`] }))
+    write(
+      at('etc/docker/daemon.json'),
+      JSON.stringify({ 'insecure-registries': [REGISTRY], labels: [`rack=${name}`], ...settings }),
+    )
     write(join(this.directory, 'root/.ssh/authorized_keys'), readFileSync(`${work}/key.pub`, 'utf8'))
     write(
       join(this.directory, 'root/.ssh/config'),
@@ -135,8 +150,8 @@ until shoal version >/dev/null 2>&1; do sleep 0.2; done
   return `${work}/shoal.tar.gz`
 }
 
-/** Three hosts on a bridge that has a registry, and no route to anywhere else. */
-export async function startHosts(work: string): Promise<[LabHost, LabHost, LabHost]> {
+/** Three hosts on a bridge that has a registry, and no route to anywhere else. `containerd`: dockerd's image store. */
+export async function startHosts(work: string, { containerd = false } = {}): Promise<[LabHost, LabHost, LabHost]> {
   sh(`ip link set lo up; ip link add br0 address 02:00:00:00:00:fe type bridge; ip addr add ${SUBNET}.254/24 dev br0; ip link set br0 up
     ssh-keygen -q -t ed25519 -N '' -f ${work}/key`)
   write(
@@ -148,9 +163,28 @@ export async function startHosts(work: string): Promise<[LabHost, LabHost, LabHo
     }),
   )
   spawn(requireProgram('docker-registry'), ['serve', `${work}/registry.yml`], { stdio: 'ignore' })
-  const hosts = [1, 2, 3].map((number) => new LabHost(work, `h${number}`, number))
+  const settings = containerd ? { features: { 'containerd-snapshotter': true } } : {}
+  const hosts = [1, 2, 3].map((number) => new LabHost(work, `h${number}`, number, settings))
   await Promise.all(hosts.map((host) => host.boot()))
   for (const host of hosts)
     await until(`dockerd runs on ${host.name}`, async () => (await host.run('docker version')).status === 0)
   return hosts as [LabHost, LabHost, LabHost]
+}
+
+/** Runs this program again in namespaces of its own, with `--inside DIRECTORY`. There it calls `run`. */
+export async function inNamespaces(inside: string | undefined, run: (work: string) => Promise<void>): Promise<void> {
+  requireRoot()
+  if (inside) {
+    await run(inside)
+    process.exit(0)
+  }
+  const work = mkdtempSync(join(tmpdir(), 'shoal-swarm-import-'))
+  // The shell is the first process, and reaps orphans. All others end with it.
+  const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc']
+  const command = ['sh', '-c', '"$@"; exit $?', 'sh', ...process.argv, '--inside', work]
+  process.exitCode =
+    spawnSync('setpriv', ['--pdeathsig', 'KILL', 'unshare', ...namespaces, ...command], { stdio: 'inherit' }).status ??
+    1
+  rmSync(work, { recursive: true, force: true })
+  execFileSync('find', ['/sys/fs/cgroup', '-depth', '-type', 'd', '-path', `*/${CGROUP}*`, '-delete'])
 }

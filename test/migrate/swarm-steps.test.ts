@@ -1,52 +1,9 @@
 // The steps of `migrate swarm` on simulated hosts.
 import test, { type ExecutionContext } from 'ava'
 import { invalid, UNFINISHED_SWITCH_LABEL } from '../../src/common/index.js'
-import type { MigrationModules, MigrationOptions } from '../../src/migrate/swarm/contract.js'
-import {
-  type Item,
-  planSwarm,
-  prepareSwarm,
-  problemLines,
-  revertSwarm,
-  switchSwarm,
-} from '../../src/migrate/swarm/index.js'
+import { problemLines, switchSwarm } from '../../src/migrate/swarm/index.js'
+import { after, type Command, hostsOf, OPTIONS, plan, prepare, revert, switchOver } from './swarm-commands.js'
 import { FakeHost, FakeWorld, SECRET_VALUE, UNLOCK_KEY, volumeMount } from './swarm-fakes.js'
-
-type Command = (modules: MigrationModules) => Promise<unknown>
-
-const OPTIONS: MigrationOptions = { skip: [], homes: {}, ports: {}, hasPackage: true, waitTimeoutMs: 60_000 }
-const prepare =
-  (options: Partial<MigrationOptions> = {}): Command =>
-  (modules) =>
-    prepareSwarm(modules, { ...OPTIONS, ...options })
-const switchOver =
-  (options: Partial<MigrationOptions> = {}): Command =>
-  (modules) =>
-    switchSwarm(modules, { ...OPTIONS, ...options })
-const revert =
-  (volumes: 'copy' | 'old' | null): Command =>
-  (modules) =>
-    revertSwarm(modules, { volumes, waitTimeoutMs: 60_000 })
-
-async function after(commands: readonly Command[], world = new FakeWorld()): Promise<FakeWorld> {
-  for (const command of commands) await world.run(command)
-  return world
-}
-
-async function plan(world: FakeWorld, options: Partial<MigrationOptions> = {}): Promise<readonly Item[]> {
-  let items: readonly Item[] = []
-  await world.run(async (modules) => {
-    items = (await planSwarm(modules, { ...OPTIONS, ...options })).items
-  })
-  return items
-}
-
-const hostsOf = (world: FakeWorld, engine: 'docker' | 'shoal', name: string): string =>
-  world[engine]
-    .running(name)
-    .map((task) => world[engine].hostOf(task).name)
-    .sort()
-    .join()
 
 function assertRunsIn(t: ExecutionContext, world: FakeWorld, engine: 'docker' | 'shoal', when = ''): void {
   world.tick()
@@ -222,6 +179,20 @@ const BAD_INPUT: Readonly<Record<string, readonly [(world: FakeWorld) => unknown
     (w) => w.deploy('x', { Mounts: [volumeMount('v-{{.Node.ID}}')] }, [0]),
     /^service x: the name of volume v-\{\{.Node.ID\}\} has an ID/,
   ],
+  'an anonymous volume with files': [
+    (w) => {
+      w.deploy('x', { Mounts: [volumeMount('')] }, [0])
+      for (const rows of w.hosts[0].volumes.docker.values()) rows.push(1)
+    },
+    /^service x: task 1 on h1 has 1GB in an anonymous volume at \/data \(\/var\/lib\/docker\/volumes\/\w{64}\/_data\).*--renew-anon-volumes x/,
+  ],
+  'a bind mount whose source is gone': [
+    (w) => {
+      w.deploy('x', { Mounts: [{ Type: 'bind', Source: '/srv/x', Target: '/x' }] }, [0])
+      w.hosts[0].missingPaths.push('/srv/x')
+    },
+    /^service x: task 1 on h1 mounts \/srv\/x, which no longer exists/,
+  ],
   'a paused update': [
     (w) => Object.assign(w.docker.services[0]!, { UpdateStatus: { State: 'paused' } }),
     /^service db: .*paused/,
@@ -232,7 +203,7 @@ const BAD_INPUT: Readonly<Record<string, readonly [(world: FakeWorld) => unknown
   ],
   'a volume with data for two writers': [
     (w) => w.deploy('x', { Mounts: [volumeMount('data')] }, [2]),
-    /^volume data: .*h2, h3 each have data.*--home data=NODE/,
+    /^volume data: .*h2, h3 each have data \(1GB in h2:\/var\/lib\/docker\/volumes\/data\/_data.*--home data=NODE/,
   ],
 }
 
@@ -326,14 +297,15 @@ test('a service that does not start fails the switch with its error, and a repea
   t.deepEqual(world.rows(world.shoal), world.acknowledged)
 })
 
-test('--skip of a service that a failed switch has created warns, and removes its temporary constraints', async (t) => {
+test('--skip of a service that a failed switch has created warns, and leaves it no temporary placement', async (t) => {
   const world = await after([prepare()])
   world.shoal.failing.add('proxy')
   await t.throwsAsync(world.run(switchOver()))
   await world.run(switchOver({ skip: ['proxy'] }))
   t.true(world.output.some((line) => line.startsWith('service proxy was created already, and stays in Shoal')))
   const proxy = world.shoal.services.find(({ Spec }) => Spec.Name === 'proxy')!
-  t.deepEqual(proxy.Spec.TaskTemplate.Placement?.Constraints, [])
+  t.deepEqual(proxy.Spec.TaskTemplate.Placement?.Constraints ?? [], [])
+  t.deepEqual(world.shoal.nodes[0]!.Spec.Labels, {})
 })
 
 test('the manager that runs a switch has a label until it has finished', async (t) => {
@@ -427,7 +399,7 @@ test('revert fails if Docker has started a task away from its volume', async (t)
   const world = await after([prepare(), switchOver()])
   const db = world.docker.services[0]!
   db.Spec = { ...db.Spec, TaskTemplate: { ...db.Spec.TaskTemplate, Placement: {} } }
-  await t.throwsAsync(world.run(revert('copy')), { message: /^\/db runs on h[13], but volume data is on h2\n/ })
+  await t.throwsAsync(world.run(revert('copy')), { message: /^service db: task 1 runs on h[13], and not on h2\n/ })
 })
 
 test("revert keeps Shoal's cluster if a dockerd could not start again", async (t) => {

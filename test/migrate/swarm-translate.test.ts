@@ -1,4 +1,5 @@
 import test from 'ava'
+import { namesOf } from '../../src/migrate/docker/containerd-store.js'
 import { parseFacts } from '../../src/migrate/swarm/index.js'
 import type { Service, ServiceSpec } from '../../src/migrate/swarm/objects.js'
 import {
@@ -85,6 +86,16 @@ test('images have the names that engines list', (t) => {
   ])
 })
 
+test("in containerd's store, the image that a task has pulled has its digest, and not the tag", (t) => {
+  t.deepEqual(
+    namesOf({ names: ['r.example:5000/app:2@sha256:ab', 'docker.io/library/nginx:1'], target: 'sha256:ab' }),
+    {
+      tags: ['nginx:1'],
+      digests: ['r.example:5000/app@sha256:ab', 'nginx@sha256:ab'],
+    },
+  )
+})
+
 test("a host's facts are read past a login banner, with a daemon.json that has a byte order mark", (t) => {
   const file = (text: string): string => Buffer.from(text).toString('base64')
   const facts = parseFacts(
@@ -94,6 +105,9 @@ test("a host's facts are read past a login banner, with a daemon.json that has a
       `settings ${file('\ufeff{"insecure-registries":["r.example"],\r\n"bip":"10.9.0.1/24"}')}`,
       `state ${file('{"ListenAddr":"192.0.2.1:2377","DataPathAddr":"198.51.100.1"}')}`,
       'usage data 8 0',
+      'image ["sha256:ab",["app:1@sha256:ab"],null,1]',
+      'container ["/db.1.t1","t1","sha256:ab",[]]',
+      'layer /db.1.t1 4096',
       'free 10 4096',
     ].join('\n'),
   )
@@ -103,6 +117,8 @@ test("a host's facts are read past a login banner, with a daemon.json that has a
     freeBytes: 40960,
     usage: { data: { bytes: 8192, isEmpty: true } },
     hasAgent: false,
+    images: [{ names: ['sha256:ab', 'app@sha256:ab'] }],
+    containers: [{ name: 'db.1.t1', taskId: 't1', layerBytes: 4096 }],
   })
   t.deepEqual(translateSettings(facts), {
     settings: { 'insecure-registries': ['r.example'], labels: ['rack=1'], 'log-driver': 'journald', 'log-opts': {} },

@@ -8,6 +8,7 @@ import { type HostFlags, runAgent, withHosts } from './swarm-hosts.js'
 
 interface Flags extends HostFlags {
   readonly skip?: string[]
+  readonly renewAnonVolumes?: string[]
   readonly home?: string[]
   readonly managerPort?: number
   readonly dataPathPort?: number
@@ -35,6 +36,11 @@ export function registerMigrateSwarm(parent: Command, cli: Cli): void {
   const importing = (name: string, description: string): Command =>
     command(name, description)
       .option('--home <volume=node>', 'whose copy of a volume to use, if several nodes have data (repeatable)', pair)
+      .option(
+        '--renew-anon-volumes <service>',
+        'start this service with new anonymous volumes; Docker keeps the old ones (repeatable)',
+        collect,
+      )
       .option('--skip <service>', 'do not import this service (repeatable)', collect)
   const forming = (name: string, description: string): Command =>
     importing(name, description)
@@ -96,6 +102,7 @@ function port(text: string): number {
 
 const optionsOf = (library: typeof swarm, f: Flags): swarm.MigrationOptions => ({
   skip: f.skip ?? [],
+  renewAnonVolumes: f.renewAnonVolumes ?? [],
   homes: pairs(f.home),
   ports: { manager: f.managerPort, dataPath: f.dataPathPort },
   hasPackage: f.package !== undefined,

@@ -5,6 +5,7 @@ import { type Blob, layoutArchive } from '../archive.js'
 import type { Bucket } from '../bolt.js'
 import type { Digest, ImageSource, Skipped } from '../contract.js'
 import { parseJson, readBolt, readIfExists } from '../files.js'
+import { repositoryOf } from '../names.js'
 import type { ContainerLayers } from './containers.js'
 
 /** The namespace that dockerd uses in containerd, unless its settings name another. */
@@ -109,10 +110,9 @@ class ContainerdStore {
     const parentId = (n.parent && this.#ids.get(n.parent)) || null
     const parent = parentId && parentId !== id ? { id: parentId, config: await this.#blob(parentId) } : null
     const before = this.#images.get(id)
-    const tags = [...new Set([...(before?.tags ?? []), ...n.names.map(familiar)])]
-    const digests = [
-      ...new Set([...(before?.digests ?? []), ...n.names.map((x) => `${familiar(repository(x))}@${n.target}`)]),
-    ]
+    const own = namesOf(n)
+    const tags = [...new Set([...(before?.tags ?? []), ...own.tags])]
+    const digests = [...new Set([...(before?.digests ?? []), ...own.digests])]
     this.#images.set(id, {
       id,
       tags,
@@ -188,7 +188,12 @@ function namedImages(images: Bucket): Map<Digest, NamedImage> {
 
 /** "docker.io/library/busybox:latest" → "busybox:latest" */
 const familiar = (name: string): string => name.replace(/^docker\.io\/(library\/)?/, '')
-const repository = (name: string): string => name.replace(/(@.*|:[^:/]*)$/, '')
+
+/** The image that a task has pulled is named REPOSITORY:TAG@DIGEST, and does not own the tag. */
+export const namesOf = ({ names, target }: Omit<NamedImage, 'parent'>): Pick<ImageSource, 'tags' | 'digests'> => ({
+  tags: names.filter((name) => !name.includes('@')).map(familiar),
+  digests: names.map((name) => `${familiar(repositoryOf(name))}@${target}`),
+})
 
 /** Reads a number in Go's encoding: seven bits in each byte, the lowest first. */
 function uvarint(data: Buffer): bigint {

@@ -1,3 +1,4 @@
+import { realpath } from 'node:fs/promises'
 import { join } from 'node:path'
 import { conflict } from '../../common/errors.js'
 import type { ContainerSource, Kind, Skipped } from '../contract.js'
@@ -54,8 +55,10 @@ export async function prepare(api: Api, o: MigrateOptions): Promise<PreparedMigr
     api,
     all.containers.filter((c) => !state.containers.has(c.id)),
   )
+  const isSwitched = await hasSwitched(root, info)
   const steps: { step: Step; bytes: number }[] = []
-  for (const step of makePlan(all, state, { ...o, refusals })) steps.push({ step, bytes: await stepBytes(step) })
+  for (const step of makePlan(all, state, { ...o, refusals, isSwitched }))
+    steps.push({ step, bytes: await stepBytes(step) })
   const space = await spaceOf(info.DockerRootDir, join(root.path, 'network/files/local-kv.db'))
   return {
     root,
@@ -67,6 +70,16 @@ export async function prepare(api: Api, o: MigrateOptions): Promise<PreparedMigr
     neededBytes: neededBytes(steps, space),
     dataRoot: info.DockerRootDir,
   }
+}
+
+/**
+ * A revert takes the host out of Shoal's swarm and unmasks dockerd, and Shoal's volumes are outdated from then on. Only the
+ * data root of this host's dockerd has been switched, and not a copy from elsewhere.
+ */
+async function hasSwitched(root: DockerRoot, { Swarm }: Info): Promise<boolean> {
+  const isMasked = (await realpath('/etc/systemd/system/docker.service').catch(() => '')) === '/dev/null'
+  if (!isMasked || Swarm?.LocalNodeState === 'inactive') return false
+  return (await findDockerRoot(null).catch(() => root)).path === root.path
 }
 
 async function refuseWhileRunning(root: string): Promise<void> {

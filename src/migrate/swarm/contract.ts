@@ -1,5 +1,5 @@
 import type { Clock } from '../../common/clock.js'
-import type { Info, Volume } from './objects.js'
+import type { Info, Labels, MountPoint, Volume } from './objects.js'
 import type { Progress } from './progress.js'
 
 export type Engine = 'docker' | 'shoal'
@@ -33,12 +33,24 @@ export interface HostFacts {
   /** On the file system of Shoal's data root. */
   readonly freeBytes: number
   readonly volumes: readonly Volume[]
-  /** By name, for the volumes that were asked for. */
+  /** By name, for the volumes that were asked for, and the anonymous ones of containers. */
   readonly usage: Readonly<Record<string, { readonly bytes: number; readonly isEmpty: boolean }>>
   readonly images: readonly { readonly id: string; readonly names: readonly string[]; readonly bytes: number }[]
   readonly shoalImageIds: readonly string[]
-  /** The running containers. `service` is "" for those that are no tasks; `mounts` has names and paths. */
-  readonly containers: readonly { readonly name: string; readonly service: string; readonly mounts: string[] }[]
+  /** The running containers. */
+  readonly containers: readonly ContainerFacts[]
+  /** The sources of their bind mounts that have been removed since. */
+  readonly missingPaths: readonly string[]
+}
+
+export interface ContainerFacts {
+  readonly name: string
+  /** "" if it is no task. */
+  readonly taskId: string
+  readonly imageId: string
+  readonly mounts: readonly MountPoint[]
+  /** The size of its writable layer. */
+  readonly layerBytes: number
 }
 
 /** The copy of a volume from one engine to the other, on one host. */
@@ -48,6 +60,8 @@ export interface VolumeCopy {
   readonly dockerRoot: string
   /** Identifies the switch. A copy that was finished under this ID is never made again. */
   readonly switchId: string
+  /** What Shoal's volume gets beside Docker's labels. */
+  readonly labels?: Labels
 }
 
 /** What the migration does on a host that has Shoal. Every operation is idempotent, and its values are JSON. */
@@ -114,6 +128,8 @@ export interface Ports {
 export interface MigrationOptions {
   /** The names of services that are not imported. */
   readonly skip: readonly string[]
+  /** The names of services that may start without the files in their anonymous volumes. */
+  readonly renewAnonVolumes?: readonly string[]
   /** By volume name: the node whose copy is used. */
   readonly homes: Readonly<Record<string, string>>
   readonly ports: Partial<Ports>

@@ -15,9 +15,9 @@ export async function copyVolumes(
 ): Promise<void> {
   const { to, switchId } = copy
   await onNodes(copy.nodes, async (node) => {
-    for (const { name } of copy.volumes.filter(({ nodeIds }) => nodeIds.includes(node.id))) {
+    for (const { name, labels } of copy.volumes.filter(({ nodeIds }) => nodeIds.includes(node.id))) {
       modules.log(`${node.hostname}: ${stage === 'precopyVolume' ? 'copying' : 'finishing the copy of'} volume ${name}`)
-      await modules.host(node)[stage]({ name, to, switchId, dockerRoot: node.dockerRoot })
+      await modules.host(node)[stage]({ name, labels, to, switchId, dockerRoot: node.dockerRoot })
     }
   })
 }

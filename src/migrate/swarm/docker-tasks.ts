@@ -1,8 +1,10 @@
-// Stops Docker's tasks, and starts them again where they were. These are the only changes to Docker's swarm.
+// Stops Docker's tasks, and starts them again where they were.
+import { keepAnonymousVolumes } from './anonymous-volumes.js'
 import type { MigrationModules } from './contract.js'
 import { dockerOf, type EngineApi, onNodes, poll } from './engine-api.js'
 import type { Node, NodeSpec, ServiceSpec, Task } from './objects.js'
 import { STOP_GRACE_MS, STOP_MARGIN_MS } from './options.js'
+import { hasTaskOn } from './plan-tasks.js'
 import type { NodeRecord, Switching } from './progress.js'
 import { withPins } from './translate.js'
 
@@ -12,6 +14,7 @@ import { withPins } from './translate.js'
  */
 export async function drainDocker(modules: MigrationModules, progress: Switching): Promise<void> {
   const docker = dockerOf(modules.local)
+  await keepAnonymousVolumes(modules, 'docker', await nodesWithDocker(modules, progress))
   await setPins(docker, progress, true)
   await setAvailability(docker, progress, (_, present) => (present === 'active' ? 'pause' : present))
   await setAvailability(docker, progress, () => 'drain')
@@ -43,9 +46,8 @@ export async function drainedNodes(docker: EngineApi, progress: Switching): Prom
     .map(({ id }) => nodes.find(({ ID }) => ID === id)?.Spec.Availability === 'drain')
 }
 
-/** Gives the nodes their availability again. Services whose restart policy may leave them stopped get a forced update. */
-export async function resumeDocker(modules: MigrationModules, progress: Switching): Promise<void> {
-  const docker = dockerOf(modules.local)
+/** Services whose restart policy may leave them stopped get a forced update. */
+export async function forceUpdates(docker: EngineApi, progress: Switching): Promise<void> {
   if ((await drainedNodes(docker, progress)).includes(true))
     for (const { dockerId, forceUpdate } of progress.switch.services)
       if (forceUpdate !== null)
@@ -53,7 +55,13 @@ export async function resumeDocker(modules: MigrationModules, progress: Switchin
           ...spec,
           TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: forceUpdate },
         }))
-  await setAvailability(docker, progress, (node) => node.availability)
+}
+
+/** A paused node takes no tasks, so it is active until its own run again. */
+export function availabilityAtStart({ id, availability }: NodeRecord, { switch: { services } }: Switching): string {
+  return availability === 'pause' && services.some(({ tasks }) => !tasks || hasTaskOn(tasks, id))
+    ? 'active'
+    : availability
 }
 
 /** Swarm knows nothing of where volumes are. Tasks that it creates while a service is pinned return to their nodes. */
@@ -63,7 +71,7 @@ export async function setPins(docker: EngineApi, progress: Switching, isPinned: 
       await docker.update<ServiceSpec>(`/services/${dockerId}`, (spec) => withPins(spec, pins, isPinned))
 }
 
-async function setAvailability(
+export async function setAvailability(
   docker: EngineApi,
   { nodes }: Switching,
   wanted: (node: NodeRecord, present: string) => string,

@@ -1,7 +1,7 @@
 import type { Clock } from '../../common/clock.js'
 import { unavailable } from '../../common/errors.js'
 import type { Engine, HostOperations, Method, NodeAddress } from './contract.js'
-import type { Versioned } from './objects.js'
+import { TASK_LABEL, type Versioned } from './objects.js'
 import { DAEMON_TIMEOUT_MS, POLL_MS } from './options.js'
 
 /** How often an update is sent while the object's version changes. */
@@ -63,6 +63,8 @@ export class EngineApi {
 export const dockerOf = (host: HostOperations): EngineApi => new EngineApi(host, 'docker')
 export const shoalOf = (host: HostOperations): EngineApi => new EngineApi(host, 'shoal')
 export const filterQuery = (filters: object): string => `filters=${encodeURIComponent(JSON.stringify(filters))}`
+/** The path that lists the running containers of tasks. */
+export const TASK_CONTAINERS = `/containers/json?${filterQuery({ label: [TASK_LABEL] })}`
 
 /**
  * Polls until `obstacle` returns null. What it throws counts as an obstacle too, since daemons restart and elect leaders

@@ -83,9 +83,11 @@ async function resolveImage(shoal: EngineApi, name: string): Promise<ResolvedIma
 }
 
 /** The nodes of its tasks and, if nothing restricts it, every active node. */
-function likelyNodes({ inventory }: Survey, { service, running, nodeIds }: ServicePlan): string[] {
+function likelyNodes({ inventory }: Survey, { service, running, tasks, nodeIds }: ServicePlan): string[] {
   const isFree = running.length > 0 && nodeIds.length === 0 && !service.Spec.TaskTemplate.Placement?.Constraints?.length
   return inventory.nodes
-    .filter(({ ID, Spec }) => (isFree && Spec.Availability === 'active') || running.some((task) => task.NodeID === ID))
+    .filter(
+      ({ ID, Spec }) => (isFree && Spec.Availability === 'active') || tasks.some((task) => task.targetNodeId === ID),
+    )
     .map(({ ID }) => ID)
 }

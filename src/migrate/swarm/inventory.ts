@@ -38,8 +38,10 @@ export async function survey(
   const state = await readDockerState(docker)
   if (progress && progress.dockerClusterId !== state.cluster.ID)
     throw conflict('otherSwarm', `this host has prepared the import of another swarm: run "shoal migrate swarm revert"`)
-  const unknown = options.skip.filter((name) => !state.services.some((service) => service.Spec.Name === name))
-  if (unknown.length > 0) throw invalid('noSuchService', `--skip ${unknown[0]}: Docker has no service of that name`)
+  requireServices(
+    options,
+    state.services.map(({ Spec }) => Spec.Name),
+  )
 
   const { values, error } = await readSecretValues(modules, state.cluster, dockerInfo)
   const addresses = state.nodes.map((node) => addressOf(node, dockerInfo))
@@ -55,6 +57,13 @@ export async function survey(
   }
   const ports = portsOf(options, inventory.shoal.nodeIds.length > 0 ? progress : null)
   return { inventory, ports, secretValues: values, plan: planImport(inventory, { ...options, ports, checksSpace }) }
+}
+
+/** @throws invalid `noSuchService` if an option has another name than these */
+export function requireServices({ skip, renewAnonVolumes = [] }: MigrationOptions, names: readonly string[]): void {
+  for (const [flag, given] of Object.entries({ '--skip': skip, '--renew-anon-volumes': renewAnonVolumes }))
+    for (const name of given)
+      if (!names.includes(name)) throw invalid('noSuchService', `${flag} ${name}: Docker has no service of that name`)
 }
 
 async function readDaemons(docker: EngineApi, shoal: EngineApi): Promise<{ dockerInfo: Info; shoalInfo: Info }> {

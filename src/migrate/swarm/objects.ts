@@ -1,4 +1,5 @@
 // The Engine API's objects, as far as the migration reads them. Other fields are passed on unchanged.
+import { posix } from 'node:path'
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -77,13 +78,28 @@ export interface ContainerSpec {
   readonly Configs?: readonly { readonly ConfigID: string; readonly ConfigName: string }[]
 }
 
+export interface Placement {
+  readonly Constraints?: readonly string[] | null
+  readonly MaxReplicas?: number
+  readonly Platforms?: readonly { readonly OS?: string }[] | null
+}
+
+export interface UpdateConfig {
+  readonly Parallelism?: number
+  readonly Delay?: number
+  readonly Monitor?: number
+  readonly FailureAction?: string
+  readonly Order?: string
+}
+
 export interface ServiceSpec {
   readonly Name: string
   readonly Labels?: Labels | null
   readonly TaskTemplate: {
     /** Absent in services that run plugins. */
     readonly ContainerSpec?: ContainerSpec
-    readonly Placement?: { readonly Constraints?: readonly string[] | null; readonly MaxReplicas?: number }
+    readonly Placement?: Placement
+    readonly Resources?: { readonly Reservations?: object | null }
     readonly RestartPolicy?: { readonly Condition?: string; readonly MaxAttempts?: number }
     readonly Networks?: readonly { readonly Target: string }[]
     readonly LogDriver?: Driver | null
@@ -96,11 +112,14 @@ export interface ServiceSpec {
     readonly GlobalJob?: object
   }
   readonly Networks?: readonly { readonly Target: string }[]
+  readonly UpdateConfig?: UpdateConfig
   readonly EndpointSpec?: { readonly Ports?: readonly Port[] }
 }
 
 export interface Service extends Versioned<ServiceSpec> {
   readonly Endpoint?: { readonly Ports?: readonly Port[] }
+  /** Only in Shoal, and on request. */
+  readonly Condition?: { readonly Running: number; readonly Stable: number }
   readonly UpdateStatus?: { readonly State?: string }
   readonly JobStatus?: { readonly JobIteration?: { readonly Index?: number } }
 }
@@ -110,6 +129,7 @@ export interface Task {
   readonly ServiceID: string
   readonly NodeID?: string
   readonly Slot?: number
+  readonly Spec: ServiceSpec['TaskTemplate']
   readonly CreatedAt: string
   readonly DesiredState: string
   readonly JobIteration?: { readonly Index?: number }
@@ -151,10 +171,19 @@ export interface Volume {
   readonly Status?: { readonly InheritedFrom?: string }
 }
 
+/** A mount of a container. */
+export interface MountPoint {
+  readonly Type: string
+  readonly Name?: string
+  readonly Source: string
+  readonly Destination: string
+}
+
 export interface Container {
+  readonly ImageID: string
   readonly Names: readonly string[]
   readonly Labels?: Labels | null
-  readonly Mounts?: readonly { readonly Name?: string }[] | null
+  readonly Mounts?: readonly MountPoint[] | null
   readonly NetworkSettings?: { readonly Networks?: Readonly<Record<string, { readonly NetworkID: string }>> | null }
 }
 
@@ -165,11 +194,19 @@ const TERMINAL_STATES = ['complete', 'shutdown', 'failed', 'rejected', 'remove',
 
 export const hasEnded = (task: Task): boolean => TERMINAL_STATES.includes(task.Status.State)
 export const isActive = (task: Task): boolean => !hasEnded(task) && task.DesiredState === 'running'
+/** Also during its restart delay. */
+export const isWanted = (task: Task): boolean => !hasEnded(task) && ['ready', 'running'].includes(task.DesiredState)
 export const isRunning = (task: Task): boolean => task.Status.State === 'running' && task.DesiredState === 'running'
 export const isJob = ({ Mode }: ServiceSpec): boolean => Boolean(Mode.ReplicatedJob || Mode.GlobalJob)
 export const isGlobal = ({ Mode }: ServiceSpec): boolean => Boolean(Mode.Global || Mode.GlobalJob)
 export const hostnameOf = (node: Node): string => node.Description?.Hostname || node.ID
 export const mountsOf = (spec: ServiceSpec): readonly Mount[] => spec.TaskTemplate.ContainerSpec?.Mounts ?? []
+
+export const isBind = ({ Type }: Mount): boolean => (Type || 'bind') === 'bind'
+export const constraintsOf = (spec: ServiceSpec): readonly string[] => spec.TaskTemplate.Placement?.Constraints ?? []
+/** The volume's name, or the path on the host. */
+export const sourceOf = ({ Name, Source }: MountPoint): string => Name || cleanPath(Source)
+export const cleanPath = (path: string): string => posix.resolve('/', path)
 
 /** Whether the volume's data is a directory of its host, unlike that of a plugin's or an NFS volume. */
 export const hasLocalData = (volume: Volume): boolean => volume.Driver === 'local' && !volume.Options?.device

@@ -9,10 +9,16 @@ export const STAGING_PREFIX = '.tmp-import-'
 /** The label of Shoal's cluster that has the ID of Docker's. */
 export const SOURCE_LABEL = 'com.docker.swarm.imported-from'
 /** Increased when the operations of `HostOperations` change. */
-export const AGENT_PROTOCOL = '1'
+export const AGENT_PROTOCOL = '2'
+/** The label of the containers that keep anonymous volumes. It has the name of the task. */
+export const KEPT_VOLUMES_LABEL = 'com.docker.swarm.volumes-of'
+/** The data root of a Shoal that `prepare` installs. */
+export const SHOAL_ROOT = '/var/lib/shoal'
 
 /** What has to stay free on a host after the copies, in bytes. */
 export const FREE_BYTES_MIN = 256 * 1024 * 1024
+/** From this size on, the plan shows a task's writable layer, in bytes. */
+export const LARGE_LAYER_BYTES = 10_000_000
 /** How often a condition is polled, in ms. */
 export const POLL_MS = 200
 /** How long daemons may take to start, to stop, or to report a change to their managers, in ms. */
@@ -21,8 +27,10 @@ export const DAEMON_TIMEOUT_MS = 180_000
 export const CERTIFICATE_MARGIN_MS = 600_000
 /** How long services may take to run and to answer, unless `--wait-timeout` is given, in ms. */
 export const SERVICE_TIMEOUT_MS = 300_000
-/** For how long the same tasks have to keep running before that counts as success, in ms. Swarm's update monitor. */
+/** For how long Docker's tasks have to keep running before that counts as success, in ms. Swarm's update monitor. */
 export const MONITOR_MS = 5_000
+/** For how long Swarm's scheduler gathers changes at most, in ms. */
+export const SCHEDULER_LATENCY_MS = 1_000
 /** Swarm's default stop grace period, in ms. */
 export const STOP_GRACE_MS = 10_000
 /** What tasks get beyond their grace period to be reported as stopped, in ms. */

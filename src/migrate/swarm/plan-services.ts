@@ -1,9 +1,10 @@
 // Decides how each service is imported. No I/O.
 import type { HostFacts } from './contract.js'
 import {
+  cleanPath,
   hasEnded,
   hostnameOf,
-  isActive,
+  isBind,
   isGlobal,
   isJob,
   isRunning,
@@ -13,9 +14,11 @@ import {
   type Service,
   type Task,
 } from './objects.js'
+import { SHOAL_ROOT } from './options.js'
 import type { Inventory, Item } from './plan.js'
-import { isAnonymousVolume, isNamedVolume, type VolumePlan, volumeName } from './plan-volumes.js'
-import type { ImportedService } from './progress.js'
+import { imageOn, planTasks, type TaskOptions } from './plan-tasks.js'
+import { isNamedVolume, isPerTask, volumeName } from './plan-volumes.js'
+import type { ImportedService, TaskRecord } from './progress.js'
 import { imageName } from './translate.js'
 
 export interface ServicePlan {
@@ -26,36 +29,48 @@ export interface ServicePlan {
   /** The name under which nodes list its image; null if it is skipped. */
   readonly image: string | null
   readonly running: readonly Task[]
-  /** The nodes that have its data or its host-mode ports, to which its tasks have to return; empty if any will do. */
+  readonly tasks: readonly TaskRecord[]
+  /** The nodes to which its tasks have to return in a revert; empty if any will do. */
   readonly nodeIds: readonly string[]
-  /** Whether the home of a volume decides its node in Shoal. */
-  readonly hasHome: boolean
+  /** The sources of bind mounts that differ in Shoal, by Docker's. */
+  readonly bindSources: Readonly<Record<string, string>>
+  /** The notes on how its tasks differ after the switch. */
+  readonly differences: readonly string[]
 }
 
 export function planService(
   inventory: Inventory,
   service: Service,
-  { isSkipped, volumes }: { readonly isSkipped: boolean; readonly volumes: readonly VolumePlan[] },
+  { isSkipped, volumes, renewsAnonVolumes }: TaskOptions & { readonly isSkipped: boolean },
 ): ServicePlan {
   const { Name, TaskTemplate } = service.Spec
   const tasks = inventory.tasks.filter((task) => task.ServiceID === service.ID)
   const running = tasks.filter(isRunning)
-  const assigned = tasks.filter((task) => isActive(task) && task.NodeID)
-  const nodeIds = dependsOnNode(service) ? [...new Set(assigned.map((task) => task.NodeID!))] : []
-  const hasHome = volumes.some((volume) => volume.home !== null && volume.serviceIds.includes(service.ID))
-  const plan = { service, running, nodeIds, hasHome }
+  const own = volumes.filter((volume) => volume.serviceIds.includes(service.ID))
+  const taskPlans = planTasks(inventory, service, { volumes: own, renewsAnonVolumes: renewsAnonVolumes || isSkipped })
+  const records = taskPlans.map(({ record }) => record)
+  const differences = taskPlans.flatMap(({ notes }) => notes)
+  const imagesDiffer = hasDifferentImages(inventory, service)
+  const keepsNodes = !isJob(service.Spec) && !isGlobal(service.Spec) && (imagesDiffer || dependsOnNode(service))
+  const nodeIds = keepsNodes ? [...new Set(records.map(({ nodeId }) => nodeId))] : []
+  const bindSources = bindSourcesOf(inventory, service)
+  const plan = { service, running, tasks: records, nodeIds, bindSources, differences }
   const item: Item = { kind: 'service', name: Name, action: 'skip', bytes: 0, notes: [], problems: [] }
-  if (isSkipped) return { ...plan, state: null, image: null, item: { ...item, notes: ['it stops with dockerd'] } }
+  if (isSkipped)
+    return { ...plan, state: null, image: null, item: { ...item, notes: ['it stops with dockerd', ...differences] } }
 
+  for (const [from, to] of Object.entries(bindSources))
+    differences.push(`it mounts ${to} in place of ${from}: change that in its stack file`)
   const state = stateOf(service, tasks)
-  const notes = notesOf(inventory, service, nodeIds)
+  const notes = [...differences]
+  if (imagesDiffer) notes.push('the nodes have different images of its name, and a deploy gives all the same')
   if (state === 'completed') notes.push('it does not run again')
-  if (state === 'stopped') notes.push(`its tasks have ended; "shoal service start ${Name}" runs them again`)
+  if (state === 'stopped') notes.push('its tasks have ended, and its next update runs them again')
   const wanted = service.Spec.Mode.Replicated?.Replicas ?? 0
   if (state === 'running' && running.length < wanted)
     notes.push(`${running.length} of ${wanted} tasks run in Docker, and the switch waits for no more`)
-  const problems = problemsOf(inventory, service, tasks)
-  if (hasHome && !fitsOneNode(service, running.length))
+  const problems = [...problemsOf(inventory, service, tasks), ...taskPlans.flatMap((task) => task.problems)]
+  if (own.some(({ home }) => home !== null) && !fitsOneNode(service, running.length))
     problems.push(
       'the home of its volume takes all replicas, but its host-mode port or its limit of replicas per node forbids that: give the volume the label shoal.home=none',
     )
@@ -73,9 +88,9 @@ export function planService(
 }
 
 function dependsOnNode({ Spec }: Service): boolean {
-  if (isJob(Spec) || isGlobal(Spec)) return false
+  const hasReservations = Object.keys(Spec.TaskTemplate.Resources?.Reservations ?? {}).length > 0
   const hasHostPort = Spec.EndpointSpec?.Ports?.some((port) => port.PublishMode === 'host') ?? false
-  return hasHostPort || mountsOf(Spec).some((mount) => (mount.Type || 'bind') === 'bind' || isNamedVolume(mount))
+  return hasReservations || hasHostPort || mountsOf(Spec).some((mount) => isBind(mount) || isNamedVolume(mount))
 }
 
 function fitsOneNode({ Spec }: Service, tasks: number): boolean {
@@ -106,14 +121,20 @@ function hostsOf({ nodes, hosts }: Inventory, isWanted: (nodeId: string) => bool
   })
 }
 
-function notesOf(inventory: Inventory, { Spec }: Service, nodeIds: readonly string[]): string[] {
-  const notes: string[] = []
-  const containers = hostsOf(inventory, () => true).flatMap(([, facts]) => facts.containers)
-  if (containers.some(({ service, mounts }) => service === Spec.Name && mounts.some(isAnonymousVolume)))
-    notes.push('its anonymous volumes start empty, as with every new task')
-  if (nodeIds.length > 1 && mountsOf(Spec).some((mount) => isNamedVolume(mount) && mount.Source!.includes('.Slot')))
-    notes.push("after a revert, Docker may start a slot on another node than its volume's")
-  return notes
+function hasDifferentImages(inventory: Inventory, service: Service): boolean {
+  const ids = hostsOf(inventory, () => true).flatMap(([, facts]) => imageOn(facts, service) ?? [])
+  return !service.Spec.TaskTemplate.ContainerSpec?.Image.includes('@') && new Set(ids).size > 1
+}
+
+/** Portainer's agent and backup programs mount the directory of all volumes. Shoal's has the same layout. */
+function bindSourcesOf(inventory: Inventory, { Spec }: Service): Record<string, string> {
+  const hosts = hostsOf(inventory, () => true).map(([, facts]) => facts)
+  const [root, ...others] = new Set(hosts.map(({ shoal }) => shoal?.DockerRootDir ?? SHOAL_ROOT))
+  const sources = mountsOf(Spec)
+    .filter(isBind)
+    .map(({ Source = '' }) => cleanPath(Source))
+    .filter((source) => hosts.some(({ docker }) => source === `${docker.DockerRootDir}/volumes`))
+  return others.length > 0 ? {} : Object.fromEntries(sources.map((source) => [source, `${root}/volumes`]))
 }
 
 function problemsOf(inventory: Inventory, service: Service, tasks: readonly Task[]): string[] {
@@ -125,7 +146,8 @@ function problemsOf(inventory: Inventory, service: Service, tasks: readonly Task
   if (isJob(Spec) && !ofLastRun(service, tasks).every(hasEnded)) problems.push('the job is running: wait for its end')
   const update = UpdateStatus?.State ?? ''
   if (update === 'updating' || update === 'rollback_started') problems.push('it is being updated: wait for the end')
-  if (update.endsWith('paused'))
+  // dockerd also pauses an update whose task completes within the monitor period.
+  if (update.endsWith('paused') && stateOf(service, tasks) === 'running')
     problems.push('its update is paused, so its tasks may not have its spec: roll it back or update it')
   return problems
 }
@@ -134,15 +156,16 @@ function mountProblem(inventory: Inventory, service: Service, mount: Mount, task
   const { Type, Source = '', Target, VolumeOptions } = mount
   if (Type === 'cluster') return `mount ${Target} is a CSI volume, which Shoal does not support: use another volume`
   const hosts = hostsOf(inventory, (id) => tasks.some((task) => task.NodeID === id && !hasEnded(task)))
-  if ((Type || 'bind') === 'bind') {
+  if (isBind(mount)) {
+    if (cleanPath(Source) in bindSourcesOf(inventory, service)) return null
     const roots = hostsOf(inventory, () => true).map(([, facts]) => facts.docker.DockerRootDir)
     return roots.some((root) => `${Source}/`.startsWith(`${root}/`))
       ? `it mounts ${Source}, which Shoal does not write to: remove the mount`
       : null
   }
   if (Type !== 'volume') return null
-  const nameWith = (cluster: string, task: string): string => volumeName(mount, { service }, { cluster, task })
-  if (nameWith('a', 'a') === nameWith('a', 'b') && nameWith('a', 'a') !== nameWith('b', 'a'))
+  const nameWith = (cluster: string): string => volumeName(mount, { service }, { cluster })
+  if (!isPerTask(mount, service) && nameWith('a') !== nameWith('b'))
     return `the name of volume ${Source} has an ID that changes: use {{.Service.Name}} or {{.Node.Hostname}}`
   for (const [hostname, { volumes, shoal }] of hosts) {
     const driver = VolumeOptions?.DriverConfig?.Name || volumes.find(({ Name }) => Name === Source)?.Driver || 'local'

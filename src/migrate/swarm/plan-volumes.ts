@@ -1,10 +1,14 @@
 // Decides which copies of each volume are imported, and which node becomes its home. No I/O.
+
+import { humanSize } from '../../common/size.js'
 import { expandTemplate } from '../../common/swarm-template.js'
 import {
+  constraintsOf,
   hasLocalData,
   hostnameOf,
   isActive,
   isGlobal,
+  type Labels,
   type Mount,
   mountsOf,
   type Node,
@@ -19,6 +23,8 @@ export interface VolumePlan extends VolumeRecord {
   readonly item: Item
   /** The services that mount it. */
   readonly serviceIds: readonly string[]
+  /** Their mounts of it. */
+  readonly mounts: readonly Mount[]
   /** Where it has a plugin or driver options. It is created there without a copy of its data. */
   readonly external: readonly { readonly nodeId: string; readonly volume: Volume }[]
 }
@@ -35,6 +41,7 @@ interface Use {
 interface Copy {
   readonly node: Node
   readonly labels: Volume['Labels']
+  readonly path: string
   readonly bytes: number
   readonly isEmpty: boolean
 }
@@ -67,6 +74,10 @@ export function volumeName(
     return ''
   }
 }
+
+/** Whether the volume is named after the task's ID. */
+export const isPerTask = (mount: Mount, service: Service): boolean =>
+  volumeName(mount, { service }, { task: 'a' }) !== volumeName(mount, { service }, { task: 'b' })
 
 /** The named volumes that these services and their past and present tasks mount. */
 export function volumeUses({ nodes, tasks }: DockerState, services: readonly Service[]): Use[] {
@@ -104,7 +115,7 @@ export function planVolumes(
       const holders = found.filter(({ volume }) => volume.Name === name)
       const copies = holders
         .filter(({ volume }) => hasLocalData(volume))
-        .map(({ node, volume, usage }): Copy => ({ node, labels: volume.Labels, ...usage }))
+        .map(({ node, volume, usage }): Copy => ({ node, labels: volume.Labels, path: volume.Mountpoint, ...usage }))
       const external = own.length === 0 ? [] : holders.filter(({ volume }) => !hasLocalData(volume))
       const choice = choose(name, own, copies, Object.hasOwn(homes, name) ? homes[name]! : null)
       const { copied = [], home = null, problem } = choice
@@ -120,6 +131,8 @@ export function planVolumes(
         home: home?.node.ID ?? null,
         usedOn: [...new Set(own.flatMap(({ task }) => (task && isActive(task) ? [task.NodeID!] : [])))],
         serviceIds: [...new Set(own.map(({ service }) => service.ID))],
+        mounts: [...new Set(own.map(({ mount }) => mount))],
+        labels: choice.labels,
         external: external.map(({ node, volume }) => ({ nodeId: node.ID, volume })),
         item: {
           kind: 'volume',
@@ -142,6 +155,7 @@ const hostnames = (copies: readonly Copy[]): string =>
 interface Choice {
   readonly copied?: readonly Copy[]
   readonly home?: Copy | null
+  readonly labels?: Labels
   readonly note?: string
   readonly problem?: string
 }
@@ -170,22 +184,49 @@ function choose(name: string, uses: readonly Use[], copies: readonly Copy[], cho
     return copy ? withHome(copy) : { problem: `--home ${name}=${chosenNode}: that node does not have its data` }
   }
   if (isPerNode || copies.length === 0) return onEachNode
+  const hasSoleWriter = shared.some(
+    ({ service, mount }) => !mount.ReadOnly && (isSoleUser(service) || mount.Source!.includes('.Slot')),
+  )
+  if (label !== 'one' && hasSoleWriter && areConstrainedApart(shared, copies))
+    return {
+      copied: copies,
+      labels: { [HOME_LABEL]: 'none' },
+      note: `its services are constrained to different nodes, so each node keeps its own, with the label ${HOME_LABEL}=none: add that to the stack file`,
+    }
 
   const tasks = shared.flatMap(({ task }) => task ?? [])
   const active = tasks.filter(isActive)
   const inUse = copies.filter(({ node }) => active.some((task) => task.NodeID === node.ID))
   if (inUse.length === 1) return withHome(inUse[0]!)
-  const needsOneCopy =
-    label === 'one' ||
-    shared.some(({ service, mount }) => !mount.ReadOnly && (isSoleUser(service) || mount.Source!.includes('.Slot')))
-  if (!needsOneCopy) return onEachNode
+  if (label !== 'one' && !hasSoleWriter) return onEachNode
 
   const candidates = inUse.length > 0 ? inUse : lastUsed(tasks, copies)
   const withData = candidates.filter((copy) => !copy.isEmpty)
   if (withData.length <= 1) return withHome(withData[0] ?? candidates[0]!)
+  const sizes = withData.map(({ node, path, bytes }) => `${humanSize(bytes)} in ${hostnameOf(node)}:${path}`).join(', ')
   return {
-    problem: `it needs one home, but ${hostnames(withData)} each have data: merge them, and choose one with --home ${name}=NODE`,
+    problem: `it needs one home, but ${hostnames(withData)} each have data (${sizes}): choose one with --home ${name}=NODE or, to keep all, constrain each service to its node`,
   }
+}
+
+/** Whether services use different copies because of their constraints, as shards do, and not by chance. */
+function areConstrainedApart(uses: readonly Use[], copies: readonly Copy[]): boolean {
+  const nodesByConstraints = new Map<string, string>()
+  for (const service of new Set(uses.map((use) => use.service))) {
+    const tasks = uses.flatMap((use) => (use.service === service && use.task) || [])
+    const active = copies.filter(({ node }) => tasks.some((task) => isActive(task) && task.NodeID === node.ID))
+    const nodes = hostnames(active.length > 0 ? active : lastUsed(tasks, copies))
+    const constraints = constraintsOf(service.Spec)
+      .map((text) => text.replaceAll(' ', ''))
+      .sort()
+      .join()
+    if (constraints === '') return false
+    // Docker may not remember where an idle service ran.
+    if (tasks.length === 0) continue
+    if ((nodesByConstraints.get(constraints) ?? nodes) !== nodes) return false
+    nodesByConstraints.set(constraints, nodes)
+  }
+  return new Set(nodesByConstraints.values()).size > 1
 }
 
 function isSoleUser({ Spec: { Mode } }: Service): boolean {

@@ -4,6 +4,7 @@ import type { HostFacts, MigrationOptions, NodeAddress, Ports } from './contract
 import { type Cluster, hostnameOf, type Network, type Node, type Payload, type Service, type Task } from './objects.js'
 import { FREE_BYTES_MIN } from './options.js'
 import { planService, type ServicePlan } from './plan-services.js'
+import { hasTaskOn } from './plan-tasks.js'
 import { planVolumes, type VolumePlan } from './plan-volumes.js'
 import { translateSettings } from './translate.js'
 
@@ -51,7 +52,7 @@ export interface Plan {
   readonly volumes: readonly VolumePlan[]
 }
 
-export interface PlanOptions extends Pick<MigrationOptions, 'skip' | 'homes' | 'hasPackage'> {
+export interface PlanOptions extends Pick<MigrationOptions, 'skip' | 'renewAnonVolumes' | 'homes' | 'hasPackage'> {
   readonly ports: Ports
   /** False once the volumes have been copied, since the free space is then without them. */
   readonly checksSpace: boolean
@@ -64,7 +65,11 @@ export function planImport(inventory: Inventory, options: PlanOptions): Plan {
   const imported = inventory.services.filter((service) => !options.skip.includes(service.Spec.Name))
   const volumes = planVolumes(inventory, imported, options.homes)
   const services = inventory.services.map((service) =>
-    planService(inventory, service, { isSkipped: !imported.includes(service), volumes }),
+    planService(inventory, service, {
+      isSkipped: !imported.includes(service),
+      renewsAnonVolumes: options.renewAnonVolumes?.includes(service.Spec.Name) ?? false,
+      volumes,
+    }),
   )
   const items = [
     clusterItem(inventory, options),
@@ -93,6 +98,7 @@ function itemOf(kind: Item['kind'], name: string, action: string, more: Partial<
 
 function clusterItem({ cluster, nodes, raftError }: Inventory, { ports }: PlanOptions): Item {
   const notes = [`Shoal uses the ports ${ports.manager}/tcp and ${ports.dataPath}/udp`]
+  if (nodes.length > 1) notes.push('after a revert, tasks that do not depend on their node may run on another')
   const problems = raftError === null ? [] : [raftError]
   const dockerPort = cluster.DataPathPort || 4789
   if (dockerPort >= ports.dataPath && dockerPort <= ports.dataPath + 2)
@@ -124,6 +130,8 @@ function nodeItem(inventory: Inventory, node: Node, plan: Omit<Plan, 'items'>, o
     )
   const notes = [`${humanSize(facts.freeBytes)} free`]
   if (node.Spec.Availability !== 'active') notes.push(`availability ${node.Spec.Availability}`)
+  if (node.Spec.Availability === 'pause' && plan.services.some(({ tasks }) => hasTaskOn(tasks, node.ID)))
+    notes.push('it is active while its tasks start, and may get further ones then')
   if (!facts.hasAgent) notes.push(`Shoal is installed by prepare${options.hasPackage ? '' : ' --package FILE'}`)
   const { ignored } = translateSettings(facts)
   if (ignored.length > 0) notes.push(`settings of daemon.json that are not imported: ${ignored.join(', ')}`)
@@ -177,7 +185,7 @@ function secretItem({ readableSecrets, raftError, shoal }: Inventory, { ID, Spec
 function containerItems({ nodes, hosts }: Inventory): Item[] {
   return nodes.flatMap((node) => {
     const facts = hosts.get(node.ID)
-    const standalone = typeof facts === 'object' ? facts.containers.filter(({ service }) => service === '') : []
+    const standalone = typeof facts === 'object' ? facts.containers.filter(({ taskId }) => taskId === '') : []
     return standalone.map(({ name }) =>
       itemOf('container', name, 'skip', {
         notes: [

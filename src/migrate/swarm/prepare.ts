@@ -2,14 +2,17 @@
 import { conflict, invalid, type ShoalError } from '../../common/errors.js'
 import { formCluster, membersOf } from './cluster.js'
 import type { MigrationModules, MigrationOptions } from './contract.js'
-import { EngineError, shoalOf } from './engine-api.js'
+import { type EngineApi, EngineError, shoalOf } from './engine-api.js'
 import { importImages } from './import-images.js'
 import { importObjects } from './import-objects.js'
 import { type Survey, survey } from './inventory.js'
-import type { Service, ServiceSpec } from './objects.js'
+import type { Labels, Mount, Service, ServiceSpec } from './objects.js'
 import { type Plan, problemLines } from './plan.js'
 import { PROGRESS_FORMAT, type Progress } from './progress.js'
-import { translateService, withImage } from './translate.js'
+import { translateService, withImage, withMounts } from './translate.js'
+
+/** The parameters of `POST /shoal/services/create`, by the state of a service. */
+export const CREATE_QUERIES = { running: '', completed: 'completed=1', stopped: 'stopped=1&untilUpdate=1' } as const
 
 /** Shoal's cluster with everything but services and the data of volumes. */
 export interface Prepared {
@@ -79,7 +82,7 @@ export async function synchronize(
       availability: spec.Availability,
       dockerRoot: facts.docker.DockerRootDir,
       unitFile: facts.unitFile,
-      containers: facts.containers.filter(({ service }) => service === '').flatMap(({ name }) => name.split(',')),
+      containers: facts.containers.filter(({ taskId }) => taskId === '').map(({ name }) => name),
     })),
     imported: before?.imported ?? {},
   }
@@ -92,21 +95,46 @@ export async function synchronize(
   const problems = [...problemLines(found.plan.items), ...images.problems]
   const existing = await shoal.get<Service[]>('/services')
   const specs = new Map<string, ServiceSpec>()
-  for (const { service, item, state } of found.plan.services) {
+  const labelsOf = (mount: Mount): Labels | undefined =>
+    found.plan.volumes.find(({ labels, mounts }) => labels && mounts.includes(mount))?.labels
+  for (const { service, item, state, bindSources } of found.plan.services) {
     if (state === null || item.problems.length > 0) continue
     try {
       if (existing.some(({ Spec }) => Spec.Name === item.name))
         throw conflict('nameInUse', 'Shoal has a service of that name: remove it with "shoal service rm"')
       const spec = withImage(
-        translateService(service.Spec, { ...ids, node: shoalNodeIds }),
+        translateService(withMounts(service.Spec, bindSources, labelsOf), { ...ids, node: shoalNodeIds }),
         images.resolved.get(service.ID),
       )
-      await shoal.post('/shoal/services/create?dryRun=1', spec)
+      await shoal.post(`/shoal/services/create?dryRun=1&${CREATE_QUERIES[state]}`, spec)
       specs.set(service.ID, spec)
     } catch (caught) {
       if (caught instanceof EngineError && caught.status >= 500) throw caught
       problems.push(`service ${item.name}: ${(caught as Error).message}; correct that, or use --skip ${item.name}`)
     }
   }
+  problems.push(...(await placementProblems(shoal, found.plan, { progress, shoalNodeIds, specs })))
   return { progress, shoalNodeIds, specs, problems }
+}
+
+/** Asks Shoal's scheduler whether each task fits on its node. */
+async function placementProblems(
+  shoal: EngineApi,
+  plan: Plan,
+  { progress, shoalNodeIds, specs }: Omit<Prepared, 'problems'>,
+): Promise<Set<string>> {
+  const Services = plan.services.flatMap(({ service, tasks }) => {
+    const NodeIDs = tasks.filter(({ container }) => container).map((task) => shoalNodeIds.get(task.targetNodeId))
+    return specs.has(service.ID) ? [{ Spec: specs.get(service.ID), NodeIDs }] : []
+  })
+  const { Refused } = await shoal.post<{ Refused: { Service: string; NodeID: string; Reason: string }[] }>(
+    '/shoal/services/check-placement',
+    { Services },
+  )
+  return new Set(
+    Refused.map(({ Service, NodeID, Reason }) => {
+      const { hostname } = progress.nodes.find(({ id }) => shoalNodeIds.get(id) === NodeID)!
+      return `service ${Service}: its task could not start on ${hostname}: ${Reason}; change the service or the node, or use --skip ${Service}`
+    }),
+  )
 }

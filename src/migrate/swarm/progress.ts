@@ -5,7 +5,7 @@ import { replaceFile, syncDirectory } from '../../common/durable-file.js'
 import { invalid } from '../../common/errors.js'
 import { readIfExists } from '../files.js'
 import type { MigrationModules, NodeAddress, Ports } from './contract.js'
-import type { Port, ServiceSpec } from './objects.js'
+import type { Labels, Placement, Port, ServiceSpec, UpdateConfig } from './objects.js'
 
 export const PROGRESS_FORMAT = 1
 
@@ -50,10 +50,26 @@ export interface ImportedService {
   /** With Shoal's IDs. */
   readonly spec: ServiceSpec
   readonly state: 'running' | 'completed' | 'stopped'
-  /** Constraints that the service has until its first tasks run. */
+  /** Constraints that the service has until its first tasks run. Empty if its tasks are recorded. */
   readonly pins: readonly string[]
   /** The ports that Docker has chosen. They are in the spec for the same time. */
   readonly assignedPorts: readonly Port[]
+}
+
+/** A task that had a node in Docker, and was meant to run. */
+export interface TaskRecord {
+  /** 0 in a global service. */
+  readonly slot: number
+  readonly nodeId: string
+  /** Docker's ID of its node in Shoal. It differs only if the home of a volume is elsewhere. */
+  readonly targetNodeId: string
+  /** Null if it was not running. */
+  readonly container: {
+    /** Its image and, if the plan has announced it, the one that has that name now. */
+    readonly imageIds: readonly string[]
+    /** By path in the container: the names of volumes and the sources of bind mounts that a new task gets too. */
+    readonly mounts: Readonly<Record<string, string>>
+  } | null
 }
 
 /** A service as it was in Docker just before the switch. */
@@ -61,6 +77,14 @@ export interface ServiceRecord {
   readonly dockerId: string
   readonly name: string
   readonly runningTasks: number
+  /** Absent if version 0.2.0 has begun the switch. */
+  readonly tasks?: readonly TaskRecord[]
+  /** Whether a revert has to return each task to its node. */
+  readonly keepsNodes?: boolean
+  /** What a revert changes in Docker's spec while it places the slots. */
+  readonly original?: { readonly platforms: Placement['Platforms']; readonly updateConfig: UpdateConfig | undefined }
+  /** The sources of bind mounts that differ in Shoal, by Docker's. */
+  readonly bindSources?: Readonly<Record<string, string>>
   /** Its published TCP ports that answered. */
   readonly endpoints: readonly Endpoint[]
   readonly stopGraceMs: number
@@ -79,6 +103,8 @@ export interface VolumeRecord {
   readonly home: string | null
   /** The nodes on which Docker's tasks had it mounted. Replicas on other nodes than the home had copies of their own. */
   readonly usedOn: readonly string[]
+  /** What it and its mounts get in Shoal beside Docker's labels. */
+  readonly labels?: Labels
 }
 
 export interface SwitchRecord {

@@ -1,11 +1,21 @@
 // `revert`: the phases `reverting` and `restoring` (progress.ts).
 import { conflict, invalid, unavailable } from '../../common/errors.js'
+import { keepAnonymousVolumes } from './anonymous-volumes.js'
 import { changesBetween, digestsOf } from './changes.js'
+import { compareTasks } from './compare-tasks.js'
 import type { MigrationModules } from './contract.js'
 import { copyVolumes } from './copy-volumes.js'
 import { waitForPeers } from './docker-peers.js'
-import { nodesWithDocker, resumeDocker, setPins, stopTimeoutMs } from './docker-tasks.js'
-import { dockerOf, type EngineApi, filterQuery, onNodes, poll, shoalOf } from './engine-api.js'
+import { DockerSlots } from './docker-slots.js'
+import {
+  availabilityAtStart,
+  forceUpdates,
+  nodesWithDocker,
+  setAvailability,
+  setPins,
+  stopTimeoutMs,
+} from './docker-tasks.js'
+import { dockerOf, type EngineApi, onNodes, poll, shoalOf, TASK_CONTAINERS } from './engine-api.js'
 import {
   type Cluster,
   type Container,
@@ -14,10 +24,9 @@ import {
   type Info,
   type Node,
   type Service,
-  TASK_LABEL,
   type Volume,
 } from './objects.js'
-import { SOURCE_LABEL } from './options.js'
+import { SCHEDULER_LATENCY_MS, SOURCE_LABEL } from './options.js'
 import { isAnonymousVolume } from './plan-volumes.js'
 import { refusal } from './prepare.js'
 import type { NodeRecord, Progress, Switching, VolumeRecord } from './progress.js'
@@ -30,7 +39,6 @@ export interface RevertOptions {
 }
 
 const FLAGS = { copy: '--copy-volumes', old: '--use-old-volumes' } as const
-const TASK_CONTAINERS = `/containers/json?${filterQuery({ label: [TASK_LABEL] })}`
 
 /** Works without a quorum of Shoal's managers, whose loss may be the reason for it. */
 export async function revertSwarm(modules: MigrationModules, options: RevertOptions): Promise<void> {
@@ -73,10 +81,11 @@ export async function revertSwarm(modules: MigrationModules, options: RevertOpti
     const data = hasRun ? options.volumes : null
     const volumes = data === 'copy' ? await volumesToCopy(modules, progress) : []
     await copyVolumes(modules, 'precopyVolume', { ...copy, volumes })
+    await keepAnonymousVolumes(modules, 'shoal', nodes)
     progress = { ...progress, phase: 'reverting', revert: { data, volumes } }
     await modules.progress.save(progress)
   }
-  let misplaced: string[]
+  let differences: string[]
   let missingPeers: string | null
   try {
     if (progress.phase === 'reverting') {
@@ -86,9 +95,8 @@ export async function revertSwarm(modules: MigrationModules, options: RevertOpti
       await modules.progress.save(progress)
     }
     await startDocker(modules, progress, unlockKey)
-    await startDockerTasks(modules, progress, options.waitTimeoutMs)
+    differences = await startDockerTasks(modules, progress, options.waitTimeoutMs)
     missingPeers = await waitForPeers(modules, nodes)
-    misplaced = await misplacedTasks(modules, progress)
     await modules.progress.save({ ...progress, phase: 'reverted' })
   } catch (caught) {
     throw unavailable(
@@ -96,12 +104,12 @@ export async function revertSwarm(modules: MigrationModules, options: RevertOpti
       `${(caught as Error).message}\nThe revert has not finished, and services may be down. Repeat "shoal migrate swarm revert".`,
     )
   }
-  if (misplaced.length > 0)
+  if (differences.length > 0)
     throw conflict(
       'tasksMisplaced',
       [
-        ...misplaced,
-        'The revert has finished, but these tasks lack their data: stop them, and copy the volumes to their nodes.',
+        ...differences,
+        'The revert has finished, but these tasks differ from those before the switch. One on another node lacks its data: stop it, and copy its volumes there.',
       ].join('\n'),
     )
   if (missingPeers !== null)
@@ -255,36 +263,25 @@ async function startDocker(modules: MigrationModules, { nodes }: Switching, unlo
   })
 }
 
-async function startDockerTasks(modules: MigrationModules, progress: Switching, timeoutMs: number): Promise<void> {
+/** Resolves with the differences from the record. */
+async function startDockerTasks(modules: MigrationModules, progress: Switching, timeoutMs: number): Promise<string[]> {
   const docker = dockerOf(modules.local)
   modules.log("waiting for Docker's tasks and their ports")
-  await resumeDocker(modules, progress)
   // The operator may remove a service that keeps a revert from finishing.
   const present = await docker.get<Service[]>('/services')
   const services = progress.switch.services.filter(({ dockerId }) => present.some(({ ID }) => ID === dockerId))
-  await verifyServices(modules, docker, services, timeoutMs)
+  const slots = new DockerSlots(modules, progress, services)
+  await slots.block()
+  await forceUpdates(docker, progress)
+  await setAvailability(docker, progress, (node) => availabilityAtStart(node, progress))
+  // The other services are spread over all nodes before those are paused again.
+  await modules.clock.sleep(SCHEDULER_LATENCY_MS)
+  await slots.assign()
+  await verifyServices(modules, 'docker', services, { timeoutMs, beforeCheck: () => slots.assign() })
+  await setAvailability(docker, progress, (node) => node.availability)
   await setPins(docker, progress, false)
-  const unpinned = services.filter(({ pins }) => pins.length > 0)
-  await verifyServices(modules, docker, unpinned, timeoutMs)
-}
-
-/** Constraints cannot tie a slot to a node, so a task with a volume for its slot may have started without its data. */
-async function misplacedTasks(modules: MigrationModules, { nodes, switch: record }: Switching): Promise<string[]> {
-  const containers = await onNodes(nodes, (node) => dockerOf(modules.host(node)).get<Container[]>(TASK_CONTAINERS))
-  return record.volumes.flatMap(({ name, nodeIds, home, usedOn }) => {
-    const users = nodes.flatMap((node, i) => {
-      const container = containers[i]!.find(({ Mounts }) => Mounts?.some((mount) => mount.Name === name))
-      return container ? [{ node, container }] : []
-    })
-    const origin = nodes.find(({ id }) => id === home)
-    if (!origin) return []
-    // Replicas may return to copies of their own, as long as one of them has the data.
-    const allowed = users.some(({ node }) => node === origin) ? [...nodeIds, ...usedOn] : nodeIds
-    return users
-      .filter(({ node }) => !allowed.includes(node.id))
-      .map(
-        ({ node, container }) =>
-          `${container.Names[0]} runs on ${node.hostname}, but volume ${name} is on ${origin.hostname}`,
-      )
-  })
+  await slots.unblock()
+  const updated = services.filter(({ pins, keepsNodes }) => pins.length > 0 || keepsNodes)
+  await verifyServices(modules, 'docker', updated, { timeoutMs })
+  return compareTasks(modules, 'docker', progress, services)
 }

@@ -1,21 +1,22 @@
 // `switch`: the phases `draining`, `copying` and `starting` (progress.ts).
-import { conflict, invalid, unavailable } from '../../common/errors.js'
+import { conflict, unavailable } from '../../common/errors.js'
 import { UNFINISHED_SWITCH_LABEL } from '../../common/switch-label.js'
 import { changesBetween, digestsOf, digestsOfDocker, readObjects } from './changes.js'
 import { membersOf, showUnlockKey } from './cluster.js'
 import type { MigrationModules, MigrationOptions } from './contract.js'
 import { copyVolumes } from './copy-volumes.js'
-import { drainDocker, drainedNodes, nodesWithDocker, resumeDocker, setPins } from './docker-tasks.js'
-import { dockerOf, type EngineApi, onNodes, poll, shoalOf } from './engine-api.js'
-import { type Survey, survey } from './inventory.js'
-import { type NodeSpec, restartsAlways, type Service, type ServiceSpec } from './objects.js'
+import { drainDocker, drainedNodes, nodesWithDocker, setAvailability, setPins } from './docker-tasks.js'
+import { dockerOf, onNodes, poll, shoalOf } from './engine-api.js'
+import { requireServices, type Survey, survey } from './inventory.js'
+import { type NodeSpec, restartsAlways } from './objects.js'
 import { STOP_GRACE_MS } from './options.js'
 import { problemLines } from './plan.js'
 import type { ServicePlan } from './plan-services.js'
 import { type Prepared, refusal, synchronize } from './prepare.js'
-import type { Endpoint, ImportedService, Phase, Progress, ServiceRecord, Switching } from './progress.js'
-import { assignedPortsOf, pinsFor, withAssignedPorts, withPins } from './translate.js'
-import { answering, verifyServices } from './verify.js'
+import type { Endpoint, Phase, Progress, ServiceRecord, Switching } from './progress.js'
+import { isPinned, startServices, unpin } from './shoal-tasks.js'
+import { assignedPortsOf, pinsFor } from './translate.js'
+import { answering } from './verify.js'
 
 const NOTHING_STOPPED = 'Nothing was stopped.'
 
@@ -124,7 +125,7 @@ async function begin(modules: MigrationModules, options: MigrationOptions, store
       services: await Promise.all(found.plan.services.map((plan) => recordOf(modules, plan, prepared))),
       volumes: found.plan.volumes
         .filter(({ serviceIds }) => serviceIds.length > 0)
-        .map(({ name, nodeIds, home, usedOn }) => ({ name, nodeIds, home, usedOn })),
+        .map(({ name, nodeIds, home, usedOn, labels }) => ({ name, nodeIds, home, usedOn, labels })),
       startedMs: modules.clock.now(),
     },
   }
@@ -140,25 +141,21 @@ async function recordOf(modules: MigrationModules, plan: ServicePlan, prepared: 
   for (const port of new Set(published.map((endpoint) => endpoint.port)))
     if (!endpoints.some((endpoint) => endpoint.port === port))
       modules.warn(`service ${Name}: port ${port} does not answer now, so the switch does not wait for it`)
-  const shoalPinned = plan.hasHome ? [] : nodeIds.map((nodeId) => shoalNodeIds.get(nodeId)!)
+  for (const difference of plan.differences) modules.warn(`service ${Name}: ${difference}`)
   const graceNs = TaskTemplate.ContainerSpec?.StopGracePeriod
   return {
     dockerId: service.ID,
     name: Name,
     runningTasks: running.length,
+    tasks: plan.tasks,
+    keepsNodes: nodeIds.length > 0,
+    original: { platforms: TaskTemplate.Placement?.Platforms, updateConfig: service.Spec.UpdateConfig },
+    bindSources: plan.bindSources,
     endpoints,
     stopGraceMs: graceNs === undefined ? STOP_GRACE_MS : graceNs / 1e6,
     pins: pinsFor(service.Spec, nodeIds, [...shoalNodeIds.keys()]),
     forceUpdate: running.length > 0 && !restartsAlways(service.Spec) ? (TaskTemplate.ForceUpdate ?? 0) + 1 : null,
-    imported:
-      spec && state
-        ? {
-            spec,
-            state,
-            pins: pinsFor(spec, shoalPinned, [...shoalNodeIds.values()]),
-            assignedPorts: assignedPortsOf(service),
-          }
-        : null,
+    imported: spec && state ? { spec, state, pins: [], assignedPorts: assignedPortsOf(service) } : null,
   }
 }
 
@@ -180,7 +177,7 @@ async function resume(modules: MigrationModules, options: MigrationOptions, stor
   const docker = dockerOf(modules.local)
   if (stored.phase === 'draining' && !(await drainedNodes(docker, stored)).includes(true)) {
     // No task was stopped, so Docker may have run for any time since.
-    await resumeDocker(modules, stored)
+    await setAvailability(docker, stored, (node) => node.availability)
     await setPins(docker, stored, false)
     await setUnfinished(modules, stored, false)
     const prepared: Progress = { ...stored, phase: 'prepared', switch: undefined }
@@ -199,8 +196,10 @@ async function resume(modules: MigrationModules, options: MigrationOptions, stor
       )
   }
   const { services, volumes, id } = stored.switch
-  const unknown = options.skip.find((name) => !services.some((service) => service.name === name))
-  if (unknown) throw invalid('noSuchService', `--skip ${unknown}: Docker has no service of that name`)
+  requireServices(
+    options,
+    services.map(({ name }) => name),
+  )
   for (const [name, node] of Object.entries(options.homes)) {
     const home = stored.nodes.find(({ id }) => id === volumes.find((volume) => volume.name === name)?.home)
     if (home?.id !== node && home?.hostname !== node)
@@ -244,33 +243,3 @@ async function assignHomes(modules: MigrationModules, { switch: record }: Switch
         return null
       })
 }
-
-/** Resolves with the wall time since which all services run. */
-async function startServices(modules: MigrationModules, progress: Switching, timeoutMs: number): Promise<number> {
-  const shoal = shoalOf(modules.local)
-  const services = progress.switch.services.flatMap(({ imported, ...record }) =>
-    imported ? [{ ...record, imported }] : [],
-  )
-  const existing = new Set((await shoal.get<Service[]>('/services')).map(({ Spec }) => Spec.Name))
-  for (const { name, imported } of services.filter((service) => !existing.has(service.name))) {
-    modules.log(`creating service ${name}`)
-    const spec = withAssignedPorts(withPins(imported.spec, imported.pins, true), imported.assignedPorts, true)
-    await shoal.post(`/shoal/services/create${imported.state === 'running' ? '' : `?${imported.state}=1`}`, spec)
-  }
-  modules.log('waiting for the tasks and their ports')
-  const runningSinceMs = await verifyServices(modules, shoal, services, timeoutMs)
-
-  const pinned = services.filter(({ imported }) => isPinned(imported))
-  for (const { name, imported } of pinned) await unpin(shoal, name, imported)
-  await verifyServices(modules, shoal, pinned, timeoutMs)
-  return runningSinceMs
-}
-
-/** Jobs keep their spec, since an update would run them. */
-const isPinned = ({ state, pins, assignedPorts }: ImportedService): boolean =>
-  state === 'running' && pins.length + assignedPorts.length > 0
-
-const unpin = (shoal: EngineApi, name: string, { pins, assignedPorts }: ImportedService): Promise<void> =>
-  shoal.update<ServiceSpec>(`/services/${name}`, (spec) =>
-    withAssignedPorts(withPins(spec, pins, false), assignedPorts, false),
-  )

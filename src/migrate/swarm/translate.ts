@@ -1,7 +1,17 @@
 // Docker's specs and settings as Shoal takes them. No I/O.
 import { notFound } from '../../common/errors.js'
+import { repositoryOf } from '../names.js'
 import type { HostFacts, Settings } from './contract.js'
-import type { Network, Port, Service, ServiceSpec } from './objects.js'
+import {
+  cleanPath,
+  isBind,
+  type Labels,
+  type Mount,
+  type Network,
+  type Port,
+  type Service,
+  type ServiceSpec,
+} from './objects.js'
 
 /** What replaces Docker's IDs, by kind and Docker's ID. Networks are given by name. */
 export type IdMap = { readonly [kind in 'node' | 'network' | 'secret' | 'config']: ReadonlyMap<string, string> }
@@ -41,6 +51,24 @@ function translateConstraint(constraint: string, nodeIds: IdMap['node']): string
     /^(\s*node\.id\s*[=!]=\s*)(\w+)/i,
     (_, start: string, id: string) => start + (nodeIds.get(id.toLowerCase()) ?? id),
   )
+}
+
+/** Replaces the sources of bind mounts, and adds labels to the mounts of volumes. */
+export function withMounts(
+  spec: ServiceSpec,
+  bindSources: Readonly<Record<string, string>>,
+  labelsOf: (mount: Mount) => Labels | undefined,
+): ServiceSpec {
+  const { ContainerSpec } = spec.TaskTemplate
+  if (!ContainerSpec?.Mounts) return spec
+  const Mounts = ContainerSpec.Mounts.map((mount): Mount => {
+    const { Source = '', VolumeOptions } = mount
+    if (isBind(mount)) return { ...mount, Source: bindSources[cleanPath(Source)] ?? Source }
+    const labels = labelsOf(mount)
+    if (!labels) return mount
+    return { ...mount, VolumeOptions: { ...VolumeOptions, Labels: { ...VolumeOptions?.Labels, ...labels } } }
+  })
+  return { ...spec, TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...ContainerSpec, Mounts } } }
 }
 
 /** An image's name with its digest, and the platforms that it is for. */
@@ -154,6 +182,6 @@ export function translateSettings(facts: HostFacts): { readonly settings: Settin
 export function imageName(reference: string): string {
   if (reference.startsWith('sha256:')) return reference
   const [name = '', digest] = reference.replace(/^(?:index\.)?docker\.io\/(?:library\/)?/, '').split('@')
-  const repository = name.replace(/:[^/]*$/, '')
+  const repository = repositoryOf(name)
   return digest ? `${repository}@${digest}` : repository === name ? `${name}:latest` : name
 }

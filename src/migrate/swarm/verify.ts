@@ -1,54 +1,72 @@
 // Waits until services run and answer, in either engine.
-import type { MigrationModules } from './contract.js'
-import { type EngineApi, poll } from './engine-api.js'
+import type { Engine, MigrationModules } from './contract.js'
+import { EngineApi, poll } from './engine-api.js'
 import { isRunning, type Service, type Task } from './objects.js'
 import { MONITOR_MS } from './options.js'
 import type { Endpoint, ServiceRecord } from './progress.js'
 
+export interface VerifyOptions {
+  /** How long tasks may take to run. Their monitor period is added. */
+  readonly timeoutMs: number
+  readonly beforeCheck?: () => Promise<void>
+}
+
 /**
- * Resolves when each service has as many running tasks as before the switch, the same ports answer, and the same tasks
- * have kept running for the monitor period. The result is the wall time at which that period began.
+ * Resolves when each service has as many stable tasks as ran before the switch, and the same ports answer. Shoal's
+ * managers decide which tasks are stable. Docker has no such condition, so its tasks have to be seen running for
+ * `MONITOR_MS`. The result is the wall time since which the tasks run.
  *
  * @throws unavailable `timedOut`, with a line for each service
  */
 export async function verifyServices(
   modules: MigrationModules,
-  api: EngineApi,
+  engine: Engine,
   records: readonly ServiceRecord[],
-  timeoutMs: number,
+  { timeoutMs, beforeCheck }: VerifyOptions,
 ): Promise<number> {
   const { clock } = modules
+  const api = new EngineApi(modules.local, engine)
   const expected = records.filter((record) => record.runningTasks > 0)
-  let stable = { taskIds: new Set<string>(), sinceMs: Number.POSITIVE_INFINITY, wallMs: clock.now() }
-  const check = async (): Promise<string | null> => {
-    const [services, tasks] = await Promise.all([api.get<Service[]>('/services'), api.get<Task[]>('/tasks')])
-    const tasksOf = ({ name }: ServiceRecord): Task[] => {
-      const id = services.find(({ Spec }) => Spec.Name === name)?.ID
-      return tasks.filter((task) => task.ServiceID === id)
-    }
-    const obstacles = await Promise.all(expected.map((record) => obstacleOf(modules, record, tasksOf(record))))
-    const lines = obstacles.filter((line) => line !== null)
-    if (lines.length > 0) {
-      stable = { ...stable, sinceMs: Number.POSITIVE_INFINITY }
-      return lines.join('\n')
-    }
-    const taskIds = new Set(
-      expected
-        .flatMap(tasksOf)
-        .filter(isRunning)
-        .map(({ ID }) => ID),
-    )
-    const ended = tasks.filter((task) => stable.taskIds.has(task.ID) && !taskIds.has(task.ID))
-    if (stable.sinceMs > clock.monotonic() || ended.length > 0)
-      stable = { taskIds, sinceMs: clock.monotonic(), wallMs: clock.now() }
-    return clock.monotonic() - stable.sinceMs >= MONITOR_MS ? null : 'tasks do not keep running'
+  const firstSeenMs = new Map<string, number>()
+  const hasKeptRunning = ({ ID }: Task): boolean => {
+    if (!firstSeenMs.has(ID)) firstSeenMs.set(ID, clock.monotonic())
+    return clock.monotonic() - firstSeenMs.get(ID)! >= MONITOR_MS
   }
-  if (expected.length > 0) await poll(clock, check, timeoutMs + MONITOR_MS)
-  return stable.wallMs
+  let sinceMs: number | null = null
+  const check = async (): Promise<string | null> => {
+    await beforeCheck?.()
+    const path = engine === 'shoal' ? '/services?condition=1' : '/services'
+    const [services, all] = await Promise.all([api.get<Service[]>(path), api.get<Task[]>('/tasks')])
+    const states = expected.map((record): ServiceState => {
+      const { ID, Condition } = services.find(({ Spec }) => Spec.Name === record.name) ?? {}
+      const tasks = all.filter((task) => task.ServiceID === ID)
+      if (Condition) return { record, tasks, running: Condition.Running, stable: Condition.Stable }
+      const running = tasks.filter(isRunning)
+      return { record, tasks, running: running.length, stable: running.filter(hasKeptRunning).length }
+    })
+    const lines = (await Promise.all(states.map((state) => obstacleOf(modules, state)))).filter((line) => line !== null)
+    sinceMs = lines.length > 0 ? null : (sinceMs ?? clock.now())
+    const unstable = states.filter(({ record, stable }) => stable < record.runningTasks)
+    return (
+      lines.join('\n') ||
+      unstable.map(({ record }) => `service ${record.name}: tasks do not keep running`).join('\n') ||
+      null
+    )
+  }
+  const monitorsMs =
+    engine === 'shoal' ? expected.map(({ imported }) => (imported?.spec.UpdateConfig?.Monitor ?? 0) / 1e6) : []
+  if (expected.length > 0) await poll(clock, check, timeoutMs + Math.max(MONITOR_MS, ...monitorsMs))
+  return sinceMs ?? clock.now()
 }
 
-async function obstacleOf(modules: MigrationModules, record: ServiceRecord, tasks: Task[]): Promise<string | null> {
-  const running = tasks.filter(isRunning).length
+interface ServiceState {
+  readonly record: ServiceRecord
+  readonly tasks: Task[]
+  readonly running: number
+  readonly stable: number
+}
+
+async function obstacleOf(modules: MigrationModules, { record, tasks, running }: ServiceState): Promise<string | null> {
   if (running < record.runningTasks) {
     const newestFirst = tasks.sort((a, b) => Date.parse(b.CreatedAt) - Date.parse(a.CreatedAt))
     const error = newestFirst.find((task) => task.Status.Err)?.Status.Err

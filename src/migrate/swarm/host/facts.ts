@@ -2,16 +2,18 @@
 import { isIP } from 'node:net'
 import { parseJson } from '../../files.js'
 import type { HostFacts } from '../contract.js'
-import type { Info, Volume } from '../objects.js'
-import { AGENT_PROTOCOL, DOCKER_SOCKET, SHOAL_SOCKET, STAGING_PREFIX } from '../options.js'
+import { type Info, type MountPoint, TASK_LABEL, type Volume } from '../objects.js'
+import { AGENT_PROTOCOL, DOCKER_SOCKET, SHOAL_ROOT, SHOAL_SOCKET, STAGING_PREFIX } from '../options.js'
+import { imageName } from '../translate.js'
 
 const IMAGE_FORMAT = '[{{json .Id}},{{json .RepoTags}},{{json .RepoDigests}},{{json .Size}}]'
-const CONTAINER_FORMAT = '[{{json .Names}},{{json (.Label "com.docker.swarm.service.name")}},{{json .Mounts}}]'
+const CONTAINER_FORMAT = `[{{json .Name}},{{json (index .Config.Labels "${TASK_LABEL}")}},{{json .Image}},{{json .Mounts}}]`
+const BIND_FORMAT = '{{range .Mounts}}{{if eq .Type "bind"}}{{println .Source}}{{end}}{{end}}'
 const VOLUME_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]*$/
 
 /**
  * The script, for root. It prints lines of a key and a value. A volume that cannot be inspected fails it, since the plan
- * would leave out its data; images are removed all the time.
+ * would leave out its data; images and containers are removed all the time.
  */
 export const factsScript = (volumes: readonly string[]): string => `
 set -e
@@ -27,12 +29,17 @@ file settings /etc/docker/daemon.json
 file state "$root/swarm/docker-state.json"
 names=$(d volume ls -q)
 [ -z "$names" ] || { out=$(d volume inspect --format '{{json .}}' $names); show volume "$out"; }
-for name in ${volumes.filter((name) => VOLUME_NAME.test(name)).join(' ')}; do
+ids=$(d ps -q)
+containers() { [ -z "$ids" ] || d container inspect "$@" $ids 2>/dev/null || true; }
+out=$(containers --format '${CONTAINER_FORMAT}'); show container "$out"
+anonymous=$(printf '%s\\n' "$out" | grep -oE '"Name":"[0-9a-f]{64}"' | cut -d '"' -f 4)
+show layer "$(containers --size --format '{{.Name}} {{json .SizeRw}}')"
+containers --format '${BIND_FORMAT}' | while IFS= read -r path; do [ -e "$path" ] || show missing "$path"; done
+for name in $anonymous ${volumes.filter((name) => VOLUME_NAME.test(name)).join(' ')}; do
   data=$root/volumes/$name/_data/
-  [ ! -d "$data" ] || show usage "$name $(du -skx "$data" 2>/dev/null | cut -f1) $(ls -Aq "$data" | head -n 1 | wc -l)"
+  [ ! -d "$data" ] || show usage "$name $(du -skx "$data" 2>/dev/null | cut -f1) $(find "$data" ! -type d 2>/dev/null | head -n 1 | wc -l)"
 done
 show image "$(d image ls -q --no-trunc | sort -u | xargs -r docker -H unix://${DOCKER_SOCKET} image inspect --format '${IMAGE_FORMAT}' 2>/dev/null)"
-out=$(d ps --no-trunc --format '${CONTAINER_FORMAT}'); show container "$out"
 show unit "$(systemctl show --property FragmentPath --value docker.service 2>/dev/null)"
 show wg "$(command -v wg)"
 show agent "$(shoal migrate swarm agent --protocol 2>/dev/null)"
@@ -41,7 +48,7 @@ if out=$(s info --format '{{json .}}'); then
   show shoalImage "$(s image ls -q --no-trunc)"
   target=$(s info --format '{{.DockerRootDir}}')/volumes
 else
-  target=/var/lib/shoal
+  target=${SHOAL_ROOT}
 fi
 while [ ! -d "$target" ]; do target=$(dirname "$target"); done
 show staged "$(du -sck "$target"/${STAGING_PREFIX}* 2>/dev/null | tail -n 1 | cut -f1)"
@@ -61,6 +68,7 @@ export function parseFacts(output: string): HostFacts {
   if (!docker?.Swarm || !blockBytes) throw new Error('its answer is incomplete')
   const state = file('state', 'docker-state.json')
   const listenAddress = String(state.ListenAddr ?? '').replace(/^\[|\]?:\d+$/g, '')
+  const layers = new Map(all('layer').map((line) => line.split(' ') as [string, string]))
   return {
     docker,
     shoal: objects<Info>('shoal')[0] ?? null,
@@ -81,14 +89,19 @@ export function parseFacts(output: string): HostFacts {
     ),
     images: objects<[string, string[] | null, string[] | null, number]>('image').map(([id, tags, digests, bytes]) => ({
       id,
-      names: [id, ...(tags ?? []), ...(digests ?? [])],
+      names: [id, ...(tags ?? []), ...(digests ?? [])].map(imageName),
       bytes,
     })),
     shoalImageIds: all('shoalImage'),
-    containers: objects<[string, string, string]>('container').map(([name, service, mounts]) => ({
-      name,
-      service,
-      mounts: mounts.split(','),
-    })),
+    containers: objects<[string, string | null, string, MountPoint[] | null]>('container').map(
+      ([name, taskId, imageId, mounts]) => ({
+        name: name.slice(1),
+        taskId: taskId ?? '',
+        imageId,
+        mounts: mounts ?? [],
+        layerBytes: Number(layers.get(name)) || 0,
+      }),
+    ),
+    missingPaths: all('missing'),
   }
 }

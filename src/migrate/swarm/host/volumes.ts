@@ -9,6 +9,7 @@ import { humanSize } from '../../../common/size.js'
 import { volumeBody } from '../../daemon-api.js'
 import { readVolumes } from '../../docker/volumes.js'
 import { listIfExists } from '../../files.js'
+import { SWITCH_ORIGIN_PREFIX } from '../../names.js'
 import { bytesOf } from '../../sizes.js'
 import type { VolumeCopy } from '../contract.js'
 import { type EngineApi, filterQuery } from '../engine-api.js'
@@ -95,9 +96,9 @@ export class VolumeCopier {
   }
 
   /** The daemon renames the staged copy, and records the switch's ID with it in the same step. */
-  async #toShoal({ name, dockerRoot, switchId }: VolumeCopy): Promise<Route> {
+  async #toShoal({ name, dockerRoot, switchId, labels }: VolumeCopy): Promise<Route> {
     const { shoal } = this.modules
-    const origin = `docker swarm ${switchId}`
+    const origin = SWITCH_ORIGIN_PREFIX + switchId
     const present = await shoal.find<Volume>(`/volumes/${name}`)
     const isDone = present?.Status?.InheritedFrom === origin
     if (present && !isDone) await this.#requireUnused(name)
@@ -110,7 +111,8 @@ export class VolumeCopier {
       async commit(staged) {
         const volume = (await readVolumes(dockerRoot)).volumes.find((v) => v.name === name)
         if (!volume) throw notFound('noSuchVolume', `failed to read Docker's record of volume ${name}`)
-        await shoal.post('/shoal/volumes/create', { ...volumeBody(volume, origin), Data: staged, Staged: true })
+        const Labels = labels ? { ...volume.labels, ...labels } : volume.labels
+        await shoal.post('/shoal/volumes/create', { ...volumeBody(volume, origin), Labels, Data: staged, Staged: true })
       },
     }
   }
