@@ -75,9 +75,9 @@ test.serial('a stack is watched, read and rolled back as a whole; alerts and met
   t.is(await ok(m1, 'service', 'ps', '-q', 's_b'), taskOfB)
   t.deepEqual((await history()).split('\n'), [
     '1 deploy: services: a, b',
-    '2 deploy: a: Args, Mounts; c: added',
-    '3 rollback to 1: a: Args, Mounts; c: removed',
-    '4 rollback to 2: a: Args, Mounts; c: added',
+    '2 deploy: a: Args, Mounts /flag; c: added',
+    '3 rollback to 1: a: Args, Mounts /flag; c: removed',
+    '4 rollback to 2: a: Args, Mounts /flag; c: added',
   ])
   // The stock client's deploys are revisions too.
   folder.write('token', 'x')
