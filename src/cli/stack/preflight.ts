@@ -6,6 +6,7 @@ import {
   envFileConflicts,
   findConflicts,
   type NodeVolume,
+  renamedVolumeWarnings,
   type Service,
   type ServiceStep,
   volumesOf,
@@ -24,7 +25,7 @@ export async function checkDefinitions(
   const hasVolumes = Object.values(p.volumes).some((v) => !v.external)
   const volumes = hasVolumes ? await stackVolumes(api, p.name, existing) : []
   const conflicts = findConflicts(p, existing.networks, volumes)
-  for (const warning of conflicts.warnings) warn(warning)
+  for (const warning of [...conflicts.warnings, ...renamedVolumeWarnings(p, existing.services)]) warn(warning)
   const errors = [...conflicts.errors, ...envFileConflicts(p, existing.services)]
   if (errors.length > 0) throw new Exit(1, [...errors, 'Nothing was deployed.'].join('\n'))
 }

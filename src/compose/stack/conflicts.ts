@@ -100,3 +100,15 @@ export const volumesOf = (services: readonly Service[]): NodeVolume[] =>
         ? [{ Hostname: '', Name, Labels, Driver: DriverConfig?.Name ?? '', Options: DriverConfig?.Options ?? {} }]
         : [],
     )
+
+/** Warns of volumes that services leave for their default name, such as those that an older `stack config` has named. */
+export function renamedVolumeWarnings(p: Project, deployed: readonly Service[]): string[] {
+  const mounted = volumesOf(deployed).map((v) => v.Name)
+  const left = mounted.filter((name) => !Object.values(p.volumes).some((v) => v.name === name))
+  return Object.entries(p.volumes).flatMap(([key, { name }]) => {
+    const old = name === `${p.name}_${key}` && !mounted.includes(name) && left.find((n) => n.endsWith(`_${key}`))
+    return old
+      ? `volume ${key} is now ${name}, and its data stays in ${old}: to keep using that, give it "name: ${old}"`
+      : []
+  })
+}

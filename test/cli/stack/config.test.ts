@@ -3,6 +3,8 @@ import { join } from 'node:path'
 import test from 'ava'
 import { stackProject } from '../../../src/cli/stack/project.js'
 import { projectYaml } from '../../../src/compose/index.js'
+import { renamedVolumeWarnings, serviceSpec } from '../../../src/compose/stack/index.js'
+import { stackOf } from '../../compose/support.js'
 import { temporaryDir } from '../../worker/support.js'
 
 test('the output of stack config gives any stack the names that its files would', async (t) => {
@@ -21,4 +23,13 @@ configs: {page: {content: text}}`,
   t.regex(direct, /live-db.*live_default.*live_data.*repo_fixed.*live_key.*live_page/s)
   writeFileSync(file, read())
   t.is(read('live'), direct)
+})
+
+test('a deploy warns if a volume goes back to its default name', (t) => {
+  const stack = (volume: string) =>
+    stackOf(`{services: {db: {image: a, volumes: ['data:/a']}}, volumes: {data: {${volume}}}}`)
+  const before = stack('name: repo_data')
+  const deployed = [{ ID: 'id', Version: { Index: 1 }, Spec: serviceSpec(before, 'db', () => ({ id: '', name: '' })) }]
+  t.regex(renamedVolumeWarnings(stack(''), deployed).join(), /is now s_data, and its data stays in repo_data/)
+  t.deepEqual(renamedVolumeWarnings(before, deployed), [])
 })
