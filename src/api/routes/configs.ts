@@ -10,7 +10,7 @@ export function registerConfigs(app: FastifyInstance, m: ApiModules): void {
   serveObjects(app, m, {
     path: 'configs',
     kind: ObjectKind.KIND_CONFIG,
-    filters: ['id', 'label', 'name'],
+    filters: ['id', 'label', 'name', 'retained'],
     json: (o) => configJson(o.config!),
     shape: DATA_SPEC_BODY,
     spec: (body) => AnySpec.create({ config: configSpecFrom(object(body, DATA_SPEC_BODY, 'config')) }),

@@ -10,7 +10,7 @@ export function registerSecrets(app: FastifyInstance, m: ApiModules): void {
   serveObjects(app, m, {
     path: 'secrets',
     kind: ObjectKind.KIND_SECRET,
-    filters: ['id', 'label', 'name', 'names'],
+    filters: ['id', 'label', 'name', 'names', 'retained'],
     json: (o) => secretJson(o.secret!),
     shape: DATA_SPEC_BODY,
     spec: (body) => AnySpec.create({ secret: secretSpecFrom(object(body, DATA_SPEC_BODY, 'secret')) }),

@@ -119,7 +119,21 @@ function register(parent: Command, cli: Cli, kind: 'secret' | 'config'): void {
     .argument(`<${kind}...>`)
     .action(async (names: string[]) => {
       const api = await cli.api()
-      await forEach(cli, names, (n) => api.delete(`${path}/${encodeURIComponent(n)}`))
+      const isRetained = async (object: string): Promise<boolean> => {
+        const { ID, Spec } = await api.get<{ ID: string; Spec: { Name: string } }>(object)
+        const found = await api.get<object[]>(path, {
+          filters: filters([`id=${ID}`, `name=${Spec.Name}`, 'retained=true']),
+        })
+        return found.length > 0
+      }
+      await forEach(cli, names, async (name) => {
+        const object = `${path}/${encodeURIComponent(name)}`
+        // dockerd and older daemons refuse the filter. The removal reports other errors.
+        const wasRetained = await isRetained(object).catch(() => false)
+        await api.delete(object)
+        if (wasRetained)
+          cli.err(`WARNING: services and stacks can no longer be rolled back to versions that use ${kind} ${name}\n`)
+      })
     })
   registerVersions(parent, cli, kind)
 }

@@ -1,6 +1,16 @@
 import { type ListFilter, NodeAvailability, NodeRole, NodeState, type Task, TaskState } from '#proto'
 import { filterInSteps, invalid, type Steps } from '../../common/index.js'
-import { findVersion, isHidden, lookUp, type Payload, type PayloadKind, taskName } from '../objects/index.js'
+import {
+  findVersion,
+  isHidden,
+  lookUp,
+  type Payload,
+  type PayloadKind,
+  payloadReferences,
+  retainedSpecs,
+  taskName,
+  versionsOf,
+} from '../objects/index.js'
 import { isDirty } from '../orchestrator/index.js'
 import type { Kind, ReadView, Tables } from '../store/index.js'
 import { renamedPayload } from './secret-config-versions.js'
@@ -79,6 +89,16 @@ function resolves(view: ReadView, kind: 'service' | 'node', values: readonly str
 const replaced: Test<Annotated & { readonly replaced: string }> = (o, v) =>
   v.some((name) => lower(o.replaced || nameOf(o)) === lower(name))
 
+/** Whether a service, a deployment or a rollback needs what a removal of the secret or config would take away. */
+const retained =
+  (kind: PayloadKind): Test<Payload> =>
+  ({ id }, v, view) => {
+    const stored = view.get(kind, id)!
+    const ids = (stored.replaced === '' ? versionsOf(view, kind, nameOf(stored)) : [stored]).map((p) => p.id)
+    const references = retainedSpecs(view, { allRevisions: true }).flatMap((spec) => payloadReferences(spec, kind))
+    return v.some((x) => isTrue('retained', x) === references.some((r) => ids.includes(r.id)))
+  }
+
 const NODE_STATES = {
   ready: NodeState.NODE_READY,
   down: NodeState.NODE_DOWN,
@@ -136,11 +156,12 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
     ...(annotated as Record<string, Test<Tables['secret']>>),
     names: (s, v) => v.includes(nameOf(s)),
     replaced,
+    retained: retained('secret'),
   },
   // The control API does not serve these.
   backupTarget: {},
   backupJob: {},
-  config: { ...(annotated as Record<string, Test<Tables['config']>>), replaced },
+  config: { ...(annotated as Record<string, Test<Tables['config']>>), replaced, retained: retained('config') },
   volume: annotated as Record<string, Test<Tables['volume']>>,
 }
 
