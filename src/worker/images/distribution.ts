@@ -6,10 +6,11 @@ import {
   type ImageQuery,
   type ImageSource as Sender,
 } from '#proto'
-import { type Clock, isKind, ShoalError } from '../../common/index.js'
+import { type Clock, isKind, ShoalError, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { LocalImageService, OnProgress, RegistryAuth } from '../../runtime/index.js'
 import type { SwarmContext } from './manager-client.js'
+import { CHECK_TIMEOUT_MS } from './options.js'
 import type { PeerClient } from './peer-client.js'
 import { PeerServer } from './peer-server.js'
 import { PeerImageSource } from './peer-source.js'
@@ -110,12 +111,16 @@ export class ImageDistribution {
     const swarm = this.deps.swarm()
     const here = await this.deps.images.share.find(reference)
     if (!swarm || !here?.isPulled) return false
+    const timeout = new AbortController()
+    const timer = this.deps.clock.after(CHECK_TIMEOUT_MS, () => timeout.abort(new Error('timed out')))
     try {
-      const found = await this.#find(swarm, { reference, isLook: true, isCheck: true })
+      const found = await unlessAborted(this.#find(swarm, { reference, isLook: true, isCheck: true }), timeout.signal)
       return found.digest !== '' && found.digest !== here.digest && !(here.isPublished && found.isPublished)
     } catch (e) {
       this.deps.logger.warn('failed to look up image on nodes, using the local one', { reference, error: String(e) })
       return false
+    } finally {
+      timer.cancel()
     }
   }
 

@@ -30,3 +30,5 @@ export const STALL_TIMEOUT_MS = 3_000
 export const GRANT_TTL_MS = 10 * 60_000
 /** The longest time that a manager may take to say who has an image, in ms. */
 export const FIND_TIMEOUT_MS = 20_000
+/** How long a task waits to learn whether its local image is outdated, in ms. The leader waits 6 s for a busy node. */
+export const CHECK_TIMEOUT_MS = 8_000

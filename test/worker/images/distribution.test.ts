@@ -3,6 +3,7 @@ import { FindImageResponse } from '#proto'
 import { notFound, systemClock } from '../../../src/common/index.js'
 import { nullLogger } from '../../../src/common/log.js'
 import { ImageDistribution } from '../../../src/worker/images/index.js'
+import { FakeClock } from '../../manager/support/fake-clock.js'
 
 test('an image that neither the registry nor a node has: the error names both', async (t) => {
   const images = new ImageDistribution({
@@ -37,4 +38,19 @@ test('a fetched image is outdated if the managers have another build; an own bui
   t.false(await isOutdated({ isPublished: true }, { digest: 'new', isPublished: true }))
   t.false(await isOutdated({ isPulled: false }, { digest: 'new' }))
   for (const found of [{ digest: 'old' }, {}, null]) t.false(await isOutdated({}, found))
+})
+
+test('a task starts from the local image if the managers do not answer in time', async (t) => {
+  const clock = new FakeClock()
+  const isOutdated = new ImageDistribution({
+    clock,
+    logger: nullLogger,
+    swarm: () => ({ nodeId: 'n1' }) as never,
+    images: { share: { find: async () => ({ isPulled: true }) } } as never,
+    transport: { find: () => new Promise(() => {}) } as never,
+    server: () => ({ close() {} }) as never,
+  }).isOutdated('app')
+  await clock.settle(10)
+  await clock.advance(8_000)
+  t.false(await isOutdated)
 })
