@@ -6,15 +6,11 @@ import { conflict } from '../../common/index.js'
 import { rawPath } from '../wire/file-stat.js'
 import { displayPath, type ListedEntry } from './file-list.js'
 
-/** Writing a larger file takes longer than a tick of the clock that file systems use, so the next one has another mtime. */
-const CHECKED_BYTES_MAX = 16 * 1024 ** 2
 const READ_BYTES = 1024 ** 2
 
-/** Whether the entry's metadata does not identify its contents. An mtime of whole seconds was set by a tool, such as tar. */
-export function needsContentCheck({ kind, target, size, modified, version }: ListedEntry): boolean {
-  if (kind !== 'file' || target !== '' || size === 0 || version !== '') return false
-  return size <= CHECKED_BYTES_MAX || Math.round(modified / 1e3) % 1e6 === 0
-}
+/** Whether the entry's metadata does not identify its contents. */
+export const needsContentCheck = ({ kind, target, size, version }: ListedEntry): boolean =>
+  kind === 'file' && target === '' && size > 0 && version === ''
 
 /**
  * Compares a cached file with the SHA-256 of the client's. `layers`: the directories of the copy, the topmost first.
