@@ -83,3 +83,17 @@ test.serial('the removal of a version that a rollback needs warns, and the rollb
   t.is(rollback.status, 1)
   t.regex(rollback.stderr, /secret.* shop_key/)
 })
+
+test.serial('--secret-rm takes the name of the mounted version, and of no other', async (t) => {
+  const { team, shoal, deploy } = await setUp(
+    t,
+    'services: {a: {image: registry.invalid/a:1, secrets: [key]}}\nsecrets: {key: {file: value}}',
+  )
+  const afterRemoving = async (name: string): Promise<string> => {
+    await shoal(['service', 'update', '-d', '--secret-rm', name, 'shop_a'])
+    return (await team.shoal('ci', ['service', 'inspect', '-f', '{{json .Spec}}', 'shop_a'])).stdout
+  }
+  for (const value of ['one', 'two']) await deploy(value)
+  t.regex(await afterRemoving('shop_key@1'), /SecretID/)
+  t.notRegex(await afterRemoving('shop_key.v2'), /SecretID/)
+})

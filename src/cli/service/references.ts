@@ -48,9 +48,14 @@ export async function resolveReferences(api: Api, spec: Json, f: Json): Promise<
       fresh.map((r) => r.source),
     )
     const container = { ...(template.ContainerSpec as Json) }
-    const kept = ((container[list] as Json[] | null | undefined) ?? []).filter(
-      (r) =>
-        !rm.includes(String(r[nameField])) && !fresh.some((n) => n.file.Name === (r.File as { Name?: string })?.Name),
+    const mounted = (container[list] as Json[] | null | undefined) ?? []
+    // A version such as NAME.v2 is mounted as NAME.
+    const versions = rm.filter((name) => /(\.v|@)\d+$/.test(name) && !mounted.some((r) => r[nameField] === name))
+    const versionIds = await findIds(api, kind, versions)
+    const isRemoved = (r: Json): boolean =>
+      rm.includes(String(r[nameField])) || versions.some((name) => versionIds.get(name) === r[idField])
+    const kept = mounted.filter(
+      (r) => !isRemoved(r) && !fresh.some((n) => n.file.Name === (r.File as { Name?: string })?.Name),
     )
     container[list] = [
       ...kept,
@@ -77,10 +82,14 @@ async function networkId(api: Api, name: string): Promise<string> {
   return (await api.get<{ Id: string }>(`/networks/${encodeURIComponent(name)}`, { scope: 'swarm' })).Id
 }
 
-async function idsOf(api: Api, kind: 'secret' | 'config', names: readonly string[]): Promise<Map<string, string>> {
+async function findIds(api: Api, kind: 'secret' | 'config', names: readonly string[]): Promise<Map<string, string>> {
   if (names.length === 0) return new Map()
   const found = await api.get<Named[]>(`/${kind}s`, { filters: filters(names.map((n) => `name=${n}`)) })
-  const ids = new Map(found.map((s) => [s.Spec.Name, s.ID]))
+  return new Map(found.map((s) => [s.Spec.Name, s.ID]))
+}
+
+async function idsOf(api: Api, kind: 'secret' | 'config', names: readonly string[]): Promise<Map<string, string>> {
+  const ids = await findIds(api, kind, names)
   const missing = names.find((n) => !ids.has(n))
   if (missing !== undefined) throw new Exit(1, `${kind} not found: ${missing}`)
   return ids
