@@ -1,8 +1,8 @@
 // Rejects imports from a TypeScript project in src/ that the importer's tsconfig.json does not reference.
-// The compiler alone allows them through transitive references. Also rejects cycles between the folders of src/manager.
+// The compiler alone allows them through transitive references. Also rejects cycles between the folders of a package.
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { managerLevelErrors } from './manager-levels.mjs'
+import { folderLevelErrors } from './folder-levels.mjs'
 
 const filesOf = (dir) => readdirSync(dir, { recursive: true, encoding: 'utf8' }).map((f) => join(dir, f))
 const all = filesOf('src')
@@ -30,6 +30,6 @@ for (const file of all.filter((f) => /\.(c?ts|tsx)$/.test(f))) {
       wrong.push(`${file} imports ${path}: ${project}/tsconfig.json does not name ${from}`)
   }
 }
-wrong.push(...managerLevelErrors(imports))
+wrong.push(...folderLevelErrors(imports))
 if (wrong.length > 0) console.error(wrong.join('\n'))
 process.exit(wrong.length > 0 ? 1 : 0)

@@ -54,10 +54,10 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
     text: 'Manage backups of volumes and of the swarm',
     load: async () => (await import('./backup/index.js')).registerBackups,
   },
-  builder: { text: 'Manage builds', load: async () => (await import('./image/build.js')).registerBuilder },
+  builder: { text: 'Manage builds', load: async () => (await import('./build/index.js')).registerBuilder },
   buildx: {
     text: 'Manage builds (docker buildx compatible)',
-    load: async () => (await import('./build/buildx.js')).registerBuildx,
+    load: async () => (await import('./buildx/index.js')).registerBuildx,
   },
   compose: {
     text: 'Define and run multi-container applications',
@@ -103,7 +103,7 @@ const run = async (): Promise<Register> => (await import('./container/run.js')).
 const lifecycle = async (): Promise<Register> => (await import('./container/lifecycle.js')).registerLifecycle
 const session = async (): Promise<Register> => (await import('./container/session.js')).registerSession
 const files = async (): Promise<Register> => (await import('./container/files.js')).registerFiles
-const build = async (): Promise<Register> => (await import('./image/build.js')).registerBuild
+const build = async (): Promise<Register> => (await import('./build/index.js')).registerBuild
 const transfer = async (): Promise<Register> => (await import('./image/transfer.js')).registerTransfer
 
 /** The other top-level commands. Shortcuts for subcommands repeat their description. */

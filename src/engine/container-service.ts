@@ -7,7 +7,7 @@ import { parseDetachKeys } from './attach/detach-keys.js'
 import { attachUnlessExited, PendingAttachment } from './attach/pending-attachment.js'
 import type { Container } from './container/container.js'
 import { containerEvent } from './container/container-events.js'
-import { checkName } from './container/validate.js'
+import { aliasOf } from './container/link-spec.js'
 import type { EngineContext } from './context.js'
 import type {
   Attachment,
@@ -36,11 +36,12 @@ import { checkMigrated } from './lifecycle/migrate.js'
 import { removeContainer } from './lifecycle/removal.js'
 import { killContainer, stopContainer } from './lifecycle/stop.js'
 import { updateContainer } from './lifecycle/update.js'
+import { checkName } from './lifecycle/validate.js'
 import { waitFor } from './lifecycle/wait.js'
-import { maxLogFiles } from './logs/drivers.js'
+import { hasReadableLog, maxLogFiles } from './logs/drivers.js'
 import { readLog } from './logs/reader.js'
 import { connect, disconnect } from './network/endpoints.js'
-import { aliasOf, refreshLinks, renameInLinks } from './network/links.js'
+import { refreshLinks, renameInLinks } from './network/links.js'
 import { mergedUlimits } from './spec/ulimits.js'
 import { readStats } from './stats/index.js'
 import { processTable } from './stats/top.js'
@@ -195,7 +196,7 @@ export class Containers implements ContainerService {
 
   async *logs(reference: string, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogEntry> {
     const container = this.#find(reference)
-    if (!container.hasReadableLog)
+    if (!hasReadableLog(container))
       throw unimplemented('unreadableLog', 'configured logging driver does not support reading', { id: container.id })
     if (container.record.pluginReadsLogs) return yield* this.ctx.logPlugins.read(container, query, signal)
     const isWriting = (): boolean => container.isRunning || container.record.status === 'restarting'
@@ -243,7 +244,7 @@ export class Containers implements ContainerService {
       closesStdin: config.StdinOnce === true,
       detachKeys: options.detachKeys,
       streams,
-      ...(options.logs && container.hasReadableLog
+      ...(options.logs && hasReadableLog(container)
         ? {
             before: this.logs(
               container.id,

@@ -1,11 +1,11 @@
 import { forbidden } from '../common/index.js'
+import { BRIDGE_OPTION, bridgeName, DOCKERS_BRIDGES, EGRESS_NETWORK, egressBridge } from './bridge-options.js'
 import type { OverlayContext } from './context.js'
 import type { IpamPool, NetworkRecord } from './contract.js'
-import { BRIDGE_OPTION, bridgeName, DOCKERS_BRIDGES, EGRESS_NETWORK, egressBridge } from './drivers/bridge-options.js'
 import { isShoalLink, linkAlias } from './drivers/link-alias.js'
 import { programPath } from './find-program.js'
 import { validateInterfaceName } from './interface-name.js'
-import { contains, isIpv4, isV6, overlaps, parseCidr, parseIp } from './ipam/ip.js'
+import { contains, isIpv4, isV6, overlaps, parseCidr, parseIp } from './ip.js'
 import { completePool, type SubnetAllocator } from './ipam/subnet-allocator.js'
 import type { AddressState, LinkState, RouteState } from './native.js'
 

@@ -1,7 +1,7 @@
 import type { OverlayContext } from './context.js'
 import type { NetworkProblem, NetworkRecord } from './contract.js'
 import { isShoalLink } from './drivers/link-alias.js'
-import { type Cidr, formatCidr, isIpv4, overlaps, parseCidr } from './ipam/ip.js'
+import { type Cidr, formatCidr, isIpv4, overlaps, parseCidr } from './ip.js'
 
 /** An IPv4 range that this host reaches through an interface that is not Shoal's. */
 export interface HostRoute {

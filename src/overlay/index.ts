@@ -1,6 +1,6 @@
+export { defaultBridge } from './bridge-options.js'
 export type { OverlayModules } from './context.js'
 export * from './contract.js'
-export { defaultBridge } from './drivers/bridge-options.js'
 export { checkBridgeOptions, unusedNetworkOptions } from './drivers/bridge-validation.js'
 export { findNetwork } from './find-network.js'
 export { isInstanceInUse } from './instance-in-use.js'

@@ -16,3 +16,6 @@ export function validateInterfaceName(name: string): string | null {
   if (FORBIDDEN.test(name)) return `${invalid}: use letters, digits, "-", "_" and "."`
   return RESERVED.includes(name) ? `${invalid}: the kernel reserves it` : null
 }
+
+/** The host's end of the link to its sandbox of the mesh. */
+export const meshLink = (instance: string): string => `${instance}_ingress`

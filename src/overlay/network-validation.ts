@@ -1,6 +1,6 @@
 import { conflict, forbidden, invalid } from '../common/index.js'
+import { bridgeName } from './bridge-options.js'
 import type { LocalNetworkSpec, NetworkRecord } from './contract.js'
-import { bridgeName } from './drivers/bridge-options.js'
 import { checkBridgeOptions } from './drivers/bridge-validation.js'
 import type { Attachment } from './drivers/driver.js'
 import { validateSubInterfaceOptions } from './drivers/macvlan-ipvlan.js'

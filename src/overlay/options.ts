@@ -1,5 +1,5 @@
 import { invalid } from '../common/index.js'
-import { parseCidr } from './ipam/ip.js'
+import { parseCidr } from './ip.js'
 import { nativeProgram } from './native.js'
 
 /** How networking is set up. */

@@ -4,7 +4,7 @@ import type { Clock } from '../common/index.js'
 import { truncated } from '../common/printable.js'
 import type { ContainerService, ContainerView } from '../engine/index.js'
 import type { Executor } from './contract.js'
-import { TASK_LABEL } from './executor/container-config.js'
+import { TASK_LABEL } from './task-label.js'
 
 const POLL_INTERVAL_MS = 5000
 /** How long a condition has to last before it is reported, in ms. */

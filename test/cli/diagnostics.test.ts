@@ -5,7 +5,7 @@ import { type Api, ApiError, withOwnCommands } from '../../src/cli/api.js'
 import { orServiceTask } from '../../src/cli/container/service-task.js'
 import { fitTable } from '../../src/cli/format/fit.js'
 import { NOTE } from '../../src/cli/format/table.js'
-import { findNodes } from '../../src/cli/node/reference.js'
+import { findNodes } from '../../src/cli/node-reference.js'
 import { lastLogLines } from '../../src/cli/task-log.js'
 import { currentTasks, type TaskJson } from '../../src/cli/task-rows.js'
 

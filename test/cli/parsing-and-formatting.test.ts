@@ -22,7 +22,7 @@ import { Command, checkArguments, readFlags, UsageError } from '../../src/cli/fl
 import { align, formatList } from '../../src/cli/format/table.js'
 import { compile } from '../../src/cli/format/template.js'
 import { binarySize, humanSize } from '../../src/cli/format/units.js'
-import { familiar, splitTag } from '../../src/cli/image/reference.js'
+import { familiar, splitTag } from '../../src/cli/image-reference.js'
 import { envFile } from '../../src/cli/key-value-file.js'
 import { showProgress } from '../../src/cli/progress.js'
 import { createFlags, createSpec, parsePort, updateFlags, updateSpec, words } from '../../src/cli/service/flags.js'

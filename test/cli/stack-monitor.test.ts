@@ -1,5 +1,5 @@
 import test from 'ava'
-import { TaskMonitor } from '../../src/cli/stack/monitor.js'
+import { TaskMonitor } from '../../src/cli/service/monitor.js'
 import type { Task } from '../../src/compose/stack/index.js'
 
 const running = (...ids: string[]): Task[] =>

@@ -31,11 +31,11 @@ import { readWithin } from '../build/client-files.js'
 import { definitionOf } from '../build/definition.js'
 import { checkFrontend } from '../build/frontends.js'
 import { type BuildOutcome, platformId } from '../build/result.js'
+import { StatusError } from '../build/status.js'
 import { goMode } from '../wire/file-mode.js'
 import { MESSAGE_BYTES_MAX } from '../wire/framing.js'
 import { unary } from './handlers.js'
 import { refusePolicySession } from './policies.js'
-import { StatusError } from './status.js'
 
 /** The capabilities that clients look for before they use a feature. Each one listed works. */
 const FRONTEND_CAPABILITIES = [

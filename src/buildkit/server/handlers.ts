@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import type { handleServerStreamingCall, handleUnaryCall, ServerUnaryCall, ServerWritableStream } from '@grpc/grpc-js'
-import { serviceError } from './status.js'
+import { serviceError } from '../build/status.js'
 
 /** Makes an async function the handler of a call. If it rejects, the call gets the error's status and details. */
 export function unary<Q, S>(fn: (request: Q, call: ServerUnaryCall<Q, S>) => Promise<S>): handleUnaryCall<Q, S> {

@@ -11,9 +11,9 @@ import {
   UpdateBuildHistoryResponse,
 } from '#proto/buildkit'
 import { type Clock, isKind, rfc3339 } from '../../common/index.js'
+import { StatusError } from '../build/status.js'
 import type { History } from '../history/history.js'
 import { serverStream, unary } from './handlers.js'
-import { StatusError } from './status.js'
 
 const CHUNK_BYTES = 1024 * 1024
 

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 import { LINK } from '../../bake/select.js'
 import type { Target } from '../../bake/target.js'
+import { isRemote } from '../build/build-context.js'
 import type { BuildFlags } from '../build/flags.js'
 import { Exit, size } from '../command.js'
-import { isRemote } from '../image/build-context.js'
 
 /** A target as one call of `build`. */
 export interface Invocation {

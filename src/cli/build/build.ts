@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
-import { familiarName, splitTag } from '../image/reference.js'
+import { familiarName, splitTag } from '../image-reference.js'
 import { showProgress } from '../progress.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { BuildKitClient } from './buildkit-client.js'

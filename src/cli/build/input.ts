@@ -5,7 +5,7 @@ import { PassThrough, type Readable } from 'node:stream'
 import { readStreamBounded } from '../../common/bounded-read.js'
 import { TEXT_FILE_BYTES_MAX } from '../../common/file-text.js'
 import { Exit } from '../command.js'
-import { HEAD_BYTES, isArchive, isRemote } from '../image/build-context.js'
+import { HEAD_BYTES, isArchive, isRemote } from './build-context.js'
 
 /** What PATH and --file mean, in the engine's terms. */
 export interface BuildInput {

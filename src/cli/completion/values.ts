@@ -1,8 +1,8 @@
 import type { CallOptions } from '../api.js'
 import type { Cli } from '../command.js'
-import { COMPOSE_ARGUMENTS } from '../compose/completion.js'
-import { STACK_ARGUMENTS } from '../stack/completion.js'
 import { runningTaskNames } from '../task-rows.js'
+import { COMPOSE_ARGUMENTS } from './compose.js'
+import { STACK_ARGUMENTS } from './stack.js'
 
 /** A word that may come next, with a description. */
 export type Completion = readonly [word: string, about?: string | undefined]

@@ -225,7 +225,7 @@ export async function buildService(
   const isLocal = b.context!.startsWith('/')
   const platform = s.platform ?? p.platform
   const platforms = b.platforms?.length ? b.platforms : platform ? [platform] : []
-  const { registerBuild } = await import('../image/build.js')
+  const { registerBuild } = await import('../build/index.js')
   const words = [
     'build',
     ...flags('--tag', [imageOf(p, name), ...(b.tags ?? [])]),

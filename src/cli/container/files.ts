@@ -56,7 +56,7 @@ export function registerFiles(parent: Command, cli: Cli): void {
         reference: string | undefined,
         f: { author?: string; change?: string[]; message?: string; pause: boolean },
       ) => {
-        const { splitTag } = await import('../image/reference.js')
+        const { splitTag } = await import('../image-reference.js')
         const { repository, tag } = splitTag(reference ?? '')
         const made = await (await cli.api()).post<{ Id: string }>('/commit', {
           query: {

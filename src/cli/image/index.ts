@@ -1,3 +1,4 @@
+import { registerBuild } from '../build/index.js'
 import {
   type Cli,
   type Command,
@@ -12,7 +13,6 @@ import {
 } from '../command.js'
 import { ago, humanSize, rfc3339 } from '../format/units.js'
 import { requireNewerDaemon } from '../require-daemon.js'
-import { registerBuild } from './build.js'
 import { registerDistribute } from './distribute.js'
 import { registerImageLs } from './ls.js'
 import { platformQuery } from './platform.js'

@@ -1,6 +1,6 @@
 import { type Cli, type Command, filters, type ListFlags, listFlags, printList } from '../command.js'
 import { ago, goTime, humanSize } from '../format/units.js'
-import { splitTag } from './reference.js'
+import { splitTag } from '../image-reference.js'
 
 /** An image as the Engine API lists it. */
 export interface Summary {

@@ -3,11 +3,11 @@ import { createReadStream, createWriteStream } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { type Cli, type Command, collect, Exit } from '../command.js'
+import { familiar, splitTag } from '../image-reference.js'
 import { showProgress } from '../progress.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import type { Summary } from './ls.js'
 import { platformQuery } from './platform.js'
-import { familiar, splitTag } from './reference.js'
 
 /** The commands `pull`, `push`, `load`, `save`, `import` and `tag`. */
 export function registerTransfer(parent: Command, cli: Cli): void {

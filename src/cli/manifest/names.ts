@@ -1,6 +1,6 @@
 // References and documents of registries, for `manifest` and `buildx imagetools`.
 import { Exit } from '../command.js'
-import { familiar, splitTag } from '../image/reference.js'
+import { familiar, splitTag } from '../image-reference.js'
 
 /** The media type of Docker's index for several platforms. */
 export const DOCKER_LIST = 'application/vnd.docker.distribution.manifest.list.v2+json'

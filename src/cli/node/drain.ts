@@ -1,9 +1,9 @@
 import { printable } from '../../common/printable.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
+import { getNode } from '../node-reference.js'
 import { DOWN_NODE_TIMEOUT_MS, downText, nameList, type Poller, pollerFor, Stopwatch } from '../polling.js'
 import { moveVolumesOff, volumesAt } from '../volume/move.js'
-import { getNode } from './reference.js'
 
 const POLL_MS = 200
 

@@ -12,12 +12,12 @@ import {
   pairs,
   printList,
 } from '../command.js'
+import { findNodes, getNode } from '../node-reference.js'
 import { printTasks, type TaskJson } from '../task-rows.js'
 import { registerAdd } from './add.js'
 import { demoteIfDown } from './demote.js'
 import { finishDrain, moveVolumesFirst } from './drain.js'
 import { prettyNode } from './pretty.js'
-import { findNodes, getNode } from './reference.js'
 
 interface TlsInfo {
   TrustRoot?: string

@@ -3,8 +3,8 @@ import { type Cli, type Command, type ListFlags, listFlags, printList, unsigned 
 import { ago } from '../format/units.js'
 import { pollerFor } from '../polling.js'
 import { waitForAll, waitForConvergence } from '../service/converge.js'
-import { usedIds } from '../stack/references.js'
 import { content } from './content.js'
+import { usedIds } from './references.js'
 
 interface UpdateResult {
   ID: string

@@ -7,7 +7,7 @@ import {
 } from '../../common/service-condition.js'
 import { hasEnded, hasFailed, isJob, stateOf, type Task } from '../../compose/stack/index.js'
 import { type Poller, Stopwatch } from '../polling.js'
-import { TaskMonitor } from '../stack/monitor.js'
+import { TaskMonitor } from './monitor.js'
 import { REPLACEMENT_DELAY_MS, readTasks } from './rollout.js'
 import type { Poll, PolledService, WaitTarget } from './wait.js'
 

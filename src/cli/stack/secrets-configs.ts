@@ -5,8 +5,8 @@ import { type FindFile, type Service, STACK } from '../../compose/stack/index.js
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 import { payloadBytesMax } from '../secret/content.js'
+import { usedIds } from '../secret/references.js'
 import { allLabels, labelClaims } from './domain-claims.js'
-import { usedIds } from './references.js'
 
 type Kind = 'secret' | 'config'
 type Labels = Readonly<Record<string, string>>

@@ -1,7 +1,7 @@
 import { type Cli, type Command, printList } from '../command.js'
 import { align, formatList, type Row } from '../format/table.js'
 import { ago, humanSize } from '../format/units.js'
-import { splitTag } from '../image/reference.js'
+import { splitTag } from '../image-reference.js'
 import { shortImage } from '../task-rows.js'
 
 interface Usage {

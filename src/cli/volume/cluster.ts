@@ -1,7 +1,7 @@
 import { printable } from '../../common/printable.js'
 import { type Cli, confirm, Exit, filters, type ListFlags, labels, printList } from '../command.js'
 import { ago, humanSize } from '../format/units.js'
-import { getNode } from '../node/reference.js'
+import { getNode } from '../node-reference.js'
 
 export interface NodeName {
   readonly NodeID: string

@@ -1,5 +1,4 @@
 import { ignoredLabels, labelWarning } from '../../common/known-labels.js'
-import { registerRestore } from '../backup/restore.js'
 import {
   type Cli,
   type Command,
@@ -18,6 +17,7 @@ import {
 import { humanSize } from '../format/units.js'
 import { abandonVolume, adoptVolume, listClusterVolumes, pruneRetired, volumePath } from './cluster.js'
 import { type MoveFlags, moveVolume } from './move.js'
+import { registerRestore } from './restore.js'
 
 interface VolumeJson {
   Name: string

@@ -1,6 +1,6 @@
 import { conflict, invalid, isKind, notFound } from '../../common/index.js'
-import { aliasOf } from '../network/links.js'
 import type { Container } from './container.js'
+import { aliasOf } from './link-spec.js'
 
 /**
  * All containers by id and name. A name is reserved before the record is on disk, so that two new containers cannot get

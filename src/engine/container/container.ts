@@ -5,9 +5,7 @@ import type { LiveContainer, RootfsPlan } from '../../runtime/index.js'
 import type { ContainerState } from '../api-types.js'
 import type { PendingAttachment } from '../attach/pending-attachment.js'
 import type { ContainerView, MountPoint } from '../contract.js'
-import type { ExecInstance } from '../exec/exec.js'
-import type { HealthMonitor } from '../exec/health.js'
-import { hasLocalLog } from '../logs/drivers.js'
+import type { ExecInstance } from './exec-instance.js'
 import type { ContainerRecord, MountRecord } from './record.js'
 
 /** How the container's process exited. */
@@ -24,7 +22,7 @@ export class Container {
   readonly rootfsLock = new Mutex()
   live: LiveContainer | null = null
   sandbox: Sandbox | null = null
-  health: HealthMonitor | null = null
+  health: { view(): ContainerState['health']; stop(): void; setPaused(paused: boolean): void } | null = null
   /** The wait before the next restart. */
   restartTimer: Timer | null = null
   restartDelayMs = 0
@@ -128,11 +126,6 @@ export class Container {
 
   get isRunning(): boolean {
     return this.record.status === 'running' || this.record.status === 'paused'
-  }
-
-  get hasReadableLog(): boolean {
-    const { Type, Config } = this.record.hostConfig.LogConfig ?? {}
-    return this.record.pluginReadsLogs || hasLocalLog(Type || 'json-file', Config ?? {})
   }
 
   #state(): ContainerState {

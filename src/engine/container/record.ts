@@ -2,8 +2,8 @@ import { newerFormat, RecordDatabase, unavailable } from '../../common/index.js'
 import type { Digest } from '../../runtime/index.js'
 import type { ContainerConfig, ContainerStatus, EndpointSettings, HostConfig } from '../api-types.js'
 import type { MountPoint } from '../contract.js'
-import type { RecursiveReadOnly } from '../mounts/mount-spec.js'
-import type { Labels } from '../security/selinux-labels.js'
+import type { Labels } from '../spec/selinux-labels.js'
+import type { RecursiveReadOnly } from './mount-spec.js'
 
 /** A mount as it was resolved at creation, with what the start needs beyond that. */
 export interface MountRecord extends MountPoint {

@@ -1,7 +1,7 @@
 import { readdir, readFile, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileText } from '../../common/index.js'
-import { type CdiSpec, type ContainerEdits, parseCdiSpec } from './cdi-spec.js'
+import { type CdiSpec, type ContainerEdits, parseCdiSpec } from '../spec/cdi-spec.js'
 
 /** NVIDIA's file for eight GPUs has about 100 KiB. */
 const SPEC_BYTES_MAX = 4 * 1024 * 1024

@@ -2,11 +2,11 @@
 import { invalid, isCdiName } from '../../common/index.js'
 import type { DeviceRequest, HostConfig } from '../api-types.js'
 import type { DeviceInventory } from '../contract.js'
-import { programInPath } from '../lifecycle/oci-runtime.js'
+import { programInPath } from '../process/oci-runtime.js'
+import type { ContainerEdits } from '../spec/cdi-spec.js'
 import type { DeviceEdits } from '../spec/device-edits.js'
 import { DEFAULT_PATH } from '../spec/environment.js'
 import type { CdiDevices, CdiRegistry } from './cdi-registry.js'
-import type { ContainerEdits } from './cdi-spec.js'
 import { type GPU_KINDS, gpuKind, requestedGpus, singleGpus } from './gpus.js'
 import { resolveEdits } from './resolve-edits.js'
 

@@ -1,10 +1,10 @@
 import { stat } from 'node:fs/promises'
 import { invalid } from '../../common/index.js'
 import { deviceOf } from '../host-info.js'
+import type { CdiDeviceNode, CdiMount, ContainerEdits } from '../spec/cdi-spec.js'
 import type { DeviceEdits, DeviceNode } from '../spec/device-edits.js'
 import { mergeEnvironment } from '../spec/environment.js'
 import type { OciMount } from '../spec/mounts.js'
-import type { CdiDeviceNode, CdiMount, ContainerEdits } from './cdi-spec.js'
 
 const failed = (cause: string): Error => invalid('deviceInjection', `CDI device injection failed: ${cause}`)
 

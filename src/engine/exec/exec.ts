@@ -1,59 +1,18 @@
-import { conflict, newHexId, notFound, ShoalError } from '../../common/index.js'
+import { conflict, notFound, ShoalError } from '../../common/index.js'
 import type { AttachedStreams, ExecHandle } from '../../runtime/index.js'
 import { createAttachment } from '../attach/attachment.js'
 import { parseDetachKeys } from '../attach/detach-keys.js'
 import type { Container } from '../container/container.js'
 import { containerEvent } from '../container/container-events.js'
+import { ExecInstance } from '../container/exec-instance.js'
 import type { EngineContext } from '../context.js'
-import type { Attachment, ExecAttach, ExecConfig, ExecView } from '../contract.js'
-import { SIGKILL } from '../lifecycle/signals.js'
-import { execError } from '../lifecycle/start-error.js'
+import type { Attachment, ExecAttach, ExecConfig } from '../contract.js'
+import { SIGKILL } from '../process/signals.js'
+import { execError } from '../process/start-error.js'
 import { execProcess } from './exec-process.js'
 
 /** Number of finished execs whose exit code can still be inspected. Docker discards them after some minutes. */
 const MAX_FINISHED_EXECS = 512
-
-/** One `docker exec`. */
-export class ExecInstance {
-  readonly id = newHexId()
-  handle: ExecHandle | null = null
-  hasBeenStarted = false
-  isRunning = false
-  exitCode: number | null = null
-  neverRan = false
-  isLost = false
-
-  constructor(
-    readonly container: Container,
-    readonly config: ExecConfig,
-  ) {}
-
-  /** The container's init process has exited. An exec that was not started by then never will be. */
-  onContainerExit(): void {
-    if (!this.hasBeenStarted) this.isLost = true
-  }
-
-  view(): ExecView {
-    const { config } = this
-    return {
-      id: this.id,
-      containerId: this.container.id,
-      running: this.isRunning,
-      exitCode: this.exitCode,
-      neverRan: this.neverRan,
-      pid: this.handle?.pid ?? 0,
-      tty: config.tty,
-      openStdin: config.attachStdin,
-      openStdout: config.attachStdout,
-      openStderr: config.attachStderr,
-      privileged: config.privileged,
-      user: config.user,
-      entrypoint: config.cmd[0] ?? '',
-      arguments: config.cmd.slice(1),
-      detachKeys: config.detachKeys,
-    }
-  }
-}
 
 /** All execs of the engine. */
 export class Execs {

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises'
 import type { Clock } from '../../common/index.js'
 import type { ExecHandle } from '../../runtime/index.js'
-import { SIGKILL } from '../lifecycle/signals.js'
+import { SIGKILL } from '../process/signals.js'
 
 /** A shell's loop starts new processes for ever, so the number of rounds is limited. */
 const ROUNDS_MAX = 10

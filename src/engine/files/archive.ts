@@ -8,10 +8,10 @@ import type { Container } from '../container/container.js'
 import { containerEvent } from '../container/container-events.js'
 import type { EngineContext } from '../context.js'
 import type { PathStat } from '../contract.js'
+import { openInRoot, pathOf } from '../mounts/open-in-root.js'
+import { resolveLinks } from '../mounts/resolve-in-root.js'
 import { containerUser } from '../security/passwd-cache.js'
 import { type FileView, layerTool, withFileView } from './file-view.js'
-import { openInRoot, pathOf } from './open-in-root.js'
-import { resolveLinks } from './resolve-in-root.js'
 
 /** The bits of Go's os.FileMode, which docker's clients expect. */
 const GO_MODE = {

@@ -1,15 +1,15 @@
 import type { HostConfig } from '../api-types.js'
 import type { Container } from '../container/container.js'
+import { requestedMounts, withWritableSubmounts } from '../container/mount-spec.js'
 import type { MountRecord } from '../container/record.js'
-import { checkConfig, withDefaults } from '../container/validate.js'
 import type { EngineContext } from '../context.js'
 import { removeImageMounts } from '../mounts/image-mounts.js'
-import { requestedMounts, withWritableSubmounts } from '../mounts/mount-spec.js'
 import { commitAnonymousVolumes, populateVolumes, removeAnonymousVolumes, resolveMounts } from '../mounts/volumes.js'
 import { requestedEndpoints } from '../network/endpoints.js'
+import { UndoList } from '../rollback.js'
 import { labelsFor } from '../security/label-options.js'
 import { resolveNamespaceContainers, volumesFromMounts } from './create.js'
-import { UndoList } from './rollback.js'
+import { checkConfig, withDefaults } from './validate.js'
 
 /**
  * Replaces the host configuration of a stopped container. Clients before API 1.24 send it with the start request.

@@ -7,30 +7,30 @@ import { hostPlatform, type Image, type ImageConfig, parsePlatform } from '../..
 import type { ContainerConfig, CreateContainerBody, HostConfig } from '../api-types.js'
 import { Container } from '../container/container.js'
 import { containerEvent } from '../container/container-events.js'
+import { parseLink } from '../container/link-spec.js'
 import { commandOf, mergeConfig } from '../container/merge-config.js'
-import { generateName } from '../container/name-generator.js'
-import { type ContainerRecord, sharedWith } from '../container/record.js'
-import { dropUnsupportedLimits } from '../container/unsupported-limits.js'
-import { checkConfig, checkName, HOST_NETWORK_AND_LINKS, withDefaults } from '../container/validate.js'
-import type { EngineContext } from '../context.js'
-import type { ContainerService } from '../contract.js'
-import { removeDockerFiles, updateDockerFiles } from '../files/dockerd-layout.js'
-import { resolveInRoot } from '../files/resolve-in-root.js'
 import {
   copyMount,
   parseVolumesFrom,
   type RequestedMount,
   requestedMounts,
   withWritableSubmounts,
-} from '../mounts/mount-spec.js'
+} from '../container/mount-spec.js'
+import { generateName } from '../container/name-generator.js'
+import { type ContainerRecord, sharedWith } from '../container/record.js'
+import { dropUnsupportedLimits } from '../container/unsupported-limits.js'
+import type { EngineContext } from '../context.js'
+import type { ContainerService } from '../contract.js'
+import { removeDockerFiles, updateDockerFiles } from '../files/dockerd-layout.js'
 import { recursiveReadOnly } from '../mounts/recursive-read-only.js'
+import { resolveInRoot } from '../mounts/resolve-in-root.js'
 import { commitAnonymousVolumes, populateVolumes, resolveMounts } from '../mounts/volumes.js'
 import { isUserDefined, requestedEndpoints } from '../network/endpoints.js'
-import { parseLink } from '../network/links.js'
+import { UndoList } from '../rollback.js'
 import { labelsFor } from '../security/label-options.js'
 import { ineffectiveOptionWarnings, parseSecurity } from '../security/security-options.js'
 import { copyMigrated, migratedMounts } from './migrate.js'
-import { UndoList } from './rollback.js'
+import { checkConfig, checkName, HOST_NETWORK_AND_LINKS, withDefaults } from './validate.js'
 
 /** The directory with the container's log and files. */
 export const containerDir = (dataRoot: string, id: string): string => join(dataRoot, 'containers', id)

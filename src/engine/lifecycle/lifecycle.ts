@@ -8,6 +8,7 @@ import { startHealth } from '../exec/health.js'
 import { releaseShm } from '../mounts/shared-memory.js'
 import { unmountAll } from '../mounts/volumes.js'
 import { disconnectNetworks } from '../network/endpoints.js'
+import { EXIT_START_FAILED, startError } from '../process/start-error.js'
 import { connectPending, launch } from './launch.js'
 import { autoRemove } from './removal.js'
 import {
@@ -17,7 +18,6 @@ import {
   type RestartDecision,
   WAIT_DELAY_MAX_MS,
 } from './restart-policy.js'
-import { EXIT_START_FAILED, startError } from './start-error.js'
 import { cancelRestart, notModified, stopContainer } from './stop.js'
 
 /**

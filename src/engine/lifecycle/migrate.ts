@@ -1,10 +1,10 @@
 import { copyFileInto, copyTree } from '../../runtime/index.js'
 import type { ContainerConfig, CreateContainerBody, HostConfig } from '../api-types.js'
-import { checkConfig, withDefaults } from '../container/validate.js'
+import { copyMount, type RequestedMount, requestedMounts } from '../container/mount-spec.js'
 import type { EngineContext } from '../context.js'
 import type { MigratedContainer } from '../contract.js'
-import { copyMount, type RequestedMount, requestedMounts } from '../mounts/mount-spec.js'
 import { parseSecurity } from '../security/security-options.js'
+import { checkConfig, withDefaults } from './validate.js'
 
 /**
  * The container keeps its mounts even if the containers of its `--volumes-from` are gone. Its volumes hold user data by

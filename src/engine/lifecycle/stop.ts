@@ -2,7 +2,7 @@ import { conflict, internal, ShoalError } from '../../common/index.js'
 import type { Container, ExitStatus } from '../container/container.js'
 import { containerEvent } from '../container/container-events.js'
 import type { EngineContext } from '../context.js'
-import { parseSignal, SIGKILL, SIGTERM } from './signals.js'
+import { parseSignal, SIGKILL, SIGTERM } from '../process/signals.js'
 
 /** How long `docker stop` waits without -t, if the container has no StopTimeout of its own. */
 export const DEFAULT_STOP_TIMEOUT_SECONDS = 10

@@ -4,11 +4,11 @@ import type { HostConfig } from '../api-types.js'
 import type { Container } from '../container/container.js'
 import { containerEvent } from '../container/container-events.js'
 import { dropUnsupportedLimits } from '../container/unsupported-limits.js'
-import { checkResources, checkRestartPolicy } from '../container/validate.js'
 import type { EngineContext } from '../context.js'
 import { whileRunning } from '../exec/exec.js'
 import { deviceNumber } from '../host-info.js'
 import { limits } from '../spec/resources.js'
+import { checkResources, checkRestartPolicy } from './validate.js'
 
 /** The settings that `docker update` can change; 0 and "" leave them as they are. */
 const RESOURCE_FIELDS = [

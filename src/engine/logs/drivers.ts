@@ -72,8 +72,13 @@ const DEFAULT_BUFFER_BYTES = 1024 ** 2
 export const isForwarded = (driver: string): boolean => Object.hasOwn(FORWARDING, driver) || isPluginDriver(driver)
 
 /** Whether there is a file that `logs` can read. */
-export const hasLocalLog = (driver: string, options: Options): boolean =>
+const hasLocalLog = (driver: string, options: Options): boolean =>
   driver !== 'none' && !(isForwarded(driver) && parseFlag('cache-disabled', options) === true)
+
+export function hasReadableLog({ record }: Container): boolean {
+  const { Type, Config } = record.hostConfig.LogConfig ?? {}
+  return record.pluginReadsLogs || hasLocalLog(Type || 'json-file', Config ?? {})
+}
 
 interface Files {
   readonly maxSizeBytes: number

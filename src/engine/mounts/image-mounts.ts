@@ -7,8 +7,8 @@ import { type FileHandle, mkdir, open } from 'node:fs/promises'
 import { invalid, isKind, newHexId, shortId } from '../../common/index.js'
 import type { ContainerRecord, MountRecord } from '../container/record.js'
 import type { EngineContext } from '../context.js'
-import { pathOf } from '../files/open-in-root.js'
-import type { UndoList } from '../lifecycle/rollback.js'
+import type { UndoList } from '../rollback.js'
+import { pathOf } from './open-in-root.js'
 import { stagingPath } from './volume-subpath.js'
 
 type MountedImage = NonNullable<MountRecord['image']>

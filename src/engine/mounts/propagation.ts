@@ -1,7 +1,7 @@
 import { readFile, realpath } from 'node:fs/promises'
 import { invalid } from '../../common/index.js'
+import type { RequestedMount } from '../container/mount-spec.js'
 import type { MountRecord } from '../container/record.js'
-import type { RequestedMount } from './mount-spec.js'
 
 interface HostMount {
   readonly point: string

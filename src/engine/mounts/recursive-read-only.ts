@@ -4,8 +4,8 @@ import { release } from 'node:os'
 import { posix } from 'node:path'
 import { promisify } from 'node:util'
 import { invalid } from '../../common/index.js'
+import { type RecursiveReadOnly, recursiveReadOnlyOf } from '../container/mount-spec.js'
 import type { ContainerRecord, MountRecord } from '../container/record.js'
-import { type RecursiveReadOnly, recursiveReadOnlyOf } from './mount-spec.js'
 
 const FEATURES_TIMEOUT_MS = 10_000
 

@@ -1,7 +1,7 @@
 import { mkdir, readdir, rmdir, unlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { EngineContext } from '../context.js'
-import { openInRoot, pathOf } from '../files/open-in-root.js'
+import { openInRoot, pathOf } from './open-in-root.js'
 
 /** From mount.h. */
 const MS_BIND = 0x1000

@@ -9,9 +9,10 @@ import {
 } from '../../overlay/index.js'
 import type { ContainerConfig, EndpointSettings, HostConfig, NetworkingConfig } from '../api-types.js'
 import type { Container } from '../container/container.js'
+import { parseLink } from '../container/link-spec.js'
 import { sharedWith } from '../container/record.js'
 import type { EngineContext } from '../context.js'
-import { parseLink, sandboxLinks } from './links.js'
+import { sandboxLinks } from './links.js'
 import { publications } from './ports.js'
 
 const PREDEFINED = new Set(['bridge', 'host', 'none'])

@@ -1,10 +1,11 @@
 import { conflict, shortId } from '../../common/index.js'
 import type { PortPublication, SandboxLink } from '../../overlay/index.js'
 import type { Container } from '../container/container.js'
+import { aliasOf, parseLink } from '../container/link-spec.js'
+import { parseVolumesFrom } from '../container/mount-spec.js'
 import { sharedWith } from '../container/record.js'
 import type { EngineContext } from '../context.js'
 import type { ContainerView } from '../contract.js'
-import { parseVolumesFrom } from '../mounts/mount-spec.js'
 
 interface Link {
   readonly reference: string
@@ -93,18 +94,6 @@ export async function refreshLinks(ctx: EngineContext, containers: readonly Cont
     if (ctx.networks.sandbox(container.id)) await ctx.networks.setLinks(container.id, links)
   }
 }
-
-/** Reads "name:alias", "name", or the form that inspect shows, "/name:/container/alias". */
-export function parseLink(link: string): { readonly reference: string; readonly alias: string } {
-  const [reference = '', alias = reference] = normalizeLink(link).split(':')
-  return { reference, alias }
-}
-
-/** Makes "name:alias" of "/name:/container/alias" and "name:/alias". */
-export const normalizeLink = (link: string): string => link.replace(/^\//, '').replace(/:.*\//, ':')
-
-/** The name by which the link makes the other container known. */
-export const aliasOf = (link: string): string => parseLink(link).alias
 
 /** Changes the name in links when a container is renamed: they name a container, and follow it. */
 export async function renameInLinks(ctx: EngineContext, oldName: string, newName: string): Promise<void> {

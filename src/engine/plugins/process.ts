@@ -4,12 +4,12 @@ import { type Clock, internal, isListening, unimplemented } from '../../common/i
 import type { Logger } from '../../common/log.js'
 import { type ContainerRuntime, cgroupBelow, isExitRecord, type LiveContainer } from '../../runtime/index.js'
 import type { HostMounts } from '../context.js'
-import { resolveInRoot } from '../files/resolve-in-root.js'
 import { deviceNumber, type HostInfo, hostDevices, mappedDevices } from '../host-info.js'
-import { NO_LABELS } from '../security/selinux-labels.js'
+import { resolveInRoot } from '../mounts/resolve-in-root.js'
 import { effectiveCapabilities } from '../spec/capabilities.js'
 import { generateSpec, type NamespaceSource } from '../spec/index.js'
 import type { SpecMount } from '../spec/mounts.js'
+import { NO_LABELS } from '../spec/selinux-labels.js'
 import { checkRunnable, type PluginConfig, type PluginMount, type PluginSettings } from './config.js'
 
 /** mount(2) */

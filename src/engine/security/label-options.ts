@@ -1,8 +1,8 @@
 import { invalid } from '../../common/index.js'
 import type { HostConfig } from '../api-types.js'
 import type { EngineContext } from '../context.js'
+import { type Labels, levelOf, sameLabels } from '../spec/selinux-labels.js'
 import { parseSecurity } from './security-options.js'
-import { type Labels, levelOf, sameLabels } from './selinux-labels.js'
 
 /**
  * The SELinux labels for a new container. It also adds to `host` the options that dockerd adds if the user names none:

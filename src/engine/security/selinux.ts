@@ -13,7 +13,7 @@ import {
   type PolicyContexts,
   parsePolicyContexts,
   sharedLabel,
-} from './selinux-labels.js'
+} from '../spec/selinux-labels.js'
 
 const run = promisify(execFile)
 

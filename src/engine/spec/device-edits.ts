@@ -1,6 +1,6 @@
 /** What requested devices add to the OCI spec. Pure. */
 import { posix } from 'node:path'
-import type { CdiHook } from '../devices/cdi-spec.js'
+import type { CdiHook } from './cdi-spec.js'
 import type { OciMount } from './mounts.js'
 import type { ResolvedUser } from './user.js'
 

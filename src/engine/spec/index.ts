@@ -1,7 +1,6 @@
 import type { UserMaps } from '../../common/index.js'
 import type { OciSpec } from '../../runtime/index.js'
 import type { ContainerConfig, HostConfig } from '../api-types.js'
-import type { Labels } from '../security/selinux-labels.js'
 import {
   type DeviceEdits,
   type DeviceNode,
@@ -22,6 +21,7 @@ import {
   shmBytes,
 } from './mounts.js'
 import { DEFAULT_DEVICE_RULES, type DeviceNumber, type DeviceRule, limits, parseDeviceRule } from './resources.js'
+import type { Labels } from './selinux-labels.js'
 import { rlimits } from './ulimits.js'
 import type { ResolvedUser } from './user.js'
 

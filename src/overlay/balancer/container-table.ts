@@ -1,5 +1,5 @@
 import { ELEMENTS_PER_COMMAND, renderDifference, type SetModel, type TableModel } from '../firewall/table-model.js'
-import { isV6 } from '../ipam/ip.js'
+import { isV6 } from '../ip.js'
 import { isSlotChain, slotChainNumber, slotStatement, slotsOf } from './backend-slots.js'
 
 /** A service as one container sees it on one of its networks. */

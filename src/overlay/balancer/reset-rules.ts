@@ -1,7 +1,7 @@
 import type { Clock, Logger, Timer } from '../../common/index.js'
 import type { TableModel } from '../firewall/table-model.js'
 import type { TableWriter } from '../firewall/table-writer.js'
-import { isV6 } from '../ipam/ip.js'
+import { isV6 } from '../ip.js'
 import { hasErrno } from '../native.js'
 import { REMOVED_SET, REMOVED_TTL_MS, removedSetCommands } from './container-table.js'
 

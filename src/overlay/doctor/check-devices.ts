@@ -1,7 +1,7 @@
 import type { OverlayContext } from '../context.js'
 import type { NetworkProblem } from '../contract.js'
+import { VXLAN_OVERHEAD } from '../mtu.js'
 import { hasErrno, type LinkState } from '../native.js'
-import { VXLAN_OVERHEAD } from '../swarm/mtu.js'
 import type { ExpectedNetwork, LocalContainer } from './expected-state.js'
 import { problem, REPAIR_HINT } from './problem.js'
 

@@ -1,6 +1,6 @@
 import { createSocket } from 'node:dgram'
 import type { OverlayContext } from '../context.js'
-import { isV6 } from '../ipam/ip.js'
+import { isV6 } from '../ip.js'
 
 /** How often a probe is sent, each time with the same timeout. */
 const TRIES = 3

@@ -1,9 +1,9 @@
 import { invalid } from '../../common/index.js'
+import { BRIDGE_OPTION, validIpv6 } from '../bridge-options.js'
 import type { LocalNetworkSpec } from '../contract.js'
 import { GATEWAY_MODES } from '../firewall/host-table.js'
 import { validateInterfaceName } from '../interface-name.js'
-import { isIpv4 } from '../ipam/ip.js'
-import { BRIDGE_OPTION, validIpv6 } from './bridge-options.js'
+import { isIpv4 } from '../ip.js'
 
 const TRUSTED_INTERFACES = 'com.docker.network.bridge.trusted_host_interfaces'
 const BOOLEAN = /^(true|false|1|0|t|f|yes|no|on|off)$/i

@@ -1,8 +1,4 @@
 import { unavailable } from '../../common/index.js'
-import type { OverlayContext } from '../context.js'
-import type { NetworkRecord } from '../contract.js'
-import { isV6, LOCAL_MAC, macOf, parseCidr } from '../ipam/ip.js'
-import type { LinkOperation, LinkState } from '../native.js'
 import {
   BRIDGE_OPTION,
   bridgeName,
@@ -10,7 +6,11 @@ import {
   hasHostAddress,
   isInterConnected,
   mtuOf,
-} from './bridge-options.js'
+} from '../bridge-options.js'
+import type { OverlayContext } from '../context.js'
+import type { NetworkRecord } from '../contract.js'
+import { isV6, LOCAL_MAC, macOf, parseCidr } from '../ip.js'
+import type { LinkOperation, LinkState } from '../native.js'
 import type { Attachment, NetworkDriver } from './driver.js'
 import { bringUp, ipv6Sysctls, removeAddresses } from './interface-setup.js'
 import { isShoalLink, linkAlias } from './link-alias.js'

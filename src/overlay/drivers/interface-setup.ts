@@ -1,5 +1,5 @@
 import type { OverlayContext } from '../context.js'
-import { isV6 } from '../ipam/ip.js'
+import { isV6 } from '../ip.js'
 import type { LinkOperation } from '../native.js'
 import type { Attachment } from './driver.js'
 

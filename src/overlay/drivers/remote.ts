@@ -1,7 +1,7 @@
 import { conflict, internal, invalid } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import type { EndpointRecord, IpamPool, NetworkRecord, PortPublication } from '../contract.js'
-import { isV6, parseCidr, parseIp } from '../ipam/ip.js'
+import { isV6, parseCidr, parseIp } from '../ip.js'
 import { poolsOf } from '../ipam/subnet-allocator.js'
 import { hasErrno, type LinkOperation } from '../native.js'
 import type { PendingReleases } from '../plugins/pending-releases.js'

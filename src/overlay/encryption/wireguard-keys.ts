@@ -1,6 +1,6 @@
 import { generateKeyPairSync } from 'node:crypto'
 import type { ClusterMember } from '#proto'
-import { addressAt, contains, parseCidr, parseIp } from '../ipam/ip.js'
+import { addressAt, contains, parseCidr, parseIp } from '../ip.js'
 
 /**
  * Every node has two WireGuard keys, each with its own interface. All nodes send by the same slot at a time, and change

@@ -1,4 +1,4 @@
-import { parseIp } from '../ipam/ip.js'
+import { parseIp } from '../ip.js'
 
 /** Thrown for text that is outside the subset of nft's syntax that is compiled here. */
 export class UnsupportedSyntax extends Error {}

@@ -1,6 +1,6 @@
 import type { OverlayContext } from '../context.js'
 import type { PortPublication } from '../contract.js'
-import { isV6 } from '../ipam/ip.js'
+import { isV6 } from '../ip.js'
 import {
   type BridgeState,
   type HostState,

@@ -1,5 +1,5 @@
-import { meshLink } from '../ingress/mesh-rules.js'
-import { isV6 } from '../ipam/ip.js'
+import { meshLink } from '../interface-name.js'
+import { isV6 } from '../ip.js'
 import { PASS_CHAINS, PASS_PRIORITY } from './pass-mark.js'
 import { formatPortRange, type HostPortRange, portsOf } from './port-ranges.js'
 import type { SetModel, TableModel } from './table-model.js'

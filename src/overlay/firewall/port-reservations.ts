@@ -1,7 +1,7 @@
 import { closeSync } from 'node:fs'
 import { conflict, internal, invalid, ShoalError, unavailable } from '../../common/index.js'
 import type { PortPublication } from '../contract.js'
-import { formatIp, isV6, parseIp } from '../ipam/ip.js'
+import { formatIp, isV6, parseIp } from '../ip.js'
 import { hasErrno, type NetNative, type SocketRequest } from '../native.js'
 import { portHolder } from './port-owner.js'
 

@@ -1,6 +1,6 @@
 import type { OverlayContext } from '../context.js'
 import { renderReplace } from '../firewall/table-model.js'
-import { formatCidr, overlaps, parseCidr } from '../ipam/ip.js'
+import { formatCidr, overlaps, parseCidr } from '../ip.js'
 import { type LinkOperation, OWN_ROUTE_METRIC } from '../native.js'
 
 /**

@@ -4,7 +4,7 @@ import { slotStatement, slotsOf } from '../balancer/backend-slots.js'
 import { TUNNEL_BLOCK, tunnelPorts } from '../encryption/wireguard-keys.js'
 import { PASS_CHAINS, PASS_PRIORITY } from '../firewall/pass-mark.js'
 import { renderReplace, type TableModel } from '../firewall/table-model.js'
-import { addressAt, macOf, parseCidr } from '../ipam/ip.js'
+import { addressAt, macOf, parseCidr } from '../ip.js'
 import { type ForwardingPlan, type PlanEntry, planOf } from '../swarm/forwarding-plan.js'
 import { type NetworkState, readyIn } from '../swarm/network-state.js'
 import { mappedAddress } from './host-route.js'
@@ -32,9 +32,6 @@ const PICK_BASE = 0x5e000000
 
 /** After every translation of sources (srcnat is 100), so that packets look as they do outside. */
 const LEAVING_PRIORITY = 110
-
-/** The host's end of the link to its sandbox of the mesh. */
-export const meshLink = (instance: string): string => `${instance}_ingress`
 
 /**
  * Nodes' gateways in the mesh are numbered from here by their ingress_index. These addresses are seen only inside the

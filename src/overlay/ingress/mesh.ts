@@ -10,7 +10,8 @@ import type { HostFirewall } from '../firewall/host-firewall.js'
 import { MESH_OWNER, type PortReservations } from '../firewall/port-reservations.js'
 import { deleteTable } from '../firewall/table-model.js'
 import { TableWriter } from '../firewall/table-writer.js'
-import { addressAt, parseCidr } from '../ipam/ip.js'
+import { meshLink } from '../interface-name.js'
+import { addressAt, parseCidr } from '../ip.js'
 import { MESH_LINK } from '../ipam/subnet-allocator.js'
 import type { OverlaySandbox } from '../swarm/overlay-sandbox.js'
 import { IngressRoutes, mappedAddress } from './host-route.js'
@@ -21,7 +22,6 @@ import {
   type Gateways,
   MARK,
   type MeshPort,
-  meshLink,
   NO_ENCRYPTION,
   RESET_REMOVED,
   RETURN_PRIORITY,

@@ -1,9 +1,9 @@
 import { forbidden, internal, invalid, unavailable } from '../../common/index.js'
+import { isDefaultBridge } from '../bridge-options.js'
 import type { IpamPool, NetworkRecord } from '../contract.js'
-import { isDefaultBridge } from '../drivers/bridge-options.js'
-import type { RemoteIpam } from '../plugins/remote-ipam.js'
+import { addressOfMac, contains, parseCidr, parseIp } from '../ip.js'
 import { AddressPool } from './address-pool.js'
-import { addressOfMac, contains, parseCidr, parseIp } from './ip.js'
+import type { RemoteIpam } from './remote-ipam.js'
 import { poolsOf } from './subnet-allocator.js'
 
 /** Docker's names for reserved addresses that endpoints are routed to instead of the bridge's. */

@@ -1,4 +1,4 @@
-import { type Cidr, contains, formatCidr, formatIp, lastOf, parseCidr, parseIp, sizeOf } from './ip.js'
+import { type Cidr, contains, formatCidr, formatIp, lastOf, parseCidr, parseIp, sizeOf } from '../ip.js'
 
 /** The allocated address, or why allocation failed. */
 export type Allocation =

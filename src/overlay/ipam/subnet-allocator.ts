@@ -1,9 +1,8 @@
 import { createHash } from 'node:crypto'
 import { forbidden, invalid, unavailable } from '../../common/index.js'
+import { BRIDGE_OPTION, egressBridge } from '../bridge-options.js'
 import type { OverlayContext } from '../context.js'
 import type { IpamPool, LocalNetworkSpec, NetworkRecord } from '../contract.js'
-import { BRIDGE_OPTION, egressBridge } from '../drivers/bridge-options.js'
-import { chooseSubnet } from './address-pool.js'
 import {
   addressAt,
   type Cidr,
@@ -15,7 +14,8 @@ import {
   overlaps,
   parseCidr,
   parseIp,
-} from './ip.js'
+} from '../ip.js'
+import { chooseSubnet } from './address-pool.js'
 
 /** The subnet of the link between a host and its sandbox of the routing mesh. No network may have this block. */
 export const MESH_LINK = '169.254.254.0/30'

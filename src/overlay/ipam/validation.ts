@@ -1,7 +1,7 @@
+import { BRIDGE_OPTION } from '../bridge-options.js'
 import type { IpamPool } from '../contract.js'
-import { BRIDGE_OPTION } from '../drivers/bridge-options.js'
-import { IPV6_MTU_MIN, VXLAN_OVERHEAD } from '../swarm/mtu.js'
-import { type Cidr, contains, formatCidr, isV6, overlaps, parseCidr, parseIp } from './ip.js'
+import { type Cidr, contains, formatCidr, isV6, overlaps, parseCidr, parseIp } from '../ip.js'
+import { IPV6_MTU_MIN, VXLAN_OVERHEAD } from '../mtu.js'
 
 /** Addresses that no container can have, with the reason. */
 const FORBIDDEN = [

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import type { ClusterMember } from '#proto'
 import type { OverlayContext } from '../context.js'
-import { addressAt, macOf, parseCidr } from '../ipam/ip.js'
+import { addressAt, macOf, parseCidr } from '../ip.js'
 import { type PlanEntry, planOf } from '../swarm/forwarding-plan.js'
 import { OverlaySandbox, type VxlanConfig } from '../swarm/overlay-sandbox.js'
 import { sameVxlanConfig } from '../swarm/underlay.js'

@@ -6,7 +6,7 @@ import type { OverlayContext } from '../context.js'
 import type { SandboxLink, SandboxSpec } from '../contract.js'
 import type { SandboxDnsConfig } from '../dns/resolver-protocol.js'
 import { DNS_ADDRESS } from '../dns/resolver-supervisor.js'
-import { contains, parseCidr, parseIp } from '../ipam/ip.js'
+import { contains, parseCidr, parseIp } from '../ip.js'
 import {
   editHosts,
   type HostsEntry,

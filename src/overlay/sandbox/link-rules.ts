@@ -1,6 +1,6 @@
 import type { NetworkRecord } from '../contract.js'
 import type { LinkRule } from '../firewall/host-table.js'
-import { contains, parseCidr, parseIp } from '../ipam/ip.js'
+import { contains, parseCidr, parseIp } from '../ip.js'
 import { poolsOf } from '../ipam/subnet-allocator.js'
 import type { SandboxRecord } from './sandbox-state.js'
 

@@ -1,6 +1,6 @@
 import type { NetworkRecord } from '../contract.js'
 import type { Attachment } from '../drivers/driver.js'
-import { contains, parseCidr, parseIp } from '../ipam/ip.js'
+import { contains, parseCidr, parseIp } from '../ip.js'
 import type { LinkOperation } from '../native.js'
 
 /** How a container has to be changed after its network has grown. */

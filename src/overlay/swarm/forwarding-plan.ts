@@ -1,5 +1,5 @@
 import type { ClusterMember } from '#proto'
-import { macOf } from '../ipam/ip.js'
+import { macOf } from '../ip.js'
 import type { LinkOperation } from '../native.js'
 import { addressesOf, type NetworkState } from './network-state.js'
 import { type Segment, segmentFinder } from './segments.js'

@@ -4,7 +4,7 @@ import type { BalancedService } from '../balancer/container-table.js'
 import { type ChangeScope, changeScope } from '../change-scope.js'
 import type { LocalNetworkSpec, NetworkRecord } from '../contract.js'
 import { type NameTableBuilder, withStackNames } from '../dns/name-table.js'
-import { isV6 } from '../ipam/ip.js'
+import { isV6 } from '../ip.js'
 import { InvertedIndex } from './inverted-index.js'
 import { subnetsOf } from './segments.js'
 

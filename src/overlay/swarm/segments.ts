@@ -1,5 +1,5 @@
 import type { Network } from '#proto'
-import { addressAt, contains, isV6, parseCidr, parseIp } from '../ipam/ip.js'
+import { addressAt, contains, isV6, parseCidr, parseIp } from '../ip.js'
 
 /** A subnet of a network, with its VXLAN id. */
 export interface Segment {

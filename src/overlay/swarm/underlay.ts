@@ -1,9 +1,9 @@
 import type { ClusterMember } from '#proto'
 import type { NetworkRecord } from '../contract.js'
 import { type Slot, TUNNEL_OVERHEAD, tunnelAddress } from '../encryption/wireguard-keys.js'
+import { overlayMtus } from '../mtu.js'
 import type { NetNative } from '../native.js'
 import type { Underlay } from './membership.js'
-import { overlayMtus } from './mtu.js'
 import type { VxlanConfig } from './overlay-sandbox.js'
 
 type Listings = Pick<NetNative, 'netAddresses' | 'netLinks' | 'netRoutes'>

@@ -14,7 +14,7 @@ import {
   unlessAborted,
 } from '../../common/index.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
-import { TASK_LABEL } from '../executor/container-config.js'
+import { TASK_LABEL } from '../task-label.js'
 import { commitBackup, retentionOf } from './commit-backup.js'
 import { hiddenPaths, hiddenPathText } from './hidden-paths.js'
 import { checkLinksToSave } from './link-targets.js'

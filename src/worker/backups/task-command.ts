@@ -2,7 +2,7 @@ import { pipeline } from 'node:stream/promises'
 import { conflict, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { ContainerService } from '../../engine/index.js'
-import { TASK_LABEL } from '../executor/container-config.js'
+import { TASK_LABEL } from '../task-label.js'
 import { STDERR_CHARS_MAX } from './options.js'
 
 /** A command for the container of one of these tasks. */

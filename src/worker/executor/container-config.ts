@@ -10,9 +10,7 @@ import {
 } from '#proto'
 import type { CreateContainerBody, EndpointSettings, HostConfig, MountSpec, PortBinding } from '../../engine/index.js'
 import { taskName } from '../dependencies/index.js'
-
-/** The label that identifies a task's container. It takes precedence over the user's labels. */
-export const TASK_LABEL = 'com.docker.swarm.task.id'
+import { TASK_LABEL } from '../task-label.js'
 
 /** The protocols' names in the ports of containers. */
 export const PROTOCOLS = { [PortProtocol.TCP]: 'tcp', [PortProtocol.UDP]: 'udp', [PortProtocol.SCTP]: 'sctp' } as const

@@ -17,14 +17,15 @@ import type { ContainerView, Engine } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
 import type { Dependencies, TaskController, TaskExit } from '../contract.js'
 import { expandContainerSpec, type FetchSecret, taskName, withDriverSecrets } from '../dependencies/index.js'
+import { filesOf, type TaskFiles } from '../dependencies/task-files.js'
 import { drainTask } from '../gateway/drain.js'
 import { waitForListener } from '../gateway/readiness.js'
 import { readSockets } from '../gateway/task-sockets.js'
 import type { ImageDistribution } from '../images/index.js'
-import { containerBody, TASK_LABEL } from './container-config.js'
+import { TASK_LABEL } from '../task-label.js'
+import { containerBody } from './container-config.js'
 import { oomMessage, unhealthyMessage } from './failure-cause.js'
 import { withChosenDevices } from './task-devices.js'
-import { filesOf, type TaskFiles } from './task-files.js'
 
 /** The kinds of errors that would occur again if this node tried once more. */
 const REJECTED_KINDS = new Set(['invalid', 'notFound', 'forbidden', 'conflict'])

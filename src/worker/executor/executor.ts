@@ -14,16 +14,16 @@ import type { Engine } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
 import type { Dependencies, Executor, TaskController } from '../contract.js'
 import type { FetchSecret } from '../dependencies/index.js'
+import { type MountCalls, TaskFiles } from '../dependencies/task-files.js'
 import type { GatewaySupervisor } from '../gateway/index.js'
 import type { ImageDistribution } from '../images/index.js'
+import { TASK_LABEL } from '../task-label.js'
 import { UsageSampler } from '../usage/index.js'
-import { TASK_LABEL } from './container-config.js'
 import { ContainerController } from './controller.js'
 import { issuerOf, nodePlatform } from './node-description.js'
 import { machineResources, type NodeResources } from './node-resources.js'
 import { Pruner, type PrunerModules } from './pruner.js'
 import { gpusOf } from './task-devices.js'
-import { type MountCalls, TaskFiles } from './task-files.js'
 
 /** How the containers of tasks are created. */
 export interface ExecutorOptions {

@@ -1,7 +1,7 @@
 import type { Clock } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { Engine } from '../../engine/index.js'
-import type { MountCalls } from '../executor/task-files.js'
+import type { MountCalls } from '../dependencies/task-files.js'
 import { Haproxy } from './haproxy.js'
 import { SYSTEM_DIRS } from './haproxy-program.js'
 import { ProxyContainer } from './proxy-container.js'

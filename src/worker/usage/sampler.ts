@@ -1,7 +1,7 @@
 import { type TaskUsage, UsageReport } from '#proto'
 import type { Clock } from '../../common/index.js'
 import { USAGE_INTERVAL_MS, USAGE_REPORT_TASKS_MAX } from '../../common/usage.js'
-import { TASK_LABEL } from '../executor/container-config.js'
+import { TASK_LABEL } from '../task-label.js'
 import { type ContainerSource, TaskCounters } from './task-counters.js'
 
 /** Rates over a shorter interval are imprecise, and those over a longer one are out of date. In ms. */

@@ -4,9 +4,9 @@ import { type Clock, isKind, ShoalError, unavailable } from '../../common/index.
 import type { Logger } from '../../common/log.js'
 import type { Engine } from '../../engine/index.js'
 import type { LayerTool } from '../../runtime/index.js'
-import { TASK_LABEL } from '../executor/container-config.js'
 import type { ImageDistribution, SwarmContext } from '../images/index.js'
 import { callManagers } from '../images/manager-client.js'
+import { TASK_LABEL } from '../task-label.js'
 import { PeerVolumeTransport } from './peer-transport.js'
 import { VolumeAgent, type VolumeUser } from './volume-agent.js'
 

@@ -4,13 +4,13 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { gpuRequest } from '../../../src/cli/container/gpus.js'
 import { CdiRegistry } from '../../../src/engine/devices/cdi-registry.js'
-import { parseCdiSpec } from '../../../src/engine/devices/cdi-spec.js'
 import {
   checkDeviceRequests,
   deviceInventory,
   requestedDeviceEdits,
 } from '../../../src/engine/devices/device-requests.js'
 import type { DeviceRequest } from '../../../src/engine/index.js'
+import { parseCdiSpec } from '../../../src/engine/spec/cdi-spec.js'
 
 /** Two spec directories, and a function that writes a file into them. */
 function specDirs(t: ExecutionContext) {

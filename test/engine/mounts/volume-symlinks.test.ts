@@ -16,7 +16,7 @@ import test, { type ExecutionContext } from 'ava'
 import type { Container } from '../../../src/engine/container/container.js'
 import type { MountRecord } from '../../../src/engine/container/record.js'
 import type { EngineContext, HostMounts } from '../../../src/engine/context.js'
-import { openInRoot, pathOf } from '../../../src/engine/files/open-in-root.js'
+import { openInRoot, pathOf } from '../../../src/engine/mounts/open-in-root.js'
 import { mountAll, populateVolumes } from '../../../src/engine/mounts/volumes.js'
 import { nativeDirectory } from '../../../src/runtime/index.js'
 

@@ -15,7 +15,7 @@ import {
   parsePolicyContexts,
   sameLabels,
   sharedLabel,
-} from '../../../src/engine/security/selinux-labels.js'
+} from '../../../src/engine/spec/selinux-labels.js'
 
 const POLICY = {
   process: 'system_u:system_r:container_t:s0',

@@ -69,7 +69,7 @@ export const PLANTS: Readonly<Record<Check, Plant>> = {
   },
   leaks: {
     bug: "the file system with a task's secrets is not unmounted",
-    file: 'worker/executor/task-files.js',
+    file: 'worker/dependencies/task-files.js',
     replace: ['async remove(taskId) {', 'async remove(taskId) { return;'],
     steps: [],
   },

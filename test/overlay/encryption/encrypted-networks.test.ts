@@ -4,6 +4,11 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { ClusterMember, type DataPath, DataPathMode, NetworkEndpoint } from '#proto'
 import { KeyedMutex, nullLogger } from '../../../src/common/index.js'
+import {
+  ClusterNetworks,
+  type LocalNetworkProvider,
+  type SandboxProvider,
+} from '../../../src/overlay/cluster-networks.js'
 import type { OverlayContext } from '../../../src/overlay/context.js'
 import { generateKey, type Key, SLOTS, slotAt, tunnelAddress } from '../../../src/overlay/encryption/wireguard-keys.js'
 import { WireGuardConfigurator } from '../../../src/overlay/encryption/wireguard-tools.js'
@@ -11,11 +16,6 @@ import { programPath } from '../../../src/overlay/find-program.js'
 import type { IngressMesh } from '../../../src/overlay/ingress/mesh.js'
 import type { LinkOperation } from '../../../src/overlay/native.js'
 import { overlayOptions } from '../../../src/overlay/options.js'
-import {
-  ClusterNetworks,
-  type LocalNetworkProvider,
-  type SandboxProvider,
-} from '../../../src/overlay/swarm/cluster-networks.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 import { temporaryDir } from '../../worker/support.js'
 import { fullUpdate, overlayNetwork } from '../support/cluster.js'

@@ -3,7 +3,7 @@ import test from 'ava'
 import type { OverlayContext } from '../../../src/overlay/context.js'
 import type { ForeignFirewalls } from '../../../src/overlay/firewall/foreign/firewalls.js'
 import type { HostFirewall } from '../../../src/overlay/firewall/host-firewall.js'
-import { FirewallReconciler } from '../../../src/overlay/firewall/reconciler.js'
+import { FirewallReconciler } from '../../../src/overlay/firewall-reconciler.js'
 
 test('a new network is ready when the firewall has taken it, also if another change is being applied meanwhile', async (t) => {
   let changed = (_tables: string[], _by: string): void => {}

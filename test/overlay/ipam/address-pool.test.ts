@@ -1,6 +1,6 @@
 import test from 'ava'
+import { addressOfMac, contains, formatIp, macOf, overlaps, parseCidr, parseIp } from '../../../src/overlay/ip.js'
 import { AddressPool, chooseSubnet } from '../../../src/overlay/ipam/address-pool.js'
-import { addressOfMac, contains, formatIp, macOf, overlaps, parseCidr, parseIp } from '../../../src/overlay/ipam/ip.js'
 
 const cidr = (text: string) => parseCidr(text)!
 

@@ -1,7 +1,7 @@
 import test from 'ava'
 import type { IpamPool } from '../../../src/overlay/index.js'
 import { validateMtu, validatePools } from '../../../src/overlay/ipam/validation.js'
-import { overlayMtus } from '../../../src/overlay/swarm/mtu.js'
+import { overlayMtus } from '../../../src/overlay/mtu.js'
 
 const MTU = 'com.docker.network.driver.mtu'
 const one = (subnet: string, more: Partial<IpamPool> = {}): string | null => validatePools([{ subnet, ...more }], true)

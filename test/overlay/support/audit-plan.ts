@@ -4,9 +4,9 @@ import { join } from 'node:path'
 import { KeyedMutex, nullLogger, systemClock, systemRng } from '../../../src/common/index.js'
 import { type BalancedService, containerTable } from '../../../src/overlay/balancer/container-table.js'
 import { dnsRedirectTable } from '../../../src/overlay/balancer/dns-redirect-table.js'
+import { bridgeName, bridgeState } from '../../../src/overlay/bridge-options.js'
 import type { OverlayContext } from '../../../src/overlay/context.js'
 import { DNS_ADDRESS, DNS_PORT } from '../../../src/overlay/dns/resolver-supervisor.js'
-import { bridgeName, bridgeState } from '../../../src/overlay/drivers/bridge-options.js'
 import { addressesOf } from '../../../src/overlay/drivers/interface-setup.js'
 import { HostFirewall } from '../../../src/overlay/firewall/host-firewall.js'
 import { renderTable } from '../../../src/overlay/firewall/table-model.js'
@@ -16,11 +16,11 @@ import {
   gateways,
   INGRESS_GATEWAYS,
   ingressPlan,
-  meshLink,
   meshPorts,
   RETURN_TABLE,
 } from '../../../src/overlay/ingress/mesh-rules.js'
-import { addressAt, formatCidr, isIpv4, isV6, parseCidr } from '../../../src/overlay/ipam/ip.js'
+import { meshLink } from '../../../src/overlay/interface-name.js'
+import { addressAt, formatCidr, isIpv4, isV6, parseCidr } from '../../../src/overlay/ip.js'
 import { MESH_LINK } from '../../../src/overlay/ipam/subnet-allocator.js'
 import { loadNetNative } from '../../../src/overlay/native.js'
 import { overlayOptions } from '../../../src/overlay/options.js'

@@ -1,4 +1,4 @@
-import { macOf } from '../../../src/overlay/ipam/ip.js'
+import { macOf } from '../../../src/overlay/ip.js'
 
 const macBytes = (address: string): number[] =>
   macOf(address)

@@ -4,15 +4,15 @@ import { join } from 'node:path'
 import test from 'ava'
 import { Annotations, Driver, Network, NetworkSpec } from '#proto'
 import { KeyedMutex, nullLogger } from '../../../src/common/index.js'
-import type { OverlayContext } from '../../../src/overlay/context.js'
-import type { Attachment } from '../../../src/overlay/drivers/driver.js'
-import type { IngressMesh } from '../../../src/overlay/ingress/mesh.js'
-import { overlayOptions } from '../../../src/overlay/options.js'
 import {
   ClusterNetworks,
   type LocalNetworkProvider,
   type SandboxProvider,
-} from '../../../src/overlay/swarm/cluster-networks.js'
+} from '../../../src/overlay/cluster-networks.js'
+import type { OverlayContext } from '../../../src/overlay/context.js'
+import type { Attachment } from '../../../src/overlay/drivers/driver.js'
+import type { IngressMesh } from '../../../src/overlay/ingress/mesh.js'
+import { overlayOptions } from '../../../src/overlay/options.js'
 import { until } from '../../support/until.js'
 
 test('a network of the cluster that no container has joined in time is forgotten; one in use stays', async (t) => {

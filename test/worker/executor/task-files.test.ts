@@ -17,8 +17,8 @@ import {
 } from '#proto'
 import { ShoalError } from '../../../src/common/index.js'
 import { DependencyStore } from '../../../src/worker/dependencies/index.js'
+import { filesOf, type MountCalls, TaskFiles } from '../../../src/worker/dependencies/task-files.js'
 import { containerBody } from '../../../src/worker/executor/container-config.js'
-import { filesOf, type MountCalls, TaskFiles } from '../../../src/worker/executor/task-files.js'
 
 const node = Node.create({ id: 'node1' })
 const target = (name: string, over: Partial<FileTarget> = {}): FileTarget =>

@@ -1,9 +1,9 @@
 import type { Project } from '../../../compose/index.js'
 import type { Service } from '../../../compose/stack/index.js'
 import type { Api } from '../../api.js'
+import { usedByLabels, usedIds } from '../../secret/references.js'
 import { fetchRevisions } from '../history.js'
 import { stackFilter } from '../queries.js'
-import { usedByLabels, usedIds } from '../references.js'
 import type { FileStep, Stored } from '../secrets-configs.js'
 
 /** For daemons without deployments: removes the objects NAME.vN that no service uses, or would use after a rollback. */

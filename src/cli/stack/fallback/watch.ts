@@ -2,8 +2,8 @@ import { printable } from '../../../common/printable.js'
 import { hasFailed, type Service, type State, slotOf, type Task } from '../../../compose/stack/index.js'
 import { Exit } from '../../command.js'
 import { downText, type Poller } from '../../polling.js'
+import { TaskMonitor } from '../../service/monitor.js'
 import { Rollout, readTasks, type Tasks } from '../../service/rollout.js'
-import { TaskMonitor } from '../monitor.js'
 import { stackFilter } from '../queries.js'
 
 const POLL_MS = 100

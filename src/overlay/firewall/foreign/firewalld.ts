@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import type { Logger } from '../../../common/index.js'
 import { programPath } from '../../find-program.js'
-import { isV6 } from '../../ipam/ip.js'
+import { isV6 } from '../../ip.js'
 import type { BridgeState, RelayedPort } from '../host-table.js'
 import { formatPortRange } from '../port-ranges.js'
 

@@ -1,6 +1,6 @@
-import { type Cidr, formatIp, parseIp } from '../../common/ip.js'
+import { type Cidr, formatIp, parseIp } from '../common/ip.js'
 
-export * from '../../common/ip.js'
+export * from '../common/ip.js'
 
 /** The beginning of MAC addresses on networks of one host. On those of the cluster, and on dockerd's, it is 02:42. */
 export const LOCAL_MAC = '02:53'

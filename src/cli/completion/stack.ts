@@ -1,7 +1,7 @@
-import type { Completion, CompletionSource } from '../completion/values.js'
+import type { Completion, CompletionSource } from './values.js'
 
 const STACKS: CompletionSource = async (cli) => {
-  const { stackRows } = await import('./remove.js')
+  const { stackRows } = await import('../stack/remove.js')
   return (await stackRows(cli)).map(({ Name, Services }): Completion => [Name, `${Services} services`])
 }
 

@@ -1,27 +1,27 @@
-// The direction of imports between the folders of src/manager (docs/architecture.md, "The manager"). Imports of types count.
-const TOP = 'src/manager/'
+// The direction of imports between the folders of each package (docs/architecture.md, "Folders"). Imports of types count.
 /** The files directly in src/manager. */
 const ASSEMBLY = 'the assembly'
 
+/** "PACKAGE/FOLDER", or null for a file that every folder of its package may import. */
 function folderOf(path) {
-  const [first, rest] = path.slice(TOP.length).split('/')
-  if (rest === undefined) return ASSEMBLY
+  const [, name, first, rest] = path.split('/')
+  if (rest === undefined) return name === 'manager' && !first.startsWith('contract.') ? ASSEMBLY : null
   // The helpers for objects take the store's views, and its indexes use them.
-  return first === 'objects' ? 'store' : first
+  return name === 'manager' && first === 'objects' ? 'manager/store' : `${name}/${first}`
 }
 
-/** The package's interfaces are types only, so every folder may import them. */
-const isCounted = (path) => path.startsWith(TOP) && !path.startsWith(`${TOP}contract.`)
+const isWithinPackage = ([file, target]) => file.split('/')[1] === target.split('/')[1]
 
 /** @param imports pairs of a file and a file that it imports, both relative to the checkout */
-export function managerLevelErrors(imports) {
+export function folderLevelErrors(imports) {
   const errors = []
   /** For each folder, the folders that it imports, each with a file that does. */
   const uses = new Map()
-  for (const [file, target] of imports.filter((pair) => pair.every(isCounted))) {
+  for (const [file, target] of imports.filter(isWithinPackage)) {
     const [from, to] = [folderOf(file), folderOf(target)]
-    if (from === to || from === ASSEMBLY) continue
-    if (to === ASSEMBLY || to === 'control') errors.push(`${file} imports ${target}: only ${ASSEMBLY} may import it`)
+    if (!from || !to || from === to || from === ASSEMBLY) continue
+    if (to === ASSEMBLY || to === 'manager/control')
+      errors.push(`${file} imports ${target}: only ${ASSEMBLY} may import it`)
     else uses.set(from, (uses.get(from) ?? new Map()).set(to, file))
   }
   const done = new Set()

@@ -1,8 +1,8 @@
-import type { Completion, CompletionSource } from '../completion/values.js'
+import type { Completion, CompletionSource } from './values.js'
 
 /** Names of the services of the project in this directory. Its files are only read when a completion is asked for. */
 const SERVICES: CompletionSource = async (cli) => {
-  const { Context } = await import('./context.js')
+  const { Context } = await import('../compose/context.js')
   const quiet = { ...cli, err: () => {} }
   const { services, disabled } = new Context(quiet, () => ({ ansi: 'never', progress: 'quiet' })).fullProject({
     isChecked: false,

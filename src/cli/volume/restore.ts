@@ -1,12 +1,12 @@
 import { printable } from '../../common/printable.js'
+import { AT_HELP, parseAt } from '../backup/input.js'
+import { waitForTarget } from '../backup/waiting.js'
 import { type Cli, type Command, Exit, readLine } from '../command.js'
 import { rfc3339 } from '../format/units.js'
 import { pollerFor } from '../polling.js'
 import { showProgress } from '../progress.js'
-import { type ClusterVolumeJson, volumePath } from '../volume/cluster.js'
-import { runningReplicas, waitForReplicas } from '../volume/stopped-tasks.js'
-import { AT_HELP, parseAt } from './input.js'
-import { waitForTarget } from './waiting.js'
+import { type ClusterVolumeJson, volumePath } from './cluster.js'
+import { runningReplicas, waitForReplicas } from './stopped-tasks.js'
 
 interface RestoreFlags {
   readonly at?: string

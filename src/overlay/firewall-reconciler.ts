@@ -1,11 +1,11 @@
-import type { Timer } from '../../common/index.js'
-import { foreignBridges } from '../bridge-conflicts.js'
-import type { OverlayContext } from '../context.js'
-import { linkAlias } from '../drivers/link-alias.js'
-import type { AllowedTraffic } from './foreign/firewalld.js'
-import type { ForeignFirewalls } from './foreign/firewalls.js'
-import type { HostFirewall } from './host-firewall.js'
-import type { TableWriter } from './table-writer.js'
+import type { Timer } from '../common/index.js'
+import { foreignBridges } from './bridge-conflicts.js'
+import type { OverlayContext } from './context.js'
+import { linkAlias } from './drivers/link-alias.js'
+import type { AllowedTraffic } from './firewall/foreign/firewalld.js'
+import type { ForeignFirewalls } from './firewall/foreign/firewalls.js'
+import type { HostFirewall } from './firewall/host-firewall.js'
+import type { TableWriter } from './firewall/table-writer.js'
 
 /**
  * Other programs change their rules in several steps. Ours are added once there was no change for this long, in

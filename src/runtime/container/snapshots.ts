@@ -3,8 +3,8 @@ import { join } from 'node:path'
 import { KeyedMutex, Mutex, writeSmallFiles } from '../../common/index.js'
 import type { ChangeKind, Digest, RootfsPlan, SnapshotService } from '../contract.js'
 import { type ImageStore, noSuchImage } from '../image/store.js'
-import { openDetachedMount } from './detached-mount.js'
-import { type LayerProcess, overlayArgs } from './layer-tool.js'
+import { openDetachedMount } from '../snapshot/detached-mount.js'
+import { type LayerProcess, overlayArgs } from '../snapshot/layer-tool.js'
 
 /**
  * A merged tree that a helper process holds. Several callers share it, since an upper directory must not be mounted

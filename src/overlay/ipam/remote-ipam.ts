@@ -1,9 +1,9 @@
 import { internal } from '../../common/index.js'
 import type { IpamPool, LocalNetworkSpec, NetworkRecord } from '../contract.js'
-import { contains, formatIp, isV6, parseCidr, parseIp } from '../ipam/ip.js'
-import { poolsOf } from '../ipam/subnet-allocator.js'
-import type { PendingReleases } from './pending-releases.js'
-import type { PluginCall, PluginCalls } from './plugin-client.js'
+import { contains, formatIp, isV6, parseCidr, parseIp } from '../ip.js'
+import type { PendingReleases } from '../plugins/pending-releases.js'
+import type { PluginCall, PluginCalls } from '../plugins/plugin-client.js'
+import { poolsOf } from './subnet-allocator.js'
 
 /** The subsystem in libnetwork's remote protocol (docs: "IPAM driver"). */
 const IPAM_DRIVER = 'IpamDriver'

@@ -1,6 +1,6 @@
-import type { LocalNetworkSpec, NetworkRecord } from '../contract.js'
-import { type BridgeState, GATEWAY_MODES, type GatewayMode } from '../firewall/host-table.js'
-import { formatIp, isV6, parseIp } from '../ipam/ip.js'
+import type { LocalNetworkSpec, NetworkRecord } from './contract.js'
+import { type BridgeState, GATEWAY_MODES, type GatewayMode } from './firewall/host-table.js'
+import { formatIp, isV6, parseIp } from './ip.js'
 
 /** Options by which Docker's clients set up a bridge network. */
 export const BRIDGE_OPTION = {

@@ -1,5 +1,5 @@
-import type { Api } from '../api.js'
-import { Exit } from '../command.js'
+import type { Api } from './api.js'
+import { Exit } from './command.js'
 
 interface NodeJson {
   readonly ID: string

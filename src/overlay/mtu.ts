@@ -1,6 +1,6 @@
-import { invalid } from '../../common/index.js'
-import type { NetworkRecord } from '../contract.js'
-import { BRIDGE_OPTION, mtuOf } from '../drivers/bridge-options.js'
+import { invalid } from '../common/index.js'
+import { BRIDGE_OPTION, mtuOf } from './bridge-options.js'
+import type { NetworkRecord } from './contract.js'
 
 /** How many bytes VXLAN over IPv4 adds to a packet. */
 export const VXLAN_OVERHEAD = 50

@@ -1,12 +1,12 @@
 import { Control, type WorkerRecord } from '#proto/buildkit'
 import { registerBake } from '../bake/index.js'
+import { BuildKitClient } from '../build/buildkit-client.js'
+import { registerDiskUsage } from '../build/disk-usage.js'
+import { pruneCommand, registerBuild } from '../build/index.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { align } from '../format/table.js'
 import { compile } from '../format/template.js'
-import { pruneCommand, registerBuild } from '../image/build.js'
 import { CLIENT_VERSION } from '../version.js'
-import { BuildKitClient } from './buildkit-client.js'
-import { registerDiskUsage } from './disk-usage.js'
 import { registerImageTools } from './imagetools.js'
 
 /** The engine's own builder. Scripts create others and name them; every name means this one. */

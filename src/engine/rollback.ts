@@ -1,4 +1,4 @@
-import type { Logger } from '../../common/log.js'
+import type { Logger } from '../common/log.js'
 
 /**
  * Rollback steps, run in reverse order when a later step fails. If one fails, it is logged and the others still run;

@@ -1,6 +1,6 @@
-import { splitDomain } from '../../common/image-reference.js'
+import { splitDomain } from '../common/image-reference.js'
 
-export { splitTag } from '../../common/image-reference.js'
+export { splitTag } from '../common/image-reference.js'
 
 /** A reference as people write it, without docker.io and library. */
 export const familiarName = (reference: string): string =>

@@ -1,6 +1,5 @@
 import { writeFileSync } from 'node:fs'
 import type { Api } from '../api.js'
-import { type BuildFlags, buildFlags, onlyBuildKit, onlyClassic } from '../build/flags.js'
 import { proxyVariables } from '../client-proxies.js'
 import { type Cli, type Command, confirm, Exit, filterFlag, filters, pairs, size } from '../command.js'
 import { ulimit } from '../container/create-options.js'
@@ -8,6 +7,7 @@ import { humanSize } from '../format/units.js'
 import { showProgress } from '../progress.js'
 import { registryConfigHeader } from '../registry-auth.js'
 import { requireNewerDaemon } from '../require-daemon.js'
+import { type BuildFlags, buildFlags, onlyBuildKit, onlyClassic } from './flags.js'
 
 export function registerBuild(parent: Command, cli: Cli): void {
   const command = parent.command('build').description('Build an image from a Dockerfile').argument('<path>')
@@ -30,7 +30,7 @@ async function build(cli: Cli, path: string, f: BuildFlags): Promise<void> {
         : (await api.head('/_ping'))['builder-version'] === '2'
           ? ''
           : 'the daemon does not support BuildKit'
-  if (why === '') return (await import('../build/build.js')).buildWithBuildKit(cli, api, path, f)
+  if (why === '') return (await import('./build.js')).buildWithBuildKit(cli, api, path, f)
   const modern = onlyBuildKit(f)
   if (modern.length > 0)
     throw new Exit(1, `${modern.join(', ')}: not supported by the classic builder, which is used because ${why}`)

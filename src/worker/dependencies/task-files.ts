@@ -4,7 +4,7 @@ import type { ContainerSpec, FileTarget, Node, Task } from '#proto'
 import { hostIdOf, invalid, ShoalError, type UserMaps } from '../../common/index.js'
 import { type HostMounts, removeMount } from '../../engine/index.js'
 import type { Dependencies } from '../contract.js'
-import { payloadFor } from '../dependencies/index.js'
+import { payloadFor } from './index.js'
 
 /** Flags of mount(2). */
 const [MS_NOSUID, MS_NODEV, MS_NOEXEC] = [2, 4, 8]

@@ -1,0 +1,2 @@
+/** The label that identifies a task's container. It takes precedence over the user's labels. */
+export const TASK_LABEL = 'com.docker.swarm.task.id'
