@@ -108,6 +108,8 @@ export interface RollbackView {
   readonly replicas: number | null
   /** Whether tasks of the present specification differ from the previous one. */
   readonly replacesTasks: boolean
+  /** Set if the previous specification never became stable: the image of the last one that did. */
+  readonly stableImage?: string
 }
 
 /** A revision of a stack. */

@@ -69,6 +69,7 @@ test('commands wait for the condition, and rollback --stable skips failed releas
       /service update paused: .*cannot start/,
     )
   t.regex((await service('inspect --pretty web')).stdout, /^Condition:\s+failed \(update_paused\)/m)
+  t.like(await team.must('local', 'GET', '/services/web?condition=1'), { PreviousSpecUnstable: true })
   t.like(await service('rollback --stable web'), { status: 0 })
   t.is((await stored()).spec?.task?.container?.image, 'good:1')
   t.regex((await service('restart web.1')).stdout, /web.1 runs/)

@@ -42,3 +42,9 @@ test('differences have the values of harmless fields, and only the names of othe
     { field: 'Mounts', removed: [], added: ['data:/d'] },
   ])
 })
+
+test('a rollback to a spec that never became stable names the stable image', (t) => {
+  const specs = { PreviousSpec: spec(1, {}), StableSpec: spec(1, { Image: 'web:good' }) }
+  t.is(serviceView(service('web', 1, specs)).rollback?.stableImage, undefined)
+  t.is(serviceView(service('web', 1, { ...specs, PreviousSpecUnstable: true })).rollback?.stableImage, 'web:good')
+})

@@ -84,7 +84,7 @@ const EXPLAINED: readonly Explanation[] = [
   },
   {
     operation: /^GET \/(tasks|services)(\/\{id\})? 200$/,
-    pointer: /\/(Status\/(Stable|EndReason)|Condition|StableSpec)$/,
+    pointer: /\/(Status\/(Stable|EndReason)|Condition|StableSpec|PreviousSpecUnstable)$/,
     message: UNKNOWN,
     why: 'the health of tasks and services, an extension',
   },

@@ -155,8 +155,10 @@ const endpointSpecJson = (e: EndpointSpec): NonNullable<ServiceSpecJson['Endpoin
 /** What `?condition=` adds to a service. */
 export function healthJson(s: Service, condition: Condition | null | undefined): object {
   if (!condition) return {}
+  const hasUnstablePreviousSpec = s.unstableSpecVersions.some(({ index }) => index === s.previousSpecVersion?.index)
   return {
     Condition: conditionJson(condition),
+    ...(hasUnstablePreviousSpec && { PreviousSpecUnstable: true }),
     ...(s.stableSpec && { StableSpec: serviceSpecJson(s.stableSpec) }),
   }
 }

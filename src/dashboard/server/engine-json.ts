@@ -72,6 +72,8 @@ export interface ServiceJson {
   readonly Version: { readonly Index: number }
   readonly Spec: ServiceSpecJson
   readonly PreviousSpec?: ServiceSpecJson
+  readonly PreviousSpecUnstable?: boolean
+  readonly StableSpec?: ServiceSpecJson
   readonly Endpoint?: { readonly Ports?: readonly PortJson[] }
   readonly UpdateStatus?: {
     readonly State: string

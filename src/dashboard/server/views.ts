@@ -73,7 +73,13 @@ export function serviceView(s: ServiceJson): ServiceView {
   }
 }
 
-function rollbackView({ Spec, PreviousSpec, Autoscale }: ServiceJson): RollbackView | null {
+function rollbackView({
+  Spec,
+  PreviousSpec,
+  PreviousSpecUnstable,
+  StableSpec,
+  Autoscale,
+}: ServiceJson): RollbackView | null {
   if (!PreviousSpec) return null
   // The autoscaler keeps its count.
   const target =
@@ -83,6 +89,8 @@ function rollbackView({ Spec, PreviousSpec, Autoscale }: ServiceJson): RollbackV
     image: withoutDigest(target.TaskTemplate?.ContainerSpec?.Image ?? ''),
     replicas: target.Mode?.Replicated ? (target.Mode.Replicated.Replicas ?? 0) : null,
     replacesTasks: replacesTasks(Spec, target),
+    ...(PreviousSpecUnstable &&
+      StableSpec && { stableImage: withoutDigest(StableSpec.TaskTemplate?.ContainerSpec?.Image ?? '') }),
   }
 }
 

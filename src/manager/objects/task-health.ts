@@ -43,11 +43,15 @@ export function hasEndedByItself(task: Task): boolean {
 export const hasFailedByItself = (task: Task): boolean =>
   hasEndedByItself(task) && stateOf(task) !== TaskState.TASK_COMPLETE
 
-/** How many tasks of its slot have ended by themselves in a row, up to this one. A service's task that lived long is the first. */
+/**
+ * How many tasks of its slot have ended by themselves in a row, up to this one. A reboot neither counts nor resets the
+ * count. A service's task that has lived long resets it.
+ */
 export function failuresInRow(task: Task): number {
-  if (!hasEndedByItself(task) || task.replace !== null) return 0
-  const isLongLived = isStable(task) && statusMs(task) - createdMs(task) > LIFETIME_MAX_MS
-  return 1 + (isLongLived && task.jobIteration === null ? 0 : task.earlierFailures)
+  const isLongLived = task.jobIteration === null && isStable(task) && statusMs(task) - createdMs(task) > LIFETIME_MAX_MS
+  if (isLongLived || task.replace !== null) return 0
+  if (hasEndedByItself(task)) return task.earlierFailures + 1
+  return endReason(task) === TaskEndReason.END_HOST_DOWN ? task.earlierFailures : 0
 }
 
 /** The error of a task that has ended, for messages. */

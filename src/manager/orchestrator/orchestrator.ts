@@ -8,14 +8,11 @@ import {
   desiredReplicas,
   equal,
   hasFeature,
-  hasStableSpec,
   holdsNode,
   isDrained,
   isGlobal,
-  isJob,
   isLostNode,
   isManager,
-  isPaused,
   isStable,
   isUpdating,
   stateOf,
@@ -62,6 +59,8 @@ export class Orchestrator {
   /** Changed tasks that belong to no service: the attachments of standalone containers. */
   readonly #dirtyAttachments = new Set<string>()
   readonly #updateProgress = new Map<string, UpdateProgress>()
+  /** By service id, from its last plan. Missing while it is planned or updated: then every task counts. */
+  readonly #awaitedTasks = new Map<string, ReadonlySet<string>>()
   readonly #timers = new Map<string, Timer>()
   readonly #background: BackgroundPlans
   readonly #abort = new AbortController()
@@ -75,7 +74,11 @@ export class Orchestrator {
     this.#loop = new WorkLoop(() => this.#pass(), modules)
     this.#background = new BackgroundPlans({
       ...modules,
-      plan: (view, id) => this.#planService(view, id),
+      plan: (view, id) => {
+        // The steps begin later, and will not see what is committed until then.
+        this.#awaitedTasks.delete(id)
+        return this.#planService(view, id)
+      },
       markDirty: (id) => {
         this.#dirtyServices.add(id)
         this.#loop.kick()
@@ -188,11 +191,9 @@ export class Orchestrator {
     }
   }
 
-  /** Whether the task has become stable, and an update or the record of a stable specification waits for that. */
+  /** Whether the task has become stable, and a plan waits for that. One that is being made may. */
   #isAwaitedStable(old: Task, task: Task): boolean {
-    if (isStable(old) === isStable(task)) return false
-    const service = this.#modules.store.view().get('service', task.serviceId)
-    return service !== null && !isJob(service) && (isUpdating(service) || isPaused(service) || !hasStableSpec(service))
+    return isStable(old) !== isStable(task) && (this.#awaitedTasks.get(task.serviceId)?.has(task.id) ?? true)
   }
 
   async #pass(): Promise<void> {
@@ -255,6 +256,7 @@ export class Orchestrator {
     const { store, rng } = this.#modules
     this.#timers.get(id)?.cancel()
     this.#timers.delete(id)
+    this.#awaitedTasks.delete(id)
     const service = view.get('service', id)
     if (service === null) {
       this.#updateProgress.delete(id)
@@ -270,6 +272,7 @@ export class Orchestrator {
       memory: this.#progressOf(id),
     })
     const units = yield* draft.units()
+    if (!isUpdating(service)) this.#awaitedTasks.set(id, draft.awaitedTasks)
     if (draft.wakeAtMs !== Number.POSITIVE_INFINITY) this.#setTimer(id, draft.wakeAtMs - clusterMs(store.now()))
     return { units, size: draft.storedCount }
   }

@@ -106,16 +106,17 @@ export function* planRestarts(draft: ServiceDraft): Steps {
 }
 
 /**
- * Lets the task continue until one of its successors in the slot runs. Another successor is made unless the policy has
+ * Lets the task continue until one of its successors in the slot works. Another successor is made unless the policy has
  * given up.
  */
 function handOver(draft: ServiceDraft, key: string, task: Task, later: readonly Task[], rules: RestartRules): void {
   const successors = later.filter((t) => isWanted(t) && draft.evictionOrder(t) === null)
   const running = successors.find((t) => stateOf(t) === TaskState.TASK_RUNNING)
   if (running !== undefined) {
-    // A successor with another specification is monitored first, as in an update.
+    // Only a task that is restarted by hand, with the same specification, does not wait for a stable successor.
     const isUpdate = draft.isDirty(task) && !draft.isDirty(running)
-    if (!isUpdate || isStable(running)) draft.handOver(task)
+    if (isStable(running) || (task.replace !== null && !isUpdate)) draft.handOver(task)
+    else draft.awaitedTasks.add(running.id)
   } else if (successors.length === 0) {
     // The failures of a paused update do not count against the old version.
     const last = later.findLast((t) => !isPaused(draft.service) || draft.isDirty(t) === draft.isDirty(task))

@@ -83,6 +83,8 @@ export class ServiceDraft {
   #earlierRunTask: Task | undefined
   /** Whether a node takes new tasks and meets the service's constraints. Set when it is first needed. */
   #hasAvailableNode: boolean | undefined
+  /** The tasks that the plan could change for by becoming stable, apart from an update's. */
+  readonly awaitedTasks = new Set<string>()
   /** How many tasks the store has. */
   storedCount = 0
   /** The cluster time of `now`. */
@@ -246,6 +248,12 @@ export class ServiceDraft {
   handOver(task: Task): void {
     this.setDesired(task, State.TASK_SHUTDOWN)
     this.#handingOver.add(task.id)
+  }
+
+  /** Stops a task beside which another one serves. If it gets requests, load balancers first have time to drop it. */
+  retire(task: Task): void {
+    if (isRunning(task)) this.handOver(task)
+    else this.setDesired(task, State.TASK_SHUTDOWN)
   }
 
   /** Makes a new task in the slot; it is the latest one there. With a `predecessor`, its desired state has to be READY. */
@@ -438,7 +446,7 @@ export function currentTasks(
 
 /**
  * Stops all but one of several up-to-date tasks in a slot. There can be two if a write with an unknown outcome was
- * applied as well as its retry.
+ * applied as well as its retry, or if a start-first drain was cancelled.
  */
 export function* planDuplicates(draft: ServiceDraft): Steps {
   for (const slot of draft.slots.values()) {
@@ -449,7 +457,7 @@ export function* planDuplicates(draft: ServiceDraft): Steps {
     )
     if (duplicates.length < 2) continue
     const best = duplicates.reduce((a, b) => (stateOf(b) > stateOf(a) ? b : a))
-    for (const task of duplicates) if (task !== best) draft.setDesired(task, State.TASK_SHUTDOWN)
+    for (const task of duplicates) if (task !== best) draft.retire(task)
   }
 }
 

@@ -15,11 +15,15 @@ export function* recordStableSpec(draft: ServiceDraft, keys: readonly string[]):
   const works = (t: Task): boolean => isStable(t) || (mayComplete && stateOf(t) === TaskState.TASK_COMPLETE)
   let tolerated = keys.length * draft.updateRules(false).maxFailureRatio
   let hasStableTask = false
-  for (const key of keys) {
+  // The last slots tend to become stable last, so that waiting for them needs the fewest plans.
+  for (const key of keys.toReversed()) {
     yield
     const slot = draft.slot(key)
     if (slot.some((t) => works(t) && !draft.isDirty(t))) hasStableTask = true
-    else if (!slot.slice(-1).some(isUnschedulable) && --tolerated < 0) return
+    else if (!slot.slice(-1).some(isUnschedulable)) {
+      for (const task of slot) draft.awaitedTasks.add(task.id)
+      if (--tolerated < 0) return
+    }
   }
   if (hasStableTask && (service.stableSpec !== null || draft.managersSupport('stable-releases')))
     draft.changeService(withStableSpec)

@@ -206,7 +206,7 @@ function keepOldTask(draft: ServiceDraft, key: string): void {
   const wanted = draft.slot(key).filter(isWanted)
   const [old, ...successors] = wanted
   if (old === undefined || successors.length === 0 || !isRunning(old) || draft.evictionOrder(old) !== null) return
-  if (wanted.some((t) => draft.isDirty(t))) for (const task of successors) retire(draft, task)
+  if (wanted.some((t) => draft.isDirty(t))) for (const task of successors) draft.retire(task)
 }
 
 /** Stops a stop-first successor whose old task still runs. One without a node is deleted, to keep it out of the history. */
@@ -216,12 +216,6 @@ function cancelPreparation(draft: ServiceDraft, key: string): void {
     if (stateOf(task) < TaskState.TASK_ASSIGNED) draft.remove(task)
     else draft.setDesired(task, TaskState.TASK_SHUTDOWN)
   }
-}
-
-/** Stops a task beside which another one serves. If it gets requests, load balancers first have time to drop it. */
-function retire(draft: ServiceDraft, task: Task): void {
-  if (isRunning(task)) draft.handOver(task)
-  else draft.setDesired(task, TaskState.TASK_SHUTDOWN)
 }
 
 /**
@@ -235,7 +229,7 @@ function keepOneStale(draft: ServiceDraft, key: string): void {
   if (stale.length < 2) return
   const worth = (t: Task): number => (isTerminal(t) ? -1 : stateOf(t))
   const best = stale.reduce((a, b) => (worth(b) > worth(a) ? b : a))
-  for (const task of stale) if (task !== best) retire(draft, task)
+  for (const task of stale) if (task !== best) draft.retire(task)
 }
 
 function viewSlot(draft: ServiceDraft, key: string, startedMs: number): SlotView {

@@ -1,6 +1,6 @@
 import { type Task, TaskState } from '#proto'
 import { type Attempt, crashLoop, exitsInRow, timesSince } from '../../common/crash-loop.js'
-import { createdMs, hasEndedByItself, isTerminal, stateOf, statusMs } from '../objects/index.js'
+import { createdMs, failuresInRow, hasEndedByItself, isTerminal, stateOf, statusMs } from '../objects/index.js'
 
 /** What happened in a slot before its current task. */
 export interface EarlierExits {
@@ -17,10 +17,10 @@ export interface EarlierExits {
 export function earlierExits(slot: readonly Task[], isJob: boolean, nowMs: number): EarlierExits | null {
   const attempts = slot.map((task) => attemptOf(task, isJob))
   const loop = crashLoop(attempts, nowMs)
-  const exits = loop.length > 0 || attempts.at(-1)?.state !== 'starting' ? loop : exitsInRow(attempts)
+  const exits = loop?.exits ?? (attempts.at(-1)?.state === 'starting' ? exitsInRow(attempts) : [])
   const last = exits[0]?.task
   if (!last) return null
-  if (loop.length > 0 && stateOf(last) !== TaskState.TASK_REJECTED)
+  if (loop && stateOf(last) !== TaskState.TASK_REJECTED)
     return { last, summary: `crash loop: exited ${timesSince(loop, nowMs)}, last` }
   const ended = stateOf(last) === TaskState.TASK_COMPLETE ? 'exited' : 'failed'
   return {
@@ -38,6 +38,7 @@ export function attemptOf(task: Task, isJob: boolean): Attempt & { readonly task
     state: attemptState(stateOf(task), isJob),
     createdMs: createdMs(task),
     stateMs: statusMs(task),
+    failures: task.monitor === null ? null : isTerminal(task) ? failuresInRow(task) : task.earlierFailures,
     isInterrupted: isTerminal(task) && !hasEndedByItself(task),
   }
 }

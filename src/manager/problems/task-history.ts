@@ -47,13 +47,15 @@ export class TaskHistory {
   /** Null if no slot is in a crash loop. Tasks that are rejected never start, which is no crash. */
   crashLoop(): Cause | null {
     const { nowMs } = this.context
-    const exits = this.#slots
+    const loops = this.#slots
       .filter((slot) => isWanted(slot.at(-1)!.task))
-      .map((slot) => crashLoop(slot, nowMs))
-      .filter((loop) => loop[0]?.task.status?.state !== TaskState.TASK_REJECTED)
-      .flat()
+      .flatMap((slot) => crashLoop(slot, nowMs) ?? [])
+      .filter((loop) => loop.exits[0]?.task.status?.state !== TaskState.TASK_REJECTED)
+    if (loops.length === 0) return null
+    const exits = loops.flatMap((loop) => loop.exits)
+    const times = timesSince({ exits, count: Math.max(...loops.map((loop) => loop.count)) }, nowMs)
     const task = latest(exits)?.task
-    return task ? { task, text: `crash loop: exited ${timesSince(exits, nowMs)}, last${this.#ending(task)}` } : null
+    return { ...(task && { task }), text: `crash loop: exited ${times}${task ? `, last${this.#ending(task)}` : ''}` }
   }
 
   /** The latest exit in a slot where nothing runs, and what follows it. Null if there is none. */

@@ -310,7 +310,7 @@ test('a service is announced that runs only for moments, also without a task his
   })
   await a.c.createService('web', { image: 'crash' })
   await a.c.clock.advance(180_000)
-  t.deepEqual(a.received.ops, [['firing tasks_missing web']])
+  t.deepEqual(a.received.ops, [['firing crash_loop web']])
 })
 
 test('the 30 s of a service without tasks do not begin again when it turns out to be a crash loop', async (t) => {

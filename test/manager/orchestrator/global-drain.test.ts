@@ -25,7 +25,13 @@ test('a start-first drain stops a global task only after the other tasks of its 
   t.deepEqual(await state(10_000), { agents: 1, replicas: 1 })
   await c.changeLeader()
   t.deepEqual(await state(10_000), { agents: 1, replicas: 1 })
-  t.deepEqual(await state(10_000), { agents: 0, replicas: 0 })
+  t.deepEqual(await state(15_000), { agents: 0, replicas: 0 })
+})
+
+test('a start-first drain keeps a task whose replacements exit within the monitor period', async (t) => {
+  const { c, state } = await drain(t, UpdateOrder.START_FIRST)
+  c.behaviourOf = (task) => (task.nodeId === 'n1' ? RUNS : { ...RUNS, runMs: 2000 })
+  t.deepEqual(await state(60_000), { agents: 1, replicas: 1 })
 })
 
 test('a stop-first drain stops a global task at once', async (t) => {

@@ -62,7 +62,7 @@ const EVENTS: Record<string, (c: TestCluster, task: Task) => Promise<void>> = {
   },
   'is drained start-first': async (c, task) => {
     await c.setNode(task.nodeId, { availability: NodeAvailability.DRAIN, drainOrder: START_FIRST })
-    await c.clock.advance(1000)
+    await c.clock.advance(6000)
     await c.setNode(task.nodeId, { availability: NodeAvailability.ACTIVE })
   },
   'is stopped and started': async (c, task) => {

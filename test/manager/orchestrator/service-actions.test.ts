@@ -84,7 +84,7 @@ test('a node that is drained start-first loses no request, not even of a service
     requests.lost = 0
     const [first] = c.running(web)
     await drain(c, first!.nodeId, order)
-    await c.clock.advance(5_000)
+    await c.clock.advance(8_000)
     t.is(requests.lost > 0, loses, `${requests.lost} of ${requests.sent} requests lost`)
     t.true(requests.sent > 5_000)
     t.is(c.running(web).length, 1)
@@ -127,7 +127,7 @@ test('a task that has no other place stays on a node that is drained start-first
   t.is(waits.length, 1)
   t.regex(waits[0]!.status!.err, /^no suitable node \(.*\): node\.labels\.disk==ssd$/)
   await c.setNode('n2', { labels: { disk: 'ssd' } })
-  await c.clock.advance(5_000)
+  await c.clock.advance(8_000)
   t.deepEqual(c.spread(db), { n2: 1 })
   await c.stop()
 })

@@ -1,7 +1,8 @@
+import { soakSeed } from '../../support/seed.js'
 import { updateEpisode } from '../support/update-episode.js'
 
 const count = Number(process.argv[2] ?? 10_000)
-const first = Number(process.argv[3] ?? 1000)
+const first = soakSeed(process.argv[3])
 let failed = 0
 for (let seed = first; seed < first + count; seed++) {
   const wrong = await updateEpisode(seed)

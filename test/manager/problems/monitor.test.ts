@@ -100,6 +100,17 @@ test('a task that has ended is reported with what follows it', async (t) => {
   t.regex(absent!, /^tasks_missing absent: 0 of 1 tasks run: a task was rejected on n1: .*it is being restarted$/)
 })
 
+test('a crash loop is a problem whatever the task history limit', async (t) => {
+  for (const history of [0, 1, 2]) {
+    const c = await startCluster(1, { behaviours, history })
+    const monitor = startMonitor(c)
+    await c.createService('web', { image: 'crash' })
+    await c.clock.advance(40_000)
+    t.regex(lines(monitor).join(), /^crash_loop web: .*exited \d times in a row/)
+    await c.stop()
+  }
+})
+
 test('with an unlimited task history the rules read a bounded number of tasks, and only after a change', async (t) => {
   const c = await startCluster(1, { behaviours, history: -1 })
   const monitor = startMonitor(c)

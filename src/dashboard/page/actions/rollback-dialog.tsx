@@ -26,7 +26,7 @@ export function RollbackDialog({ serviceId, name }: { serviceId: string; name: s
 }
 
 function Effects({ rollback, tasks }: { rollback: RollbackView; tasks: readonly TaskView[] }): VNode {
-  const { changes, image, replicas, replacesTasks } = rollback
+  const { changes, image, replicas, replacesTasks, stableImage } = rollback
   const running = tasks.filter(isRunning)
   // If tasks are replaced, those that the last update has not reached yet may be the target's already.
   const affected = running.filter((task) => task.isUpToDate === replacesTasks || task.image !== image).length
@@ -46,6 +46,12 @@ function Effects({ rollback, tasks }: { rollback: RollbackView; tasks: readonly 
         {replaced > 0 ? `This replaces ${counted(replaced, 'running task')}` : 'This replaces no running task'}
         {surplus > 0 && `, and stops ${counted(surplus, 'task')}`}.
       </p>
+      {stableImage !== undefined && (
+        <Notice tone="warning">
+          The previous specification never became stable. The last one that did has the image{' '}
+          <span class="mono">{stableImage}</span>: see <span class="mono">shoal service rollback --stable</span>.
+        </Notice>
+      )}
       {failure && (
         <Notice tone="warning">
           Tasks with that image have failed: <bdi>{failure.error}</bdi>
