@@ -21,6 +21,8 @@ import type { ReadView, Store, StoreEvent, Transaction } from '../store/contract
 
 /** How long an agent's report may be overdue, in ms. It is lost if an older manager has handled it. */
 const REPORT_TIMEOUT_MS = 60_000
+/** How long a failure's report may take once the store accepts writes, in ms. It is retried sooner than that. */
+const REPORT_DELAY_MS = 1000
 const WRITES_PER_PASS = 1000
 
 /**
@@ -31,7 +33,8 @@ export class StabilityTracker {
   readonly #loop: WorkLoop
   /** By task id. */
   readonly #timers = new Map<string, Timer>()
-  readonly #due = new Set<string>()
+  /** The tasks whose period is over, and whether a report of a failure within it would have been stored by now. */
+  readonly #due = new Map<string, boolean>()
   readonly #olderManagers = new Set<string>()
 
   constructor(private readonly modules: { readonly store: Store; readonly clock: Clock; readonly logger: Logger }) {
@@ -55,7 +58,7 @@ export class StabilityTracker {
 
   /** This also follows a failed write. Nodes could not report failures either then, so periods that are over start again. */
   *#read(view: ReadView): Steps {
-    for (const id of this.#due) this.#forget(id)
+    for (const id of this.#due.keys()) this.#forget(id)
     for (const node of view.list('node')) this.#noteVersion(node)
     yield* forEachInSteps(view.iterate('task'), (task) => this.#track(task))
   }
@@ -83,17 +86,22 @@ export class StabilityTracker {
   }
 
   #track(task: Task): void {
-    const { store, clock } = this.modules
+    const { store } = this.modules
     const service = isRunning(task) && !isStable(task) ? store.view().get('service', task.serviceId) : null
     const node = service && store.view().get('node', task.nodeId)
     if (!service || !node || !isReporting(node)) this.#forget(task.id)
     else if (!this.#timers.has(task.id)) {
-      const onDue = (): void => {
-        this.#due.add(task.id)
-        this.#loop.kick()
-      }
-      this.#timers.set(task.id, clock.after(Math.min(this.#periodMs(task, service, node), MONITOR_MAX_MS), onDue))
+      const periodMs = Math.min(this.#periodMs(task, service, node), MONITOR_MAX_MS)
+      this.#setTimer(task.id, periodMs, periodMs === 0)
     }
+  }
+
+  #setTimer(taskId: string, ms: number, isConfirmed: boolean): void {
+    const timer = this.modules.clock.after(ms, () => {
+      this.#due.set(taskId, isConfirmed)
+      this.#loop.kick()
+    })
+    this.#timers.set(taskId, timer)
   }
 
   #periodMs(task: Task, service: Service, node: Node): number {
@@ -116,10 +124,15 @@ export class StabilityTracker {
   }
 
   async #pass(): Promise<void> {
-    const ids = [...this.#due].slice(0, WRITES_PER_PASS)
-    if (ids.length === 0) return
-    throwUnavailable(await this.modules.store.batch(ids.map((id) => (tx) => markStable(tx, id))))
-    for (const id of ids) this.#forget(id)
+    const due = [...this.#due].slice(0, WRITES_PER_PASS)
+    if (due.length === 0) return
+    // At least one task is written, if only unchanged, which shows that the store accepts writes.
+    const written = due.filter(([, isConfirmed], i) => isConfirmed || i === 0)
+    throwUnavailable(await this.modules.store.batch(written.map((entry) => (tx) => setStable(tx, ...entry))))
+    for (const [id, isConfirmed] of due) {
+      if (isConfirmed) this.#forget(id)
+      else if (this.#due.delete(id)) this.#setTimer(id, REPORT_DELAY_MS, true)
+    }
     if (this.#due.size > 0) this.#loop.continueLater()
   }
 }
@@ -128,7 +141,8 @@ export class StabilityTracker {
 const isReporting = (node: Node | null): boolean =>
   node?.status?.state === NodeState.NODE_READY && !node.status.unresponsive
 
-function markStable(tx: Transaction, id: string): void {
+function setStable(tx: Transaction, id: string, value: boolean): void {
   const task = tx.get('task', id)
-  if (task && isRunning(task)) tx.update('task', { ...task, status: { ...task.status!, isStable: true } })
+  if (task && isRunning(task) && !isStable(task))
+    tx.update('task', { ...task, status: { ...task.status!, isStable: value } })
 }

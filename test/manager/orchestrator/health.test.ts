@@ -117,7 +117,7 @@ test('a shorter monitor period also applies to the tasks that run', async (t) =>
   const { c, id, after } = await setup(t)
   await after(1)
   await c.updateService(id, (s) => ({ ...s, update: { ...s.update!, monitor: 1000 * MS } }))
-  t.like(await after(2), { reason: 'stable' })
+  t.like(await after(3), { reason: 'stable' })
 })
 
 for (const [image, end] of [
