@@ -84,7 +84,7 @@ function hostDiskProblems(m: ApiModules, since: (cause: string) => number): Prob
 function containerProblem(c: ContainerView, nowMs: number): Problem | null {
   const { status, health, error, startedAtMs, finishedAtMs } = c.state
   const name = c.name.replace(/^\//, '')
-  const problem = (kind: string, remedy: string, sinceMs: number): Problem => ({
+  const problem = (kind: Problem['kind'], remedy: string, sinceMs: number): Problem => ({
     kind,
     subject: { type: 'container', name },
     cause: statusText(c, nowMs) + (error ? `: ${error}` : ''),

@@ -212,24 +212,27 @@ export function helpText(c: Command, aliases: readonly string[] = []): string {
         .sort((a, b) => (a.name() < b.name() ? -1 : 1))
         .map((x): [string, string] => [x.name(), x.description()]),
     )}`
-  const options = c.options.filter((o) => !o.hidden)
-  if (options.length > 0)
-    out += `\nOptions:\n${rows(
-      [...options]
-        .sort((a, b) => (a.long! < b.long! ? -1 : 1))
-        .map((o): [string, string] => {
-          const value = /[<[](.+)[>\]]/.exec(o.flags)?.[1]
-          const standard = o.defaultValue
-          const shown =
-            standard === undefined || standard === '' || typeof standard === 'boolean'
-              ? ''
-              : ` (default ${JSON.stringify(standard)})`
-          return [
-            `${o.short ? `${o.short}, ` : '    '}${o.long}${value ? ` ${value}` : ''}`,
-            `${o.description.charAt(0).toUpperCase()}${o.description.slice(1)}${shown}`,
-          ]
-        }),
-    )}`
+  const options = optionRows(c)
+  if (options.length > 0) out += `\nOptions:\n${rows(options)}`
   if (c.commands.length > 0) out += `\nRun '${c.path} COMMAND --help' for more information on a command.\n`
   return out
+}
+
+/** The flags and the description of each option that is not hidden, sorted by name. */
+export function optionRows(c: Command): [string, string][] {
+  return c.options
+    .filter((o) => !o.hidden)
+    .sort((a, b) => (a.long! < b.long! ? -1 : 1))
+    .map((o): [string, string] => {
+      const value = /[<[](.+)[>\]]/.exec(o.flags)?.[1]
+      const standard = o.defaultValue
+      const shown =
+        standard === undefined || standard === '' || typeof standard === 'boolean'
+          ? ''
+          : ` (default ${JSON.stringify(standard)})`
+      return [
+        `${o.short ? `${o.short}, ` : '    '}${o.long}${value ? ` ${value}` : ''}`,
+        `${o.description.charAt(0).toUpperCase()}${o.description.slice(1)}${shown}`,
+      ]
+    })
 }

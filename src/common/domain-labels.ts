@@ -1,3 +1,5 @@
+import { labelGroup } from './label-table.js'
+
 /** The service label with the routes of the gateway: NAME[/PATH][:PORT], separated by commas. */
 export const DOMAIN_LABEL = 'shoal.domain'
 /** Where the certificates come from: acme, internal, none or secret:NAME. */
@@ -14,15 +16,7 @@ export const AUTH_LABEL = `${DOMAIN_LABEL}.auth`
 export const ERROR_PAGE_LABEL = `${DOMAIN_LABEL}.error-page`
 
 /** All labels of the gateway. */
-export const DOMAIN_LABELS: readonly string[] = [
-  DOMAIN_LABEL,
-  TLS_LABEL,
-  REDIRECT_LABEL,
-  PROTOCOL_LABEL,
-  ALLOW_LABEL,
-  AUTH_LABEL,
-  ERROR_PAGE_LABEL,
-]
+export const DOMAIN_LABELS: readonly string[] = labelGroup(DOMAIN_LABEL)
 
 /** The secret or config that a label names; null for other labels and values. */
 export function labelReference(key: string, value: string): { kind: 'secret' | 'config'; name: string } | null {

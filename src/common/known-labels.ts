@@ -1,41 +1,16 @@
-import { AUTOSCALE_LABEL } from './autoscale.js'
 import { DOMAIN_LABEL } from './domain-labels.js'
-import { GATEWAY_LABEL } from './gateway.js'
+import { LABELS, type LabelPlace, labelGroup } from './label-table.js'
 import { printable } from './printable.js'
 import { nearest } from './suggest.js'
 
-/** What can have labels. `container` stands for the containers of a service. */
-export type LabelPlace = 'service' | 'container' | 'volume' | 'network' | 'secret' | 'config'
-
 type Labels = Readonly<Record<string, string>>
 
-interface KnownLabel {
-  /** Where it is read. */
-  readonly places: readonly LabelPlace[]
-  /** Whether there are labels below it, such as `shoal.backup.keep`. Its own parser checks those. */
-  readonly hasSuffixes?: true
-  /** The values that have a meaning, for a label without a parser. */
-  readonly values?: readonly string[]
-}
-
-/** All labels that Shoal reads (docs/manual/services.md, "Labels"). */
-export const KNOWN_LABELS: ReadonlyMap<string, KnownLabel> = new Map([
-  ['shoal.affinity', { places: ['service'], values: ['client', 'none'] }],
-  [AUTOSCALE_LABEL, { places: ['service'], hasSuffixes: true }],
-  ['shoal.backup', { places: ['volume'], hasSuffixes: true }],
-  [DOMAIN_LABEL, { places: ['service', 'container'], hasSuffixes: true }],
-  // Shoal sets this one itself.
-  [GATEWAY_LABEL, { places: ['network'] }],
-  ['shoal.home', { places: ['volume'] }],
-  ['shoal.max-concurrent', { places: ['service', 'container'] }],
-  ['shoal.placement', { places: ['service'], hasSuffixes: true }],
-  ['shoal.prefer-local', { places: ['service'], values: ['true', 'false'] }],
-  ['shoal.rebalance', { places: ['service'] }],
-  ['shoal.schedule', { places: ['service', 'container'], hasSuffixes: true }],
-])
-
 const PREFIX = 'shoal'
-const NAMES = [...KNOWN_LABELS.keys()].map((key) => key.slice(PREFIX.length + 1))
+/** The first label of each group, without the prefix. The group's parser checks the others. Nodes' labels are not checked. */
+const NAMES = Object.entries(LABELS)
+  .filter(([, { places }]) => places.some((place) => place !== 'node'))
+  .map(([key]) => key.slice(PREFIX.length + 1))
+  .filter((name) => !name.includes('.'))
 const LABEL_LENGTH_MAX = 100
 const WHERE: Partial<Record<LabelPlace, string>> = {
   service: 'a service (--label, or deploy.labels in a stack file)',
@@ -85,7 +60,7 @@ function checkLabel(key: string, value: string, place: LabelPlace): Omit<Ignored
   const meant = meantLabel(key)
   if (meant === null)
     return key.startsWith(`${PREFIX}.`) ? { remedy: 'Shoal has no such label', isMistake: false } : null
-  const { places, values } = KNOWN_LABELS.get(meant.base)!
+  const { places, values } = LABELS[meant.base]!
   const remedies = [
     ...(meant.key === key ? [] : [`write ${printable(meant.key, LABEL_LENGTH_MAX)}`]),
     ...(places.includes(place) ? [] : [`set it on ${WHERE[places[0]!] ?? `a ${places[0]}`}`]),
@@ -110,7 +85,7 @@ function meantLabel(key: string): { readonly key: string; readonly base: string 
   if (!name) return null
   const base = `${PREFIX}.${name}`
   const suffix = rest.slice((exact ?? word).length + 1)
-  const hasSuffix = suffix !== '' && KNOWN_LABELS.get(base)!.hasSuffixes
+  const hasSuffix = suffix !== '' && labelGroup(base).length > 1
   // The parser of the suffixes sees them as they are written.
   if (hasSuffix && key.startsWith(`${base}.`)) return { key, base }
   return { key: hasSuffix ? `${base}.${suffix}` : base, base }

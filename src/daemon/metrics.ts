@@ -7,7 +7,7 @@ import type { ClusterBackend, SystemInfo } from '../api/index.js'
 import type { Engine } from '../engine/index.js'
 import { type HostPort, joinHostPort } from '../node/index.js'
 import type { FileSystem } from '../worker/index.js'
-import { ClusterMetrics, collectCertificates } from './metrics-cluster.js'
+import { collectCertificates, collectCluster } from './metrics-cluster.js'
 import { type GatewayStats, registerGatewayMetrics } from './metrics-gateway.js'
 import { type ContainerSource, collectDiskUsage, collectNodeUsage, ServiceUsage } from './metrics-usage.js'
 
@@ -79,7 +79,6 @@ export class Metrics {
 
 /** Returns the function that collects the metrics of node and cluster for one scrape. */
 function nodeCollector({ hostname, containers, cluster, disk }: NodeSources): () => Promise<Registry[]> {
-  const clusterMetrics = new ClusterMetrics()
   const usage = new ServiceUsage(containers)
   return async () => {
     const registry = new Registry()
@@ -90,7 +89,7 @@ function nodeCollector({ hostname, containers, cluster, disk }: NodeSources): ()
     if (membership) collectCertificates(membership, registry)
     const monitoring = cluster.monitoring()
     if (!monitoring) return [registry]
-    clusterMetrics.collect(monitoring.status.current(), registry)
+    collectCluster(monitoring.status.current(), registry)
     return [registry, monitoring.metrics]
   }
 }

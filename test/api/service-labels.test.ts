@@ -27,6 +27,12 @@ test('labels of the service or of its containers set the schedule', (t) => {
   t.is(withLabelSettings(job({ 'shoal.max-concurrent': '3' }), null).mode?.replicatedJob?.maxConcurrent, 3)
 })
 
+test('the time zone has two names, which must agree', (t) => {
+  const labels = { ...NIGHTLY, 'shoal.schedule.timezone': 'Asia/Tokyo' }
+  t.is(withLabelSettings(job(labels), null).schedule?.timeZone, 'Asia/Tokyo')
+  t.throws(() => withLabelSettings(job({ ...labels, 'shoal.schedule.zone': 'UTC' }), null), { message: /differs from/ })
+})
+
 test('the schedule follows its label, whether or not a client sends the stored schedule back', (t) => {
   const old = withLabelSettings(job(NIGHTLY), null)
   for (const sent of [{}, { Schedule: { Cron: '0 3 * * *' } }]) {
@@ -43,7 +49,7 @@ test('a wrong label is refused', (t) => {
   const cases: readonly [Record<string, string>, RegExp][] = [
     [{ 'shoal.schedule': ' ' }, /missing or empty/],
     [{ 'shoal.schedule.zone': 'UTC' }, /^label shoal\.schedule: it is missing/],
-    [{ ...NIGHTLY, 'shoal.schedule.timezone': 'UTC' }, /^label shoal\.schedule\.timezone: it is not known/],
+    [{ ...NIGHTLY, 'shoal.schedule.tz': 'UTC' }, /^label shoal\.schedule\.tz: it is not known/],
     [{ ...NIGHTLY, 'shoal.schedule.catch-up': 'soon' }, /"soon" is not a duration/],
     [{ ...NIGHTLY, 'shoal.schedule.overlap': 'never' }, /never/],
     [{ 'shoal.max-concurrent': '0' }, /1 or more/],

@@ -85,7 +85,7 @@ const FILE_NAME = /\.(deb|git|gpg|node|slice|sock|sources|tar\.gz)$/
 
 /** The labels that both the manual and the code have. A module may join one from its prefix and its last word. */
 function labelEntries(checkout: string): Entry[] {
-  const manual = textsIn(join(checkout, 'docs/manual'), '.md').join('\n')
+  const manual = ['docs/manual', 'docs/reference'].flatMap((dir) => textsIn(join(checkout, dir), '.md')).join('\n')
   const documented = new Set(manual.match(/(?<![\w/.-])shoal(\.[a-z][a-z-]*)+/g))
   const modules = textsIn(join(checkout, 'build/src'), '.js')
   const isInCode = (label: string): boolean => {

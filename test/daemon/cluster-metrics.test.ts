@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { Registry } from 'prom-client'
 import { ServiceAction, TaskState } from '#proto'
-import { ClusterMetrics, collectCertificates } from '../../src/daemon/metrics-cluster.js'
+import { collectCertificates, collectCluster } from '../../src/daemon/metrics-cluster.js'
 import {
   type ContainerSource,
   collectDiskUsage,
@@ -54,8 +54,7 @@ test('the metrics of the cluster follow its status, and are absent without a quo
   const c = await startCluster(2, { behaviours: { crash: { ...RUNS, runMs: 2000, end: TaskState.TASK_FAILED } } })
   const raft = new FakeRaft()
   const monitor = startMonitor(c, raft)
-  const metrics = new ClusterMetrics()
-  const lines = (): Promise<string[]> => scrape((registry) => metrics.collect(monitor.current(), registry))
+  const lines = (): Promise<string[]> => scrape((registry) => collectCluster(monitor.current(), registry))
   await c.lose('n2')
   await c.createService('web', { replicas: 2 })
   await c.operate(await c.createService('off'), ServiceAction.SERVICE_STOP)
@@ -85,10 +84,10 @@ test('the metrics of the cluster follow its status, and are absent without a quo
 })
 
 test('each kind of problem in the manual has a series before its first problem', async (t) => {
-  const [table = ''] = /^\| kind \| subject .*?\n\n/ms.exec(readFileSync('docs/manual/monitoring.md', 'utf8')) ?? []
-  const kinds = table.split('\n').flatMap((row) => row.split('|')[1]?.match(/(?<=`)\w+(?=`)/g) ?? [])
+  const [ofCluster = ''] = readFileSync('docs/reference/problems.md', 'utf8').split('## Problems without a metric')
+  const kinds = ofCluster.match(/(?<=^### )\w+/gm) ?? []
   const status = { hasLeader: true, isCurrent: true, nodes: [], services: [], problems: [] }
-  const lines = await scrape((registry) => new ClusterMetrics().collect(status, registry))
+  const lines = await scrape((registry) => collectCluster(status, registry))
   t.deepEqual(
     lines.filter((line) => line.startsWith('shoal_problems')).sort(),
     kinds.map((kind) => `shoal_problems{kind="${kind}"} 0`).sort(),
@@ -128,7 +127,7 @@ test('promtool accepts the metrics and the rules; rules, dashboard and manual na
   await c.createService('web')
   await c.lose('n1')
   const { registry } = raftMetrics(new FakeRaft(), c.clock)
-  new ClusterMetrics().collect(startMonitor(c).current(), registry)
+  collectCluster(startMonitor(c).current(), registry)
   const { cert } = await createCaClient({ clock: c.clock }).createRoot()
   collectCertificates({ cert, ca: cert }, registry)
   await new ServiceUsage(containers(new Map([['a', 1]]))).collect('m1', registry)

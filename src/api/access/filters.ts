@@ -1,5 +1,6 @@
 // What a viewer or deployer gets of each response. A filter takes the JSON that an admin would get.
 import { STACK_LABEL } from '../../common/index.js'
+import { PROBLEM_KINDS, PROBLEMS } from '../../common/problem-kinds.js'
 import type { EngineEvent } from '../../engine/index.js'
 import { redact } from './redact.js'
 import type { Scope } from './scope.js'
@@ -152,29 +153,7 @@ interface ProblemJson {
   readonly Subject: { readonly Type: string; readonly Name: string }
 }
 
-/**
- * The problems of the swarm and of nodes that every user sees. The swarm's others are about backup targets, alert
- * receivers and the like. Those of nodes can name the services, volumes or domains of any stack.
- */
-const PUBLIC_PROBLEMS = new Set([
-  'access_listener_failed',
-  'address_missing',
-  'commits_failing',
-  'data_path_broken',
-  'disk_nearly_full',
-  'disk_unwritable',
-  'gateway_isolation_missing',
-  'gateway_missing',
-  'gateway_node_unconfirmed',
-  'gateway_not_serving',
-  'ingress_subnet_unsupported',
-  'manager_address_changed',
-  'manager_unreachable',
-  'node_down',
-  'node_report_rejected',
-  'quorum_lost',
-  'two_managers',
-])
+const PUBLIC_PROBLEMS = new Set<string>(PROBLEM_KINDS.filter((kind) => PROBLEMS[kind].isPublic))
 
 function problems(list: readonly ProblemJson[], scope: Scope): ProblemJson[] {
   let isVisibleVolume: ((name: string) => boolean) | undefined

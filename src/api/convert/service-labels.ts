@@ -2,13 +2,13 @@
 import { isDeepStrictEqual } from 'node:util'
 import { Schedule, type ServiceSpec } from '#proto'
 import { invalid, parseNonNegativeDuration } from '../../common/index.js'
+import { findLabel, LABELS, labelGroup } from '../../common/label-table.js'
 import { scheduleFrom } from './service-extensions.js'
 
 const SCHEDULE = 'shoal.schedule'
-const ZONE = `${SCHEDULE}.zone`
+const TIME_ZONE = `${SCHEDULE}.timezone`
 const CATCH_UP = `${SCHEDULE}.catch-up`
 const OVERLAP = `${SCHEDULE}.overlap`
-const KNOWN = [SCHEDULE, ZONE, CATCH_UP, OVERLAP]
 const MAX_CONCURRENT = 'shoal.max-concurrent'
 
 const badLabel = (label: string, why: string): Error => invalid('badLabel', `label ${label}: ${why}`, { label })
@@ -64,13 +64,20 @@ const isSame = (a: Schedule | null, b: Schedule | null): boolean => isDeepStrict
 function labelledSchedule(labels: Readonly<Record<string, string>>): Schedule | null {
   const given = Object.keys(labels).filter(isScheduleLabel)
   if (given.length === 0) return null
-  const unknown = given.find((key) => !KNOWN.includes(key))
-  if (unknown) throw badLabel(unknown, `it is not known: use ${KNOWN.join(', ')}`)
+  const unknown = given.find((key) => !findLabel(key))
+  if (unknown) throw badLabel(unknown, `it is not known: use ${labelGroup(SCHEDULE).join(', ')}`)
   const cron = labels[SCHEDULE]?.trim()
   if (!cron) throw badLabel(SCHEDULE, 'it is missing or empty: give a cron expression, such as "0 3 * * *"')
   const catchUp = parseNonNegativeDuration(labels[CATCH_UP] || '0')
   if (catchUp === null) throw badLabel(CATCH_UP, `"${labels[CATCH_UP]}" is not a duration: use one such as 90m or 2h`)
-  return scheduleFrom({ Cron: cron, TimeZone: labels[ZONE] ?? '', CatchUp: catchUp, Overlap: labels[OVERLAP] ?? '' })
+  return scheduleFrom({ Cron: cron, TimeZone: timeZoneOf(labels), CatchUp: catchUp, Overlap: labels[OVERLAP] ?? '' })
+}
+
+function timeZoneOf(labels: Readonly<Record<string, string>>): string {
+  const alias = LABELS[TIME_ZONE]!.alias!
+  const [zone, other] = [labels[TIME_ZONE], labels[alias]]
+  if (zone && other && zone !== other) throw badLabel(alias, `"${other}" differs from ${TIME_ZONE}: remove one of them`)
+  return zone || other || ''
 }
 
 function modeOf(spec: ServiceSpec): ServiceSpec['mode'] {

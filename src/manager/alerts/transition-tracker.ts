@@ -1,12 +1,13 @@
 import type { Alert } from '#proto'
 import type { Clock } from '../../common/index.js'
+import type { ProblemKind } from '../../common/problem-kinds.js'
 import { type ActiveProblem, problemKey } from '../problems/index.js'
 import { FIRING_DELAY_MS, GROUP_WAIT_MS, RESOLVE_DELAY_MS } from './options.js'
 import { ShortageTracker } from './shortage-tracker.js'
 import type { Transitions } from './state.js'
 
 /** One outage of a service can change between these kinds. Neither is resolved while the other lasts. */
-const TASK_KINDS: readonly string[] = ['tasks_missing', 'crash_loop']
+const TASK_KINDS: readonly ProblemKind[] = ['tasks_missing', 'crash_loop']
 
 /** The keys of the alerts that stay firing while the problem lasts. */
 const heldKeys = ({ key, kind, subject }: ActiveProblem): string[] =>

@@ -1,5 +1,6 @@
 import { Schedule, type ServiceSpec } from '#proto'
 import { goDuration, invalid, parseNonNegativeDuration, ShoalError } from '../../common/index.js'
+import { labelGroup } from '../../common/label-table.js'
 import { printable } from '../../common/printable.js'
 import { checkSchedule } from '../objects/index.js'
 import { backupLabels, HOME_LABEL } from '../volumes/contract.js'
@@ -10,7 +11,7 @@ import { parseVerifySchedule } from './verification-policy.js'
 export const MODES = ['pause', 'stop', 'live', 'command'] as const
 export type Mode = (typeof MODES)[number]
 
-/** How a volume is backed up: its labels `shoal.backup*` (docs/manual/backups.md). */
+/** How a volume is backed up: its labels `shoal.backup*` (docs/reference/labels.md). */
 export interface Policy {
   readonly schedule: Schedule | null
   /** "" for the default target. */
@@ -30,18 +31,7 @@ export interface Policy {
 type Labels = Readonly<Record<string, string>>
 
 const LABEL = 'shoal.backup'
-export const SUFFIXES = [
-  'timezone',
-  'target',
-  'mode',
-  'keep',
-  'command',
-  'restore-command',
-  'max-pause',
-  'max-shrink',
-  'verify',
-  'verify-command',
-]
+const SUFFIXES = labelGroup(LABEL).flatMap((name) => name.slice(LABEL.length + 1) || [])
 const PERIODS = ['last', 'hourly', 'daily', 'weekly', 'monthly', 'yearly', 'manual']
 const KEEP_MAX = 100_000
 const NANOS_PER_MS = 1e6

@@ -1,5 +1,6 @@
 import type { AnySpec, Service, ServiceSpec } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
+import { labelGroup } from '../../common/label-table.js'
 import { badSpec, requireManagers } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { AffinityGraph, candidateNames, type Member } from './affinity-graph.js'
@@ -19,7 +20,7 @@ import {
 /** How many services a label may name, and how many a service may have to share a node with, directly or not. */
 export const AFFINITY_SERVICES_MAX = 64
 
-const LABELS: readonly string[] = [STRATEGY_LABEL, WITH_LABEL, AVOID_LABEL]
+const LABELS: readonly string[] = labelGroup(STRATEGY_LABEL)
 const SERVICE_NAME = /^[a-zA-Z0-9][\w-]{0,62}$/
 
 const isPlacementKey = (key: string): boolean => key === STRATEGY_LABEL || key.startsWith(`${STRATEGY_LABEL}.`)

@@ -1,9 +1,10 @@
 import type { Node, Service, ServiceStatus, TaskState } from '#proto'
+import type { ProblemKind, SubjectType } from '../../common/problem-kinds.js'
 import type { ReadView } from '../store/index.js'
 
 /** What a problem is about. */
 export interface Subject {
-  readonly type: 'swarm' | 'node' | 'service' | 'container' | 'volume' | 'domain' | 'network' | 'user'
+  readonly type: SubjectType
   /** The name that users know; "" for the swarm. */
   readonly name: string
   /** Set where several objects can have one name, as nodes can. */
@@ -12,8 +13,7 @@ export interface Subject {
 
 /** Something that needs an operator's attention. Kind and subject identify it for as long as it lasts. */
 export interface Problem {
-  /** Stable, in snake case, and from a bounded set, since it is a metric label: "node_down". */
-  readonly kind: string
+  readonly kind: ProblemKind
   readonly subject: Subject
   /** What is wrong, as one line that follows the subject: "is down: heartbeat failure". */
   readonly cause: string

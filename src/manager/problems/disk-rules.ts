@@ -9,10 +9,10 @@ export function diskProblems(subject: Subject, disk: DiskStatus | null): Problem
   const inodes = disk.inodesUsedPercent > disk.usedPercent ? ` and ${disk.inodesUsedPercent} % of its inodes` : ''
   const usage = `${disk.usedPercent} % of its space${inodes} in use`
   const remedy = `free space there: on ${subject.name}, see shoal system df and run shoal system prune`
-  const nearlyFull = { kind: 'disk_nearly_full', subject, cause: `the disk of ${path} has ${usage}`, remedy }
+  const nearlyFull: Problem = { kind: 'disk_nearly_full', subject, cause: `the disk of ${path} has ${usage}`, remedy }
   if (!disk.isFull) return [nearlyFull]
   const state = disk.isReadOnly ? 'read-only' : 'full'
-  const unwritable = {
+  const unwritable: Problem = {
     kind: 'disk_unwritable',
     subject,
     cause: `gets no new tasks, since the disk of ${path} is ${state}`,

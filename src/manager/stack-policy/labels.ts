@@ -1,22 +1,20 @@
-// The labels that Shoal reads, and which of them a deployer may set.
-import { AUTOSCALE_LABEL, SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
+// Checks the labels that a deployer sets.
 import {
-  ALLOW_LABEL,
   AUTH_LABEL,
   DOMAIN_LABEL,
   ERROR_PAGE_LABEL,
   labelEntries,
   labelReference,
-  PROTOCOL_LABEL,
   REDIRECT_LABEL,
   TLS_LABEL,
 } from '../../common/domain-labels.js'
-import { GATEWAY_LABEL, isWildcard } from '../../common/gateway.js'
+import { isWildcard } from '../../common/gateway.js'
 import { ShoalError, STACK_LABEL } from '../../common/index.js'
+import { findLabel } from '../../common/label-table.js'
 import { normalName, storedDomainLabels } from '../gateway/labels.js'
 import { scopedName } from '../gateway/route-files.js'
 import { stackOf } from '../objects/index.js'
-import { AVOID_LABEL, REBALANCE_LABEL, STRATEGY_LABEL, WITH_LABEL } from '../placement/placement-labels.js'
+import { AVOID_LABEL, WITH_LABEL } from '../placement/placement-labels.js'
 import type { ServiceContext } from './context.js'
 import { grantedValues, isNameGranted } from './grants.js'
 import { ADMIN_ONLY, type Finding, keyPart } from './rules.js'
@@ -24,49 +22,17 @@ import { type Denial, denied, needsGrant, type StackScope, shown } from './scope
 
 type Labels = Readonly<Record<string, string>>
 
-/** `volume`: checked together with its mount (mounts.ts). A function checks the label of a service or its containers. */
-type LabelRule = 'allowed' | 'refused' | 'volume' | ((value: string, context: ServiceContext, key: string) => Denial[])
+type ValueCheck = (value: string, context: ServiceContext, key: string) => Denial[]
 
-/** A label that begins with `shoal.` and is not listed is refused. */
-export const LABEL_RULES: ReadonlyMap<string, LabelRule> = new Map<string, LabelRule>([
-  ['shoal.affinity', 'allowed'],
-  [AUTOSCALE_LABEL, 'allowed'],
-  [SHOWN_REPLICAS_LABEL, 'allowed'],
-  ['shoal.backup', 'volume'],
-  ['shoal.backup.command', 'volume'],
-  ['shoal.backup.keep', 'volume'],
-  ['shoal.backup.max-pause', 'volume'],
-  ['shoal.backup.max-shrink', 'volume'],
-  ['shoal.backup.mode', 'volume'],
-  ['shoal.backup.restore-command', 'volume'],
-  ['shoal.backup.target', 'volume'],
-  ['shoal.backup.timezone', 'volume'],
-  ['shoal.backup.verify', 'volume'],
-  ['shoal.backup.verify-command', 'volume'],
-  ['shoal.backup-verification', 'refused'],
-  ['shoal.build.cache', 'refused'],
+/** For the labels of a service or its containers. Those of a volume are checked with its mount (mounts.ts). */
+const VALUE_CHECKS: ReadonlyMap<string, ValueCheck> = new Map<string, ValueCheck>([
   [DOMAIN_LABEL, checkDomains],
-  [ALLOW_LABEL, 'allowed'],
+  [REDIRECT_LABEL, checkDomains],
   [AUTH_LABEL, checkFileReference],
   [ERROR_PAGE_LABEL, checkFileReference],
-  [PROTOCOL_LABEL, 'allowed'],
-  [REDIRECT_LABEL, checkDomains],
   [TLS_LABEL, checkFileReference],
-  [GATEWAY_LABEL, 'refused'],
-  ['shoal.home', 'volume'],
-  ['shoal.hostname', 'refused'],
-  ['shoal.images', 'refused'],
-  ['shoal.max-concurrent', 'allowed'],
-  [STRATEGY_LABEL, 'allowed'],
   [AVOID_LABEL, checkServiceNames],
   [WITH_LABEL, checkServiceNames],
-  ['shoal.prefer-local', 'allowed'],
-  [REBALANCE_LABEL, 'allowed'],
-  ['shoal.schedule', 'allowed'],
-  ['shoal.schedule.catch-up', 'allowed'],
-  ['shoal.schedule.overlap', 'allowed'],
-  ['shoal.schedule.zone', 'allowed'],
-  ['shoal.simulated', 'refused'],
 ])
 
 /** Checks what holds for the labels of any object. */
@@ -76,10 +42,7 @@ export const checkLabels = (labels: Labels, scope: StackScope): Finding[] =>
 /** Checks the labels of a service, or of its containers. */
 export const checkServiceLabels = (labels: Labels, context: ServiceContext): Finding[] => [
   ...checkLabels(labels, context.scope),
-  ...Object.entries(labels).flatMap(([key, value]) => {
-    const rule = LABEL_RULES.get(key)
-    return typeof rule === 'function' ? at(key, rule(value, context, key)) : []
-  }),
+  ...Object.entries(labels).flatMap(([key, value]) => at(key, VALUE_CHECKS.get(key)?.(value, context, key) ?? [])),
 ]
 
 export const at = (key: string, denials: readonly Denial[]): Finding[] =>
@@ -89,9 +52,9 @@ function checkLabel(key: string, value: string, { stack }: StackScope): Denial[]
   if (key === STACK_LABEL) return value === stack ? [] : denied(`it must be ${stack}`)
   if (key.startsWith('com.docker.swarm.')) return denied('only the swarm sets it')
   if (!key.startsWith('shoal.')) return []
-  const rule = LABEL_RULES.get(key)
-  if (rule === undefined) return denied('Shoal has no such label: correct or remove it')
-  return rule === 'refused' ? denied(ADMIN_ONLY) : []
+  const label = findLabel(key)
+  if (!label) return denied('Shoal has no such label: correct or remove it')
+  return label.role === 'admin' ? denied(ADMIN_ONLY) : []
 }
 
 function checkDomains(value: string, { scope }: ServiceContext): Denial[] {

@@ -1,7 +1,8 @@
 // Labels of Shoal's that are misplaced or misspelt, and those that only an earlier version has accepted.
 import test from 'ava'
 import { DNSConfig, Mount, MountType, NetworkSpec, ObjectKind, ServiceMode, type ServiceSpec } from '#proto'
-import { ignoredLabels, type LabelPlace } from '../../../src/common/known-labels.js'
+import { ignoredLabels } from '../../../src/common/known-labels.js'
+import type { LabelPlace } from '../../../src/common/label-table.js'
 import { labelProblems } from '../../../src/manager/labels/problems.js'
 import { ControlLab, named, spec } from './lab.js'
 

@@ -3,11 +3,8 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import protobuf from 'protobufjs'
-import { DOMAIN_LABELS } from '../../../src/common/domain-labels.js'
-import { KNOWN_LABELS } from '../../../src/common/known-labels.js'
+import { findLabel } from '../../../src/common/label-table.js'
 import { DEFAULT_CAPABILITIES as ENGINE_CAPABILITIES } from '../../../src/engine/spec/capabilities.js'
-import { SUFFIXES } from '../../../src/manager/backups/policy.js'
-import { LABEL_RULES } from '../../../src/manager/stack-policy/labels.js'
 import { CONFIG, NETWORK, SECRET } from '../../../src/manager/stack-policy/object-fields.js'
 import { violationsOf } from '../../../src/manager/stack-policy/rules.js'
 import { DEFAULT_CAPABILITIES, SERVICE } from '../../../src/manager/stack-policy/service-fields.js'
@@ -52,10 +49,9 @@ test('every label that Shoal reads is classified', (t) => {
     const lookedUp = [...text.matchAll(/[lL]abels(?:\?\.)?\['(shoal\.[\w.-]+)'\]/g)].map((match) => match[1]!)
     return [...values.values(), ...suffixed, ...lookedUp]
   })
-  t.true(constants.includes('shoal.schedule.zone') && constants.includes('shoal.placement.avoid'))
-  const all = [...constants, ...KNOWN_LABELS.keys(), ...DOMAIN_LABELS, ...SUFFIXES.map((s) => `shoal.backup.${s}`)]
+  t.true(constants.includes('shoal.schedule.timezone') && constants.includes('shoal.placement.avoid'))
   t.deepEqual(
-    all.filter((label) => !LABEL_RULES.has(label)),
+    constants.filter((label) => !findLabel(label)),
     [],
   )
 })
