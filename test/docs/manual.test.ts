@@ -4,6 +4,9 @@ import { clock } from '../integration/support.js'
 import { ManualLab } from './manual-lab.js'
 import { manualPages } from './pages.js'
 
+/** deploy.test.ts and recover.test.ts run these, on labs of their own. */
+const OWN_LAB = ['docs/manual/deploy.md', 'docs/manual/backups.md', 'docs/manual/recover.md']
+
 let lab: ManualLab | undefined
 test.before(async () => {
   lab = await ManualLab.up()
@@ -14,7 +17,7 @@ test('each command of the manual does what the manual says', async (t) => {
   t.timeout(600_000)
   const wrong: string[] = []
   let steps = 0
-  for (const page of manualPages()) {
+  for (const page of manualPages().filter((p) => !OWN_LAB.includes(p))) {
     const begun = clock.monotonic()
     const { count, slow, faults } = await lab!.runPage(page)
     t.log(`${page}: ${count} steps in ${((clock.monotonic() - begun) / 1000).toFixed(1)} s`, ...slow)

@@ -57,7 +57,7 @@ const HOME = 'home'
 
 const hasCode = (e: unknown, code: string): boolean => e instanceof ShoalError && e.code === code
 
-/** A restic repository as Shoal uses it (docs/manual/backups.md). */
+/** A restic repository as Shoal uses it (docs/reference/backups.md). */
 export class Repository {
   /** The result of the last listing, which follows every change of tags. A listing takes most of a second. */
   #listed: readonly SnapshotJson[] = []
