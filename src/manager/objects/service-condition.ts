@@ -138,6 +138,8 @@ class SlotSummary {
     this.desired = scope.slot ? Math.min(wanted, Number(hasSlot(scope.slot))) : wanted
     this.stopping += Math.max(0, slots.size - this.desired)
     for (const slot of slots.values()) yield this.#add(slot)
+    // The orchestrator is about to remove slots, which may be those that do not work.
+    if (slots.size > this.desired && !isJob(service)) this.failure = this.blocked = null
   }
 
   *#readNodes(slots: ReadonlyMap<string, Task[]>): Steps {

@@ -171,3 +171,12 @@ test("a deployer's failed update does not bring back a mount that an administrat
   t.is(c.updateState(id), UpdateState.ROLLBACK_COMPLETED)
   t.deepEqual(c.service(id).spec, spec)
 })
+
+test('a slot that a scale-down is about to remove does not fail the service', async (t) => {
+  const { c, id, after } = await setup(t, { image: 'bad' })
+  for (let i = 0; i < 60 && (await after(1)).reason !== 'crash_loop'; i++);
+  t.like(await after(0), { reason: 'crash_loop' })
+  const service = c.service(id)
+  const spec = { ...service.spec!, mode: { ...service.spec!.mode!, replicated: { replicas: 0 } } }
+  t.like(runAtOnce(serviceCondition(c.store.view(), { ...service, spec })), { state: 'available', stopping: 1 })
+})
