@@ -15,10 +15,13 @@ import {
   isWanted,
   NANOS_PER_MS,
   stateOf,
+  statusMs,
 } from '../objects/index.js'
 import { attemptsBefore, endedWithoutShutdown } from './restart-history.js'
 import type { ServiceDraft } from './service-draft.js'
 
+/** How long a drain waits for a successor to be stable, in ms. A reboot must not time out on a longer monitor period. */
+const DRAIN_MONITOR_MAX_MS = 5 * 60_000
 /**
  * How long a replacement waits for its predecessor beyond that one's stop grace period, in ms. A node that hangs must
  * not hold a slot for ever.
@@ -115,8 +118,12 @@ function handOver(draft: ServiceDraft, key: string, task: Task, later: readonly 
   if (running !== undefined) {
     // Only a task that is restarted by hand, with the same specification, does not wait for a stable successor.
     const isUpdate = draft.isDirty(task) && !draft.isDirty(running)
-    if (isStable(running) || (task.replace !== null && !isUpdate)) draft.handOver(task)
-    else draft.awaitedTasks.add(running.id)
+    const latestMs = task.replace === null ? statusMs(running) + DRAIN_MONITOR_MAX_MS : 0
+    if (isStable(running) || (!isUpdate && latestMs <= draft.nowMs)) draft.handOver(task)
+    else {
+      draft.awaitedTasks.add(running.id)
+      if (!isUpdate) draft.wakeAt(latestMs)
+    }
   } else if (successors.length === 0) {
     // The failures of a paused update do not count against the old version.
     const last = later.findLast((t) => !isPaused(draft.service) || draft.isDirty(t) === draft.isDirty(task))

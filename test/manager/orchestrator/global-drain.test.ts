@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava'
-import { NodeAvailability, Placement, UpdateOrder } from '#proto'
+import { NodeAvailability, Placement, UpdateConfig, UpdateOrder } from '#proto'
 import { holdsNode, isWanted } from '../../../src/manager/objects/index.js'
 import { RUNS, type ServiceOptions, startCluster } from '../support/cluster.js'
 
@@ -63,4 +63,12 @@ test('a drain that is cancelled leaves the global task as it is', async (t) => {
       .filter(isWanted)
       .every((task) => before.includes(task.id)),
   )
+})
+
+test('a start-first drain waits five minutes at most for a longer monitor period', async (t) => {
+  const { state } = await drain(t, UpdateOrder.START_FIRST, {
+    spec: { update: UpdateConfig.create({ monitor: 3600e9 }) },
+  })
+  t.like(await state(290_000), { replicas: 1 })
+  t.like(await state(60_000), { replicas: 0 })
 })
