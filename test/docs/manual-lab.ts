@@ -10,7 +10,6 @@ import { type Block, readPage } from './pages.js'
 
 /** The addresses that the pages show. */
 const SUBNET = '192.0.2'
-const REGISTRY = `${SUBNET}.254:5000`
 /** Images of Docker Hub that the pages name; here they are the lab's page, and its registry is Docker Hub's mirror. */
 const IMAGES = ['nginx:latest', 'nginx:1.29', 'alpine:latest']
 const EVENTUALLY_MS = 30_000
@@ -32,16 +31,23 @@ export class ManualLab {
   #hasM3 = true
 
   private constructor(
-    private readonly lab: Lab,
-    private readonly home: string,
+    readonly lab: Lab,
+    readonly home: string,
+    private readonly timeoutScale: number,
   ) {}
 
-  static async up(): Promise<ManualLab> {
-    const made = await lab('manual', SUBNET, 3, 0, ['--registry-mirror', `http://${REGISTRY}`])
+  static async up({
+    name: labName = 'manual',
+    subnet = SUBNET,
+    images = IMAGES,
+    timeoutScale = 1,
+  } = {}): Promise<ManualLab> {
+    const registry = `${subnet}.254:5000`
+    const made = await lab(labName, subnet, 3, 0, ['--registry-mirror', `http://${registry}`])
     const { socket } = made.host('m1')
-    for (const image of IMAGES) {
+    for (const image of images) {
       const [name, tag] = image.split(':') as [string, string]
-      const repository = `${REGISTRY}/library/${name}`
+      const repository = `${registry}/library/${name}`
       const changes = [...WEB_CHANGES, `LABEL image=${image}`, 'STOPSIGNAL KILL']
         .map((c) => `changes=${encodeURIComponent(c)}`)
         .join('&')
@@ -50,22 +56,26 @@ export class ManualLab {
       await call(socket, 'POST', `/images/${repository}/push?tag=${tag}`, { headers: { 'X-Registry-Auth': 'e30=' } })
       await call(socket, 'DELETE', `/images/${repository}:${tag}`)
     }
-    return new ManualLab(made, mkdtempSync(join(tmpdir(), 'shoal-manual-')))
+    return new ManualLab(made, mkdtempSync(join(tmpdir(), 'shoal-manual-')), timeoutScale)
   }
 
   async down(): Promise<void> {
-    rmSync(this.home, { recursive: true, force: true })
     await this.lab.down()
+    rmSync(this.home, { recursive: true, force: true })
   }
 
   /** Runs a page's commands in order. Returns how many there were, the slow ones, and what is wrong with those that do not do what the page says. */
-  async runPage(page: string): Promise<PageRun> {
+  runPage(page: string): Promise<PageRun> {
     const directory = join(this.home, page.replaceAll('/', '-'))
     mkdirSync(directory, { recursive: true })
+    return this.runBlocks(readPage(page).blocks, directory)
+  }
+
+  async runBlocks(blocks: readonly Block[], directory: string): Promise<PageRun> {
     const faults: string[] = []
     const slow: string[] = []
     let count = 0
-    for (const b of readPage(page).blocks) {
+    for (const b of blocks) {
       const kind = kindOf(b)
       if (kind === 'file') writeFileSync(join(directory, b.marks[0]!), `${b.text}\n`)
       if (kind !== 'run') continue
@@ -91,9 +101,9 @@ export class ManualLab {
 
   async #fault(b: Block, directory: string, { command, output }: Step): Promise<string | null> {
     const fails = b.marks.includes('fails')
-    const deadline = clock.monotonic() + (b.marks.includes('eventually') ? EVENTUALLY_MS : 0)
+    const deadline = clock.monotonic() + (b.marks.includes('eventually') ? EVENTUALLY_MS * this.timeoutScale : 0)
     for (;;) {
-      const r = await this.#run(b.marks[0]!, directory, command)
+      const r = await this.runCommand(b.marks[0]!, directory, command)
       if ((r.status !== 0) === fails && (output === null || fits(output, r.output))) return null
       if (clock.monotonic() >= deadline)
         return `${b.page}:${b.line}: ${command}\nended with ${r.status} and printed\n${r.output}`
@@ -101,7 +111,7 @@ export class ManualLab {
     }
   }
 
-  #run(host: string, directory: string, command: string): Promise<{ status: number; output: string }> {
+  runCommand(host: string, directory: string, command: string): Promise<{ status: number; output: string }> {
     const netns = host === 'client' ? this.lab.plan.switchNetns : this.lab.host(host).netns
     const address = `unix://${host === 'client' ? '/nonexistent' : this.lab.host(host).socket}`
     const whole = command.replace(/(SWM[A-Z]+-1-)\.\.\./g, (all, kind: string) => this.#printed.get(kind) ?? all)
@@ -112,7 +122,7 @@ export class ManualLab {
         cwd: directory,
         env: { ...process.env, HOME: this.home, DOCKER_HOST: address, SHOAL_HOST: address, PATH: path },
         stdio: ['ignore', 'pipe', 'inherit'],
-        timeout: COMMAND_MS,
+        timeout: COMMAND_MS * this.timeoutScale,
       })
       let output = ''
       p.stdout.on('data', (b) => {

@@ -6,6 +6,8 @@ export interface Block {
   readonly page: string
   /** Of its first line, from 1. */
   readonly line: number
+  /** The last heading before it. */
+  readonly section: string
   readonly language: string
   /** What follows the language in the info string. */
   readonly marks: readonly string[]
@@ -45,7 +47,14 @@ export function parsePage(path: string, text: string): Page {
       if (raw.trimEnd() !== '```') open.lines.push(raw)
       else {
         const [language = '', ...marks] = open.info.split(/\s+/)
-        blocks.push({ page: path, line: open.line, language, marks, text: open.lines.join('\n') })
+        blocks.push({
+          page: path,
+          line: open.line,
+          section: titles.at(-1) ?? '',
+          language,
+          marks,
+          text: open.lines.join('\n'),
+        })
         open = null
       }
       continue

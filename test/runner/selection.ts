@@ -67,6 +67,8 @@ const LONGEST = [
   'integration/lab-file',
   'integration/data-path',
   'docs/manual',
+  'docs/recover',
+  'docs/deploy',
   'integration/docker-walk',
   'integration/docker-walk-swarm',
   'integration/gateway',

@@ -1,0 +1,94 @@
+// A lab for the pages that run an application with a database, with stand-ins for all that is outside of the cluster.
+import assert from 'node:assert/strict'
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { requireProgram } from '../support/skip.js'
+import { ManualLab } from './manual-lab.js'
+import { kindOf } from './marks.js'
+import { type Block, readPage } from './pages.js'
+
+const DATA = '/var/lib/postgresql/data'
+/** The programs of the image `postgres:17`. A table is a file with one value. */
+const POSTGRES = {
+  postgres: 'test -s "$POSTGRES_PASSWORD_FILE" && exec sleep 1d',
+  pg_isready: `test -d ${DATA}`,
+  pg_dump: `tar -c -C ${DATA} .`,
+  pg_restore: `if [ "$1" = --file ]; then tar -tf "$3"; else tar -x -C ${DATA}; fi`,
+  psql: `cd ${DATA}; set -f; set -- $4; case $1 in CREATE) echo $6 >$3 ;; DROP) rm $3 ;; SELECT) cat $4 ;; *) exit 1 ;; esac`,
+}
+const DOCKERFILE = 'FROM nginx:1.28\nCOPY bin /bin\nCMD ["postgres"]\n'
+
+/** Runs pages section by section, so that a test can cause failures and check results in between. */
+export class ApplicationLab {
+  /** What to replace in the pages' commands and files. */
+  readonly replacements: [string | RegExp, string][]
+  readonly #remaining: Block[]
+
+  private constructor(
+    readonly manual: ManualLab,
+    subnet: string,
+    pages: readonly string[],
+  ) {
+    this.#remaining = pages.flatMap((page) => readPage(page).blocks).filter((b) => ['run', 'file'].includes(kindOf(b)))
+    // No scheduled backup may be due during the test. The pages' time zones are within two hours of UTC.
+    const hour = (new Date().getUTCHours() + 12) % 24
+    this.replacements = [
+      ['192.0.2.', `${subnet}.`],
+      ['/mnt/backups', join(manual.home, 'backups')],
+      ['0 3 * * *', `0 ${hour} * * *`],
+      [/ --email \S+/g, ''],
+      ['shop.example.com', 'shop.internal'],
+    ]
+  }
+
+  static async up(name: string, subnet: string, pages: readonly string[]): Promise<ApplicationLab> {
+    requireProgram('restic')
+    const manual = await ManualLab.up({ name, subnet, images: ['nginx:1.28', 'nginx:1.29'], timeoutScale: 4 })
+    return new ApplicationLab(manual, subnet, pages)
+  }
+
+  /** Pushes the stand-in for PostgreSQL to the lab's registry. */
+  async pushPostgres(): Promise<void> {
+    const context = join(this.manual.home, 'postgres')
+    mkdirSync(join(context, 'bin'), { recursive: true })
+    writeFileSync(join(context, 'Dockerfile'), DOCKERFILE)
+    for (const [name, script] of Object.entries(POSTGRES))
+      writeFileSync(join(context, 'bin', name), `#!/bin/sh -e\n${script}\n`, { mode: 0o755 })
+    const image = `${this.manual.lab.plan.registry}/library/postgres:17`
+    await this.shell('m3', `shoal build -q -t ${image} postgres; shoal push ${image}`)
+  }
+
+  /** The sections with commands that have not run. */
+  get remainingSections(): string[] {
+    return this.#remaining.map((b) => b.section)
+  }
+
+  /** Runs these sections, which must be the next ones. Throws if a command does not do what the page says. */
+  async run(...sections: string[]): Promise<void> {
+    for (const section of sections) {
+      assert.equal(this.#remaining[0]?.section, section)
+      while (this.#remaining[0]?.section === section) {
+        const block = this.#remaining.shift()!
+        const text = this.replacements.reduce((all, [from, to]) => all.replaceAll(from, to), block.text)
+        const { faults } = await this.manual.runBlocks([{ ...block, text }], this.manual.home)
+        if (faults.length > 0) throw new Error(faults.join('\n'))
+      }
+    }
+  }
+
+  /** The output of a command that has to succeed. */
+  async shell(host: string, command: string): Promise<string> {
+    const { status, output } = await this.manual.runCommand(host, this.manual.home, command)
+    assert.equal(status, 0, `${command}: ${output}`)
+    return output.trim()
+  }
+
+  /** Replaces a host by a new one with the same name and address, and an empty disk. */
+  async reinstall(name: string): Promise<void> {
+    const { lab } = this.manual
+    const { plan } = lab
+    await lab.replan({ ...plan, hosts: plan.hosts.filter((host) => host.name !== name) })
+    await lab.replan(plan)
+    await lab.start(lab.host(name))
+  }
+}

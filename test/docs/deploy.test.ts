@@ -1,0 +1,63 @@
+// Runs docs/manual/deploy.md, in its variant without a public domain.
+import { spawn } from 'node:child_process'
+import { join } from 'node:path'
+import test from 'ava'
+import { until } from '../integration/support.js'
+import { requireProgram } from '../support/skip.js'
+import { presetElectionTimeout, TEST_TIMEOUTS } from '../support/timeouts.js'
+import { ApplicationLab } from './application-lab.js'
+
+const SUBNET = '10.109.1'
+/** A webhook receiver that prints its requests. */
+const RECEIVER = `require('http').createServer((request, response) => {
+  console.log(request.method, request.url)
+  request.resume().on('end', () => response.end())
+}).listen(8000, () => console.log('listening'))`
+
+let app: ApplicationLab
+test.before(async () => {
+  requireProgram('haproxy')
+  app = await ApplicationLab.up('mdeploy', SUBNET, ['docs/manual/deploy.md'])
+  await app.pushPostgres()
+})
+test.after.always(() => app?.manual.down())
+
+const curl = (address: string): string => `curl --noproxy '*' --cacert root.pem --resolve shop.internal:443:${address}`
+const webImage = (): Promise<string> =>
+  app.shell('m1', "shoal service ps --filter desired-state=running --format '{{.Image}}' shop_web")
+
+test('an application gets HTTPS, a restore, an alert, an update, a rollback and two more hosts', async (t) => {
+  t.timeout(900_000)
+  const { lab } = app.manual
+  const receiver = spawn('nsenter', [`--net=/run/netns/${lab.plan.switchNetns}`, process.execPath, '-e', RECEIVER])
+  t.teardown(() => void receiver.kill())
+  let received = ''
+  receiver.stdout.on('data', (chunk) => {
+    received += chunk
+  })
+  app.replacements.push(
+    ['curl', `shoal domain ca >root.pem; ${curl(lab.host('m1').address)}`],
+    [/(?<=--webhook )https:\/\/[^/]+/g, `http://${SUBNET}.254:8000`],
+  )
+
+  for (const host of lab.plan.hosts) await presetElectionTimeout(join(host.dataRoot, 'swarm'), TEST_TIMEOUTS)
+  await app.run('Prepare the host')
+  await app.shell('m1', `shoal swarm update --dispatcher-heartbeat ${TEST_TIMEOUTS.dispatcherHeartbeatPeriod}ns`)
+  await app.run('Deploy', 'Test a restore')
+
+  await until('the receiver listens', 60, async () => received.includes('listening'))
+  await app.run('Add an alert')
+  await until('the alert arrives', 60, async () => received.includes('POST /shop-alerts'))
+
+  await app.run('Update')
+  t.regex(await webImage(), /^nginx:1\.29\S*$/)
+  await app.run('Roll back')
+  t.regex(await webImage(), /^nginx:1\.28\S*$/)
+
+  await app.run('Add two hosts')
+  for (const { name, address } of lab.plan.hosts)
+    await until(`${name} serves the domain`, 120, () =>
+      app.shell('client', `${curl(address)} -fsS https://shop.internal/`),
+    )
+  t.deepEqual(app.remainingSections, [])
+})
