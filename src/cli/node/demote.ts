@@ -15,11 +15,11 @@ interface NodeJson {
 
 /**
  * Demotes a manager that is down, and waits until it is no longer a Raft member. The node cannot be removed before
- * that.
+ * that. One that is no member, as after `swarm recover`, counts as down before its heartbeat has timed out.
  */
 export async function demoteIfDown(api: Api, cli: Cli, path: string, demote: () => Promise<unknown>): Promise<void> {
   let node = await api.get<NodeJson>(path)
-  if (node.Spec.Role !== 'manager' || node.Status.State !== 'down') return
+  if (node.Spec.Role !== 'manager' || (node.Status.State !== 'down' && node.ManagerStatus)) return
   await demote()
   const deadline = performance.now() + DEADLINE_MS
   for (let attempt = 1; node.ManagerStatus; attempt++) {
