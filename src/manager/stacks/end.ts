@@ -1,6 +1,14 @@
 // How a deployment ends, and the revision that it leaves.
-import { type Caller, type Deployment, DeploymentState, RevisionOutcome, type ServiceSpec, StepAction } from '#proto'
-import { isDeploying, stackOf } from '../objects/index.js'
+import {
+  type Caller,
+  type Deployment,
+  DeploymentState,
+  RevisionOutcome,
+  type ServiceSpec,
+  StepAction,
+  StepState,
+} from '#proto'
+import { isDeploying, isJob, stackOf } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
 import { isRolledBack } from './convergence.js'
 import { record, specsOf } from './revisions.js'
@@ -21,7 +29,7 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
   if (services.length === 0 && baseRevision > 0) return baseRevision
   const steps = stepsOf(tx, deployment)
   const isRestored = state === DeploymentState.DEPLOYMENT_ROLLED_BACK
-  const works = isRestored || state === DeploymentState.DEPLOYMENT_SUCCEEDED
+  const works = (isRestored && !hasFailedJob(tx, deployment)) || state === DeploymentState.DEPLOYMENT_SUCCEEDED
   const isFailed = !works && (firstStep > 0 || steps.some(hasFailed))
   const isPartial = steps.some((step) => {
     const service = serviceNamed(tx, stack, step.name)
@@ -44,6 +52,13 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
     isRollback: Boolean(options?.rollbackTo),
   })
 }
+
+/** A rollback leaves jobs as they are, so its revision still has one that failed in the deploy. */
+const hasFailedJob = (tx: Transaction, deployment: Deployment): boolean =>
+  stepsOf(tx, { ...deployment, firstStep: 0, stepCount: deployment.firstStep }).some(({ name, state }) => {
+    const service = serviceNamed(tx, deployment.stack, name)
+    return state === StepState.STEP_FAILED && service !== null && isJob(service)
+  })
 
 /**
  * Leaves the stack without a current deployment. One in progress ends where it is, without a rollback; then the number

@@ -235,3 +235,11 @@ test('500 services that do not fit into one Raft entry are deployed and rolled b
   t.is(await s.deploy(file('bad'), ROLLBACK), 'rolled_back')
   t.deepEqual(Object.values(s.images()), Array(500).fill('v1'))
 })
+
+test('a revision whose job has failed does not succeed by the rollback of the other services', async (t) => {
+  const mode = { replicatedJob: { maxConcurrent: 1, totalCompletions: 1 } }
+  const s = await deployed({ ...release('v1'), migrate: { image: 'job', mode } })
+  t.is(await s.deploy({ ...release('v2'), migrate: { image: 'bad', mode } }, ROLLBACK), 'rolled_back')
+  await s.clock.advance(20_000)
+  t.deepEqual(s.history(), ['deploy: succeeded', 'deploy (rolled back): failed'])
+})
