@@ -29,6 +29,7 @@ import type { Admission, AdmittedService, ServiceChange } from '../feature/index
 import {
   badSpec,
   checkUnlessStored,
+  clusterMs,
   equal,
   hasStableSpec,
   hasUnstableSpec,
@@ -45,6 +46,7 @@ import {
   withStableSpec,
 } from '../objects/index.js'
 import { beginRun, isDirty, missingDependencies, newIteration } from '../orchestrator/index.js'
+import { isInCrashLoop } from '../placement/crash-loop.js'
 import { registryOf } from '../registries/index.js'
 import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'
 import { supersedeDeployment, withAuthor } from '../stacks/index.js'
@@ -132,7 +134,14 @@ export class ServiceControl {
       return []
     }
     const name = service.spec?.annotations?.name
-    if (request.toStable && hasStableSpec(service)) return [`service ${name} already has its stable spec`]
+    if (request.toStable && hasStableSpec(service)) {
+      if (!tx.tasksOfService(service.id).some((task) => isInCrashLoop(task, clusterMs(tx.now))))
+        return [`service ${name} already has its stable spec`]
+      throw refused(
+        'stableSpecFails',
+        `service ${name} already has its stable spec, but its tasks keep exiting: to return to the previous spec, leave out --stable. A longer --update-monitor detects late failures`,
+      )
+    }
     const given = request.rollback ? null : (request.spec?.service ?? null)
     const specWarnings = given ? checkServiceSpec(given, service.spec, this.clock.now()) : []
     const target = request.toStable && {

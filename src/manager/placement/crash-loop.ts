@@ -1,6 +1,14 @@
 import { type Task, TaskState } from '#proto'
 import { type Attempt, crashLoop, exitsInRow, timesSince } from '../../common/crash-loop.js'
-import { createdMs, failuresInRow, hasEndedByItself, isTerminal, stateOf, statusMs } from '../objects/index.js'
+import {
+  createdMs,
+  failuresInRow,
+  hasEndedByItself,
+  isTerminal,
+  isWanted,
+  stateOf,
+  statusMs,
+} from '../objects/index.js'
 
 /** What happened in a slot before its current task. */
 export interface EarlierExits {
@@ -28,6 +36,10 @@ export function earlierExits(slot: readonly Task[], isJob: boolean, nowMs: numbe
     summary: exits.length === 1 ? `the previous task ${ended}` : `${exits.length} previous tasks ${ended}, the last`,
   }
 }
+
+/** Whether a service's task is the current one of a slot in a crash loop. */
+export const isInCrashLoop = (task: Task, nowMs: number): boolean =>
+  isWanted(task) && crashLoop([attemptOf(task, false)], nowMs) !== null
 
 /** The task, reduced to what shows a crash loop. */
 export function attemptOf(task: Task, isJob: boolean): Attempt & { readonly task: Task } {

@@ -180,3 +180,12 @@ test('a slot that a scale-down is about to remove does not fail the service', as
   const spec = { ...service.spec!, mode: { ...service.spec!.mode!, replicated: { replicas: 0 } } }
   t.like(runAtOnce(serviceCondition(c.store.view(), { ...service, spec })), { state: 'available', stopping: 1 })
 })
+
+test('a rollback to the stable spec is refused if that is the present one, and its tasks keep exiting', async (t) => {
+  const { c, id, after } = await setup(t, {
+    image: 'bad',
+    spec: { update: UpdateConfig.create({ monitor: 1000 * MS }) },
+  })
+  await after(60)
+  await t.throwsAsync(c.rollBack(id, true), { message: /its tasks keep exiting: .* leave out --stable/ })
+})
