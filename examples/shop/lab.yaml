@@ -1,4 +1,4 @@
-# The shop on five simulated hosts, at https://shop.localhost:8443 and http://127.0.0.1:8080. docs/manual/lab.md describes it.
+# The shop on five simulated hosts, at https://shop.localhost:8443 and http://127.0.0.1:8080. docs/reference/lab.md describes it.
 name: shop
 
 hosts:

@@ -1,4 +1,4 @@
-// Which containers a deployer may enter: by exec, attach, or a file copy (docs/manual/deployers.md).
+// Which containers a deployer may enter: by exec, attach, or a file copy (docs/reference/deployers.md).
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { forbidden, notFound, ShoalError, STACK_LABEL } from '../common/index.js'
 import { isRestricted, requireAdmin } from '../manager/index.js'

@@ -42,7 +42,7 @@ export interface StepJson {
   readonly Condition: ConditionJson | undefined
 }
 
-/** @throws invalid `limitExceeded` past a limit of docs/manual/sizes.md, "Limits" */
+/** @throws invalid `limitExceeded` past a limit of docs/reference/sizes.md, "Limits" */
 export function checkStackSize(stack: string, services: number, resources: number): void {
   const check = (count: number, limit: number, what: string): void => {
     if (count > limit)

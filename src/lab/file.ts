@@ -1,4 +1,4 @@
-// Reads and writes lab files (docs/manual/lab.md, "The lab file").
+// Reads and writes lab files (docs/reference/lab.md, "The lab file").
 import { existsSync, readFileSync, statSync } from 'node:fs'
 import { dirname, isAbsolute, resolve } from 'node:path'
 import { stringify } from 'yaml'

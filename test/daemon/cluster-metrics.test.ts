@@ -153,7 +153,7 @@ test('promtool accepts the metrics and the rules; rules, dashboard and manual na
       [],
       file,
     )
-  t.deepEqual([...new Set(namesIn('docs/manual/monitoring.md'))].sort(), names.sort())
+  t.deepEqual([...new Set(namesIn('docs/reference/monitoring.md'))].sort(), names.sort())
 })
 
 test("Grafana's rate intervals hold several samples, with the manual's scrape interval and with Prometheus's default", (t) => {

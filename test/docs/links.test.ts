@@ -117,7 +117,7 @@ test('messages in the list of remedies are those of the programs', (t) => {
     .filter((f) => f.endsWith('.ts'))
     .map((f) => readFileSync(join('src', f), 'utf8'))
     .join('\n')
-  const rows = readFileSync('docs/manual/troubleshooting.md', 'utf8').match(/^\| `[^`]+`/gm) ?? []
+  const rows = readFileSync('docs/reference/troubleshooting.md', 'utf8').match(/^\| `[^`]+`/gm) ?? []
   const parts = rows.flatMap((row) => row.slice(3, -1).split('...')).map((p) => p.trim())
   t.deepEqual(
     parts.filter((p) => !code.includes(p)),

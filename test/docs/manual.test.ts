@@ -1,4 +1,4 @@
-// Runs the manual: every command of README.md and docs/manual/ that a lab can take, in the order of the pages, on one cluster.
+// Runs the manual: every command of README.md, docs/manual/ and docs/reference/ that a lab can take, in the order of the pages, on one cluster.
 import test from 'ava'
 import { clock } from '../integration/support.js'
 import { ManualLab } from './manual-lab.js'

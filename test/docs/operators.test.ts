@@ -35,7 +35,13 @@ const WANTS: readonly (readonly [want: string, page: string, command: string, fi
   ],
   ['devices and what run has', 'services', '`--device`', operators, "'--device', '/dev/null:/dev/nothing'"],
   ['GPUs, each its own', 'services', '--gpus 1', operators, "'--gpus', '1'"],
-  ['updates with a port of the host', 'services', '`mode=host` always stops the old task', operators, 'mode=host'],
+  [
+    'updates with a port of the host',
+    '../reference/services',
+    '`mode=host` always stops the old task',
+    operators,
+    'mode=host',
+  ],
   ['jobs by the clock', 'jobs', '--schedule ', operators, "'--schedule'"],
   ['what became of them', 'jobs', 'shoal service runs report', operators, "'service', 'runs', 'job'"],
   ['secrets that change', 'secrets', 'shoal secret update', operators, "'secret', 'update'"],
@@ -49,7 +55,7 @@ const WANTS: readonly (readonly [want: string, page: string, command: string, fi
   ['stop of one task', 'services', 'single task', operators, "'service', 'stop', 'web.1'"],
   ['stop and start', 'services', 'shoal service stop web', drain, "'service', 'stop', 'web'"],
   ['another address', 'maintenance', 'node update --advertise-addr', operators, "'--advertise-addr', address, 'self'"],
-  ['recovery', 'maintenance', 'shoal swarm recover', 'integration/recover.test.ts', "'swarm', 'recover', '-f'"],
+  ['recovery', 'recover', 'shoal swarm recover', 'integration/recover.test.ts', "'swarm', 'recover', '-f'"],
   ['clean-up of all nodes', 'storage', '--all-nodes', operators, "'prune', '--all-nodes'"],
   [
     'images removed in time',

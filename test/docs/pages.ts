@@ -99,8 +99,8 @@ export const allPages = (): string[] => [
     .map((f) => join('docs', f)),
 ]
 
-/** What users read, in the order in which docs/README.md lists it. */
+/** The guides and reference pages, in the order in which docs/README.md lists them. */
 export function manualPages(): string[] {
-  const listed = readPage('docs/README.md').links.filter((l) => l.target.startsWith('manual/'))
+  const listed = readPage('docs/README.md').links.filter((l) => /^(manual|reference)\//.test(l.target))
   return ['README.md', ...new Set(listed.map((l) => join('docs', l.target.replace(/#.*/, ''))))]
 }

@@ -22,7 +22,7 @@ test('with keepalived, clients are served again after the active gateway or its 
   await running(g.hosts[0], 'web', 3, WAIT_S)
   await g.served('web.test')
 
-  const example = /```conf keepalived\.conf\n([^`]*)```/.exec(readFileSync('docs/manual/https.md', 'utf8'))![1]!
+  const example = /```conf keepalived\.conf\n([^`]*)```/.exec(readFileSync('docs/reference/gateway.md', 'utf8'))![1]!
   writeFileSync(g.file('keepalived.conf'), example.replace('192.0.2.100', ADDRESS))
   for (const { name, netns } of g.hosts) {
     const pidFiles = ['-p', g.file(`${name}.pid`), '-r', g.file(`${name}-vrrp.pid`)]

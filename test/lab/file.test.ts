@@ -18,7 +18,7 @@ function read(content: string | Buffer, env = {}): LabFile {
 }
 const planOf = (file: LabFile, before?: LabPlan): LabPlan =>
   planSpec({ name: 'file', subnet: '10.93.58', ...file }, before?.hosts)
-const example = readPage('docs/manual/lab.md').blocks.find((b) => b.marks[0] === 'example.yaml')!.text
+const example = readPage('docs/reference/lab.md').blocks.find((b) => b.marks[0] === 'example.yaml')!.text
 
 test("the manual's file is read, also with CRLF and in UTF-16, and is printed as the same lab", (t) => {
   const file = read(example)

@@ -19,7 +19,7 @@ function read(content: string): LabFile {
 }
 const planOf = (text: string, before?: LabPlan): LabPlan =>
   planSpec({ name: 'nat', subnet: '10.88.0', ...read(text) }, before?.hosts)
-const example = readPage('docs/manual/lab.md').blocks.find((b) => b.marks[0] === 'anywhere.yaml')!.text
+const example = readPage('docs/reference/lab.md').blocks.find((b) => b.marks[0] === 'anywhere.yaml')!.text
 
 test("the manual's file has a router for the mapped address and one for the site, and is printed as the same lab", (t) => {
   const plan = planOf(example)

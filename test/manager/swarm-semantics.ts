@@ -375,7 +375,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
       ['volume drivers', [[scheduler, 'a task goes only where its volume driver is']]],
       [
         'cluster volumes (CSI)',
-        'there are no cluster volumes: no CSI driver is asked (docs/manual/from-docker.md, "What is different")',
+        'there are no cluster volumes: no CSI driver is asked (docs/reference/docker-differences.md)',
       ],
       [
         'logs of services',

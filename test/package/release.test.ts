@@ -54,7 +54,7 @@ function succeeded(t: ExecutionContext, { status, stdout, stderr }: Result): str
 }
 
 const manualBlock = (text: string): string =>
-  readPage('docs/manual/install.md').blocks.find((block) => block.text.includes(text))!.text
+  readPage('docs/reference/install.md').blocks.find((block) => block.text.includes(text))!.text
 
 /** Returns a shell whose apt has its own root directory, and downloads packages without installing them. */
 function makeHost(site: string): (script: string) => Promise<Result> {

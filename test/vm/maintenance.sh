@@ -25,7 +25,7 @@ site) # NAME: serves that directory as the release site
   systemctl stop site.service 2>/dev/null
   systemd-run --quiet --collect --unit=site busybox httpd -f -p 127.0.0.1:8000 -h "/run/vm/$1"
   eventually 30 curl -sf -o /dev/null "$SITE/shoal.sources" || failed=1 ;;
-install) # as docs/manual/install.md has it. These machines reach no Debian mirror.
+install) # as docs/reference/install.md has it. These machines reach no Debian mirror.
   rm -f /etc/apt/sources.list
   sudo curl -fsSL -o /usr/share/keyrings/shoal.gpg "$SITE/shoal.gpg"
   sudo curl -fsSL -o /etc/apt/sources.list.d/shoal.sources "$SITE/shoal.sources"

@@ -1,4 +1,4 @@
-// Records requests in the daemon's log, and on managers in the store (docs/manual/audit.md).
+// Records requests in the daemon's log, and on managers in the store (docs/reference/audit.md).
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { AuditEvent } from '#proto'
 import { newObjectId, ShoalError } from '../../common/index.js'

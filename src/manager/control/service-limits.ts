@@ -13,7 +13,7 @@ const MIB = 1024 * 1024
 const format = (n: number): string => n.toLocaleString('en-US')
 
 /**
- * Refuses a specification that is past a limit of docs/manual/sizes.md, "Limits". A value that does not grow is
+ * Refuses a specification that is past a limit of docs/reference/sizes.md, "Limits". A value that does not grow is
  * accepted, so a service that an earlier version has created above a limit can be updated and scaled down.
  *
  * @throws invalid `limitExceeded`

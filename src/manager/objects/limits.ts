@@ -2,7 +2,7 @@ import type { ServiceSpec } from '#proto'
 import { badSpec } from './errors.js'
 import { specPolicy } from './replicas.js'
 
-// The limits of docs/manual/sizes.md, "Limits".
+// The limits of docs/reference/sizes.md, "Limits".
 
 /** The most replicas of a service. It is also the most completions and concurrent tasks of a job. */
 export const REPLICAS_MAX = 100_000

@@ -1,4 +1,4 @@
-// The classification of every field of a network, secret and config (docs/manual/deployers.md).
+// The classification of every field of a network, secret and config (docs/reference/deployers.md).
 import type { Annotations, ConfigSpec, NetworkSpec, SecretSpec } from '#proto'
 import { checkLabels } from './labels.js'
 import { keysOf, oneOf, type Rules, refused } from './rules.js'

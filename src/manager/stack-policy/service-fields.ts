@@ -1,4 +1,4 @@
-// The classification of every field of a service (docs/manual/deployers.md).
+// The classification of every field of a service (docs/reference/deployers.md).
 import type {
   ContainerSpec,
   HostOptions,
