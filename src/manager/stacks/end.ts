@@ -17,7 +17,9 @@ import { isRevised } from './stored-spec.js'
 
 /** Stores a deployment that has a final state. Returns the number of the stack's last revision. */
 export function endDeployment(tx: Transaction, deployment: Deployment): number {
-  tx.update('deployment', deployment)
+  // Its success says nothing about the updates of others, which `stack wait` then has to follow.
+  const isOutdated = deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && deployment.updatedByOthers.length > 0
+  tx.update('deployment', isOutdated ? { ...deployment, isCurrent: false } : deployment)
   return recordDeployment(tx, deployment)
 }
 
@@ -43,11 +45,12 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
     authors: author ? [author] : [],
     countsReplicas: true,
     after: baseRevision,
-    outcome: works
-      ? RevisionOutcome.OUTCOME_SUCCEEDED
-      : isFailed
-        ? RevisionOutcome.OUTCOME_FAILED
-        : RevisionOutcome.OUTCOME_PENDING,
+    outcome:
+      works && deployment.updatedByOthers.length === 0
+        ? RevisionOutcome.OUTCOME_SUCCEEDED
+        : isFailed
+          ? RevisionOutcome.OUTCOME_FAILED
+          : RevisionOutcome.OUTCOME_PENDING,
     isPartial,
     isRollback: Boolean(options?.rollbackTo),
   })
@@ -83,14 +86,27 @@ export function interrupt(
   return null
 }
 
-/** To be called before a client's change of a service is written. Scaling and restarts supersede no deployment. */
+/**
+ * To be called before a client's change of a service is written. Scaling, restarts and updates of services that a
+ * deployment does not change do not supersede it.
+ */
 export function supersedeDeployment(
   tx: Transaction,
   { from, to }: Record<'from' | 'to', ServiceSpec | null>,
   caller: Caller | null,
 ): void {
   const by = `${from && to ? 'an update' : to ? 'the creation' : 'the removal'} of service ${nameOf(from ?? to)}`
-  for (const stack of new Set([stackOf(from), stackOf(to)]))
-    if (stack !== '' && (!from || !to || !runningDeployment(tx, stack) || isRevised(from, to)))
-      interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller)
+  for (const stack of new Set([stackOf(from), stackOf(to)])) {
+    if (stack === '') continue
+    const running = runningDeployment(tx, stack)
+    const isUpdate = running && from && to && stackOf(from) === stackOf(to)
+    if (isUpdate && !isRevised(from, to)) continue
+    if (isUpdate && leavesAlone(tx, running, nameOf(from)))
+      tx.update('deployment', { ...running, updatedByOthers: [...new Set([...running.updatedByOthers, nameOf(from)])] })
+    else interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller)
+  }
 }
+
+/** Whether the deployment neither changes the service nor waits for an earlier change of it. */
+const leavesAlone = (tx: Transaction, deployment: Deployment, name: string): boolean =>
+  stepsOf(tx, deployment).every((step) => step.name !== name || step.wasStable)

@@ -37,7 +37,8 @@ export function rollbackSteps(view: ReadView, deployment: Deployment): Deploymen
     if (service && equal(storedSpec(service.spec!), storedSpec(spec))) return keepStep(view, service)
     return stepTo(service, restorable(spec, service, change))
   })
-  return [...services.filter((s) => !names.has(nameOf(s.spec))).map((s) => stepTo(s, null)), ...restored]
+  const removed = services.filter((s) => !names.has(nameOf(s.spec))).map((s) => stepTo(s, null))
+  return [...removed, ...restored].filter((step) => !deployment.updatedByOthers.includes(step.name))
 }
 
 /** A revision has no registry credentials. And an update keeps the extensions that are absent, instead of empty. */

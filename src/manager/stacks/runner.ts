@@ -95,7 +95,8 @@ export class DeploymentRunner {
     const watched = steps.filter(({ state }) => state === StepState.STEP_APPLIED || state === StepState.STEP_RELEASING)
     if (watched.length === 0 && !steps.some(isWaiting)) return this.#finish(deployment, errorOfSteps(steps))
     const conditions = await runInSlices(conditionsOf(view, deployment.stack, watched), { clock })
-    const elapsedMs = clusterMs(store.now()) - clusterMs(deployment.meta?.updatedAt)
+    const began = deployment.firstStep === 0 ? deployment.meta?.createdAt : deployment.meta?.updatedAt
+    const elapsedMs = clusterMs(store.now()) - clusterMs(began)
     const blockedMs = this.#timeBlocked(watched, conditions)
     const { ended, ready } = planDeployment({ view, deployment, steps, conditions, elapsedMs, blockedMs })
     await this.#storeEnded(deployment, ended)

@@ -243,3 +243,22 @@ test('a revision whose job has failed does not succeed by the rollback of the ot
   await s.clock.advance(20_000)
   t.deepEqual(s.history(), ['deploy: succeeded', 'deploy (rolled back): failed'])
 })
+
+test('an update of a service that a deployment does not change neither prevents its rollback nor is undone', async (t) => {
+  const s = await deployed()
+  const id = await s.begin(release('v1', 'bad'), ROLLBACK)
+  await s.change('api', { image: 'v3' })
+  await s.clock.advance(90_000)
+  t.deepEqual([s.state(id), s.state()], ['rolled_back', 'rolled_back'])
+  t.deepEqual(s.images(), { api: 'v3', web: 'v1' })
+})
+
+test("a deployment's success does not cover another client's bad update", async (t) => {
+  const s = await deployed()
+  const id = await s.begin(release('v1', 'v2'), ROLLBACK)
+  await s.clock.advance(1000)
+  await s.change('api', { image: 'bad' })
+  await s.clock.advance(90_000)
+  t.deepEqual([s.state(id), s.state()], ['succeeded', 'failed'])
+  t.deepEqual(s.history(), ['deploy: succeeded', 'deploy: failed'])
+})
