@@ -104,7 +104,8 @@ async function copyOut(
     await pipeline(stream, process.stdout, { end: false })
     return 0
   }
-  if (!exists && to.endsWith('/')) throw new Exit(1, 'no such directory')
+  if (!exists && to.endsWith('/') && !((await statPath(api, source.container, path)).mode & GO_DIRECTORY))
+    throw new Exit(1, 'no such directory')
   const intoDirectory = exists?.isDirectory() ?? false
   return unpack(stream, {
     // The archive's first part is the source's name. It is kept inside a directory, and otherwise replaced by the new
@@ -209,8 +210,8 @@ async function target(base: string, name: string, rename: string | null): Promis
 }
 
 async function copyIn(api: Api, from: string, to: { container: string; path: string }, f: CopyFlags): Promise<number> {
-  const local = f.followLink && from !== '-' ? realpathSync(from) : from
-  const missing = from !== '-' && !lstatSync(local, { throwIfNoEntry: false })
+  const local = (f.followLink || asDirectory(from)) && from !== '-' && statOrNull(from) ? realpathSync(from) : from
+  const missing = from !== '-' && !(f.followLink ? statSync : lstatSync)(local, { throwIfNoEntry: false })
   if (missing) throw new Exit(1, `lstat ${resolve(from)}: no such file or directory`)
   let path = inContainer(to.path)
   let stat: PathStat | null = null
@@ -223,6 +224,7 @@ async function copyIn(api: Api, from: string, to: { container: string; path: str
   } catch (e) {
     if ((e as { status?: number }).status !== 404 || /No such container/.test((e as Error).message)) throw e
     // There is nothing yet, so the target is created in its parent.
+    stat = null
   }
   const isDirectory = stat !== null && (stat.mode & GO_DIRECTORY) !== 0
   if (from === '-') {
@@ -234,7 +236,7 @@ async function copyIn(api: Api, from: string, to: { container: string; path: str
     })
     return 0
   }
-  const source = lstatSync(contentOnly(from) || from.endsWith('/') ? realpathSync(from) : local)
+  const source = lstatSync(local)
   if (from.endsWith('/') && !source.isDirectory()) throw new Exit(1, `${from}: not a directory`)
   if (source.isDirectory() && stat && !isDirectory) throw new Exit(1, 'cannot copy directory')
   if (!stat && asDirectory(to.path) && !source.isDirectory())
@@ -242,7 +244,7 @@ async function copyIn(api: Api, from: string, to: { container: string; path: str
   // An existing directory gets the source under its own name. Otherwise the source gets the new name, in that name's
   // parent.
   const into = isDirectory ? path : posix.dirname(path.replace(/\/+$/, ''))
-  const name = isDirectory ? (contentOnly(from) ? '' : basename(resolve(local))) : posix.basename(path)
+  const name = isDirectory ? (contentOnly(from) ? '' : basename(resolve(from))) : posix.basename(path)
   const tar = pack()
   const count = { bytes: 0 }
   const packed = packPath(tar, resolve(local), name, count).then(
