@@ -197,14 +197,21 @@ struct hidden {
 	const char *top;
 };
 
-/* What an opaque directory hides and does not have itself was deleted. */
+/* What an opaque directory hides and does not have itself was deleted. Of a deleted tree, only the top is listed. */
 static void visit_hidden(void *data, int parent, const char *name, const char *path, const struct stat *st)
 {
-	(void)parent, (void)name, (void)st;
+	(void)parent, (void)st;
 	struct hidden *h = data;
 	struct stat there;
-	if (fstatat(h->upper, path + strlen(h->top) + 1, &there, AT_SYMLINK_NOFOLLOW) != 0)
+	char *dir;
+	path_split(path + strlen(h->top) + 1, &dir, &name);
+	int fd = open_in_root(h->upper, dir, O_PATH | O_DIRECTORY | O_NOFOLLOW);
+	free(dir);
+	if (fd < 0)
+		return;
+	if (fstatat(fd, name, &there, AT_SYMLINK_NOFOLLOW) != 0)
 		print_change(2, path);
+	close(fd);
 }
 
 static void visit_change(void *data, int parent, const char *name, const char *path, const struct stat *st)

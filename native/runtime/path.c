@@ -56,7 +56,7 @@ static int make_walk(int rootfd, const char *path, enum make_kind kind, int link
     if (fd < 0 && errno == ENOENT) {
       int r;
       if (last && kind == MAKE_FILE) {
-        r = (int)RETRY(openat(parent, name, O_CREAT | O_EXCL | O_WRONLY | O_NOFOLLOW | O_CLOEXEC, 0644));
+        r = (int)RETRY(openat(parent, name, O_CREAT | O_EXCL | O_WRONLY | O_NOFOLLOW | O_CLOEXEC, 0755));
         if (r >= 0) close(r);
       } else {
         r = mkdirat(parent, name, 0755);

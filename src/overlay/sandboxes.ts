@@ -531,7 +531,7 @@ export class Sandboxes {
       netnsPath: s.netns,
       endpoints: s.attachments.filter((a) => !a.hidden).map((a) => a.record),
       // Only the plugin knows the ports that it has chosen.
-      ports: s.ports.filter((p) => p.hostPort !== 0),
+      ports: this.#ports.areForwarded(s) ? s.ports.filter((p) => p.hostPort !== 0) : [],
     }
   }
 }

@@ -234,3 +234,24 @@ run('a subnet of two addresses has one container, whose port has one number on a
   t.is(first, second)
   t.not(first, all)
 })
+
+run('a dual-stack network has the default route before an IPv4 network, whatever their names', async (t) => {
+  const [, h] = await open(t)
+  const a = await h.container('a', (await h.network('first')).id)
+  const { gateway } = await h.service.join(a.id, (await h.network('last', { ipv6: true })).id, {})
+  const route = execFileSync('nsenter', [`--net=${a.netns}`, 'ip', 'route', 'show', 'default'], { encoding: 'utf8' })
+  t.is(route.split(' ')[2], gateway)
+})
+
+run('a container without a network shows no published ports', async (t) => {
+  const [, h] = await open(t)
+  const n = await h.network('n')
+  const a = await h.container('a', n.id)
+  const ports = await h.service.publish(a.id, [
+    { hostIp: '0.0.0.0', hostPort: 8080, containerPort: 80, protocol: 'tcp' },
+  ])
+  await h.service.leave(a.id, n.id)
+  t.deepEqual((await h.service.sandbox(a.id))!.ports, [])
+  await h.service.join(a.id, n.id, {})
+  t.deepEqual((await h.service.sandbox(a.id))!.ports, ports)
+})

@@ -8,7 +8,10 @@ export type GatewayChoice =
   | { readonly by: 'egress' }
   | { readonly by: 'none' }
 
-/** Chooses the endpoint for the default route: by priority, then by network name. Never an internal network. Pure. */
+/**
+ * Chooses the endpoint for the default route: by priority, then dual-stack first, then by network name. Never an internal
+ * network. Pure.
+ */
 export function chooseGateway(
   attachments: readonly Attachment[],
   networkOf: (id: string) => NetworkRecord | null,
@@ -28,6 +31,8 @@ export const chooseIpv6Gateway = (
   networkOf: (id: string) => NetworkRecord | null,
 ): Attachment | null => best(attachments, networkOf, (a) => a.record.ipv6Gateway)
 
+const gatewayCount = ({ record }: Attachment): number => [record.gateway, record.ipv6Gateway].filter(Boolean).length
+
 const best = (
   attachments: readonly Attachment[],
   networkOf: (id: string) => NetworkRecord | null,
@@ -39,7 +44,9 @@ const best = (
     .filter((c) => c.network && c.network.driver !== 'overlay' && !c.network.internal)
     .sort(
       (a, b) =>
-        b.attachment.gatewayPriority - a.attachment.gatewayPriority || (a.network!.name < b.network!.name ? -1 : 1),
+        b.attachment.gatewayPriority - a.attachment.gatewayPriority ||
+        gatewayCount(b.attachment) - gatewayCount(a.attachment) ||
+        (a.network!.name < b.network!.name ? -1 : 1),
     )[0]?.attachment ?? null
 
 /** The first free name of eth0, eth1, ... */

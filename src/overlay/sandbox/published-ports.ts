@@ -52,6 +52,11 @@ export class PublishedPorts {
     return choice.by === 'attachment' ? choice.attachment : (s.attachments.find((a) => a.hidden) ?? null)
   }
 
+  /** False without a network, or with only internal ones. The ports then stay reserved. */
+  areForwarded(s: SandboxState): boolean {
+    return this.publishingEndpoint(s) !== null || this.#target(s).v6 !== ''
+  }
+
   /** Replaces the ports, all of them or none. `save`: makes the container's new state durable. */
   async replace(s: SandboxState, wanted: readonly PortPublication[], save: () => Promise<void>): Promise<void> {
     const id = s.spec.id

@@ -146,10 +146,10 @@ class Snapshots implements SnapshotService {
     const found = new Map<string, ChangeKind>()
     for (const entry of output.toString('utf8').split('\0'))
       if (entry !== '') found.set(entry.slice(1), Number(entry[0]) as ChangeKind)
-    // What is added and removed in a directory changes it, even if its own times were set back.
-    for (const [path, kind] of [...found]) {
+    // A change counts for all directories above it. The loop also visits the entries that it adds.
+    for (const path of found.keys()) {
       const parent = path.slice(0, path.lastIndexOf('/'))
-      if (kind !== 0 && parent !== '' && !found.has(parent)) found.set(parent, 0)
+      if (parent !== '' && !found.has(parent)) found.set(parent, 0)
     }
     return [...found]
       .map(([path, kind]) => ({ path, kind }))

@@ -204,11 +204,39 @@ run('if a mount of a stopped container fails, only copies that need it fail', as
   await lab.call('stop', id, { timeoutSeconds: 0 })
   rmSync(dir, { recursive: true })
   mkdirSync(join(dir, 'changed'), { recursive: true })
+  await lab.call('exportTo', id, `${dir}.tar`)
+  t.regex(execFileSync('tar', ['-tvf', `${dir}.tar`, 'b/m'], { encoding: 'utf8' }), /^-rwxr-xr-x/, 'as with dockerd')
   await copyIn(id, '/a', { f: 'kept' })
   t.is(await copyOut(id, '/a'), 'kept')
   await t.throwsAsync(copyOut(id, '/a/m'), { message: /Could not find/ })
   await t.throwsAsync(copyIn(id, '/a', { 'm/f': 'x' }), { message: /Read-only/ })
   await t.throwsAsync(copyOut(id, '/b'), { message: /mounting \/b\/m failed with ENOTDIR/ })
+  await rm(id)
+})
+
+run('the changes include the directory of a file that was changed in place', async (t) => {
+  const id = await started(sh('echo more >>/data/seed'))
+  await lab.call('waited', await lab.call('waitBegin', id, 'not-running'))
+  t.deepEqual(await lab.call('changes', id), [
+    { path: '/data', kind: 0 },
+    { path: '/data/seed', kind: 0 },
+  ])
+  await rm(id)
+})
+
+run('the changes of a directory that was created again list a deleted tree once', async (t) => {
+  const dir = directoryOf({ 'app/old/file': '' })
+  execFileSync('tar', ['-C', dir, '-cf', `${dir}.tar`, 'app'])
+  await lab.call('importImage', `${dir}.tar`, 'tree:1', [])
+  const { id } = await lab.call('create', { Image: 'tree:1', Cmd: ['true'] }, { name: '' })
+  await copyIn(id, '/', { app: 'a file in its place' })
+  rmSync(join(dir, 'app/old'), { recursive: true })
+  execFileSync('tar', ['-C', dir, '-cf', `${dir}.tar`, 'app'])
+  await lab.call('putArchive', id, '/', `${dir}.tar`)
+  t.deepEqual(await lab.call('changes', id), [
+    { path: '/app', kind: 0 },
+    { path: '/app/old', kind: 2 },
+  ])
   await rm(id)
 })
 
