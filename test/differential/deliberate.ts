@@ -1,0 +1,110 @@
+// Where Shoal is meant to differ from dockerd. A test compares this list with docs/manual/from-docker.md. A bug does not
+// belong here.
+import type { DeliberateDifference, Difference } from './compare.js'
+
+const COPY = /^(docker cp|copy_out) /m
+
+/** Resolves the links to directories that the image and the bind mounts have. */
+const realPath = (path: string): string =>
+  path
+    .replace(/\/\.?$/, '')
+    .replace('/app/current', '/app/releases/7')
+    .replace('/app/storage', '/data')
+    .replace('/app/up', '/site')
+
+const contains = (dir: string, path: string): boolean => `${path}/`.startsWith(`${dir}/`)
+
+const pathsIn = (text: string, pattern: RegExp): string[] => [...text.matchAll(pattern)].map((match) => match[1]!)
+
+function copiesTmpfs({ line, history }: Difference): boolean {
+  if (!COPY.test(line) || !/^docker (run|start|restart)/m.test(history)) return false
+  const path = realPath(/:(\S+)/.exec(line)![1]!) || / in(\/\w+)/.exec(line)?.[1] || ''
+  return pathsIn(history, /(?:--tmpfs |type=tmpfs,dst=)(\S+)/g)
+    .map(realPath)
+    .some((tmpfs) => contains(tmpfs, path) || contains(path, tmpfs))
+}
+
+/** Whether a line names a mount point, or a directory above one. */
+function namesMountPoint(text: string, { line, history }: Difference): boolean {
+  if (line === 'remaining') return /^host.*\/(absent|uploads|db|work) [d-]rwxr-xr-x 0:0$|^d41d8cd9.*\/db$/.test(text)
+  if (!(/^(changes|exported)/.test(line) || history.includes('docker commit'))) return false
+  // An entry of the diff, a directory or file as they are created, or the MD5 of an empty file.
+  const match = /^[ACD] \/(\S+)$|^(?:out\/)?(\S+) [d-]rwxr-[xs]r-x 0:\d+$|^d41d8cd9\w+ +(?:out\/)?(\S+)$/.exec(text)
+  const path = match?.slice(1).find(Boolean)
+  return (
+    path !== undefined &&
+    pathsIn(history, /(?:-v (?:[^\s:]+:)?|dst=|--tmpfs |-w )(\/[^\s:,]+)/g).some(
+      (at) => contains(`/${path}`, at) || contains(`/${path}`, realPath(at)),
+    )
+  )
+}
+
+export const DELIBERATE: readonly DeliberateDifference[] = [
+  {
+    docker: '`cp` sees the files that a tmpfs of a running container hides',
+    shoal: 'it sees the tmpfs, as the container does',
+    explains: copiesTmpfs,
+  },
+  {
+    docker: '`cp` fails if any mount of the container fails',
+    shoal: 'it fails only if it needs that mount, so you can copy from a container that cannot start',
+    explains: (d) => COPY.test(d.line) && /cannot access path|(mkdir|open|mount) \/var\/lib\//.test(d.docker.message),
+  },
+  {
+    docker: '`cp` leaves mount points in the container, which `diff`, `export` and `commit` show',
+    shoal: 'only a copy into a stopped container does',
+    explainsLine: (text, engine, d) =>
+      COPY.test(d.history) && (engine === 'docker' || text.startsWith('D ')) && namesMountPoint(text, d),
+  },
+  {
+    docker: 'a start that fails on a network or port creates no mount points',
+    shoal: 'it may, since mounts and networks are set up at the same time',
+    explainsLine: (text, engine, d) =>
+      engine === 'shoal' && /^docker (run|start|restart)/m.test(d.failures) && namesMountPoint(text, d),
+  },
+  {
+    docker: 'such a start keeps the previous exit code, unless that is 0',
+    shoal: 'the exit code is 128',
+    explainsLine: (text, engine, d) =>
+      /^docker (re)?start/m.test(d.failures) &&
+      text.includes(' exited ') &&
+      d[engine === 'docker' ? 'shoal' : 'docker'].lines.includes(
+        engine === 'docker' ? text.replace(' 137 ', ' 128 ') : text.replace(' 128 ', ' 137 '),
+      ),
+  },
+  {
+    docker: '`diff` leaves out a file that has only got another hard link',
+    shoal: "it lists every file of the container's layer",
+    explainsLine: (text, engine, d) =>
+      engine === 'shoal' &&
+      text.startsWith('C ') &&
+      pathsIn(d.history, / ln (\/\S+)/g).some((file) => contains(text.slice(2), realPath(file))),
+  },
+  {
+    docker: '`volume prune` keeps the anonymous volumes of `--mount`',
+    shoal: 'it removes them like those of `-v`',
+    explainsLine: (text, engine, d) =>
+      engine === 'docker' && text === 'anonymous' && /--mount dst=.*(volume|system) prune/s.test(d.history),
+  },
+  {
+    docker: '`cp -a` fails for `--user USER:GROUP` and unlisted ids',
+    shoal: 'the files get the ids that the container runs with',
+    explains: (d) => d.line.startsWith('docker cp -a') && d.docker.message.includes('getent'),
+  },
+  {
+    docker: '`--volumes-from` fails if the other container has a `--mount type=tmpfs`',
+    shoal: 'the tmpfs is left out',
+    explains: (d) => d.line.includes('--volumes-from') && d.docker.message.includes('get: no such volume'),
+  },
+  {
+    docker: '`--sysctl net.ipv4.conf.default.*` misses the first interfaces',
+    shoal: 'it applies to all interfaces',
+    explainsLine: (text, engine, d) =>
+      d.history.includes('conf.default.arp_ignore=1') && text.endsWith(`arp_ignore:${engine === 'docker' ? 0 : 1}`),
+  },
+  {
+    docker: '`run` exits with 127, as for a missing command, if a sysctl does not exist',
+    shoal: 'it exits with 125',
+    explains: (d) => d.docker.status === 127 && d.shoal.status === 125 && d.shoal.message.includes('no such setting'),
+  },
+]

@@ -1,0 +1,131 @@
+// npm run soak -- differential [COUNT] [SEED] [CHECKOUT]: see docs/internals/engine.md, "Comparison with dockerd".
+import { mkdirSync, writeFileSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { ALL_DOCKERS, hasPlugin } from '../support/docker-clients.js'
+import { commitSeed } from '../support/seed.js'
+import { findPrograms } from '../support/skip.js'
+import { type Comparison, compare, type Difference } from './compare.js'
+import { DELIBERATE } from './deliberate.js'
+import { Engine, FUNCTIONS } from './engine.js'
+import { generate, lineOf, type Step } from './sequence.js'
+import { shrink } from './shrink.js'
+
+const SCRIPTS = 'build/differential'
+/** After this many failures without a success, a command counts as broken. */
+const FAILURES_MAX = 30
+
+function refuse(message: string): never {
+  console.error(message)
+  process.exit(2)
+}
+
+function wholeNumber(name: string, text: string): number {
+  return /^[1-9]\d{0,8}$/.test(text)
+    ? Number(text)
+    : refuse(`invalid ${name} "${text}": give a number from 1 to 999999999`)
+}
+
+const { values: flags, positionals } = parseArgs({
+  allowPositionals: true,
+  options: {
+    'no-shrink': { type: 'boolean' },
+    verbose: { type: 'boolean' },
+    'shoal-client': { type: 'boolean' },
+    jobs: { type: 'string', default: '1' },
+  },
+})
+const count = wholeNumber('count', positionals[0] ?? '500')
+const firstSeed = wholeNumber('seed', positionals[1] ?? String(commitSeed()))
+const jobs = wholeNumber('--jobs', flags.jobs)
+const checkout = resolve(positionals[2] ?? '.')
+const dockerd =
+  process.env.DOCKERD ?? findPrograms('dockerd')[0] ?? refuse('dockerd not found: install it, or set DOCKERD')
+if (!ALL_DOCKERS[0] || !hasPlugin(ALL_DOCKERS[0], 'compose'))
+  refuse('docker compose not found: install docker with that plugin')
+
+const totals = { sequences: 0, steps: 0, comparedSteps: 0, differences: 0 }
+const deliberateCounts = new Map(DELIBERATE.map((entry) => [entry, 0]))
+/** Exit statuses on dockerd, by command. One that always fails there compares nothing. */
+const statuses = new Map<string, number[]>()
+let nextSeed = firstSeed
+let isInterrupted = false
+for (const signal of ['SIGINT', 'SIGTERM'])
+  process.on(signal, () => {
+    isInterrupted = true
+  })
+
+function scriptOf(steps: readonly Step[], difference: Difference): string {
+  const outcomes = (['docker', 'shoal'] as const).flatMap((engine) => {
+    const { status, lines, message } = difference[engine]
+    const shown = [...lines, ...(status === 0 ? [] : message.split('\n'))]
+    return [`# ${engine}: status ${status}`, ...shown.filter(Boolean).map((line) => `#   ${line}`)]
+  })
+  return [...steps.map(lineOf), ...outcomes, ''].join('\n')
+}
+
+async function check(seed: number, runBoth: (steps: readonly Step[]) => Promise<Comparison>): Promise<void> {
+  const sequence = generate(seed)
+  const { difference, deliberate, comparedSteps } = await runBoth(sequence)
+  totals.sequences++
+  totals.steps += sequence.length
+  totals.comparedSteps += comparedSteps
+  for (const entry of deliberate) deliberateCounts.set(entry, deliberateCounts.get(entry)! + 1)
+  if (!difference) return
+  totals.differences++
+  let last = difference
+  const steps = await shrink(sequence.slice(0, difference.index + 1), async (smaller) => {
+    if (flags['no-shrink'] || isInterrupted) return false
+    const found = (await runBoth(smaller)).difference
+    if (found?.index !== smaller.length - 1) return false
+    last = found
+    return true
+  })
+  const script = scriptOf(steps, last)
+  mkdirSync(SCRIPTS, { recursive: true })
+  writeFileSync(
+    `${SCRIPTS}/${seed}.sh`,
+    `. '${FUNCTIONS}'\ncd "$(mktemp -d)" || exit\nprepare_engine\nprepare_files\n${script}`,
+  )
+  console.log(`seed ${seed} differs: ${SCRIPTS}/${seed}.sh\n${script}`)
+}
+
+/** Starts a pair of daemons, and checks seeds until none is left. */
+async function work(job: number): Promise<void> {
+  const lab = (engine: string) => ({ name: `df${process.pid.toString(36)}${engine}${job}`, subnet: '10.105.0' })
+  const client = flags['shoal-client'] ? `${checkout}/bin/shoal` : undefined
+  const engines: Engine[] = []
+  try {
+    // Under systemd, dockerd's default driver refuses the lab's cgroup parent.
+    engines.push(
+      await Engine.up({ ...lab('d'), daemon: dockerd, flags: ['--exec-opt', 'native.cgroupdriver=cgroupfs'] }),
+    )
+    engines.push(await Engine.up({ ...lab('s'), daemon: `${checkout}/bin/shoald`, flags: [], client }))
+    while (nextSeed < firstSeed + count && !isInterrupted)
+      await check(nextSeed++, async (steps) => {
+        const [docker, shoal] = await Promise.all(engines.map((engine) => engine.run(steps)))
+        for (const [i, { command }] of steps.entries()) {
+          if (!statuses.has(command)) statuses.set(command, [])
+          statuses.get(command)!.push(docker![i]!.status)
+        }
+        if (flags.verbose) for (const [i, s] of steps.entries()) console.log(lineOf(s), JSON.stringify(shoal![i]))
+        return compare(steps, { docker: docker!, shoal: shoal! }, DELIBERATE)
+      })
+  } catch (caught) {
+    console.error(caught)
+    isInterrupted = true
+  } finally {
+    for (const engine of engines) await engine.down()
+  }
+}
+
+await Promise.all(Array.from({ length: jobs }, (_, job) => work(job)))
+const rates = [...statuses].map(([command, all]) => `${command} ${all.filter((s) => s === 0).length}/${all.length}`)
+console.log(`succeeded on dockerd: ${rates.join(', ')}`)
+const broken = [...statuses].filter(([, all]) => all.length >= FAILURES_MAX && !all.includes(0))
+for (const [command] of broken) console.error(`${command} never succeeded: --verbose shows its errors`)
+for (const [entry, times] of deliberateCounts) console.log(`deliberate in ${times} sequences: ${entry.docker}`)
+console.log(
+  `${totals.sequences} sequences from seed ${firstSeed}, ${totals.comparedSteps} of ${totals.steps} steps compared, ${totals.differences} differences`,
+)
+process.exit(totals.differences > 0 || broken.length > 0 || isInterrupted ? 1 : 0)
