@@ -1,4 +1,4 @@
-import { join } from 'node:path'
+import { join, posix } from 'node:path'
 import { Emitter, Mutex, notFound, type Timer } from '../../common/index.js'
 import type { Sandbox } from '../../overlay/index.js'
 import type { LiveContainer, RootfsPlan } from '../../runtime/index.js'
@@ -150,7 +150,9 @@ export class Container {
       hostConfig: r.hostConfig,
       state: this.#stateBefore ?? this.#state(),
       restartCount: r.restartCount,
-      mounts: r.mounts.filter((m) => !(r.hostConfig.Tmpfs && m.destination in r.hostConfig.Tmpfs)).map(mountPoint),
+      mounts: r.mounts
+        .filter((m) => !Object.keys(r.hostConfig.Tmpfs ?? {}).some((at) => posix.resolve('/', at) === m.destination))
+        .map(mountPoint),
       networkMode: r.networkMode,
       endpoints: new Map(
         Object.entries(r.endpoints).map(([network, settings]) => [

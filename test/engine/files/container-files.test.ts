@@ -240,6 +240,12 @@ run('the changes of a directory that was created again list a deleted tree once'
   await rm(id)
 })
 
+run('the mounts of a container leave out --tmpfs, however its path is written', async (t) => {
+  const { id } = await lab.call('create', sh('true', { HostConfig: { Tmpfs: { '/a': '', '/b/': '' } } }), { name: '' })
+  t.deepEqual((await lab.call('get', id)).mounts, [])
+  await rm(id)
+})
+
 run('a volume is in use as long as a container mounts it, running or not', async (t) => {
   const { id } = await lab.call('create', sh('true', { HostConfig: { Binds: ['kept:/data'] } }), { name: '' })
   t.like(await t.throwsAsync(lab.call('removeVolume', 'kept')), {
