@@ -27,7 +27,8 @@ function copiesTmpfs({ line, history }: Difference): boolean {
 /** Whether a line names a mount point, or a directory above one. */
 function namesMountPoint(text: string, { line, history }: Difference): boolean {
   if (line === 'remaining') return /^host.*\/(absent|uploads|db|work) [d-]rwxr-xr-x 0:0$|^d41d8cd9.*\/db$/.test(text)
-  if (!(/^(changes|exported)/.test(line) || history.includes('docker commit'))) return false
+  // Otherwise a mount hides it, except in a committed image, or after a link to it was removed.
+  if (!(/^(changes|exported)/.test(line) || /docker commit| rm -r | mv /.test(history))) return false
   // An entry of the diff, a directory or file as they are created, or the MD5 of an empty file.
   const match = /^[ACD] \/(\S+)$|^(?:out\/)?(\S+) [d-]rwxr-[xs]r-x 0:\d+$|^d41d8cd9\w+ +(?:out\/)?(\S+)$/.exec(text)
   const path = match?.slice(1).find(Boolean)
@@ -44,6 +45,14 @@ export const DELIBERATE: readonly DeliberateDifference[] = [
     docker: '`cp` sees the files that a tmpfs of a running container hides',
     shoal: 'it sees the tmpfs, as the container does',
     explains: copiesTmpfs,
+  },
+  {
+    docker: '`cp` sees a mount at its configured path, even after the container has removed a link on that path',
+    shoal: 'it sees the mount where the running container does',
+    explains: (d) =>
+      COPY.test(d.line) &&
+      /:\/(app|new)/.test(d.line) &&
+      /(-v |[:=])\/app\/current.* (rm -r|mv) \/app(\/current)?[ ;]/s.test(d.history),
   },
   {
     docker: '`cp` fails if any mount of the container fails',
@@ -101,6 +110,12 @@ export const DELIBERATE: readonly DeliberateDifference[] = [
     shoal: 'it applies to all interfaces',
     explainsLine: (text, engine, d) =>
       d.history.includes('conf.default.arp_ignore=1') && text.endsWith(`arp_ignore:${engine === 'docker' ? 0 : 1}`),
+  },
+  {
+    docker: 'after `network disconnect`, the next interface gets a new number',
+    shoal: 'it gets the lowest free one, such as `eth0`',
+    explainsLine: (text, engine, d) =>
+      engine === 'shoal' && text.includes('/eth0/') && /network disconnect.*network connect/s.test(d.history),
   },
   {
     docker: '`run` exits with 127, as for a missing command, if a sysctl does not exist',

@@ -15,7 +15,7 @@ prepare_engine() (
   ln -s lib.1.2 app/lib.1; ln -s lib.1 app/lib; ln -s releases/7 app/current; ln -s ../env app/releases/7/env
   ln -s /data app/storage; ln -s ../../../site app/up; ln -s /nowhere app/dangling
   chown -R 1200:1300 data home/app; chmod 750 data; chmod 1777 tmp
-  tar -c . | docker import -c 'CMD ["httpd","-f","-h","/etc"]' -c 'ENV PATH=/bin' -c 'STOPSIGNAL KILL' -c 'LABEL keep=1' - base
+  tar -c . | docker import -c 'CMD ["httpd","-f","-h","/etc"]' -c 'ENV PATH=/bin' -c 'STOPSIGNAL KILL' - base
   docker network create --label keep --subnet 10.201.0.0/24 four
   docker network create --label keep --subnet 10.202.0.0/24 --ipv6 --subnet fd00:202::/64 dual
 )
