@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { ALL_DOCKERS, hasPlugin } from '../support/docker-clients.js'
-import { commitSeed } from '../support/seed.js'
+import { soakSeed } from '../support/seed.js'
 import { findPrograms } from '../support/skip.js'
 import { type Comparison, compare, type Difference } from './compare.js'
 import { DELIBERATE } from './deliberate.js'
@@ -36,7 +36,7 @@ const { values: flags, positionals } = parseArgs({
   },
 })
 const count = wholeNumber('count', positionals[0] ?? '500')
-const firstSeed = wholeNumber('seed', positionals[1] ?? String(commitSeed()))
+const firstSeed = wholeNumber('seed', positionals[1] ?? String(soakSeed()))
 const jobs = wholeNumber('--jobs', flags.jobs)
 const checkout = resolve(positionals[2] ?? '.')
 const dockerd =
