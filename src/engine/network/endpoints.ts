@@ -218,7 +218,7 @@ export const joinNotRunning = (what: string, { id, name, record }: Container): E
   )
 
 /** Makes the network namespace and the files of a container that is about to start. `deleteSandbox` undoes this. */
-export const openSandbox = (ctx: EngineContext, container: Container, users?: string): Promise<Sandbox> =>
+export const openSandbox = async (ctx: EngineContext, container: Container, users?: string): Promise<Sandbox> =>
   ctx.networks.createSandbox(sandboxSpec(ctx, container), users)
 
 /** Gives the container its interfaces, names and published ports. */

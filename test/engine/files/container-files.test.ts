@@ -246,6 +246,16 @@ run('the mounts of a container leave out --tmpfs, however its path is written', 
   await rm(id)
 })
 
+run('a start that cannot join the network of a stopped container releases its volumes', async (t) => {
+  const owner = await lab.call('create', sh('true'), { name: '' })
+  const HostConfig = { NetworkMode: `container:${owner.id}`, Binds: ['first:/a', 'second:/b'] }
+  const { id } = await lab.call('create', sh('true', { HostConfig }), { name: '' })
+  await t.throwsAsync(lab.call('start', id))
+  await rm(id)
+  await rm(owner.id)
+  for (const name of ['first', 'second']) await t.notThrowsAsync(lab.call('removeVolume', name))
+})
+
 run('a volume is in use as long as a container mounts it, running or not', async (t) => {
   const { id } = await lab.call('create', sh('true', { HostConfig: { Binds: ['kept:/data'] } }), { name: '' })
   t.like(await t.throwsAsync(lab.call('removeVolume', 'kept')), {
