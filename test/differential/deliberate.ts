@@ -55,9 +55,9 @@ export const DELIBERATE: readonly DeliberateDifference[] = [
       /(-v |[:=])\/app\/current.* (rm -r|mv) \/app(\/current)?[ ;]/s.test(d.history),
   },
   {
-    docker: '`cp` fails if any mount of the container fails',
+    docker: '`cp` fails if it cannot set up one of the mounts',
     shoal: 'it fails only if it needs that mount, so you can copy from a container that cannot start',
-    explains: (d) => COPY.test(d.line) && /cannot access path|(mkdir|open|mount) \/var\/lib\//.test(d.docker.message),
+    explains: (d) => COPY.test(d.line) && /cannot access path|(mkdirat|openat) \w/.test(d.docker.message),
   },
   {
     docker: '`cp` leaves mount points in the container, which `diff`, `export` and `commit` show',
@@ -104,6 +104,14 @@ export const DELIBERATE: readonly DeliberateDifference[] = [
     docker: '`--volumes-from` fails if the other container has a `--mount type=tmpfs`',
     shoal: 'the tmpfs is left out',
     explains: (d) => d.line.includes('--volumes-from') && d.docker.message.includes('get: no such volume'),
+  },
+  {
+    docker: '`inspect` lists a mount of `--volumes-from` that a `--tmpfs` replaces',
+    shoal: 'the container does not have that mount',
+    explainsLine: (text, engine, d) =>
+      engine === 'docker' &&
+      d.line === 'remaining' &&
+      pathsIn(d.history, /--tmpfs (\S*\w)(?=.* --volumes-from)/g).some((at) => text.includes(` ${at} `)),
   },
   {
     docker: '`--sysctl net.ipv4.conf.default.*` misses the first interfaces',

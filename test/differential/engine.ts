@@ -51,7 +51,9 @@ export class Engine {
     const messages = stderr.split(END_OF_STEP)
     const unfinished = steps[(parts.length - 1) / 2]
     if (unfinished) throw new Error(`${this.lab.plan.name}: "${lineOf(unfinished)}" did not finish: ${messages.at(-1)}`)
-    await this.#reset()
+    await this.#reset().catch((cause: unknown) => {
+      throw new Error(`${this.lab.plan.name}: failed to clean up after:\n${steps.map(lineOf).join('\n')}`, { cause })
+    })
     return steps.map((_, i) => ({
       status: Number(parts[2 * i + 1]),
       lines: parts[2 * i]!.split('\n').filter(Boolean),
@@ -76,7 +78,9 @@ export class Engine {
       call(socket, 'POST', `/${kind}/prune?filters=${encodeURIComponent(JSON.stringify(filters))}`)
     for (const { Id } of await call<{ Id: string }[]>(socket, 'GET', '/containers/json?all=1'))
       await call(socket, 'DELETE', `/containers/${Id}?force=1`)
-    await prune('volumes', { all: ['true'] })
+    // Unlike a prune, this fails for a volume that is still in use, which would spoil all later sequences.
+    const { Volumes } = await call<{ Volumes: { Name: string }[] | null }>(socket, 'GET', '/volumes')
+    for (const { Name } of Volumes ?? []) await call(socket, 'DELETE', `/volumes/${Name}`)
     await prune('networks', { 'label!': ['keep'] })
     const images = await call<{ RepoTags: string[] | null }[]>(socket, 'GET', '/images/json')
     if (images.some((image) => image.RepoTags?.includes('committed:latest'))) {
