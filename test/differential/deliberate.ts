@@ -1,4 +1,4 @@
-// Where Shoal is meant to differ from dockerd. A test compares this list with docs/manual/from-docker.md. A bug does not
+// Where Shoal is meant to differ from dockerd. A test compares this list with docs/reference/docker-differences.md. A bug does not
 // belong here.
 import type { DeliberateDifference, Difference } from './compare.js'
 

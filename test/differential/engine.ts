@@ -78,9 +78,9 @@ export class Engine {
       call(socket, 'POST', `/${kind}/prune?filters=${encodeURIComponent(JSON.stringify(filters))}`)
     for (const { Id } of await call<{ Id: string }[]>(socket, 'GET', '/containers/json?all=1'))
       await call(socket, 'DELETE', `/containers/${Id}?force=1`)
-    // Unlike a prune, this fails for a volume that is still in use, which would spoil all later sequences.
+    await prune('volumes', { all: ['true'] })
     const { Volumes } = await call<{ Volumes: { Name: string }[] | null }>(socket, 'GET', '/volumes')
-    for (const { Name } of Volumes ?? []) await call(socket, 'DELETE', `/volumes/${Name}`)
+    if (Volumes?.[0]) throw new Error(`volume ${Volumes[0].Name} is still in use`)
     await prune('networks', { 'label!': ['keep'] })
     const images = await call<{ RepoTags: string[] | null }[]>(socket, 'GET', '/images/json')
     if (images.some((image) => image.RepoTags?.includes('committed:latest'))) {

@@ -65,8 +65,8 @@ test('a deliberate difference ends the comparison only if its step changes somet
 })
 
 test('the manual lists exactly the deliberate differences', (t) => {
-  const section = readFileSync('docs/manual/from-docker.md', 'utf8')
-    .split('### Containers and their files')[1]!
+  const section = readFileSync('docs/reference/docker-differences.md', 'utf8')
+    .split('## Containers and their files')[1]!
     .split('\n#')[0]!
   t.deepEqual(
     section.match(/^\| .*/gm)!.slice(1),

@@ -248,7 +248,9 @@ run('the mounts of a container leave out --tmpfs, however its path is written', 
 
 run('a start that cannot join the network of a stopped container releases its volumes', async (t) => {
   const owner = await lab.call('create', sh('true'), { name: '' })
-  const HostConfig = { NetworkMode: `container:${owner.id}`, Binds: ['first:/a', 'second:/b'] }
+  // Bind mounts take a while, so the start fails before it has reached the volumes.
+  const binds = Array.from({ length: 20 }, (_, i) => `${directoryOf({})}:/a${i}`)
+  const HostConfig = { NetworkMode: `container:${owner.id}`, Binds: [...binds, 'first:/v', 'second:/w'] }
   const { id } = await lab.call('create', sh('true', { HostConfig }), { name: '' })
   await t.throwsAsync(lab.call('start', id))
   await rm(id)
