@@ -25,6 +25,7 @@ import { registerExplain } from './explain.js'
 import { createFlags, createSpec, sharesGpus, updateFlags, updateSpec } from './flags.js'
 import { registerServiceLifecycle } from './lifecycle.js'
 import { registerServiceLogs } from './logs.js'
+import { newerImageWarning } from './newer-image.js'
 import { prettyService } from './pretty.js'
 import { resolveReferences, resolveRemoved } from './references.js'
 import { type RunJson, registerRuns } from './runs.js'
@@ -33,6 +34,7 @@ import { type RunJson, registerRuns } from './runs.js'
 export interface ServiceJson {
   ID: string
   Version: { Index: number }
+  UpdatedAt: string
   Spec: Record<string, unknown> & {
     Name: string
     TaskTemplate: { ContainerSpec?: { Image: string } }
@@ -160,6 +162,7 @@ export function registerService(parent: Command, cli: Cli): void {
           typeof f.image === 'string' && f.resolveImage !== false
             ? (await pinned(api, cli, f.image, auth)).image
             : f.image
+        if (f.force && !f.image) cli.err(await newerImageWarning(api, { image: wanted, updatedAt: s.UpdatedAt }))
         const body = updateSpec(s.Spec, { ...(await resolveRemoved(api, f)), image })
         await resolveReferences(api, body, f)
         // A rollback goes on if the update only scales.
