@@ -2,8 +2,13 @@
 
 import { type Task, TaskEndReason, TaskState } from '#proto'
 import { LIFETIME_MAX_MS } from '../../common/crash-loop.js'
+import { CRASH_LOOP_FAILURES } from '../../common/service-condition.js'
 import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
 import { createdMs, ENFORCER_MESSAGE, isTerminal, isWanted, stateOf, statusMs } from './task.js'
+import { NANOS_PER_MS } from './time.js'
+
+/** Commands would wait too long for the replacement of a task that has lived longer than this, in ms. */
+const SHORT_LIFETIME_MS = 60_000
 
 /** Whether the task runs, and is meant to. */
 export const isRunning = (task: Task): boolean => isWanted(task) && stateOf(task) === TaskState.TASK_RUNNING
@@ -52,6 +57,17 @@ export function failuresInRow(task: Task): number {
   if (isLongLived || task.replace !== null) return 0
   if (hasEndedByItself(task)) return task.earlierFailures + 1
   return endReason(task) === TaskEndReason.END_HOST_DOWN ? task.earlierFailures : 0
+}
+
+/**
+ * How long the task's replacement has to run to be stable, in ms, if the slot's tasks keep failing soon after their
+ * monitor period; otherwise 0.
+ */
+export function recoveryMs(task: Task): number {
+  if (!hasFailedByItself(task) || failuresInRow(task) < CRASH_LOOP_FAILURES) return 0
+  if (!isStable(task)) return Math.min((task.monitor ?? 0) / NANOS_PER_MS, 2 * SHORT_LIFETIME_MS)
+  const lifetimeMs = statusMs(task) - createdMs(task)
+  return lifetimeMs <= SHORT_LIFETIME_MS ? 2 * lifetimeMs : 0
 }
 
 /** The error of a task that has ended, for messages. */

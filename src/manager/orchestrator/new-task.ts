@@ -4,11 +4,13 @@ import type { Rng } from '../../common/index.js'
 import {
   addMs,
   clusterMs,
+  failuresInRow,
   isJob,
   monitorMsOf,
   NANOS_PER_MS,
   networksOf,
   PENDING_STATUS,
+  recoveryMs,
   usesGateway,
 } from '../objects/index.js'
 
@@ -42,9 +44,10 @@ export function newTask(options: {
   /** In cluster time. Without it, the task may start at once. */
   readonly startAfterMs?: number
   readonly predecessorId?: string
-  readonly earlierFailures?: number
+  /** The task of the same specification that it replaces. */
+  readonly restarts?: Task | undefined
 }): Task {
-  const { service, now } = options
+  const { service, now, restarts } = options
   return TaskType.create({
     id: options.id,
     meta: Meta.create({ createdAt: now, updatedAt: now }),
@@ -62,8 +65,8 @@ export function newTask(options: {
     jobIteration: isJob(service) ? { index: service.jobStatus?.jobIteration ?? 0 } : null,
     startAfter: options.startAfterMs === undefined ? null : addMs(now, options.startAfterMs - clusterMs(now)),
     predecessorId: options.predecessorId ?? '',
-    earlierFailures: options.earlierFailures ?? 0,
-    monitor: Math.round(monitorMsOf(service) * NANOS_PER_MS),
+    earlierFailures: restarts ? failuresInRow(restarts) : 0,
+    monitor: Math.round(Math.max(monitorMsOf(service), restarts ? recoveryMs(restarts) : 0) * NANOS_PER_MS),
   })
 }
 

@@ -16,7 +16,6 @@ import type { Steps } from '../../common/index.js'
 import {
   byCreation,
   clusterMs,
-  failuresInRow,
   hasFullDisk,
   holdsNode,
   isDirty,
@@ -275,8 +274,7 @@ export class ServiceDraft {
       nodeId: global ? options.key : '',
       desiredState: options.desiredState,
       now: this.now,
-      earlierFailures:
-        options.replaces && (old || !this.isDirty(options.replaces)) ? failuresInRow(options.replaces) : 0,
+      restarts: options.replaces && (old || !this.isDirty(options.replaces)) ? options.replaces : undefined,
       predecessorId: options.predecessor?.id ?? '',
       ...(options.startAfterMs === undefined ? {} : { startAfterMs: options.startAfterMs }),
     })

@@ -1,7 +1,7 @@
 import { type Node, NodeState, type Service, type Task } from '#proto'
 import { type Clock, forEachInSteps, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { MONITOR_MAX_MS } from '../../common/service-condition.js'
+import { CRASH_LOOP_FAILURES, MONITOR_MAX_MS } from '../../common/service-condition.js'
 import {
   clusterMs,
   hasFeature,
@@ -112,8 +112,9 @@ export class StabilityTracker {
       return ranMs >= serviceMs ? 0 : serviceMs
     }
     const taskMs = task.monitor / NANOS_PER_MS
-    // An update that shortens the period does not replace the task.
-    if (serviceMs < taskMs && !isDirty(task, service, node)) return serviceMs
+    // An update that shortens the period does not replace the task. After a crash loop, the period is meant to be longer.
+    if (serviceMs < taskMs && task.earlierFailures < CRASH_LOOP_FAILURES && !isDirty(task, service, node))
+      return serviceMs
     return hasFeature(node, 'task-health') && this.#olderManagers.size === 0 ? taskMs + REPORT_TIMEOUT_MS : taskMs
   }
 

@@ -18,13 +18,26 @@ export function* deploymentStatus(view: ReadView, stack: string, id: string): St
   const deployment = id === 'current' ? currentDeployment(view, stack) : view.get('deployment', id)
   if (deployment?.stack === stack) {
     const steps = stepsOf(view, deployment)
-    return { deployment, steps, conditions: yield* conditionsOf(view, stack, steps.filter(isApplied)) }
+    const conditions = yield* conditionsOf(view, stack, steps.filter(isApplied))
+    if (id !== 'current' || deployment.state !== DeploymentState.DEPLOYMENT_SUCCEEDED)
+      return { deployment, steps, conditions }
+    // Its tasks may have begun to crash after their monitor period.
+    const rejudged = steps.map((step) => {
+      const condition = conditions.get(step.name)
+      const isInDoubt = condition?.reason === 'crash_loop' || condition?.reason === 'monitoring'
+      return isInDoubt ? judged({ ...step, state: StepState.STEP_APPLIED }, condition) : step
+    })
+    return { deployment: { ...deployment, ...resultOf(rejudged) }, steps: rejudged, conditions }
   }
   if (id !== 'current') throw notFound('deploymentNotFound', `stack ${stack} has no deployment ${id}`)
   const observed = servicesOf(view, stack).map((service) => observedStep(view, service))
   if (observed.length === 0) throw notFound('stackNotFound', `stack ${stack} not found`)
   const conditions = yield* conditionsOf(view, stack, observed)
   const steps = observed.map((step) => judged(step, conditions.get(step.name)!))
+  return { deployment: Deployment.create({ stack, ...resultOf(steps) }), steps, conditions }
+}
+
+function resultOf(steps: readonly DeploymentStep[]): Pick<Deployment, 'state' | 'error'> {
   const error = errorOfSteps(steps)
   const isRunning = steps.some((step) => step.state === StepState.STEP_APPLIED)
   const state = error
@@ -32,5 +45,5 @@ export function* deploymentStatus(view: ReadView, stack: string, id: string): St
     : isRunning
       ? DeploymentState.DEPLOYMENT_RUNNING
       : DeploymentState.DEPLOYMENT_SUCCEEDED
-  return { deployment: Deployment.create({ stack, state, error }), steps, conditions }
+  return { state, error }
 }

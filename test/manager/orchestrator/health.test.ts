@@ -189,3 +189,13 @@ test('a rollback to the stable spec is refused if that is the present one, and i
   await after(60)
   await t.throwsAsync(c.rollBack(id, true), { message: /its tasks keep exiting: .* leave out --stable/ })
 })
+
+test('a service whose tasks keep failing soon after their monitor period is not available until one lasts', async (t) => {
+  const { c, after } = await setup(t, { image: 'bad', spec: { update: UpdateConfig.create({ monitor: 1000 * MS }) } })
+  await after(40)
+  const reasons = new Set<string>()
+  for (let i = 0; i < 60; i++) reasons.add((await after(1)).reason)
+  t.deepEqual([...reasons].sort(), ['crash_loop', 'monitoring'])
+  c.behaviours.set('bad', RUNS)
+  t.like(await after(60), { reason: 'stable' })
+})

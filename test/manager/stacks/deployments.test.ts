@@ -12,6 +12,7 @@ import {
   PublishMode,
   SecretSpec,
   StoreSnapshot,
+  TaskState,
   UpdateFailureAction,
   User,
   UserRole,
@@ -261,4 +262,19 @@ test("a deployment's success does not cover another client's bad update", async 
   await s.clock.advance(90_000)
   t.deepEqual([s.state(id), s.state()], ['succeeded', 'failed'])
   t.deepEqual(s.history(), ['deploy: succeeded', 'deploy: failed'])
+})
+
+test('a stack that has begun to crash after its deployment is not reported as a success', async (t) => {
+  const s = await TestStack.create()
+  s.behaviours.set('late', { ...RUNS, runMs: 15_000, end: TaskState.TASK_FAILED })
+  const file = { web: { image: 'late' } }
+  t.is(await s.deploy(file), 'succeeded')
+  await s.clock.advance(70_000)
+  const states = new Set<string>()
+  for (let i = 0; i < 30; i++) {
+    await s.clock.advance(1000)
+    states.add(s.state())
+  }
+  t.deepEqual([...states].sort(), ['failed', 'running'])
+  t.is(await s.deploy(file), 'failed')
 })
