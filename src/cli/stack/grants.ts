@@ -1,5 +1,5 @@
 import { isUnknownRoute } from '../../common/engine-client.js'
-import { type Api } from '../api.js'
+import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, type ListFlags, printList } from '../command.js'
 import { stackNotFound, stackPath } from './history.js'
 

@@ -11,7 +11,7 @@ import {
   type ServiceStep,
   volumesOf,
 } from '../../compose/stack/index.js'
-import { type Api } from '../api.js'
+import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 import { stackPath } from './history.js'
 

@@ -13,7 +13,7 @@ import {
 } from '#proto'
 import { runAtOnce } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { type ServiceCondition } from '../../common/service-condition.js'
+import type { ServiceCondition } from '../../common/service-condition.js'
 import { isShoalVersion } from '../../common/shoal-version.js'
 import { hostnameOf, isJob, isLostNode, isManager, isRunning, serviceCondition } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'

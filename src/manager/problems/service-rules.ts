@@ -1,5 +1,5 @@
 import { JobResult, type Service, type ServiceStatus, type Task, TaskState, UpdateState } from '#proto'
-import { type ServiceCondition } from '../../common/service-condition.js'
+import type { ServiceCondition } from '../../common/service-condition.js'
 import {
   createdMs,
   equal,

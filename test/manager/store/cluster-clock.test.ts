@@ -67,7 +67,7 @@ function writeAsOlder(
   wallMs: number,
   kind: StoreActionKind = StoreActionKind.STORE_CREATE,
 ) {
-  const after = log.at(-1)?.[0]!.chain!.sequence ?? 0
+  const after = log.at(-1)?.[0]?.chain?.sequence ?? 0
   const task = Task.create({ serviceId: 's', slot: 1, id, meta: Meta.create({ createdAt: timestamp(wallMs) }) })
   log.push([
     StoreAction.create({ chain: StoreChain.create({ sequence: after + 1, after }) }),
