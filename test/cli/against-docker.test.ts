@@ -216,6 +216,7 @@ same('cp, both ways', [
   'ln -sfn s dir; @@ cp dir/. p~:/tmp/linked && @@ exec p~ sh -c "find /tmp/linked | sort"',
   '@@ exec p~ ln -s /tmp/later /tmp/dangling; @@ cp s p~:/tmp/dangling && @@ exec p~ ls /tmp/later',
   'rm -rf o; @@ cp p~:/etc o/ && ls o',
+  'rm -rf k; mkdir k; mkfifo k/p; echo x >k/a; ln k/a k/b; @@ cp k p~:/tmp && rm -r k && @@ cp p~:/tmp/k . && stat -c "%n %F %h" k/*',
   '@@ cp f p~:/nope/x',
   '@@ cp p~:/nope .',
   '@@ cp s p~:/etc/passwd',

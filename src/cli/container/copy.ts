@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import {
   createReadStream,
   createWriteStream,
@@ -171,14 +172,17 @@ async function unpack(from: Readable, o: Unpack): Promise<number> {
       entry.resume()
       continue
     }
-    if (h.type !== 'file' && h.type !== 'contiguous-file') {
-      entry.resume() // devices and pipes are not created here
+    if (h.type !== 'file' && h.type !== 'contiguous-file' && h.type !== 'fifo') {
+      entry.resume() // devices are not created here
       continue
     }
     const old = await lstat(where).catch(() => null)
     if (old?.isDirectory()) throw new Exit(1, `cannot overwrite directory "${where}" with non-directory "${h.name}"`)
     if (old) await rm(where)
-    await pipeline(entry, createWriteStream(where, { mode: h.mode }))
+    if (h.type === 'fifo') {
+      execFileSync('mkfifo', [where])
+      entry.resume()
+    } else await pipeline(entry, createWriteStream(where, { mode: h.mode }))
     await attributes(where, h, o.owner)
   }
   await done
@@ -246,14 +250,16 @@ async function copyIn(api: Api, from: string, to: { container: string; path: str
   const into = isDirectory ? path : posix.dirname(path.replace(/\/+$/, ''))
   const name = isDirectory ? (contentOnly(from) ? '' : basename(resolve(from))) : posix.basename(path)
   const tar = pack()
-  const count = { bytes: 0 }
+  const count = { bytes: 0, links: new Map<string, string>() }
+  const stream = tar.pipe(new PassThrough())
+  tar.on('error', (e) => stream.destroy(e))
   const packed = packPath(tar, resolve(local), name, count).then(
     () => tar.finalize(),
     (e: Error) => tar.destroy(e),
   )
   await api.put(archive(to.container), {
     query: { path: into, noOverwriteDirNonDir: true, ...(f.archive ? { copyUIDGID: true } : {}) },
-    stream: tar.pipe(new PassThrough()),
+    stream,
     headers: { 'Content-Type': 'application/x-tar' },
   })
   await packed
@@ -278,12 +284,15 @@ export interface PackRules {
   readonly owner?: { readonly uid: number; readonly gid: number }
 }
 
-/** Adds a file or directory to a tar under `name`. `count.bytes` grows by the size of the files. */
+/**
+ * Adds a file or directory to a tar under `name`, without sockets. `count.bytes` grows by the size of the files. With
+ * `count.links`, which gets the first name of each inode, hard links are kept.
+ */
 export async function packPath(
   tar: Pack,
   path: string,
   name: string,
-  count: { bytes: number },
+  count: { bytes: number; readonly links?: Map<string, string> },
   rules: PackRules = { isPacked: () => true, isEntered: () => true },
 ): Promise<void> {
   const s = lstatSync(path)
@@ -311,9 +320,17 @@ export async function packPath(
   else if (s.isDirectory()) {
     await entry({ ...header, name: `${name || '.'}/`, type: 'directory', size: 0 })
     await children()
-  } else if (s.isFile()) {
+  } else if (s.isFIFO()) await entry({ ...header, type: 'fifo', size: 0 })
+  else if (s.isFile()) {
+    if (count.links && s.nlink > 1) {
+      const { dev, ino } = lstatSync(path, { bigint: true })
+      const linkname = count.links.get(`${dev}:${ino}`)
+      if (linkname) return entry({ ...header, type: 'link', linkname, size: 0 })
+      count.links.set(`${dev}:${ino}`, name)
+    }
     const sink = tar.entry({ ...header, type: 'file', size: s.size })
     await pipeline(createReadStream(path, { end: Math.max(s.size - 1, 0) }), sink)
     count.bytes += s.size
-  } else throw new Exit(1, `cannot copy ${path}: it is neither a file, a directory nor a symbolic link`)
+  } else if (!s.isSocket())
+    throw new Exit(1, `cannot copy ${path}: it is neither a file, a directory nor a symbolic link`)
 }
