@@ -1,5 +1,6 @@
 import { type Cli, type Command, Exit, forEach, type ListFlags, printList } from '../command.js'
 import { readSecretFile } from './input.js'
+import { checkKeyFile, saveKey } from './key-file.js'
 import { waitForTarget } from './waiting.js'
 
 interface TargetJson {
@@ -34,13 +35,17 @@ export function registerTargets(parent: Command, cli: Cli): void {
     .option('--all-images', ALL_IMAGES_HELP)
     .option('--credentials <secret>', 'secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY')
     .option('--key-file <file>', 'key of a target that has backups already ("-" for standard input)')
+    .option('-o, --output <file>', 'write the key to this new file instead of printing it')
     .option('--read-only', 'only restore from the target')
     .action(
       async (
         name: string,
         location: string,
-        f: { allImages?: boolean; credentials?: string; keyFile?: string; readOnly?: boolean },
+        f: { allImages?: boolean; credentials?: string; keyFile?: string; output?: string; readOnly?: boolean },
       ) => {
+        if (f.output !== undefined && f.keyFile !== undefined)
+          throw new Exit(1, '--output cannot be combined with --key-file: the target keeps that key')
+        if (f.output !== undefined) await checkKeyFile(f.output)
         const given = f.keyFile === undefined ? undefined : await readSecretFile(f.keyFile, '--key-file')
         const request = (await cli.api()).post<{ Key?: string }>(PATH, {
           body: {
@@ -57,7 +62,8 @@ export function registerTargets(parent: Command, cli: Cli): void {
         cli.err(
           `Target ${name} added. Store its key outside the cluster: it is shown only once, and every restore on new hosts needs it.\n`,
         )
-        cli.out(`${Key}\n`)
+        if (f.output === undefined) cli.out(`${Key}\n`)
+        else await saveKey(cli, f.output, Key)
       },
     )
   parent
