@@ -166,6 +166,7 @@ export const OBJECT_KINDS: readonly ObjectKind[] = [
       const flags = '--network front -p 8080:80 -e RELEASE=1 --limit-memory 64M --constraint node.platform.os==linux'
       await c.shoal(`${SERVICE} --name web --replicas 2 ${flags} ${c.image}`)
       await running(c.manager, 'web', 2, WAIT_S)
+      await c.shoal('service update -d --label-add tier=front web')
     },
     verify: (c) => allHostsServe(c, 8080),
     async change(c) {

@@ -3,6 +3,7 @@ import { mkdirSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { skip } from '../support/skip.js'
+import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import { killAt, left, prepare } from './compose-kills.js'
 import { ComposeFolder } from './compose-kit.js'
 import { loseHost } from './stack-hosts.js'
@@ -61,7 +62,7 @@ test.serial(
           l.inNetns(m1.netns, ['curl', '-fsS', '-m', '5', `http://${m1.address}:18098/`]),
         )
 
-      await swarm(l)
+      await swarm(l, DEFAULT_TIMEOUTS)
       write('stack.yaml', stack(image, 'first'))
       write('token', 'one')
       await shoal('stack', 'deploy', '-c', 'stack.yaml', 's')

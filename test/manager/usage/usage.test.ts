@@ -93,6 +93,8 @@ test('reports reach the leader in bounded batches, with one for each node howeve
 
 test('the leader keeps one hour of sums, with gaps where a node was silent, and writes nothing', async (t) => {
   const { c, service, collector, reportOf } = await start()
+  // The tasks are written once more when they become stable.
+  await c.clock.advance(15_000)
   const { entries } = c.log
   for (let i = 1; i <= 300; i++) {
     const n2 = i <= 200 || i > 290 ? [reportOf('n2')] : []
