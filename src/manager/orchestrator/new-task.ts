@@ -1,11 +1,14 @@
 import type { Cluster, Service, Task, Timestamp } from '#proto'
 import { Annotations, Endpoint, Meta, TaskState, TaskStatus, Task as TaskType } from '#proto'
 import type { Rng } from '../../common/index.js'
+import { CRASH_LOOP_FAILURES } from '../../common/service-condition.js'
+import { isEquivalent } from '../../common/spec-normal-form.js'
 import {
   addMs,
   clusterMs,
   failuresInRow,
   isJob,
+  isStable,
   monitorMsOf,
   NANOS_PER_MS,
   networksOf,
@@ -79,4 +82,13 @@ export function asOfTask(service: Service, task: Task): Service {
     endpoint: task.endpoint?.spec ?? null,
   }
   return { ...service, spec, specVersion: task.specVersion }
+}
+
+/** A forced update does not end a crash loop: its task has to last as long as the one before it had to (`recoveryMs`). */
+export function withRecoveryOf(previous: Task | undefined, task: Task): Task {
+  if (!previous || previous.earlierFailures < CRASH_LOOP_FAILURES || isStable(previous)) return task
+  const { monitor, earlierFailures, spec } = previous
+  const forceUpdate = task.spec?.forceUpdate
+  const isForced = spec?.forceUpdate !== forceUpdate && isEquivalent({ ...spec, forceUpdate }, task.spec)
+  return isForced && (monitor ?? 0) > (task.monitor ?? 0) ? { ...task, monitor, earlierFailures } : task
 }

@@ -37,7 +37,7 @@ import { matchesConstraints } from '../placement/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { inheritedLocation, usesAtHome } from '../volumes/policy.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
-import { asOfTask, newTask } from './new-task.js'
+import { asOfTask, newTask, withRecoveryOf } from './new-task.js'
 import { hasDependencies, lastWorkingTask, missingDependencies, needsRetry } from './paused-update.js'
 import { restartHistory } from './restart-history.js'
 
@@ -283,7 +283,7 @@ export class ServiceDraft {
     const limited = hasLimit ? { ...bare, restartHistory: restartHistory(bare, slot) } : bare
     const followsData = !global && mountsNamedVolume(service.spec)
     const previous = options.predecessor ?? options.replaces ?? slot.at(-1)
-    const task = followsData ? { ...limited, ...inheritedLocation(previous) } : limited
+    const task = withRecoveryOf(previous, followsData ? { ...limited, ...inheritedLocation(previous) } : limited)
     this.#created.add(task.id)
     this.#add(options.key, task)
     return task

@@ -199,3 +199,15 @@ test('a service whose tasks keep failing soon after their monitor period is not 
   c.behaviours.set('bad', RUNS)
   t.like(await after(60), { reason: 'stable' })
 })
+
+test('a forced update does not complete while tasks keep failing soon after their monitor period', async (t) => {
+  for (const seconds of [45, 48, 51, 54]) {
+    const { c, id, after } = await setup(t, {
+      image: 'bad',
+      spec: { update: UpdateConfig.create({ monitor: 1000 * MS }) },
+    })
+    await after(seconds)
+    await c.updateService(id, (s) => ({ ...s, task: { ...s.task!, forceUpdate: 1 } }))
+    t.like(await after(10), { reason: 'update_paused' })
+  }
+})
