@@ -27,11 +27,11 @@ export class LogPlugins {
   #retry: Timer | null = null
   #unsubscribe: (() => void) | null = null
 
-  constructor(private readonly m: Modules) {}
+  constructor(private readonly modules: Modules) {}
 
   /** Reconnects running containers to plugins that have restarted, now and later. */
   start(): void {
-    this.#unsubscribe = this.m.plugins.onAdd(() => this.#reconnectAll())
+    this.#unsubscribe = this.modules.plugins.onAdd(() => this.#reconnectAll())
     this.#reconnectAll()
   }
 
@@ -45,7 +45,7 @@ export class LogPlugins {
 
   /** The built-in drivers and the enabled plugins. */
   async drivers(): Promise<string[]> {
-    return [...LOG_DRIVERS, ...(await this.m.plugins.list(SUBSYSTEM)).names]
+    return [...LOG_DRIVERS, ...(await this.modules.plugins.list(SUBSYSTEM)).names]
   }
 
   /** @throws invalid unless the driver is built in or an enabled plugin */
@@ -68,7 +68,7 @@ export class LogPlugins {
     return this.#duringStart(container, async (plugin, signal) => {
       const fifo = await createFifo(plugin)
       container.record.logStream = { fifo, pluginStartedMs: plugin.startedMs }
-      await this.m.store.putNoSync(container.record)
+      await this.modules.store.putNoSync(container.record)
       await live.connectLog(fifo)
       await unlessAborted(startLogging(plugin, fifo, container), signal)
     })
@@ -108,7 +108,7 @@ export class LogPlugins {
   }
 
   #find(driver: string): Promise<PluginHandle> {
-    return this.m.plugins.get(driver, SUBSYSTEM, false).catch((caught: unknown) => {
+    return this.modules.plugins.get(driver, SUBSYSTEM, false).catch((caught: unknown) => {
       if (!isKind(caught, 'notFound')) throw caught
       return refuseDriver(driver)
     })
@@ -140,7 +140,7 @@ export class LogPlugins {
   }
 
   #reconnectAll(): void {
-    for (const container of this.m.registry.all()) {
+    for (const container of this.modules.registry.all()) {
       const { live, record } = container
       if (!record.logStream) continue
       if (live && !this.#reconnecting.has(container)) void this.#reconnect(container, live)
@@ -150,7 +150,7 @@ export class LogPlugins {
 
   #retryLater(): void {
     if (!this.#unsubscribe) return
-    this.#retry ??= this.m.clock.after(RECONNECT_INTERVAL_MS, () => {
+    this.#retry ??= this.modules.clock.after(RECONNECT_INTERVAL_MS, () => {
       this.#retry = null
       this.#reconnectAll()
     })
@@ -162,7 +162,7 @@ export class LogPlugins {
     let unused: string | null = null
     this.#reconnecting.add(container)
     try {
-      const plugin = await this.m.plugins.get(driverOf(container), SUBSYSTEM, false)
+      const plugin = await this.modules.plugins.get(driverOf(container), SUBSYSTEM, false)
       if (plugin.startedMs === old.pluginStartedMs) return
       const fifo = await createFifo(plugin)
       unused = fifo
@@ -171,7 +171,7 @@ export class LogPlugins {
       if (container.live !== live) return
       unused = null
       container.record.logStream = { fifo, pluginStartedMs: plugin.startedMs }
-      await this.m.store.putNoSync(container.record)
+      await this.modules.store.putNoSync(container.record)
       await rm(old.fifo, { force: true })
     } catch (caught) {
       this.#warn('failed to reconnect to log plugin', container, caught)
@@ -185,7 +185,7 @@ export class LogPlugins {
 
   #warn(message: string, container: Container, caught: unknown): void {
     const error = ShoalError.from(caught).message
-    this.m.logger.warn(message, { containerId: container.id, plugin: driverOf(container), error })
+    this.modules.logger.warn(message, { containerId: container.id, plugin: driverOf(container), error })
   }
 }
 
