@@ -125,7 +125,9 @@ test.serial('without a certificate, with one of another CA, or without TLS nobod
     { env: {} },
   )
   t.not(foreign.status, 0)
-  t.regex(foreign.stderr, /tls: |certificate|EOF|reset/)
+  // With TLS 1.3 the refusal follows the client's handshake, so its wording depends on what the client was doing by then.
+  t.is(foreign.stdout, '')
+  t.regex(foreign.stderr, /error during connect|tls: |certificate|EOF|reset|broken pipe|Cannot connect/)
   const plain = await over(path, ['ps'], { env: {} })
   t.not(plain.status, 0)
   // The client checks as well: a server of another CA is not spoken to.
