@@ -1,6 +1,6 @@
 // Whether a task works, from what its status records (docs/internals/orchestration.md, "Task health").
 
-import { type Task, TaskEndReason, TaskState } from '#proto'
+import { type Task, TaskEndReason, TaskReadiness, TaskState } from '#proto'
 import { LIFETIME_MAX_MS } from '../../common/crash-loop.js'
 import { CRASH_LOOP_FAILURES } from '../../common/service-condition.js'
 import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
@@ -12,6 +12,16 @@ const SHORT_LIFETIME_MS = 60_000
 
 /** Whether the task runs, and is meant to. */
 export const isRunning = (task: Task): boolean => isWanted(task) && stateOf(task) === TaskState.TASK_RUNNING
+
+/** Whether the task is meant to run, and has been paused by hand or fails its readiness check. */
+export const isUnready = (task: Task): boolean =>
+  isWanted(task) &&
+  !isTerminal(task) &&
+  (task.status?.readiness === TaskReadiness.READINESS_UNHEALTHY ||
+    task.status?.readiness === TaskReadiness.READINESS_PAUSED)
+
+/** Whether the task runs and works. A backup may have suspended it for a moment. */
+export const isReady = (task: Task): boolean => isRunning(task) && !isUnready(task)
 
 /** Whether the task has run for its monitor period. It may have ended since. */
 export const isStable = (task: Task): boolean => task.status?.isStable ?? false
