@@ -3,8 +3,16 @@
 /** What a problem can be about. */
 export type SubjectType = 'swarm' | 'node' | 'service' | 'container' | 'volume' | 'domain' | 'network' | 'user'
 
+/** Critical: clients or data are affected, or the cluster cannot react to a failure. */
+export type Severity = 'warning' | 'critical'
+
 export interface ProblemDefinition {
   readonly subjects: readonly SubjectType[]
+  readonly severity: Severity
+  /** When a warning is critical instead. Its rule then sets `isCritical`. */
+  readonly criticalIf?: string
+  /** Set if a critical one means that its subject is down for clients. An incident names these subjects first. */
+  readonly isOutage?: true
   /** In Markdown, as is the remedy. A reported problem has its own cause and remedy, with names and values. */
   readonly meaning: string
   readonly remedy: string
@@ -20,12 +28,14 @@ export interface ProblemDefinition {
 const DEFINITIONS = {
   quorum_lost: {
     subjects: ['swarm'],
+    severity: 'critical',
     meaning: 'This manager has had no leader for 10 s. All other problems are then unknown',
     remedy: 'Start or reconnect the missing managers. If they are lost, run `shoal swarm recover`',
     isPublic: true,
   },
   commits_failing: {
     subjects: ['swarm'],
+    severity: 'critical',
     meaning:
       "The leader's disk is full and no other manager can take over, or none of its writes has succeeded for 10 s (only the leader shows that)",
     remedy: "Free space with `shoal system prune` on the leader. Check the managers' disks and load",
@@ -33,45 +43,53 @@ const DEFINITIONS = {
   },
   two_managers: {
     subjects: ['swarm'],
+    severity: 'warning',
     meaning: 'The failure of either manager would stop the cluster',
     remedy: 'Add a third with `shoal node promote`, or demote one',
     isPublic: true,
   },
   alert_delivery_failed: {
     subjects: ['swarm'],
+    severity: 'warning',
     meaning: 'The last message to a receiver has failed',
     remedy: 'Check it with `shoal alert test`, or remove it and add it again',
   },
   maintenance_paused: {
     subjects: ['swarm'],
+    severity: 'warning',
     meaning: 'An upgrade, rollback or reboot has stopped after a failure',
     remedy: 'See `shoal swarm maintenance`. Correct the cause, and repeat the command',
   },
   swarm_locked: {
     subjects: ['swarm'],
+    severity: 'critical',
     meaning: 'This manager has restarted with autolock',
     remedy: 'Run `shoal swarm unlock`',
     onlyIn: 'hostStatus',
   },
   swarm_unavailable: {
     subjects: ['swarm'],
+    severity: 'critical',
     meaning: "This host's manager or agent cannot run",
     remedy: 'See the log of shoald on this host',
     onlyIn: 'hostStatus',
   },
   node_down: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: 'Its state is not `ready`',
     remedy: 'Check the host, its network and shoald. If it is lost, run `shoal node rm --force NODE`',
     isPublic: true,
   },
   node_rename_unconfirmed: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: 'A worker reports a host name that another node has, or that a constraint selects',
     remedy: 'If you have renamed it, run `shoal node update --label-add shoal.hostname=NAME NODE`',
   },
   node_report_rejected: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: "It reports another node's address or key, or more than 1 MiB about itself",
     remedy:
       'If that node is gone, remove it and restart shoald on this one. For the size, remove unused volumes or long labels',
@@ -79,284 +97,347 @@ const DEFINITIONS = {
   },
   node_duplicated: {
     subjects: ['node'],
+    severity: 'critical',
     meaning: 'Several hosts use its identity, as after cloning a virtual machine',
     remedy: 'On the clone, run `shoal swarm leave --force` and join again. Then restart shoald on the original',
   },
   manager_unreachable: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: 'The leader cannot connect to this manager',
     remedy: 'Check that shoald runs there, and that port 2377 is open',
     isPublic: true,
   },
   manager_not_joined: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: 'It was promoted, but has not joined the other managers. That normally takes a few seconds',
     remedy: 'Open its port 2377 to the managers, or demote it',
   },
   manager_stopped: {
     subjects: ['node'],
+    severity: 'critical',
     meaning: 'A manager has stopped because it cannot write its Raft log',
     remedy: 'Free at least 64 MiB in its data root, or repair the disk',
     onlyIn: 'alerts',
   },
   manager_address_changed: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: 'The only manager has a new address, and workers do not know it',
     remedy: 'On each worker, run `shoal node update --manager ADDRESS self`',
     isPublic: true,
   },
   address_missing: {
     subjects: ['node'],
+    severity: 'critical',
     meaning: 'One of its addresses is on no interface any more',
     remedy: 'Restore the address, or run `shoal node update --advertise-addr ADDRESS self` there',
     isPublic: true,
   },
   data_path_broken: {
     subjects: ['node', 'swarm'],
+    severity: 'critical',
     meaning: 'Ready nodes cannot exchange overlay traffic',
     remedy: 'Open the UDP ports between them. `shoal network doctor` finds the cause',
     isPublic: true,
   },
   routes_diverted: {
     subjects: ['node'],
+    severity: 'critical',
     meaning: "It routes packets for its own containers to another interface, as with a VPN's exit node",
     remedy: 'Turn off the exit node, or add the `ip rule` that the message gives',
   },
   disk_nearly_full: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: "Its disk's space or inodes have reached `disk-warning-threshold`, by default 85 %",
     remedy: 'See `shoal system df` there, and run `shoal system prune`',
     isPublic: true,
   },
   disk_unwritable: {
     subjects: ['node'],
+    severity: 'critical',
     meaning: 'Its disk is full or read-only, so it gets no new tasks',
     remedy: 'Free space, or repair the file system and mount it read-write',
     isPublic: true,
   },
   ingress_subnet_unsupported: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: 'Its version cannot use the subnets that were added to the ingress network',
     remedy: 'Upgrade or drain the node',
     isPublic: true,
   },
   reboot_required: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: 'It has required a reboot for a week',
     remedy: 'Run `shoal swarm reboot NODE`',
   },
   migration_unfinished: {
     subjects: ['node'],
+    severity: 'critical',
     meaning: 'The switch from Docker has begun there and has not finished',
     remedy:
       'Repeat `shoal migrate swarm switch` there, or revert. If the host is lost and you stay with Shoal, remove the node, and the labels `com.docker.swarm.imported-slots.*` of the others',
   },
   access_listener_failed: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: 'The manager cannot listen for users',
     remedy: 'Free the port, or run `shoal access enable --port PORT`',
     isPublic: true,
   },
   tasks_missing: {
     subjects: ['service'],
+    severity: 'warning',
+    criticalIf: 'no task of the service runs, unless it is a job',
+    isOutage: true,
     meaning: "Fewer tasks run than should, or a job's task cannot start",
     remedy: 'See `shoal service explain SERVICE`',
   },
   crash_loop: {
     subjects: ['service'],
+    severity: 'warning',
+    criticalIf: 'every replica is down or in the loop, unless the service is a job',
+    isOutage: true,
     meaning: 'Three tasks of one replica have exited in a row, each within ten minutes',
     remedy:
       'See `shoal service logs SERVICE`. `shoal service rollback --stable SERVICE` returns to the version that worked',
   },
   task_paused: {
     subjects: ['service'],
+    severity: 'critical',
     meaning:
       "A task's container has been paused for 10 s, and not by a backup. It still counts as running, and gets requests",
     remedy: 'Run `shoal unpause CONTAINER` on its node',
   },
   update_paused: {
     subjects: ['service'],
+    severity: 'warning',
     meaning: 'An update or a rollback has failed',
     remedy: 'Correct the service, or run `shoal service rollback --stable SERVICE`',
   },
   update_blocked: {
     subjects: ['service'],
+    severity: 'warning',
     meaning: 'An update cannot continue, for example because its new tasks fit on no node',
     remedy: 'See `shoal service explain SERVICE`',
   },
   job_failed: {
     subjects: ['service'],
+    severity: 'warning',
     meaning: 'The last scheduled run failed or was missed, or a task of another job failed and is not restarted',
     remedy: 'See `shoal service logs SERVICE`. `shoal service restart SERVICE` runs it again',
   },
   published_port_in_use: {
     subjects: ['service'],
+    severity: 'critical',
     meaning: 'On some nodes, another program has one of its published ports',
     remedy: 'Stop the program that `shoal network doctor` names, or publish another port',
   },
   autoscale_at_maximum: {
     subjects: ['service'],
+    severity: 'warning',
     meaning: 'It has needed more than its maximum of replicas for five minutes',
     remedy: 'Raise `max` with `shoal service update --autoscale`',
   },
   label_ignored: {
     subjects: ['service', 'network'],
+    severity: 'warning',
     meaning: "One of Shoal's labels is misplaced or misspelt",
     remedy: 'Correct the label as the message says',
   },
   container_restarting: {
     subjects: ['container'],
+    severity: 'critical',
     meaning: 'A container that is not a task has been restarting for 10 s',
     remedy: 'See `shoal logs CONTAINER` on its host, or stop it',
   },
   container_unhealthy: {
     subjects: ['container'],
+    severity: 'critical',
     meaning: 'A container that is not a task has been unhealthy for 10 s',
     remedy: 'See `State.Health` in `shoal inspect CONTAINER` on its host',
   },
   container_dead: {
     subjects: ['container'],
+    severity: 'warning',
     meaning: 'On a host without a cluster, a container has the state `dead`',
     remedy: 'Run `shoal rm --force CONTAINER`',
     onlyIn: 'hostStatus',
   },
   network_nearly_full: {
     subjects: ['network'],
+    severity: 'warning',
     meaning: 'More than 90 % of its addresses are in use',
     remedy: 'Enlarge it with `shoal network resize`',
   },
   gateway_missing: {
     subjects: ['swarm'],
+    severity: 'warning',
+    criticalIf: 'a service has a domain',
     meaning: 'Domains are not served: the gateway is not enabled, or no node meets its constraints',
     remedy: 'Run `shoal gateway enable`, or see the constraints in `shoal gateway inspect`',
     isPublic: true,
   },
   gateway_not_serving: {
     subjects: ['node'],
+    severity: 'critical',
     meaning: 'A gateway does not serve, for example because HAProxy is missing or a port is in use',
     remedy: 'Correct the cause that `shoal gateway ls` shows, or take its address out of DNS',
     isPublic: true,
   },
   gateway_node_unconfirmed: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: "A worker meets the gateway's constraints by its own report, but did not when they were set",
     remedy: 'If it is meant to get the private keys, repeat `shoal gateway enable` with the same `--constraint`',
     isPublic: true,
   },
   gateway_outdated: {
     subjects: ['node'],
+    severity: 'critical',
     meaning: 'Its version does not serve domains with a wildcard, h2c or access rules',
     remedy: 'Upgrade it, or take its address out of DNS',
   },
   gateway_isolation_missing: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: 'It runs tasks with domains, but its version neither isolates nor drains them',
     remedy: 'Upgrade it, then restart those services',
     isPublic: true,
   },
   domain_label_invalid: {
     subjects: ['service'],
+    severity: 'warning',
+    criticalIf: 'a domain is not served',
     meaning: 'One of its domains is not served, or its error page is not used',
     remedy: 'Correct the label, secret or config that the message names',
   },
   domain_failing: {
     subjects: ['domain'],
+    severity: 'critical',
+    isOutage: true,
     meaning: 'It answers only with status 5xx',
     remedy: "Check that the service listens on 0.0.0.0 and the route's port. See `shoal service logs SERVICE`",
   },
   certificate_failed: {
     subjects: ['domain'],
+    severity: 'warning',
+    criticalIf: 'the domain has no certificate',
     meaning: 'It gets no certificate, or no new one',
     remedy: 'See `shoal domain explain NAME`. Check its DNS records and port 80',
   },
   certificate_expiring: {
     subjects: ['domain'],
+    severity: 'warning',
+    criticalIf: 'it has expired',
     meaning: 'Its certificate is about to expire, or has expired',
     remedy: 'See `shoal domain explain NAME`. Replace your own certificate with `shoal secret update`',
   },
   user_expiring: {
     subjects: ['user'],
+    severity: 'warning',
     meaning: 'The user expires within 14 days, or has expired',
     remedy: 'Run `shoal user update NAME --expires 90d`, or remove the user',
   },
   user_disabled: {
     subjects: ['user'],
+    severity: 'warning',
     meaning: 'A restore of the swarm has disabled the user',
     remedy: 'Run `shoal user update NAME --enable`, or remove the user',
   },
   volume_unavailable: {
     subjects: ['volume'],
+    severity: 'warning',
+    criticalIf: 'a service that uses it runs no task',
     meaning: 'Tasks cannot use it, for example because its home is down',
     remedy: 'Start that host. If it is lost, run `shoal volume restore --node NODE VOLUME`',
   },
   volume_data_left_behind: {
     subjects: ['volume'],
+    severity: 'critical',
     meaning: 'A task has moved to another node, and its data has not',
     remedy: 'Choose the data to keep with `shoal volume adopt VOLUME NODE`. Label a cache `shoal.home=none`',
   },
   volume_without_home: {
     subjects: ['volume'],
+    severity: 'warning',
     meaning: 'It lacks the home that its label asks for',
     remedy: 'Correct the cause that the message names. If several nodes have it, run `shoal volume adopt VOLUME NODE`',
   },
   volume_newer_copy: {
     subjects: ['volume'],
+    severity: 'warning',
     meaning: "A worker that is not its home reports a newer copy. Tasks go on using the home's",
     remedy:
       'Choose a copy with `shoal volume adopt VOLUME NODE`. Unless the managers have lost state, suspect that worker',
   },
   backup_failed: {
     subjects: ['volume', 'swarm'],
+    severity: 'critical',
     meaning: 'The last backup has failed',
     remedy: 'Correct the cause, then run `shoal backup run`',
   },
   backup_overdue: {
     subjects: ['volume', 'swarm'],
+    severity: 'critical',
     meaning: 'A scheduled backup is 15 minutes late',
     remedy: 'See what is still in progress with `shoal backup runs`',
   },
   backup_misconfigured: {
     subjects: ['volume', 'swarm'],
+    severity: 'critical',
     meaning: 'A backup label is invalid, or there is no target to write to',
     remedy: 'Correct the label, or run `shoal backup target add`',
   },
   backup_unconfirmed: {
     subjects: ['node'],
+    severity: 'warning',
     meaning: 'A volume was created with a backup schedule on this worker',
     remedy: 'If you have set it, confirm it with `shoal backup run --node NODE VOLUME`',
   },
   backup_retention_failed: {
     subjects: ['volume', 'swarm'],
+    severity: 'warning',
     meaning: 'A backup has succeeded, but old ones could not be removed',
     remedy: 'Correct the cause, such as a lock or a missing permission, then run `shoal backup run`',
   },
   backup_verification_failed: {
     subjects: ['volume', 'swarm'],
+    severity: 'critical',
     meaning: 'A backup has not passed its verification',
     remedy: 'Correct the cause, or back up to a new target. Then run `shoal backup verify`',
   },
   backup_shrunk: {
     subjects: ['volume'],
+    severity: 'critical',
     meaning: 'A backup is much smaller than the one before it, which is now pinned',
     remedy: 'If data was lost, restore the pinned backup. Otherwise run `shoal backup unpin VOLUME ID`',
   },
   backup_unreliable: {
     subjects: ['volume'],
+    severity: 'critical',
     meaning: 'A backup has succeeded, but may lack data',
     remedy: 'Correct the cause that the message names, then run `shoal backup run VOLUME`',
   },
   image_backup_failed: {
     subjects: ['swarm'],
+    severity: 'warning',
     meaning: 'An image that a service needs is not backed up',
     remedy: 'Correct the cause, then run `shoal backup run`',
   },
   restore_failed: {
     subjects: ['volume'],
+    severity: 'critical',
     meaning: "A restore has failed. After a failed restore command, the volume's tasks get no traffic",
     remedy: 'Correct the cause, then repeat `shoal volume restore VOLUME`',
   },
   restore_waiting: {
     subjects: ['volume'],
+    severity: 'critical',
     meaning: 'No node meets the placement of its services, or the restore command has not finished',
     remedy: 'Join or label a node. If the command hangs, run `shoal backup cancel VOLUME`',
   },
@@ -367,3 +448,8 @@ export type ProblemKind = keyof typeof DEFINITIONS
 
 export const PROBLEMS: Readonly<Record<ProblemKind, ProblemDefinition>> = DEFINITIONS
 export const PROBLEM_KINDS = Object.keys(PROBLEMS) as readonly ProblemKind[]
+
+export function severityOf(problem: { readonly kind: ProblemKind; readonly isCritical?: boolean }): Severity {
+  const { severity, criticalIf } = PROBLEMS[problem.kind]
+  return criticalIf && problem.isCritical ? 'critical' : severity
+}

@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { Alert, type AlertReceiver } from '#proto'
 import { type Clock, isOutOfSpace, Mutex } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { severityOf } from '../../common/problem-kinds.js'
 import { readIfPresent } from '../../common/state-files.js'
 import type { RaftNode } from '../../raft/index.js'
 import { timestamp } from '../objects/index.js'
@@ -99,8 +100,11 @@ export class QuorumAlert {
     const { origin, clock } = this.modules
     const subject = { type: 'node', name: origin().manager } as const
     const isFull = isOutOfSpace(error)
+    const key = problemKey({ kind: MANAGER_STOPPED, subject })
     this.#fire({
-      key: problemKey({ kind: MANAGER_STOPPED, subject }),
+      key,
+      incidentKey: key,
+      severity: severityOf({ kind: MANAGER_STOPPED }),
       kind: MANAGER_STOPPED,
       subject,
       cause: `its manager has stopped, since ${isFull ? 'its disk is full' : `the Raft log failed: ${error.message}`}`,

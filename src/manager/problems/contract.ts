@@ -1,5 +1,6 @@
 import type { Node, Service, ServiceStatus, TaskState } from '#proto'
-import type { ProblemKind, SubjectType } from '../../common/problem-kinds.js'
+import type { IncidentOf } from '../../common/incidents.js'
+import type { ProblemKind, Severity, SubjectType } from '../../common/problem-kinds.js'
 import type { ReadView } from '../store/index.js'
 
 /** What a problem is about. */
@@ -19,6 +20,10 @@ export interface Problem {
   readonly cause: string
   /** What to do, with the command if there is one. */
   readonly remedy: string
+  /** Whether the `criticalIf` of its kind holds. */
+  readonly isCritical?: boolean
+  /** The keys of problems that would explain this one. It belongs to the incident of the first that exists. */
+  readonly causedBy?: readonly string[]
   /** When it began, in ms since the epoch, if the store has that. Otherwise the time of its first observation counts. */
   readonly sinceMs?: number
   /** The task whose log may show the cause. */
@@ -45,6 +50,15 @@ export interface ActiveProblem extends Problem {
   readonly sinceMs: number
   /** When this manager first observed it, in ms of the monotonic clock. */
   readonly observedMs: number
+  readonly severity: Severity
+  /** The key of its root cause, which may have ended. Its own key if it has had no other cause. */
+  readonly incidentKey: string
+}
+
+/** The problems that have one root cause. */
+export interface Incident extends IncidentOf<ActiveProblem> {
+  /** The earliest of its problems. */
+  readonly sinceMs: number
 }
 
 /** A service with the counts of its tasks. */

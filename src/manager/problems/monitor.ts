@@ -1,11 +1,13 @@
 import type { Timestamp } from '#proto'
 import { type Clock, Emitter, isKind, runInSlices, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { severityOf } from '../../common/problem-kinds.js'
 import type { RaftNode } from '../../raft/index.js'
 import { NO_LEADER_MS } from '../leader/index.js'
 import { clusterMs, millis } from '../objects/index.js'
 import type { Commit, ReadView, Store } from '../store/index.js'
 import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, StatusSource } from './contract.js'
+import { incidentKeys } from './incidents.js'
 import { nodeProblems } from './node-rules.js'
 import { problemKey } from './problem-key.js'
 import { ServiceCache } from './service-cache.js'
@@ -148,7 +150,7 @@ export class StatusMonitor implements StatusSource {
 
   #withoutQuorum(): ClusterStatus {
     const problem = quorumLost(this.modules.raft.status(), this.#leaderLost!.wallMs)
-    const problems = [{ ...problem, ...this.#start(problem), observedMs: this.#leaderLost!.monotonicMs }]
+    const problems = [{ ...this.#activate(problem), observedMs: this.#leaderLost!.monotonicMs }]
     return { hasLeader: false, isCurrent: false, nodes: [], services: [], problems }
   }
 
@@ -161,17 +163,21 @@ export class StatusMonitor implements StatusSource {
   }
 
   #track(problems: readonly Problem[]): ActiveProblem[] {
-    const active = problems.map((problem) => ({ ...problem, ...this.#start(problem) }))
+    const incidents = incidentKeys(problems, this.#active)
+    const active = problems.map((problem) => this.#activate(problem, incidents))
     this.#active = new Map(active.map((problem) => [problem.key, problem]))
     return active
   }
 
-  #start(problem: Problem): Pick<ActiveProblem, 'key' | 'sinceMs' | 'observedMs'> {
+  #activate(problem: Problem, incidents?: ReadonlyMap<string, string>): ActiveProblem {
     const { clock } = this.modules
     const key = problemKey(problem)
     const known = this.#active.get(key)
     return {
+      ...problem,
       key,
+      severity: severityOf(problem),
+      incidentKey: incidents?.get(key) ?? key,
       sinceMs: known?.sinceMs ?? problem.sinceMs ?? clock.now(),
       observedMs: known?.observedMs ?? clock.monotonic(),
     }

@@ -3,3 +3,13 @@ import type { Problem } from './contract.js'
 /** What identifies a problem for as long as it lasts: "crash_loop/service/web". */
 export const problemKey = ({ kind, subject }: Pick<Problem, 'kind' | 'subject'>): string =>
   `${kind}/${subject.type}/${subject.id ?? subject.name}`
+
+/** For `causedBy`: the failure of a node. A manager is unreachable before it is down. */
+export const nodeFailure = (id: string): string[] =>
+  (['node_down', 'manager_unreachable'] as const).map((kind) =>
+    problemKey({ kind, subject: { type: 'node', name: '', id } }),
+  )
+
+/** For `causedBy`: a service has too few tasks. */
+export const serviceFailure = (name: string): string[] =>
+  (['crash_loop', 'tasks_missing'] as const).map((kind) => problemKey({ kind, subject: { type: 'service', name } }))

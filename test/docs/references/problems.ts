@@ -14,13 +14,18 @@ const TITLES: Record<SubjectType, string> = {
 const ONLY_IN = { hostStatus: 'Only `shoal status` on the host itself reports it', alerts: 'Only alerts report it' }
 
 function section(kind: ProblemKind): string[] {
-  const { subjects, meaning, remedy, onlyIn } = PROBLEMS[kind]
+  const { subjects, meaning, remedy, onlyIn, severity, criticalIf } = PROBLEMS[kind]
   const sentences = [
     meaning,
     subjects.length > 1 && `The subject is a ${subjects.join(' or a ')}`,
     onlyIn && ONLY_IN[onlyIn],
   ]
-  return [`### ${kind}`, `${sentences.filter(Boolean).join('. ')}.`, `**Remedy:** ${remedy}.`]
+  return [
+    `### ${kind}`,
+    `${sentences.filter(Boolean).join('. ')}.`,
+    `**Severity:** ${severity}${criticalIf ? `; critical if ${criticalIf}` : ''}.`,
+    `**Remedy:** ${remedy}.`,
+  ]
 }
 
 export const problemsPage = (): string =>

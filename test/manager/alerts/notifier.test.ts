@@ -266,7 +266,17 @@ test('the state stays within a Raft entry however many problems there are, and d
   const long = '\u{1f600}'.repeat(5000)
   const problems = Array.from({ length: 1000 }, (_, i): ActiveProblem => {
     const subject = { type: 'node', name: long } as const
-    return { key: `k${i}`, kind: 'node_down', subject, cause: long, remedy: long, sinceMs: 0, observedMs: 0 }
+    return {
+      key: `k${i}`,
+      kind: 'node_down',
+      subject,
+      cause: long,
+      remedy: long,
+      sinceMs: 0,
+      observedMs: 0,
+      severity: 'warning',
+      incidentKey: `k${i}`,
+    }
   })
   const change = (begun: ActiveProblem[], ended: ActiveProblem[]): Promise<void> =>
     a.c.store.update((tx) =>

@@ -46,6 +46,8 @@ const messageOf = (format: AlertFormat, count = 1) => {
     remedy: 'r',
     sinceMs: 0,
     observedMs: 0,
+    severity: 'warning',
+    incidentKey: '',
   })
   const events = Array.from({ length: count }, () => ({ alert, resolvedAt: null }))
   return webhookRequest(AlertReceiver.create({ format }), { clusterId: 'c', manager: HOSTILE, events, dropped: 0 })

@@ -1,0 +1,65 @@
+// How the problems of an incident are ordered and summarized, for `shoal status`, alerts and the dashboard alike.
+import { PROBLEMS, type ProblemDefinition, type Severity } from './problem-kinds.js'
+
+/** How many subjects a summary names as down. */
+const NAMES_MAX = 3
+/** From what clients see to what it depends on. Other types follow. */
+const SUBJECT_ORDER = ['domain', 'service', 'volume']
+
+/** A problem or an alert. Its kind may be one of a later version. */
+export interface IncidentMember {
+  readonly key: string
+  readonly incidentKey: string
+  readonly kind: string
+  readonly severity: Severity
+  readonly subject: { readonly type: string; readonly name: string }
+  readonly cause: string
+}
+
+export interface IncidentOf<T> {
+  /** The `incidentKey` of its problems. */
+  readonly key: string
+  /** The highest of its problems. */
+  readonly severity: Severity
+  /** One line that names first what is down: "service db is down; node w1: is down: heartbeat failure". */
+  readonly summary: string
+  /** At least one. Critical ones come first. */
+  readonly problems: readonly T[]
+}
+
+const bySeverity = (a: { readonly severity: Severity }, b: { readonly severity: Severity }): number =>
+  Number(b.severity === 'critical') - Number(a.severity === 'critical')
+
+const subjectText = ({ subject: { type, name } }: IncidentMember): string => (name ? `${type} ${name}` : type)
+
+/** Critical incidents come first. Otherwise they are in the order of their first problems. */
+export function groupIntoIncidents<T extends IncidentMember>(all: readonly T[]): IncidentOf<T>[] {
+  const groups = new Map<string, T[]>()
+  for (const problem of all) {
+    if (!groups.has(problem.incidentKey)) groups.set(problem.incidentKey, [])
+    groups.get(problem.incidentKey)!.push(problem)
+  }
+  return [...groups]
+    .map(([key, problems]) => {
+      problems.sort((a, b) => bySeverity(a, b) || rank(a) - rank(b))
+      return { key, severity: problems[0]!.severity, summary: summaryOf(problems), problems }
+    })
+    .sort(bySeverity)
+}
+
+/** Among warnings, the root cause is the one to act on. */
+function rank({ key, incidentKey, severity, subject }: IncidentMember): number {
+  if (key === incidentKey && severity === 'warning') return -1
+  return SUBJECT_ORDER.includes(subject.type) ? SUBJECT_ORDER.indexOf(subject.type) : SUBJECT_ORDER.length
+}
+
+function summaryOf(problems: readonly IncidentMember[]): string {
+  const definitions: Readonly<Record<string, ProblemDefinition | undefined>> = PROBLEMS
+  const root = problems.find((p) => p.key === p.incidentKey) ?? problems[0]!
+  const outages = problems.filter((p) => p !== root && p.severity === 'critical' && definitions[p.kind]?.isOutage)
+  const down = [...new Set(outages.map(subjectText))]
+  const cause = `${subjectText(root)}: ${root.cause}`
+  if (down.length === 0) return cause
+  const more = down.length > NAMES_MAX ? ` and ${down.length - NAMES_MAX} more` : ''
+  return `${down.slice(0, NAMES_MAX).join(', ')}${more} ${down.length > 1 ? 'are' : 'is'} down; ${cause}`
+}
