@@ -4,7 +4,7 @@ import { existsSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { compareVersions, recordedVersions } from './interface-list.js'
 
-/** The git revision of the newest recorded release before this build. Those before 0.2.0 are named by their commit. */
+/** The git revision of the newest recorded release before this build. Those without a tag are named by their commit. */
 export function previousRevision(): string {
   const { version } = JSON.parse(readFileSync('build/src/version.json', 'utf8')) as { version: string }
   const previous = recordedVersions().findLast((other) => compareVersions(other, version) < 0)!

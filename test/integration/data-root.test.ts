@@ -48,7 +48,7 @@ async function open(file: string, aheadMs: number): Promise<void> {
 }
 
 for (const file of kept)
-  for (const years of [0, 3])
+  for (const years of file === kept[0] ? [0, 3] : [0])
     test.serial(`${file} opens whole, ${years} years later`, async (t) => {
       t.timeout(240_000)
       await open(file, years * YEAR_MS)

@@ -109,7 +109,10 @@ test('apt gets the newest version by the commands of the manual, and earlier one
   t.deepEqual([...versions!], ['0.2.1', '0.2.1~dev.7.gabcdef0', '0.2.0'])
   t.regex(succeeded(t, await host('apt install shoal=0.2.0')), /Download complete/)
   const record = succeeded(t, await host('apt-cache show shoal=0.2.1'))
-  t.true(record.includes(`\nShoal-Data-Format: ${FORMAT}\nShoal-Rollback-Min: ${ROLLBACK_MIN}\n`), record)
+  t.true(
+    record.includes(`\nShoal-Data-Format: ${FORMAT}\nShoal-Rollback-Min: ${ROLLBACK_MIN.replace('-', '~')}\n`),
+    record,
+  )
   t.is(
     readFileSync(join(dir, `site/releases/0.2.1/shoal-0.2.1-linux-${process.arch}.cdx.json`), 'utf8'),
     '{"version":"0.2.1"}',
