@@ -234,7 +234,14 @@ export async function exec(name: string, hostName: string, command: readonly str
   const host = hostName === 'client' && !plan.hosts.some((h) => h.name === 'client') ? null : lab.host(hostName)
   const steps = hostSteps(plan, host, { detachesOthers: false })
   const address = `unix://${host?.socket ?? labSocket(name)}`
-  const env = { ...process.env, DOCKER_HOST: address, SHOAL_HOST: address, SHOAL_LAB_EXEC: name }
+  // The outermost `lab exec` stays in the machine's namespaces.
+  const env = {
+    SHOAL_LAB_EXEC_PID: String(process.pid),
+    ...process.env,
+    DOCKER_HOST: address,
+    SHOAL_HOST: address,
+    SHOAL_LAB_EXEC: name,
+  }
   // The terminal sends these signals to the command too, which decides what to do.
   for (const signal of ['SIGINT', 'SIGQUIT'] as const) process.on(signal, () => {})
   const cgroup = host && execCgroup(plan, host)

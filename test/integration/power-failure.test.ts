@@ -115,11 +115,10 @@ test.serial("a file system that is not the host's disk is not shut down", async 
 test.serial('a snapshot has the disks, and down releases them', async (t) => {
   const file = join(w1.dataRoot, 'saved')
   writeFileSync(file, 'before')
-  t.regex(await command.refused('exec', 'm1', ...command.words('save', 'one').flat()), /run it outside "lab exec"/)
   t.is(await command.ok('exec', 'm1', ...command.words('kill', 'm1').flat()), 'm1 is off')
   await command.ok('save', 'one')
   writeFileSync(file, 'after')
-  await command.ok('restore', 'one')
+  await command.ok('exec', 'm1', ...command.words('restore', 'one').flat())
   t.is(read(file), 'before')
   t.regex(await command.ok('config'), /^disk: 2048m$/m)
   await command.ok('down')

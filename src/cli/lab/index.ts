@@ -2,6 +2,7 @@ import type { EngineClient } from '../../common/engine-client.js'
 import type { commands as Commands } from '../../lab/index.js'
 import { type Cli, type Command, collect, confirm, Exit, pairs, unsigned } from '../command.js'
 import { labContexts } from './context.js'
+import { rerunOutsideExec } from './outside-exec.js'
 
 /** The lab is a file of its own beside the command's, and is only loaded when one of its commands runs. */
 const lab = () => import('../../lab/index.js')
@@ -23,6 +24,7 @@ interface Scope {
 const SUBNET = ['--subnet <a.b.c>', "first three bytes of the hosts' network"] as const
 const CPUS = ['--cpus <n>', 'CPU limit of a host'] as const
 const MEMORY = ['--memory <size>', 'memory limit of a host'] as const
+const MOUNTING_VERBS = ['add', 'restore', 'save', 'start']
 const CLEAR_SCREEN = '\u001b[H\u001b[2J'
 
 export function registerLab(parent: Command, cli: Cli): void {
@@ -42,6 +44,9 @@ export function registerLab(parent: Command, cli: Cli): void {
       sourceEngine: () => sourceEngine(cli),
     }),
   }
+  parent.hook('preAction', async (_, command) => {
+    if (MOUNTING_VERBS.includes(command.name())) rerunOutsideExec((await lab()).SHOAL)
+  })
   registerLifecycle(parent, scope)
   registerHosts(scope)
   registerFaults(scope)
