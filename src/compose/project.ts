@@ -21,6 +21,8 @@ export interface Project {
   readonly secrets: Readonly<Record<string, FileObject>>
   readonly configs: Readonly<Record<string, FileObject>>
   readonly extensions: Mapping
+  /** For a stack's volumes without a `name`, by key: the name that follows from the `name` of the file itself. */
+  readonly formerVolumeNames?: ReadonlyMap<string, string>
   /** The active profiles. */
   readonly profiles: readonly string[]
   /** The platform for services that name none (DOCKER_DEFAULT_PLATFORM). */
@@ -74,6 +76,7 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
   const lookup: Lookup = (n) => (n === 'COMPOSE_PROJECT_NAME' ? name : o.lookup(n))
   const model = loader.model(o.files, { directory: o.directory, lookup, chain: [] })
   if (Object.keys(model).length === 0) throw composeError(`${o.files[0]}: the file is empty`)
+  const former = o.isStack && { formerVolumeNames: formerVolumeNames(model) }
   if (normalizes) normalize(model, o.addsNames === false ? null : name, lookup)
   if (o.isStack) dropUnknownDependencies(model, o.warn)
   const project = assemble(model, name, o)
@@ -83,7 +86,13 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
     const own = (model.services as Mapping)[n] as Mapping
     return [n, withFiles(s, { loader, lookup }, { env: at.down(own, 'env_file'), label: at.down(own, 'label_file') })]
   })
-  return { ...project, services: Object.fromEntries(services) }
+  return { ...project, ...former, services: Object.fromEntries(services) }
+}
+
+function formerVolumeNames({ name, volumes }: Mapping): Map<string, string> {
+  if (typeof name !== 'string' || !isMapping(volumes)) return new Map()
+  const unnamed = Object.entries(volumes).filter(([, v]) => !isMapping(v) || !(v.name || v.external))
+  return new Map(unnamed.map(([key]) => [key, `${name}_${key}`]))
 }
 
 function nameOf(loader: Loader, o: ProjectOptions): string {

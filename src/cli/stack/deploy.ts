@@ -9,6 +9,7 @@ import {
   type Service,
   type StackPlan,
   serviceText,
+  withDeployedVolumes,
 } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
@@ -42,9 +43,10 @@ export interface DeployFlags {
 }
 
 /** Deploys a stack, or with `dryRun` only prints the plan. */
-export async function deploy(context: Context, p: Project, f: DeployFlags, progress: Progress): Promise<void> {
+export async function deploy(context: Context, declared: Project, f: DeployFlags, progress: Progress): Promise<void> {
   const api = await context.api()
-  const existing = await fetchExisting(api, p.name)
+  const existing = await fetchExisting(api, declared.name)
+  const p = withDeployedVolumes(declared, existing.services, context.warn)
   const isRunByLeader = (await listDeployments(api, p.name)) !== null
   if (isRunByLeader)
     checkStackSize(

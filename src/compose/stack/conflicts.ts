@@ -101,7 +101,25 @@ export const volumesOf = (services: readonly Service[]): NodeVolume[] =>
         : [],
     )
 
-/** Warns of volumes that services leave for their default name, such as those that an older `stack config` has named. */
+/**
+ * `stack config` of 0.2.0 named volumes after the file instead of the stack. A stack that was deployed from its output keeps
+ * these volumes, since they have its data.
+ */
+export function withDeployedVolumes(p: Project, deployed: readonly Service[], warn: (text: string) => void): Project {
+  const mounted = new Set(volumesOf(deployed).map((v) => v.Name))
+  const declared = new Set(Object.values(p.volumes).map((v) => v.name))
+  const volumes = Object.entries(p.volumes).map(([key, volume]) => {
+    const name = p.formerVolumeNames?.get(key)
+    if (!name || !mounted.has(name) || declared.has(name) || mounted.has(volume.name ?? '')) return [key, volume]
+    warn(
+      `volume ${key} stays ${name}, which the stack uses: give it "name: ${name}" to keep that after a "stack rm" too`,
+    )
+    return [key, { ...volume, name }]
+  })
+  return { ...p, volumes: Object.fromEntries(volumes) }
+}
+
+/** Warns of volumes that services leave for their default name. */
 export function renamedVolumeWarnings(p: Project, deployed: readonly Service[]): string[] {
   const mounted = volumesOf(deployed).map((v) => v.Name)
   const left = mounted.filter((name) => !Object.values(p.volumes).some((v) => v.name === name))

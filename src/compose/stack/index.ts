@@ -1,4 +1,11 @@
-export { envFileConflicts, findConflicts, type NodeVolume, renamedVolumeWarnings, volumesOf } from './conflicts.js'
+export {
+  envFileConflicts,
+  findConflicts,
+  type NodeVolume,
+  renamedVolumeWarnings,
+  volumesOf,
+  withDeployedVolumes,
+} from './conflicts.js'
 export { replacing } from './host-options.js'
 export {
   type Existing,

@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import test from 'ava'
 import { stackProject } from '../../../src/cli/stack/project.js'
 import { projectYaml } from '../../../src/compose/index.js'
-import { renamedVolumeWarnings, serviceSpec } from '../../../src/compose/stack/index.js'
+import { renamedVolumeWarnings, serviceSpec, withDeployedVolumes } from '../../../src/compose/stack/index.js'
 import { stackOf } from '../../compose/support.js'
 import { temporaryDir } from '../../worker/support.js'
 
@@ -32,4 +32,20 @@ test('a deploy warns if a volume goes back to its default name', (t) => {
   const deployed = [{ ID: 'id', Version: { Index: 1 }, Spec: serviceSpec(before, 'db', () => ({ id: '', name: '' })) }]
   t.regex(renamedVolumeWarnings(stack(''), deployed).join(), /is now s_data, and its data stays in repo_data/)
   t.deepEqual(renamedVolumeWarnings(before, deployed), [])
+})
+
+test('a stack keeps the volumes that an older stack config has named, unless the file names others', async (t) => {
+  const file = join(await temporaryDir(t), 'stack.yaml')
+  const stack = (volume: string) => {
+    writeFileSync(file, `{name: repo, services: {db: {image: a, volumes: ['data:/a']}}, volumes: {data: {${volume}}}}`)
+    return stackProject('live', { composeFile: [file] }, () => {})
+  }
+  const after = (before: string, volume: string) => {
+    const Spec = serviceSpec(stack(before), 'db', () => ({ id: '', name: '' }))
+    return withDeployedVolumes(stack(volume), [{ ID: 'id', Version: { Index: 1 }, Spec }], () => {}).volumes.data!.name
+  }
+  t.is(after('name: repo_data', ''), 'repo_data')
+  t.is(after('name: repo_data', 'name: live_data'), 'live_data')
+  t.is(after('name: other_data', ''), 'live_data')
+  t.is(after('', ''), 'live_data')
 })
