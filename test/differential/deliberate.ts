@@ -3,6 +3,7 @@
 import type { DeliberateDifference, Difference } from './compare.js'
 
 const COPY = /^(docker cp|copy_out) /m
+const CREATE = /^docker (create|run) /
 
 /** Resolves the links to directories that the image and the bind mounts have. */
 const realPath = (path: string): string =>
@@ -57,7 +58,20 @@ export const DELIBERATE: readonly DeliberateDifference[] = [
   {
     docker: '`cp` fails if it cannot set up one of the mounts',
     shoal: 'it fails only if it needs that mount, so you can copy from a container that cannot start',
-    explains: (d) => COPY.test(d.line) && /cannot access path|(mkdirat|openat) \w/.test(d.docker.message),
+    explains: (d) =>
+      COPY.test(d.line) &&
+      (/cannot access path|(mkdirat|openat) \w/.test(d.docker.message) ||
+        // The client reports any failure to look up the destination like this.
+        (d.docker.message.includes('no such directory') && /:(\/\w+):ro .*[ :=]\1\/|volume-subpath/.test(d.history))),
+  },
+  {
+    docker: '`cp` replaces a link that leads to itself, and cannot copy one',
+    shoal: 'it copies such a link, and refuses it as a destination',
+    explains: (d) =>
+      COPY.test(d.line) &&
+      d.docker.status !== d.shoal.status &&
+      /ln -s \/data\/link \/(data|app\/storage)\/link/.test(d.history) &&
+      d.line.includes(':/data/link'),
   },
   {
     docker: '`cp` leaves mount points in the container, which `diff`, `export` and `commit` show',
@@ -112,6 +126,39 @@ export const DELIBERATE: readonly DeliberateDifference[] = [
       engine === 'docker' &&
       d.line === 'remaining' &&
       pathsIn(d.history, /--tmpfs (\S*\w)(?=.* --volumes-from)/g).some((at) => text.includes(` ${at} `)),
+  },
+  {
+    docker: '`--tmpfs /PATH/`, with a final slash, is mounted together with that of `--volumes-from`',
+    shoal: 'the slash makes no difference',
+    explains: (d) => /--tmpfs \S+\/ .*--volumes-from/.test(d.line) && d.history.includes('/home/app/'),
+  },
+  {
+    docker: "`create` fails if a volume's mount point is below a file",
+    shoal: 'the start fails',
+    explains: (d) => CREATE.test(d.line) && /lstat \S+\/merged\/\S+: not a directory/.test(d.docker.message),
+  },
+  {
+    docker: 'a `create` that fails on a `--link` leaves its new volumes',
+    shoal: 'it creates none',
+    explainsLine: (text, engine, d) =>
+      engine === 'docker' &&
+      d.line === 'remaining' &&
+      /^v\d$/.test(text) &&
+      new RegExp(`\\b${text}\\b.* --link`).test(d.failures),
+  },
+  {
+    docker: '`network connect` accepts a stopped container with `--network container:NAME`',
+    shoal: 'it refuses, as both do while it runs',
+    explains: (d) => d.docker.status === 0 && d.shoal.message.includes('sharing network namespace'),
+  },
+  {
+    docker: 'a container with the sysctl `disable_ipv6=1` is still given IPv6 addresses, and names resolve to them',
+    shoal: 'it uses only IPv4, also for the choice of its gateway',
+    explainsLine: (text, _, d) =>
+      /disable_ipv6=1.* dual /s.test(d.history) &&
+      d.history.includes('network connect') &&
+      /^(address fd00:|gateway )/.test(text),
+    explains: (d) => d.line.startsWith('reach') && d.shoal.status === 0 && /disable_ipv6=1.* dual /s.test(d.history),
   },
   {
     docker: '`--sysctl net.ipv4.conf.default.*` misses the first interfaces',
