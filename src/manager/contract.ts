@@ -35,6 +35,7 @@ import type { ManagerTime } from './ca/clock-skew.js'
 import type { ChangeTracker } from './change-tracker.js'
 import type { ServiceVerdict } from './explain/explain.js'
 import type { FeatureApis } from './features.js'
+import type { ManagerIo } from './io.js'
 import type { SubnetUsage } from './ipam/usage.js'
 import type { TaskContainer } from './node-proxy/task-containers.js'
 import type { StatusSource } from './problems/contract.js'
@@ -133,6 +134,8 @@ export interface ManagerModules {
   readonly sealNodeKey: (secret: Uint8Array | null) => Promise<void>
   /** Without it, this host has no plugins for secrets. */
   readonly secretDriver?: SecretDriver
+  /** By default that of the host. */
+  readonly io?: ManagerIo
   /** Without it, a busy manager is slow to accept connections. */
   readonly accept?: Accept
   /** Where the managers of one process, one after another, keep the alerts that they have sent without a commit. */

@@ -15,25 +15,10 @@ import {
   type UsageReport,
   UserControl,
 } from '#proto'
-import {
-  addressOf,
-  type GrpcServer,
-  listenGrpc,
-  type Peer,
-  peerOf,
-  serviceDefinition,
-  toServiceError,
-} from '../common/grpc/index.js'
+import { addressOf, type Peer, peerOf, serviceDefinition, toServiceError } from '../common/grpc/index.js'
 import { type Clock, Emitter, forbidden, invalid, rfc3339, ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
-import {
-  createRaftHub,
-  createRaftNode,
-  forgetRaftState,
-  type RaftHub,
-  type RaftNode,
-  type RaftNodeStatus,
-} from '../raft/index.js'
+import { createRaftHub, forgetRaftState, type RaftHub, type RaftNode, type RaftNodeStatus } from '../raft/index.js'
 import { writeBackup } from './backups/index.js'
 import {
   authorise,
@@ -57,6 +42,7 @@ import { controlHandlers, ForwardingControl, LeaderControl, userControlHandlers 
 import { Dispatcher, Reporter } from './dispatcher/index.js'
 import { ADMISSIONS, FEATURES, type FeatureApis, RunningFeatures } from './features.js'
 import { ImageLocator } from './images/index.js'
+import { type Listener, type ManagerIo, type ServiceRegistry, SYSTEM_IO } from './io.js'
 import { AutolockReconciler } from './keys/index.js'
 import { LeaderConnection } from './leader/index.js'
 import { Leadership } from './leadership.js'
@@ -108,6 +94,7 @@ interface Components {
 class SwarmManager implements Manager {
   readonly control: ControlApi
   readonly #clock: Clock
+  readonly #io: ManagerIo
   private readonly modules: ManagerModules
   readonly #logger: Logger
   readonly #store: ReplicatedStore
@@ -117,7 +104,7 @@ class SwarmManager implements Manager {
   readonly #settings: RaftSettings
   readonly #joinClient: RaftJoinClient
   #identity: NodeIdentity
-  #server: GrpcServer | null = null
+  #server: Listener | null = null
   #components: Components | null = null
   #stopping: Promise<void> | null = null
   #raftRuns = false
@@ -141,6 +128,7 @@ class SwarmManager implements Manager {
     this.#identity = options.identity
     this.#unlockKey = options.unlockKey
     this.#clock = modules.clock
+    this.#io = modules.io ?? SYSTEM_IO
     this.#logger = logger.child({ component: 'manager' })
     this.#settings = new RaftSettings(options.dir, this.#logger)
     this.#joinClient = new RaftJoinClient({
@@ -333,7 +321,7 @@ class SwarmManager implements Manager {
   async #listen(): Promise<void> {
     const at = /^(.*):(\d+)$/.exec(this.options.listenAddress)
     if (!at) throw invalid('badAddress', `listen address ${this.options.listenAddress} is not host:port`)
-    this.#server = await listenGrpc({
+    this.#server = await this.#io.listen({
       host: at[1]!.replace(/^\[|\]$/g, ''),
       port: Number(at[2]),
       identity: this.#identity,
@@ -350,7 +338,7 @@ class SwarmManager implements Manager {
     return this.#raftRuns && this.status().members.some((m) => addressOf(m.address) === address)
   }
 
-  #register(server: grpc.Server): void {
+  #register(server: ServiceRegistry): void {
     server.addService(serviceDefinition(Raft), { ...this.#hub.handlers, Join: this.#guardedJoin() })
     const late = (
       definition: grpc.ServiceDefinition,
@@ -429,7 +417,7 @@ class SwarmManager implements Manager {
       // removed.
       await forgetRaftState(dir)
     }
-    const raft = createRaftNode(
+    const raft = this.#io.createRaftNode(
       {
         dir,
         nodeId: this.#identity.nodeId,
@@ -470,11 +458,13 @@ class SwarmManager implements Manager {
     const clock = this.#clock
     const identity = (): NodeIdentity => this.#identity
     const { bootstrap } = this.options
+    const { dial, acme, webhook } = this.#io
     const link = new LeaderConnection(
       raft,
       identity,
       clock,
       (id) => store.view().get('node', id)?.description?.hostname,
+      dial,
     )
     const leadership: Leadership = new Leadership({
       store,
@@ -484,7 +474,7 @@ class SwarmManager implements Manager {
       clock,
       rng: this.modules.rng,
       logger: this.#logger,
-      startFeatureLoops: (modules) => features.startLoops(modules),
+      startFeatureLoops: (modules) => features.startLoops({ ...modules, acme }),
       readmits: bootstrap.kind === 'forceNewCluster' && this.#identity.expiresAtMs <= clock.now(),
       create: bootstrap.kind === 'create' ? bootstrap : null,
     })
@@ -510,7 +500,7 @@ class SwarmManager implements Manager {
       catchUp,
     })
     const managerOf = (nodeId: string): string | null => leadership.tracker?.managerOf(nodeId) ?? null
-    const shared = { store, clock, logger, dispatcher, link, managerOf, identity, authorise: check }
+    const shared = { store, clock, logger, dispatcher, link, managerOf, identity, dial, authorise: check }
     const tunnels = new TunnelBroker(shared)
     const images = new ImageLocator(shared)
     const selfId = (): string => this.#identity.nodeId
@@ -525,7 +515,7 @@ class SwarmManager implements Manager {
       // restic encrypts it, and the target's key has to be enough for a rebuild.
       swarmState: () => this.#writeBackup({ isLocked: false }),
     })
-    const broker = new LogBroker({ store, clock, dispatcher, managerOf, identity })
+    const broker = new LogBroker({ store, clock, dispatcher, managerOf, identity, dial })
     const external = new ExternalCaClient({ identity, logger: this.modules.logger.child({ component: 'ca' }) })
     const local = new LeaderControl({
       store,
@@ -542,6 +532,7 @@ class SwarmManager implements Manager {
       raft,
       logger: this.#logger,
       dir: this.options.dir,
+      transport: webhook,
       announcedAlerts: this.modules.announcedAlerts,
     })
     this.modules.onDemoted?.(() => monitoring.resolveOwnAlerts())

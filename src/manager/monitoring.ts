@@ -4,6 +4,7 @@ import type { Clock } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { RaftNode } from '../raft/index.js'
 import { AlertNotifier, AlertReceivers, QuorumAlert, receiverProblems, Sender } from './alerts/index.js'
+import type { Transport } from './alerts/webhook.js'
 import { ChangeTracker } from './change-tracker.js'
 import { CommitMonitor } from './commit-monitor.js'
 import type { Monitoring, NodeIdentity } from './contract.js'
@@ -33,6 +34,7 @@ export interface MonitoringModules {
   readonly identity: () => NodeIdentity
   readonly clock: Clock
   readonly logger: Logger
+  readonly transport: Transport
   /** <data-root>/swarm */
   readonly dir: string
   readonly announcedAlerts?: Map<string, Alert> | undefined
@@ -62,7 +64,7 @@ export class MonitoringComponents implements Monitoring {
       return { clusterId, manager: node ? nodeName(node) : nodeId }
     }
     const logger = modules.logger.child({ component: 'alerts' })
-    this.#sender = new Sender({ clock, logger })
+    this.#sender = new Sender({ ...modules, logger })
     const alerting = { ...modules, logger, origin, sender: this.#sender }
     this.raftMetrics = new RaftMetrics(raft, clock)
     this.commits = new CommitMonitor({ proposer: this.raftMetrics, raft, clock })
@@ -117,8 +119,7 @@ export class MonitoringComponents implements Monitoring {
 
   /** Sends the end of the alerts that only this manager knows of, in the background. Call it after `stop`. */
   resolveOwnAlerts(): void {
-    const { clock, logger } = this.modules
-    void this.#quorumAlert.resolveAll(new Sender({ clock, logger }))
+    void this.#quorumAlert.resolveAll(new Sender(this.modules))
   }
 
   async stop(): Promise<void> {

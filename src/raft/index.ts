@@ -4,7 +4,7 @@ import { nodeDisk, readDerivedKey as readFromLog } from './log/index.js'
 import { Member } from './node.js'
 
 export type * from './contract.js'
-export { verifyLog as verifyRaftLog } from './log/index.js'
+export { type Disk, nodeDisk, verifyLog as verifyRaftLog } from './log/index.js'
 export { repairRaftState } from './log/repair.js'
 export { NO_LEADER_TEXT } from './node-reads.js'
 export { FREE_BYTES_FLOOR } from './options.js'

@@ -68,6 +68,13 @@ export class VirtualTime {
 
   /** Runs the next event; its owner, or undefined when none is left before `until`. */
   async step(until: number): Promise<Owner | null | undefined> {
+    const owner = this.runNext(until)
+    if (owner !== undefined) await settled()
+    return owner
+  }
+
+  /** The same, without waiting for the promises that the event has resolved. */
+  runNext(until: number): Owner | null | undefined {
     for (;;) {
       const next = this.#heap[0]
       if (next === undefined || next.at > until) {
@@ -89,7 +96,6 @@ export class VirtualTime {
       }
       this.steps++
       next.run()
-      await settled()
       return owner
     }
   }

@@ -234,6 +234,8 @@ export function clientContext(identity: TlsIdentity): SecureContext {
   return context
 }
 
+export type DialGrpc = typeof dialGrpc
+
 /** Connects to one manager. Its certificate must be a manager's from our root; host names are not compared. */
 export function dialGrpc(options: ClientOptions): grpc.Client {
   const max = options.maxMessageBytes ?? MESSAGE_BYTES_MAX

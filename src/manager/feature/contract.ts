@@ -1,10 +1,12 @@
 // How a feature joins the manager (docs/architecture.md, "Add a feature to the manager").
 import type { Duplex } from 'node:stream'
 import type * as grpc from '@grpc/grpc-js'
+import type { Dispatcher } from 'undici'
 import type { AnySpec, Config, FindImageResponse, Node, Secret, Service, TunnelEndpoint } from '#proto'
 import type { Clock, Rng } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { LeaderCallModules } from '../leader/index.js'
+import type { Probe } from '../objects/index.js'
 import type { ProblemRule } from '../problems/contract.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 
@@ -82,6 +84,8 @@ export interface LoopModules {
   readonly rng: Rng
   readonly logger: Logger
   readonly newId: () => string
+  /** Replaces the checks of domains, and the connections to ACME servers. */
+  readonly acme?: { readonly probe: Probe; readonly createAgent: (ca: string) => Dispatcher } | undefined
   /** Whether the node has a session with some manager. */
   readonly isConnected: (nodeId: string) => boolean
 }

@@ -38,7 +38,7 @@ export const gateway: Feature<GatewayControl> = {
     const modules = forComponent(given, 'domains')
     return [
       new DomainReconciler(modules),
-      new CertificateIssuer({ ...modules, probe: probeDomain, createAgent: createAcmeAgent }),
+      new CertificateIssuer({ ...modules, probe: probeDomain, createAgent: createAcmeAgent, ...given.acme }),
     ]
   },
 }

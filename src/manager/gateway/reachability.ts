@@ -3,23 +3,15 @@ import { Resolver } from 'node:dns/promises'
 import { get } from 'node:http'
 import { GATEWAY_HEALTH_PATH } from '../../common/gateway.js'
 import { connectionFailure } from '../../common/index.js'
+import type { Probe, Reachability } from '../objects/index.js'
 import { CHECK_TIMEOUT_MS, CHECKED_ADDRESSES_MAX } from './options.js'
 
 const RESPONSE_BYTES_MAX = 1024
 
+export type { Probe, Reachability }
+
 /** What a gateway puts into its health responses. Unlike the node's id, it is of no use to the public. */
 export const healthIdOf = (nodeId: string): string => createHash('sha256').update(nodeId).digest('hex').slice(0, 16)
-
-/** What DNS says about a name, and who answers on port 80 of each of its addresses. */
-export interface Reachability {
-  /** Why there are no addresses; "" if there are some. */
-  readonly dnsError: string
-  /** `healthId`: of the gateway that answered. If none did, it is "" and `error` says why. */
-  readonly addresses: readonly { readonly address: string; readonly healthId: string; readonly error: string }[]
-}
-
-/** Finds out how a CA would reach the name. `resolvers`: the DNS servers to ask; none for the host's. Never rejects. */
-export type Probe = (name: string, resolvers: readonly string[]) => Promise<Reachability>
 
 /** Asks DNS itself: a CA does not see /etc/hosts, and getaddrinfo would occupy the threads that write the Raft log. */
 export async function probeDomain(name: string, resolvers: readonly string[], port = 80): Promise<Reachability> {

@@ -11,7 +11,15 @@ import {
   type PermitImageRequest,
   ServiceImagesResponse,
 } from '#proto'
-import { callUnary, dialGrpc, type Peer, peerOf, type TlsIdentity, unary } from '../../common/grpc/index.js'
+import {
+  callUnary,
+  type DialGrpc,
+  dialGrpc,
+  type Peer,
+  peerOf,
+  type TlsIdentity,
+  unary,
+} from '../../common/grpc/index.js'
 import { type Clock, isKind, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { Dispatcher } from '../dispatcher/index.js'
@@ -29,6 +37,7 @@ export interface ImageLocatorModules {
   readonly link: Pick<LeaderConnection, 'read' | 'call' | 'leading'>
   readonly managerOf: (nodeId: string) => string | null
   readonly identity: () => TlsIdentity
+  readonly dial?: DialGrpc
   readonly authorise: (peer: Peer | null, role: 'manager' | 'any') => Peer
 }
 
@@ -151,7 +160,7 @@ export class ImageLocator {
   ): Promise<readonly NodeAnswer[]> {
     const address = this.modules.store.view().get('node', manager)?.managerStatus?.address ?? ''
     if (address === '') return []
-    const client = dialGrpc({ address, identity: this.modules.identity() })
+    const client = (this.modules.dial ?? dialGrpc)({ address, identity: this.modules.identity() })
     try {
       const deadlineMs = waitMs + QUERY_TIMEOUT_MS
       return (await callUnary(client, Images.Ask, { query, nodeIds, waitMs }, { deadlineMs })).answers

@@ -1,6 +1,13 @@
 import type * as grpc from '@grpc/grpc-js'
 import { SHOAL_0_2_0 } from '../../common/features.js'
-import { connected, dialGrpc, isAboveMessageLimit, type TlsIdentity, writeError } from '../../common/grpc/index.js'
+import {
+  connected,
+  type DialGrpc,
+  dialGrpc,
+  isAboveMessageLimit,
+  type TlsIdentity,
+  writeError,
+} from '../../common/grpc/index.js'
 import { type Clock, Emitter, isKind, ShoalError, unavailable } from '../../common/index.js'
 import type { RaftNode } from '../../raft/index.js'
 import { noLeader } from '../objects/index.js'
@@ -36,6 +43,7 @@ export class LeaderConnection {
     private readonly clock: Clock,
     /** A node's host name, for error messages. */
     private readonly hostnameOf: (nodeId: string) => string | undefined = () => undefined,
+    private readonly dial: DialGrpc = dialGrpc,
   ) {
     this.#leaderSeenAt = clock.monotonic()
     this.#stops = [
@@ -73,7 +81,7 @@ export class LeaderConnection {
     if (address === null) return null
     if (this.#client?.address !== address) {
       this.#drop()
-      this.#client = { address, client: dialGrpc({ address, identity: this.identity() }) }
+      this.#client = { address, client: this.dial({ address, identity: this.identity() }) }
     }
     return this.#client.client
   }

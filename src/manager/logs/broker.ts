@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { type Client, Metadata } from '@grpc/grpc-js'
 import { Control, LogRequest, ServiceLogsRequest, ServiceLogsResponse, type Task, TaskState } from '#proto'
-import { dialGrpc, openServerStream, type TlsIdentity } from '../../common/grpc/index.js'
+import { type DialGrpc, dialGrpc, openServerStream, type TlsIdentity } from '../../common/grpc/index.js'
 import {
   type Clock,
   notFound,
@@ -42,6 +42,7 @@ export interface LogModules {
   /** On the leader: the manager that holds the node's session. */
   readonly managerOf: (nodeId: string) => string | null
   readonly identity: () => TlsIdentity
+  readonly dial?: DialGrpc
 }
 
 /**
@@ -199,7 +200,11 @@ export class LogBroker {
     signal: AbortSignal,
   ): AsyncGenerator<ServiceLogsResponse> {
     let relay = [...this.#relays].find((r) => r.address === address && r.streams < RELAY_STREAMS_MAX)
-    relay ??= { address, client: dialGrpc({ address, identity: this.modules.identity() }), streams: 0 }
+    relay ??= {
+      address,
+      client: (this.modules.dial ?? dialGrpc)({ address, identity: this.modules.identity() }),
+      streams: 0,
+    }
     this.#relays.add(relay)
     relay.streams++
     const metadata = new Metadata()

@@ -13,6 +13,7 @@ import {
 import { SHOAL_0_2_0 } from '../../common/features.js'
 import {
   callUnary,
+  type DialGrpc,
   dialGrpc,
   openTunnel,
   type Peer,
@@ -46,6 +47,7 @@ export interface TunnelBrokerModules {
   /** On the leader: the manager that holds the node's session. */
   readonly managerOf: (nodeId: string) => string | null
   readonly identity: () => TlsIdentity
+  readonly dial?: DialGrpc
   /** @throws unless the caller is a node (or a manager) of this cluster */
   readonly authorise: (peer: Peer | null, role: 'manager' | 'any') => Peer
 }
@@ -69,7 +71,10 @@ export class TunnelBroker {
   async open(nodeId: string, endpoint: TunnelEndpoint, callerId: string): Promise<Duplex> {
     if (!this.modules.store.view().get('node', nodeId)) throw notFound('nodeNotFound', `node ${nodeId} not found`)
     if (this.modules.dispatcher.holds(nodeId)) return this.#call(nodeId, endpoint, callerId)
-    const client = dialGrpc({ address: await this.#locate(nodeId), identity: this.modules.identity() })
+    const client = (this.modules.dial ?? dialGrpc)({
+      address: await this.#locate(nodeId),
+      identity: this.modules.identity(),
+    })
     try {
       const tunnel = await openTunnel(client, { nodeId, endpoint, callerId, isPassedOn: true })
       return tunnel.once('close', () => client.close())

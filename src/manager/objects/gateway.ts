@@ -17,3 +17,14 @@ export const gatewayNetwork = (view: Pick<ReadView, 'list'>): Network | null =>
 
 /** Whether the task holds a gateway's address. */
 export const isGatewayAttachment = (task: Task): boolean => task.spec?.attachment?.gateway === true
+
+/** What DNS says about a name, and who answers on port 80 of each of its addresses. */
+export interface Reachability {
+  /** Why there are no addresses; "" if there are some. */
+  readonly dnsError: string
+  /** `healthId`: of the gateway that answered. If none did, it is "" and `error` says why. */
+  readonly addresses: readonly { readonly address: string; readonly healthId: string; readonly error: string }[]
+}
+
+/** Finds out how a CA would reach the name. `resolvers`: the DNS servers to ask; none for the host's. Never rejects. */
+export type Probe = (name: string, resolvers: readonly string[]) => Promise<Reachability>

@@ -3,6 +3,7 @@ import { type AgentMessage, Dispatcher, Empty, type ManagerMessage, Reach } from
 import {
   beginTunnel,
   callUnary,
+  type DialGrpc,
   dialGrpc,
   fromServiceError,
   openBidi,
@@ -10,7 +11,7 @@ import {
 } from '../../common/grpc/index.js'
 import { REGISTER_TIMEOUT_MS, SESSION_KEEPALIVE } from '../options.js'
 
-/** The stream between a session and a manager. A simulated cluster has an implementation of its own. */
+/** The stream between a session and a manager. */
 export interface AgentStream {
   /** Queues a message if the other side is slow. Does nothing after the end. */
   send(message: AgentMessage): void
@@ -33,8 +34,13 @@ export type Dial = (address: string, identity: TlsIdentity) => AgentStream
 export type Check = (address: string, identity: TlsIdentity, signal: AbortSignal) => Promise<void>
 
 /** Asks the manager with gRPC. Versions that do not have the call reject it. */
-export const checkDispatcher: Check = async (address, identity, signal) => {
-  const client = dialGrpc({ address, identity })
+export async function checkDispatcher(
+  address: string,
+  identity: TlsIdentity,
+  signal: AbortSignal,
+  dial: DialGrpc = dialGrpc,
+): Promise<void> {
+  const client = dial({ address, identity })
   try {
     await callUnary(client, Dispatcher.Check, Empty.create(), { deadlineMs: REGISTER_TIMEOUT_MS, signal })
   } finally {
@@ -43,12 +49,12 @@ export const checkDispatcher: Check = async (address, identity, signal) => {
 }
 
 /** Opens the stream with gRPC. */
-export const dialDispatcher: Dial = (address, identity) => {
+export function dialDispatcher(address: string, identity: TlsIdentity, dial: DialGrpc = dialGrpc): AgentStream {
   let isConnecting = true
   const onTcpConnected = (): void => {
     isConnecting = false
   }
-  const client = dialGrpc({ address, identity, keepalive: SESSION_KEEPALIVE, onTcpConnected })
+  const client = dial({ address, identity, keepalive: SESSION_KEEPALIVE, onTcpConnected })
   const call = openBidi<AgentMessage, ManagerMessage>(client, Dispatcher.Session)
   let isClosed = false
   const close = (): void => {
@@ -88,7 +94,7 @@ export const dialDispatcher: Dial = (address, identity) => {
     answer(callId) {
       // This connection is separate from the session, so that it neither delays heartbeats nor ends when a certificate
       // is renewed.
-      const tunnelClient = dialGrpc({ address, identity })
+      const tunnelClient = dial({ address, identity })
       return beginTunnel(tunnelClient, Reach.Answer, { callId }).once('close', () => tunnelClient.close())
     },
     messages: messages(),

@@ -7,8 +7,6 @@ import {
   type Observations,
   timeOfDay,
   type Violation,
-  VOLUMES,
-  type Volume,
 } from './observations.js'
 
 type History = Pick<Observations, 'writes' | 'restores'>
@@ -17,7 +15,7 @@ const sample = (ids: readonly number[]): string => `${ids.slice(0, 5).join(', ')
 
 /** Each read has all that was acknowledged before it, except what a restore has removed. Reports each volume once. */
 export function checkReads(history: History & Pick<Observations, 'reads'>): Violation[] {
-  return VOLUMES.flatMap((volume): Violation[] => {
+  return [...new Set(history.reads.map((read) => read.volume))].flatMap((volume): Violation[] => {
     for (const read of history.reads.filter((r) => r.volume === volume)) {
       const defect = defectOf(history, volume, read)
       if (defect) return [{ check: 'data', atMs: read.endedMs, message: `${volume} ${defect}` }]
@@ -74,7 +72,7 @@ export function checkNewestBackup(listings: readonly Listing[]): Violation[] {
 }
 
 /** No container writes to the volume again after another one has. */
-export function checkSingleWriter(volume: Volume, journal: readonly JournalEntry[]): Violation[] {
+export function checkSingleWriter(volume: string, journal: readonly JournalEntry[]): Violation[] {
   const seen = new Set<string>()
   for (const [i, { container, atMs }] of journal.entries()) {
     const previous = journal[i - 1]?.container
@@ -88,7 +86,7 @@ export function checkSingleWriter(volume: Volume, journal: readonly JournalEntry
 }
 
 /** What is wrong with contents that the volume had at some moment of the interval; null if nothing is. */
-function defectOf({ writes, restores }: History, volume: Volume, state: Contents & Interval): string | null {
+function defectOf({ writes, restores }: History, volume: string, state: Contents & Interval): string | null {
   if (state.damaged.length > 0) return `has wrong content in ${sample(state.damaged)}`
   const found = new Set(state.ids)
   const earlier = restores.filter((r) => r.volume === volume && r.beganMs < state.endedMs)

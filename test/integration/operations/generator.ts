@@ -45,8 +45,8 @@ export type FaultName = (typeof FAULTS)[number]
 /** The host that a step is about: the leader, the one that runs the task of a volume, or any. */
 export type Victim = 'leader' | 'db' | 'files' | 'any'
 
-export interface Step {
-  readonly name: ActionName | FaultName
+export interface Step<Name extends string = ActionName | FaultName> {
+  readonly name: Name
   /** From the start of its round. */
   readonly atS: number
   /** How long a fault lasts. */
@@ -69,12 +69,19 @@ export function shuffled<T>(rng: Rng, all: readonly T[]): T[] {
 }
 
 /** The steps of each round, by their time. Actions and faults are drawn independently, so they overlap in any way. */
-export function* rounds(seed: number): Generator<Step[], never> {
-  const rng = seededRng(seed)
-  const actions = endlessly(rng, ACTIONS)
-  const faults = endlessly(rng, [...FAULTS, ...FREQUENT_FAULTS])
-  const draw = (names: Iterator<Step['name'], never>, gapMaxS: number): Step[] => {
-    const steps: Step[] = []
+export const rounds = (seed: number): Generator<Step[], never> =>
+  roundsOf<Step['name']>(seededRng(seed), ACTIONS, [...FAULTS, ...FREQUENT_FAULTS])
+
+/** The same for other steps. Neither list may be empty. */
+export function* roundsOf<Name extends string>(
+  rng: Rng,
+  actionNames: readonly Name[],
+  faultNames: readonly Name[],
+): Generator<Step<Name>[], never> {
+  const actions = endlessly(rng, actionNames)
+  const faults = endlessly(rng, faultNames)
+  const draw = (names: Iterator<Name, never>, gapMaxS: number): Step<Name>[] => {
+    const steps: Step<Name>[] = []
     for (let atS = intBetween(rng, 0, 10); atS < ROUND_S; atS += intBetween(rng, 1, gapMaxS))
       steps.push({
         name: names.next().value,

@@ -33,7 +33,7 @@ export interface Interval {
 
 /** A request that stores a row or a file. One that is not acknowledged may still have stored it. */
 export interface Write extends Interval {
-  readonly volume: Volume
+  readonly volume: string
   readonly endpoint: string
   readonly id: number
   readonly isAcknowledged: boolean
@@ -52,12 +52,12 @@ export interface Contents {
 
 /** A successful request for all rows or files. */
 export interface Read extends Interval, Contents {
-  readonly volume: Volume
+  readonly volume: string
 }
 
 /** It lasts from the command until the cluster has finished or given up the restore. */
 export interface Restore extends Interval {
-  readonly volume: Volume
+  readonly volume: string
   /** What the backup has. */
   readonly ids: readonly number[]
   /** Whether the command has exited with 0. */
@@ -71,13 +71,13 @@ export interface ListedBackup {
 
 /** The result of `backup ls` for a volume, oldest first. */
 export interface Listing extends Interval {
-  readonly volume: Volume
+  readonly volume: string
   readonly backups: readonly ListedBackup[]
 }
 
 /** The result of restoring a listed backup outside the cluster. */
 export interface RestoredBackup extends ListedBackup {
-  readonly volume: Volume
+  readonly volume: string
   readonly result: Contents | { readonly error: string }
 }
 

@@ -133,7 +133,7 @@ function volumeDifferences({ volumes, backupJobs, atMs }: ClusterState): string[
 }
 
 function clientDifferences({ release, token, serial }: Declared, { lastWrites, atMs }: ClusterState): string[] {
-  const replies = { db: `${release.version} ${token}`, files: String(release.revision) }
+  const replies: Record<string, string> = { db: `${release.version} ${token}`, files: String(release.revision) }
   return lastWrites.flatMap((write) => {
     const { endpoint, volume, reply } = write
     if (atMs - write.endedMs > REQUEST_AGE_MAX_MS) return [`${endpoint} does not answer`]

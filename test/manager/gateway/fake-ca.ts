@@ -42,6 +42,8 @@ interface Payload {
   readonly csr?: string
 }
 
+type Request = Pick<IncomingMessage, 'url' | 'method' | 'headers'>
+
 export interface Reply {
   readonly status?: number
   readonly headers?: Record<string, string>
@@ -107,19 +109,27 @@ export class FakeCa {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const [, resource = '', id = ''] = request.url!.split('/')
     const body = await text(request).catch(() => null)
-    if (body === null) return
+    const reply = body === null ? null : await this.respond(request, body)
+    if (reply) response.writeHead(reply.status, reply.headers).end(reply.body)
+  }
+
+  /** Null if the response is withheld. */
+  async respond(request: Request, body: string): Promise<(Required<Reply> & { readonly body: string }) | null> {
+    const [, resource = '', id = ''] = request.url!.split('/')
     this.requests.push({ resource, atMs: this.clock.now() })
     const reply =
       this.intercept(resource) ??
       (request.method === 'POST' ? await this.#post(request, JSON.parse(body), resource, id) : this.#get(resource))
-    if (this.withholds()) return
+    if (this.withholds()) return null
     const nonce = `n${++this.#responses}`
     const hasNonce = request.method === 'POST' || resource === 'newNonce'
     if (hasNonce) this.#nonces.add(nonce)
-    response.writeHead(reply.status ?? 200, { ...(hasNonce && { 'replay-nonce': nonce }), ...reply.headers })
-    response.end(typeof reply.body === 'string' ? reply.body : JSON.stringify(reply.body ?? {}))
+    return {
+      status: reply.status ?? 200,
+      headers: { ...(hasNonce && { 'replay-nonce': nonce }), ...reply.headers },
+      body: typeof reply.body === 'string' ? reply.body : JSON.stringify(reply.body ?? {}),
+    }
   }
 
   #get(resource: string): Reply {
@@ -135,7 +145,7 @@ export class FakeCa {
   }
 
   /** Checks a request as RFC 8555, 6.2 to 6.5, demands, and passes it to its resource. */
-  async #post(request: IncomingMessage, jws: FlattenedJWS, resource: string, id: string): Promise<Reply> {
+  async #post(request: Request, jws: FlattenedJWS, resource: string, id: string): Promise<Reply> {
     const { nonce, url, jwk, kid } = JSON.parse(decode(jws.protected))
     if (request.headers['content-type'] !== 'application/jose+json') return problem(415, 'malformed')
     if (url !== ORIGIN + request.url || !jwk === !kid || !jwk === (resource === 'newAccount'))

@@ -1,0 +1,152 @@
+import type { Duplex } from 'node:stream'
+import { BackupOperation, BackupOperationStatus, BackupProgress, BackupResult, BackupSnapshot } from '#proto'
+import { sequenceOf } from '../../../../src/common/backup-sequence.js'
+import { readMessages, writeMessage } from '../../../../src/common/grpc/messages.js'
+import {
+  conflict,
+  intBetween,
+  newHexId,
+  notFound,
+  ShoalError,
+  unavailable,
+  unimplemented,
+} from '../../../../src/common/index.js'
+import { commitBackup, retentionOf } from '../../../../src/worker/backups/commit-backup.js'
+import type { Repository } from '../../../../src/worker/backups/repository.js'
+import type { Daemon } from './daemon.js'
+
+export interface StoredBackup {
+  snapshot: BackupSnapshot
+  /** "" for the swarm's state. */
+  readonly volume: string
+  readonly contents: readonly number[]
+  /** When they were read, in true time. */
+  readonly createdMs: number
+}
+
+const PROGRESS_MS = 2000
+
+/** A node's side of backups, without restic and files. The retention is the real one. */
+export class BackupNode {
+  readonly #operations = new Map<
+    string,
+    { readonly abort: AbortController; readonly done: Promise<Partial<BackupOperationStatus>> }
+  >()
+
+  constructor(private readonly daemon: Daemon) {}
+
+  accept(connection: Duplex): void {
+    this.#serve(connection).catch(() => connection.destroy())
+  }
+
+  /** An operation outlasts its tunnel. */
+  async #serve(connection: Duplex): Promise<void> {
+    let request: BackupOperation | undefined
+    for await (request of readMessages(connection.iterator({ destroyOnReturn: false }), BackupOperation, 1e8)) break
+    connection.resume()
+    const send = (status: Partial<BackupOperationStatus>): void =>
+      writeMessage(connection, BackupOperationStatus, BackupOperationStatus.create(status))
+    const known = this.#operations.get(request!.id)
+    if (request!.cancel) {
+      known?.abort.abort(conflict('cancelled', 'the run was cancelled'))
+      send({ result: BackupResult.create() })
+    } else {
+      const timer = this.daemon.process.every(PROGRESS_MS, () => send({ progress: BackupProgress.create() }))
+      send(await (known?.done ?? this.#begin(request!)))
+      timer.cancel()
+    }
+    connection.end()
+  }
+
+  #begin(request: BackupOperation): Promise<Partial<BackupOperationStatus>> {
+    const abort = new AbortController()
+    const done = this.#run(request, abort.signal).then(
+      (result) => ({ result: BackupResult.create(result) }),
+      (error: unknown) => {
+        if (!(error instanceof ShoalError)) this.daemon.host.sim.crash(error)
+        const { kind, code, message } = ShoalError.from(error)
+        return { failure: { kind, code, message } }
+      },
+    )
+    this.#operations.set(request.id, { abort, done })
+    return done
+  }
+
+  async #run(request: BackupOperation, signal: AbortSignal): Promise<Partial<BackupResult>> {
+    const { host, process, volumes } = this.daemon
+    const { sim } = host
+    const { url } = request.repository!
+    const transfer = async (maxMs: number): Promise<void> => {
+      await process.sleep(intBetween(sim.rng, 100, maxMs), signal)
+      if (!sim.reaches(host, 'target')) throw unavailable('targetUnreachable', `no answer from ${url}`)
+    }
+    const find = (id: string): StoredBackup => {
+      const found = sim.repositories.get(url)?.find((b) => b.snapshot.id === id)
+      if (!found) throw notFound('noBackup', `backup ${id} is missing from the target`)
+      return found
+    }
+    await transfer(500)
+    if (request.list) {
+      const all = sim.repositories.get(url)
+      return { snapshots: all?.map((b) => b.snapshot) ?? [], isMissing: !all }
+    }
+    if (request.backupVolume || request.backupState) return this.#backUp(request, transfer)
+    if (request.init) sim.repositories.set(url, [])
+    else if (request.pin) {
+      const backup = find(request.pin.snapshotId)
+      backup.snapshot = { ...backup.snapshot, isPinned: request.pin.isPinned }
+    } else if (request.verify) await transfer(5000).then(() => find(request.verify!.snapshot!.id))
+    else if (request.stageVolume) {
+      const { volume, snapshot, labels } = request.stageVolume
+      const copy = await volumes.stage(volume, request.id)
+      try {
+        await transfer(20_000)
+        sim.directories.set(copy.path, snapshot ? [...find(snapshot.id).contents] : [])
+        await copy.complete(labels)
+      } catch (error) {
+        await copy.discard()
+        throw error
+      }
+    } else if (!request.backupImages) throw unimplemented('unknownOperation', 'the operation is not simulated')
+    return {}
+  }
+
+  async #backUp(request: BackupOperation, transfer: (maxMs: number) => Promise<void>): Promise<BackupResult> {
+    const { host, process } = this.daemon
+    const { sim } = host
+    const { volume = '', mode = 'swarm' } = request.backupVolume ?? {}
+    const path = host.disk.active.get(volume)?.mountpoint
+    if (volume !== '' && !path) throw notFound('noSuchVolume', `this node has no volume ${volume}`)
+    await transfer(8000)
+    const [timeMs, createdMs, contents] = [process.now(), sim.clock.now(), [...(sim.directories.get(path ?? '') ?? [])]]
+    await transfer(1000)
+    if (sim.isDown('target space')) throw unavailable('targetFull', 'no space left on the target')
+    if (host.disk.active.get(volume)?.mountpoint !== path)
+      throw conflict('volumeReplaced', 'the volume was moved or removed during the backup: run it again')
+    const { url } = request.repository!
+    const all = (): StoredBackup[] => sim.repositories.get(url) ?? []
+    const repository: Partial<Repository> = {
+      ownBackups: () => all().map((b) => b.snapshot),
+      async commit({ id }, about) {
+        const sequenceMin = sequenceOf(all().at(-1)?.snapshot) + 1
+        const clusterId = volume === '' ? sim.clusterId : ''
+        const snapshot = BackupSnapshot.create({ ...about, id, timeMs, sequenceMin, clusterId, hostname: host.name })
+        sim.repositories.set(url, [...all(), { snapshot, volume, contents, createdMs }])
+        if (volume !== '')
+          sim.observations.backups.push({ volume, id, createdMs, result: { ids: contents, damaged: [] } })
+        return snapshot
+      },
+      forget: async (ids) =>
+        void sim.repositories.set(
+          url,
+          all().filter((b) => !ids.includes(b.snapshot.id)),
+        ),
+    }
+    const retention = retentionOf((request.backupVolume ?? request.backupState)!)
+    const saved = { id: newHexId(), sizeBytes: 1e6, addedBytes: 1000 }
+    return commitBackup(
+      { repository: repository as Repository, onProgress() {} },
+      { saved, mode, retention, volumes: request.backupState?.volumes ?? [] },
+    )
+  }
+}

@@ -1,0 +1,102 @@
+import { Emitter } from '../../../../src/common/index.js'
+import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../../../src/runtime/index.js'
+
+/** The contents of all directories of all hosts, by path. A copy keeps its path when it changes its state. */
+export type Directories = Map<string, number[]>
+
+/** A host's volumes. They outlive its daemons. */
+export class SimulatedDisk {
+  readonly active = new Map<string, VolumeRecord>()
+  readonly inactive = new Map<string, InactiveCopy>()
+  readonly partial = new Set<string>()
+  changed = new Emitter<void>()
+  #ids = 0
+
+  constructor(
+    private readonly host: string,
+    private readonly directories: Directories,
+  ) {}
+
+  create(name: string, path = `${this.host}/${++this.#ids}`): VolumeRecord {
+    this.directories.set(path, this.directories.get(path) ?? [])
+    return { name, driver: 'local', mountpoint: path, labels: null, options: null, createdMs: 0, anonymous: false }
+  }
+
+  /** The disk as one daemon uses it. Each change is atomic, and comes after `io`, which never resolves if the daemon dies. */
+  open(io: () => Promise<void>, mounts: (name: string) => readonly string[]): VolumeCopies {
+    const { active, inactive, partial } = this
+    this.changed = new Emitter()
+    const change = async <T>(fn: () => T): Promise<T> => {
+      await io()
+      const result = fn()
+      this.changed.emit()
+      return result
+    }
+    const unsealed = ({ sealedBy: _, ...record }: VolumeRecord): VolumeRecord => record
+    const retire = (record: VolumeRecord): void => {
+      const id = `${this.host}-retired-${String(++this.#ids).padStart(6, '0')}`
+      inactive.set(id, { id, state: 'retired', record })
+    }
+    const unlessMounted = (name: string, fn: (record: VolumeRecord) => unknown): Promise<boolean> =>
+      change(() => {
+        if (mounts(name).length > 0) return false
+        fn(active.get(name)!)
+        return true
+      })
+    return {
+      active: () => active.values(),
+      get: (name) => active.get(name) ?? null,
+      inactive: () => inactive.values(),
+      mounts,
+      onChange: (listener) => this.changed.on(listener),
+      claim: (name, cluster) =>
+        change(() => void active.set(name, { ...unsealed(active.get(name) ?? this.create(name)), cluster })),
+      seal: (name, sealedBy) => unlessMounted(name, (record) => active.set(name, { ...record, sealedBy })),
+      unseal: (name) => change(() => void active.set(name, unsealed(active.get(name)!))),
+      retire: (name) =>
+        unlessMounted(name, (record) => {
+          active.delete(name)
+          retire(record)
+        }),
+      activate: (id, cluster) =>
+        change(() => {
+          const { record } = inactive.get(id)!
+          if (active.has(record.name)) throw new Error(`volume ${record.name} exists`)
+          inactive.delete(id)
+          active.set(record.name, { ...unsealed(record), cluster })
+        }),
+      stage: (id) => change(() => `${this.host}/${id}`),
+      partial: () => partial,
+      openPartial: (key) =>
+        change(() => {
+          partial.add(key)
+          return `${this.host}/partial-${key}`
+        }),
+      stagePartial: (key, id) =>
+        change(() => {
+          partial.delete(key)
+          this.directories.set(`${this.host}/${id}`, this.directories.get(`${this.host}/partial-${key}`)!)
+          this.directories.delete(`${this.host}/partial-${key}`)
+        }),
+      removePartial: (key) => change(() => void partial.delete(key)),
+      complete: (id, given) =>
+        change(
+          () =>
+            void inactive.set(id, {
+              id,
+              state: 'staged',
+              record: { ...this.create(given.name, `${this.host}/${id}`), ...given },
+            }),
+        ),
+      retireStaged: (id) =>
+        change(() => {
+          retire(inactive.get(id)!.record)
+          inactive.delete(id)
+        }),
+      remove: (id) => change(() => void inactive.delete(id)),
+      flush: io,
+      allocatedBytes: async () => 0,
+      freeBytes: async () => 0,
+    }
+  }
+}

@@ -1,0 +1,314 @@
+// What Raft guarantees, without its messages: one log, which a leader extends while it reaches a majority. The protocol
+// itself has its own simulation.
+import { RaftMember, RaftMembership, type StoreAction } from '#proto'
+import {
+  type Clock,
+  conflict,
+  Emitter,
+  intBetween,
+  type Rng,
+  type Timer,
+  unavailable,
+} from '../../../../src/common/index.js'
+import type {
+  LeadershipEvent,
+  ProposalOutcome,
+  RaftNode,
+  RaftNodeStatus,
+  StateMachine,
+} from '../../../../src/raft/index.js'
+import { NO_LEADER_GRACE_MS, PROPOSAL_DEADLINE_MS } from '../../../../src/raft/options.js'
+import { pick } from '../../../integration/operations/generator.js'
+import type { Network } from './network.js'
+import type { Process } from './process.js'
+
+interface Proposal {
+  readonly actions: readonly StoreAction[]
+  /** Whether it has reached another member, so that the next leader may commit it. */
+  readonly isReplicated: boolean
+  /** The member that still waits for it. */
+  waiter: Member | null
+  readonly settle: (outcome: ProposalOutcome) => void
+}
+
+/** What outlives a member's process. */
+export interface RaftDisk {
+  saved: { readonly index: number; readonly pieces: readonly Uint8Array[] } | null
+  /** The number of faults that make the disk full, or keep writes from ending. */
+  full: number
+  stalled: number
+}
+
+const ELECTION_MS = [1000, 2000] as const
+const POLL_MS = 100
+
+export class RaftGroup {
+  readonly log: (readonly Proposal[])[] = []
+  readonly running = new Set<Member>()
+  readonly removed: number[] = []
+  members: readonly RaftMember[] = []
+  leader: Member | null = null
+  term = 0
+  #pending: Proposal[] = []
+  #commit: Timer | null = null
+  #election: Timer | null = null
+
+  constructor(
+    readonly modules: {
+      readonly clock: Clock
+      readonly rng: Rng
+      readonly network: Network
+      /** Gets each entry when it is committed. */
+      readonly observer: StateMachine
+    },
+  ) {
+    modules.network.changed.on(() => this.changed())
+  }
+
+  add(nodeId: string, address: string): RaftMember {
+    const member = RaftMember.create({ raftId: this.members.length + this.removed.length + 1, nodeId, address })
+    this.members = [...this.members, member]
+    this.changed()
+    return member
+  }
+
+  remove(raftId: number): void {
+    this.members = this.members.filter((m) => m.raftId !== raftId)
+    this.removed.push(raftId)
+    this.#publish()
+    this.changed()
+  }
+
+  /** The running members that answer this one, with itself. */
+  peersOf({ process }: Member): Member[] {
+    return [...this.running].filter(
+      (m) => !this.removed.includes(m.raftId) && this.modules.network.answers(process, m.process),
+    )
+  }
+
+  hasQuorum(member: Member): boolean {
+    const peers = this.peersOf(member)
+    return peers.includes(member) && 2 * peers.length > this.members.length
+  }
+
+  /** Members notice a change of the network or of a disk after an election timeout. */
+  changed(): void {
+    const { clock, rng } = this.modules
+    this.#commitSoon()
+    this.#election ??= clock.after(intBetween(rng, ...ELECTION_MS), () => {
+      this.#election = null
+      const { leader } = this
+      const candidates = [...this.running].filter((m) => this.hasQuorum(m))
+      const withSpace = candidates.filter((m) => m.disk.full === 0)
+      const best = withSpace.length > 0 ? withSpace : candidates
+      if (!leader || !best.includes(leader)) this.elect(pick(rng, best) ?? null)
+      else this.#publish()
+    })
+  }
+
+  elect(next: Member | null): void {
+    this.leader = next
+    if (next) {
+      const kept = this.#pending.filter((p) => p.isReplicated)
+      this.#pending = []
+      this.term++
+      for (const proposal of kept) proposal.waiter = null
+      this.#append(kept.slice(0, intBetween(this.modules.rng, 0, kept.length)))
+    }
+    this.#publish()
+  }
+
+  propose(proposal: Proposal): void {
+    this.#pending.push(proposal)
+    this.#commitSoon()
+  }
+
+  #commitSoon(): void {
+    const { clock, rng } = this.modules
+    if (this.#pending.length === 0) return
+    this.#commit ??= clock.after(intBetween(rng, 2, rng.random() < 0.05 ? 200 : 20), () => {
+      this.#commit = null
+      const { leader } = this
+      if (leader && leader.disk.stalled === 0 && this.hasQuorum(leader)) this.#append(this.#pending.splice(0))
+    })
+  }
+
+  #append(entry: readonly Proposal[]): void {
+    const { observer, network } = this.modules
+    const leader = this.leader!
+    const index = this.log.push(entry)
+    observer.apply(
+      index,
+      entry.map(({ actions }) => ({ ours: false, actions })),
+    )
+    for (const member of this.peersOf(leader)) {
+      const delayMs = member === leader ? 0 : network.delayMs(leader.process.host.name, member.process.host.name)
+      member.process.after(delayMs, () => member.applyUpTo(index))
+    }
+  }
+
+  /** A process that was frozen acts on its old state for a moment. */
+  #publish(): void {
+    for (const member of this.running) member.process.after(1, () => member.process.after(2, () => member.refresh()))
+  }
+}
+
+/** One manager's view of the group. */
+export class Member implements RaftNode {
+  #applied = 0
+  #status: RaftNodeStatus
+  readonly #proposals = new Set<Proposal>()
+  readonly #leadership = new Emitter<LeadershipEvent>()
+  readonly #changed = new Emitter<RaftNodeStatus>()
+  readonly #removed = new Emitter<void>()
+
+  constructor(
+    private readonly group: RaftGroup,
+    readonly raftId: number,
+    readonly process: Process,
+    readonly disk: RaftDisk,
+    readonly machine: StateMachine,
+  ) {
+    const members = group.members.map((m) => ({ ...m, reachable: m.raftId === raftId, learner: false }))
+    this.#status = { raftId, leader: 0, leading: false, role: 'follower', term: 0, commit: 0, applied: 0, members }
+  }
+
+  async start(): Promise<void> {
+    const { saved } = this.disk
+    async function* pieces(): AsyncIterable<Uint8Array> {
+      yield* saved!.pieces
+    }
+    if (saved) await this.machine.restore(saved.index, pieces())
+    this.#applied = saved?.index ?? 0
+    this.process.exited.on(() => this.#leave())
+    this.group.running.add(this)
+    this.group.changed()
+    this.process.after(POLL_MS, () => this.refresh())
+  }
+
+  async stop(): Promise<void> {
+    this.#leave()
+    this.#stepDown()
+  }
+
+  #leave(): void {
+    if (!this.group.running.delete(this)) return
+    this.disk.saved = { index: this.#applied, pieces: [...this.machine.snapshot()] }
+    this.group.changed()
+  }
+
+  applyUpTo(index: number): void {
+    while (this.#applied < index && this.group.running.has(this)) {
+      const entry = this.group.log[this.#applied++]!
+      if (entry.length === 0) continue
+      this.machine.apply(
+        this.#applied,
+        entry.map(({ waiter, actions }) => ({ ours: waiter === this, actions })),
+      )
+      for (const { waiter, settle } of entry) if (waiter === this) settle({ result: 'applied', index: this.#applied })
+    }
+  }
+
+  /** Learns what the members that it reaches know. */
+  refresh(): void {
+    const { group, raftId } = this
+    if (!group.running.has(this)) return
+    const peers = group.peersOf(this)
+    if (group.removed.includes(raftId) && peers.length > 0) return this.#removed.emit()
+    const leader = peers.find((m) => m === group.leader)
+    const leading = leader === this
+    if (!leading || this.#status.term !== group.term) this.#stepDown()
+    if (leader) this.applyUpTo(group.log.length)
+    const before = this.#status
+    const members = (leader ? group.members : before.members).map((m) => ({
+      ...m,
+      learner: false,
+      reachable: m.raftId === raftId || peers.some((peer) => peer.raftId === m.raftId),
+    }))
+    this.#status = {
+      ...{ raftId, members, leading, leader: leader?.raftId ?? 0, role: leading ? 'leader' : 'follower' },
+      ...{ term: group.term, commit: this.#applied, applied: this.#applied },
+      ...(leader?.disk.full ? { isLeaderDiskFull: true } : {}),
+    }
+    if (leading && !before.leading) this.#leadership.emit(this.#status)
+    this.#changed.emit(this.#status)
+  }
+
+  #stepDown(): void {
+    if (!this.#status.leading) return
+    this.#status = { ...this.#status, leading: false, leader: 0, role: 'follower' }
+    this.#leadership.emit(this.#status)
+    for (const { settle } of this.#proposals) settle({ result: 'unknown', reason: 'leadershipLost' })
+  }
+
+  propose(actions: readonly StoreAction[]): Promise<ProposalOutcome> {
+    const { group } = this
+    if (!this.#status.leading) return Promise.resolve({ result: 'refused', reason: 'notLeader' })
+    if (this.disk.full > 0) return Promise.resolve({ result: 'refused', reason: 'diskFull' })
+    return new Promise((resolve) => {
+      const settle = (outcome: ProposalOutcome): void => {
+        proposal.waiter = null
+        this.#proposals.delete(proposal)
+        deadline.cancel()
+        resolve(outcome)
+      }
+      const proposal: Proposal = { actions, settle, waiter: this, isReplicated: group.peersOf(this).length > 1 }
+      const deadline = this.process.after(PROPOSAL_DEADLINE_MS, () => settle({ result: 'unknown', reason: 'deadline' }))
+      this.#proposals.add(proposal)
+      if (group.leader === this && group.term === this.#status.term) group.propose(proposal)
+    })
+  }
+
+  async readBarrier(signal?: AbortSignal): Promise<void> {
+    const { group, process } = this
+    await process.sleep(2)
+    for (let ms = 0; ms < NO_LEADER_GRACE_MS && group.running.has(this) && !signal?.aborted; ms += POLL_MS) {
+      const { leader } = group
+      if (leader?.raftId === this.#status.leader && group.hasQuorum(leader) && group.peersOf(leader).includes(this))
+        return this.applyUpTo(group.log.length)
+      await process.sleep(POLL_MS)
+    }
+    throw unavailable('noLeader', 'the swarm does not have a leader')
+  }
+
+  async removeMember(raftId: number): Promise<void> {
+    if (raftId === this.raftId) {
+      await this.transferLeadership()
+      throw unavailable('leadershipMoved', 'the leader has handed over')
+    }
+    if (!this.canRemove(raftId)) throw conflict('quorumLoss', 'too few members would be left')
+    if ((await this.propose([])).result !== 'applied') throw unavailable('notLeader', 'the change was not committed')
+    this.group.remove(raftId)
+    this.refresh()
+  }
+
+  canRemove(raftId: number): boolean {
+    const others = this.#status.members.filter((m) => m.raftId !== raftId)
+    return 2 * others.filter((m) => m.reachable).length > others.length
+  }
+
+  async transferLeadership(): Promise<void> {
+    const { group } = this
+    const others = group.peersOf(this).filter((m) => m !== this && m.disk.full === 0 && group.hasQuorum(m))
+    if (group.leader !== this || others.length === 0) throw unavailable('transferFailed', 'no member can take over')
+    group.elect(pick(group.modules.rng, others))
+    await this.process.sleep(10)
+  }
+
+  onLeadership(listener: (event: LeadershipEvent) => void): () => void {
+    listener(this.#status)
+    return this.#leadership.on(listener)
+  }
+
+  onStatus = (listener: (status: RaftNodeStatus) => void) => this.#changed.on(listener)
+  onRemoved = (listener: () => void) => this.#removed.on(listener)
+  onFailed = () => () => {}
+  status = () => this.#status
+  longestDelayMs = () => 0
+  leaderAddress = () => this.#status.members.find((m) => m.raftId === this.#status.leader)?.address ?? null
+  membership = () => RaftMembership.create({ members: [...this.#status.members], removed: [...this.group.removed] })
+  addMember = async (nodeId: string, address: string) => this.group.add(nodeId, address)
+  updateAddress = async () => {}
+  rotateKek = async () => {}
+  derivedKey = () => new Uint8Array(32)
+}

@@ -1,0 +1,59 @@
+import { AlertReceiver } from '#proto'
+import { checkOutages, checkResolved } from '../../../integration/operations/alert-checks.js'
+import type { Workload } from '../contract.js'
+import { HEARTBEAT_URL, WEBHOOK_URL } from '../model/receiver.js'
+import type { Simulation } from '../simulation.js'
+import { isExplained } from './recovery.js'
+
+/** How long after its cause an alert may begin or end, in ms. Failed deliveries are repeated after a minute. */
+const DELAY_MS = 180_000
+/** These faults are no reason for an alert about a node or a service. */
+const HARMLESS = ['election', 'killed command', 'clock jump', 'dead CA', 'full target']
+
+function unresolved(sim: Simulation): string[] {
+  const keys = sim.problems().map((problem) => `${problem.key}@`)
+  const ended = sim.receiver.notifications.filter(({ id }) => !keys.some((key) => id.startsWith(key)))
+  return checkResolved(ended, sim.clock.now()).map((violation) => violation.message)
+}
+
+/** A receiver with a webhook and a heartbeat. */
+export const alerts: Workload = {
+  setUp: (sim) =>
+    sim.call(({ monitoring }) =>
+      monitoring.alerts.add(
+        AlertReceiver.create({ name: 'ops', webhookUrl: WEBHOOK_URL, heartbeatUrl: HEARTBEAT_URL }),
+      ),
+    ),
+  actions: [],
+  checks: [
+    {
+      name: 'alert-resolved',
+      async end(sim, fail) {
+        for (let ms = 0; ms < DELAY_MS && unresolved(sim).length > 0; ms += 5000) await sim.clock.sleep(5000)
+        unresolved(sim).forEach(fail)
+      },
+    },
+    {
+      name: 'outage-alert',
+      end(sim, fail) {
+        for (const { message } of checkOutages(sim.observations, sim.receiver, sim.clock.now())) fail(message)
+      },
+    },
+    {
+      name: 'alert-cause',
+      end(sim, fail) {
+        const { faults, commands } = sim.observations
+        for (const alert of sim.receiver.notifications) {
+          if (alert.status !== 'firing' || isExplained(sim, alert)) continue
+          const { type } = alert.subject
+          const harmful = faults.filter(
+            ({ name }) => !HARMLESS.includes(name) || (type !== 'node' && type !== 'service'),
+          )
+          const causes = type === 'node' ? harmful : [...harmful, ...commands]
+          if (!causes.some((c) => c.beganMs < alert.atMs && c.endedMs > alert.atMs - DELAY_MS))
+            fail(`${alert.id} has no cause: ${alert.cause}`)
+        }
+      },
+    },
+  ],
+}

@@ -1,0 +1,36 @@
+import type { Workload } from '../contract.js'
+import { access } from './access.js'
+import { alerts } from './alerts.js'
+import { application } from './application.js'
+import { backups } from './backups.js'
+import { faults } from './faults.js'
+import { gateway } from './gateway.js'
+import { maintenance } from './maintenance.js'
+import { networks } from './networks.js'
+import { nodes } from './nodes.js'
+import { recovery } from './recovery.js'
+import { autoscaling, schedules } from './schedules.js'
+import { services } from './services.js'
+import { stacks } from './stacks.js'
+import { tasks } from './tasks.js'
+import { falseReports, volumes } from './volumes.js'
+
+/** These take part in every scenario. */
+export const ALWAYS: readonly Workload[] = [tasks, recovery, alerts, application]
+
+/** The workloads with actions or faults. */
+export const WORKLOADS: readonly Workload[] = [
+  access,
+  autoscaling,
+  backups,
+  falseReports,
+  faults,
+  gateway,
+  maintenance,
+  networks,
+  nodes,
+  schedules,
+  services,
+  stacks,
+  volumes,
+]

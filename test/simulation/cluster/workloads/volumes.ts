@@ -1,0 +1,132 @@
+// Moves of the application's volumes, of two volumes that one task mounts, and of a volume for each slot.
+import {
+  CopyState,
+  MoveVolumeRequest,
+  NodeAvailability,
+  UpdateConfig,
+  UpdateOrder,
+  VolumeCopy,
+  VolumeRequest,
+  VolumeTransfer,
+} from '#proto'
+import { conflict } from '../../../../src/common/index.js'
+import { pick } from '../../../integration/operations/generator.js'
+import { createService, expectEffect, removeService, untilAvailable, updateNode, updateService } from '../commands.js'
+import type { StepContext, Workload } from '../contract.js'
+import type { Host } from '../model/host.js'
+import type { Simulation } from '../simulation.js'
+import { eventCheck } from './tasks.js'
+
+const SERVICES = { ledger: { volumes: ['data', 'wal'] }, kv: { replicas: 2, volumes: ['kv-{{.Task.Slot}}'] } }
+const VOLUMES = ['db', 'db', 'files', 'data', 'wal', 'kv-1', 'kv-2']
+
+function createWriter(sim: Simulation, name: keyof typeof SERVICES): Promise<unknown> {
+  const update = UpdateConfig.create({
+    parallelism: 1,
+    order: pick(sim.rng, [UpdateOrder.START_FIRST, UpdateOrder.STOP_FIRST]),
+  })
+  return createService(sim, name, { ...SERVICES[name], spec: { update } })
+}
+
+async function move(context: StepContext): Promise<void> {
+  const { sim, rng } = context
+  const request = MoveVolumeRequest.create({
+    name: pick(rng, VOLUMES),
+    nodeId: pick(rng, ['', pick(rng, sim.hosts).nodeId]),
+  })
+  const { id, targetId } = await sim.call(({ features }) => features.volumes.move(request))
+  const volume = () => sim.view().byName('volume', request.name)!
+  await sim.until(`the move of ${request.name} has ended`, () => volume().move?.id !== id)
+  const { lastMove, home } = volume()
+  if (lastMove?.id !== id || lastMove.error) throw conflict('moveFailed', lastMove?.error ?? 'unknown result')
+  expectEffect(context, home === targetId, `${request.name} is not on its target`)
+}
+
+function cancelMove({ sim, rng }: StepContext): Promise<unknown> {
+  const name =
+    pick(
+      rng,
+      sim
+        .view()
+        .list('volume')
+        .filter((volume) => volume.move),
+    )?.spec?.annotations?.name ?? 'db'
+  return sim.call(({ features }) => features.volumes.cancelMove(VolumeRequest.create({ name })))
+}
+
+export const volumes: Workload = {
+  features: ['volumes'],
+  async setUp(sim) {
+    for (const name of ['ledger', 'kv'] as const) await createWriter(sim, name)
+    for (const name of ['ledger', 'kv']) await untilAvailable(sim, name)
+  },
+  actions: [
+    { name: 'move', run: move },
+    { name: 'cancel move', run: cancelMove },
+    {
+      name: 'update writer',
+      run: ({ sim, rng }) =>
+        updateService(sim, pick(rng, ['ledger', 'kv', 'shop_db']), (s) => ({
+          ...s,
+          task: { ...s.task!, forceUpdate: s.task!.forceUpdate + 1 },
+        })),
+    },
+    {
+      name: 'roll back writer',
+      run: ({ sim, rng }) => updateService(sim, pick(rng, ['ledger', 'kv']), { rollback: true }),
+    },
+    {
+      // Without its service, one of the ledger's volumes could move alone, and the next task would rightly wait.
+      name: 'recreate writer',
+      run: ({ sim }) => removeService(sim, 'kv').finally(() => sim.retry(() => createWriter(sim, 'kv'))),
+    },
+  ],
+}
+
+/** A paused worker without data claims copies and transfers of all volumes. It knows their ids. */
+export const falseReports: Workload = {
+  features: ['nodeReports'],
+  async setUp(sim) {
+    const host = await sim.join('reporter')
+    await sim.retry(() => updateNode(sim, host, { availability: NodeAvailability.PAUSE }))
+    // Other steps must not make it a node that may rightly get a volume.
+    sim.state(Reporter).host = sim.hosts.pop()!
+  },
+  actions: [
+    {
+      name: 'false report',
+      isFault: true,
+      async run({ sim, rng, step }) {
+        const { host } = sim.state(Reporter)
+        const all = sim.view().list('volume')
+        host.describe({
+          volumes: all.map(({ id, spec, copyId, move, generation }) =>
+            VolumeCopy.create({
+              name: spec!.annotations!.name,
+              volumeId: id,
+              id: pick(rng, [copyId, move?.copyId ?? copyId]),
+              state: pick(rng, [CopyState.COPY_ACTIVE, CopyState.COPY_STAGED]),
+              generation: generation + pick(rng, [0, 1, 1000]),
+            }),
+          ),
+          volumeTransfers: all.flatMap(({ move }) =>
+            move ? VolumeTransfer.create({ copyId: move.copyId, isCaughtUp: true }) : [],
+          ),
+        })
+        await sim.clock.sleep(step.durationS * 1000)
+        host.describe({})
+      },
+    },
+  ],
+  checks: [
+    eventCheck('false-reports', ({ kind, object }) =>
+      kind === 'volume' && object.homeHostname === 'reporter'
+        ? ['false reports have made a node the home of a volume']
+        : [],
+    ),
+  ],
+}
+
+class Reporter {
+  host!: Host
+}
