@@ -27,6 +27,8 @@ const SINCE_0_2_0: readonly string[] = [
 
 const SINCE_0_3_0: readonly string[] = [
   'task-health',
+  'min-available',
+  'readiness',
   'stable-releases',
   'deployments',
   'cluster-time',

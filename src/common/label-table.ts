@@ -162,6 +162,13 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     role: 'admin',
     meaning: 'Marks the network between gateways and tasks',
   },
+  'shoal.health': {
+    places: ['service'],
+    role: 'deployer',
+    meaning:
+      'A task whose health check fails is replaced with `liveness`. With `readiness` it keeps running, and gets no requests',
+    usage: { default: '`liveness`', example: 'readiness' },
+  },
   'shoal.home': {
     places: ['volume'],
     role: 'deployer',
@@ -185,6 +192,13 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     role: 'deployer',
     meaning: 'How many tasks of a replicated job run at once',
     usage: { default: 'all replicas', example: '2' },
+  },
+  'shoal.min-available': {
+    places: ['service'],
+    role: 'deployer',
+    meaning:
+      'How many replicas stay available during updates, drains, moves, reboots and backups: a number, or `majority`',
+    usage: { default: 'none', example: 'majority' },
   },
   'shoal.placement': {
     places: ['service'],

@@ -206,11 +206,24 @@ const DEFINITIONS = {
     remedy:
       'See `shoal service logs SERVICE`. `shoal service rollback --stable SERVICE` returns to the version that worked',
   },
+  task_not_ready: {
+    subjects: ['service'],
+    severity: 'warning',
+    criticalIf: 'no task is ready',
+    isOutage: true,
+    meaning: 'A running task fails its health check, and is not replaced because of `shoal.health=readiness`',
+    remedy: 'See `shoal service logs SERVICE`. `shoal service restart SERVICE.SLOT` replaces it',
+  },
+  stop_blocked: {
+    subjects: ['service', 'volume'],
+    severity: 'warning',
+    meaning: 'An update, a drain, a move or a backup has waited for five minutes because of `shoal.min-available`',
+    remedy: 'Bring back the missing replicas, or lower the label',
+  },
   task_paused: {
     subjects: ['service'],
     severity: 'critical',
-    meaning:
-      "A task's container has been paused for 10 s, and not by a backup. It still counts as running, and gets requests",
+    meaning: "A task's container has been paused for 10 s, and not by a backup. It gets no requests",
     remedy: 'Run `shoal unpause CONTAINER` on its node',
   },
   update_paused: {

@@ -1,5 +1,6 @@
 import { access } from './access/index.js'
 import { audit } from './audit/index.js'
+import { availability } from './availability/index.js'
 import { backups } from './backups/index.js'
 import { stackWriter } from './control/index.js'
 import type { Admission, ApiModules, Feature, FeatureApi, Loop, LoopModules } from './feature/index.js'
@@ -20,6 +21,7 @@ const BY_NAME = {
   nodeReports,
   gateway,
   volumes,
+  availability,
   backups,
   rebalance,
   maintenance,

@@ -18,6 +18,7 @@ import type {
   Secret,
   SessionInfo,
   Task,
+  TaskReadiness,
   TunnelEndpoint,
   UsageReport,
 } from '#proto'
@@ -39,6 +40,9 @@ export interface TaskExit {
   readonly isInterrupted?: boolean
 }
 
+/** Gets a task's readiness whenever that may have changed. `message` becomes the task's error. */
+export type ReadinessListener = (readiness: TaskReadiness, message: string) => void
+
 /**
  * Drives one task's container for the task's state machine. Calls never overlap, except those of `status` and `logs`.
  * If the task can never run (bad mount, no such image), the error is a ShoalError with fields {rejected: true}. Other
@@ -54,9 +58,9 @@ export interface TaskController {
    * Resolves with true when the container runs and, if it has a health check, is healthy; with false if it exited
    * before that, and `wait` then returns its exit code. `runs` is called if it runs but is not healthy yet.
    */
-  start(signal: AbortSignal, runs: () => Promise<void>): Promise<boolean>
-  /** Resolves when the container has ended by itself. @throws `unhealthy` if its health check failed */
-  wait(signal: AbortSignal): Promise<TaskExit>
+  start(signal: AbortSignal, runs: () => Promise<void>, onReadiness?: ReadinessListener): Promise<boolean>
+  /** Resolves when the container has ended by itself. @throws `unhealthy` if its liveness check failed */
+  wait(signal: AbortSignal, onReadiness?: ReadinessListener): Promise<TaskExit>
   /** Before a running task is stopped: waits until it has finished the requests that gateways sent it. */
   drain?(signal: AbortSignal): Promise<void>
   /** Sends the stop signal, and SIGKILL after the grace period. */

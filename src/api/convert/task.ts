@@ -1,4 +1,4 @@
-import { type NetworkAttachment, type Task, TaskEndReason, TaskState } from '#proto'
+import { type NetworkAttachment, type Task, TaskEndReason, TaskReadiness, TaskState } from '#proto'
 import { annotationsJson, driverJson, metaJson, timeJson, versionJson } from './proto.js'
 import { networkSpecJson } from './swarm.js'
 import { genericJson, portJson, taskSpecJson } from './task-spec.js'
@@ -60,7 +60,9 @@ export function taskJson(t: Task): object {
       Timestamp: timeJson(s?.timestamp ?? null),
       State: stateName(s?.state ?? TaskState.TASK_NEW),
       ...(s?.message ? { Message: s.message } : {}),
-      ...(s?.err ? { Err: s.err } : {}),
+      ...errorJson(t),
+      ...(t.blockedStop ? { StopBlocked: true } : {}),
+      ...(s?.readiness ? { NotReady: NOT_READY[s.readiness] } : {}),
       ...(s?.isStable ? { Stable: true } : {}),
       ...(s?.endReason ? { EndReason: END_REASONS[s.endReason] } : {}),
       ...(s?.container
@@ -90,11 +92,23 @@ export const taskSummaryJson = (t: Task, isUpToDate: boolean): object => ({
   Status: {
     Timestamp: timeJson(t.status?.timestamp ?? null),
     State: stateName(t.status?.state ?? TaskState.TASK_NEW),
-    ...(t.status?.err ? { Err: t.status.err } : {}),
+    ...errorJson(t),
   },
   DesiredState: stateName(t.desiredState),
   UpToDate: isUpToDate,
 })
+
+/** Docker's client shows nothing else, so this also says why a task is not stopped. */
+function errorJson({ status, blockedStop: stop }: Task): { Err?: string } {
+  const error = status?.err || (stop && (stop.isTransient ? stop.cause : `${stop.cause}: ${stop.remedy}`))
+  return error ? { Err: error } : {}
+}
+
+const NOT_READY = {
+  [TaskReadiness.READINESS_UNHEALTHY]: 'unhealthy',
+  [TaskReadiness.READINESS_PAUSED]: 'paused',
+  [TaskReadiness.READINESS_SUSPENDED]: 'backup',
+} as const
 
 const END_REASONS = {
   [TaskEndReason.END_EXITED]: 'exited',

@@ -191,6 +191,7 @@ function clusterVolumeJson(
           Target: { NodeID: move.target, Hostname: hostname(move.target) },
           Phase: move.phase === MovePhase.MOVE_COPYING ? 'copying' : 'switching',
           Attempt: move.attempt,
+          ...(move.blockedStop && { Blocked: `${move.blockedStop.cause}: ${move.blockedStop.remedy}` }),
           Progress: answers.get(move.target)?.Transfers.find((t) => t.Name === name) ?? null,
         }
       : null,

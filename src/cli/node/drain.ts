@@ -13,7 +13,7 @@ interface TaskJson {
   Slot?: number
   NodeID?: string
   DesiredState: string
-  Status: { State: string; Err?: string }
+  Status: { State: string; Err?: string; StopBlocked?: boolean }
 }
 
 const ENDED = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'])
@@ -74,7 +74,8 @@ export async function waitForDrain(poller: Poller, cli: Pick<Cli, 'out'>, nodeId
       throw new Exit(1, 'the node is no longer draining: its availability was changed')
     if (node.Status.State === 'down')
       throw new Exit(1, `the node is down, and ${left.length} tasks may still be running on it`)
-    const errors = await replacementErrors(poller, left)
+    const waits = new Set(left.flatMap((t) => (t.Status.StopBlocked && t.Status.Err) || []))
+    const errors = [...waits, ...(await replacementErrors(poller, left))]
     const tasks = left.map((t) => `${names.get(t.ServiceID) ?? t.ID}${t.Slot ? `.${t.Slot}` : ''}`).sort()
     const remaining = `${left.length} task${left.length === 1 ? '' : 's'} remaining on the node: ${nameList(tasks)}`
     const line = [remaining, ...errors].join('\n  ')
@@ -83,7 +84,10 @@ export async function waitForDrain(poller: Poller, cli: Pick<Cli, 'out'>, nodeId
     if (blocked.elapsedMs(errors.length > 0 ? line : '', clock.monotonic()) < DOWN_NODE_TIMEOUT_MS) continue
     const down = await poller.downNodes()
     if (down.length > 0)
-      throw new Exit(1, `${remaining}; no replacement can run, and ${downText(down)}. The drain goes on`)
+      throw new Exit(
+        1,
+        `${remaining}; ${waits.size > 0 ? 'too few other replicas are available' : 'no replacement can run'}, and ${downText(down)}. The drain goes on`,
+      )
   }
   for (const error of await replacementErrors(poller, [...seen.values()]))
     poller.notify(`WARNING: a task that was stopped here has no running replacement: ${error}`)

@@ -26,6 +26,7 @@ export interface ClusterVolumeJson {
     readonly ID: string
     readonly Phase: 'copying' | 'switching'
     readonly Attempt: number
+    readonly Blocked?: string
     readonly Progress: { readonly ReceivedBytes: number; readonly TotalBytes: number } | null
   } | null
   readonly LastMove: { readonly ID: string; readonly Error: string } | null

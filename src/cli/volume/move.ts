@@ -152,7 +152,7 @@ export async function waitForMove(poller: Poller, move: MoveJson, print: (line: 
         : `: ${humanSize(Math.min(sum('ReceivedBytes'), sum('TotalBytes')))} of ${humanSize(sum('TotalBytes'))}`
     const line =
       Move.Phase === 'copying'
-        ? `copying while the tasks run${attempt}${copied}`
+        ? (Move.Blocked ?? `copying while the tasks run${attempt}${copied}`)
         : 'stopping the tasks and copying the last changes'
     const step = Move.Phase + attempt
     if (line === shown.line || (step === shown.step && answeredMs - shown.atMs < PROGRESS_MS)) continue

@@ -1,5 +1,7 @@
 // What a change of a service does to its earlier specifications, and to an update that has not finished.
+
 import { type Service, type ServiceSpec, type Timestamp, UpdateFailureAction, UpdateState, UpdateStatus } from '#proto'
+import { usesReadiness } from '../../common/readiness.js'
 import { isEquivalent } from '../../common/spec-normal-form.js'
 import { equal, hasStableSpec, isPaused, isUpdating, usesGateway, withStableSpec } from '../objects/index.js'
 
@@ -57,7 +59,8 @@ function continuedStatus(service: Service, isScaling: boolean, now: Timestamp): 
   return status?.state === state || (isUpdating(service) && isScaling) ? status : null
 }
 
-const hasSameTasks = (a: ServiceSpec, b: ServiceSpec): boolean => isEquivalent(taskWithoutAuth(a), taskWithoutAuth(b))
+const hasSameTasks = (a: ServiceSpec, b: ServiceSpec): boolean =>
+  isEquivalent(taskWithoutAuth(a), taskWithoutAuth(b)) && usesReadiness(a.annotations) === usesReadiness(b.annotations)
 
 const taskWithoutAuth = ({ task }: ServiceSpec): ServiceSpec['task'] =>
   task?.container ? { ...task, container: { ...task.container, pullOptions: null } } : task

@@ -12,6 +12,7 @@ import {
   TaskState,
 } from '#proto'
 import { forEachInSteps, runAtOnce, STACK_LABEL, type Steps } from '../../common/index.js'
+import { usesReadiness } from '../../common/readiness.js'
 import { taskHostname } from '../../common/task-template.js'
 import { equal, isWanted, taskName } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
@@ -61,8 +62,11 @@ function endpointsOf(
   if (!hasEndpoints(task) || availability === 'removed') return found
   const attachment = task.spec?.attachment ?? null
   // A task on a dead node stays "running", and must not keep the host name that its replacement has.
-  const hostNames = isWanted(task) ? hostNamesOf(task, nodes) : []
+  // Nor does a prepared successor share it while the old task runs.
+  const isStandby = task.predecessorId !== '' && task.desiredState === TaskState.TASK_READY
+  const hostNames = isWanted(task) && !isStandby ? hostNamesOf(task, nodes) : []
   const stack = task.spec?.container?.hostname ? (task.serviceAnnotations?.labels[STACK_LABEL] ?? '') : ''
+  const publishNotReady = task.desiredState === TaskState.TASK_RUNNING && usesReadiness(task.serviceAnnotations)
   for (const n of task.networks) {
     const address = n.addresses.find(isIpv4) ?? ''
     const ipv6Address = n.addresses.find((a) => !isIpv4(a)) ?? ''
@@ -80,7 +84,9 @@ function endpointsOf(
         ready: availability === 'ready',
         targetPorts: n.network.spec?.ingress ? targetPorts : {},
         // The ingress and gateway networks have no DNS names, and their updates go to many nodes.
-        ...(n.network.spec?.ingress || n.network.spec?.gateway ? {} : { hostNames, stack, loadingCopyId }),
+        ...(n.network.spec?.ingress || n.network.spec?.gateway
+          ? {}
+          : { hostNames, stack, loadingCopyId, publishNotReady }),
       }),
     )
   }
@@ -347,6 +353,7 @@ export class NetworkState {
 
 const sameEndpoint = (a: NetworkEndpoint, b: NetworkEndpoint): boolean =>
   a.ready === b.ready &&
+  a.publishNotReady === b.publishNotReady &&
   a.address === b.address &&
   a.ipv6Address === b.ipv6Address &&
   a.nodeId === b.nodeId &&

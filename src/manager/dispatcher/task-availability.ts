@@ -1,5 +1,5 @@
-import { type Node, NodeState, type Task, TaskState } from '#proto'
-import { isWanted } from '../objects/index.js'
+import { type Node, NodeState, type Task, TaskReadiness, TaskState } from '#proto'
+import { isUnready, isWanted } from '../objects/index.js'
 
 /**
  * The state of a task's endpoints, as sent to the nodes. `ready`: it gets new connections. `notReady`: it only keeps its
@@ -10,8 +10,8 @@ export type Availability = 'ready' | 'notReady' | 'removed'
 type NodeHealth = 'unresponsive' | 'down'
 
 /**
- * `healthy`: serves, on a node that sends heartbeats. `suspect`: serves, on a node that does not. `lost`: was running when
- * its node went down, and is being replaced.
+ * `healthy`: serves, on a node that sends heartbeats. `suspect`: serves, on a node that does not, or will again after a
+ * backup. `lost`: was running when its node went down, and is being replaced.
  */
 type Condition = 'healthy' | 'suspect' | 'lost' | 'notReady' | 'removed'
 
@@ -110,7 +110,8 @@ function conditionOf(task: Task, node: NodeHealth | undefined): Condition {
   // A standalone container has no replica that could serve in its place.
   if (task.spec?.attachment) return isWanted(task) ? 'healthy' : 'notReady'
   const isRunning = task.status?.state === TaskState.TASK_RUNNING
-  if (isWanted(task)) return !isRunning ? 'notReady' : node ? 'suspect' : 'healthy'
+  const isSuspended = task.status?.readiness === TaskReadiness.READINESS_SUSPENDED
+  if (isWanted(task)) return !isRunning || isUnready(task) ? 'notReady' : node || isSuspended ? 'suspect' : 'healthy'
   if (node !== 'down') return 'notReady'
   return isRunning && task.desiredState === TaskState.TASK_SHUTDOWN ? 'lost' : 'removed'
 }

@@ -11,6 +11,7 @@ import {
   isHalted,
   isJob,
   isTerminal,
+  isUnready,
   isWanted,
   millis,
   stateOf,
@@ -247,6 +248,8 @@ function explainState(view: View, service: Service, task: Task, nowMs: number): 
   if (isTerminal(task)) return `ended on ${node}${error ? ` (${error})` : ''}; another one follows`
   if (state === TaskState.TASK_NEW) return error || 'waits for its addresses'
   if (state === TaskState.TASK_PENDING) return error || 'waits for the scheduler'
+  if (task.blockedStop) return `runs on ${node}; ${task.blockedStop.cause}: ${task.blockedStop.remedy}`
+  if (isUnready(task)) return `runs on ${node}, and is ${error}`
   if (state === TaskState.TASK_RUNNING) return `runs on ${node}`
   const startMs = clusterMs(task.startAfter)
   if (task.predecessorId !== '' && startMs <= nowMs && state < TaskState.TASK_READY)

@@ -8,7 +8,7 @@ import {
   NodeState,
   type Timestamp,
 } from '#proto'
-import { isRunning, toWallMs } from '../objects/index.js'
+import { isReady, toWallMs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { currentStatus, gatewayError, isServing, nodeName, selectedNodes, supportsDomain } from './gateway-nodes.js'
 import { secretOf } from './labels.js'
@@ -153,7 +153,7 @@ function summarizeRoute(view: ReadView, route: DomainRoute): Omit<RouteSummary, 
     service: serviceName(view.get('service', serviceIdOf(route))),
     readyTasks: view
       .tasksOfService(serviceIdOf(route))
-      .filter(isRunning)
+      .filter(isReady)
       .filter((t) => t.networks.some((n) => n.network?.spec?.gateway)).length,
     protocol: h2cOnly ? 'h2c-only' : h2c ? 'h2c' : 'http',
     allow: access?.allow ?? [],

@@ -85,12 +85,11 @@ export function endCancelled(draft: MaintenanceDraft): void {
 }
 
 function beginNextStep(draft: MaintenanceDraft): void {
-  const { view, nowMs } = draft
-  const { steps, kind, changedMs, changedClusterMs } = draft.operation
+  const { view } = draft
+  const { steps, kind } = draft.operation
   const blockers = summary(clusterBlockers(view, draft.operation))
   if (blockers !== '') {
-    if (nowMs - (changedClusterMs || changedMs) < READY_TIMEOUT_MS) draft.waitFor(blockers)
-    else draft.end(OperationState.OPERATION_PAUSED, blockers)
+    draft.waitOrPause(blockers, READY_TIMEOUT_MS)
     return
   }
   // Ranked again, since leadership may have moved. Manual steps hold up as few others as possible.

@@ -12,7 +12,7 @@ import {
   type UnfinalizedUpgrade,
   type UpdateOrder,
 } from '#proto'
-import { clusterMs, millis, toWallMs } from '../objects/index.js'
+import { clusterMs, equal, millis, toWallMs } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { PHASE_TIMEOUT_MS } from './options.js'
 
@@ -81,6 +81,13 @@ export class MaintenanceDraft {
     if (message !== this.operation.message) this.updateOperation({ message })
   }
 
+  /** Between two steps: waits, or pauses the operation if it has made no progress for `timeoutMs`. */
+  waitOrPause(message: string, timeoutMs: number): void {
+    const { changedMs, changedClusterMs } = this.operation
+    if (this.nowMs - (changedClusterMs || changedMs) < timeoutMs) this.waitFor(message)
+    else this.end(OperationState.OPERATION_PAUSED, message)
+  }
+
   /** Ends the operation. A download that is still running is abandoned: it changes nothing on its node. */
   end(state: OperationState, message = ''): void {
     for (const step of this.operation.steps)
@@ -132,7 +139,7 @@ export class MaintenanceDraft {
 
   /** The transaction has to be the draft's view. */
   writeTo(tx: Transaction): void {
-    if (this.state !== this.#stored) tx.update('cluster', { ...tx.cluster()!, maintenance: this.state })
+    if (!equal(this.state, this.#stored)) tx.update('cluster', { ...tx.cluster()!, maintenance: this.state })
     for (const node of this.#nodes.values()) tx.update('node', node)
     for (const task of this.#tasks) tx.update('task', task)
   }

@@ -1,6 +1,18 @@
 import { MountType, type Node, NodeState, Reachability, type Service, type Task, UpdateOrder } from '#proto'
 import { isGatewayNode, isServing } from '../gateway/gateway-nodes.js'
-import { holdsNode, isGlobal, isJob, isLostNode, isManager, isRunning, isWanted } from '../objects/index.js'
+import {
+  desiredReplicas,
+  holdsNode,
+  isGlobal,
+  isJob,
+  isLostNode,
+  isManager,
+  isRunning,
+  isWanted,
+  minAvailable,
+  type StopRefusal,
+  stopRefusal,
+} from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/index.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
@@ -14,6 +26,8 @@ export interface RebootImpact {
   readonly evictions: ReadonlyMap<string, UpdateOrder>
   /** Whether tasks stay on the node, and stop with it. */
   readonly keepsTasks: boolean
+  /** Set while the reboot would take a service below its minimum. */
+  readonly refusal: StopRefusal | null
 }
 
 /** Predicts the impact of reboots, with the scheduler's filters. Pure. */
@@ -33,6 +47,7 @@ export class RebootImpacts {
     const { view } = this
     const stopped = new Set<string>()
     const evictions = new Map<string, UpdateOrder>()
+    let keepsMembers = false
     const placed: [NodeInfo, Task][] = []
     for (const task of view.tasksOfNode(node.id)) {
       const service = view.get('service', task.serviceId)
@@ -49,7 +64,9 @@ export class RebootImpacts {
       // Also of a task that is starting or restarting: a drain would separate it from its data.
       const data = localDataOf(task)
       if (data !== null) {
-        stop(data)
+        // The other replicas serve meanwhile.
+        if (minAvailable(service, desiredReplicas(service))) keepsMembers = true
+        else stop(data)
         continue
       }
       if (!isRunning(task)) continue
@@ -63,7 +80,13 @@ export class RebootImpacts {
       else stop(target ? 'it writes to a volume, and its update order is stop-first' : 'no other node can run it')
     }
     for (const [target, task] of placed) target.forget(task.id)
-    return { downtime: [...stopped, ...this.#clusterDowntime(node)], evictions, keepsTasks: stopped.size > 0 }
+    const interrupted = view.tasksOfNode(node.id).filter((task) => evictions.get(task.id) !== UpdateOrder.START_FIRST)
+    return {
+      downtime: [...stopped, ...this.#clusterDowntime(node)],
+      evictions,
+      keepsTasks: keepsMembers || stopped.size > 0,
+      refusal: stopRefusal(view, interrupted),
+    }
   }
 
   #findTarget(task: Task): NodeInfo | undefined {

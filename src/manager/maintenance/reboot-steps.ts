@@ -1,6 +1,6 @@
 // The steps of a reboot. Pure.
 import { MaintenanceAction, type MaintenanceStep, type Node, NodeAvailability, StepPhase, UpdateOrder } from '#proto'
-import { holdsNode, isDrained, isWanted } from '../objects/index.js'
+import { holdsNode, isDrained, isWanted, STOP_BLOCKED_MS, stopRefusal } from '../objects/index.js'
 import type { MaintenanceDraft } from './draft.js'
 import { assessReboot } from './plan.js'
 import { bootIdOf, nodeText, summary, whyNotReady } from './readiness.js'
@@ -14,6 +14,10 @@ export function beginDrain(draft: MaintenanceDraft, step: MaintenanceStep, node:
   const { isSkipped, note } = assessReboot(view, node, impact, draft.operation)
   if (isSkipped) {
     draft.endStep(step, StepPhase.STEP_SKIPPED, note)
+    return
+  }
+  if (impact.refusal) {
+    draft.waitOrPause(`node ${step.hostname} cannot be rebooted: ${impact.refusal.message}`, STOP_BLOCKED_MS)
     return
   }
   draft.enter(step, StepPhase.STEP_DRAINING, { note, bootId: bootIdOf(node) })
@@ -53,6 +57,8 @@ export function advanceDrain(draft: MaintenanceDraft, step: MaintenanceStep, nod
 function whyNoReboot({ view, operation }: MaintenanceDraft, node: Node): string | null {
   const notReady = view.list('node').flatMap((other) => whyNotReady(other) ?? [])
   if (notReady.length > 0) return summary(notReady)
+  const refusal = stopRefusal(view, view.tasksOfNode(node.id))
+  if (refusal) return refusal.message
   const { downtime } = new RebootImpacts(view).of(node)
   return downtime.length > 0 && !operation.allowDowntime ? `the reboot would stop ${summary(downtime, ', ')}` : null
 }

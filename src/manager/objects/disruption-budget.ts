@@ -1,12 +1,26 @@
-// Whether Shoal may stop a task by choice (docs/reference/updates.md, "Minimum availability"). Pure.
-import { JobResult, MaintenanceAction, NodeState, type Service, type Task, TaskReadiness, UpdateOrder } from '#proto'
-import type { ReadView } from '../store/index.js'
+// Whether Shoal may stop a task by choice (docs/reference/availability.md, "Minimum availability"). Pure.
+import {
+  type BlockedStop,
+  JobResult,
+  MaintenanceAction,
+  type Node,
+  NodeState,
+  type Service,
+  type Task,
+  TaskReadiness,
+  type Timestamp,
+  UpdateOrder,
+} from '#proto'
+import type { ReadView, StoreEvent } from '../store/index.js'
 import { matchesConstraints } from './constraints.js'
 import { desiredReplicas } from './replicas.js'
 import { isGlobal, isHalted, isJob, isLostNode } from './task.js'
-import { isReady, isStable } from './task-health.js'
+import { isReady, isRunning, isStable } from './task-health.js'
 
 export const MIN_AVAILABLE_LABEL = 'shoal.min-available'
+
+/** How long an operation waits for the minimum until that is a problem, in ms. */
+export const STOP_BLOCKED_MS = 5 * 60_000
 
 type View = Pick<ReadView, 'get' | 'list' | 'iterateTasksOfService'>
 
@@ -26,16 +40,31 @@ export interface StopRefusal {
  * Null if the tasks may be stopped or paused together. Call it in the transaction that records the decision, in a field
  * that `DisruptionBudget` reads, so that two operations cannot each stop one task.
  */
-export function stopRefusal(view: View, tasks: readonly Task[]): StopRefusal | null {
+export function stopRefusal(view: View, tasks: readonly Task[], isRepair = false): StopRefusal | null {
   for (const serviceId of new Set(tasks.map((task) => task.serviceId))) {
     const service = view.get('service', serviceId)
     if (!hasMinAvailable(service)) continue
     const budget = new DisruptionBudget(view, service!, view.iterateTasksOfService(serviceId))
-    const refusal = budget.refusal(tasks.filter((task) => task.serviceId === serviceId))
+    const refusal = budget.refusal(
+      tasks.filter((task) => task.serviceId === serviceId),
+      isRepair,
+    )
     if (refusal) return refusal
   }
   return null
 }
+
+/** What is stored of a refusal. `operation`: "the update". */
+export const blockedStop = (
+  operation: string,
+  { cause, remedy, isTransient }: StopRefusal,
+  since: Timestamp,
+): BlockedStop => ({
+  cause: `${operation} waits: ${cause}`,
+  remedy,
+  since,
+  isTransient,
+})
 
 export const hasMinAvailable = (service: Service | null): boolean =>
   service?.spec?.annotations?.labels[MIN_AVAILABLE_LABEL] !== undefined && !isJob(service) && !service.pendingDelete
@@ -54,10 +83,30 @@ export function replicaCount(view: Pick<View, 'list'>, service: Service): number
   return view.list('node').filter((node) => matchesConstraints(constraints, node)).length
 }
 
+/** Whether a refused stop has to be decided again after this change of a task, a node or a backup. */
+export function changesAvailability(event: StoreEvent): boolean {
+  if (event.kind === 'node') return isNodeUp(event.old) !== isNodeUp(event.object)
+  if (event.kind !== 'task') return event.kind === 'backupJob'
+  const { old, object: task } = event
+  return (
+    old !== null &&
+    (isReady(old) !== isReady(task) ||
+      isStable(old) !== isStable(task) ||
+      old.status?.readiness !== task.status?.readiness)
+  )
+}
+
+const isNodeUp = (node: Node | null): boolean =>
+  node?.status?.state === NodeState.NODE_READY &&
+  !node.status.unresponsive &&
+  node.maintenanceRequest?.action !== MaintenanceAction.MAINTENANCE_REBOOT
+
 /** The slots of one service that count towards its minimum. */
 export class DisruptionBudget {
   readonly #minimum: number
-  /** The tasks that may be serving. Any other can be stopped at no cost. */
+  /** The ids of the tasks that run, but are not ready. */
+  readonly #unready = new Set<string>()
+  /** The tasks that may be serving. */
   readonly #ready = new SlotCounter()
   /** Those of them that can be relied on. */
   readonly #available = new SlotCounter()
@@ -76,28 +125,32 @@ export class DisruptionBudget {
     for (const task of tasks) {
       const node = view.get('node', task.nodeId)
       const slot = isGlobal(service) ? task.nodeId : String(task.slot)
-      if (!isReady(task) || isLostNode(node) || task.replace === UpdateOrder.STOP_FIRST || isHalted(service, slot))
+      if (!isRunning(task) || isLostNode(node) || task.replace === UpdateOrder.STOP_FIRST || isHalted(service, slot))
         continue
+      if (!isReady(task)) {
+        this.#unready.add(task.id)
+        continue
+      }
       this.#ready.add(task.id, slot)
-      const isNodeUp =
-        node?.status?.state === NodeState.NODE_READY &&
-        !node.status.unresponsive &&
-        node.maintenanceRequest?.action !== MaintenanceAction.MAINTENANCE_REBOOT
       const isSuspended = inBackup.has(task.id) || task.status?.readiness === TaskReadiness.READINESS_SUSPENDED
-      if (isNodeUp && isStable(task) && !isSuspended) this.#available.add(task.id, slot)
+      if (isNodeUp(node) && isStable(task) && !isSuspended) this.#available.add(task.id, slot)
     }
   }
 
-  /** Null if the tasks may be stopped together. */
-  refusal(tasks: readonly Task[]): StopRefusal | null {
+  /**
+   * Null if the tasks may be stopped together. Below the minimum, a task that is not ready may be about to recover, as in
+   * an election. Then only a repair stops it: an update or a rollback.
+   */
+  refusal(tasks: readonly Task[], isRepair: boolean): StopRefusal | null {
     const ids = new Set(tasks.map((task) => task.id))
     const [ready, available] = [this.#ready.without(ids), this.#available.without(ids)]
-    const changesNothing = ready === this.#ready.size && available === this.#available.size
+    const keepsSlots = ready === this.#ready.size && (isRepair || !tasks.some((task) => this.#unready.has(task.id)))
+    const changesNothing = keepsSlots && available === this.#available.size
     if (changesNothing || available >= this.#minimum) return null
     const name = this.service.spec?.annotations?.name
     const cause = `service ${name} would have ${available} available ${available === 1 ? 'task' : 'tasks'}, and ${MIN_AVAILABLE_LABEL} requires ${this.#minimum}`
     const remedy = `see shoal service ps ${name} for the others, or override with shoal service update --label-add ${MIN_AVAILABLE_LABEL}=${available} ${name}`
-    const isTransient = ready >= this.#minimum || ready === this.#ready.size
+    const isTransient = ready >= this.#minimum || keepsSlots
     return { serviceId: this.service.id, cause, remedy, message: `${cause}: ${remedy}`, isTransient }
   }
 

@@ -1,4 +1,5 @@
 import { type Node, type Service, type Task, type TaskSpec, TaskState } from '#proto'
+import { usesReadiness } from '../../common/readiness.js'
 import { isEquivalent } from '../../common/spec-normal-form.js'
 import { matchesConstraints, matchesPlatforms } from './constraints.js'
 import { equal } from './equal.js'
@@ -40,6 +41,7 @@ export function isDirty(task: Task, service: Service, node: Node | null): boolea
   if (task.endpoint !== null && !isSamePart(task.endpoint.spec, service.spec?.endpoint)) return true
   // The first domain adds a network.
   if (usesGateway(service) && !joinsGateway(task)) return true
+  if (usesReadiness(service.spec?.annotations) !== usesReadiness(task.serviceAnnotations)) return true
   if (!isSameSpec(want, have)) return true
   const state = stateOf(task)
   const hasImage = state >= TaskState.TASK_READY && state <= TaskState.TASK_RUNNING

@@ -23,7 +23,16 @@ import {
   isWanted,
   stateOf,
 } from './task.js'
-import { errorOf, failuresInRow, hasEndedByItself, isRunning, isStable, isUnschedulable } from './task-health.js'
+import {
+  errorOf,
+  failuresInRow,
+  hasEndedByItself,
+  isReady,
+  isRunning,
+  isStable,
+  isUnready,
+  isUnschedulable,
+} from './task-health.js'
 
 const STATE_NAMES = new Map(
   Object.entries(TaskState).map(([name, state]) => [state, name.slice('TASK_'.length).toLowerCase()]),
@@ -163,16 +172,16 @@ class SlotSummary {
   #add(slot: Task[]): undefined {
     slot.sort(byCreation)
     const live = slot.filter((t) => isWanted(t) && !isTerminal(t) && !(isRunning(t) && this.#isLost(t)))
-    if (live.some(isRunning)) this.serving++
+    if (live.some(isReady)) this.serving++
     this.isOutdated ||= live.some((t) => !this.#isUpToDate(t))
     const current = live.filter((t) => this.#isCurrent(t))
     const newest = slot.at(-1)
     const isComplete =
       newest && this.runsToCompletion && stateOf(newest) === TaskState.TASK_COMPLETE && this.#isCurrent(newest)
     if (isComplete) this.completed++
-    if (isComplete || current.some(isStable)) this.stable++
+    if (isComplete || current.some((t) => isStable(t) && !isUnready(t))) this.stable++
     if (isComplete || current.some((t) => stateOf(t) >= TaskState.TASK_STARTING)) this.started++
-    if (isComplete || current.some(isRunning)) this.running++
+    if (isComplete || current.some(isReady)) this.running++
     else if (newest) this.#explain(slot, current.at(-1))
   }
 
@@ -196,6 +205,7 @@ class SlotSummary {
     const { state, err } = next.status
     const name = STATE_NAMES.get(state)!
     this.starting[name] = (this.starting[name] ?? 0) + 1
+    if (isUnready(next)) this.blocked ??= ['not_ready', `a task is ${err}`]
     if (isUnschedulable(next)) this.blocked ??= [state === TaskState.TASK_NEW ? 'no_address' : 'unschedulable', err]
   }
 

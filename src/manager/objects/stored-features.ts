@@ -1,8 +1,11 @@
 // A manager drops the fields and objects that it does not know. `requireManagers` refuses a feature while such a manager
 // exists, and this refuses such a manager once the feature is in use.
+
 import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
+import { usesReadiness } from '../../common/readiness.js'
 import type { ReadView } from '../store/index.js'
+import { hasMinAvailable } from './disruption-budget.js'
 import { isDeploying } from './stack.js'
 
 interface StoredFeature {
@@ -19,6 +22,16 @@ interface StoredFeature {
  */
 const STORED_FEATURES: readonly StoredFeature[] = [
   { feature: 'users', what: "the cluster's users", isInUse: (view) => Boolean(view.cluster()?.access) },
+  {
+    feature: 'min-available',
+    what: 'the minimum availability of services',
+    isInUse: (view) => view.list('service').some(hasMinAvailable),
+  },
+  {
+    feature: 'readiness',
+    what: 'the readiness of tasks',
+    isInUse: (view) => view.list('service').some(({ spec }) => usesReadiness(spec?.annotations)),
+  },
   {
     feature: 'halt-until-update',
     what: 'the state of imported services that have not run yet',

@@ -1,6 +1,14 @@
 import type { Node, Service, Task, TaskStatus } from '#proto'
 import { NodeAvailability, TaskEndReason, TaskState, UpdateOrder } from '#proto'
-import { byCreation, ENFORCER_MESSAGE, holdsNode, isWanted, replacementOrder } from '../objects/index.js'
+import {
+  byCreation,
+  ENFORCER_MESSAGE,
+  hasMinAvailable,
+  holdsNode,
+  isRunning,
+  isWanted,
+  replacementOrder,
+} from '../objects/index.js'
 import {
   fits,
   matchesConstraints,
@@ -36,6 +44,7 @@ export function unfitTasks(node: Node, view: Pick<ReadView, 'get' | 'tasksOfNode
     // A node that never described itself has no totals to compare with.
     const isShort = node.description?.resources != null && !fits(wants, left)
     const isAllowed =
+      (hasMinAvailable(service) && isRunning(task)) ||
       matchesConstraints(placement?.constraints ?? [], node) ||
       (isLeftToUpdate(service) && matchesConstraints(task.spec?.placement?.constraints ?? [], node))
     if (isShort || !isAllowed) unfit.push(task)

@@ -20,7 +20,8 @@ export function* planGlobal(draft: ServiceDraft, nodes: readonly Node[]): Steps<
   for (const [nodeId, slot] of [...draft.slots])
     if (!eligible.has(nodeId))
       for (const task of slot)
-        if (isWanted(task) && !waitsForReplicas(draft, task)) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
+        if (isWanted(task) && !waitsForReplicas(draft, task) && draft.mayEvict(task))
+          draft.setDesired(task, TaskState.TASK_SHUTDOWN)
   yield* planRestarts(draft)
   const isUsedUp = restartsExhausted(draft)
   for (const node of eligible.values()) {

@@ -4,10 +4,12 @@ import type { Clock, Rng, Steps, Timer } from '../../common/index.js'
 import { isKind, mapInSteps, runAtOnce, runInSlices } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
+  changesAvailability,
   clusterMs,
   desiredReplicas,
   equal,
   hasFeature,
+  hasMinAvailable,
   holdsNode,
   isDrained,
   isGlobal,
@@ -61,6 +63,8 @@ export class Orchestrator {
   readonly #updateProgress = new Map<string, UpdateProgress>()
   /** By service id, from its last plan. Missing while it is planned or updated: then every task counts. */
   readonly #awaitedTasks = new Map<string, ReadonlySet<string>>()
+  /** The services with shoal.min-available. */
+  readonly #withMinimum = new Set<string>()
   readonly #timers = new Map<string, Timer>()
   readonly #background: BackgroundPlans
   readonly #abort = new AbortController()
@@ -128,6 +132,10 @@ export class Orchestrator {
   #onCommit(commit: Commit): void {
     if (commit.reset) this.#markAllDirty(this.#modules.store.view())
     for (const event of commit.events) this.#onEvent(event)
+    if (this.#withMinimum.size > 0)
+      for (const event of commit.events.filter(changesAvailability))
+        for (const id of this.#withMinimum)
+          if (event.kind !== 'task' || event.object.serviceId === id) this.#dirtyServices.add(id)
     if (this.#dirtyServices.size + this.#dirtyNodes.size + this.#dirtyAttachments.size > 0) this.#schedulePass()
   }
 
@@ -258,6 +266,8 @@ export class Orchestrator {
     this.#timers.delete(id)
     this.#awaitedTasks.delete(id)
     const service = view.get('service', id)
+    if (hasMinAvailable(service)) this.#withMinimum.add(id)
+    else this.#withMinimum.delete(id)
     if (service === null) {
       this.#updateProgress.delete(id)
       const units = yield* mapInSteps(view.iterateTasksOfService(id), planWithoutService)
@@ -325,6 +335,7 @@ function sizeOf(view: ReadView, serviceId: string, limit: number): number {
 /** Whether a changed task can change a plan. Most states between "assigned" and "running" cannot. */
 function concernsPlans(old: Task, task: Task): boolean {
   if (old.desiredState !== task.desiredState || old.nodeId !== task.nodeId || old.replace !== task.replace) return true
+  if (old.status?.readiness !== task.status?.readiness) return true
   // A stop-first update waits until this task is prepared.
   if (task.predecessorId !== '' && stateOf(old) < TaskState.TASK_READY && stateOf(task) >= TaskState.TASK_READY)
     return true

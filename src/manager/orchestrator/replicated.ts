@@ -1,7 +1,7 @@
 import type { Task } from '#proto'
 import { TaskState } from '#proto'
 import { forEachInSteps, mapInSteps, type Steps } from '../../common/index.js'
-import { desiredReplicas, isWanted, REPLICAS_MAX, stateOf } from '../objects/index.js'
+import { desiredReplicas, isReady, REPLICAS_MAX } from '../objects/index.js'
 import { importedSlots, preferenceValue } from '../placement/index.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { restartsExhausted } from './restart.js'
@@ -83,7 +83,7 @@ function removeSlot(draft: ServiceDraft, key: string): void {
 function* sortForScaleDown(draft: ServiceDraft, slots: readonly Slot[]): Steps<readonly Slot[]> {
   const preferences = draft.service.spec?.task?.placement?.preferences ?? []
   const ranked = yield* mapInSteps(slots, (slot) => {
-    const running = slot.tasks.find((t) => isWanted(t) && stateOf(t) === TaskState.TASK_RUNNING)
+    const running = slot.tasks.find(isReady)
     const nodeId = (running ?? slot.tasks.at(-1))?.nodeId ?? ''
     const node = draft.node(nodeId)
     const path = [...preferences.map((p) => (node ? preferenceValue({ node }, p.spreadOver) : '')), nodeId]

@@ -10,6 +10,7 @@ import {
   isJob,
   isMoving,
   isPaused,
+  isReady,
   isStable,
   isTerminal,
   isWanted,
@@ -91,6 +92,7 @@ export function* planRestarts(draft: ServiceDraft): Steps {
         draft.wakeAt(startAfterMs)
         continue
       }
+      if (!draft.mayEvict(task)) continue
       draft.setDesired(task, TaskState.TASK_SHUTDOWN)
       const hasSuccessor = slot.slice(position + 1).some(isWanted)
       if (hasSuccessor || !isReplaced || draft.slot(key).some(isMoving)) continue
@@ -114,7 +116,7 @@ export function* planRestarts(draft: ServiceDraft): Steps {
  */
 function handOver(draft: ServiceDraft, key: string, task: Task, later: readonly Task[], rules: RestartRules): void {
   const successors = later.filter((t) => isWanted(t) && draft.evictionOrder(t) === null)
-  const running = successors.find((t) => stateOf(t) === TaskState.TASK_RUNNING)
+  const running = successors.find(isReady)
   if (running !== undefined) {
     // Only a task that is restarted by hand, with the same specification, does not wait for a stable successor.
     const isUpdate = draft.isDirty(task) && !draft.isDirty(running)

@@ -17,7 +17,9 @@ import {
   byCreation,
   clusterMs,
   hasFullDisk,
+  hasMinAvailable,
   holdsNode,
+  hostnameOf,
   isDirty,
   isDrained,
   isGlobal,
@@ -25,10 +27,14 @@ import {
   isLostNode,
   isMoving,
   isPaused,
+  isReady,
   isRunning,
   isTerminal,
   isWanted,
   managersSupport,
+  minAvailable,
+  replacementOrder,
+  replicaCount,
   rulesFor,
   stateOf,
   type UpdateRules,
@@ -39,6 +45,7 @@ import { inheritedLocation, usesAtHome } from '../volumes/policy.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
 import { asOfTask, newTask, withRecoveryOf } from './new-task.js'
 import { hasDependencies, lastWorkingTask, missingDependencies, needsRetry } from './paused-update.js'
+import { PlannedStops } from './planned-stops.js'
 import { restartHistory } from './restart-history.js'
 
 /** What a plan reads. */
@@ -84,6 +91,7 @@ export class ServiceDraft {
   #hasAvailableNode: boolean | undefined
   /** The tasks that the plan could change for by becoming stable, apart from an update's. */
   readonly awaitedTasks = new Set<string>()
+  readonly stops: PlannedStops
   /** How many tasks the store has. */
   storedCount = 0
   /** The cluster time of `now`. */
@@ -99,6 +107,7 @@ export class ServiceDraft {
     private readonly newId: () => string,
   ) {
     this.nowMs = clusterMs(now)
+    this.stops = new PlannedStops(view, this)
   }
 
   /** Reads the service's tasks. It has to come before everything else. */
@@ -176,7 +185,15 @@ export class ServiceDraft {
   /** The rules of the service's update or rollback. The writers of a volume with a home are stopped first. */
   updateRules(isRollback: boolean): UpdateRules {
     const rules = rulesFor(this.service, isRollback)
-    return this.#hasWriterAtHome ? { ...rules, order: UpdateOrder.STOP_FIRST } : rules
+    if (this.#hasWriterAtHome) return { ...rules, order: UpdateOrder.STOP_FIRST }
+    return this.#needsAllReplicas() ? { ...rules, order: replacementOrder(this.service) } : rules
+  }
+
+  /** Such a service has start-first updates. Its rollbacks and drains would never proceed in another order. */
+  #needsAllReplicas(): boolean {
+    if (!hasMinAvailable(this.service)) return false
+    const replicas = replicaCount(this.view, this.service)
+    return minAvailable(this.service, replicas) === replicas
   }
 
   /** The task's node if that takes no new tasks, and a replacement could run on no other; otherwise null. */
@@ -235,16 +252,39 @@ export class ServiceDraft {
     const node = this.node(task.nodeId)
     if (holdsNode(task) && isLostNode(node)) return UpdateOrder.STOP_FIRST
     if (task.replace !== null) return this.writesAtHome(task) ? UpdateOrder.STOP_FIRST : task.replace
-    if (!holdsNode(task) || !isDrained(node)) return null
-    const order = node?.spec?.drainOrder ?? UpdateOrder.STOP_FIRST
+    if (!holdsNode(task) || !(isDrained(node) || this.#violatesConstraints(task, node!))) return null
+    const order = this.#needsAllReplicas()
+      ? this.updateRules(false).order
+      : (node?.spec?.drainOrder ?? UpdateOrder.STOP_FIRST)
     // A global task has no successor. `planGlobal` stops it.
     if (order === UpdateOrder.START_FIRST && this.service.spec?.mode?.global) return null
     // No successor can start before the volume has moved.
     return order === UpdateOrder.START_FIRST && usesAtHome(this.view, task).length > 0 ? null : order
   }
 
+  /** The constraint enforcer leaves the running tasks of a service with a minimum to the plan. */
+  #violatesConstraints(task: Task, node: Node): boolean {
+    return (
+      hasMinAvailable(this.service) &&
+      isRunning(task) &&
+      ![task.spec, this.service.spec?.task].some((spec) => matchesConstraints(spec?.placement?.constraints ?? [], node))
+    )
+  }
+
+  /** Whether the service's minimum lets the task leave its node. With `replace`, an operator or a move has decided that. */
+  mayEvict(task: Task): boolean {
+    const node = this.node(task.nodeId)
+    if (node === null || task.replace !== null) return true
+    return !this.stops.request(
+      task,
+      `the ${isDrained(node) ? 'drain of' : 'eviction from'} node ${hostnameOf(node)}`,
+      false,
+    )
+  }
+
   /** Stops a task whose successor runs. Its node delays the stop, so that the change reaches the other nodes first. */
   handOver(task: Task): void {
+    if (this.stops.request(task, 'the replacement')) return
     this.setDesired(task, State.TASK_SHUTDOWN)
     this.#handingOver.add(task.id)
   }
@@ -306,6 +346,7 @@ export class ServiceDraft {
     const { meta } = slot[index]!
     slot[index] = { ...slot[index]!, desiredState, meta: meta && { ...meta, updatedAt: this.now } }
     this.#desired.set(task.id, desiredState)
+    if (desiredState >= State.TASK_SHUTDOWN) this.stops.noteStopped(task)
   }
 
   remove(task: Task): void {
@@ -369,13 +410,17 @@ export class ServiceDraft {
     }
     for (const slot of this.#slots.values()) {
       yield
+      for (const task of slot) {
+        const record = this.stops.recordOf(task)
+        if (record) units.push(record)
+      }
       const created = slot.filter((t) => this.#created.has(t.id))
       const changed = slot.filter((t) => !this.#created.has(t.id) && this.#desired.has(t.id))
       if (created.length + changed.length === 0) continue
       const known = new Set(slot.map((t) => t.id))
       const number = slot[0]!.slot
       units.push((tx) => {
-        if (!guard(tx)) return
+        if (!guard(tx) || !this.stops.areStillAllowed(tx, changed)) return
         // A write whose outcome was unknown may have been applied since the plan was made.
         const isOccupied = (t: Task): boolean => isWanted(t) && !known.has(t.id) && !this.#removed.has(t.id)
         if (created.length > 0 && !isGlobal(service) && tx.tasksOfSlot(service.id, number).some(isOccupied)) return
@@ -454,10 +499,13 @@ export function* planDuplicates(draft: ServiceDraft): Steps {
       (t) => isWanted(t) && !isTerminal(t) && !isMoving(t) && !draft.isDirty(t) && draft.evictionOrder(t) === null,
     )
     if (duplicates.length < 2) continue
-    const best = duplicates.reduce((a, b) => (stateOf(b) > stateOf(a) ? b : a))
+    const best = duplicates.reduce((a, b) => (progressOf(b) > progressOf(a) ? b : a))
     for (const task of duplicates) if (task !== best) draft.retire(task)
   }
 }
+
+/** Of several tasks in a slot, the one with the highest number stays. */
+export const progressOf = (task: Task): number => (isTerminal(task) ? -1 : stateOf(task) + Number(isReady(task)))
 
 /** Whether the task can be deleted without its node's involvement: it is terminal, or was never assigned. */
 export const isDeletable = (task: Task): boolean => isTerminal(task) || stateOf(task) < State.TASK_ASSIGNED

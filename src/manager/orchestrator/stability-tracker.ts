@@ -8,7 +8,7 @@ import {
   isDirty,
   isManager,
   isPaused,
-  isRunning,
+  isReady,
   isStable,
   isUpdating,
   monitorMsOf,
@@ -87,7 +87,7 @@ export class StabilityTracker {
 
   #track(task: Task): void {
     const { store } = this.modules
-    const service = isRunning(task) && !isStable(task) ? store.view().get('service', task.serviceId) : null
+    const service = isReady(task) && !isStable(task) ? store.view().get('service', task.serviceId) : null
     const node = service && store.view().get('node', task.nodeId)
     if (!service || !node || !isReporting(node)) this.#forget(task.id)
     else if (!this.#timers.has(task.id)) {
@@ -144,6 +144,6 @@ const isReporting = (node: Node | null): boolean =>
 
 function setStable(tx: Transaction, id: string, value: boolean): void {
   const task = tx.get('task', id)
-  if (task && isRunning(task) && !isStable(task))
+  if (task && isReady(task) && !isStable(task))
     tx.update('task', { ...task, status: { ...task.status!, isStable: value } })
 }

@@ -45,6 +45,12 @@ export const failingReason = (error: string): Blocked => ({
   message: `new tasks keep failing${error === '' ? '' : `: ${error}`}; the old task keeps running: fix the service, or roll back`,
 })
 
+/** The reason for a new task that is paused, or fails its readiness check. */
+export const unreadyReason = (task: Task): Blocked => ({
+  reason: 'not_ready',
+  message: `a new task is ${task.status?.err}; it keeps running: wait, fix the service, or roll back`,
+})
+
 /** The reason for a slot whose new task could run only on a node that takes none. */
 export function unavailableNodeReason(node: Node): Blocked {
   const name = hostnameOf(node)

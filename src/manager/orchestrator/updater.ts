@@ -9,13 +9,16 @@ import {
   holdsNode,
   isGlobal,
   isPaused,
+  isReady,
   isRunning,
   isStable,
   isTerminal,
+  isUnready,
   isUnschedulable,
   isUpdating,
   isWanted,
   monitorMsOf,
+  type StopRefusal,
   stateOf,
   statusMs,
   type UpdateRules,
@@ -23,7 +26,7 @@ import {
 import { mayBeDeadlocked } from './deadlock.js'
 import { restartsExhausted } from './restart.js'
 import { runsOnce } from './runs-once.js'
-import type { ServiceDraft } from './service-draft.js'
+import { progressOf, type ServiceDraft } from './service-draft.js'
 import { automaticRollbackTarget, recordStableSpec } from './stable-spec.js'
 import {
   type Blocked,
@@ -33,7 +36,9 @@ import {
   reportBlocked,
   rollbackCompleted,
   unavailableNodeReason,
+  unreadyReason,
 } from './update-messages.js'
+import { brokenFirst, isBroken } from './update-order.js'
 
 /**
  * The leader's in-memory state of a rolling update. A new leader starts empty, and derives the updated slots from the
@@ -124,7 +129,13 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
   let down = (yield* filterInSteps(slots, (slot) => isSwitching(draft, slot))).length
   // A slot without a node may never get one. The others go on, as far as their old tasks stay until new ones fit.
   const unplaced = (yield* filterInSteps(slots, (s) => isUnplaced(s, memory))).length
-  const mayStop = (isPrepared: boolean): boolean => (isPrepared || unplaced === 0) && down++ < rules.parallelism
+  const refusals: StopRefusal[] = []
+  const mayStop = (old: Task, isPrepared: boolean): boolean => {
+    if (!isPrepared && unplaced > 0) return false
+    const refusal = draft.stops.request(old, isRollback ? 'the rollback' : 'the update')
+    if (refusal) refusals.push(refusal)
+    return refusal === null && down++ < rules.parallelism
+  }
   const overlapping = yield* filterInSteps(mixed, (slot) =>
     rules.order === UpdateOrder.STOP_FIRST ? !finishStopFirst(draft, slot, mayStop) : !finishStartFirst(draft, slot),
   )
@@ -142,7 +153,11 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
       busy++
   }
   const candidates = unplaced === 0 ? todo : yield* filterInSteps(todo, (s) => s.stale.every(isSafeToReplace))
-  const batch = candidates.slice(0, Math.max(0, rules.parallelism - busy + unplaced))
+  const free = rules.parallelism - busy + unplaced
+  // A slot that waits for the minimum may be waiting for the repair of a broken one.
+  const batch = (yield* brokenFirst(service, candidates))
+    .slice(0, Math.max(0, free + refusals.length))
+    .filter((slot, i) => i < free || isBroken(slot.stale))
   for (const slot of batch) {
     memory.updated.add(slot.key)
     replace(draft, slot, rules)
@@ -156,7 +171,10 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
   // A task that is stopping may be about to free what a pending one needs.
   if (!(yield* someInSteps(keys, (key) => draft.isStopping(key)))) {
     const node = todo.length === 0 && remaining[0] ? blockingNode(draft, remaining[0]) : null
-    reportBlocked(draft, (yield* blockedReason(slots, overlapping, memory)) ?? (node && unavailableNodeReason(node)))
+    reportBlocked(
+      draft,
+      (yield* blockedReason(slots, overlapping, memory, refusals)) ?? (node && unavailableNodeReason(node)),
+    )
   }
   if (dirty.length + mixed.length + busy === 0) yield* complete(draft, slots, memory, rules, isRollback)
 }
@@ -170,7 +188,7 @@ const isUnplaced = ({ key, clean, stale }: SlotView, memory: UpdateProgress): bo
   clean.every((t) => t.predecessorId === '' && isUnschedulable(t))
 
 /** A task that is still starting would be stopped at once, for a replacement that may fit nowhere. */
-const isSafeToReplace = (task: Task): boolean => isRunning(task) || !holdsNode(task)
+const isSafeToReplace = (task: Task): boolean => isRunning(task) || isUnready(task) || !holdsNode(task)
 
 /** A running task is not stopped for a replacement that its node would refuse. The other slots are updated meanwhile. */
 function blockingNode(draft: ServiceDraft, slot: SlotView): Node | null {
@@ -178,12 +196,22 @@ function blockingNode(draft: ServiceDraft, slot: SlotView): Node | null {
   return serving ? draft.blockingNode(serving) : null
 }
 
-/** Why the update cannot proceed: a new task has no address or node, or keeps failing beside the old one. */
+/** Whether the task can be expected to run soon. */
+const isStarting = (task: Task): boolean =>
+  isWanted(task) && !isUnschedulable(task) && !isRunning(task) && !isUnready(task) && task.earlierFailures === 0
+
+/** Why the update cannot proceed: an old task has to stay, or a new one is not ready, is pending or keeps failing. */
 function* blockedReason(
   slots: readonly SlotView[],
   overlapping: readonly SlotView[],
   memory: UpdateProgress,
+  refusals: readonly StopRefusal[],
 ): Steps<Blocked | null> {
+  const [unready] = yield* filterInSteps(slots, (s) => memory.updated.has(s.key) && s.clean.some(isUnready))
+  if (unready) return unreadyReason(unready.clean.find(isUnready)!)
+  const refusal = refusals.find((r) => !r.isTransient)
+  if (refusal && !(yield* someInSteps(slots, (s) => s.stale.length === 0 && s.clean.some(isStarting))))
+    return { reason: 'min_available', message: refusal.message }
   // The old task of a slot that is being prepared may be about to free what a pending one needs.
   const isPreparing = (t: Task): boolean => t.predecessorId !== '' && holdsNode(t)
   if (yield* someInSteps(overlapping, (s) => !memory.failed.has(s.key) && s.clean.some(isPreparing))) return null
@@ -227,8 +255,7 @@ function keepOneStale(draft: ServiceDraft, key: string): void {
   if (slot.length < 2) return
   const stale = slot.filter((t) => isWanted(t) && draft.isDirty(t))
   if (stale.length < 2) return
-  const worth = (t: Task): number => (isTerminal(t) ? -1 : stateOf(t))
-  const best = stale.reduce((a, b) => (worth(b) > worth(a) ? b : a))
+  const best = stale.reduce((a, b) => (progressOf(b) > progressOf(a) ? b : a))
   for (const task of stale) if (task !== best) draft.retire(task)
 }
 
@@ -356,18 +383,23 @@ const isSwitching = (draft: ServiceDraft, slot: SlotView): boolean =>
  * Stops the old task of a slot when the new one is prepared: it has a node, its image and its container. `mayStop` is
  * asked then. Returns false if the old task stays for now.
  */
-function finishStopFirst(draft: ServiceDraft, slot: SlotView, mayStop: (isPrepared: boolean) => boolean): boolean {
+function finishStopFirst(
+  draft: ServiceDraft,
+  slot: SlotView,
+  mayStop: (old: Task, isPrepared: boolean) => boolean,
+): boolean {
   const successor = slot.clean.find((t) => draft.predecessorOf(t))
   if (successor !== undefined) {
     // `planPromotions` sets the timer for a restart delay.
     const isPrepared = stateOf(successor) === TaskState.TASK_READY && clusterMs(successor.startAfter) <= draft.nowMs
-    if (!(isPrepared || mayBeDeadlocked(draft, successor)) || !mayStop(isPrepared)) return false
+    if (!(isPrepared || mayBeDeadlocked(draft, successor)) || !mayStop(draft.predecessorOf(successor)!, isPrepared))
+      return false
   } else if (!slot.clean.some(holdsNode)) {
     // The order was changed while a successor waited for room. It would start beside the old task.
     for (const task of slot.clean) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
     replaceStopFirst(draft, slot)
     return !slot.stale.some(isRunning)
-  }
+  } else if (slot.stale.some((task) => draft.stops.request(task, 'the update'))) return false
   for (const task of slot.stale) draft.setDesired(task, TaskState.TASK_SHUTDOWN)
   return true
 }
@@ -381,7 +413,7 @@ function finishStartFirst(draft: ServiceDraft, slot: SlotView): boolean {
     draft.create({ key: slot.key, desiredState: TaskState.TASK_RUNNING })
     return false
   }
-  const successor = slot.clean.find(isRunning)
+  const successor = slot.clean.find(isReady)
   if (successor === undefined || (!isStable(successor) && slot.stale.some(isRunning))) return false
   for (const task of slot.stale) draft.handOver(task)
   return true
@@ -399,7 +431,7 @@ function isBusy(
   moreToDo: boolean,
 ): boolean {
   if (!memory.updated.has(slot.key) || slot.clean.length === 0) return false
-  const running = slot.clean.find((t) => isRunning(t) || hasSucceeded(t, memory))
+  const running = slot.clean.find((t) => isReady(t) || hasSucceeded(t, memory))
   if (running === undefined) return slot.clean.some(isWanted) && (moreToDo || !slot.created.some(isStable))
   if (!moreToDo || rules.delayMs === 0) return false
   const freeMs = statusMs(running) + rules.delayMs

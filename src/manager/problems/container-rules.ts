@@ -45,7 +45,7 @@ function problemOf(view: ReadView, node: Node, container: FailingContainer): Pro
       return {
         kind: 'task_paused',
         subject: { type: 'service', name: task.serviceAnnotations?.name ?? task.serviceId, id: task.id },
-        cause: `a task is paused on ${host}, so requests to it hang`,
+        cause: `a task is paused on ${host}, so it answers no requests`,
         remedy: `on ${host}: shoal unpause ${name}`,
       }
     }

@@ -94,6 +94,8 @@ function pausedUpdate(service: Service, history: TaskHistory): Finding[] {
 
 function blockedUpdate(service: Service): Finding[] {
   const cause = service.updateStatus?.message ?? ''
+  // That becomes the problem `stop_blocked`.
+  if (service.updateStatus?.blockedReason === 'min_available') return []
   // An older leader stores no reason.
   if (!service.updateStatus?.blockedReason && !cause.includes('; blocked: ')) return []
   return [{ kind: 'update_blocked', cause, remedy: `see shoal service explain ${nameOf(service)}` }]

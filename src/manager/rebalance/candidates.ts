@@ -6,7 +6,7 @@ import {
   hasUnfinishedMove,
   hostnameOf,
   isDirty,
-  isRunning,
+  isReady,
   isWanted,
 } from '../objects/index.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
@@ -83,7 +83,7 @@ export function* candidatesOf(
       return skip('had a failed move a short time ago', true)
     if (!isWanted(task)) continue
     if (isDirty(task, service, view.get('node', task.nodeId))) return skip(UPDATING, true)
-    const isSettled = isRunning(task) && task.replace === null && !bySlot.has(task.slot)
+    const isSettled = isReady(task) && task.replace === null && !bySlot.has(task.slot)
     bySlot.set(task.slot, isSettled ? task : null)
   }
   const tasks = [...bySlot.values()].filter((task) => task !== null).sort((a, b) => a.slot - b.slot)

@@ -1,6 +1,6 @@
 import { type MoveTarget, type Task, TaskMove, TaskMoveState, TaskState, UpdateOrder } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { hasUnfinishedMove, isRunning, isWanted, stateOf, throwUnavailable } from '../objects/index.js'
+import { hasUnfinishedMove, isRunning, isWanted, stateOf, stopRefusal, throwUnavailable } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/contract.js'
 import { describeMove, specIndex } from './candidates.js'
 import type { MoveStatus } from './contract.js'
@@ -54,14 +54,14 @@ export const endMove =
     const successor = successorOf(tx, task)
     const ended = { ...task, move: { ...task.move, state, error, endedAt: tx.now } }
     if (stop === 'old') {
-      if (successor !== null && isRunning(successor)) tx.update('task', shutDown(ended))
+      if (successor !== null && isRunning(successor) && !stopRefusal(tx, [task])) tx.update('task', shutDown(ended))
       return
     }
     tx.update('task', ended)
     if (successor === null || !isWanted(successor)) return
     // An unassigned successor is bound to the target node, so it must not be what remains of the slot.
     if (stateOf(successor) < TaskState.TASK_ASSIGNED) tx.remove('task', successor.id)
-    else if (stop === 'new' && isRunning(task)) tx.update('task', shutDown(successor))
+    else if (stop === 'new' && isRunning(task) && !stopRefusal(tx, [successor])) tx.update('task', shutDown(successor))
   }
 
 /** With `replace`, the node of a running task delays the stop until load balancers have dropped it. */

@@ -6,8 +6,10 @@ import {
   isRunning,
   isStable,
   isTerminal,
+  isUnready,
   isWanted,
   statusMs,
+  stopRefusal,
   updateRules,
 } from '../objects/index.js'
 import { newTask } from '../orchestrator/new-task.js'
@@ -126,9 +128,13 @@ function checkStarted(input: MoveStepInput, task: Task): Ending | number {
   if (isDirty(task, service, view.get('node', task.nodeId))) return cancelled(`the service ${UPDATING}`, 'neither')
   if (isInvalidNode(view.get('node', toNodeId))) return failed('the target node is down or drained')
   if (successor === null) return failed('the new task ended and was removed')
-  if (isTerminal(successor) || !isWanted(successor)) return failed(successor.status?.err || 'the new task ended')
+  if (isTerminal(successor) || !isWanted(successor) || isUnready(successor))
+    return failed(successor.status?.err || 'the new task ended')
   if (!isResponsive(view, toNodeId)) return Number.POSITIVE_INFINITY
-  if (isStable(successor)) return COMPLETED
+  if (isStable(successor)) {
+    const refusal = stopRefusal(view, [task])
+    return refusal ? failed(refusal.cause) : COMPLETED
+  }
   if (holdsNode(successor) || !successor.status?.err) return Number.POSITIVE_INFINITY
   const timeoutMs = Math.max(statusMs(successor), input.nodeChangedMs(toNodeId)) + PENDING_TIMEOUT_MS
   return timeoutMs > nowMs ? timeoutMs : failed(successor.status.err)

@@ -49,6 +49,7 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
 
 function statusOf(index: VolumeIndex, volume: Volume): string {
   const target = volume.move?.phase === MovePhase.MOVE_COPYING ? index.view.get('node', volume.move.target) : null
+  if (volume.move?.blockedStop) return volume.move.blockedStop.cause
   if (target) return `being copied to ${hostnameOf(target)}`
   const unavailable = unavailability(index, volume)
   if (unavailable) return unavailable.cause.replace(/^is /, '')

@@ -8,10 +8,19 @@ import {
   VolumeOrigin,
   type VolumeTransfer,
 } from '#proto'
-import { directAddressOf, hostnameOf, isLostNode, isWanted, timestamp } from '../objects/index.js'
+import {
+  blockedStop,
+  directAddressOf,
+  equal,
+  hostnameOf,
+  isLostNode,
+  isWanted,
+  stopRefusal,
+  timestamp,
+} from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import { replaceTask, restartUsers, withNewCopy } from './homes.js'
-import type { VolumeIndex } from './volume-index.js'
+import { VolumeIndex } from './volume-index.js'
 
 /** How often a move is attempted. After a broken connection or a daemon restart, the next attempt resumes the copy. */
 export const MOVE_ATTEMPTS_MAX = 3
@@ -85,13 +94,23 @@ export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: 
     ]
   }
   if (!volumes.every((volume) => transferOf(target, volume)?.isCaughtUp)) return []
-  const switching = update((volume, own) => ({ ...volume, move: { ...own, phase: MovePhase.MOVE_SWITCHING } }))
-  return [
-    (tx) => {
-      switching(tx)
-      for (const volume of volumes) restartUsers(tx, volume)
-    },
-  ]
+  return [(tx) => beginSwitch(tx, volumes)]
+}
+
+/** Stops the volumes' tasks, or records why they have to keep running. */
+function beginSwitch(tx: Transaction, volumes: readonly Volume[]): void {
+  const index = new VolumeIndex(tx)
+  const refusal = stopRefusal(
+    tx,
+    volumes.flatMap((volume) => index.users(volume)),
+  )
+  for (const volume of volumes) {
+    const move: VolumeMove = refusal
+      ? { ...volume.move!, blockedStop: blockedStop('the move', refusal, volume.move!.blockedStop?.since ?? tx.now) }
+      : { ...volume.move!, blockedStop: null, phase: MovePhase.MOVE_SWITCHING }
+    if (!equal(move, volume.move)) tx.update('volume', { ...volume, move })
+    if (!refusal) restartUsers(tx, volume)
+  }
 }
 
 /** The volume without its move, and with the move's result. */

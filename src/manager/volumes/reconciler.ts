@@ -1,7 +1,7 @@
 import type { Clock } from '../../common/index.js'
 import { isKind, runInSlices } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { holdsNode, isWanted, throwUnavailable, WorkLoop } from '../objects/index.js'
+import { changesAvailability, holdsNode, isWanted, throwUnavailable, WorkLoop } from '../objects/index.js'
 import type { Commit, Store, StoreEvent } from '../store/contract.js'
 import { planVolumes } from './plan.js'
 import { mountsNamedVolume, volumeUses } from './uses.js'
@@ -14,9 +14,10 @@ export interface VolumeReconcilerModules {
   readonly newId: () => string
 }
 
-/** Writes the plans for volumes on the leader. It has no state of its own. */
+/** Writes the plans for volumes on the leader. */
 export class VolumeReconciler {
   readonly #loop: WorkLoop
+  #hasMoves = false
 
   constructor(private readonly modules: VolumeReconcilerModules) {
     this.#loop = new WorkLoop(() => this.#pass(), modules)
@@ -36,7 +37,7 @@ export class VolumeReconciler {
 
   #onCommit({ events }: Commit): void {
     for (const event of events) if (event.kind === 'volume' && event.action !== 'remove') this.#log(event)
-    if (events.some(concernsVolumes)) this.#loop.kick()
+    if (events.some(concernsVolumes) || (this.#hasMoves && events.some(changesAvailability))) this.#loop.kick()
   }
 
   #log({ old, object: volume }: StoreEvent & { kind: 'volume' }): void {
@@ -51,6 +52,7 @@ export class VolumeReconciler {
   async #pass(): Promise<void> {
     const { store, clock, logger, newId } = this.modules
     const view = store.view()
+    this.#hasMoves = view.list('volume').some((volume) => volume.move !== null)
     const index = new VolumeIndex(view)
     if (view.list('volume').length > 0) await runInSlices(index.load(), { clock })
     const writes = planVolumes(view, Math.floor(clock.now()), newId, index)

@@ -162,6 +162,7 @@ function applyChanges<T>(
 export function readyIn(
   s: NetworkState,
   only: ReadonlySet<string> | null = null,
+  counts = (e: NetworkEndpoint): boolean => e.ready,
 ): (serviceId: string, ipv6?: boolean) => string[] {
   const found = new Map<string, NetworkEndpoint[]>()
   const endpoints = only
@@ -170,7 +171,7 @@ export function readyIn(
         .map((id) => s.endpoints[id]!)
     : Object.values(s.endpoints)
   for (const e of endpoints) {
-    if (!e.ready || (only && !only.has(e.serviceId))) continue
+    if (!counts(e) || (only && !only.has(e.serviceId))) continue
     const list = found.get(e.serviceId)
     if (list) list.push(e)
     else found.set(e.serviceId, [e])
@@ -211,15 +212,18 @@ export function addNames(s: NetworkState, into: NameTableBuilder): void {
         .map((id) => s.services[id]!)
     : Object.values(s.services)
   const services = listed.filter((v) => into.wants(serviceNames(v), virtualAddressesOf(v)))
-  const readyOf = readyIn(s, new Set(services.map((v) => v.serviceId)))
+  const ids = new Set(services.map((v) => v.serviceId))
+  const readyOf = readyIn(s, ids)
+  const membersOf = readyIn(s, ids, (e) => e.ready || e.publishNotReady)
   for (const v of services) {
+    const members = [...membersOf(v.serviceId), ...membersOf(v.serviceId, true)]
     const ready = [...readyOf(v.serviceId), ...readyOf(v.serviceId, true)]
     const virtual = v.mode === EndpointMode.VIP ? virtualAddressesOf(v) : []
     for (const name of virtualNames(v)) {
       into.declare(name)
       for (const a of virtual.length > 0 ? virtual : ready) into.add(name, a)
       into.declare(`tasks.${name}`)
-      for (const a of ready) into.add(`tasks.${name}`, a)
+      for (const a of members) into.add(`tasks.${name}`, a)
     }
     for (const a of virtual) into.reverse(a, v.name)
   }
@@ -248,7 +252,8 @@ function addEndpointNames(s: NetworkState, into: NameTableBuilder): void {
     if (e.name !== '') for (const a of addressesOf(e)) into.reverse(a, e.name)
   }
   const ofReady = into.defined()
-  for (const e of endpoints) if (!e.ready) add(e, e.loadingCopyId ? [e.name, ...hostNames(e)] : hostNames(e), ofReady)
+  for (const e of endpoints)
+    if (!e.ready) add(e, e.loadingCopyId || e.publishNotReady ? [e.name, ...hostNames(e)] : hostNames(e), ofReady)
 }
 
 /**

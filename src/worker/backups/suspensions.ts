@@ -21,6 +21,8 @@ export interface StoppedContainers {
   restart(containerId: string, start: () => Promise<void>, signal: AbortSignal): Promise<boolean>
   /** The task is shut down, so its container does not start again. */
   forget(containerId: string): Promise<void>
+  isPaused(containerId: string): boolean
+  isStopped(containerId: string): boolean
 }
 
 /** A promise with its resolver. */

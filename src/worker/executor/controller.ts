@@ -12,10 +12,11 @@ import {
 } from '#proto'
 import { type Clock, isKind, millisOf, ShoalError, type SingleFlight } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { usesReadiness } from '../../common/readiness.js'
 import { hasLogin } from '../../common/registry-login.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
-import type { Dependencies, TaskController, TaskExit } from '../contract.js'
+import type { Dependencies, ReadinessListener, TaskController, TaskExit } from '../contract.js'
 import { expandContainerSpec, type FetchSecret, taskName, withDriverSecrets } from '../dependencies/index.js'
 import { filesOf, type TaskFiles } from '../dependencies/task-files.js'
 import { drainTask } from '../gateway/drain.js'
@@ -25,6 +26,7 @@ import type { ImageDistribution } from '../images/index.js'
 import { TASK_LABEL } from '../task-label.js'
 import { containerBody } from './container-config.js'
 import { oomMessage, unhealthyMessage } from './failure-cause.js'
+import { READINESS_EVENTS, readinessOf } from './readiness.js'
 import { withChosenDevices } from './task-devices.js'
 
 /** The kinds of errors that would occur again if this node tried once more. */
@@ -205,7 +207,7 @@ export class ContainerController implements TaskController {
     }
   }
 
-  async start(signal: AbortSignal, runs: () => Promise<void>): Promise<boolean> {
+  async start(signal: AbortSignal, runs: () => Promise<void>, onReadiness?: ReadinessListener): Promise<boolean> {
     if (!this.#container()) await this.#createAgain(signal)
     const c = this.#requireContainer()
     if (!this.#hasCreated && !isUp(c)) {
@@ -229,8 +231,8 @@ export class ContainerController implements TaskController {
       const settled = (): boolean => {
         if (!isRunning()) return true
         const health = this.#requireContainer().state.health?.status ?? 'none'
-        if (health === 'unhealthy') throw unhealthy(this.#requireContainer())
-        return health !== 'starting'
+        if (health === 'unhealthy') this.#checkHealth(onReadiness, true)
+        return health === 'healthy' || health === 'none'
       }
       const { health, pid } = this.#requireContainer().state
       if ((health?.status ?? 'none') === 'none') {
@@ -257,13 +259,16 @@ export class ContainerController implements TaskController {
     await this.#prepare(signal, false)
   }
 
-  async wait(signal: AbortSignal): Promise<TaskExit> {
+  async wait(signal: AbortSignal, onReadiness?: ReadinessListener): Promise<TaskExit> {
     const c = this.#requireContainer()
     const both = new AbortController()
     const stop = (): void => both.abort(signal.reason)
     signal.addEventListener('abort', stop, { once: true })
     try {
-      const end = await Promise.race([this.#untilExit(c.id, both.signal), this.#untilUnhealthy(c.id, both.signal)])
+      const end = await Promise.race([
+        this.#untilExit(c.id, both.signal),
+        this.#watchHealth(c.id, both.signal, onReadiness),
+      ])
       await this.modules.files.remove(this.#task.id)
       return end
     } finally {
@@ -285,12 +290,24 @@ export class ContainerController implements TaskController {
     return { exitCode, message: oom || error || (exitCode === 0 ? '' : `task: non-zero exit (${exitCode})`) }
   }
 
-  async #untilUnhealthy(id: string, signal: AbortSignal): Promise<never> {
+  async #watchHealth(id: string, signal: AbortSignal, onReadiness?: ReadinessListener): Promise<never> {
+    const c = this.#requireContainer()
+    this.#checkHealth(onReadiness, isUp(c) && c.state.health?.status === 'unhealthy')
     for await (const e of this.engine.events.subscribe({ sinceMs: null, untilMs: null, signal })) {
-      if (e.type === 'container' && e.actorId === id && e.action === 'health_status: unhealthy')
-        throw unhealthy(this.#requireContainer())
+      if (e.type === 'container' && e.actorId === id && READINESS_EVENTS.test(e.action) && !signal.aborted)
+        this.#checkHealth(onReadiness, e.action === 'health_status: unhealthy')
     }
     return new Promise(() => {})
+  }
+
+  /** @throws `unhealthy` if the health check has failed, and is a liveness check */
+  #checkHealth(onReadiness: ReadinessListener | undefined, hasFailed: boolean): void {
+    const c = this.#container()
+    if (!c) return
+    if (hasFailed && !usesReadiness(this.#task.serviceAnnotations)) throw unhealthy(c)
+    const backups = this.modules.stoppedForBackup
+    const readiness = readinessOf(c.state, !!backups && (backups.isPaused(c.id) || backups.isStopped(c.id)))
+    if (readiness) onReadiness?.(...readiness)
   }
 
   async drain(signal: AbortSignal): Promise<void> {

@@ -10,8 +10,7 @@ const KILLED = 137
 type State = ContainerView['state']
 
 /** Docker's message for an unhealthy container, which scripts look for, followed by the last failed check's result. */
-export function unhealthyMessage(health: State['health']): string {
-  const message = UNHEALTHY_ERROR
+export function unhealthyMessage(health: State['health'], message: string = UNHEALTHY_ERROR): string {
   const check = health?.log.findLast((result) => result.exitCode !== 0)
   if (!check) return message
   const output = printable(check.output.trim().replace(/\s*\n\s*/g, ' '), HEALTH_OUTPUT_MAX)

@@ -1,4 +1,4 @@
-import { type Task, TaskEndReason, TaskState, TaskStatus } from '#proto'
+import { type Task, TaskEndReason, TaskReadiness, TaskState, TaskStatus } from '#proto'
 import { timestampOf } from './timestamp.js'
 
 /** What the runner does next for a task. `hold` means nothing until a message arrives. */
@@ -60,6 +60,7 @@ export function withState(task: Task, state: TaskState, change: StatusChange, no
     status: {
       ...before,
       err: '',
+      readiness: TaskReadiness.READINESS_OK,
       isStable: before.isStable || (state === TaskState.TASK_RUNNING && task.monitor === 0),
       endReason: change.isInterrupted ? TaskEndReason.END_HOST_DOWN : (END_REASONS[state] ?? before.endReason),
       ...change,

@@ -1,9 +1,17 @@
-import { type ContainerStatus, Task, TaskEndReason, TaskState, type TaskStatus, UpdateOrder } from '#proto'
+import {
+  type ContainerStatus,
+  Task,
+  TaskEndReason,
+  TaskReadiness,
+  TaskState,
+  type TaskStatus,
+  UpdateOrder,
+} from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
 import { ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { MONITOR_MAX_MS } from '../../common/service-condition.js'
-import type { TaskController, TaskExit } from '../contract.js'
+import type { ReadinessListener, TaskController, TaskExit } from '../contract.js'
 import { CLEANUP_MAX_MS, CLEANUP_MIN_MS, HANDOVER_MS, STABLE_BATCH_MS, TRANSIENT_STATUS_DELAY_MS } from '../options.js'
 import { nextStep, type StatusChange, withState } from './state-machine.js'
 
@@ -183,7 +191,7 @@ export class TaskRunner {
           this.#updatePending = false
           if (!(await this.#call((c) => c.update(this.#task)))) return
         }
-        await this.#call(async (c, signal) => this.#handleExit(await c.wait(signal)))
+        await this.#call(async (c, signal) => this.#handleExit(await c.wait(signal, this.#setReadiness)))
         return
       case 'stop':
         this.#monitorTimer?.cancel()
@@ -203,7 +211,7 @@ export class TaskRunner {
     }
     let isRunning = false
     const isDone = await this.#call(async (c, signal) => {
-      isRunning = await c.start(signal, onRunning)
+      isRunning = await c.start(signal, onRunning, this.#setReadiness)
       // Never reported as running: a start-first update would stop the old task for it.
       if (!isRunning) await this.#handleExit(await c.wait(signal))
     })
@@ -213,24 +221,39 @@ export class TaskRunner {
   /** A daemon that restarts within the period starts it again: nobody has checked the task's health meanwhile. */
   #startMonitor(): void {
     const { monitor, status } = this.#task
-    if (monitor !== null && !status?.isStable && this.#monitorTimer === null)
+    if (monitor !== null && !status?.isStable && !status?.readiness && this.#monitorTimer === null)
       this.#markStableAfter(Math.min(monitor / 1e6, MONITOR_MAX_MS))
   }
 
   #markStableAfter(ms: number): void {
-    const { clock, logger, save } = this.modules
+    const { clock } = this.modules
     const dueMs = Math.ceil((clock.monotonic() + ms) / STABLE_BATCH_MS) * STABLE_BATCH_MS
     this.#monitorTimer = clock.after(dueMs - clock.monotonic(), () => {
       // After a pause of this process, the container's exit may not have been read yet.
       if (ms > STABLE_BATCH_MS && clock.monotonic() - dueMs > STABLE_BATCH_MS)
         return this.#markStableAfter(STABLE_BATCH_MS)
-      this.#task = { ...this.#task, status: { ...this.#task.status!, isStable: true } }
-      // The managers keep the flag, so the report does not wait for the disk.
-      this.#reportStatus()
-      save(this.#task).catch((error: unknown) =>
-        logger.error('failed to persist task state', { taskId: this.#task.id, error: String(error) }),
-      )
+      this.#reportHealth({ isStable: true })
     })
+  }
+
+  /** A task has to be ready throughout its monitor period. A backup's pause does not interrupt that. */
+  readonly #setReadiness: ReadinessListener = (readiness, err) => {
+    if (readiness === this.#task.status?.readiness || this.observed > TaskState.TASK_RUNNING || this.#isReleased) return
+    this.#reportHealth({ readiness, err })
+    if (readiness === TaskReadiness.READINESS_UNHEALTHY || readiness === TaskReadiness.READINESS_PAUSED) {
+      this.#monitorTimer?.cancel()
+      this.#monitorTimer = null
+    } else if (this.observed === TaskState.TASK_RUNNING) this.#startMonitor()
+  }
+
+  /** The report does not wait for the disk: the managers keep `isStable`, and readiness is determined again. */
+  #reportHealth(change: Partial<Pick<TaskStatus, 'isStable' | 'readiness' | 'err'>>): void {
+    const { logger, save } = this.modules
+    this.#task = { ...this.#task, status: { ...this.#task.status!, ...change } }
+    this.#reportStatus()
+    save(this.#task).catch((error: unknown) =>
+      logger.error('failed to persist task state', { taskId: this.#task.id, error: String(error) }),
+    )
   }
 
   /** Handles a container that exited by itself. */
@@ -401,6 +424,7 @@ function sameForContainer(a: Task, b: Task): boolean {
       replace: null,
       monitor: null,
       earlierFailures: 0,
+      blockedStop: null,
       spec: t.spec?.container ? { ...t.spec, container: { ...t.spec.container, pullOptions: null } } : t.spec,
     })
   return Buffer.compare(bare(a), bare(b)) === 0

@@ -12,6 +12,7 @@ import {
   ResourceRequirements,
   Resources,
   RootCA,
+  ServiceAction,
   StepPhase,
   TaskState,
   UpdateConfig,
@@ -20,6 +21,7 @@ import {
 import { ClusterControl } from '../../../src/manager/control/clusters.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
 import { holdsNode } from '../../../src/manager/objects/index.js'
+import { MAJORITY, Members, ONE_PER_NODE, WITH_SLOT_VOLUME } from '../availability/members.js'
 import { MS, RUNS, type ServiceOptions } from '../support/cluster.js'
 import { DAY_MS, MaintenanceCluster, MINUTE_MS, reboot } from './cluster.js'
 
@@ -317,4 +319,20 @@ test('a task that keeps exiting within its monitor period after a reboot pauses 
   c.behaviours.set('nginx', { ...RUNS, runMs: MINUTE_MS, end: TaskState.TASK_FAILED })
   t.is(await c.run(reboot()), OperationState.OPERATION_PAUSED)
   t.deepEqual(c.did('reboot'), ['w1'])
+})
+
+test('the nodes of members are rebooted in turn, but not while another member is missing', async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'm2', 'm3')
+  const task = { container: WITH_SLOT_VOLUME, placement: ONE_PER_NODE }
+  const id = await c.createService('db', { replicas: 3, task, spec: { annotations: { name: 'db', labels: MAJORITY } } })
+  await c.clock.advance(MINUTE_MS)
+  const db = new Members(c, id)
+  t.is(await c.run(reboot()), COMPLETED)
+  await c.operate(id, ServiceAction.SERVICE_STOP, '1')
+  t.is(await c.run(reboot({ nodes: [db.task(2).nodeId], allowDowntime: true })), PAUSED)
+  t.regex(
+    c.store.view().cluster()!.maintenance!.operation!.message,
+    /cannot be rebooted: service db would have 1 available/,
+  )
+  t.deepEqual([c.did('reboot').length, db.fewest], [3, 2])
 })

@@ -74,6 +74,6 @@ test("a paused task is a problem of its service, unless a backup has paused it o
   t.deepEqual(problems(), [])
   pausedForBackup.clear()
   await clock.advance(15_000)
-  t.deepEqual(problems(), ['task_paused web: a task is paused on w1, so requests to it hang'])
+  t.deepEqual(problems(), ['task_paused web: a task is paused on w1, so it answers no requests'])
   t.deepEqual(problems('w2'), [])
 })
