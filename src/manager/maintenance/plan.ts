@@ -13,11 +13,11 @@ import { versionNeededFor } from '../../common/features.js'
 import { conflict, invalid, type ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { compareShoalVersions, isShoalVersion } from '../../common/shoal-version.js'
-import { hasFeature, hostnameOf, isManager, lookUp } from '../objects/index.js'
+import { hasFeature, hostnameOf, isLostNode, isManager, lookUp } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { MaintenancePlan } from './contract.js'
 import { MAINTENANCE_FEATURE } from './options.js'
-import { bootIdOf, clusterBlockers, isDownWorker, nodeText, summary, versionOf } from './readiness.js'
+import { bootIdOf, clusterBlockers, nodeText, summary, versionOf } from './readiness.js'
 import { type RebootImpact, RebootImpacts } from './reboot-impact.js'
 import { whyDegraded } from './verify-step.js'
 
@@ -103,7 +103,7 @@ function planRollback(view: ReadView, { kind }: StartMaintenanceRequest): Steps 
   const steps = inOrder(view.list('node'), kind).flatMap((node) => {
     const previous = previousVersions[node.id]
     // It may have the new package without having reported its version.
-    if (previous && isDownWorker(node)) return [skipped(node, 'it is down')]
+    if (previous && isLostNode(node)) return [skipped(node, 'it is down')]
     if (previous) return versionOf(node) === previous ? [] : [installStep(view, node, previous)]
     return versionOf(node) === version ? [skipped(node, `it did not get ${version} from this upgrade`)] : []
   })
@@ -116,8 +116,18 @@ function installStep(view: ReadView, node: Node, toVersion: string): Maintenance
     toVersion === '0.1.0' ? 'a node cannot return to 0.1.0 by itself' : whyUnsupported(node, 'upgradeUnsupported')
   if (unsupported !== '')
     return stepOf(node, { toVersion, isManual: true, note: `${unsupported}: install ${toVersion} on it by hand` })
-  const note = isLockedAtStart(view, node) ? 'autolock: run shoal swarm unlock on it when its daemon has restarted' : ''
-  return stepOf(node, { toVersion, note })
+  const notes = [
+    ...(isManager(node) && isQuorumAtRisk(view) ? ['the swarm has no quorum while its daemon restarts'] : []),
+    ...(isLockedAtStart(view, node) ? ['autolock: run shoal swarm unlock on it when its daemon has restarted'] : []),
+  ]
+  return stepOf(node, { toVersion, note: notes.join('; ') })
+}
+
+/** Whether managers are down, and the quorum needs all others. */
+function isQuorumAtRisk(view: ReadView): boolean {
+  const managers = view.list('node').filter(isManager)
+  const down = managers.filter(isLostNode).length
+  return down > 0 && (managers.length - down - 1) * 2 <= managers.length
 }
 
 function whyUnsupported(node: Node, field: 'upgradeUnsupported' | 'rebootUnsupported'): string {

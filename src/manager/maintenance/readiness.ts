@@ -54,15 +54,13 @@ export function hasDataPath({ description }: Node): boolean {
   return !!status?.answersProbes && !status.reachesNoPeer
 }
 
-/** A rollback does not wait for such a node, whose failure may be the reason for it. The quorum needs every manager. */
-export const isDownWorker = (node: Node): boolean => isLostNode(node) && !isManager(node)
-
 /** Why no node should be interrupted now. */
 export function clusterBlockers(view: ReadView, operation: MaintenanceOperation | null = null): string[] {
   const blockers: string[] = []
+  // A rollback does not wait for a node that is down, whose failure may be the reason for it.
   const isLeftOut = (node: Node): boolean =>
     operation?.kind === MaintenanceKind.KIND_ROLLBACK &&
-    isDownWorker(node) &&
+    isLostNode(node) &&
     !operation.steps.some((step) => step.nodeId === node.id && step.phase < StepPhase.STEP_DONE)
   for (const node of view.list('node')) {
     if (isLeftOut(node)) continue

@@ -87,7 +87,7 @@ export function completeUpgrade(draft: MaintenanceDraft): void {
   const { unfinalized } = draft.state
   const { kind, version, steps } = draft.operation
   if (kind === MaintenanceKind.KIND_ROLLBACK) {
-    // The rollback can be repeated for a worker that was down.
+    // The rollback can be repeated for a node that was down.
     const isLeft = ({ nodeId, phase }: MaintenanceStep): boolean =>
       phase === StepPhase.STEP_SKIPPED && draft.node(nodeId) !== null && !!unfinalized?.previousVersions[nodeId]
     draft.setUnfinalized(steps.some(isLeft) ? { ...unfinalized!, finalizeMs: 0 } : null)

@@ -318,17 +318,33 @@ test('a worker that was upgraded from 0.1.0 by hand is also rolled back by hand'
   t.like((await c.api.plan(ROLLBACK)).operation.steps[0], { hostname: 'w1', toVersion: '0.1.0', isManual: true })
 })
 
-test('a rollback skips a worker that is down, and can be repeated for it; a manager that is down prevents it', async (t) => {
+test('a rollback skips a worker that is down, and can be repeated for it', async (t) => {
   const c = await MaintenanceCluster.of('m1', 'm2', 'w1', 'w2')
   await c.run(NEXT)
-  await c.lose('m2')
-  await t.throwsAsync(c.api.start(ROLLBACK), { message: /node m2 is down/ })
-  await c.comeBack('m2')
   await c.lose('w1')
   t.is(await c.run(ROLLBACK), COMPLETED)
   t.deepEqual(c.versions(), ['0.2.0', '0.2.0', '0.2.1', '0.2.0'])
   t.like((await c.api.status()).unfinalized, { version: '0.2.1', finalizeMs: 0 })
   await c.comeBack('w1')
+  t.is(await c.run(ROLLBACK), COMPLETED)
+  t.deepEqual(c.versions(), Array(4).fill('0.2.0'))
+  t.is((await c.api.status()).unfinalized, null)
+})
+
+test('an upgrade from which a manager has not returned is rolled back without it', async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'm2', 'm3', 'w1')
+  c.failures.set('install m3', null)
+  t.is(await c.run(NEXT), PAUSED)
+  await t.throwsAsync(c.api.start(NEXT), { message: /node m3 is down/ })
+  t.like((await c.api.plan(ROLLBACK)).operation.steps, [
+    { hostname: 'm2', note: 'the swarm has no quorum while its daemon restarts' },
+    { hostname: 'm3', note: 'it is down' },
+  ])
+  t.is(await c.run(ROLLBACK, c.changingLeaders()), COMPLETED)
+  c.failures.clear()
+  await c.comeBack('m3')
+  await c.reportMaintenance('m3', { version: '0.2.1' })
+  t.deepEqual(c.versions(), ['0.2.0', '0.2.0', '0.2.1', '0.2.0'])
   t.is(await c.run(ROLLBACK), COMPLETED)
   t.deepEqual(c.versions(), Array(4).fill('0.2.0'))
   t.is((await c.api.status()).unfinalized, null)
