@@ -39,6 +39,8 @@ rm -rf "$lib.old"
 ln -sf ../lib/shoal/bin/shoal ../lib/shoal/bin/shoald "$prefix/bin/"
 cp -R usr/share "$prefix/"
 [ -e /etc/shoal/daemon.json ] || cp etc/shoal/daemon.json /etc/shoal/
+needrestart=etc/needrestart/conf.d/shoal.conf
+[ -e /$needrestart ] || install -D -m 644 $needrestart /$needrestart
 # Where SELinux is on, programs have a type of their own.
 if command -v selinuxenabled >/dev/null && selinuxenabled; then
   chcon -R -t bin_t "$lib/bin" "$lib/runtime" || echo "SELinux: $lib/bin and $lib/runtime could not be marked as programs" >&2

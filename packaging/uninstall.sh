@@ -22,5 +22,6 @@ fi
 purge=$(cat "$lib/purge.sh")
 while read -r file; do rm -f "$prefix/$file"; done <"$lib/shared-files"
 rm -rf "$prefix/share/doc/shoal" "$prefix/share/shoal" "$lib"
-rm -f "$prefix/bin/shoal" "$prefix/bin/shoald"
+rm -f "$prefix/bin/shoal" "$prefix/bin/shoald" /etc/needrestart/conf.d/shoal.conf
+rmdir /etc/needrestart/conf.d /etc/needrestart 2>/dev/null || true
 if [ "${1-}" = --purge ]; then sh -c "$purge"; else echo "images, volumes and containers are still in /var/lib/shoal, settings in /etc/shoal"; fi

@@ -9,6 +9,8 @@
 set -u
 action=$1 version=$2 rollback_version=$3 packages=$4 run=$5 exec_root=$6
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
+# The daemon's proxies, as NAME=VALUE. They may have passwords, and every user can read a unit's environment.
+[ ! -f "$run/proxies" ] || while IFS= read -r variable; do export "$variable"; done <"$run/proxies"
 
 # In seconds: how long to wait for dpkg's lock and for the new daemon, and how long that has to keep running.
 lock_timeout=${SHOAL_LOCK_TIMEOUT:-300}
@@ -42,18 +44,21 @@ errors() {
 
 package_of() { echo "$packages/shoal_$1.deb"; }
 
+# apt refuses a default release that none of its sources has, and the host's sources are hidden here.
+apt_get() { apt-get -q -o APT::Default-Release= -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= "$@"; }
+
 # Reads the sources into empty lists, so that their signatures are checked now and the host's own lists stay as they are.
 apt_sources() {
-  set -- -o "Dir::State::Lists=$work/lists" -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= \
+  set -- -o "Dir::State::Lists=$work/lists" \
     -o Acquire::AllowInsecureRepositories=false -o APT::Get::AllowUnauthenticated=false -o Acquire::Languages=none "$@"
   [ ! -d "$work/sources" ] || set -- -o Dir::Etc::SourceList=/dev/null -o "Dir::Etc::SourceParts=$work/sources" "$@"
-  apt-get -q "$@"
+  apt_get "$@"
 }
 
 # Without sources: an installation needs no network, and changes no other package.
 apt_local() {
-  apt-get -q -y -o Dir::Etc::SourceList=/dev/null -o Dir::Etc::SourceParts=/dev/null \
-    -o Dir::Cache::pkgcache= -o Dir::Cache::srcpkgcache= -o "DPkg::Lock::Timeout=$lock_timeout" \
+  apt_get -y -o Dir::Etc::SourceList=/dev/null -o Dir::Etc::SourceParts=/dev/null \
+    --allow-change-held-packages -o "DPkg::Lock::Timeout=$lock_timeout" \
     -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold "$@"
 }
 
@@ -101,7 +106,6 @@ check_rollback() {
 
 check_installable() {
   file=$(package_of "$version")
-  [ "$(dpkg-query -W -f '${db:Status-Want}' shoal)" != hold ] || finish "the package is on hold: run apt-mark unhold shoal"
   logged apt_local check || finish "apt cannot install packages: $(errors)"
   logged apt_local --simulate --allow-downgrades --no-remove install "$file" ||
     finish "$version cannot be installed: $(errors)"
@@ -149,6 +153,17 @@ wait_for_daemon() {
   done
 }
 
+selection() { dpkg-query -W -f '${db:Status-Want}' shoal; }
+
+# An installation clears the hold. dpkg does not wait for its lock, which another program may have taken since.
+restore_hold() {
+  attempts=0
+  while [ "$initial_selection" = hold ] && [ "$(selection)" != hold ] && [ "$attempts" -le "$lock_timeout" ]; do
+    echo shoal hold | dpkg --set-selections || sleep 1
+    attempts=$((attempts + 1))
+  done
+}
+
 install_package() {
   rm -f "$run/ready"
   systemctl reset-failed shoald.service shoald.socket
@@ -157,17 +172,21 @@ install_package() {
   status=$?
   # Left behind if no daemon was stopped. It must not keep containers running at the host's shutdown.
   rm -f "$exec_root/when-stopped"
+  restore_hold
   return $status
 }
 
 install() {
   [ -f "$(package_of "$version")" ] || finish "the package of $version was removed after its download"
+  initial_selection=$(selection)
   check_installable
   if ! install_package "$version"; then
     reason="failed to install $version: $(errors)"
     [ "$(dpkg-query -W -f '${Version} ${db:Status-Status}' shoal)" != "$installed installed" ] ||
       finish "$installed is still installed: $reason"
   elif wait_for_daemon "$version"; then
+    [ "$initial_selection" != hold ] || [ "$(selection)" = hold ] ||
+      finish "$version is installed, but no longer on hold: run apt-mark hold shoal"
     finish ok
   else
     reason="the daemon of $version $failure"

@@ -42,7 +42,13 @@ export function deb({ tree, arch, version: semanticVersion, out, level, compress
   mkdirSync(dir)
   const kib = execFileSync('du', ['-sk', '--apparent-size', tree], { encoding: 'utf8' }).split('\t')[0]
   writeFileSync(join(dir, 'control'), control({ version, architecture, kib }))
-  writeFileSync(join(dir, 'conffiles'), '/etc/shoal/daemon.json\n')
+  writeFileSync(
+    join(dir, 'conffiles'),
+    filesOf(tree)
+      .filter(isConffile)
+      .map((f) => `/${f}\n`)
+      .join(''),
+  )
   writeFileSync(join(dir, 'md5sums'), sums)
   for (const script of readdirSync('packaging/debian')) {
     cpSync(join('packaging/debian', script), join(dir, script))
@@ -57,11 +63,17 @@ export function deb({ tree, arch, version: semanticVersion, out, level, compress
   return file
 }
 
-const md5sums = (tree) =>
+const filesOf = (tree) =>
   readdirSync(tree, { recursive: true, withFileTypes: true })
     .filter((e) => e.isFile())
-    .map((e) => join(e.parentPath ?? e.path, e.name))
-    .filter((f) => !relative(tree, f).startsWith('etc/'))
+    .map((e) => relative(tree, join(e.parentPath ?? e.path, e.name)))
     .sort()
-    .map((f) => `${createHash('md5').update(readFileSync(f)).digest('hex')}  ${relative(tree, f)}\n`)
+
+const isConffile = (file) => file.startsWith('etc/')
+const md5 = (file) => createHash('md5').update(readFileSync(file)).digest('hex')
+
+const md5sums = (tree) =>
+  filesOf(tree)
+    .filter((f) => !isConffile(f))
+    .map((f) => `${md5(join(tree, f))}  ${f}\n`)
     .join('')

@@ -133,6 +133,7 @@ export async function stage({ arch, out, release }) {
   for (const unit of readdirSync('packaging').filter((f) => ['.service', '.socket', '.slice'].includes(extname(f))))
     copy(join('packaging', unit), join(out, 'usr/lib/systemd/system', unit))
   copy('packaging/daemon.json', join(out, 'etc/shoal/daemon.json'))
+  copy('packaging/needrestart.conf', join(out, 'etc/needrestart/conf.d/shoal.conf'))
   for (const [shell, place] of Object.entries(COMPLETIONS))
     put(join(out, place), execFileSync('bin/shoal', ['completion', shell]))
   copy('packaging/monitoring', join(out, 'usr/share/shoal/monitoring'))

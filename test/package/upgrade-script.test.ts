@@ -17,6 +17,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
+import { installScript } from '../../src/cli/node/ssh.js'
 import { requireRoot } from '../support/root.js'
 import { requireProgram } from '../support/skip.js'
 import { until } from '../support/until.js'
@@ -65,6 +66,8 @@ test.serial.before(() => {
   for (const [version, [behaviour, fields]] of Object.entries(PACKAGES)) {
     const tree = join(dir, `tree-${version}`)
     put(join(tree, 'usr/lib/shoal/daemon'), `${version} ${behaviour}\n`)
+    put(join(tree, 'etc/shoal/daemon.json'), '{}')
+    put(join(tree, 'DEBIAN/conffiles'), '/etc/shoal/daemon.json\n')
     put(
       join(tree, 'DEBIAN/control'),
       `Package: shoal\nVersion: ${version}\nArchitecture: all\nMaintainer: Test <root@localhost>\n${fields}\nDescription: test\n`,
@@ -141,8 +144,27 @@ class Host {
     )
   }
 
-  dpkg(args: readonly string[]): void {
-    execFileSync('dpkg', [`--root=${this.root}`, `--log=${this.root}/dpkg.log`, ...args], { env: this.#env })
+  dpkg(args: readonly string[], input = ''): string {
+    return execFileSync('dpkg', [`--root=${this.root}`, `--log=${this.root}/dpkg.log`, ...args], {
+      env: this.#env,
+      input,
+      encoding: 'utf8',
+    })
+  }
+
+  /** Resolves with a function that releases dpkg's lock. */
+  async lock(t: ExecutionContext): Promise<() => void> {
+    // dpkg holds its lock while it waits for the selections.
+    const holder = spawn('dpkg', [`--root=${this.root}`, '--set-selections'], { stdio: ['pipe', 'ignore', 'ignore'] })
+    t.teardown(() => holder.kill())
+    await until('dpkg has its lock', () =>
+      new RegExp(`WRITE +${holder.pid} `).test(readFileSync('/proc/locks', 'utf8')),
+    )
+    return () => holder.stdin.end()
+  }
+
+  shell(script: string) {
+    return spawn('sh', ['-c', script], { env: this.#env })
   }
 
   get installed(): string {
@@ -238,15 +260,42 @@ test('a full disk fails the check', async (t) => {
   t.regex(await host.run('download', '0.2.1', '0.2.0', ['unshare', '--mount', 'sh', '-c', fill, 'sh']), /No space left/)
 })
 
-test('a missing dependency, a hold and a locked dpkg fail the check', async (t) => {
+test('a missing dependency and a locked dpkg fail the check', async (t) => {
   const host = new Host(t)
   t.regex(await host.run('download', '0.2.5'), /^0\.2\.5 cannot be installed: .*libmissing/)
-  // dpkg holds its lock while it waits for the selections.
-  const holder = spawn('dpkg', [`--root=${host.root}`, '--set-selections'], { stdio: ['pipe', 'ignore', 'ignore'] })
-  t.teardown(() => holder.kill())
-  await until('dpkg has its lock', () => new RegExp(`WRITE +${holder.pid} `).test(readFileSync('/proc/locks', 'utf8')))
+  await host.lock(t)
   t.regex(await host.run('download', '0.2.1'), /^apt cannot install packages: .*lock/)
-  holder.stdin.end('shoal hold\n')
-  await once(holder, 'close')
-  t.regex(await host.run('download', '0.2.1'), /apt-mark unhold shoal$/)
+})
+
+test('with a hold and a default release, the package is upgraded or reinstalled, and stays on hold', async (t) => {
+  const host = new Host(t)
+  put(join(host.root, 'etc/apt/apt.conf.d/99default'), 'APT::Default-Release "bookworm";\n')
+  host.dpkg(['--set-selections'], 'shoal hold\n')
+  for (const [version, result] of [
+    ['0.2.1', /^ok$/],
+    ['0.2.2', /^it returned to 0\.2\.1/],
+  ] as const) {
+    t.is(await host.run('download', version), 'ok')
+    t.regex(await host.run('install', version), result)
+    t.is(host.installed, '0.2.1')
+    t.regex(host.dpkg(['--get-selections']), /^shoal\s+hold$/m)
+  }
+})
+
+test("an installation over SSH waits for dpkg's lock, and keeps an existing daemon.json", async (t) => {
+  const host = new Host(t)
+  host.dpkg(['--purge', 'shoal'])
+  const settings = join(host.root, 'etc/shoal/daemon.json')
+  put(settings, '{"debug":true}')
+  const unlock = await host.lock(t)
+  const script = host.shell(installScript('shoal.deb'))
+  script.stdin.end(readFileSync(join(pool, '0.2.1.deb')))
+  let output = ''
+  script.stderr.on('data', (chunk) => {
+    output += chunk
+    if (output.includes('lock')) unlock()
+  })
+  t.is((await once(script, 'close'))[0], 0, output)
+  t.is(host.installed, '0.2.1')
+  t.is(readFileSync(settings, 'utf8'), '{"debug":true}')
 })

@@ -27,3 +27,13 @@ test('a first installation starts the socket and the daemon', (t) => {
 test('an upgrade restarts the daemon but not the socket, whose file containers have mounted', (t) => {
   t.deepEqual(actionsOf(t, 'configure', '0.1.0'), ['start shoald.socket', 'restart shoald.service'])
 })
+
+test("needrestart skips Shoal's units, and keeps its other exceptions", (t) => {
+  const script = `my %nrconf = (override_rc => { qr(^dbus) => 0 });
+${readFileSync('packaging/needrestart.conf', 'utf8')}
+my $rules = $nrconf{override_rc};
+for my $unit (@ARGV) { print "$unit " if grep { $unit =~ $_ && !$rules->{$_} } keys %$rules }`
+  const units = ['shoald.service', 'shoal-upgrade.service', 'dbus.service', 'ssh.service']
+  const { stdout, stderr } = spawnSync('perl', ['-Mstrict', '-e', script, ...units], { encoding: 'utf8' })
+  t.deepEqual(stdout.trim().split(' '), units.slice(0, 3), stderr)
+})

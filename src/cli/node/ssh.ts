@@ -11,8 +11,11 @@ export const ROOT = `as_root=; [ "$(id -u)" = 0 ] || as_root='sudo -n'`
 /** The script that installs the package, which follows it on standard input. */
 const RECEIVE = `${ROOT}
 dir=$(mktemp -d) && trap 'rm -rf "$dir"' EXIT && cat >"$dir/PACKAGE" || exit 1`
+/** Waits for dpkg's lock, keeps an existing daemon.json, and restarts no other service. */
+const APT_GET = `env DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -o DPkg::Lock::Timeout=300 \
+-o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold`
 const DEB = `${RECEIVE.replace('PACKAGE', 'shoal.deb')}
-chmod 755 "$dir"; $as_root apt-get install -y "$dir/shoal.deb" >&2`
+chmod 755 "$dir"; $as_root ${APT_GET} install -y "$dir/shoal.deb" >&2`
 const TAR = `${RECEIVE.replace('PACKAGE', 'shoal.tar.gz')}
 tar -C "$dir" -xzf "$dir/shoal.tar.gz" && $as_root "$dir"/shoal-*/install.sh >&2`
 

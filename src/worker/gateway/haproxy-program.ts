@@ -14,7 +14,9 @@ export const SYSTEM_DIRS: readonly string[] = ['/usr/local/sbin', '/usr/sbin', '
 export interface Program {
   readonly path: string
   readonly version: string
-  /** Changes when the program is upgraded. */
+  /** The paths of its shared libraries. Absent from the records of 0.2.0. */
+  readonly libraries?: readonly string[]
+  /** Changes when the program or one of its libraries is upgraded. */
   readonly stamp: string
 }
 
@@ -23,11 +25,23 @@ export async function findProgram(dirs: readonly string[], known: Program | null
   for (const dir of dirs.filter(isAbsolute)) {
     const path = await realpath(join(dir, 'haproxy')).catch(() => null)
     if (path === null) continue
-    const { ino, mtimeMs } = await stat(path)
-    const stamp = `${path} ${ino} ${mtimeMs}`
-    return known?.stamp === stamp ? known : { path, stamp, version: await versionOf(path) }
+    if (known?.libraries && known.stamp === (await stampOf([path, ...known.libraries]))) return known
+    const libraries = await librariesOf(path)
+    return { path, libraries, stamp: await stampOf([path, ...libraries]), version: await versionOf(path) }
   }
   throw unavailable('noProxy', 'HAProxy is not installed: install it (apt install haproxy, or dnf install haproxy)')
+}
+
+async function stampOf(paths: readonly string[]): Promise<string> {
+  // An upgrade may have removed a library.
+  const files = await Promise.all(paths.map((path) => stat(path).catch(() => null)))
+  return files.map((file, i) => `${paths[i]} ${file?.ino} ${file?.mtimeMs}`).join('\n')
+}
+
+/** Asks the dynamic loader, as ldd(1) does. A static program prints its version instead. */
+async function librariesOf(path: string): Promise<string[]> {
+  const { output } = await run(path, ['-v'], '/', { LD_TRACE_LOADED_OBJECTS: '1' })
+  return [...output.matchAll(/ => (\/.*) \(0x/g)].map((match) => match[1]!)
 }
 
 async function versionOf(path: string): Promise<string> {
@@ -47,9 +61,14 @@ export async function checkConfig(program: Program, dir: string): Promise<string
   return alerts.length > 0 ? alerts.map((line) => line.replace(/^.*?\) : /, '')) : [output.trim()]
 }
 
-function run(path: string, args: readonly string[], cwd: string): Promise<{ isOk: boolean; output: string }> {
+function run(
+  path: string,
+  args: readonly string[],
+  cwd: string,
+  env: NodeJS.ProcessEnv = {},
+): Promise<{ isOk: boolean; output: string }> {
   return new Promise((resolve) => {
-    execFile(path, args, { cwd, env: {}, timeout: LOAD_TIMEOUT_MS }, (error, stdout, stderr) =>
+    execFile(path, args, { cwd, env, timeout: LOAD_TIMEOUT_MS }, (error, stdout, stderr) =>
       resolve({ isOk: !error, output: stdout + stderr || (error?.message ?? '') }),
     )
   })

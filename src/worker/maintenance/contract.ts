@@ -30,6 +30,6 @@ export interface MaintenanceHost {
   jobStatus(): Promise<JobStatus>
   /** Lets a running installation know that this daemon works. */
   signalReady(version: string): Promise<void>
-  /** Resolves when the shutdown has begun. */
+  /** Resolves when the shutdown has begun. Rejects while a program such as apt holds an inhibitor lock. */
   reboot(): Promise<void>
 }

@@ -16,6 +16,8 @@ const POLL_MS = { busy: 2000, idle: 60_000 } as const
 const GATEWAY_DRAIN_MS = 15_000
 /** How long a shutdown that systemd has accepted may leave this daemon running, in ms. */
 const SHUTDOWN_TIMEOUT_MS = 10 * 60_000
+/** How often and how long a refused reboot is retried, in ms. The leader waits for 15 minutes, including the boot. */
+const REBOOT_RETRY = { intervalMs: 10_000, timeoutMs: 10 * 60_000 } as const
 /** How long the copy of the swarm's state is kept, in ms. It has secrets that may be removed or rotated later. */
 const BACKUP_AGE_MAX_MS = 14 * 24 * 3_600_000
 const ERROR_LENGTH_MAX = 600
@@ -59,8 +61,8 @@ export class MaintenanceAgent {
   /** Null until a manager has sent it. */
   #node: Node | null = null
   #rebootRequiredMs = 0
-  /** When to reboot, and when that was done, in ms of the monotonic clock. */
-  #reboot: { readonly atMs: number; readonly isStarted: boolean } | null = null
+  /** When the reboot was requested, and when to try it or when it has started, in ms of the monotonic clock. */
+  #reboot: { readonly sinceMs: number; readonly atMs: number; readonly isStarted: boolean } | null = null
   #status: NodeMaintenance
   #timer: Timer | null = null
   #isStopped = false
@@ -197,18 +199,23 @@ export class MaintenanceAgent {
       return
     }
     const nowMs = clock.monotonic()
-    this.#reboot ??= { atMs: nowMs + (isGateway() ? GATEWAY_DRAIN_MS : 0), isStarted: false }
+    this.#reboot ??= { sinceMs: nowMs, atMs: nowMs + (isGateway() ? GATEWAY_DRAIN_MS : 0), isStarted: false }
     if (this.#reboot.isStarted && nowMs - this.#reboot.atMs > SHUTDOWN_TIMEOUT_MS)
       throw invalid(
         'noShutdown',
         'systemd has accepted the reboot, but has not stopped the daemon: see systemctl list-jobs',
       )
     if (this.#reboot.isStarted || nowMs < this.#reboot.atMs) return
-    this.#reboot = { atMs: nowMs, isStarted: true }
+    const { sinceMs } = this.#reboot
+    this.#reboot = { sinceMs, atMs: nowMs, isStarted: true }
     logger.info('rebooting the host')
     await host.reboot().catch((e: unknown) => {
       // The shutdown may end systemctl before it has answered.
-      if (!this.#isStopped) throw e
+      if (this.#isStopped) return
+      // Any error may be that of an inhibitor lock: some versions of systemd only say "Access denied".
+      if (nowMs - sinceMs >= REBOOT_RETRY.timeoutMs) throw e
+      logger.warn('failed to reboot the host, retrying', { error: ShoalError.from(e).message })
+      this.#reboot = { sinceMs, atMs: nowMs + REBOOT_RETRY.intervalMs, isStarted: false }
     })
   }
 

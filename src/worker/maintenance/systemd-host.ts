@@ -9,7 +9,7 @@ import type { HostSupport, JobStatus, MaintenanceHost, PackageJob } from './cont
 const UNIT = 'shoal-upgrade.service'
 const PACKAGE_TOP = '/usr/lib/shoal'
 const COMMAND_TIMEOUT_MS = 60_000
-/** The proxies of the daemon are those of its downloads. */
+/** The proxies of the daemon are those of its downloads. Its environment has those of daemon.json too. */
 const PROXY_VARIABLES = ['http_proxy', 'https_proxy', 'no_proxy']
 
 export interface SystemdHostOptions {
@@ -56,14 +56,14 @@ export class SystemdHost implements MaintenanceHost {
     await copyFile(join(top, 'packaging/upgrade.sh'), script)
     const proxies = PROXY_VARIABLES.flatMap((name) => {
       const value = env[name] || env[name.toUpperCase()]
-      return value ? [`--setenv=${name}=${value}`] : []
+      return value ? [`${name}=${value.replaceAll('\n', '')}\n`] : []
     })
+    await writeFile(join(runDir, 'proxies'), proxies.join(''), { mode: 0o600 })
     await run('systemd-run', [
       `--unit=${UNIT}`,
       `--description=Shoal: ${action} version ${version}`,
       '--collect',
       '--quiet',
-      ...proxies,
       '/bin/sh',
       script,
       action,

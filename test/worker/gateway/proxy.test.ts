@@ -1,4 +1,5 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { execFileSync } from 'node:child_process'
+import { copyFileSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
@@ -65,6 +66,21 @@ test('a missing or old HAProxy is reported with the remedy', async (t) => {
   await t.throwsAsync(findProgram([dir]), { message: /^HAProxy is not installed: install it \(apt install haproxy/ })
   writeFileSync(join(dir, 'haproxy'), '#!/bin/sh\necho HA-Proxy version 2.2.9-2 2021/03/04\n', { mode: 0o755 })
   await t.throwsAsync(findProgram([dir]), { message: /^HAProxy 2\.2\.9 is too old: install 2\.6 or newer from https:/ })
+})
+
+test('an update of a shared library counts as an upgrade of HAProxy', async (t) => {
+  const dir = mkdtempSync(join(tmpdir(), 'shoal-haproxy-'))
+  t.teardown(() => rmSync(dir, { recursive: true }))
+  const library = join(dir, 'libtls.so')
+  const compile = (input: string, ...args: string[]) => execFileSync('cc', ['-xc', '-', ...args], { input, cwd: dir })
+  compile('int tls(void) { return 0; }', '-shared', '-fPIC', '-o', library)
+  const main = 'int tls(void), puts(const char *); int main(void) { puts("HAProxy version 2.6.12"); return tls(); }'
+  compile(main, '-L.', '-ltls', `-Wl,-rpath,${dir}`, '-o', 'haproxy')
+  const before = await findProgram([dir])
+  t.is(await findProgram([dir], before), before)
+  copyFileSync(library, `${library}.new`)
+  renameSync(`${library}.new`, library)
+  t.not((await findProgram([dir], before)).stamp, before.stamp)
 })
 
 test('the proxy keeps its last state until domains and endpoints are complete, and a failure is retried', async (t) => {

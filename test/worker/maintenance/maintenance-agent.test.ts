@@ -183,6 +183,21 @@ test('a gateway reboots after 15 seconds, and only once', async (t) => {
   t.like(host.agent.status, { bootId: 'second', result: { error: '' } })
 })
 
+test('a reboot waits ten minutes for an inhibitor lock', async (t) => {
+  const inhibited = () => Promise.reject(new Error('Operation inhibited by "APT"'))
+  const [released, held] = [await started(t, { reboot: inhibited }), await started(t, { reboot: inhibited })]
+  for (const host of [released, held]) {
+    await host.send({ action: REBOOT })
+    await host.pass(580)
+    t.like(host.agent.status, { isBusy: true, result: null })
+  }
+  released.reboot = async () => void released.calls.push('reboot')
+  for (const host of [released, held]) await host.pass(40)
+  t.deepEqual(released.calls, ['reboot'])
+  t.is(released.agent.status.result, null)
+  t.regex(held.agent.status.result!.error, /inhibited by "APT"/)
+})
+
 test('a reboot that is withdrawn in time does not happen', async (t) => {
   const host = await started(t, { isGateway: true })
   await host.send({ action: REBOOT })
