@@ -1,9 +1,10 @@
 // npm run package [-- OPTIONS]: what is installed on hosts, all of it from one staged tree (packaging/README.md).
 import { execFileSync } from 'node:child_process'
-import { existsSync, mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
+import { mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fail, parseOptions } from './options.mjs'
 import { deb } from './package/deb.mjs'
+import { nodeRelease } from './package/node-release.mjs'
 import { npmPackage } from './package/npm.mjs'
 import { DEBIAN_ARCHITECTURES, stage } from './package/stage.mjs'
 import { tarball } from './package/tarball.mjs'
@@ -32,13 +33,17 @@ for (const format of values.format)
   if (!Object.hasOwn(FORMATS, format)) fail(`--format ${format}: specify one of ${Object.keys(FORMATS).join(', ')}`)
 for (const version of values.version ?? [])
   if (!isVersion(version)) fail(`--version ${version}: specify a version such as 1.2.3 or 1.2.3-rc.1`)
-if (values.node && !existsSync(join(values.node, 'bin/node')))
-  fail(`--node ${values.node}: specify the directory of an unpacked release of Node.js, with bin/node in it`)
+let release
+try {
+  release = values.node && nodeRelease({ path: values.node, arch, scratch: join(out, `node-${arch}`) })
+} catch (e) {
+  fail(e.message)
+}
 
 mkdirSync(out, { recursive: true })
 execFileSync('make', ['-s', '-C', 'native', '-j2', `ARCH=${architecture}`, 'all'], { stdio: 'inherit' })
 const tree = `${out}/tree-${arch}`
-const setVersion = await stage({ arch, out: tree, release: values.node })
+const setVersion = await stage({ arch, out: tree, release })
 
 // Development builds have a new name at each commit, so they would accumulate.
 const developmentPackage = new RegExp(`^shoal[_-].*[~-]dev\\b.*[_-](${architecture}\\.deb|${arch}\\.(tar\\.gz|tgz))$`)

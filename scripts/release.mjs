@@ -1,10 +1,11 @@
-// npm run release -- --key KEY --site URL --out DIR [--arch ARCH]... [--package FILE]...
+// npm run release -- --key KEY --site URL --out DIR [--arch ARCH]... [--node ARCHIVE]... [--package FILE]...
 // Adds this version, or the given packages, to a signed static site (packaging/README.md, "Releases").
-import { execFileSync, spawnSync } from 'node:child_process'
+import { spawnSync } from 'node:child_process'
 import { readdirSync, rmSync } from 'node:fs'
 import { dirname, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { fail, parseOptions } from './options.mjs'
+import { findOutdated } from './release/outdated.mjs'
 import { openSigner } from './release/signer.mjs'
 import { artifactsOf, checksumsOf, publish } from './release/site.mjs'
 import { buildVersion } from './version.mjs'
@@ -16,11 +17,17 @@ const values = parseOptions({
   site: { type: 'string' },
   out: { type: 'string', default: join(top, 'build/release') },
   arch: { type: 'string', multiple: true },
+  node: { type: 'string', multiple: true },
+  'fail-on-outdated': { type: 'boolean' },
   package: { type: 'string', multiple: true },
 })
 if (!values.key) fail('--key is required: the fingerprint of a GnuPG signing key, or a file with the secret key')
 if (!values.site) fail('--site is required: the URL at which the directory will be served')
-if (values.arch && values.package) fail('--arch and --package conflict: packages that are given are not built')
+for (const option of ['arch', 'node'])
+  if (values[option] && values.package)
+    fail(`--${option} and --package conflict: packages that are given are not built`)
+if (values.node && values.node.length !== (values.arch?.length ?? 1))
+  fail('--node: specify one for each --arch, in the same order')
 for (const [program, name] of Object.entries({ gpg: 'gnupg', 'apt-ftparchive': 'apt-utils', 'dpkg-deb': 'dpkg' }))
   if (spawnSync(program, ['--version']).error) fail(`${program} is not installed: apt install ${name}`)
 
@@ -42,13 +49,29 @@ function buildPackages(out) {
   if (commit.endsWith('-dirty')) console.error(`warning: the checkout has uncommitted changes; the commit is ${commit}`)
   const dir = join(top, 'build/package/release')
   rmSync(dir, { recursive: true, force: true })
-  for (const architecture of architectures) {
+  for (const [i, architecture] of architectures.entries()) {
     const args = ['scripts/package.mjs', '--arch', architecture, '--version', version, '--out', dir]
-    execFileSync(process.execPath, args, { cwd: top, stdio: 'inherit' })
+    if (values.node) args.push('--node', resolve(values.node[i]))
+    // It has printed its own error.
+    if (spawnSync(process.execPath, args, { cwd: top, stdio: 'inherit' }).status !== 0) process.exit(1)
   }
   return readdirSync(dir)
     .filter((name) => name.startsWith('shoal'))
     .map((name) => join(dir, name))
+}
+
+/** Prints what is outdated in the packages. Returns whether all was checked and is up to date. */
+function reportOutdated(artifacts) {
+  const sboms = artifacts.filter(({ name }) => name.endsWith('.cdx.json'))
+  if (sboms.length === 0) console.log('no Debian package has an SBOM, so no versions were checked')
+  let isCurrent = sboms.length > 0
+  for (const { name, content } of sboms) {
+    const { current, warnings } = findOutdated(JSON.parse(content))
+    console.log(`${name}: ${current} components are up to date`)
+    for (const warning of warnings) console.error(`warning: ${warning}`)
+    isCurrent &&= warnings.length === 0
+  }
+  return isCurrent
 }
 
 try {
@@ -56,6 +79,8 @@ try {
   const site = parseSite(values.site)
   const signer = openSigner(values.key)
   const artifacts = (values.package ?? buildPackages(out)).flatMap((file) => artifactsOf(file))
+  if (!reportOutdated(artifacts) && values['fail-on-outdated'])
+    fail('nothing was released: components are outdated, or were not checked')
   const versions = publish({ out, site, signer, artifacts })
   console.log(`${out} has ${versions.join(', ')}, signed by ${signer.fingerprint}\nServe it at ${site}`)
 } catch (e) {

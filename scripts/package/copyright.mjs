@@ -7,19 +7,20 @@ import { join } from 'node:path'
  * Debian's packages that native/Makefile links statically. libstdc++6 stands for GCC's runtime libraries, which also come
  * with Node.js: its copyright file has the GCC Runtime Library Exception.
  */
-export const LINKED = [
-  'libarchive-dev',
-  'libssl-dev',
-  'zlib1g-dev',
-  'libbz2-dev',
-  'liblzma-dev',
-  'libzstd-dev',
-  'nettle-dev',
-  'libseccomp-dev',
-  'musl-dev',
-  'libc6-dev',
-  'libstdc++6',
-]
+export const LINKED_LICENSES = {
+  'libarchive-dev': 'BSD-2-Clause',
+  'libssl-dev': 'Apache-2.0',
+  'zlib1g-dev': 'Zlib',
+  'libbz2-dev': 'bzip2-1.0.6',
+  'liblzma-dev': 'Public domain; 0BSD from version 5.6',
+  'libzstd-dev': 'BSD-3-Clause OR GPL-2.0-only',
+  'nettle-dev': 'LGPL-3.0-or-later OR GPL-2.0-or-later',
+  'libseccomp-dev': 'LGPL-2.1-only',
+  'musl-dev': 'MIT',
+  'libc6-dev': 'LGPL-2.1-or-later',
+  'libstdc++6': 'GPL-3.0-or-later WITH GCC-exception-3.1',
+}
+export const LINKED = Object.keys(LINKED_LICENSES)
 /** What is compiled into the addons, besides the npm packages that the bundles import. */
 const COMPILED = {
   'node-addon-api': 'node_modules/node-addon-api/LICENSE.md',

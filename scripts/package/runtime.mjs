@@ -14,19 +14,19 @@ import {
 } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 
-const { node: VERSION } = JSON.parse(readFileSync('packaging/runtime.json', 'utf8'))
+const { node: VERSION } = JSON.parse(readFileSync(new URL('../../packaging/runtime.json', import.meta.url), 'utf8'))
 /** The installation path. OpenSSL reads its configuration below it, so only root may write there. */
 const INSTALLED = '/usr/lib/shoal/runtime'
-const PLATFORMS = { x64: 'linux-64', arm64: 'linux-aarch64' }
+export const PLATFORMS = { x64: 'linux-64', arm64: 'linux-aarch64' }
 
-function installer() {
+export function installer() {
   const found = ['micromamba', 'mamba', 'conda'].find((name) =>
     process.env.PATH.split(':').some((dir) => existsSync(join(dir, name))),
   )
   if (found) return found
   throw new Error(
     'npm run package takes Node.js from conda-forge and found no micromamba on the PATH: install it ' +
-      '(https://mamba.readthedocs.io), or name the folder of an unpacked release of Node.js with --node FOLDER',
+      '(https://mamba.readthedocs.io), or name a release of Node.js with --node ARCHIVE',
   )
 }
 

@@ -1,8 +1,9 @@
 // The software bill of materials of a package, in CycloneDX 1.5.
 import { execFileSync } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { LINKED } from './copyright.mjs'
+import { LINKED, LINKED_LICENSES } from './copyright.mjs'
 
 /** The SBOM's place in the staged tree. */
 export const SBOM_PATH = 'usr/share/shoal/sbom.cdx.json'
@@ -20,6 +21,24 @@ const CONDA_NAMES = {
   zlib: 'libzlib',
 }
 
+/** The components that come without package metadata, by licence: Node.js, its libraries, and those of the addons. */
+const LICENSES = {
+  MIT: 'node acorn ada amaro ares brotli cjs_module_lexer llhttp merve nbytes ncrypto nghttp2 nghttp3 ngtcp2 simdutf undici uv uvwasi',
+  'Apache-2.0': 'openssl simdjson',
+  'BSD-3-Clause': 'leveldb snappy v8 zstd',
+  'Unicode-3.0': 'icu',
+  Zlib: 'zlib',
+  blessing: 'sqlite',
+}
+
+function licenseOf(name) {
+  const license = Object.keys(LICENSES).find((key) => LICENSES[key].split(' ').includes(name))
+  if (!license) console.error(`warning: the SBOM has no licence for ${name}: add it to scripts/package/sbom.mjs`)
+  return license
+}
+
+const licenseChoice = (text) => (/ (OR|AND|WITH) /.test(text) ? { expression: text } : { license: { name: text } })
+
 /** Vulnerability scanners match software outside a distribution by its CPE. */
 const CPE_PRODUCTS = { node: 'nodejs:node.js', nodejs: 'nodejs:node.js', openssl: 'openssl:openssl' }
 
@@ -32,13 +51,19 @@ function component({ name, version, purl, usage, license }) {
     version,
     purl,
     cpe: cpe && `cpe:2.3:a:${cpe}:${version}:*:*:*:*:*:*:*`,
-    licenses: typeof license === 'string' ? [{ license: { name: license } }] : undefined,
+    licenses: typeof license === 'string' ? [licenseChoice(license)] : undefined,
     properties: [{ name: 'shoal:usage', value: usage }],
   }
 }
 
 const generic = (name, version, usage) =>
-  component({ name, version, usage, purl: `pkg:generic/${name}@${encodeURIComponent(version)}` })
+  component({
+    name,
+    version,
+    usage,
+    license: licenseOf(name),
+    purl: `pkg:generic/${name}@${encodeURIComponent(version)}`,
+  })
 
 function npmComponent(dir, usage) {
   const { name, version, license } = JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8'))
@@ -60,19 +85,25 @@ function runtimeComponents({ packages, versions }) {
   return components
 }
 
-/** The build host's packages. A cross build links the same packages of the other architecture. */
-function linkedComponents(architecture) {
+/** This host's distribution, as package URLs name it. */
+export function hostDistribution() {
   const release = readFileSync('/etc/os-release', 'utf8')
   const [id, number] = ['ID', 'VERSION_ID'].map((key) => new RegExp(`^${key}="?([^"\n]*)`, 'm').exec(release)?.[1])
+  return { id, distro: number ? `${id}-${number}` : id }
+}
+
+/** The build host's packages. A cross build links the same packages of the other architecture. */
+function linkedComponents(architecture) {
+  const { id, distro } = hostDistribution()
   return LINKED.map((name) => {
     // biome-ignore lint/suspicious/noTemplateCurlyInString: dpkg-query's own fields
     const fields = execFileSync('dpkg-query', ['-W', '-f', '${Version} ${source:Package}\n', name], {
       encoding: 'utf8',
     })
     const [version, source] = fields.split(/\s/)
-    const qualifiers = `arch=${architecture}&distro=${number ? `${id}-${number}` : id}&upstream=${source}`
+    const qualifiers = `arch=${architecture}&distro=${distro}&upstream=${source}`
     const purl = `pkg:deb/${id}/${name}@${encodeURIComponent(version)}?${qualifiers}`
-    return component({ name, version, purl, usage: 'statically linked' })
+    return component({ name, version, purl, license: LINKED_LICENSES[name], usage: 'statically linked' })
   })
 }
 
@@ -110,6 +141,7 @@ export function sbom({ build, architecture, modules, runtime }) {
   return {
     bomFormat: 'CycloneDX',
     specVersion: '1.5',
+    serialNumber: `urn:uuid:${randomUUID()}`,
     version: 1,
     metadata: {
       timestamp: new Date().toISOString(),

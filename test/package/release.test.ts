@@ -34,10 +34,16 @@ function put(path: string, content: string | Buffer): string {
   return path
 }
 
-function makePackage(version: string, { arch = process.arch as string, content = '' } = {}): string {
+function makePackage(
+  version: string,
+  { arch = process.arch as string, content = '', components = [] as object[] } = {},
+): string {
   const out = mkdtempSync(join(dir, 'package-'))
   put(join(out, 'tree/etc/shoal/daemon.json'), `{}${content}`)
-  put(join(out, 'tree/usr/share/shoal/sbom.cdx.json'), JSON.stringify({ version }))
+  put(
+    join(out, 'tree/usr/share/shoal/sbom.cdx.json'),
+    JSON.stringify({ version, components: components.length > 0 ? components : undefined }),
+  )
   return deb({ tree: join(out, 'tree'), arch, version, out, level: 0 })
 }
 
@@ -190,12 +196,13 @@ test('the SBOM names the runtime, its OpenSSL, and every library that native/Mak
     readonly version: string
     readonly purl: string
     readonly cpe?: string
+    readonly licenses?: object[]
   }
   const { sbom } = (await import(resolve('scripts/package/sbom.mjs'))) as {
-    sbom(of: object): { components: Component[] }
+    sbom(of: object): { components: Component[]; serialNumber: string }
   }
   const openssl = { name: 'openssl', version: '3.6.5', build: 'h1_0', subdir: 'linux-64', license: 'Apache-2.0' }
-  const { components } = sbom({
+  const { components, serialNumber } = sbom({
     build: { version: '0.2.0', commit: 'abc' },
     architecture: 'amd64',
     modules: new Set(['node_modules/@grpc/grpc-js']),
@@ -209,6 +216,8 @@ test('the SBOM names the runtime, its OpenSSL, and every library that native/Mak
   t.is(components[0]!.cpe, 'cpe:2.3:a:openssl:openssl:3.6.5:*:*:*:*:*:*:*')
   t.true(components.some((c) => c.purl.startsWith('pkg:npm/%40grpc/grpc-js@1.')))
   for (const { name, version } of components) t.regex(version, /^\d+[.:]\d/, name)
+  t.regex(serialNumber, /^urn:uuid:[0-9a-f-]{36}$/)
+  for (const { name, licenses } of components) t.is(licenses?.length, 1, name)
 
   const libraries = new Set(readFileSync('native/Makefile', 'utf8').match(/(?<= -l(?::lib)?)\w+/g))
   t.true(libraries.has('ssl'))
@@ -216,6 +225,64 @@ test('the SBOM names the runtime, its OpenSSL, and every library that native/Mak
     const owner = execFileSync('dpkg-query', ['--search', `*-linux-gnu/lib${library}.a`], { encoding: 'utf8' }).split(
       ':',
     )[0]!
-    t.is(versionsOf(owner).length, 1, `-l${library} is of ${owner}: add it to LINKED in scripts/package/copyright.mjs`)
+    t.is(
+      versionsOf(owner).length,
+      1,
+      `-l${library} is of ${owner}: add it to LINKED_LICENSES in scripts/package/copyright.mjs`,
+    )
   }
+})
+
+test('a release names what is outdated in it, and what it failed to check', async (t) => {
+  const { distro } = (await import(resolve('scripts/package/sbom.mjs'))).hostDistribution()
+  const linked = (name: string, version: string) => ({ name, version, purl: `pkg:deb/d/${name}@1?distro=${distro}` })
+  const node = { name: 'nodejs', version: '24.9.0', purl: 'pkg:conda/nodejs@24.9.0?subdir=linux-64' }
+  const file = makePackage('0.3.0', {
+    components: [node, linked('libssl-dev', '3.0.9-1'), linked('musl-dev', '1.2-1')],
+  })
+  const root = join(dir, 'build-host')
+  const offer = (name: string, version: string) => `Package: ${name}\nVersion: ${version}\nArchitecture: all\n\n`
+  const index = put(join(root, 'source/Packages'), offer('libssl-dev', '3.0.22-1') + offer('musl-dev', '1.2-1'))
+  put(join(root, 'etc/apt/sources.list'), `deb [trusted=yes] copy:${root}/source ./\n`)
+  const APT_CONFIG = put(join(root, 'apt.conf'), `Dir "${root}"; APT::Sandbox::User "root";\n`)
+  const plan = JSON.stringify({ actions: { LINK: [{ name: 'nodejs', version: '24.16.0' }] } })
+  writeFileSync(join(root, 'micromamba'), `#!/bin/sh\necho '${plan}'\n`, { mode: 0o755 })
+  const out = join(dir, 'outdated')
+  const args = [
+    'scripts/release.mjs',
+    '--key',
+    'test-first',
+    '--site',
+    urlOf('outdated'),
+    '--out',
+    out,
+    '--package',
+    file,
+  ]
+  const options = { env: { ...env, APT_CONFIG, PATH: `${root}:${env.PATH}` } }
+
+  const strict = await run(process.execPath, [...args, '--fail-on-outdated'], options)
+  t.regex(strict.stderr, /nodejs 24\.9\.0 is outdated, conda-forge has 24\.16\.0/)
+  t.regex(strict.stderr, /libssl-dev 3\.0\.9-1 is outdated, apt has 3\.0\.22-1/)
+  t.notRegex(strict.stderr, /musl/)
+  t.is(strict.status, 1)
+  t.false(existsSync(out))
+
+  rmSync(index)
+  const offline = await run(process.execPath, args, options)
+  succeeded(t, offline)
+  t.regex(offline.stderr, /failed to check libssl-dev, musl-dev in apt/)
+})
+
+test('an archive of Node.js is unpacked, unless it is damaged or for another architecture', async (t) => {
+  const { nodeRelease } = await import(resolve('scripts/package/node-release.mjs'))
+  put(join(dir, 'node-v24/bin/node'), readFileSync('/bin/true'))
+  put(join(dir, 'node-v24/LICENSE'), 'MIT')
+  const options = { path: join(dir, 'node.tar.gz'), arch: process.arch, scratch: join(dir, 'unpacked') }
+  execFileSync('tar', ['-C', dir, '-czf', options.path, 'node-v24'])
+  t.true(existsSync(join(nodeRelease(options), 'bin/node')))
+  const arch = process.arch === 'x64' ? 'arm64' : 'x64'
+  t.throws(() => nodeRelease({ ...options, arch }), { message: /it is not for Linux on/ })
+  put(options.path, readFileSync(options.path).subarray(0, 200))
+  t.throws(() => nodeRelease(options), { message: /^--node .*: specify node-VERSION/ })
 })
