@@ -104,7 +104,14 @@ async function runUnitTests() {
   const root = mkdtempSync('build/test-bundles-')
   try {
     await bundleTests(unitFiles, root)
-    await run.run({ files: groupByProcess(unitFiles), root, concurrency: systemFiles.length > 0 ? CORES : 2 * CORES })
+    const node = process.env.SHOAL_UNIT_TEST_NODE
+    if (node) print(`unit tests run on ${node}`)
+    await run.run({
+      files: groupByProcess(unitFiles),
+      root,
+      node,
+      concurrency: systemFiles.length > 0 ? CORES : 2 * CORES,
+    })
   } finally {
     rmSync(root, { recursive: true })
   }

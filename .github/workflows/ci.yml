@@ -38,7 +38,7 @@ jobs:
           --volume /tmp --volume /var/tmp --volume /var/lib/shoal-lab
           --env SHOAL_SHARED=none
           node:20-bookworm
-          sh -c 'git config --global safe.directory /src/shoal && exec .ci/run'
+          sh -c 'git config --global safe.directory /src/shoal && exec .ci/run --both-runtimes'
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
