@@ -460,12 +460,13 @@ export class Daemon {
   async stop(): Promise<void> {
     const { running } = this
     const { logger, stopping, metrics, imageGc, engineOptions, cgroups } = running
-    const policy = takeShutdownPolicy(running.o.execRoot)
+    const policy = takeShutdownPolicy(running.o.execRoot, isHostShuttingDown(logger))
     if (policy === 'keep') engineOptions.liveRestore = true
-    else if (policy === 'end' || isHostShuttingDown(logger)) {
+    else if (policy === 'end') {
       logger.info('host shutdown or uninstall: stopping containers')
       Object.assign(engineOptions, { isHostShuttingDown: true, liveRestore: false, shutdownTimeoutSeconds: -1 })
     }
+    if (engineOptions.liveRestore) await this.cluster.announceRestart()
     stopping.abort(unavailable('stopping', 'this daemon is stopping'))
     const { api, builder, buildkit, cluster, engine, plugins, images } = this
     const parts = {

@@ -5,9 +5,11 @@ const FILE = 'when-stopped'
 
 /**
  * What happens to containers at the present stop, whatever `live-restore` says. A package writes `keep` into this file
- * of the exec root before it restarts the daemon as another version, and `end` before it is removed.
+ * of the exec root before it restarts the daemon as another version, and `end` before it is removed. The host's
+ * shutdown ends them in any case.
  */
-export function takeShutdownPolicy(execRoot: string): 'keep' | 'end' | null {
+export function takeShutdownPolicy(execRoot: string, isHostShuttingDown = false): 'keep' | 'end' | null {
+  if (isHostShuttingDown) return 'end'
   const file = join(execRoot, FILE)
   try {
     const policy = readFileSync(file, 'utf8').trim()

@@ -178,6 +178,11 @@ export class ClusterNode implements ClusterBackend {
     await this.#node.store.idle()
   }
 
+  /** Call it before `stop` if the node's tasks keep running. */
+  async announceRestart(): Promise<void> {
+    await this.#node.agent?.announceRestart()
+  }
+
   // ---------------------------------------------------------------------------------------------- state
 
   state(): ClusterState {

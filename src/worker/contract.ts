@@ -167,6 +167,11 @@ export interface AgentModules {
 export interface Agent {
   /** Continues the tasks on disk before any manager answers. */
   start(): Promise<void>
+  /**
+   * Notifies the managers that the daemon is about to stop while its tasks keep running, so that they are not replaced.
+   * Resolves when that is stored, or after `ANNOUNCE_TIMEOUT_MS`. `stop` has to follow.
+   */
+  announceRestart(): Promise<void>
   /** Ends the session. Containers keep running. */
   stop(): Promise<void>
   /** Stops and removes all tasks, since the node leaves the cluster. */

@@ -78,3 +78,5 @@ export const TRANSIENT_STATUS_DELAY_MS = 1_000
 
 /** Monitor periods end at multiples of this, in ms, so that tasks which started together are reported together. */
 export const STABLE_BATCH_MS = 250
+/** How long a stopping daemon waits until the managers have stored its restart, in ms. It covers an election. */
+export const ANNOUNCE_TIMEOUT_MS = 5_000

@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { type Lab, type LabHost, lab, nodes, ok, running, swarm, until, webImage } from './support.js'
 
@@ -57,6 +58,7 @@ for (const liveRestore of [false, true])
         t.regex(tables(m1), MESH)
         t.true(namespaces(m1).some((x) => /\/network\/netns\/ov-/.test(x)))
         await terminate(l, m1)
+        t.is(readFileSync(m1.log, 'utf8').includes('notifying the managers of the restart'), liveRestore)
         if (liveRestore) t.true(namespaces(m1).some((x) => /\/network\/netns\/ov-/.test(x)))
         else {
           t.deepEqual(namespaces(m1), [])

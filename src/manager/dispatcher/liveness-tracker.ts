@@ -25,6 +25,7 @@ import {
   clusterMs,
   ENFORCED_MESSAGE,
   equal,
+  isDaemonRestarting,
   isDrained,
   isStable,
   maintenanceDeadlineMs,
@@ -43,6 +44,7 @@ import {
   nodeDownMs,
   ORPHAN_MS,
   ORPHAN_SWEEP_MS,
+  RESTART_GRACE_MS,
   reconnectGraceMs,
   STALL_MS,
   SWEEP_MS,
@@ -322,7 +324,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     let waitMs = SWEEP_MS
     for (const [id, p] of this.#nodes) {
       if (p.health === 'down') continue
-      const downAtMs = downMs + p.graceMs + (this.#isInMaintenance(id, p, now) ? MAINTENANCE_GRACE_MS : 0)
+      const downAtMs = downMs + p.graceMs + this.#plannedGraceMs(id, p, now)
       const failoverMs = this.#isFailingOver(id, p, now) ? FAILOVER_MS + p.graceMs : 0
       const limitMs = p.health === 'responsive' ? Math.min(downAtMs, avoidMs + failoverMs) : downAtMs
       const silentMs = silenceMs(p, now)
@@ -345,11 +347,13 @@ export class NodeLivenessTracker implements ReportReceiver {
       void limiter.flush((writes) => this.#write(writes))
   }
 
-  /** Whether the node is away at the leader's request, and has tasks that must not be replaced meanwhile. */
-  #isInMaintenance(nodeId: string, p: Liveness, now: number): boolean {
-    if (silenceMs(p, now) < MISSED_HEARTBEAT_MS) return false
+  /** The extra time of a node that is expected to be silent, and has tasks that must not be replaced meanwhile, in ms. */
+  #plannedGraceMs(nodeId: string, p: Liveness, now: number): number {
+    if (silenceMs(p, now) < MISSED_HEARTBEAT_MS) return 0
     const node = this.store.view().get('node', nodeId)
-    return node !== null && !isDrained(node) && maintenanceDeadlineMs(node) !== undefined
+    if (node === null || isDrained(node)) return 0
+    if (maintenanceDeadlineMs(node) !== undefined) return MAINTENANCE_GRACE_MS
+    return isDaemonRestarting(node) ? RESTART_GRACE_MS : 0
   }
 
   /** Whether the node's heartbeats may be missing only because another node, its manager, has failed. */

@@ -28,6 +28,8 @@ export const MANAGER_SILENT_MS = 1_250
 export const MISSED_HEARTBEAT_MS = 2_000
 /** How much longer a node that is being upgraded or rebooted may be silent before it is down, in ms. */
 export const MAINTENANCE_GRACE_MS = 10 * 60_000
+/** The same for a node whose daemon has announced its restart. */
+export const RESTART_GRACE_MS = 2 * 60_000
 /**
  * The extra time before nodes are down if `silentNodes` miss heartbeats at once, in ms. The cause is then more likely a
  * manager or the network, and each of the nodes needs a new connection and session.

@@ -211,7 +211,9 @@ export class StateFeed {
     const roleChanged = old?.role !== node.role
     // The agent itself reported its status and description, and learns only once that the cluster has them.
     const hasNewCleanUp = node.cleanUp !== null && old?.cleanUp?.id !== node.cleanUp.id
-    if (roleChanged || hasNewCleanUp || !sameSpec(old, node) || (isReady(node) && !isReady(old)))
+    const restartId = node.description?.restartingInstanceId
+    const hasNewRestart = !!restartId && restartId !== old?.description?.restartingInstanceId
+    if (roleChanged || hasNewCleanUp || hasNewRestart || !sameSpec(old, node) || (isReady(node) && !isReady(old)))
       session.sendSessionInfo(node, this.#clusterInfo, roleChanged)
   }
 

@@ -47,6 +47,9 @@ export function maintenanceDeadlineMs({ maintenanceRequest: request }: Node): nu
   return request && request.action !== MaintenanceAction.MAINTENANCE_DOWNLOAD ? request.deadlineMs : undefined
 }
 
+/** Whether the node's daemon has announced a restart, during which its tasks keep running. */
+export const isDaemonRestarting = (node: Node): boolean => !!node.description?.restartingInstanceId
+
 /** Whether the node has the manager role. A manager has all of the cluster's keys, so its reports are trusted. */
 export const isManager = (node: Node): boolean => node.role === NodeRole.MANAGER
 

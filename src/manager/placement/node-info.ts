@@ -1,6 +1,6 @@
 import type { Node, Task } from '#proto'
 import { NodeAvailability, NodeState, PublishMode } from '#proto'
-import { holdsNode, isWanted, statusMs } from '../objects/index.js'
+import { holdsNode, isDaemonRestarting, isWanted, statusMs } from '../objects/index.js'
 import type { PlacementPolicies, PlacementPolicy } from './placement-policies.js'
 import {
   addResources,
@@ -168,6 +168,11 @@ export class NodeInfo {
     list.push(statusMs(task))
     if (list.length > FAILURES_MAX) list.shift()
     this.#failures.set(key, list)
+  }
+
+  /** Whether the task should go to any other suitable node first. */
+  isLastResort(task: Task, nowMs: number): boolean {
+    return isDaemonRestarting(this.node) || this.isFailing(task, nowMs)
   }
 
   isFailing(task: Task, nowMs: number): boolean {

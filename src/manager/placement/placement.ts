@@ -112,7 +112,7 @@ export function placeGroup(options: {
   for (let i = 0; i < nodes.length; i++) {
     const node = nodes[i]!
     node.position = i
-    candidates.ranks[i] = (node.isFailing(sample, nowMs) ? FAILING : 0) + node.totalTasks
+    candidates.ranks[i] = (node.isLastResort(sample, nowMs) ? FAILING : 0) + node.totalTasks
   }
   for (const [node, count] of options.counts.of(sample.serviceId)) {
     if (nodes[node.position] !== node) continue

@@ -23,7 +23,7 @@ export function policyRank(
   { placed, nowMs }: { readonly placed: number; readonly nowMs: number },
 ): number {
   const has = (serviceId: string): boolean => node.tasksOfService(serviceId) > 0
-  const penalty = (node.isFailing(task, nowMs) ? FAILING : 0) + (policy.avoidedBy.some(has) ? AVOIDED : 0)
+  const penalty = (node.isLastResort(task, nowMs) ? FAILING : 0) + (policy.avoidedBy.some(has) ? AVOIDED : 0)
   const ofService = node.tasksToSpread(task.serviceId) + placed
   const total = node.totalTasks + placed
   const isRequired = ofService === 0 && policy.requiredBy.some(has)

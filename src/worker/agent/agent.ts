@@ -2,6 +2,7 @@ import type { SessionInfo } from '#proto'
 import { ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Agent, AgentModules, AgentOptions } from '../contract.js'
 import {
+  ANNOUNCE_TIMEOUT_MS,
   BACKOFF_MAX_MS,
   BACKOFF_MIN_MS,
   overloadAllowanceMs,
@@ -52,6 +53,7 @@ class SessionAgent implements Agent {
   #wait: AbortController | null = null
   #rebalanceTimer: Timer | null = null
   #isStopped = false
+  #onRestartStored: (() => void) | null = null
   /** Whether the manager of the last session had accepted this node. */
   #wasRegistered = false
 
@@ -86,6 +88,23 @@ class SessionAgent implements Agent {
   async start(): Promise<void> {
     await this.#tasks.start()
     this.#loop = this.#run()
+  }
+
+  async announceRestart(): Promise<void> {
+    const { clock, logger } = this.modules
+    logger.info('notifying the managers of the restart')
+    this.#memory.isRestarting = true
+    this.updateDescription()
+    await new Promise<void>((resolve) => {
+      const timeout = clock.after(ANNOUNCE_TIMEOUT_MS, () => {
+        logger.warn("no manager has acknowledged the restart: this node's tasks may be replaced")
+        resolve()
+      })
+      this.#onRestartStored = () => {
+        timeout.cancel()
+        resolve()
+      }
+    })
   }
 
   async stop(): Promise<void> {
@@ -232,6 +251,7 @@ class SessionAgent implements Agent {
 
   #onInfo(info: SessionInfo): void {
     this.#selector.update(info)
+    if (info.node?.description?.restartingInstanceId === this.#memory.instanceId) this.#onRestartStored?.()
     this.modules.onSession(info)
   }
 

@@ -36,6 +36,7 @@ export interface SessionState {
   readonly members: MemberList
   /** A session has failed before its full assignments arrived, and none has got them since. */
   awaitsAssignments: boolean
+  isRestarting?: boolean
 }
 
 /** What a session needs from the agent. */
@@ -155,7 +156,8 @@ export class Session {
   async #register(always: boolean): Promise<void> {
     const { executor, memory, logger } = this.modules
     try {
-      const description = await executor.describe()
+      const described = await executor.describe()
+      const description = { ...described, restartingInstanceId: memory.isRestarting ? memory.instanceId : 0 }
       const bytes = NodeDescription.encode(description)
       if (!always && this.#lastDescription !== null && Buffer.compare(bytes, this.#lastDescription) === 0) return
       this.#lastDescription = bytes

@@ -84,6 +84,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       cdiDevices: cdi.devices.map((d) => d.name),
       hasGpuDriver: cdi.hasGpuDriver,
       maintenance: null,
+      restartingInstanceId: 0,
       engineLabels: { ...options.labels },
       plugins: [
         ...['bridge', 'host', 'ipvlan', 'macvlan', 'null', 'overlay'].map((name) => ({ type: 'Network', name })),

@@ -417,6 +417,27 @@ test('a node that installs a package is unresponsive at once, but down only afte
   f.tracker.stop()
 })
 
+test('a restarting daemon has two more minutes, also under a new leader, and none once it is back', async (t) => {
+  const restarting = { ...description, restartingInstanceId: 7 }
+  const f = await startTracker([
+    { ...node('earlier', NODE_READY), description: restarting },
+    node('away', NODE_READY),
+    node('back', NODE_READY),
+  ])
+  for (const nodeId of ['away', 'back']) await f.tell({ nodeId, sessionId: 's', description: restarting })
+  await f.pass(60_000)
+  t.deepEqual(['earlier', 'away', 'back'].map(f.state), [NODE_UNKNOWN, NODE_READY, NODE_READY])
+  t.true(f.isUnresponsive('away'))
+  await f.tell({ nodeId: 'back', sessionId: 'next', description })
+  await f.pass(11_000)
+  t.is(f.state('back'), NODE_DOWN)
+  await f.pass(58_000)
+  t.is(f.state('away'), NODE_READY)
+  await f.pass(2000)
+  t.deepEqual(['earlier', 'away'].map(f.state), [NODE_DOWN, NODE_DOWN])
+  f.tracker.stop()
+})
+
 test('becoming stable keeps the time since which a task runs, and a later status does not undo it', async (t) => {
   const f = await startTracker([node('a', NODE_READY)])
   await f.store.update((tx) => tx.create('task', Task.create({ id: 't', nodeId: 'a' })))

@@ -240,3 +240,15 @@ test('a global task whose node has too little says so on the task', async (t) =>
   t.deepEqual(reasons(c, agent), ['no suitable node (insufficient resources on 1 node): 2 CPUs'])
   await c.stop()
 })
+
+test('a node whose daemon restarts gets only the tasks that fit nowhere else', async (t) => {
+  const c = await startCluster(1)
+  await c.addNode('away', { restartingInstanceId: 7 })
+  const free = await c.createService('free', { replicas: 2 })
+  const pinned = await c.createService('pinned', { task: placement({ constraints: ['node.hostname==away'] }) })
+  await c.clock.advance(500)
+  t.deepEqual(
+    [free, pinned].map((id) => c.tasks(id).map((task) => task.nodeId)),
+    [['n1', 'n1'], ['away']],
+  )
+})
