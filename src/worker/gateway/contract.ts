@@ -10,6 +10,8 @@ export interface RouteStats extends BackendStats {
   readonly domain: string
   /** "" for the whole domain. */
   readonly path: string
+  /** Set if the route has a check. */
+  readonly checkPath?: string
 }
 
 /** The reverse proxy of a gateway node. Calls of `apply` and `remove` must not overlap. */
@@ -24,4 +26,6 @@ export interface GatewayProxy {
   readonly isRunning: boolean
   waitForExit(signal: AbortSignal): Promise<void>
   stats(): Promise<RouteStats[]>
+  /** Requests the route's check path from one of its tasks. Resolves with the status; null if the proxy cannot be asked. */
+  check(route: Pick<RouteStats, 'domain' | 'path'>, signal: AbortSignal): Promise<number | null>
 }

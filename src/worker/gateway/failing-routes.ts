@@ -1,45 +1,37 @@
 import { FailingRoute } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
-import type { RouteStats } from './contract.js'
+import type { GatewayProxy, RouteStats } from './contract.js'
+import { ErrorWindow } from './error-window.js'
+import { RouteCheck } from './route-check.js'
 
 /** How often the proxy's counters are read, in ms. */
 const POLL_INTERVAL_MS = 5000
-/** A route fails after this many 5xx responses without any other. */
-const ERRORS_MIN = 3
-/** Unless connects fail, the errors have to go on for this long, in ms. A few requests for one broken page do not count. */
-const ERROR_SPAN_MIN_MS = 15_000
-/** Errors are forgotten after this long without a request, in ms. */
-const ERROR_EXPIRY_MS = 15 * 60_000
+/** A route's check runs after every so many polls. */
+const POLLS_PER_CHECK = 2
 /** How many routes are reported. The node's description is stored whole. */
 const ROUTES_MAX = 100
 
-/** The errors of a route since its last other response. Times are in ms of the monotonic clock. */
-interface ErrorStreak {
-  readonly count: number
-  readonly firstMs: number
-  readonly lastMs: number
-  readonly hasConnectErrors: boolean
-  readonly hasResponseErrors: boolean
-}
-
 interface RouteState {
   readonly stats: RouteStats
-  readonly streak: ErrorStreak | null
+  readonly window: ErrorWindow
+  readonly check: RouteCheck
 }
 
 export interface FailingRouteModules {
   readonly clock: Clock
   readonly stats: () => Promise<readonly RouteStats[]>
+  readonly check: GatewayProxy['check']
   /** Called when `routes` has changed. */
   readonly onChange: () => void
 }
 
-/** Finds the routes that answer only with errors, from the proxy's counters. */
+/** Finds the routes that answer with errors, from the proxy's counters and from their checks. */
 export class FailingRouteMonitor {
   #states = new Map<string, RouteState>()
   #routes: FailingRoute[] = []
   #timer: Timer | null = null
   #isPolling = false
+  #polls = 0
 
   constructor(private readonly modules: FailingRouteModules) {}
 
@@ -49,6 +41,8 @@ export class FailingRouteMonitor {
 
   stop(): void {
     this.#timer?.cancel()
+    this.#timer = null
+    for (const { check } of this.#states.values()) check.cancel()
   }
 
   /** It has no counts, since each change is a Raft write. */
@@ -62,20 +56,23 @@ export class FailingRouteMonitor {
     // A proxy that does not answer is being reloaded, or its failure is reported in the gateway's status.
     const all = await this.modules.stats().catch(() => null)
     this.#isPolling = false
-    if (all) this.#update(all)
+    if (!all || !this.#timer) return
+    this.#update(all)
+    if (this.#polls++ % POLLS_PER_CHECK !== 0) return
+    for (const { stats, check } of this.#states.values())
+      if (stats.checkPath) void check.run((signal) => this.modules.check(stats, signal))
   }
 
   #update(all: readonly RouteStats[]): void {
-    const nowMs = this.modules.clock.monotonic()
     const states = new Map<string, RouteState>()
     const routes: FailingRoute[] = []
     for (const stats of all) {
       const { domain, path } = stats
-      const streak = nextStreak(this.#states.get(domain + path), stats, nowMs)
-      states.set(domain + path, { stats, streak })
-      if (!streak || !isFailing(streak) || routes.length >= ROUTES_MAX) continue
-      const { hasConnectErrors, hasResponseErrors } = streak
-      routes.push(FailingRoute.create({ domain, path, hasConnectErrors, hasResponseErrors }))
+      const state = nextState(this.#states.get(domain + path), stats, this.modules.clock)
+      states.set(domain + path, state)
+      const { window, check } = state
+      if ((window.failure || check.error) && routes.length < ROUTES_MAX)
+        routes.push(FailingRoute.create({ domain, path, ...window.failure, checkError: check.error }))
     }
     this.#states = states
     if (JSON.stringify(routes) === JSON.stringify(this.#routes)) return
@@ -88,25 +85,25 @@ const errorsOf = (stats: RouteStats): number => stats.responses['5xx'] ?? 0
 const othersOf = (stats: RouteStats): number =>
   Object.values(stats.responses).reduce((sum, count) => sum + count, 0) - errorsOf(stats)
 
-function nextStreak(previous: RouteState | undefined, stats: RouteStats, nowMs: number): ErrorStreak | null {
+function nextState(previous: RouteState | undefined, stats: RouteStats, clock: Clock): RouteState {
   // The counters start again when the proxy is reloaded, or the route gets another service or port.
   const isContinued =
     previous && errorsOf(stats) >= errorsOf(previous.stats) && othersOf(stats) >= othersOf(previous.stats)
   const before = isContinued ? previous.stats : { ...stats, responses: {}, connectErrors: 0, responseErrors: 0 }
-  const streak = isContinued ? previous.streak : null
-  if (othersOf(stats) > othersOf(before)) return null
+  const window = isContinued ? previous.window : new ErrorWindow()
+  const check = previous && previous.stats.checkPath === stats.checkPath ? previous.check : new RouteCheck(clock)
+  // A check that passes must not hide the errors of a few visitors.
+  const own = (previous?.check ?? check).takeResponses()
+  const hasConnectErrors = stats.connectErrors > before.connectErrors
   // The errors of the time without a task say nothing about the one that is ready now.
-  if (before.readyServers === 0 && stats.readyServers > 0 && stats.connectErrors === before.connectErrors) return null
-  const count = errorsOf(stats) - errorsOf(before)
-  if (count === 0) return streak && nowMs - streak.lastMs < ERROR_EXPIRY_MS ? streak : null
-  return {
-    count: (streak?.count ?? 0) + count,
-    firstMs: streak?.firstMs ?? nowMs,
-    lastMs: nowMs,
-    hasConnectErrors: (streak?.hasConnectErrors ?? false) || stats.connectErrors > before.connectErrors,
-    hasResponseErrors: (streak?.hasResponseErrors ?? false) || stats.responseErrors > before.responseErrors,
-  }
+  if (before.readyServers === 0 && stats.readyServers > 0 && !hasConnectErrors) window.clear()
+  else
+    window.add({
+      timeMs: clock.monotonic(),
+      errors: Math.max(0, errorsOf(stats) - errorsOf(before) - own.errors),
+      others: Math.max(0, othersOf(stats) - othersOf(before) - own.others),
+      hasConnectErrors,
+      hasResponseErrors: stats.responseErrors > before.responseErrors,
+    })
+  return { stats, window, check }
 }
-
-const isFailing = ({ count, firstMs, lastMs, hasConnectErrors }: ErrorStreak): boolean =>
-  count >= ERRORS_MIN && (hasConnectErrors || lastMs - firstMs >= ERROR_SPAN_MIN_MS)

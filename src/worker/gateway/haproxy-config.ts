@@ -15,6 +15,9 @@ export const CERTIFICATES_DIR = 'certs'
 export const SOCKETS_DIR = '/run/haproxy'
 export const ADMIN_SOCKET = 'admin.sock'
 export const MASTER_SOCKET = 'master.sock'
+export const CHECK_SOCKET = 'check.sock'
+/** Names the backend of a request on that socket. */
+export const CHECK_BACKEND_HEADER = 'x-shoal-backend'
 
 const CHALLENGE_PATH = '/.well-known/acme-challenge/'
 const RETRY_AFTER_SECONDS = 5
@@ -52,7 +55,13 @@ export function renderFiles(state: ProxyState, { ipv6 }: { readonly ipv6: boolea
     [APR1_FILE, APR1_SCRIPT],
     [
       CONFIG_FILE,
-      text([GLOBAL, ...frontend(state.settings, ipv6), ...accessSections(state), ...backendSections(state)]),
+      text([
+        GLOBAL,
+        ...frontend(state.settings, ipv6),
+        CHECK_FRONTEND,
+        ...accessSections(state),
+        ...backendSections(state),
+      ]),
     ],
   ])
 }
@@ -100,6 +109,14 @@ defaults base
   srvtcpka-intvl 5s
   srvtcpka-cnt 3
 ${errorPage(DEFAULT_ERROR_PAGE)}
+`
+
+/** For the daemon's checks. Access rules do not apply, since it has no password. */
+const CHECK_FRONTEND = `frontend checks from base
+  bind ${SOCKETS_DIR}/${CHECK_SOCKET} mode 600
+  http-request set-var(txn.backend) req.hdr(${CHECK_BACKEND_HEADER})
+  http-request del-header ${CHECK_BACKEND_HEADER}
+  use_backend %[var(txn.backend)]
 `
 
 function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {

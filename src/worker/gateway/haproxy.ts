@@ -3,6 +3,7 @@ import { type Clock, ShoalError, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { printable } from '../../common/printable.js'
 import type { GatewayProxy, ProxyStatus, RouteStats } from './contract.js'
+import { sendCheck } from './haproxy-check.js'
 import { closeCommand, runtimeCommands } from './haproxy-commands.js'
 import { ADMIN_SOCKET, certificateFile, MASTER_SOCKET, renderFiles } from './haproxy-config.js'
 import { backendName } from './haproxy-maps.js'
@@ -118,10 +119,18 @@ export class Haproxy implements GatewayProxy {
     const state = this.#record?.state
     if (!state || !this.isRunning) return []
     const stats = parseStats(await this.#send(ADMIN_SOCKET, { line: 'show stat -1 2 -1' }))
-    return state.backends.flatMap(({ index, domain, path }) => {
+    return state.backends.flatMap(({ index, domain, path, checkPath }) => {
       const own = stats.get(backendName(index))
-      return own ? [{ domain, path, ...own }] : []
+      return own ? [{ domain, path, ...(checkPath && { checkPath }), ...own }] : []
     })
+  }
+
+  async check({ domain, path }: Pick<RouteStats, 'domain' | 'path'>, signal: AbortSignal): Promise<number | null> {
+    const state = this.#record?.state
+    const backend = state?.backends.find((b) => b.domain === domain && b.path === path)
+    if (!backend?.checkPath) return null
+    const isHttps = state?.hosts.find((host) => host.name === domain)?.mode !== 'http'
+    return sendCheck({ dir: this.modules.files.socketsDir, backend, isHttps }, signal)
   }
 
   async #loadRecord(): Promise<void> {

@@ -48,6 +48,7 @@ export interface Route {
   /** Ids in `files`. */
   readonly usersId?: string
   readonly errorPageId?: string
+  readonly checkPath?: string
 }
 
 /** The backend of one route. */
@@ -140,13 +141,14 @@ function routesOf({ domains, files = [] }: DesiredState): Route[] {
 }
 
 function toRoute(domain: string, given: DomainRoute, fileIds: ReadonlySet<string>): Route {
-  const { path, serviceId, port, taskPorts, h2c, h2cOnly, access, errorPageId } = given
+  const { path, serviceId, port, taskPorts, h2c, h2cOnly, access, errorPageId, checkPath } = given
   const route: Route = {
     domain,
     path,
     serviceId,
     port,
     ...(Object.keys(taskPorts).length > 0 ? { taskPorts } : {}),
+    ...(checkPath ? { checkPath } : {}),
     ...(h2c ? { isH2c: true } : {}),
     ...(h2cOnly ? { isH2cOnly: true } : {}),
     ...(fileIds.has(errorPageId) ? { errorPageId } : {}),

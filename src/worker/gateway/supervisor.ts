@@ -46,7 +46,12 @@ export class GatewaySupervisor {
     private readonly modules: { readonly clock: Clock; readonly logger: Logger },
   ) {
     const { clock } = modules
-    this.#failing = new FailingRouteMonitor({ clock, stats: () => proxy.stats(), onChange: () => this.#report() })
+    this.#failing = new FailingRouteMonitor({
+      clock,
+      stats: () => proxy.stats(),
+      check: (route, signal) => proxy.check(route, signal),
+      onChange: () => this.#report(),
+    })
   }
 
   /** Takes over the proxy of an earlier daemon, if there is one. */

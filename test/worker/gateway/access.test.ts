@@ -1,4 +1,5 @@
 // Allow lists and passwords, with the real HAProxy and the real htpasswd.
+import { createServer } from 'node:http'
 import test from 'ava'
 import { DomainRoute } from '#proto'
 import { contains, formatCidr, parseCidr } from '../../../src/common/ip.js'
@@ -172,4 +173,29 @@ proxyTest('a route whose rules cannot be applied is closed, and other domains ar
   kit.extraConfig = ''
   await apply()
   t.is(await kit.status('a.test', {}, { localAddress: '127.0.0.2' }), 200)
+})
+
+proxyTest("a check reaches a restricted route's task, and clients cannot use its header", async (t, kit) => {
+  const seen: unknown[] = []
+  const server = createServer(({ url, headers }, response) => {
+    seen.push([url, headers.host, headers['x-forwarded-proto'], headers['x-shoal-backend']])
+    response.writeHead(204).end()
+  })
+  const sites = [
+    site('a.test', {
+      port: await kit.listen(server),
+      checkPath: '/up?db=1',
+      ...restricted({ allow: ['192.0.2.0/24'] }),
+    }),
+  ]
+  const check = () => kit.proxy.check({ domain: 'a.test', path: '' }, new AbortController().signal)
+  await kit.apply(sites)
+  t.is(await check(), 204)
+  t.is(await kit.status('a.test/up', { 'x-shoal-backend': 'b0' }), 403)
+  t.deepEqual(seen, [['/up?db=1', 'a.test', 'http', undefined]])
+  await kit.apply(sites, { endpoints: [] })
+  await kit.apply(sites, { endpoints: [], trustedProxies: ['192.0.2.1/32'] })
+  t.is(await check(), 503, 'without a task, and after a reload')
+  await kit.stop()
+  t.is(await check(), null)
 })

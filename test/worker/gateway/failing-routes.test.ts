@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import test from 'ava'
 import { FailingRouteMonitor } from '../../../src/worker/gateway/failing-routes.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
@@ -10,6 +11,8 @@ class Route {
   connectErrors = 0
   responseErrors = 0
   readyServers = 1
+  /** What the check gets; undefined if the route has none. */
+  checkStatus: 200 | 404 | 500 | 'hang' | undefined
 
   constructor() {
     const monitor = new FailingRouteMonitor({
@@ -17,11 +20,24 @@ class Route {
       stats: async () => {
         const { connectErrors, responseErrors, readyServers } = this
         const counters = { responses: { ...this.responses }, connectErrors, responseErrors, readyServers }
-        return [{ domain: 'a.test', path: '', responseMs: 0, ...counters }]
+        return [{ domain: 'a.test', path: '', responseMs: 0, ...counters, checkPath: this.checkStatus && '/health' }]
+      },
+      check: async (_, signal) => {
+        const status = this.checkStatus!
+        if (status === 'hang') return once(signal, 'abort').then(() => null)
+        this.responses[({ 200: '2xx', 404: '4xx', 500: '5xx' } as const)[status]]++
+        return status
       },
       onChange: () =>
         this.reports.push(
-          monitor.routes.map((r) => (r.hasConnectErrors ? 'connect' : r.hasResponseErrors ? 'invalid' : '5xx')).join(),
+          monitor.routes
+            .map(
+              (r) =>
+                r.checkError ||
+                r.errorPercent ||
+                (r.hasConnectErrors ? 'connect' : r.hasResponseErrors ? 'invalid' : '5xx'),
+            )
+            .join(),
         ),
     })
     monitor.start()
@@ -37,12 +53,12 @@ class Route {
   }
 }
 
-test('a route that answers only with errors is reported once, until its first other response', async (t) => {
+test('a route that answers only with errors is reported once, until the errors have stopped', async (t) => {
   const route = new Route()
   await route.serve(10, '2xx')
   await route.serve(120, '5xx')
   t.deepEqual(route.reports, ['5xx'])
-  await route.serve(5, '4xx')
+  await route.serve(15, '4xx')
   t.deepEqual(route.reports, ['5xx', ''])
 })
 
@@ -62,15 +78,57 @@ test('three failed connects are enough, and are forgotten after a long time with
   t.deepEqual(route.reports, ['connect', ''])
 })
 
-test('errors among other responses, and a short burst of them, are not reported', async (t) => {
-  const route = new Route()
-  for (let i = 0; i < 10; i++) {
-    await route.serve(9, '5xx')
-    await route.serve(1, '2xx')
+test('a large share of errors is reported once, whatever other responses come between', async (t) => {
+  for (const [errors, others, percent] of [
+    [9, 1, '90'],
+    [2, 3, '40'],
+  ] as const) {
+    const route = new Route()
+    for (let i = 0; i < 60; i++) {
+      await route.serve(errors, '5xx')
+      await route.serve(others, '2xx')
+    }
+    await route.serve(20, '2xx')
+    t.deepEqual(route.reports, [percent, ''])
   }
+})
+
+test('a small share of errors, and a short burst of them, are not reported', async (t) => {
+  const route = new Route()
+  for (let i = 0; i < 30; i++) {
+    await route.serve(1, '5xx')
+    await route.serve(9, '2xx')
+  }
+  route.responses['5xx'] += 1000
   await route.serve(10, '5xx')
   await route.clock.advance(120_000)
   t.deepEqual(route.reports, [])
+})
+
+test('a check that fails three times is reported without any visitor, until it passes', async (t) => {
+  const route = new Route()
+  for (const [status, ms] of [
+    [500, 20_000],
+    [500, 60_000],
+    [404, 60_000],
+    ['hang', 60_000],
+  ] as const) {
+    route.checkStatus = status
+    await route.clock.advance(ms)
+    route.checkStatus = 200
+    await route.clock.advance(20_000)
+  }
+  t.deepEqual(route.reports, ['status 500', '', 'status 404', '', 'no response within 9 s', ''])
+})
+
+test('a check that passes does not hide the errors of rare visitors, which end with their first success', async (t) => {
+  const route = new Route()
+  route.checkStatus = 200
+  for (const status of ['5xx', '5xx', '5xx', '2xx'] as const) {
+    await route.serve(1, status)
+    await route.clock.advance(60_000)
+  }
+  t.deepEqual(route.reports, ['5xx', ''])
 })
 
 test('errors end without a further request when a task becomes ready, or the route gets new counters', async (t) => {

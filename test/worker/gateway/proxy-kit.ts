@@ -214,7 +214,7 @@ export class ProxyKit {
 
   #local(config: string): string {
     const local = config
-      .replace(SOCKETS_DIR, join(this.dir, 'sockets'))
+      .replaceAll(SOCKETS_DIR, join(this.dir, 'sockets'))
       .replace(/ *bind :::.*\n/g, '')
       .replace('bind :80', `bind 127.0.0.1:${this.ports.http}`)
       .replace('bind :443', `bind 127.0.0.1:${this.ports.https}`)

@@ -97,6 +97,7 @@ test('the proxy keeps its last state until domains and endpoints are complete, a
       },
       remove: async () => void applied.push('removed'),
       waitForExit: () => new Promise(() => {}),
+      check: async () => null,
       stats: async () => [],
     },
     { clock, logger: nullLogger },
