@@ -81,6 +81,14 @@ groups:
           summary: '{{ $labels.type }} {{ $labels.name }}: {{ $labels.kind }}'
           description: shoal status shows the cause and the remedy.
 
+      - alert: ShoalCriticalProblem
+        expr: max by (job, kind, type, name) (shoal_problem_critical{kind!~"quorum_lost|commits_failing|crash_loop"}) == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: '{{ $labels.type }} {{ $labels.name }}: {{ $labels.kind }}'
+          description: Clients or data are affected. shoal status shows the cause and the remedy.
+
       - alert: ShoalCertificateExpiring
         # A node renews its certificate 18 days or more before it expires. Lower this with a shorter --cert-expiry.
         expr: shoal_certificate_expiry_timestamp_seconds - time() < 7 * 86400

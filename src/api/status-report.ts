@@ -1,10 +1,13 @@
 import { rfc3339, STACK_LABEL, unavailable } from '../common/index.js'
+import { severityOf } from '../common/problem-kinds.js'
 import type { ContainerView } from '../engine/index.js'
 import {
+  type ActiveProblem,
   type ClusterStatus,
   diskProblems,
   missingAddressProblem,
   type Problem,
+  problemKey,
   type ServiceSummary,
 } from '../manager/index.js'
 import type { ApiModules } from './contract.js'
@@ -112,11 +115,17 @@ function concerns({ subject: { type, name } }: Problem, services: readonly Servi
   })
 }
 
-export const problemJson = ({ kind, subject, sinceMs = 0, cause, remedy, taskId }: Problem): object => ({
-  Kind: kind,
-  Subject: { Type: subject.type, Name: subject.name, ...(subject.id && { ID: subject.id }) },
-  Since: rfc3339(sinceMs),
-  Cause: cause,
-  Remedy: remedy,
-  ...(taskId && { TaskID: taskId }),
-})
+export function problemJson(problem: Problem & Partial<ActiveProblem>): object {
+  const { kind, subject, sinceMs = 0, cause, remedy, taskId, incidentKey, silencedUntilMs } = problem
+  return {
+    Kind: kind,
+    Subject: { Type: subject.type, Name: subject.name, ...(subject.id && { ID: subject.id }) },
+    Since: rfc3339(sinceMs),
+    Cause: cause,
+    Remedy: remedy,
+    Severity: severityOf(problem),
+    Incident: incidentKey ?? problemKey(problem),
+    ...(silencedUntilMs && { SilencedUntil: rfc3339(silencedUntilMs) }),
+    ...(taskId && { TaskID: taskId }),
+  }
+}

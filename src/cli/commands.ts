@@ -49,7 +49,10 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
     text: 'Manage remote access for users',
     load: async () => (await import('./access/index.js')).registerAccess,
   },
-  alert: { text: 'Manage alert receivers', load: async () => (await import('./alert/index.js')).registerAlert },
+  alert: {
+    text: 'Manage alert receivers and silences',
+    load: async () => (await import('./alert/index.js')).registerAlert,
+  },
   backup: {
     text: 'Manage backups of volumes and of the swarm',
     load: async () => (await import('./backup/index.js')).registerBackups,

@@ -14,6 +14,8 @@ export const ALLOW_LABEL = `${DOMAIN_LABEL}.allow`
 export const AUTH_LABEL = `${DOMAIN_LABEL}.auth`
 /** The page for status 503: config:NAME. */
 export const ERROR_PAGE_LABEL = `${DOMAIN_LABEL}.error-page`
+/** The path that gateways request to check the service. */
+export const CHECK_LABEL = `${DOMAIN_LABEL}.check`
 
 /** All labels of the gateway. */
 export const DOMAIN_LABELS: readonly string[] = labelGroup(DOMAIN_LABEL)

@@ -11,7 +11,7 @@ export interface RouteJson {
   readonly AuthSecret?: string
   readonly ErrorPageConfig?: string
   readonly Error?: string
-  /** The gateways on which it answers only with errors. */
+  /** The gateways on which it answers with errors, or fails its check. */
   readonly FailingOn?: readonly string[]
 }
 

@@ -33,6 +33,8 @@ const SINCE_0_3_0: readonly string[] = [
   'deployments',
   'cluster-time',
   'halt-until-update',
+  'incidents',
+  'domain-checks',
 ]
 
 /** The features by the release that added them, the oldest first. */

@@ -23,6 +23,8 @@ export interface IncidentOf<T> {
   readonly severity: Severity
   /** One line that names first what is down: "service db is down; node w1: is down: heartbeat failure". */
   readonly summary: string
+  /** The root cause or, after its end, the first problem. The summary has its cause. */
+  readonly root: T
   /** At least one. Critical ones come first. */
   readonly problems: readonly T[]
 }
@@ -30,7 +32,9 @@ export interface IncidentOf<T> {
 const bySeverity = (a: { readonly severity: Severity }, b: { readonly severity: Severity }): number =>
   Number(b.severity === 'critical') - Number(a.severity === 'critical')
 
-const subjectText = ({ subject: { type, name } }: IncidentMember): string => (name ? `${type} ${name}` : type)
+/** "service db". */
+export const subjectText = ({ subject: { type, name } }: Pick<IncidentMember, 'subject'>): string =>
+  name ? `${type} ${name}` : type
 
 /** Critical incidents come first. Otherwise they are in the order of their first problems. */
 export function groupIntoIncidents<T extends IncidentMember>(all: readonly T[]): IncidentOf<T>[] {
@@ -42,7 +46,8 @@ export function groupIntoIncidents<T extends IncidentMember>(all: readonly T[]):
   return [...groups]
     .map(([key, problems]) => {
       problems.sort((a, b) => bySeverity(a, b) || rank(a) - rank(b))
-      return { key, severity: problems[0]!.severity, summary: summaryOf(problems), problems }
+      const root = problems.find((p) => p.key === key) ?? problems[0]!
+      return { key, root, severity: problems[0]!.severity, summary: summaryOf(root, problems), problems }
     })
     .sort(bySeverity)
 }
@@ -53,13 +58,15 @@ function rank({ key, incidentKey, severity, subject }: IncidentMember): number {
   return SUBJECT_ORDER.includes(subject.type) ? SUBJECT_ORDER.indexOf(subject.type) : SUBJECT_ORDER.length
 }
 
-function summaryOf(problems: readonly IncidentMember[]): string {
+/** "service db and service queue are down"; "" if the root cause has taken nothing else down. */
+export function outageText({ root, problems }: Pick<IncidentOf<IncidentMember>, 'root' | 'problems'>): string {
   const definitions: Readonly<Record<string, ProblemDefinition | undefined>> = PROBLEMS
-  const root = problems.find((p) => p.key === p.incidentKey) ?? problems[0]!
   const outages = problems.filter((p) => p !== root && p.severity === 'critical' && definitions[p.kind]?.isOutage)
   const down = [...new Set(outages.map(subjectText))]
-  const cause = `${subjectText(root)}: ${root.cause}`
-  if (down.length === 0) return cause
-  const more = down.length > NAMES_MAX ? ` and ${down.length - NAMES_MAX} more` : ''
-  return `${down.slice(0, NAMES_MAX).join(', ')}${more} ${down.length > 1 ? 'are' : 'is'} down; ${cause}`
+  if (down.length <= 1) return down.map((name) => `${name} is down`).join('')
+  const last = down.length > NAMES_MAX ? `${down.splice(NAMES_MAX).length} more` : down.pop()
+  return `${down.join(', ')} and ${last} are down`
 }
+
+const summaryOf = (root: IncidentMember, problems: readonly IncidentMember[]): string =>
+  [outageText({ root, problems }), `${subjectText(root)}: ${root.cause}`].filter(Boolean).join('; ')

@@ -157,6 +157,12 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'The config with the page for status 503',
     usage: { default: 'a short page', example: 'config:maintenance' },
   },
+  'shoal.domain.check': {
+    places: ['service', 'container'],
+    role: 'deployer',
+    meaning: 'A path that each gateway requests every 10 s. Three failures in a row are a problem',
+    usage: { default: 'no check', example: '/health' },
+  },
   'shoal.gateway': {
     places: ['network'],
     role: 'admin',

@@ -192,7 +192,7 @@ const DEFINITIONS = {
   tasks_missing: {
     subjects: ['service'],
     severity: 'warning',
-    criticalIf: 'no task of the service runs, unless it is a job',
+    criticalIf: 'no task runs, unless the service is a job',
     isOutage: true,
     meaning: "Fewer tasks run than should, or a job's task cannot start",
     remedy: 'See `shoal service explain SERVICE`',
@@ -333,7 +333,7 @@ const DEFINITIONS = {
     subjects: ['domain'],
     severity: 'critical',
     isOutage: true,
-    meaning: 'It answers only with status 5xx',
+    meaning: 'A quarter or more of its responses have a status 5xx, or its `shoal.domain.check` fails',
     remedy: "Check that the service listens on 0.0.0.0 and the route's port. See `shoal service logs SERVICE`",
   },
   certificate_failed: {
@@ -365,9 +365,9 @@ const DEFINITIONS = {
   volume_unavailable: {
     subjects: ['volume'],
     severity: 'warning',
-    criticalIf: 'a service that uses it runs no task',
     meaning: 'Tasks cannot use it, for example because its home is down',
-    remedy: 'Start that host. If it is lost, run `shoal volume restore --node NODE VOLUME`',
+    remedy:
+      'Start that host. If it is lost, run `shoal volume restore --force VOLUME`, or without a backup `shoal volume abandon VOLUME`',
   },
   volume_data_left_behind: {
     subjects: ['volume'],
@@ -390,19 +390,28 @@ const DEFINITIONS = {
   },
   backup_failed: {
     subjects: ['volume', 'swarm'],
-    severity: 'critical',
+    severity: 'warning',
     meaning: 'The last backup has failed',
     remedy: 'Correct the cause, then run `shoal backup run`',
   },
   backup_overdue: {
     subjects: ['volume', 'swarm'],
-    severity: 'critical',
+    severity: 'warning',
     meaning: 'A scheduled backup is 15 minutes late',
     remedy: 'See what is still in progress with `shoal backup runs`',
   },
+  backup_downtime: {
+    subjects: ['service'],
+    severity: 'warning',
+    criticalIf: 'no other task of the service gets requests',
+    isOutage: true,
+    meaning:
+      'A backup has kept a task paused, stopped or starting for a minute longer than `shoal.backup.max-pause`, or than three times its last pause',
+    remedy: 'Run `shoal backup cancel VOLUME`. If the backup has ended, see `shoal service logs SERVICE`',
+  },
   backup_misconfigured: {
     subjects: ['volume', 'swarm'],
-    severity: 'critical',
+    severity: 'warning',
     meaning: 'A backup label is invalid, or there is no target to write to',
     remedy: 'Correct the label, or run `shoal backup target add`',
   },
@@ -420,7 +429,7 @@ const DEFINITIONS = {
   },
   backup_verification_failed: {
     subjects: ['volume', 'swarm'],
-    severity: 'critical',
+    severity: 'warning',
     meaning: 'A backup has not passed its verification',
     remedy: 'Correct the cause, or back up to a new target. Then run `shoal backup verify`',
   },
@@ -432,7 +441,7 @@ const DEFINITIONS = {
   },
   backup_unreliable: {
     subjects: ['volume'],
-    severity: 'critical',
+    severity: 'warning',
     meaning: 'A backup has succeeded, but may lack data',
     remedy: 'Correct the cause that the message names, then run `shoal backup run VOLUME`',
   },
@@ -451,7 +460,7 @@ const DEFINITIONS = {
   restore_waiting: {
     subjects: ['volume'],
     severity: 'critical',
-    meaning: 'No node meets the placement of its services, or the restore command has not finished',
+    meaning: 'No node meets the placement of its services, or the restore command has not finished after two minutes',
     remedy: 'Join or label a node. If the command hangs, run `shoal backup cancel VOLUME`',
   },
 } satisfies Record<string, ProblemDefinition>

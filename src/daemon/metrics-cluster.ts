@@ -4,7 +4,7 @@ import { NodeState, TaskState } from '#proto'
 import { NODE_STATES, stateName } from '../api/index.js'
 import { printable } from '../common/printable.js'
 import { PROBLEM_KINDS, PROBLEMS } from '../common/problem-kinds.js'
-import type { ClusterStatus, ServiceSummary } from '../manager/index.js'
+import { type ClusterStatus, incidentsOf, type ServiceSummary } from '../manager/index.js'
 
 /** Adds a manager's status to the registry of one scrape, so that removed services leave no series. */
 export function collectCluster(status: ClusterStatus, registry: Registry): void {
@@ -14,12 +14,24 @@ export function collectCluster(status: ClusterStatus, registry: Registry): void 
 
   const problems = gauge('shoal_problems', 'Problems that shoal status shows, by kind', 'kind')
   const starts = gauge('shoal_problem_start_timestamp_seconds', 'When each problem began', 'kind', 'type', 'name')
-  for (const { kind, subject, sinceMs } of status.problems) {
+  const critical = gauge(
+    'shoal_problem_critical',
+    'Whether each problem is critical (1) or a warning (0)',
+    'kind',
+    'type',
+    'name',
+  )
+  const incidents = gauge('shoal_incidents', 'Groups of problems with one cause, by severity', 'severity')
+  for (const { severity } of incidentsOf(status.problems)) incidents.inc({ severity })
+  for (const { kind, subject, sinceMs, severity } of status.problems) {
+    const labels = { kind, type: subject.type, name: printable(subject.name) }
     problems.inc({ kind })
-    starts.set({ kind, type: subject.type, name: printable(subject.name) }, sinceMs / 1000)
+    starts.set(labels, sinceMs / 1000)
+    critical.set(labels, Number(severity === 'critical'))
   }
   // Without a quorum the rest is unknown, which is not the same as zero.
   if (!status.isCurrent) return
+  for (const severity of ['warning', 'critical']) incidents.inc({ severity }, 0)
   for (const kind of PROBLEM_KINDS) if (!PROBLEMS[kind].onlyIn) problems.inc({ kind }, 0)
 
   const nodes = gauge('shoal_nodes', 'Nodes by state', 'state')

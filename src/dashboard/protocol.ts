@@ -84,7 +84,12 @@ export interface ServiceView {
   /** Their IDs. */
   readonly networks: readonly string[]
   /** As the managers judge it. Older ones send none. */
-  readonly condition?: { readonly reason: string; readonly desired: number }
+  readonly condition?: {
+    readonly reason: string
+    readonly desired: number
+    readonly serving: number
+    readonly running: number
+  }
   readonly canRollBack: boolean
   /** Null without a previous specification. */
   readonly rollback: RollbackView | null
@@ -155,6 +160,11 @@ export interface ProblemView {
   readonly cause: string
   readonly remedy: string
   readonly sinceMs: number
+  /** Absent, as the next, with an older engine. */
+  readonly severity?: 'warning' | 'critical'
+  /** The id of its root cause. */
+  readonly incidentKey?: string
+  readonly isSilenced?: boolean
   /** The task whose log may show the cause; "" if there is none. */
   readonly taskId: string
 }

@@ -4,6 +4,8 @@ import type {
   Alert,
   AlertReceiver,
   AlertReceiverStatus,
+  AlertSilence,
+  AlertSilenceRequest,
   AttachNetworkRequest,
   AttachNetworkResponse,
   Caller,
@@ -199,6 +201,12 @@ export interface AlertApi {
   list(): Promise<readonly AlertReceiverStatus[]>
   /** Sends a test message and a heartbeat from the leader. @throws conflict `testFailed` with the reason */
   test(name: string): Promise<void>
+  /** @throws invalid `badSilence` | `tooManySilences`; notFound for an unknown node, service or stack */
+  silence(request: AlertSilenceRequest): Promise<AlertSilence>
+  /** @throws notFound `noSilence` */
+  unsilence(id: string): Promise<void>
+  /** Those that have not expired. */
+  silences(): Promise<readonly AlertSilence[]>
 }
 
 export type UsageApi = FeatureApis['usage']

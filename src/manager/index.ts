@@ -30,7 +30,7 @@ export {
   volumeJobId,
 } from './objects/index.js'
 export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'
-export { diskProblems, missingAddressProblem } from './problems/index.js'
+export { diskProblems, incidentsOf, missingAddressProblem, problemKey } from './problems/index.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
 export { checkPlannedTasks } from './scheduler/index.js'
 export { isGrantedTo, isRestricted, type PlannedStack, requireAdmin } from './stack-policy/index.js'

@@ -51,6 +51,30 @@ test('a problem is shown as text with its log, age and remedy, and --json keeps 
   ])
 })
 
+test('an incident is one entry that begins with what is down, and --json has each of its problems', (t) => {
+  const Incident = 'node_down/node/w1-id'
+  const Problems = [
+    problem('disk_nearly_full', 'node', 'w2', { SilencedUntil: '2026-01-01T00:35:00Z' }),
+    problem('node_down', 'node', 'w1', { Incident }),
+    problem('tasks_missing', 'service', 'web', { Incident }),
+    problem('tasks_missing', 'service', 'db', { Incident, Severity: 'critical' }),
+  ]
+  t.is(
+    statusText(report({ Problems })).split('Problems:')[1],
+    `
+  service db is down; node w1: cause
+    for 5 minutes, critical; remedy
+    - service db: cause
+        for 5 minutes, critical; remedy
+    - service web: cause
+        for 5 minutes; remedy
+  node w2: cause
+    for 5 minutes, silenced (30 minutes left); remedy
+`,
+  )
+  t.deepEqual(JSON.parse(statusJson(report({ Problems }))).Problems, Problems)
+})
+
 test('a job says how far it is, or when it runs next', (t) => {
   const job = (
     name: string,

@@ -80,7 +80,15 @@ test('the metrics of the cluster follow its status, and are absent without a quo
   t.notRegex((await lines()).join(), /"loop"/)
   raft.set(0, [])
   await c.clock.advance(10_000)
-  t.deepEqual((await lines()).slice(0, -1), ['shoal_cluster_has_leader 0', 'shoal_problems{kind="quorum_lost"} 1'])
+  t.deepEqual(
+    (await lines()).filter((line) => !line.includes('_timestamp_')),
+    [
+      'shoal_cluster_has_leader 0',
+      'shoal_problems{kind="quorum_lost"} 1',
+      'shoal_problem_critical{kind="quorum_lost",type="swarm",name=""} 1',
+      'shoal_incidents{severity="critical"} 1',
+    ],
+  )
 })
 
 test('each kind of problem in the manual has a series before its first problem', async (t) => {

@@ -455,6 +455,25 @@ pageTest(
   },
 )
 
+pageTest('an incident is one entry, which begins with what is down', shop, async (t, { server, page }) => {
+  const common = { remedy: '', sinceMs: 1, taskId: '', incidentKey: 'a' }
+  server.sendChange({
+    problems: [
+      { ...common, id: 'a', kind: 'node_down', subject: { type: 'node', name: 'w2' }, cause: 'is down' },
+      {
+        ...common,
+        id: 'b',
+        kind: 'tasks_missing',
+        subject: { type: 'service', name: 'search' },
+        cause: 'has no task',
+        severity: 'critical',
+      },
+    ],
+  })
+  await page.getByText('1 related problem').click()
+  t.regex(await page.locator('.problems li').innerText(), /^Service search is down.*w2 is down.*has no task.*Critical/s)
+})
+
 pageTest('missing tasks become a problem only after 5 s, and a failure at once', shop, async (t, { server, page }) => {
   const sinceMs = Date.now() + 3_600_000
   await page.clock.install()

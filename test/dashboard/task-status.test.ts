@@ -36,10 +36,18 @@ test('the status of a service follows its tasks, its mode and its update', (t) =
   t.is(label({ mode: 'global', replicas: null }, running), 'running')
   t.is(label({ mode: 'replicated-job', replicas: null }, failed), 'failed')
   t.is(label({ update: { state: 'paused', message: '', startedMs: 0 } }, running), 'update paused')
-  t.is(label({ condition: { reason: 'monitoring', desired: 1 } }, running), 'monitoring')
-  t.is(label({ condition: { reason: 'completed', desired: 1 } }), 'complete')
-  t.is(label({ replicas: 2, condition: { reason: 'stable', desired: 1 } }, running), 'running')
-  t.is(label({ mode: 'global', replicas: null, condition: { reason: 'task_failed', desired: 2 } }, running), 'failed')
+  t.is(label({ condition: { reason: 'monitoring', desired: 1, serving: 1, running: 1 } }, running), 'monitoring')
+  t.is(label({ condition: { reason: 'completed', desired: 1, serving: 1, running: 1 } }), 'complete')
+  t.is(label({ replicas: 2, condition: { reason: 'stable', desired: 1, serving: 1, running: 1 } }, running), 'running')
+  t.is(
+    label(
+      { mode: 'global', replicas: null, condition: { reason: 'task_failed', desired: 2, serving: 1, running: 1 } },
+      running,
+    ),
+    'failed',
+  )
+  const condition = { reason: 'updating', desired: 4, serving: 3, running: 2 }
+  t.like(serviceStatus(service('web', { condition }), [running]), { desired: 4, running: 3, upToDate: 2 })
 })
 
 test('the page keeps a bounded number of events', (t) => {

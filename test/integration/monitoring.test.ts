@@ -107,7 +107,22 @@ test.serial('a stack is watched, read and rolled back as a whole; alerts and met
   await folder.shoal('alert', 'test')
   await sees('the test message', () => webhook.bodies('/hush').join(), /This is a test message from m1/)
   t.regex(await folder.shoal('alert', 'ls'), /\nops +ntfy +10\.93\.40\.254:8080 +(ok|\d pending)$/)
-  await folder.shoal('alert', 'rm', 'ops')
+  await folder.shoal('alert', 'add', 'phone', '--severity', 'critical', '--webhook', `${webhook.url}/phone`)
+  t.regex(await folder.shoal('alert', 'ls'), /\nphone +json +critical /)
+  const silence = await folder.shoal(
+    'alert',
+    'silence',
+    '--service',
+    'big',
+    '--duration',
+    '3d',
+    '--comment',
+    'new hosts',
+  )
+  t.regex(await folder.shoal('alert', 'silences'), /\n\w+ +service big +\S+ +new hosts$/)
+  await sees('the silence is shown', watched, /, critical, silenced \(/)
+  await folder.shoal('alert', 'unsilence', silence)
+  await folder.shoal('alert', 'rm', 'ops', 'phone')
   t.notRegex(readFileSync(m1.log, 'utf8'), /hush/)
 
   const metrics = await getInLab(l, `http://${m1.address}:${METRICS_PORT}/metrics`)

@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
-import { AlertFormat, AlertReceiver } from '#proto'
-import { invalid } from '../../common/index.js'
+import { AlertFormat, AlertReceiver, type AlertSilence, AlertSilenceRequest } from '#proto'
+import { invalid, rfc3339 } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
 import type { AlertApi } from '../../manager/index.js'
 import { type ShapeOf, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
@@ -14,13 +15,42 @@ interface ReceiverBody {
   readonly Webhook?: string
   readonly Format?: string
   readonly Heartbeat?: string
+  readonly Severity?: string
 }
 const RECEIVER_BODY: ShapeOf<ReceiverBody> = {
   Name: 'string',
   Webhook: 'string',
   Format: 'string',
   Heartbeat: 'string',
+  Severity: 'string',
 }
+
+interface SilenceBody {
+  readonly Seconds?: number
+  readonly Nodes?: string[]
+  readonly Services?: string[]
+  readonly Stacks?: string[]
+  readonly Kinds?: string[]
+  readonly Comment?: string
+}
+const SILENCE_BODY: ShapeOf<SilenceBody> = {
+  Seconds: 'number',
+  Nodes: 'string[]',
+  Services: 'string[]',
+  Stacks: 'string[]',
+  Kinds: 'string[]',
+  Comment: 'string',
+}
+
+const silenceJson = ({ id, expires, nodes, services, stacks, kinds, comment }: AlertSilence): object => ({
+  ID: id,
+  Expires: rfc3339((expires?.seconds ?? 0) * 1000),
+  Nodes: Object.values(nodes),
+  Services: services,
+  Stacks: stacks,
+  Kinds: kinds,
+  Comment: comment,
+})
 
 const formats = enumNames<AlertFormat>('format', {
   json: AlertFormat.ALERT_JSON,
@@ -29,7 +59,7 @@ const formats = enumNames<AlertFormat>('format', {
   discord: AlertFormat.ALERT_DISCORD,
 })
 
-/** The receivers of alerts (docs/api.md). No response contains their URLs. */
+/** The receivers of alerts, and silences (docs/api.md). No response contains a URL. */
 export function registerAlerts(app: FastifyInstance, m: ApiModules): void {
   const alerts = (): AlertApi => monitoringOf(m).alerts
 
@@ -37,6 +67,7 @@ export function registerAlerts(app: FastifyInstance, m: ApiModules): void {
     (await alerts().list()).map((r) => ({
       Name: r.name,
       Format: r.webhookHost ? formats.to(r.format) : '',
+      Severity: r.webhookHost && (r.isCriticalOnly ? 'critical' : 'warning'),
       WebhookHost: r.webhookHost,
       HeartbeatHost: r.heartbeatHost,
       Pending: r.pending,
@@ -47,11 +78,15 @@ export function registerAlerts(app: FastifyInstance, m: ApiModules): void {
   app.post('/shoal/alerts', async (request, reply) => {
     const body = strictObject<ReceiverBody>(request.body, RECEIVER_BODY, 'alert receiver')
     if (body.Format && !body.Webhook) throw invalid('noUrl', 'a format needs a webhook URL')
+    if (body.Severity !== undefined && !['warning', 'critical'].includes(body.Severity))
+      throw invalid('badSeverity', `invalid severity "${printable(body.Severity, 80)}": use warning or critical`)
+    if (body.Severity && !body.Webhook) throw invalid('noUrl', 'a severity needs a webhook URL')
     await alerts().add(
       AlertReceiver.create({
         name: body.Name ?? '',
         webhookUrl: body.Webhook ?? '',
         heartbeatUrl: body.Heartbeat ?? '',
+        isCriticalOnly: body.Severity === 'critical',
         format: formats.from(body.Format, AlertFormat.ALERT_JSON),
       }),
     )
@@ -65,6 +100,28 @@ export function registerAlerts(app: FastifyInstance, m: ApiModules): void {
 
   app.delete<P>('/shoal/alerts/:name', async (request, reply) => {
     await alerts().remove(request.params.name)
+    return reply.code(204).send()
+  })
+
+  app.get('/shoal/silences', async () => (await alerts().silences()).map(silenceJson))
+
+  app.post('/shoal/silences', async (request, reply) => {
+    const body = strictObject<SilenceBody>(request.body, SILENCE_BODY, 'silence')
+    const silence = await alerts().silence(
+      AlertSilenceRequest.create({
+        durationMs: (body.Seconds ?? 0) * 1000,
+        nodes: body.Nodes ?? [],
+        services: body.Services ?? [],
+        stacks: body.Stacks ?? [],
+        kinds: body.Kinds ?? [],
+        comment: body.Comment ?? '',
+      }),
+    )
+    return reply.code(201).send(silenceJson(silence))
+  })
+
+  app.delete<{ Params: { id: string } }>('/shoal/silences/:id', async (request, reply) => {
+    await alerts().unsilence(request.params.id)
     return reply.code(204).send()
   })
 }

@@ -1,15 +1,23 @@
 import { buffer } from 'node:stream/consumers'
-import { isUnknownRoute } from '../../common/engine-client.js'
-import { versionNeededFor } from '../../common/features.js'
 import { fileText } from '../../common/file-text.js'
 import { type Cli, type Command, Exit, forEach, type ListFlags, printList } from '../command.js'
+import { registerSilences } from './silences.js'
+import { supported } from './supported.js'
 
 const FORMATS = ['json', 'slack', 'discord', 'ntfy']
-const COLUMNS = { Name: 'NAME', Format: 'FORMAT', Webhook: 'WEBHOOK', Heartbeat: 'HEARTBEAT', Status: 'STATUS' }
+const COLUMNS = {
+  Name: 'NAME',
+  Format: 'FORMAT',
+  Severity: 'SEVERITY',
+  Webhook: 'WEBHOOK',
+  Heartbeat: 'HEARTBEAT',
+  Status: 'STATUS',
+}
 
 interface Receiver {
   readonly Name: string
   readonly Format: string
+  readonly Severity?: string
   readonly WebhookHost: string
   readonly HeartbeatHost: string
   readonly Pending: number
@@ -20,6 +28,7 @@ interface AddFlags {
   readonly webhook?: string
   readonly format?: string
   readonly heartbeat?: string
+  readonly severity?: string
 }
 
 const pathOf = (name: string): string => `/shoal/alerts/${encodeURIComponent(name)}`
@@ -33,6 +42,7 @@ export function registerAlert(parent: Command, cli: Cli): void {
     .argument('<name>')
     .option('--format <format>', 'format of the messages: "json" (default), "slack", "discord" or "ntfy"')
     .option('--heartbeat <url>', 'URL that the leader requests every minute, or "-" to read it from stdin')
+    .option('--severity <severity>', 'lowest severity that it gets: "warning" (default) or "critical"')
     .option('--webhook <url>', 'URL that messages are posted to, or "-" to read it from stdin')
     .action(async (name: string, f: AddFlags) => {
       checkFlags(f)
@@ -40,6 +50,7 @@ export function registerAlert(parent: Command, cli: Cli): void {
         Name: name,
         Webhook: await urlOf(f.webhook),
         Format: f.format,
+        Severity: f.severity,
         Heartbeat: await urlOf(f.heartbeat),
       }
       await supported((await cli.api()).post('/shoal/alerts', { body }))
@@ -55,11 +66,15 @@ export function registerAlert(parent: Command, cli: Cli): void {
       const rows = (await list()).map((r) => ({
         Name: r.Name,
         Format: r.Format,
+        Severity: r.Severity ?? '',
         Webhook: r.WebhookHost,
         Heartbeat: r.HeartbeatHost,
         Status: [r.Pending > 0 ? `${r.Pending} pending` : '', r.Error].filter(Boolean).join('; ') || 'ok',
       }))
-      printList(cli, rows, { columns: COLUMNS, shown: Object.keys(COLUMNS), id: 'Name' }, f)
+      const shown = Object.keys(COLUMNS).filter(
+        (key) => key !== 'Severity' || rows.some((r) => r.Severity === 'critical'),
+      )
+      printList(cli, rows, { columns: COLUMNS, shown, id: 'Name' }, f)
     })
   parent
     .command('test')
@@ -80,6 +95,7 @@ export function registerAlert(parent: Command, cli: Cli): void {
       const api = await cli.api()
       await forEach(cli, names, (name) => supported(api.delete(pathOf(name))))
     })
+  registerSilences(parent, cli)
 }
 
 function checkFlags({ webhook, format, heartbeat }: AddFlags): void {
@@ -96,12 +112,3 @@ async function urlOf(flag: string | undefined): Promise<string | undefined> {
   if (url === '') throw new Exit(1, 'the URL is empty: give one that begins with http:// or https://')
   return url
 }
-
-const supported = <T>(call: Promise<T>): Promise<T> =>
-  call.catch((e: unknown) => {
-    if (!isUnknownRoute(e)) throw e
-    throw new Exit(
-      1,
-      `this daemon has no alerts: it is an older shoald, or dockerd. Upgrade and restart it: this needs ${versionNeededFor('alerts')}`,
-    )
-  })

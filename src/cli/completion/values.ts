@@ -151,6 +151,7 @@ export const ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | nul
   ...STACK_ARGUMENTS,
   'alert rm': [ALERT_RECEIVERS, '...'],
   'alert test': [ALERT_RECEIVERS, '...'],
+  'alert unsilence': [fromEngine('/shoal/silences', (s) => [[String(s.ID)]]), '...'],
   'config inspect': [CONFIGS, '...'],
   'config rm': [CONFIGS, '...'],
   'container attach': [withTasks(RUNNING)],

@@ -1,3 +1,5 @@
+import type { Severity } from '../../common/problem-kinds.js'
+
 /** The response of `GET /shoal/status`, as far as the command reads it. */
 export interface StatusReport {
   /** The daemon's time. */
@@ -20,6 +22,10 @@ export interface ReportedProblem {
   readonly Since: string
   readonly Cause: string
   readonly Remedy: string
+  /** Absent, as the next, from an older daemon. */
+  readonly Severity?: Severity
+  readonly Incident?: string
+  readonly SilencedUntil?: string
   readonly TaskID?: string
   readonly Log?: readonly string[]
 }

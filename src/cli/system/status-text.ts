@@ -1,4 +1,5 @@
 import { humanDuration } from '../../common/duration.js'
+import { groupIntoIncidents, type IncidentMember, type IncidentOf, subjectText } from '../../common/incidents.js'
 import { printable } from '../../common/printable.js'
 import { formatList } from '../format/table.js'
 import { localTime } from '../service/runs.js'
@@ -43,7 +44,9 @@ export function statusText(report: StatusReport, { showAll = false, stack = '' }
     State: serviceState(s, problemsOf(s)),
     hasProblem: problemsOf(s).length > 0,
   }))
-  const problems = Problems.map((p) => problemText(p, Date.parse(report.Time)))
+  const problems = groupIntoIncidents(Problems.map(memberOf)).map((incident) =>
+    incidentText(incident, Date.parse(report.Time), showAll),
+  )
   return [
     `${summary(report, stack)}\n`,
     table(
@@ -72,13 +75,39 @@ function summary({ Name, Swarm, Containers, Nodes, Services, RunningTasks }: Sta
   return `${count(Nodes.length, 'node')}, ${count(managers.length, 'manager')}${leader ? ` (leader: ${nodeName(leader)})` : ''}, ${services}`
 }
 
-function problemText({ Subject, Cause, Since, Remedy, Log }: ReportedProblem, nowMs: number): string {
-  const age = humanDuration(Math.max(0, nowMs - Date.parse(Since))).toLowerCase()
-  return [
-    `  ${printable(`${Subject.Type}${Subject.Name ? ` ${Subject.Name}` : ''}: ${Cause}`)}`,
-    ...quotedLog(Log),
-    `    for ${age}; ${printable(Remedy)}`,
-  ].join('\n')
+type Member = ReportedProblem & IncidentMember
+
+function memberOf(problem: ReportedProblem): Member {
+  const { Kind, Subject, Cause, Severity = 'warning', Incident } = problem
+  const key = `${Kind}/${Subject.Type}/${Subject.ID ?? Subject.Name}`
+  const subject = { type: Subject.Type, name: Subject.Name }
+  return { ...problem, key, incidentKey: Incident ?? key, kind: Kind, severity: Severity, subject, cause: Cause }
+}
+
+/** The summary with the root cause's remedy, and below it the problems that follow from that. */
+function incidentText(
+  { summary, severity, root, problems }: IncidentOf<Member>,
+  nowMs: number,
+  showAll: boolean,
+): string {
+  const effects = problems.filter((p) => p !== root)
+  const lines = cut(effects, showAll).flatMap((p) => [
+    `    - ${printable(`${subjectText(p)}: ${p.cause}`)}`,
+    ...details(p, nowMs).map((line) => `    ${line}`),
+  ])
+  return (
+    [`  ${printable(summary)}`, ...details({ ...root, severity }, nowMs), ...lines].join('\n') + more(effects, showAll)
+  )
+}
+
+function details({ Since, Remedy, Log, SilencedUntil, severity }: Member, nowMs: number): string[] {
+  const duration = (ms: number): string => humanDuration(Math.max(0, ms)).toLowerCase()
+  const facts = [
+    `for ${duration(nowMs - Date.parse(Since))}`,
+    severity === 'critical' && severity,
+    SilencedUntil && `silenced (${duration(Date.parse(SilencedUntil) - nowMs)} left)`,
+  ]
+  return [...quotedLog(Log), `    ${facts.filter(Boolean).join(', ')}; ${printable(Remedy)}`]
 }
 
 /** The column STATE; "" if all tasks run. */

@@ -7,6 +7,7 @@ import { Badge } from './components/values.js'
 import { capitalized, counted } from './format.js'
 import type { Cluster } from './state/cluster.js'
 import { connectionStore, sessionStore, staleStore, useIsLive, userStore } from './state/connection.js'
+import { incidentsOf } from './state/incidents.js'
 import { href } from './state/route.js'
 import type { Status } from './state/status.js'
 import { useStore } from './state/store.js'
@@ -38,7 +39,7 @@ export function Sidebar({
   const isShown = (path: string): boolean => (path === 'lab' ? cluster.lab !== null : path !== 'audit' || isAdmin(user))
   const otherTheme = useStore(themeStore) === 'dark' ? 'light' : 'dark'
   const current = section === 'stacks' || section === 'tasks' ? 'services' : section
-  const problems = cluster.problems.length
+  const problems = incidentsOf(cluster.problems).length
   return (
     <header class="sidebar">
       <button type="button" class="button skip" onClick={onSkip}>
@@ -54,7 +55,7 @@ export function Sidebar({
             <Icon name={icon} />
             {capitalized(path || 'overview')}
             {path === '' && problems > 0 && (
-              <span class="count" title={counted(problems, 'problem')}>
+              <span class="count" title={counted(problems, 'incident')}>
                 {problems}
               </span>
             )}

@@ -81,7 +81,12 @@ export interface ServiceJson {
     readonly StartedAt?: string
     readonly CompletedAt?: string
   }
-  readonly Condition?: { readonly Reason: string; readonly Desired: number }
+  readonly Condition?: {
+    readonly Reason: string
+    readonly Desired: number
+    readonly Serving: number
+    readonly Running: number
+  }
   readonly Autoscale?: { readonly Replicas?: number }
 }
 
@@ -102,6 +107,9 @@ export interface ProblemJson {
   readonly Since: string
   readonly Cause: string
   readonly Remedy: string
+  readonly Severity?: 'warning' | 'critical'
+  readonly Incident?: string
+  readonly SilencedUntil?: string
   readonly TaskID?: string
 }
 

@@ -64,7 +64,14 @@ export function serviceView(s: ServiceJson): ServiceView {
     configs: (TaskTemplate?.ContainerSpec?.Configs ?? []).map((config) => config.ConfigName),
     mounts: (TaskTemplate?.ContainerSpec?.Mounts ?? []).map((mount) => redactSecrets(mountText(mount))),
     networks: [...(TaskTemplate?.Networks ?? []), ...(s.Spec.Networks ?? [])].map((network) => network.Target),
-    ...(s.Condition && { condition: { reason: s.Condition.Reason, desired: s.Condition.Desired } }),
+    ...(s.Condition && {
+      condition: {
+        reason: s.Condition.Reason,
+        desired: s.Condition.Desired,
+        serving: s.Condition.Serving,
+        running: s.Condition.Running,
+      },
+    }),
     canRollBack: s.PreviousSpec !== undefined,
     rollback: rollbackView(s),
     update: update
@@ -114,5 +121,7 @@ export const problemView = (p: ProblemJson): ProblemView => ({
   cause: redactSecrets(p.Cause),
   remedy: redactSecrets(p.Remedy),
   sinceMs: timeMs(p.Since),
+  ...(p.Severity && { severity: p.Severity, incidentKey: p.Incident }),
+  ...(p.SilencedUntil && { isSilenced: true }),
   taskId: p.TaskID ?? '',
 })

@@ -1,14 +1,19 @@
-import type { AlertReceiver } from '#proto'
+import { Alert, AlertFormat, type AlertReceiver } from '#proto'
 import { ShoalError } from '../../common/index.js'
+import { problemKey } from '../problems/index.js'
 import { eventsInMessage, type Notification, shortened, webhookRequest } from './message.js'
 import { AMBIGUOUS_FAILURES_MAX } from './options.js'
 import type { Sender } from './sender.js'
 import { REFUSED_STATUSES } from './webhook.js'
 
-/** These may concern the receiver, or only this message: firewalls answer 403, and some servers 500 to a long body. */
-const AMBIGUOUS_STATUSES: ReadonlySet<number> = new Set([403, 500])
+/** These say that the receiver is busy or down, whatever the message. */
+const UNAVAILABLE_STATUSES: ReadonlySet<number> = new Set([408, 429, 503, 504])
 
 const statusOf = (e: unknown): number => Number(ShoalError.from(e).fields.status ?? 0)
+
+/** It may concern the receiver, or only this message: firewalls answer 403 or 406, and some servers 500 to a long body. */
+const isAmbiguous = (status: number): boolean =>
+  status >= 400 && !REFUSED_STATUSES.has(status) && !UNAVAILABLE_STATUSES.has(status)
 
 type RefusalTest = (e: unknown) => boolean
 
@@ -29,11 +34,11 @@ export class Delivery {
     const failures = this.#failures.get(receiver.id) ?? 0
     this.#failures.delete(receiver.id)
     const isRefusal = (e: unknown): boolean =>
-      REFUSED_STATUSES.has(statusOf(e)) || (AMBIGUOUS_STATUSES.has(statusOf(e)) && failures >= AMBIGUOUS_FAILURES_MAX)
+      REFUSED_STATUSES.has(statusOf(e)) || (isAmbiguous(statusOf(e)) && failures >= AMBIGUOUS_FAILURES_MAX)
     try {
       return await this.#sendFirst(receiver, notification, isRefusal)
     } catch (e) {
-      if (AMBIGUOUS_STATUSES.has(statusOf(e))) this.#failures.set(receiver.id, failures + 1)
+      if (isAmbiguous(statusOf(e))) this.#failures.set(receiver.id, failures + 1)
       throw e
     }
   }
@@ -52,7 +57,7 @@ export class Delivery {
           break
         }
         count = Math.ceil(count / 2)
-        if (isRefused || AMBIGUOUS_STATUSES.has(statusOf(e))) this.#eventsMax.set(receiver.id, count)
+        if (isRefused || isAmbiguous(statusOf(e))) this.#eventsMax.set(receiver.id, count)
         if (!isRefused) throw e
       }
     }
@@ -66,15 +71,31 @@ export class Delivery {
    * message keeps its events.
    */
   async #sendShortened(receiver: AlertReceiver, notification: Notification, isRefusal: RefusalTest): Promise<void> {
-    const { events, dropped } = notification
+    const { events } = notification
     const request = webhookRequest(receiver, { ...notification, events: [shortened(events[0]!)] })
     try {
       await this.sender.send(request)
     } catch (e) {
       if (!isRefusal(e)) throw e
-      await this.sender.send(webhookRequest(receiver, { ...notification, events: [], dropped: dropped + 1 }))
+      await this.#sendNotice(receiver, notification, isRefusal)
       // The receiver may have been out of order until just now. If it refuses again, the notice was right.
-      if (AMBIGUOUS_STATUSES.has(statusOf(e))) await this.sender.send(request).catch(() => {})
+      if (isAmbiguous(statusOf(e))) await this.sender.send(request).catch(() => {})
+    }
+  }
+
+  /** Says that the first event is dropped. A program may insist on an entry in `alerts`, and then gets one. */
+  async #sendNotice(receiver: AlertReceiver, notification: Notification, isRefusal: RefusalTest): Promise<void> {
+    const notice = { ...notification, events: [], dropped: notification.dropped + 1 }
+    try {
+      await this.sender.send(webhookRequest(receiver, notice))
+    } catch (e) {
+      if (!isRefusal(e) || receiver.format !== AlertFormat.ALERT_JSON) throw e
+      const { since, severity } = notification.events[0]!.alert!
+      const kind = 'alert_delivery_failed'
+      const key = problemKey({ kind, subject: { type: 'swarm', name: '', id: receiver.id } })
+      const texts = { cause: 'this receiver has refused an alert', remedy: 'see shoal status' }
+      const alert = Alert.create({ key, incidentKey: key, kind, subjectType: 'swarm', since, severity, ...texts })
+      await this.sender.send(webhookRequest(receiver, { ...notice, events: [{ alert, resolvedAt: since }] }))
     }
   }
 }

@@ -19,7 +19,8 @@ export interface Notification {
   readonly clusterId: string
   /** The host name of the manager that sends it. */
   readonly manager: string
-  readonly events: readonly Pick<AlertEvent, 'alert' | 'resolvedAt'>[]
+  readonly events: readonly (Pick<AlertEvent, 'alert' | 'resolvedAt'> &
+    Partial<Pick<AlertEvent, 'text' | 'isDowngrade'>>)[]
   /** How many earlier events the receiver has missed. */
   readonly dropped: number
 }
@@ -72,13 +73,14 @@ export function webhookRequest(receiver: AlertReceiver, notification: Notificati
   const { webhookUrl: url, format } = receiver
   const { events } = notification
   const isFiring = events.length === 0 ? notification.dropped > 0 : events.some((e) => !e.resolvedAt)
-  const title = titleOf(notification)
+  const isCritical = events.some((e) => !e.resolvedAt && e.alert?.severity === 'critical')
+  const title = titleOf(notification) + (isCritical && format !== AlertFormat.ALERT_JSON ? ' (critical)' : '')
   const text = textOf(notification, textFormatOf(receiver))
   if (format === AlertFormat.ALERT_NTFY) {
     const headers = {
       'content-type': 'text/plain; charset=utf-8',
       title,
-      priority: isFiring ? 'high' : 'default',
+      priority: isCritical ? 'urgent' : isFiring ? 'high' : 'default',
       tags: isFiring ? 'warning' : 'white_check_mark',
     }
     return { url, headers, body: text }
@@ -115,11 +117,12 @@ function withConfirmation(url: string): string {
 }
 
 function eventJson(event: Event): object {
-  const { key, kind, subjectType, subjectName, cause, remedy, since } = event.alert!
+  const { key, kind, subjectType, subjectName, cause, remedy, since, severity, incidentKey } = event.alert!
   return {
     id: `${printable(key)}@${Math.floor(millis(since))}`,
     status: statusOf(event),
     kind,
+    ...(severity && { severity, incident: printable(incidentKey) }),
     subject: { type: subjectType, name: subjectName },
     cause,
     remedy,
@@ -161,9 +164,10 @@ function eventLines(events: readonly Event[], format: TextFormat): string[] {
   return lines
 }
 
-function eventText({ alert, resolvedAt }: Event): string {
+function eventText({ alert, resolvedAt, text, isDowngrade }: Event): string {
+  if (text) return text
   const { subjectType, subjectName, cause, remedy, since } = alert!
   const problem = `${subjectType}${subjectName ? ` ${subjectName}` : ''}: ${cause}`
   if (!resolvedAt) return `${problem}\n  ${remedy}`
-  return `Resolved after ${humanDuration(Math.max(0, millis(resolvedAt) - millis(since))).toLowerCase()}: ${problem}`
+  return `${isDowngrade ? 'No longer critical' : 'Resolved'} after ${humanDuration(Math.max(0, millis(resolvedAt) - millis(since))).toLowerCase()}: ${problem}`
 }

@@ -1,13 +1,14 @@
 import { AlertAcknowledgement, type AlertReceiver, type AlertState } from '#proto'
 import { type Clock, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { clusterMs } from '../objects/index.js'
+import { clusterMs, managersSupport } from '../objects/index.js'
 import { type ClusterStatus, COMMITS_FAILING } from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { Delivery } from './delivery.js'
 import type { Notification } from './message.js'
 import { HEARTBEAT_INTERVAL_MS, MESSAGE_INTERVAL_MS, NEW_LEADER_DELAY_MS, RETRY_MIN_MS } from './options.js'
 import type { Sender } from './sender.js'
+import { withoutExpiredSilences } from './silences.js'
 import { alertState, changeState, pendingEvents, withDeliveryError, withTransitions } from './state.js'
 import { TransitionTracker } from './transition-tracker.js'
 
@@ -55,7 +56,7 @@ export class AlertNotifier {
     for (const receiver of state.receivers.filter((r) => r.heartbeatUrl !== ''))
       sender.attempt(receiver, 'heartbeat', () => this.#sendHeartbeat(receiver), HEARTBEAT_INTERVAL_MS)
     if (clock.monotonic() - this.#leaderSinceMs < NEW_LEADER_DELAY_MS) return
-    if (state.receivers.some((r) => r.webhookUrl !== '')) this.#record(status, state)
+    if (state.silences.length > 0 || state.receivers.some((r) => r.webhookUrl !== '')) this.#record(status, state)
     for (const receiver of state.receivers)
       if (pendingEvents(state, receiver).length > 0)
         sender.attempt(receiver, 'webhook', () => this.#deliver(state, receiver), MESSAGE_INTERVAL_MS)
@@ -70,13 +71,17 @@ export class AlertNotifier {
   }
 
   #record(status: ClusterStatus, state: AlertState): void {
+    const { store } = this.modules
     // `QuorumAlert` announces that one, since it cannot be queued.
     const problems = status.problems.filter((p) => p.kind !== COMMITS_FAILING)
-    const transitions = this.#tracker.due(problems, state.firing, clusterMs(this.modules.store.now()))
-    if (this.#isWriting || withTransitions(state, transitions) === state) return
+    const transitions = this.#tracker.due(problems, state.firing, clusterMs(store.now()))
+    const storesIncidents = managersSupport(store.view(), 'incidents')
+    const change = (before: AlertState): AlertState =>
+      withTransitions(withoutExpiredSilences(before, store.now()), transitions, storesIncidents)
+    if (this.#isWriting || change(state) === state) return
     this.#isWriting = true
-    void this.modules.store
-      .update((tx) => changeState(tx, (now) => withTransitions(now, transitions)))
+    void store
+      .update((tx) => changeState(tx, change))
       .catch((e: unknown) => {
         // The next evaluation tries again.
         const { kind, message: error } = ShoalError.from(e)

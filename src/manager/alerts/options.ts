@@ -4,6 +4,10 @@ export const FIRING_DELAY_MS = 30_000
 export const RESOLVE_DELAY_MS = 10_000
 /** How long an alert waits for others that are about to be due, in ms, to share a message with them. */
 export const GROUP_WAIT_MS = 5000
+/** How long a problem has to last to be announced with an incident that is due, in ms. Most failovers take less. */
+export const EFFECT_DELAY_MS = 15_000
+/** How long an incident that is due waits at most for its effects to be known, in ms. */
+export const INCIDENT_WAIT_MAX_MS = 60_000
 /** How long a receiver has to answer, in ms. */
 export const REQUEST_TIMEOUT_MS = 10_000
 /** How long a new leader waits before it sends, in ms. The previous one may still acknowledge a delivery. */
@@ -11,7 +15,7 @@ export const NEW_LEADER_DELAY_MS = REQUEST_TIMEOUT_MS + 2000
 /** The delay after a failed request, in ms. It doubles up to the maximum. */
 export const RETRY_MIN_MS = 2000
 export const RETRY_MAX_MS = 60_000
-/** After this many attempts with status 403 or 500, which take a minute, the message itself counts as refused. */
+/** After this many attempts with a status such as 403 or 500, which take a minute, the message itself counts as refused. */
 export const AMBIGUOUS_FAILURES_MAX = 5
 /** The pause between two messages to one receiver, in ms. Slack allows one a second. */
 export const MESSAGE_INTERVAL_MS = 1000
@@ -28,3 +32,12 @@ export const QUEUE_MAX = 300
 export const CAUSE_LENGTH_MAX = 360
 export const REMEDY_LENGTH_MAX = 200
 export const NAME_LENGTH_MAX = 80
+/** What is kept of an incident's root cause for the message about its end. */
+export const ROOT_CAUSE_LENGTH_MAX = 80
+/** The text of an incident, which has to fit into one chat message. */
+export const INCIDENT_BYTES_MAX = 1600
+export const SILENCES_MAX = 50
+/** How many nodes, services, stacks and kinds a silence can name in all. */
+export const SILENCE_NAMES_MAX = 20
+export const COMMENT_LENGTH_MAX = 200
+export const SILENCE_DAYS_MAX = 30

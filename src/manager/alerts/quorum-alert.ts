@@ -91,7 +91,8 @@ export class QuorumAlert {
       else if (!this.#recovered.has(kind)) this.#recovered.set(kind, { wallMs: clock.now(), monotonicMs: nowMs })
       const recovered = this.#recovered.get(kind)
       if (recovered && nowMs - recovered.monotonicMs >= RESOLVE_DELAY_MS) this.#resolve(kind, recovered.wallMs)
-      else if (problem && nowMs - problem.observedMs >= FIRING_DELAY_MS) this.#report(problem)
+      else if (problem && !problem.silencedUntilMs && nowMs - problem.observedMs >= FIRING_DELAY_MS)
+        this.#report(problem)
     }
   }
 

@@ -6,6 +6,8 @@ import {
   AlertReceiverList,
   type AlertReceiverName,
   type AlertReceiverStatus,
+  type AlertSilence,
+  type AlertSilenceRequest,
   type AlertState,
   Alerts,
   Empty,
@@ -14,11 +16,12 @@ import { conflict, invalid, newObjectId, notFound, ShoalError } from '../../comm
 import { printable } from '../../common/printable.js'
 import type { AlertApi } from '../contract.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { requireManagers } from '../objects/index.js'
+import { managersSupport, requireManagers } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { type Notification, webhookRequest } from './message.js'
 import { RECEIVERS_MAX } from './options.js'
 import type { Sender } from './sender.js'
+import { newSilence, withoutExpiredSilences, withoutSilence, withSilence } from './silences.js'
 import { alertState, changeState, pendingEvents, withAcknowledgement, withoutReceiver, withReceiver } from './state.js'
 import { checkUrl, hostOf } from './webhook.js'
 
@@ -30,7 +33,7 @@ export interface ReceiverModules extends LeaderCallModules {
   readonly origin: () => Pick<Notification, 'clusterId' | 'manager'>
 }
 
-/** The receivers of alerts. Their URLs are encrypted on the managers' disks as secrets are, and never returned. */
+/** The receivers of alerts, and the silences. URLs are encrypted on the managers' disks as secrets are, and never returned. */
 export class AlertReceivers implements AlertApi {
   readonly #calls: LeaderCalls<typeof Alerts>
 
@@ -40,6 +43,11 @@ export class AlertReceivers implements AlertApi {
       Remove: ({ name }: AlertReceiverName) => this.#change((state) => withoutReceiver(state, find(state, name).name)),
       List: async () => this.#list(),
       Test: ({ name }: AlertReceiverName) => this.#test(name),
+      Silence: (request) => this.#silence(request),
+      Unsilence: ({ id }) => this.#change((state) => withoutSilence(state, id)),
+      ListSilences: async () => ({
+        silences: withoutExpiredSilences(alertState(modules.store.view()), modules.store.now()).silences,
+      }),
       Acknowledge: (ack) => this.#change((state) => withAcknowledgement(state, ack)),
     })
   }
@@ -60,6 +68,21 @@ export class AlertReceivers implements AlertApi {
 
   async test(name: string): Promise<void> {
     await this.#calls.call('Test', { name })
+  }
+
+  async silence(request: AlertSilenceRequest): Promise<AlertSilence> {
+    requireManagers(this.modules.store.view(), 'incidents', 'a silence')
+    return this.#calls.call('Silence', request)
+  }
+
+  async unsilence(id: string): Promise<void> {
+    requireManagers(this.modules.store.view(), 'incidents', 'a silence')
+    await this.#calls.call('Unsilence', { id })
+  }
+
+  async silences(): Promise<readonly AlertSilence[]> {
+    if (!managersSupport(this.modules.store.view(), 'incidents')) return []
+    return (await this.#calls.read('ListSilences', Empty.create())).silences
   }
 
   async acknowledge(ack: AlertAcknowledgement): Promise<void> {
@@ -91,9 +114,19 @@ export class AlertReceivers implements AlertApi {
     })
   }
 
-  #requireManagers({ format }: AlertReceiver): void {
+  #silence(request: AlertSilenceRequest): Promise<AlertSilence> {
+    return this.modules.store.update((tx) => {
+      requireManagers(tx, 'incidents', 'a silence')
+      const silence = newSilence(tx, request, { id: newObjectId(), now: tx.now })
+      changeState(tx, (state) => withSilence(withoutExpiredSilences(state, tx.now), silence))
+      return silence
+    })
+  }
+
+  #requireManagers({ format, isCriticalOnly }: AlertReceiver): void {
     const view = this.modules.store.view()
     requireManagers(view, 'alerts', 'an alert receiver')
+    if (isCriticalOnly) requireManagers(view, 'incidents', 'a receiver of critical alerts')
     if (format === AlertFormat.ALERT_DISCORD) requireManagers(view, 'discord-alerts', 'the format discord')
   }
 
@@ -103,6 +136,7 @@ export class AlertReceivers implements AlertApi {
     const receivers = state.receivers.map((receiver) => ({
       name: receiver.name,
       format: receiver.format,
+      isCriticalOnly: receiver.isCriticalOnly,
       webhookHost: hostOf(receiver.webhookUrl),
       heartbeatHost: hostOf(receiver.heartbeatUrl),
       pending: pendingEvents(state, receiver).length,

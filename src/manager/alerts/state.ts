@@ -1,9 +1,18 @@
 // Pure changes of the replicated alert state.
-import { Alert, type AlertAcknowledgement, AlertEvent, type AlertReceiver, AlertState } from '#proto'
+import {
+  Alert,
+  type AlertAcknowledgement,
+  AlertAudience,
+  AlertEvent,
+  AlertFormat,
+  type AlertReceiver,
+  AlertState,
+} from '#proto'
 import { printable } from '../../common/printable.js'
 import { timestamp } from '../objects/index.js'
 import type { ActiveProblem } from '../problems/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
+import { eventsBetween, isCritical } from './events.js'
 import { CAUSE_LENGTH_MAX, FIRING_MAX, NAME_LENGTH_MAX, QUEUE_MAX, REMEDY_LENGTH_MAX } from './options.js'
 
 const ID = 'alerts'
@@ -12,6 +21,8 @@ const ID = 'alerts'
 export interface Transitions {
   readonly begun: readonly ActiveProblem[]
   readonly ended: readonly { readonly key: string; readonly atMs: number }[]
+  /** Those that are firing, and have another severity or incident since `atMs`. */
+  readonly changed?: readonly { readonly problem: ActiveProblem; readonly atMs: number }[]
 }
 
 export const alertState = (view: ReadView): AlertState => view.get('alertState', ID) ?? AlertState.create({ id: ID })
@@ -35,10 +46,17 @@ export const alertOf = (p: ActiveProblem): Alert =>
     cause: printable(p.cause, CAUSE_LENGTH_MAX),
     remedy: printable(p.remedy, REMEDY_LENGTH_MAX),
     since: timestamp(p.sinceMs),
+    severity: p.severity,
+    incidentKey: p.incidentKey,
   })
 
 const awaits = (receiver: AlertReceiver, event: AlertEvent): boolean =>
-  receiver.webhookUrl !== '' && event.sequence > receiver.delivered && ['', receiver.id].includes(event.receiverId)
+  receiver.webhookUrl !== '' &&
+  event.sequence > receiver.delivered &&
+  ['', receiver.id].includes(event.receiverId) &&
+  event.audience !==
+    (receiver.format === AlertFormat.ALERT_JSON ? AlertAudience.AUDIENCE_CHAT : AlertAudience.AUDIENCE_JSON) &&
+  (receiver.isCriticalOnly ? isCritical(event.alert) : !event.isDowngrade)
 
 /** The events that the receiver has not accepted yet. */
 export const pendingEvents = (state: AlertState, receiver: AlertReceiver): AlertEvent[] =>
@@ -47,35 +65,46 @@ export const pendingEvents = (state: AlertState, receiver: AlertReceiver): Alert
 /** A new receiver is notified of the alerts that are firing, since it will be notified of their ends. */
 export function withReceiver(state: AlertState, receiver: AlertReceiver): AlertState {
   const receivers = [...state.receivers, { ...receiver, delivered: state.lastSequence, dropped: 0 }]
+  const { events } = eventsBetween({ firing: [], rootCauses: [] }, state.firing, () => timestamp(0))
   return enqueue(
     { ...state, receivers },
-    state.firing.map((alert) => ({ alert, receiverId: receiver.id })),
+    events.map((event) => ({ ...event, receiverId: receiver.id })),
   )
 }
 
 export function withoutReceiver(state: AlertState, name: string): AlertState {
   const receivers = state.receivers.filter((r) => r.name !== name)
-  const firing = receivers.some((r) => r.webhookUrl !== '') ? state.firing : []
-  return trimmed({ ...state, receivers, firing })
+  const hasWebhook = receivers.some((r) => r.webhookUrl !== '')
+  return trimmed({ ...state, receivers, ...(!hasWebhook && { firing: [], rootCauses: [] }) })
 }
 
-/** Queues the transitions. Those that the state already reflects are ignored, so a repeated write changes nothing. */
-export function withTransitions(state: AlertState, { begun, ended }: Transitions): AlertState {
+/**
+ * Queues the transitions. Those that the state already reflects are ignored, so a repeated write changes nothing.
+ * Unless all managers can store incidents, each problem is announced by itself.
+ */
+export function withTransitions(
+  state: AlertState,
+  { begun, ended, changed = [] }: Transitions,
+  storesIncidents = true,
+): AlertState {
   if (!state.receivers.some((r) => r.webhookUrl !== '')) return state
-  const firing = new Map(state.firing.map((alert) => [alert.key, alert]))
-  const events: Partial<AlertEvent>[] = []
-  for (const { key, atMs } of ended) {
-    const alert = firing.get(key)
-    if (alert) events.push({ alert, resolvedAt: timestamp(atMs) })
-    firing.delete(key)
+  const alerts = new Map(state.firing.map((alert) => [alert.key, alert]))
+  const times = new Map(ended.map(({ key, atMs }) => [key, atMs]))
+  for (const { key } of ended) alerts.delete(key)
+  for (const { problem, atMs } of storesIncidents ? changed : []) {
+    const old = alerts.get(problem.key)
+    if (!old || (old.severity === problem.severity && old.incidentKey === problem.incidentKey)) continue
+    // The time is part of the alert's id.
+    alerts.set(old.key, { ...alertOf(problem), since: old.since })
+    times.set(old.key, atMs)
   }
-  for (const problem of begun) {
-    if (firing.has(problem.key) || firing.size >= FIRING_MAX) continue
-    const alert = alertOf(problem)
-    firing.set(alert.key, alert)
-    events.push({ alert })
-  }
-  return events.length === 0 ? state : enqueue({ ...state, firing: [...firing.values()] }, events)
+  for (const problem of begun)
+    if (!alerts.has(problem.key) && alerts.size < FIRING_MAX)
+      alerts.set(problem.key, { ...alertOf(problem), ...(!storesIncidents && { severity: '', incidentKey: '' }) })
+  const firing = [...alerts.values()]
+  if (firing.length === state.firing.length && firing.every((alert, i) => alert === state.firing[i])) return state
+  const { events, rootCauses } = eventsBetween(state, firing, (key) => timestamp(times.get(key) ?? 0))
+  return enqueue({ ...state, firing, rootCauses }, events)
 }
 
 /** Records a delivery. Idempotent. */

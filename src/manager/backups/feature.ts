@@ -4,6 +4,7 @@ import { requireManagers } from '../objects/index.js'
 import { BackupService } from './backup-service.js'
 import { commandWarnings } from './command-service.js'
 import { unconfirmedBackupProblems } from './confirmation.js'
+import { downtimeProblems } from './downtime-problems.js'
 import { imageBackupProblems } from './image-problems.js'
 import { checkBackupLabels, hasRetentionLabels, restoreCommandWarnings } from './policy.js'
 import { backupProblems } from './problems.js'
@@ -24,7 +25,7 @@ export const backups: Feature<BackupService> = {
     },
     serviceWarnings: (view, service) => [...restoreCommandWarnings(service.spec), ...commandWarnings(view, service)],
   },
-  problems: [backupProblems, unconfirmedBackupProblems, imageBackupProblems, verificationProblems],
+  problems: [backupProblems, downtimeProblems, unconfirmedBackupProblems, imageBackupProblems, verificationProblems],
   api: {
     service: Backups,
     create: (modules) =>

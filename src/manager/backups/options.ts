@@ -10,6 +10,9 @@ export const UNSCHEDULED_JOBS_MAX = 1_000
 export const SUSPEND_DEFAULT_MS = 60_000
 /** The largest value of shoal.backup.max-pause, in ms. */
 export const SUSPEND_MAX_MS = 3_600_000
+/** A pause is a problem when it exceeds this multiple of the last one, or its limit, by the margin in ms. */
+export const DOWNTIME_FACTOR = 3
+export const DOWNTIME_MARGIN_MS = 60_000
 /** After how long a scheduled backup that failed is repeated, in ms. */
 export const RETRY_DELAY_MS = 600_000
 /** How many scheduled runs may fail in a row before the next one waits for the schedule. */

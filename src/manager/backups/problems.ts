@@ -2,6 +2,7 @@ import { type BackupJob, type BackupRun, JobResult } from '#proto'
 import { timeText } from '../../common/index.js'
 import { millis } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
+import { nodeFailure, serviceOutage } from '../problems/problem-key.js'
 import { isPartlyLoaded } from './failed-restores.js'
 import { activeRun, shortId, volumeOfJob } from './jobs.js'
 import { FAILURE_SHOWN_MS, OVERDUE_MS, SLOW_LOAD_MS } from './options.js'
@@ -12,12 +13,28 @@ import { VolumeCatalog } from './volume-catalog.js'
 export const backupProblems: ProblemRule = (view, nowMs) => {
   const catalog = new VolumeCatalog(view)
   return view.list('backupJob').flatMap((job) => {
-    const problems = [problemOf(job, nowMs) ?? [], dataProblems(job, nowMs)].flat()
     const volume = volumeOfJob(job.id)
+    const ofRuns = problemOf(job, nowMs)
+    const problems = [ofRuns ? withCauses(ofRuns, job, catalog) : [], dataProblems(job, nowMs)].flat()
     if (problems.length === 0 || volume === null || job.schedule || job.error !== '') return problems
     // A volume that was removed needs no backups. One that a restore was to create has never existed.
     return catalog.exists(volume) ? problems : problems.filter((p) => p.kind.startsWith('restore_'))
   })
+}
+
+/** A run fails with its node, or cannot begin without the one that has the data. A restore may keep services down. */
+function withCauses(problem: Problem, job: BackupJob, catalog: VolumeCatalog): Problem {
+  const volume = volumeOfJob(job.id)
+  const nodeIds = [
+    ...job.runs.slice(-2).map((run) => run.nodeId),
+    ...(volume === null ? [] : catalog.dataNodes(volume)),
+  ]
+  const isOutage = problem.kind === 'restore_waiting' || (problem.kind === 'restore_failed' && isPartlyLoaded(job))
+  const users = isOutage ? catalog.index.services(problem.subject.name) : []
+  const aliases = users.map(({ service }) => serviceOutage(service.spec?.annotations?.name ?? ''))
+  // The restore that replaces a lost host can fail for its own reasons.
+  const causes = problem.kind.startsWith('restore_') ? job.runs.slice(-1).map((run) => run.nodeId) : nodeIds
+  return { ...problem, causedBy: causes.flatMap(nodeFailure), aliases }
 }
 
 /** Backups that succeeded, but may lack data. */
@@ -91,12 +108,12 @@ function problemOf(job: BackupJob, nowMs: number): Problem | null {
       cause: `has a backup overdue since ${timeText(millis(job.next))} (${lastBackup})`,
       remedy: 'a backup, restore or move is still in progress: shoal backup runs',
     }
-  if (!last || active?.restore) return null
+  if (!last) return null
 
   // A restore does not make up for a failed backup.
   const failed = [last, job.runs.findLast((run) => run !== active && !run.restore)].find((run) => {
     if (!run || (run.result !== JobResult.RUN_FAILED && run.warning === '')) return false
-    if (job.isSuspended && run.due) return false
+    if ((job.isSuspended && run.due) || (run.restore && active?.restore)) return false
     const lasts = !run.restore && (job.schedule !== null || volume === null)
     return lasts || nowMs - millis(run.ended) < FAILURE_SHOWN_MS
   })

@@ -2,6 +2,7 @@ import type { BackupJob } from '#proto'
 import { timeText } from '../../common/index.js'
 import { millis } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
+import { nodeFailure } from '../problems/problem-key.js'
 import { volumeOfJob } from './jobs.js'
 import { FAILURE_SHOWN_MS } from './options.js'
 import { lastVerification } from './verifications.js'
@@ -21,6 +22,7 @@ function problemOf(job: BackupJob, nowMs: number): Problem | null {
   return {
     kind: 'backup_verification_failed',
     subject: volume === null ? { type: 'swarm', name: '' } : { type: 'volume', name: volume },
+    causedBy: nodeFailure(failed.nodeId),
     sinceMs: millis(failed.ended),
     cause: `has a backup on ${failed.target} that failed verification on ${failed.hostname}: ${failed.error} (${before})`,
     remedy: `fix the cause, or back up to a new target; then: shoal backup verify${volume === null ? '' : ` ${volume}`}`,

@@ -1,6 +1,8 @@
-import { type FailingRoute, NodeState, type Service } from '#proto'
-import { desiredReplicas } from '../objects/index.js'
+import { type DomainRoute, type FailingRoute, type Node, NodeState, type Service, TaskReadiness } from '#proto'
+import { printable } from '../../common/printable.js'
+import { desiredReplicas, isRunning } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
+import { dependencyOutage, nodeFailure, serviceOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/index.js'
 import { nodeName, selectedNodes } from './gateway-nodes.js'
 import { serviceIdOf } from './routing-table.js'
@@ -10,7 +12,7 @@ interface Failure {
   readonly gateways: string[]
 }
 
-/** Domains that answer only with errors, as their gateways report it. */
+/** Domains that answer with errors or fail their check, as their gateways report it. */
 export const failingDomainProblems: ProblemRule = (view) => {
   const failures = new Map<string, Failure>()
   for (const node of selectedNodes(view)) {
@@ -30,17 +32,31 @@ function problemOf(view: ReadView, { route: failure, gateways }: Failure): Probl
   const service = route && view.get('service', serviceIdOf(route))
   if (!route || !service || isStopped(service)) return null
   const name = service.spec?.annotations?.name ?? service.id
-  const errors = `answers only with errors${path ? ` below ${path}` : ''} on ${gateways.join(', ')}`
-  const { cause, remedy } = diagnose(failure, name, route.port)
+  const tasks = view.tasksOfService(service.id).filter(isRunning)
+  // The check is expected to fail during a backup's pause. One that lasts too long is a problem of its own.
+  if (failure.checkError && tasks.some((task) => task.status?.readiness === TaskReadiness.READINESS_SUSPENDED))
+    return null
+  const nodeIds = tasks.map((task) => task.nodeId).filter((id) => missesHeartbeats(view.get('node', id)))
+  const what = failure.checkError
+    ? 'fails its check'
+    : `answers ${failure.errorPercent ? `about ${failure.errorPercent} % of requests` : 'only'} with errors`
+  const errors = `${what}${path ? ` below ${path}` : ''} on ${gateways.join(', ')}`
+  const { cause, remedy } = diagnose(failure, name, route)
   return {
     kind: 'domain_failing',
     subject: { type: 'domain', name: domain, ...(path && { id: domain + path }) },
     cause: `${errors}: ${cause}`,
     remedy,
+    causedBy: [serviceOutage(name), ...nodeIds.flatMap(nodeFailure)],
+    likelyCausedBy: dependencyOutage(service),
   }
 }
 
-function diagnose(failure: FailingRoute, service: string, port: number): Pick<Problem, 'cause' | 'remedy'> {
+function diagnose(
+  failure: FailingRoute,
+  service: string,
+  { port, checkPath }: DomainRoute,
+): Pick<Problem, 'cause' | 'remedy'> {
   if (failure.hasConnectErrors)
     return {
       cause: `the gateway cannot connect to port ${port} of service ${service}`,
@@ -52,10 +68,15 @@ function diagnose(failure: FailingRoute, service: string, port: number): Pick<Pr
       remedy: `check that it speaks HTTP without TLS, and sends no malformed header or second Transfer-Encoding; see shoal gateway logs, and shoal service logs ${service}`,
     }
   return {
-    cause: `all requests for service ${service} get a status 5xx`,
+    cause: failure.checkError
+      ? `GET ${checkPath} of service ${service}: ${printable(failure.checkError, 100)}`
+      : `requests for service ${service} get a status 5xx`,
     remedy: `see shoal service ps ${service}, and shoal service logs ${service}`,
   }
 }
+
+const missesHeartbeats = (node: Node | null): boolean =>
+  node?.status?.state !== NodeState.NODE_READY || node.status.unresponsive
 
 /** An operator has stopped the service, so its errors are expected. */
 const isStopped = (service: Service): boolean =>

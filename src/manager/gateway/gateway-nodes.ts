@@ -9,6 +9,7 @@ import { isSelected } from './binding.js'
 export const GATEWAY_FEATURE = 'gateway'
 /** Wildcards, h2c, access rules and error pages. */
 export const ROUTE_OPTIONS_FEATURE = 'gateway-route-options'
+export const CHECKS_FEATURE = 'domain-checks'
 
 /** The nodes that are to run the gateway, whether they can or not. */
 export function selectedNodes(view: ReadView): readonly Node[] {

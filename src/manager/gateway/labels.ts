@@ -3,6 +3,7 @@ import type { GatewaySpec, ServiceSpec } from '#proto'
 import {
   ALLOW_LABEL,
   AUTH_LABEL,
+  CHECK_LABEL,
   DOMAIN_LABEL,
   DOMAIN_LABELS,
   ERROR_PAGE_LABEL,
@@ -25,7 +26,12 @@ import {
 
 /** What the labels of one service ask of the gateway. */
 export interface DomainLabels {
-  readonly routes: readonly { readonly name: string; readonly path: string; readonly port: number }[]
+  readonly routes: readonly {
+    readonly name: string
+    readonly path: string
+    readonly port: number
+    readonly checkPath?: string
+  }[]
   readonly redirects: readonly string[]
   /** "acme", "internal", "none" or "secret:NAME"; "" if it depends on the name. */
   readonly tls: string
@@ -39,9 +45,11 @@ export interface DomainLabels {
   readonly errorPageConfig: string
 }
 
-const OPTION_LABELS = [TLS_LABEL, PROTOCOL_LABEL, ALLOW_LABEL, AUTH_LABEL, ERROR_PAGE_LABEL]
+const OPTION_LABELS = [TLS_LABEL, PROTOCOL_LABEL, ALLOW_LABEL, AUTH_LABEL, ERROR_PAGE_LABEL, CHECK_LABEL]
 const DNS_LABEL = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/
 const PATH_SEGMENT = /^(?!\.\.?$)[A-Za-z0-9._~-]+$/
+/** The characters of a path and a query (RFC 3986). */
+const CHECK_PATH = /^\/(?:[\w.~!$&'()*+,;=:@/?-]|%[0-9A-Fa-f]{2})*$/
 const PATH_LENGTH_MAX = 255
 const DEFAULT_PORT = 80
 
@@ -71,7 +79,7 @@ export function parseDomainLabels(spec: ServiceSpec): DomainLabels | null {
     throw badLabel(DOMAIN_LABEL, `a service can have at most ${ROUTES_PER_SERVICE_MAX} domains and redirects`)
   const protocol = parseProtocol(labels[PROTOCOL_LABEL]?.trim() ?? '')
   const parsed: DomainLabels = {
-    routes: entries.map(parseRoute),
+    routes: withCheck(entries.map(parseRoute), labels[CHECK_LABEL]?.trim() ?? ''),
     redirects: redirects.map((r) => parseName(REDIRECT_LABEL, r)),
     tls,
     isH2c: protocol === 'h2c' || protocol === 'h2c-only',
@@ -168,6 +176,27 @@ function parseRoute(text: string): DomainLabels['routes'][number] {
   if (!/^\d{1,5}$/.test(port) || Number(port) < 1 || Number(port) > 65_535)
     throw badLabel(DOMAIN_LABEL, `${quoted(port)} in ${quoted(text)} is not a port: use 1 to 65535`)
   return { name: parseName(DOMAIN_LABEL, name), path, port: Number(port) }
+}
+
+/** Checks the routes that have the path. Another port is another server, and a wildcard may not know a made-up name. */
+function withCheck(routes: DomainLabels['routes'], checkPath: string): DomainLabels['routes'] {
+  if (checkPath === '') return routes
+  if (checkPath.length > PATH_LENGTH_MAX || !CHECK_PATH.test(checkPath))
+    throw badLabel(
+      CHECK_LABEL,
+      `${quoted(checkPath)} is not a path: give one such as /health, with up to ${PATH_LENGTH_MAX} characters, percent-encoded as in a URL`,
+    )
+  const matching = routes.filter(({ path }) => `${checkPath.split('?')[0]}/`.startsWith(`${path}/`))
+  if (matching.length === 0)
+    throw badLabel(
+      CHECK_LABEL,
+      `${quoted(checkPath)} is not routed to this service: give a path below ${routes[0]!.path}`,
+    )
+  const exact = matching.filter(({ name }) => !isWildcard(name))
+  const checked = exact.length > 0 ? exact : matching
+  return routes.map((route) =>
+    checked.includes(route) && route.port === checked[0]!.port ? { ...route, checkPath } : route,
+  )
 }
 
 /** A name in the form that is stored: lower case, without the final dot. */

@@ -11,6 +11,7 @@ import {
   usesGateway,
 } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
+import { nodeFailure } from '../problems/problem-key.js'
 import type { ReadView } from '../store/index.js'
 import { constraintsOf, unboundNodes } from './binding.js'
 import {
@@ -37,6 +38,7 @@ export const gatewayProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) 
   if (nodes.length === 0 && (isEnabled || domains.length > 0))
     problems.push({
       kind: 'gateway_missing',
+      isCritical: domains.length > 0,
       subject: { type: 'swarm', name: '' },
       cause: `serves no domains: ${isEnabled ? "no node meets the gateway's constraints" : 'the gateway is not enabled'}`,
       remedy: isEnabled ? 'see the constraints: shoal gateway inspect' : 'shoal gateway enable --email ADDRESS',
@@ -57,6 +59,7 @@ function labelProblems(view: ReadView): Problem[] {
     const name = serviceName(view.get('service', id))
     return {
       kind: 'domain_label_invalid',
+      isCritical: errors.has(id),
       subject: { type: 'service', name },
       cause: errors.has(id)
         ? `has a domain that is not served: ${errors.get(id)}`
@@ -113,6 +116,7 @@ function nodeProblems(view: ReadView, node: Node, nowMs: number): Problem[] {
   return [
     {
       kind: 'gateway_not_serving',
+      causedBy: nodeFailure(node.id),
       subject: { type: 'node', name: nodeName(node) },
       cause: `does not serve as a gateway: ${error}`,
       remedy: 'correct that, or take its address out of DNS; see: shoal gateway ls',
@@ -127,6 +131,7 @@ function failureProblems(view: ReadView, domain: Domain, nodes: readonly Node[])
   return [
     {
       kind: 'certificate_failed',
+      isCritical: !domain.certificate,
       subject: { type: 'domain', name: domain.id },
       cause: `${domain.certificate ? 'gets no new certificate' : 'has no certificate'}: ${error}`,
       remedy: `shoal domain explain ${domain.id}`,
@@ -144,6 +149,7 @@ function expiryProblems({ id, tls, certificate }: Domain, nowMs: number): Proble
   return [
     {
       kind: 'certificate_expiring',
+      isCritical: nowMs >= notAfterMs,
       subject: { type: 'domain', name: id },
       cause: `has a certificate that ${nowMs < notAfterMs ? 'expires' : 'expired'} at ${timeText(notAfterMs)}`,
       remedy: secret ? `replace it: shoal secret update ${secret} FILE` : `shoal domain explain ${id}`,

@@ -51,8 +51,8 @@ export class RoutingTable {
   add(service: Pick<Service, 'id' | 'spec'>, labels: DomainLabels): string | null {
     const target = this.#targetOf(service, labels)
     const conflicts = [
-      ...labels.routes.map(({ name, path, port }) =>
-        this.#addRoute(name, { ...target, path, port }, this.tlsOf(service, labels, name)),
+      ...labels.routes.map(({ name, path, port, checkPath = '' }) =>
+        this.#addRoute(name, { ...target, path, port, checkPath }, this.tlsOf(service, labels, name)),
       ),
       ...labels.redirects.map((name) => {
         const other = this.domains.get(name)

@@ -45,7 +45,7 @@ export interface RouteSummary {
   readonly errorPageConfig: string
   /** Why no request passes; "" if the access rules can be applied. */
   readonly error: string
-  /** The gateways on which it answers only with errors. */
+  /** The gateways on which it answers with errors, or fails its check. */
   readonly failingOn: readonly string[]
 }
 

@@ -1,6 +1,6 @@
 // What the control API checks of services and secrets for the gateway's sake.
 import { type PortConfig, PortProtocol, PublishMode, type Secret, type Service, type ServiceSpec } from '#proto'
-import { ALLOW_LABEL, AUTH_LABEL, DOMAIN_LABEL, TLS_LABEL } from '../../common/domain-labels.js'
+import { ALLOW_LABEL, AUTH_LABEL, CHECK_LABEL, DOMAIN_LABEL, TLS_LABEL } from '../../common/domain-labels.js'
 import { versionNeededFor } from '../../common/features.js'
 import { invalid, ShoalError } from '../../common/index.js'
 import {
@@ -15,7 +15,7 @@ import {
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { certificateOfSecret, hasIntermediate, secretLacksIssuer } from './certificate.js'
-import { GATEWAY_FEATURE, nodeName, ROUTE_OPTIONS_FEATURE, selectedNodes } from './gateway-nodes.js'
+import { CHECKS_FEATURE, GATEWAY_FEATURE, nodeName, ROUTE_OPTIONS_FEATURE, selectedNodes } from './gateway-nodes.js'
 import {
   type DomainLabels,
   hasRouteOptions,
@@ -59,6 +59,7 @@ export function admitDomains(tx: Transaction, { id, spec }: { id: string; spec: 
   if (stored && equal(storedDomainLabels(stored), labels) && equal(files(stored), files(spec))) return
   if (hasRouteOptions(labels))
     requireManagers(tx, ROUTE_OPTIONS_FEATURE, 'a domain with a wildcard, h2c, access rules or an error page')
+  if (hasCheck(labels)) requireManagers(tx, CHECKS_FEATURE, `label ${CHECK_LABEL}`)
   for (const kind of ['secret', 'config'] as const) checkFile(tx, spec, labels, kind)
   const table = new RoutingTable(tx, id)
   const conflict = table.add({ id, spec }, labels)
@@ -105,7 +106,11 @@ export function domainWarnings(view: ReadView, serviceId: string): string[] {
   const gateway = view.cluster()?.gateway
   if (!gateway?.enabled)
     return ['the gateway is not enabled, so the domains are not served: shoal gateway enable --email ADDRESS']
-  const warnings = [...routeOptionWarnings(view, service), ...chainWarnings(view, service)]
+  const warnings = [
+    ...routeOptionWarnings(view, service),
+    ...checkWarnings(view, service),
+    ...chainWarnings(view, service),
+  ]
   if (gateway.spec?.acmeDirectory) return warnings
   const needsAcme = [...new RoutingTable(view).domains].find(
     ([, d]) => d.tls === 'acme' && d.serviceIds.includes(serviceId),
@@ -129,6 +134,18 @@ function chainWarnings(view: ReadView, { spec }: Service): string[] {
   const given = !labels || labels instanceof ShoalError ? null : secretOf(labels.tls)
   const secret = given === null ? null : view.byName('secret', scopedName(view, spec, 'secret', given))
   return secret && secretLacksIssuer(secret) ? [`secret ${secret.spec?.annotations?.name} ${NO_INTERMEDIATE}`] : []
+}
+
+const hasCheck = (labels: DomainLabels): boolean => labels.routes.some((route) => route.checkPath)
+
+function checkWarnings(view: ReadView, { spec }: Service): string[] {
+  const labels = spec && storedDomainLabels(spec)
+  if (!labels || labels instanceof ShoalError || !hasCheck(labels)) return []
+  const old = selectedNodes(view).filter((node) => node.description && !hasFeature(node, CHECKS_FEATURE))
+  if (old.length === 0) return []
+  return [
+    `label ${CHECK_LABEL} needs ${versionNeededFor(CHECKS_FEATURE)} on the gateways: upgrade Shoal on ${old.map(nodeName).join(', ')}`,
+  ]
 }
 
 function routeOptionWarnings(view: ReadView, { spec }: Service): string[] {

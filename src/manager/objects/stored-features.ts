@@ -42,6 +42,19 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     what: 'a deployment in progress',
     isInUse: (view) => view.list('deployment').some(isDeploying),
   },
+  {
+    feature: 'incidents',
+    what: 'silences, and the severity of alert receivers',
+    isInUse: (view) =>
+      view
+        .list('alertState')
+        .some((state) => state.silences.length > 0 || state.receivers.some((r) => r.isCriticalOnly)),
+  },
+  {
+    feature: 'domain-checks',
+    what: 'the domains of services with the label shoal.domain.check',
+    isInUse: (view) => view.list('domain').some((domain) => domain.routes.some((route) => route.checkPath !== '')),
+  },
   { feature: 'stack-policy', what: 'the grants of stacks', isInUse: (view) => view.list('stackAllowlist').length > 0 },
   {
     feature: 'maintenance',

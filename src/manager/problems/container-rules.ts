@@ -4,6 +4,7 @@ import { isWanted, stateOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { Problem, ProblemRule } from './contract.js'
 import { nodeName } from './node-rules.js'
+import { nodeFailure } from './problem-key.js'
 
 /** For each node. */
 const CONTAINERS_MAX = 20
@@ -28,6 +29,7 @@ function problemOf(view: ReadView, node: Node, container: FailingContainer): Pro
       return {
         kind: 'container_restarting',
         subject,
+        causedBy: nodeFailure(node.id),
         cause: error ? `cannot start on ${host}: ${error}` : `keeps restarting on ${host}`,
         remedy: `on ${host}, ${error ? 'correct that cause' : `see shoal logs ${name}`}; to end the restarts: shoal stop ${name}`,
       }
@@ -36,6 +38,7 @@ function problemOf(view: ReadView, node: Node, container: FailingContainer): Pro
       return {
         kind: 'container_unhealthy',
         subject,
+        causedBy: nodeFailure(node.id),
         cause: `is unhealthy on ${host}`,
         remedy: `on ${host}, see State.Health in shoal inspect ${name}`,
       }

@@ -24,6 +24,12 @@ export interface Problem {
   readonly isCritical?: boolean
   /** The keys of problems that would explain this one. It belongs to the incident of the first that exists. */
   readonly causedBy?: readonly string[]
+  /** The same for causes that are only likely. They count if this problem begins soon after them. */
+  readonly likelyCausedBy?: readonly string[]
+  /** Further keys by which other problems name this one as their cause (problem-key.ts). */
+  readonly aliases?: readonly string[]
+  /** Set while the cluster has yet to decide whether a node is down. Alerts wait for that, to name its effects. */
+  readonly isUndecided?: boolean
   /** When it began, in ms since the epoch, if the store has that. Otherwise the time of its first observation counts. */
   readonly sinceMs?: number
   /** The task whose log may show the cause. */
@@ -53,6 +59,8 @@ export interface ActiveProblem extends Problem {
   readonly severity: Severity
   /** The key of its root cause, which may have ended. Its own key if it has had no other cause. */
   readonly incidentKey: string
+  /** When the last silence that covers it expires, in ms since the epoch; absent if there is none. */
+  readonly silencedUntilMs?: number
 }
 
 /** The problems that have one root cause. */

@@ -1,6 +1,7 @@
 import type { DiskStatus } from '#proto'
 import { printable } from '../../common/printable.js'
 import type { Problem, Subject } from './contract.js'
+import { problemKey } from './problem-key.js'
 
 /** The problems of a node's disk. A full one has a kind of its own, since that needs another alert. */
 export function diskProblems(subject: Subject, disk: DiskStatus | null): Problem[] {
@@ -18,5 +19,5 @@ export function diskProblems(subject: Subject, disk: DiskStatus | null): Problem
     cause: `gets no new tasks, since the disk of ${path} is ${state}`,
     remedy: disk.isReadOnly ? "see the host's kernel log, repair the file system and mount it read-write" : remedy,
   }
-  return disk.isReadOnly ? [unwritable] : [nearlyFull, unwritable]
+  return disk.isReadOnly ? [unwritable] : [{ ...nearlyFull, causedBy: [problemKey(unwritable)] }, unwritable]
 }

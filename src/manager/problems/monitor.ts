@@ -7,10 +7,11 @@ import { NO_LEADER_MS } from '../leader/index.js'
 import { clusterMs, millis } from '../objects/index.js'
 import type { Commit, ReadView, Store } from '../store/index.js'
 import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, StatusSource } from './contract.js'
-import { incidentKeys } from './incidents.js'
+import { IncidentTracker } from './incidents.js'
 import { nodeProblems } from './node-rules.js'
 import { problemKey } from './problem-key.js'
 import { ServiceCache } from './service-cache.js'
+import { withSilences } from './silences.js'
 import { commitProblems, quorumLost, swarmProblems } from './swarm-rules.js'
 
 /** The interval of evaluations while nothing changes, in ms. Some problems begin or end with time alone. */
@@ -36,6 +37,7 @@ export interface MonitorModules {
 /** Evaluates the rules on this manager's replica, and remembers when each problem began. */
 export class StatusMonitor implements StatusSource {
   readonly #services = new ServiceCache()
+  readonly #incidents = new IncidentTracker()
   readonly #evaluated = new Emitter<ClusterStatus>()
   /** The last result of each component rule, which stands while the rule fails. */
   readonly #ruleResults = new Map<ProblemRule, { readonly problems: readonly Problem[]; readonly hasFailed: boolean }>()
@@ -108,7 +110,7 @@ export class StatusMonitor implements StatusSource {
       ...evaluated.flatMap((s) => s.problems),
       ...this.modules.rules.flatMap((rule) => this.#runRule(rule, view, now)),
     ])
-    return { hasLeader: !lost, isCurrent: true, nodes, services, problems }
+    return { hasLeader: !lost, isCurrent: true, nodes, services, problems: withSilences(problems, view, now) }
   }
 
   async read(): Promise<ClusterStatus> {
@@ -120,6 +122,7 @@ export class StatusMonitor implements StatusSource {
     }
     this.followStore()
     while (this.#backlog !== null) await this.#loaded
+    await runInSlices(this.#refresh(), { clock: this.modules.clock })
     return this.current()
   }
 
@@ -151,7 +154,14 @@ export class StatusMonitor implements StatusSource {
   #withoutQuorum(): ClusterStatus {
     const problem = quorumLost(this.modules.raft.status(), this.#leaderLost!.wallMs)
     const problems = [{ ...this.#activate(problem), observedMs: this.#leaderLost!.monotonicMs }]
-    return { hasLeader: false, isCurrent: false, nodes: [], services: [], problems }
+    const { store } = this.modules
+    return {
+      hasLeader: false,
+      isCurrent: false,
+      nodes: [],
+      services: [],
+      problems: withSilences(problems, store.view(), store.now()),
+    }
   }
 
   #observeLeader(): void {
@@ -163,7 +173,7 @@ export class StatusMonitor implements StatusSource {
   }
 
   #track(problems: readonly Problem[]): ActiveProblem[] {
-    const incidents = incidentKeys(problems, this.#active)
+    const incidents = this.#incidents.assign(problems, this.modules.clock.monotonic())
     const active = problems.map((problem) => this.#activate(problem, incidents))
     this.#active = new Map(active.map((problem) => [problem.key, problem]))
     return active
@@ -208,12 +218,17 @@ export class StatusMonitor implements StatusSource {
     void runInSlices(this.#evaluate(), { clock: this.modules.clock })
   }
 
-  *#evaluate(): Steps {
-    const { clock, store } = this.modules
-    const startMs = clock.monotonic()
+  *#refresh(): Steps {
+    const { store } = this.modules
     const hasStore = (): boolean => this.#isFollowing && this.#backlog === null && !this.#isStopped
     const steps = this.#services.refresh(() => store.view(), clusterMs(store.now()))
     while (hasStore() && !steps.next().done) yield
+  }
+
+  *#evaluate(): Steps {
+    const { clock } = this.modules
+    const startMs = clock.monotonic()
+    yield* this.#refresh()
     this.#isPublishing = false
     if (this.#isStopped) return
     const status = this.current()

@@ -1,6 +1,6 @@
 import { type Node, NodeRole, NodeState, Reachability } from '#proto'
 import { UNFINISHED_SWITCH_LABEL } from '../../common/index.js'
-import { maintenanceDeadlineMs, millis } from '../objects/index.js'
+import { isLostNode, maintenanceDeadlineMs, millis } from '../objects/index.js'
 import type { Problem } from './contract.js'
 import { diskProblems } from './disk-rules.js'
 
@@ -32,6 +32,7 @@ export function nodeProblems(node: Node, runningTasks: () => number): Problem[] 
       subject,
       cause: `is ${state}${message}${tasks > 0 ? `; ${tasks} of its tasks have no replacement` : ''}`,
       remedy: `check the host, its network and shoald; if it is gone for good: ${demote}shoal node rm ${node.id}`,
+      isUndecided: !isLostNode(node),
       ...times,
     })
   }
@@ -41,6 +42,7 @@ export function nodeProblems(node: Node, runningTasks: () => number): Problem[] 
       subject,
       cause: `the other managers cannot reach it at ${node.managerStatus.address}`,
       remedy: 'check that shoald runs there, and that no firewall blocks this port',
+      isUndecided: !state && node.status?.unresponsive === true,
       ...times,
     })
   if (node.spec?.annotations?.labels[UNFINISHED_SWITCH_LABEL] !== undefined)

@@ -29,9 +29,14 @@ export class RecentTasks {
   /** The slots of a replicated job count from 0, which is also the slot of all global tasks. */
   constructor(private readonly isReplicatedJob = false) {}
 
+  /** Whether `slots` returns only some. */
+  get isSampled(): boolean {
+    return this.#slots.size > SAMPLE_SLOTS
+  }
+
   /** The slots, each with its oldest task first. Of a large service, a sample of those that may have a problem. */
   slots(): (readonly Task[])[] {
-    if (this.#slots.size <= SAMPLE_SLOTS) return [...this.#slots.values()]
+    if (!this.isSampled) return [...this.#slots.values()]
     const sample = new Set<SlotKey>()
     // Half of the sample is kept for slots that do not run, however many others change.
     for (const key of this.#unhealthy) {

@@ -1,14 +1,7 @@
 import type { Service, Task, TaskState } from '#proto'
 import { forEachInSteps, runAtOnce, type Steps } from '../../common/index.js'
-import {
-  isGlobal,
-  isInvalidNode,
-  isWanted,
-  matchesConstraints,
-  serviceCondition,
-  serviceStatus,
-  stateOf,
-} from '../objects/index.js'
+import type { ServiceCondition } from '../../common/service-condition.js'
+import { isGlobal, isLostNode, isWanted, serviceCondition, serviceStatus, stateOf } from '../objects/index.js'
 import { attemptOf } from '../placement/crash-loop.js'
 import type { Commit, ReadView } from '../store/index.js'
 import type { Problem, ServiceSummary } from './contract.js'
@@ -26,12 +19,18 @@ export interface EvaluatedService {
 export class ServiceCache {
   readonly #tasks = new Map<string, RecentTasks>()
   readonly #results = new Map<string, EvaluatedService>()
+  /** Of large services. They are computed in steps by `refresh`, and `evaluate` uses the last one. */
+  readonly #conditions = new Map<string, ServiceCondition>()
+  /** The services that have not changed since `refresh` began to evaluate them. */
+  readonly #refreshed = new Set<string>()
   readonly #restarts = new Map<string, number>()
 
   /** Starts over from this state. The steps have to end before the next call of any method. */
   load(view: ReadView): Steps {
     this.#tasks.clear()
     this.#results.clear()
+    this.#conditions.clear()
+    this.#refreshed.clear()
     for (const id of this.#restarts.keys()) if (!view.get('service', id)) this.#restarts.delete(id)
     return forEachInSteps(view.iterate('task'), (task) => this.#tasksOf(task.serviceId, view)?.add(task))
   }
@@ -39,6 +38,7 @@ export class ServiceCache {
   /** Follows a commit. `view` includes it. */
   apply(commit: Commit, view: ReadView): void {
     let hasNodeChanged = false
+    let affectsAll = false
     for (const event of commit.events) {
       if (event.kind === 'task') {
         const tasks = this.#tasksOf(event.object.serviceId, view)
@@ -46,28 +46,39 @@ export class ServiceCache {
         if (event.old) tasks.remove(event.old)
         else this.#countRestart(event.object, tasks)
         if (event.action !== 'remove') tasks.add(event.object)
-        this.#results.delete(event.object.serviceId)
+        this.#invalidate(event.object.serviceId)
       } else if (event.kind === 'service') {
-        this.#results.delete(event.object.id)
+        this.#invalidate(event.object.id)
         if (event.action !== 'remove') continue
         this.#restarts.delete(event.object.id)
+        this.#conditions.delete(event.object.id)
         this.#tasks.delete(event.object.id)
-      } else if (event.kind === 'node' && event.old && nodeName(event.old) !== nodeName(event.object))
-        this.#results.clear()
-      else if (event.kind === 'node') hasNodeChanged = true
+      } else if (event.kind === 'node') {
+        const { old, object, action } = event
+        hasNodeChanged = true
+        affectsAll ||=
+          action === 'remove' ||
+          (!!old && (nodeName(old) !== nodeName(object) || isLostNode(old) !== isLostNode(object)))
+      }
     }
     // A global service may no longer need a task on that node.
     if (hasNodeChanged)
-      for (const [id, { summary, problems }] of this.#results)
-        if (isGlobal(summary.service) && problems.length > 0) this.#results.delete(id)
+      for (const service of view.list('service')) if (affectsAll || isGlobal(service)) this.#invalidate(service.id)
   }
 
   /** Evaluates the changed services ahead of `evaluate`, with one step for each slot. Commits may come in between. */
   *refresh(view: () => ReadView, nowMs: number): Steps {
     for (const { id } of view().list('service')) {
+      if (this.#refreshed.has(id)) continue
+      const before = view().get('service', id)
+      if (!before || before.pendingDelete) continue
+      this.#refreshed.add(id)
+      const condition = this.#tasksOf(id, view())!.isSampled ? yield* serviceCondition(view(), before) : null
       const service = view().get('service', id)
-      if (!service || service.pendingDelete || this.#results.has(id)) continue
-      this.#results.set(id, this.#evaluate(service, view(), nowMs))
+      if (!service) continue
+      if (condition) this.#conditions.set(id, condition)
+      else this.#conditions.delete(id)
+      if (condition || !this.#results.has(id)) this.#results.set(id, this.#evaluate(service, view(), nowMs))
       yield* forEachInSteps(this.#tasksOf(id, view())!.slots(), () => {})
     }
   }
@@ -85,6 +96,11 @@ export class ServiceCache {
       })
   }
 
+  #invalidate(serviceId: string): void {
+    this.#results.delete(serviceId)
+    this.#refreshed.delete(serviceId)
+  }
+
   #evaluate(service: Service, view: ReadView, nowMs: number): EvaluatedService {
     const tasks = this.#tasksOf(service.id, view)!
     const slots = tasks.slots()
@@ -96,13 +112,11 @@ export class ServiceCache {
       const node = view.get('node', id)
       return node ? nodeName(node) : undefined
     }
-    const isEligible = (id: string): boolean => {
-      const node = view.get('node', id)
-      const constraints = service.spec?.task?.placement?.constraints ?? []
-      return node !== null && !isInvalidNode(node) && matchesConstraints(constraints, node)
-    }
-    const sample = { get: view.get.bind(view), list: view.list.bind(view), iterateTasksOfService: () => slots.flat() }
-    const condition = () => runAtOnce(serviceCondition(sample, service))
+    const isLost = (id: string): boolean => id !== '' && isLostNode(view.get('node', id))
+    const recent = { get: view.get.bind(view), list: view.list.bind(view), iterateTasksOfService: () => slots.flat() }
+    const condition =
+      (tasks.isSampled && this.#conditions.get(service.id)) ||
+      runAtOnce(serviceCondition(tasks.isSampled ? view : recent, service))
     return {
       summary: {
         service,
@@ -111,7 +125,7 @@ export class ServiceCache {
         tasksByNode: new Map(tasks.runningByNode),
         restarts: this.#restarts.get(service.id) ?? 0,
       },
-      problems: serviceProblems({ service, status, slots, condition }, { nowMs, nodeName: nameOfNode, isEligible }),
+      problems: serviceProblems({ service, status, slots, condition }, { nowMs, nodeName: nameOfNode, isLost }),
     }
   }
 

@@ -1,19 +1,30 @@
-import { JobResult, type Service, type ServiceStatus, type Task, TaskState, UpdateState } from '#proto'
+import {
+  JobResult,
+  RestartCondition,
+  type Service,
+  type ServiceStatus,
+  type Task,
+  TaskState,
+  UpdateState,
+} from '#proto'
 import type { ServiceCondition } from '../../common/service-condition.js'
 import {
   createdMs,
   equal,
-  hasFailedByItself,
-  isHalted,
+  isGlobal,
   isJob,
   isPaused,
+  isRunning,
+  isUnready,
   isUpdating,
   isWanted,
   millis,
+  networksOf,
   stateOf,
   statusMs,
 } from '../objects/index.js'
 import type { Problem } from './contract.js'
+import { dependencyOutage, nodeFailure, serviceFailure, serviceOutage, volumeOutage } from './problem-key.js'
 import { type Cause, type HistoryContext, TaskHistory } from './task-history.js'
 
 /** The only kind of a service's problems that can end without a change of the store. */
@@ -24,8 +35,8 @@ export interface ServiceState {
   readonly service: Service
   readonly status: ServiceStatus
   readonly slots: readonly (readonly Task[])[]
-  /** Judges `slots`. Those of a large service are a sample, so the counts are left out. */
-  readonly condition: () => Pick<ServiceCondition, 'reason'>
+  /** Of all slots, also if `slots` is a sample. */
+  readonly condition: ServiceCondition
 }
 
 type Finding = Omit<Problem, 'subject' | 'taskId'> & { readonly task?: Task | undefined }
@@ -41,12 +52,17 @@ const BEFORE_START: ReadonlyMap<TaskState, string> = new Map([
   [TaskState.TASK_STARTING, 'waiting for the container to start and pass its health check'],
 ])
 
+const ROLLBACK_STATES = [UpdateState.ROLLBACK_STARTED, UpdateState.ROLLBACK_PAUSED, UpdateState.ROLLBACK_COMPLETED]
+
 const nameOf = (service: Service): string => service.spec?.annotations?.name ?? service.id
 
 /** The problems of one service. */
 export function serviceProblems(state: ServiceState, context: HistoryContext): Problem[] {
   const { service } = state
   const history = new TaskHistory(state.slots, isJob(service), context)
+  // A global service needs no task on a node that is down, unless that was its only one.
+  const needsLostNodes = !service.spec?.mode?.global || state.condition.desired === 0
+  const lostNodeIds = needsLostNodes ? history.lostNodeIds() : []
   const findings = [
     ...pausedUpdate(service, history),
     ...(service.halt?.all
@@ -55,14 +71,24 @@ export function serviceProblems(state: ServiceState, context: HistoryContext): P
           ...blockedUpdate(service),
           ...failedRun(service),
           ...failedJob(state, context),
-          ...taskFindings(state, history, context),
+          ...taskFindings(state, history, lostNodeIds.length),
         ]),
   ]
   const subject = { type: 'service', name: nameOf(service) } as const
+  const causedBy = [...lostNodeIds.flatMap(nodeFailure), volumeOutage(subject.name)]
+  const likelyCausedBy = dependencyOutage(service)
+  const aliases = [serviceOutage(subject.name), ...(lostNodeIds.length > 0 ? likelyCausedBy : [])]
   // Only a task with a container has a log, and each log is shown once.
   return findings.map(({ task, ...finding }, i) => {
     const hasLog = task?.status?.container?.containerId && findings.findIndex((f) => f.task === task) === i
-    return { ...finding, subject, ...(hasLog && { taskId: task.id }) }
+    return {
+      ...finding,
+      causedBy: [...causedBy, ...(finding.causedBy ?? [])],
+      likelyCausedBy,
+      subject,
+      ...(finding.isCritical && { aliases }),
+      ...(hasLog && { taskId: task.id }),
+    }
   })
 }
 
@@ -73,18 +99,29 @@ function stableRollback(service: Service): string | null {
   return `shoal service rollback --stable ${nameOf(service)}`
 }
 
-const rollbackCommand = (service: Service): string =>
-  stableRollback(service) ?? `shoal service rollback ${nameOf(service)}`
+/** Null if there is nothing to return to. After a rollback, the previous specification is the one that was undone. */
+function rollbackCommand(service: Service): string | null {
+  const { spec, previousSpec, updateStatus } = service
+  const state = updateStatus?.state
+  const canUndo =
+    previousSpec !== null &&
+    !ROLLBACK_STATES.some((other) => other === state) &&
+    (state === UpdateState.UPDATE_PAUSED ||
+      !equal(previousSpec.task, spec?.task) ||
+      !equal(networksOf(previousSpec), networksOf(spec)))
+  return stableRollback(service) ?? (canUndo ? `shoal service rollback ${nameOf(service)}` : null)
+}
 
 function pausedUpdate(service: Service, history: TaskHistory): Finding[] {
   if (!isPaused(service)) return []
-  const { state, message } = service.updateStatus!
+  const { message } = service.updateStatus!
   const failure = history.lastFailure()
   const isNamed = !failure || message.includes(failure.task?.status?.err ?? '')
-  const rollback = state === UpdateState.UPDATE_PAUSED ? rollbackCommand(service) : stableRollback(service)
+  const rollback = rollbackCommand(service)
   return [
     {
       kind: 'update_paused',
+      causedBy: serviceFailure(nameOf(service)),
       cause: isNamed ? message : `${message}; ${failure.text}`,
       remedy: `correct the service with shoal service update${rollback ? `, or ${rollback}` : ''}`,
       task: failure?.task,
@@ -98,7 +135,14 @@ function blockedUpdate(service: Service): Finding[] {
   if (service.updateStatus?.blockedReason === 'min_available') return []
   // An older leader stores no reason.
   if (!service.updateStatus?.blockedReason && !cause.includes('; blocked: ')) return []
-  return [{ kind: 'update_blocked', cause, remedy: `see shoal service explain ${nameOf(service)}` }]
+  return [
+    {
+      kind: 'update_blocked',
+      cause,
+      causedBy: serviceFailure(nameOf(service)),
+      remedy: `see shoal service explain ${nameOf(service)}`,
+    },
+  ]
 }
 
 function failedRun(service: Service): Finding[] {
@@ -118,7 +162,7 @@ function failedRun(service: Service): Finding[] {
 
 /** A job without a schedule has no runs, so only its tasks show that it has failed. */
 function failedJob({ service, slots, condition }: ServiceState, context: HistoryContext): Finding[] {
-  if (!isJob(service) || condition().reason !== 'task_failed') return []
+  if (!isJob(service) || condition.reason !== 'task_failed') return []
   const failed = slots.filter((slot) => !slot.some(isWanted))
   const name = nameOf(service)
   const exit = new TaskHistory(failed, true, context).lastExit()
@@ -132,22 +176,25 @@ function failedJob({ service, slots, condition }: ServiceState, context: History
   ]
 }
 
-function taskFindings(state: ServiceState, history: TaskHistory, context: HistoryContext): Finding[] {
-  const { service, status, slots } = state
+function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: number): Finding[] {
+  const { service, condition, slots } = state
   const name = nameOf(service)
-  const wanted = wantedTasks(state, context)
+  const { running, wanted } = taskCounts(state, lostNodes)
   const waiting = slots
     .flat()
     .filter((t) => isWanted(t) && stateOf(t) !== TaskState.TASK_RUNNING && stateOf(t) !== TaskState.TASK_COMPLETE)
   // A job may run for any time, so only what keeps it from running is a problem.
-  const isShort = isJob(service) ? waiting.some((t) => t.status?.err) : status.runningTasks < wanted
-  const count = `${status.runningTasks} of ${wanted} tasks run: `
+  const isShort = isJob(service) ? waiting.some((t) => t.status?.err) : running < wanted
+  const count = `${running} of ${wanted} tasks run: `
   const shortage = waiting.some((t) => t.startAfter !== null) ? 'restarting' : 'starting'
   const loop = history.crashLoop()
+  const isCritical = !isJob(service) && condition.serving <= (loop ? history.runningInLoop() : 0)
+  const rollback = loop && rollbackCommand(service)
   const crashing = (cause: Cause, prefix = ''): Finding => ({
     kind: CRASH_LOOP,
     cause: prefix + cause.text,
-    remedy: `see shoal service logs ${name}; to undo an update: ${rollbackCommand(service)}`,
+    remedy: `see shoal service logs ${name}${rollback ? `; to undo an update: ${rollback}` : ''}`,
+    isCritical,
     task: cause.task,
   })
   const missing = ({ text, task, isFinal }: Cause): Finding => ({
@@ -156,6 +203,7 @@ function taskFindings(state: ServiceState, history: TaskHistory, context: Histor
     remedy: isFinal ? `to start it again: shoal service update --force ${name}` : `see shoal service explain ${name}`,
     task,
     shortage,
+    isCritical,
   })
   if (!isShort) return loop ? [crashing(loop)] : []
   const blocked = mostFrequent(waiting.flatMap((t) => (BEFORE_START.has(stateOf(t)) && t.status?.err) || []))
@@ -163,20 +211,30 @@ function taskFindings(state: ServiceState, history: TaskHistory, context: Histor
   if (loop) return [{ ...crashing(loop, count), shortage }]
   const exit = history.lastExit()
   if (exit) return [missing(exit)]
+  if (condition.desired === 0) return [missing({ text: 'its nodes are down' })]
   const step = mostFrequent(waiting.map(stateOf))
   const text = step === undefined ? 'the missing tasks are being created' : BEFORE_START.get(step)
   return [{ ...missing({ text: text ?? 'a task has stopped' }), progressMs: updateProgressMs(state, waiting) }]
 }
 
-/** A global service's count has neither the tasks that were stopped by hand nor those that failed for good. */
-function wantedTasks({ service, status, slots }: ServiceState, context: HistoryContext): number {
-  if (!service.spec?.mode?.global) return status.desiredTasks - (service.halt?.places.length ?? 0)
-  const hasFailed = (task: Task): boolean =>
-    hasFailedByItself(task) &&
-    task.desiredState === TaskState.TASK_SHUTDOWN &&
-    !isHalted(service, task.nodeId) &&
-    context.isEligible(task.nodeId)
-  return status.desiredTasks + slots.filter((slot) => !slot.some(isWanted) && hasFailed(slot.at(-1)!)).length
+/** A task that runs but is not ready has a problem of its own. The condition of a job counts its completions. */
+function taskCounts(
+  { service, status, slots, condition }: ServiceState,
+  lostNodes: number,
+): { running: number; wanted: number } {
+  if (isJob(service)) return { running: condition.serving, wanted: status.desiredTasks }
+  const running = condition.serving + slots.filter((slot) => slot.some((t) => isRunning(t) && isUnready(t))).length
+  // A server that exits with status 0 is down all the same, so only a task that is meant to run once may complete.
+  const runsOnce =
+    service.spec?.task?.restart?.condition === RestartCondition.RESTART_NONE && !service.spec.endpoint?.ports.length
+  if (!isGlobal(service) && !runsOnce) return { running, wanted: condition.desired }
+  return {
+    running,
+    wanted:
+      condition.reason === 'unschedulable' && condition.desired === 0
+        ? lostNodes
+        : condition.desired - condition.completed,
+  }
 }
 
 /**

@@ -1,6 +1,6 @@
 import { RestartCondition, type Task, TaskState } from '#proto'
 import { type Attempt, crashLoop, exitsInRow, timesSince } from '../../common/crash-loop.js'
-import { isWanted, stateOf } from '../objects/index.js'
+import { isRunning, isStable, isUnschedulable, isWanted, stateOf } from '../objects/index.js'
 import { attemptOf } from '../placement/crash-loop.js'
 
 /** Why tasks of a service do not run, with the task whose log may say more. */
@@ -15,8 +15,8 @@ export interface Cause {
 export interface HistoryContext {
   readonly nowMs: number
   readonly nodeName: (id: string) => string | undefined
-  /** Whether the node is up, not drained, and meets the service's constraints. */
-  readonly isEligible: (nodeId: string) => boolean
+  /** Whether the node is down, or was removed. */
+  readonly isLost: (nodeId: string) => boolean
 }
 
 type TaskAttempt = Attempt & { readonly task: Task }
@@ -56,6 +56,28 @@ export class TaskHistory {
     const times = timesSince({ exits, count: Math.max(...loops.map((loop) => loop.count)) }, nowMs)
     const task = latest(exits)?.task
     return { ...(task && { task }), text: `crash loop: exited ${times}${task ? `, last${this.#ending(task)}` : ''}` }
+  }
+
+  /** How many of the running tasks are in a crash loop. */
+  runningInLoop(): number {
+    return this.#slots.filter((slot) => isRunning(slot.at(-1)!.task) && crashLoop(slot, this.context.nowMs)).length
+  }
+
+  /** The nodes that the slots without a running task were lost with. None if a slot has a failure of its own. */
+  lostNodeIds(): string[] {
+    const { isLost } = this.context
+    const ids = new Set<string>()
+    let lacksNode = false
+    for (const slot of this.#slots) {
+      if (slot.some(({ task }) => isRunning(task) && !isLost(task.nodeId))) continue
+      const last = slot.findLast(({ task }) => isLost(task.nodeId) || isStable(task))?.task
+      if (last && isLost(last.nodeId)) ids.add(last.nodeId)
+      else if (isUnschedulable(slot.at(-1)!.task)) lacksNode = true
+      else if (exitsInRow(slot).length > 0) return []
+    }
+    // The slot that was lost may have taken the place of the one that waits now.
+    if (lacksNode) for (const { task } of this.#slots.flat()) if (isLost(task.nodeId)) ids.add(task.nodeId)
+    return [...ids]
   }
 
   /** The latest exit in a slot where nothing runs, and what follows it. Null if there is none. */

@@ -9,7 +9,7 @@ import {
   VolumeOrigin,
   VolumeState,
 } from '#proto'
-import { hasFeature, hostnameOf, isLostNode, isManager } from '../objects/index.js'
+import { hasFeature, hostnameOf, isLostNode, isManager, volumeJobId } from '../objects/index.js'
 import { VOLUME_HOMES } from './contract.js'
 import { claimants, nodesWithLaterCopy } from './reported-copies.js'
 import { copyIdFor, type VolumeIndex, volumeName } from './volume-index.js'
@@ -48,28 +48,29 @@ export function unavailability(index: VolumeIndex, volume: Volume): Unavailabili
   if (home === null)
     return {
       cause: `is on ${volume.homeHostname}, which was removed from the swarm`,
-      remedy: `join that host again; ${lostRemedy(name)}`,
+      remedy: `join that host again; ${lostRemedy(index, name)}`,
     }
-  const unavailable = nodeUnavailability(name, home)
+  const unavailable = nodeUnavailability(index, name, home)
   if (unavailable !== null) return unavailable
   if (!isMissing(volume, home)) return null
   const host = hostnameOf(home)
   if (index.localCopies(name).some(({ node }) => node.id === home.id))
     return {
       cause: `is missing on its home ${host}, which has another volume of that name`,
-      remedy: `if that has the data, use it with \`shoal volume adopt ${name} ${host}\`; ${lostRemedy(name)}`,
+      remedy: `if that has the data, use it with \`shoal volume adopt ${name} ${host}\`; ${lostRemedy(index, name)}`,
     }
   return {
     cause: `is missing on its home ${host}`,
-    remedy: `if \`shoal info\` on ${host} reports damage, run \`shoald --repair\` there; ${lostRemedy(name)}`,
+    remedy: `if \`shoal info\` on ${host} reports damage, run \`shoald --repair\` there; ${lostRemedy(index, name)}`,
   }
 }
 
 /** Why the node that has a volume takes no tasks; null if it does. */
-export function nodeUnavailability(name: string, node: Node): Unavailability | null {
+export function nodeUnavailability(index: VolumeIndex, name: string, node: Node): Unavailability | null {
   const host = hostnameOf(node)
   const on = `is on ${host}, which`
-  if (isLostNode(node)) return { cause: `${on} is down`, remedy: `bring ${host} back; ${lostRemedy(name)}` }
+  if (isLostNode(node))
+    return { cause: `${on} is down`, remedy: `bring ${host} back; ${lostRemedy(index, name, '--force ')}` }
   const availability = node.spec?.availability ?? NodeAvailability.ACTIVE
   if (availability !== NodeAvailability.ACTIVE)
     return {
@@ -81,8 +82,13 @@ export function nodeUnavailability(name: string, node: Node): Unavailability | n
   return null
 }
 
-const lostRemedy = (name: string): string =>
-  `if the data is lost, restore a backup with \`shoal volume restore ${name}\`, or start empty with \`shoal volume abandon ${name}\``
+function lostRemedy({ view }: VolumeIndex, name: string, flags = ''): string {
+  const job = view.get('backupJob', volumeJobId(name))
+  const hasBackup =
+    job?.lastBackup || job?.rebuiltMs || job?.runs.some((run) => run.restore?.volume === name && run.snapshot)
+  const restore = hasBackup ? `restore a backup with \`shoal volume restore ${flags}${name}\`, or ` : ''
+  return `if the data is lost, ${restore}start empty with \`shoal volume abandon ${name}\``
+}
 
 /** Whether the node reports the volume's current copy. */
 export const hasCurrentCopy = (node: Node, volume: Volume, state: CopyState = CopyState.COPY_ACTIVE): boolean =>

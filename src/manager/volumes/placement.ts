@@ -120,7 +120,7 @@ export class VolumePlacement {
     if (nodes.length > 1) return { kind: 'wait', reason: ambiguousMessage(name, nodes) }
     const [node] = nodes
     if (node === undefined) return { kind: 'newHome', name, excluded }
-    const unavailable = nodeUnavailability(name, node)
+    const unavailable = nodeUnavailability(this.#index, name, node)
     return unavailable ? wait(name, unavailable) : { kind: 'home', node, name }
   }
 

@@ -2,6 +2,7 @@ import type { Service } from '#proto'
 import { timeText } from '../../common/index.js'
 import { desiredReplicas, hostnameOf, isWanted, lastBackupMs } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
+import { nodeFailure, volumeOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { newerCopyNode, unavailability } from './availability.js'
 import { HOME_LABEL } from './contract.js'
@@ -27,8 +28,12 @@ function* unavailableVolumes(view: ReadView, index: VolumeIndex): Iterable<Probl
     if (!unavailable?.remedy || index.users(volume).some(isWanted)) continue
     const backupMs = lastBackupMs(view, name)
     const cause = unavailable.cause + (backupMs === null ? '' : ` (last backup: ${timeText(backupMs)})`)
-    if (index.services(name).some(({ service }) => isToRun(service)))
-      yield { kind: 'volume_unavailable', subject: { type: 'volume', name }, ...unavailable, cause }
+    const aliases = index
+      .services(name)
+      .flatMap(({ service }) => (isToRun(service) ? volumeOutage(service.spec?.annotations?.name ?? '') : []))
+    if (aliases.length === 0) continue
+    const causedBy = nodeFailure(volume.home)
+    yield { kind: 'volume_unavailable', subject: { type: 'volume', name }, ...unavailable, cause, causedBy, aliases }
   }
 }
 

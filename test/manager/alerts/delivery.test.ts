@@ -64,13 +64,20 @@ test('a single event that is too long is shortened', async (t) => {
 })
 
 test('an event that is refused in any form is reported as dropped, and blocks no later one', async (t) => {
-  for (const status of [400, 403, 500]) {
+  for (const status of [400, 403, 406, 451, 500, 502]) {
     const result = await deliver(AlertFormat.ALERT_SLACK, eventsOf(4), (body) =>
       /service s[12]:/.test(body) ? status : 200,
     )
     t.deepEqual(result.names, ['s0', 's3'])
     t.is(result.accepted.filter((body) => body.includes('[DROPPED:1]')).length, 2)
   }
+})
+
+test('a refused event blocks no later one if the receiver also refuses a message without alerts', async (t) => {
+  const { names } = await deliver(AlertFormat.ALERT_JSON, eventsOf(3), (body) =>
+    /service s0:|"alerts":\[\]/.test(body) ? 422 : 200,
+  )
+  t.deepEqual(names, ['s1', 's2'])
 })
 
 test('a receiver that recovers from status 500 loses no event, whichever request is the first to succeed', async (t) => {

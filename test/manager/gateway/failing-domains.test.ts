@@ -8,10 +8,12 @@ import {
   GatewayStatus,
   RouteAccess,
   ServiceAction,
+  ServiceSpec,
 } from '#proto'
 import { domainStatus } from '../../../src/common/domain-status.js'
 import { RESTRICTED_SERVICE_ID } from '../../../src/common/gateway.js'
 import { failingDomainProblems } from '../../../src/manager/gateway/failing-domains.js'
+import { parseDomainLabels } from '../../../src/manager/gateway/labels.js'
 import { type RouteSummary, summarizeDomain } from '../../../src/manager/gateway/summaries.js'
 import { timestamp } from '../../../src/manager/objects/index.js'
 import { startCluster } from '../support/cluster.js'
@@ -56,4 +58,18 @@ test('a domain that gateways report as failing is one problem, unless its servic
   t.regex(lines().join(), /: port 81 of service web sends invalid HTTP, or no response$/)
   await c.operate(serviceId, ServiceAction.SERVICE_STOP)
   t.deepEqual(lines(), [])
+})
+
+test('a check applies to the routes that have its path, and anything but a routed path is refused', (t) => {
+  const checked = (domains: string, path: string): string[] => {
+    const labels = { 'shoal.domain': domains, 'shoal.domain.check': path }
+    const { routes } = parseDomainLabels(ServiceSpec.create({ annotations: { name: 'web', labels } }))!
+    return routes.filter((route) => route.checkPath).map((route) => route.name)
+  }
+  t.deepEqual(checked('*.a.test,a.test,b.test/api,c.test:9000,d.test', '/up?db=1'), ['a.test', 'd.test'])
+  t.deepEqual(checked('*.a.test/api', '/api'), ['*.a.test'])
+  for (const path of ['up', 'http://a.test/up', '/a b', '/a\r\nb', '/ä', '/%', `/${'a'.repeat(255)}`])
+    t.throws(() => checked('a.test', path), { message: /is not a path/ })
+  t.throws(() => checked('a.test/api', '/apiary'), { message: /give a path below \/api/ })
+  t.throws(() => checked('', '/up'), { message: /shoal.domain: it is missing/ })
 })

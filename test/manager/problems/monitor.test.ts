@@ -1,6 +1,7 @@
 import test from 'ava'
 import {
   ManagerStatus,
+  Placement,
   Reachability,
   RestartCondition,
   RestartPolicy,
@@ -262,6 +263,44 @@ test('the remedy is a rollback with --stable if the previous specification is no
     await c.store.update((tx) => tx.update('service', { ...tx.get('service', id)!, ...specs }))
     return monitor.current().problems[0]!.remedy
   }
+  t.like(
+    monitor.current().problems,
+    [{ remedy: 'see shoal service logs web', severity: 'critical' }],
+    'it was never updated',
+  )
   t.regex(await remedyWith('nginx'), /shoal service rollback web$/)
   t.regex(await remedyWith('absent'), /shoal service rollback --stable web$/)
+})
+
+test('a task that completes is missing unless it is meant to run once', async (t) => {
+  const c = await startCluster(1, { behaviours: { exits: { ...RUNS, runMs: 1000 } } })
+  const monitor = startMonitor(c)
+  for (const [name, condition] of Object.entries({
+    once: RestartCondition.RESTART_NONE,
+    server: RestartCondition.RESTART_ON_FAILURE,
+  }))
+    await c.createService(name, { image: 'exits', task: { restart: RestartPolicy.create({ condition }) } })
+  await c.clock.advance(10_000)
+  t.regex(lines(monitor).join('\n'), /^tasks_missing server: 0 of 1 tasks run: a task exited.*$/)
+})
+
+test('a global service is down with its only node, and all slots of a large service are counted', async (t) => {
+  const c = await startCluster(2)
+  const monitor = startMonitor(c)
+  await c.createService('agent', { mode: { global: {} } })
+  await c.createService('proxy', {
+    mode: { global: {} },
+    task: { placement: Placement.create({ constraints: ['node.id==n2'] }) },
+  })
+  await c.createService('large', { replicas: 520, task: { placement: Placement.create({ maxReplicas: 510 }) } })
+  await c.clock.advance(10_000)
+  t.deepEqual(lines(monitor), [])
+  await c.lose('n2')
+  await c.clock.advance(20_000)
+  t.deepEqual(
+    monitor.current().problems.map((p) => `${p.incidentKey} ${p.severity} ${p.subject.name} ${p.cause.split(':')[0]}`),
+    ['warning n2 is down', 'critical proxy 0 of 1 tasks run', 'warning large 510 of 520 tasks run'].map(
+      (line) => `node_down/node/n2 ${line}`,
+    ),
+  )
 })

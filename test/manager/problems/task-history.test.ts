@@ -12,7 +12,7 @@ function crashLoopAfter(...ends: ('crash' | 'reboot')[]): string {
     ),
     task(TaskState.TASK_RUNNING, { state: TaskState.TASK_STARTING }),
   ]
-  const context = { nowMs: 0, nodeName: () => 'w1', isEligible: () => true }
+  const context = { nowMs: 0, nodeName: () => 'w1', isLost: () => false }
   return new TaskHistory([slot], false, context).crashLoop()?.text ?? ''
 }
 

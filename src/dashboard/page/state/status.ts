@@ -149,11 +149,12 @@ export function serviceStatus(
   tasks: readonly TaskView[],
   problems: readonly ProblemView[] = [],
 ): ServiceStatus {
-  const runningTasks = tasks.filter(isRunning)
-  const running = runningTasks.length
   const isJob = service.mode.endsWith('-job')
-  const desired =
-    (isJob ? null : service.condition?.desired) ?? service.replicas ?? new Set(tasks.filter(isActive).map(slotOf)).size
+  const {
+    serving: running,
+    running: upToDate,
+    desired,
+  } = (isJob ? null : service.condition) ?? countTasks(service, tasks)
   const rollout = ROLLOUTS[service.update?.state ?? '']
   const ofTasks =
     rollout ??
@@ -161,8 +162,17 @@ export function serviceStatus(
     (isJob ? jobStatus(tasks) : replicaStatus(running, desired))
   const own = problems.filter(({ subject }) => subject.type === 'service' && subject.name === service.name)
   const status = rollout?.tone === 'error' ? rollout : withProblems(ofTasks, own)
-  const upToDate = runningTasks.filter((t) => t.isUpToDate).length
   return { ...status, running, desired, upToDate, isRollingOut: rollout !== undefined }
+}
+
+/** For an engine without conditions, and for jobs, whose condition counts completions. */
+function countTasks(
+  service: ServiceView,
+  tasks: readonly TaskView[],
+): Record<'desired' | 'serving' | 'running', number> {
+  const serving = tasks.filter(isRunning)
+  const desired = service.replicas ?? new Set(tasks.filter(isActive).map(slotOf)).size
+  return { desired, serving: serving.length, running: serving.filter((t) => t.isUpToDate).length }
 }
 
 function withProblems(status: Status, problems: readonly ProblemView[]): Status {

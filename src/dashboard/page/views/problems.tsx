@@ -1,15 +1,19 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
+import { outageText } from '../../../common/incidents.js'
+import { PROBLEMS, type ProblemDefinition } from '../../../common/problem-kinds.js'
 import type { ProblemView } from '../../protocol.js'
 import { Icon } from '../components/icon.js'
 import { Section } from '../components/layout.js'
 import { ShowMore } from '../components/table.js'
 import { Statement, Time } from '../components/values.js'
-import { capitalized } from '../format.js'
+import { capitalized, counted } from '../format.js'
+import { type IncidentView, incidentsOf } from '../state/incidents.js'
 import { href } from '../state/route.js'
 
 const FIRST_PROBLEMS = 4
 const MORE_PROBLEMS = 50
+const DEFINITIONS: Readonly<Record<string, ProblemDefinition | undefined>> = PROBLEMS
 /** A command in a remedy ends with its clause. */
 const COMMAND = /(\bshoal .+?)(?=[;,)]|$| (?:and|or|on|there|to|if|for|with) )/
 
@@ -23,43 +27,71 @@ export const problemsOf = (
 export function Problems({ problems }: { problems: readonly ProblemView[] }): VNode | null {
   const [limit, setLimit] = useState(FIRST_PROBLEMS)
   if (problems.length === 0) return null
+  const incidents = incidentsOf(problems)
   return (
     <Section title="Problems">
       <div class="card problems">
         <ul>
-          {problems.slice(0, limit).map((problem) => (
-            <Problem key={problem.id} problem={problem} />
+          {incidents.slice(0, limit).map((incident) => (
+            <Incident key={incident.key} incident={incident} />
           ))}
         </ul>
-        <ShowMore hidden={problems.length - limit} onClick={() => setLimit(limit + MORE_PROBLEMS)} />
+        <ShowMore hidden={incidents.length - limit} onClick={() => setLimit(limit + MORE_PROBLEMS)} />
       </div>
     </Section>
   )
 }
 
+function Incident({ incident }: { incident: IncidentView }): VNode {
+  const { root, problems, severity } = incident
+  const effects = problems.filter((problem) => problem !== root)
+  const outage = outageText(incident)
+  const taskId = root.taskId || effects.find((problem) => problem.taskId)?.taskId
+  return (
+    <li data-problem-kind={root.kind} class={severity === 'critical' ? 'error' : 'warning'}>
+      <Icon name="alert" />
+      <div>
+        {outage && (
+          <p>
+            <strong>{capitalized(outage)}</strong>
+          </p>
+        )}
+        <Problem problem={root} />
+        {effects.length > 0 && (
+          <details>
+            <summary class="muted">{counted(effects.length, 'related problem')}</summary>
+            {effects.map((problem) => (
+              <Problem key={problem.id} problem={problem} />
+            ))}
+          </details>
+        )}
+      </div>
+      <div class="toolbar">
+        <span class="muted small">
+          {capitalized(severity)}
+          {problems.every((problem) => problem.isSilenced) && ', silenced'} · <Time at={root.sinceMs} />
+        </span>
+        {taskId && (
+          <a class="button" href={href('tasks', taskId)}>
+            <Icon name="logs" />
+            View log
+          </a>
+        )}
+      </div>
+    </li>
+  )
+}
+
 const Problem = ({ problem }: { problem: ProblemView }): VNode => (
-  <li data-problem-kind={problem.kind}>
-    <Icon name="alert" />
-    <div>
-      <p>
-        <Statement subject={problem.subject} text={problem.cause} />
-      </p>
-      <p class="muted remedy">
-        {problem.remedy
-          .split(COMMAND)
-          .map((part, i) => (i % 2 === 1 ? <code key={part}>{part}</code> : i === 0 ? capitalized(part) : part))}
-      </p>
-    </div>
-    <div class="toolbar">
-      <span class="muted small">
-        <Time at={problem.sinceMs} />
-      </span>
-      {problem.taskId && (
-        <a class="button" href={href('tasks', problem.taskId)}>
-          <Icon name="logs" />
-          View log
-        </a>
-      )}
-    </div>
-  </li>
+  <div title={DEFINITIONS[problem.kind]?.meaning?.replaceAll('`', '')}>
+    <p>
+      <Statement subject={problem.subject} text={problem.cause} />
+    </p>
+    <p class="muted remedy">
+      {problem.remedy
+        .replaceAll('`', '')
+        .split(COMMAND)
+        .map((part, i) => (i % 2 === 1 ? <code key={part}>{part}</code> : i === 0 ? capitalized(part) : part))}
+    </p>
+  </div>
 )

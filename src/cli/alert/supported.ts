@@ -1,0 +1,15 @@
+import { isUnknownRoute } from '../../common/engine-client.js'
+import { versionNeededFor } from '../../common/features.js'
+import { Exit } from '../command.js'
+
+const FEATURES = { alerts: 'alerts', silences: 'incidents' }
+
+/** Explains the failure of a call that the daemon does not know. */
+export const supported = <T>(call: Promise<T>, what: keyof typeof FEATURES = 'alerts'): Promise<T> =>
+  call.catch((e: unknown) => {
+    if (!isUnknownRoute(e)) throw e
+    throw new Exit(
+      1,
+      `this daemon has no ${what}: it is an older shoald, or dockerd. Upgrade and restart it: this needs ${versionNeededFor(FEATURES[what])}`,
+    )
+  })

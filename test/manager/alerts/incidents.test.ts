@@ -1,0 +1,224 @@
+import test, { type ExecutionContext } from 'ava'
+import { AlertFormat, AlertSilenceRequest, NodeRole, NodeState, Placement, TaskState } from '#proto'
+import { STACK_LABEL } from '../../../src/common/index.js'
+import { newSilence, withoutSilence, withSilence } from '../../../src/manager/alerts/silences.js'
+import { alertState, changeState } from '../../../src/manager/alerts/state.js'
+import { incidentsOf, nodeFailure, type Problem } from '../../../src/manager/problems/index.js'
+import { RUNS } from '../support/cluster.js'
+import { Alerting } from './alerting.js'
+
+const MINUTE = 60_000
+const BACKUP_FAILED: Problem = {
+  kind: 'backup_failed',
+  subject: { type: 'volume', name: 'data' },
+  cause: 'was not backed up',
+  remedy: 'retry',
+  causedBy: nodeFailure('n2'),
+}
+const inStack = (name: string) => ({ annotations: { name, labels: { [STACK_LABEL]: 'shop' } } })
+const on = (node: string) => ({ placement: Placement.create({ constraints: [`node.id==${node}`] }) })
+
+/** `web` has a task on each node. Each of `pinned` runs only on n2. */
+async function start(t: ExecutionContext, ...pinned: string[]) {
+  const a = await Alerting.start(t, 'json')
+  await a.add('pager', { isCriticalOnly: true })
+  await a.add('chat', { format: AlertFormat.ALERT_SLACK })
+  await a.add('phone', { format: AlertFormat.ALERT_SLACK, isCriticalOnly: true })
+  const web = await a.c.createService('web', {
+    image: 'web',
+    replicas: 3,
+    task: { placement: Placement.create({ maxReplicas: 1 }) },
+  })
+  for (const name of pinned) await a.c.createService(name, { task: on('n2'), spec: inStack(name) })
+  await a.c.clock.advance(20_000)
+  return {
+    a,
+    web,
+    wait: (ms: number) => a.c.clock.advance(ms),
+    /** The first line of each message after its title. */
+    headlines: (name: string) => (a.texts[name] ?? []).map((text) => text.split('\n')[1]!.replace(/ after [^:]*/, '')),
+    incidents: () => incidentsOf(a.managers[0]!.monitor.current().problems),
+    silence: (request: Partial<AlertSilenceRequest>) =>
+      a.c.store.update((tx) => {
+        const silence = newSilence(tx, AlertSilenceRequest.create({ durationMs: 5 * MINUTE, ...request }), {
+          id: 'abc',
+          now: tx.now,
+        })
+        changeState(tx, (state) => withSilence(state, silence))
+      }),
+  }
+}
+
+test('a lost host is one chat message, also with later effects and a new leader; JSON has each problem', async (t) => {
+  const { a, wait, headlines, incidents } = await start(t, 'db')
+  await a.c.lose('n2')
+  await wait(MINUTE)
+  a.problems = [BACKUP_FAILED]
+  a.elect(3)
+  await wait(5 * MINUTE)
+  const summary = 'service db is down; node n2: is down'
+  t.deepEqual(
+    incidents().map((i) => [i.severity, i.summary, i.problems.length]),
+    [['critical', summary, 4]],
+  )
+  await a.add('late', { format: AlertFormat.ALERT_SLACK })
+  await wait(5000)
+  a.problems = []
+  await a.c.comeBack('n2')
+  await wait(MINUTE)
+  for (const name of ['chat', 'phone', 'late'])
+    t.deepEqual(headlines(name), [summary, 'Resolved: node n2: is down'], name)
+  t.regex(
+    a.texts.chat![0]!,
+    /^\[FIRING:1\] .* \(critical\)\n.*\n.*\n- service db: 0 of 1 .*\n.*\n- service web: 2 of 3/,
+  )
+  const problems = ['node_down n2', 'tasks_missing db', 'tasks_missing web', 'backup_failed data']
+  t.deepEqual(
+    a.received.json!.flat(),
+    ['firing', 'resolved'].flatMap((status) => problems.map((p) => `${status} ${p}`)),
+  )
+  t.deepEqual(a.received.pager, [['firing tasks_missing db'], ['resolved tasks_missing db']])
+  t.deepEqual(alertState(a.c.store.view()).rootCauses, [])
+})
+
+test('an incident with many services fits into one message', async (t) => {
+  const { a, wait, headlines } = await start(t, ...Array.from({ length: 40 }, (_, i) => `s${i}`))
+  await a.c.lose('n2')
+  await wait(MINUTE)
+  t.deepEqual(headlines('chat'), ['service s0, service s1, service s2 and 37 more are down; node n2: is down'])
+  t.regex(a.texts.chat![0]!, /- and \d+ more: see shoal status$/)
+})
+
+test('the message waits until the node is known to be down', async (t) => {
+  const { a, wait, headlines } = await start(t, 'db')
+  await a.c.setNode('n2', { state: NodeState.NODE_UNKNOWN })
+  await wait(50_000)
+  await a.c.lose('n2')
+  await wait(2 * MINUTE)
+  t.deepEqual(headlines('chat'), ['service db is down; node n2: is down'])
+})
+
+test('2 of 3 tasks are a warning, and each time that none runs is critical', async (t) => {
+  const { a, web, wait, headlines } = await start(t)
+  await a.c.lose('n2')
+  await wait(MINUTE)
+  t.deepEqual([headlines('chat'), headlines('phone')], [['node n2: is down'], []])
+  a.c.behaviours.set('web', { ...RUNS, startMs: 50_000 })
+  for (let i = 0; i < 2; i++) {
+    for (const task of a.c.running(web).filter((x) => x.nodeId !== 'n2'))
+      await a.c.report(task.id, TaskState.TASK_FAILED)
+    await wait(100_000)
+  }
+  const [firing, resolved] = ['firing tasks_missing web', 'resolved tasks_missing web']
+  t.deepEqual(a.received.pager!.flat(), [firing, resolved, firing, resolved])
+  t.regex(
+    headlines('phone').join('\n'),
+    /^(service web is down; node n2.*\nNo longer critical: service web: 0 of 3.*\n?){2}$/,
+  )
+  t.is(headlines('chat').length, 3)
+})
+
+test('a service that crashes without its database belongs to the incident, and one of another stack does not', async (t) => {
+  const { a, wait, incidents } = await start(t, 'db')
+  await a.c.createService('broken', { image: 'crash', task: on('n1'), spec: inStack('broken') })
+  await wait(3 * MINUTE)
+  await a.c.lose('n2')
+  await a.c.createService('api', { image: 'crash', task: on('n1'), spec: inStack('api') })
+  await a.c.createService('other', { image: 'crash', task: on('n1') })
+  await wait(MINUTE)
+  t.deepEqual(
+    incidents().map((i) =>
+      i.problems
+        .map((p) => p.subject.name)
+        .sort()
+        .join(),
+    ),
+    ['api,db,n2,web', 'broken', 'other'],
+  )
+})
+
+test('a problem that outlasts its cause is announced by itself', async (t) => {
+  const { a, wait } = await start(t)
+  await a.c.lose('n2')
+  await wait(MINUTE)
+  a.problems = [BACKUP_FAILED]
+  await wait(MINUTE)
+  await a.c.comeBack('n2')
+  await wait(5 * MINUTE)
+  t.is(a.texts.chat!.length, 2)
+  t.regex(a.texts.chat![1]!, /\nResolved after .*: node n2: is down\nvolume data: was not backed up\n {2}retry$/)
+})
+
+test('with a manager of an older version, no field of incidents is stored', async (t) => {
+  const { a, wait } = await start(t, 'db')
+  await a.c.store.update((tx) => tx.update('node', { ...tx.get('node', 'n1')!, role: NodeRole.MANAGER }))
+  await a.c.lose('n2')
+  await wait(MINUTE)
+  const { firing, rootCauses } = alertState(a.c.store.view())
+  t.deepEqual([firing.map((alert) => alert.severity + alert.incidentKey), rootCauses], [['', '', ''], []])
+  t.regex(a.texts.chat!.join(), /^\[FIRING:3\]/)
+})
+
+test("a node's silence covers its effects and nothing else, until it expires", async (t) => {
+  const { a, wait, headlines, silence } = await start(t, 'db')
+  await silence({ nodes: ['n2'] })
+  await a.c.lose('n2')
+  await a.c.createService('other', { task: on('none') })
+  a.elect(3)
+  await wait(4 * MINUTE)
+  t.deepEqual(a.received.json, [['firing tasks_missing other']])
+  a.c.clock.offsetMs = -60 * MINUTE
+  await wait(70_000)
+  t.deepEqual(headlines('chat').slice(1), ['service db is down; node n2: is down'])
+  t.deepEqual(alertState(a.c.store.view()).silences, [])
+})
+
+test('a silence selects by service, stack and kind, and can be ended', async (t) => {
+  const cases: [Partial<AlertSilenceRequest>, string][] = [
+    [{}, ''],
+    [{ services: ['web'] }, 'n2,db'],
+    [{ stacks: ['shop'] }, 'n2,web'],
+    [{ kinds: ['tasks_missing'] }, 'n2'],
+    [{ kinds: ['crash_loop'], nodes: ['n2'] }, 'n2,db,web'],
+  ]
+  for (const [request, expected] of cases) {
+    const { a, wait, silence } = await start(t, 'db')
+    await silence(request)
+    await a.c.lose('n2')
+    await wait(40_000)
+    t.is(
+      a.received
+        .json!.flat()
+        .map((entry) => entry.split(' ')[2])
+        .join(),
+      expected,
+    )
+    await a.c.store.update((tx) => changeState(tx, (state) => withoutSilence(state, 'ab')))
+    await wait(5000)
+    t.is(a.received.json!.flat().length, 3)
+  }
+})
+
+test('a silence of the cluster covers a lost quorum, and lets an announced alert end', async (t) => {
+  const { a, wait, headlines, silence } = await start(t)
+  await a.c.lose('n2')
+  await wait(MINUTE)
+  await silence({})
+  await a.c.comeBack('n2')
+  await wait(MINUTE)
+  a.elect(0)
+  await wait(3 * MINUTE)
+  t.deepEqual(headlines('chat'), ['node n2: is down', 'Resolved: node n2: is down'])
+  await wait(2 * MINUTE)
+  t.deepEqual(a.received.pager, [['firing quorum_lost']])
+})
+
+test('a silence that would cover nothing or never expire is refused', async (t) => {
+  const { silence } = await start(t)
+  for (const durationMs of [0, -1000, 31 * 86_400_000])
+    await t.throwsAsync(silence({ durationMs }), { message: /from 1s to 30d/ })
+  for (const field of ['nodes', 'services', 'stacks', 'kinds']) {
+    await t.throwsAsync(silence({ [field]: ['typo'] }), { message: /typo/ })
+    await t.throwsAsync(silence({ [field]: [''] }))
+  }
+})
