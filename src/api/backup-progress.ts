@@ -108,6 +108,7 @@ function progressOf(run: BackupRun): ProgressMessage {
   if (run.result === JobResult.RUN_FAILED) return { status: 'Failed' }
   if (run.result === JobResult.RUN_UNDER_WAY) {
     if (run.nodeId === '') return { status: 'Waiting for a node that meets the placement of its services' }
+    if (run.waitingFor) return { status: `Waiting: ${run.waitingFor}` }
     if (!progress?.step) return { status: `Starting on ${run.hostname}` }
     const { step, doneBytes, totalBytes } = progress
     return doneBytes > 0

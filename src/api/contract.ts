@@ -1,3 +1,4 @@
+import { type Readable } from 'node:stream'
 import type { BackupImage, BackupRepository, BackupSnapshot, DiskStatus } from '#proto'
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
@@ -122,6 +123,17 @@ export interface BackupBackend {
     choose: (all: readonly BackupSnapshot[] | null) => BackupSnapshot,
     signal: AbortSignal,
   ): Promise<{ readonly all: readonly BackupSnapshot[]; readonly snapshot: BackupSnapshot; readonly state: Uint8Array }>
+  /** A file or directory of a backup, as a tar archive. `name` renames it. @throws notFound `noSuchPath` */
+  readArchive(
+    repository: BackupRepository,
+    source: {
+      readonly volume: string
+      readonly snapshot: BackupSnapshot
+      readonly path: string
+      readonly name: string
+    },
+    signal: AbortSignal,
+  ): Promise<Readable>
   /** Loads those of the images that the repository has into this host, and reports on all that need attention. */
   restoreImages(
     repository: BackupRepository,

@@ -10,7 +10,7 @@ const PREFIX = 'shoal'
 const NAMES = Object.entries(LABELS)
   .filter(([, { places }]) => places.some((place) => place !== 'node'))
   .map(([key]) => key.slice(PREFIX.length + 1))
-  .filter((name) => !name.includes('.'))
+  .filter((name) => !name.includes('.') || !(`${PREFIX}.${name.split('.')[0]}` in LABELS))
 const LABEL_LENGTH_MAX = 100
 const WHERE: Partial<Record<LabelPlace, string>> = {
   service: 'a service (--label, or deploy.labels in a stack file)',

@@ -62,6 +62,12 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'What happens to containers during a backup: `pause`, `stop`, `live` or `command`',
     usage: { default: '`pause`', example: 'stop' },
   },
+  'shoal.backup.replicas': {
+    places: ['volume'],
+    role: 'deployer',
+    meaning: 'With a volume for each replica: back up `all`, one at a time, or only that of `one` healthy replica',
+    usage: { default: '`all`', example: 'one' },
+  },
   'shoal.backup.keep': {
     places: ['volume'],
     role: 'deployer',
@@ -192,6 +198,12 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     role: 'admin',
     meaning: "`trusted` makes the images that a worker builds or loads count as a manager's do",
     usage: { default: 'none', example: 'trusted' },
+  },
+  'shoal.job.timeout': {
+    places: ['service', 'container'],
+    role: 'deployer',
+    meaning: 'How long a run of a job may take, with all its retries. Then its tasks are stopped, and it has failed',
+    usage: { default: 'no limit', example: '30m' },
   },
   'shoal.max-concurrent': {
     places: ['service', 'container'],

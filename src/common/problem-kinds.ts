@@ -244,6 +244,12 @@ const DEFINITIONS = {
     meaning: 'The last scheduled run failed or was missed, or a task of another job failed and is not restarted',
     remedy: 'See `shoal service logs SERVICE`. `shoal service restart SERVICE` runs it again',
   },
+  job_blocked: {
+    subjects: ['service'],
+    severity: 'warning',
+    meaning: 'A run of a scheduled job does not end, so later runs are skipped or wait, or keep replacing each other',
+    remedy: '`shoal service restart SERVICE` replaces the run. The label `shoal.job.timeout` limits each run',
+  },
   published_port_in_use: {
     subjects: ['service'],
     severity: 'critical',
@@ -408,6 +414,12 @@ const DEFINITIONS = {
     meaning:
       'A backup has kept a task paused, stopped or starting for a minute longer than `shoal.backup.max-pause`, or than three times its last pause',
     remedy: 'Run `shoal backup cancel VOLUME`. If the backup has ended, see `shoal service logs SERVICE`',
+  },
+  backup_blocked: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning: 'A backup has waited for five minutes, since its pause would take a service below `shoal.min-available`',
+    remedy: 'Bring back the missing replicas, or run `shoal backup run --force VOLUME`',
   },
   backup_misconfigured: {
     subjects: ['volume', 'swarm'],

@@ -366,6 +366,7 @@ export class Daemon {
       facts,
       backups: {
         readState: (...args) => backups.readState(...args),
+        readArchive: (...args) => backups.readArchive(...args),
         restoreImages: (...args) => backups.restoreImages(...args),
       },
       diskStatus: () => disk.status,

@@ -5,6 +5,7 @@ import { backups } from './backups/index.js'
 import { stackWriter } from './control/index.js'
 import type { Admission, ApiModules, Feature, FeatureApi, Loop, LoopModules } from './feature/index.js'
 import { gateway } from './gateway/index.js'
+import { jobs } from './jobs/index.js'
 import { labels } from './labels/index.js'
 import { maintenance } from './maintenance/index.js'
 import { nodeReports } from './node-reports/index.js'
@@ -23,6 +24,7 @@ const BY_NAME = {
   volumes,
   availability,
   backups,
+  jobs,
   rebalance,
   maintenance,
   usage,

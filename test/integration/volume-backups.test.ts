@@ -78,6 +78,14 @@ test('a backup is restored by restic alone, in place, and with the swarm on a ne
   t.is(r.status, 0, r.stderr)
   t.is(readFileSync(join(dir, 'out/_data/file'), 'utf8'), 'saved\n')
 
+  // One file goes back into the task, and a directory to a local path.
+  await inTask(m1, 'app_db', 'rm -f /data/file')
+  await succeeds(m1, ['backup', 'cp', 'app_data:file', 'app_db.1:/data'])
+  t.is(await inTask(m1, 'app_db', 'cat /data/file'), 'saved')
+  await succeeds(m1, ['backup', 'cp', 'app_data:/', join(dir, 'copy')])
+  t.is(readFileSync(join(dir, 'copy/link'), 'utf8'), 'saved\n')
+  await fails(m1, ['backup', 'cp', 'app_data:absent', dir], /has no "absent"/)
+
   // A restore replaces the data, and restarts the task on it.
   await inTask(m1, 'app_db', 'cd /data; echo later >file; touch extra')
   t.regex(

@@ -192,6 +192,7 @@ const FOR_ADMINS: readonly string[] = [
   'GET /shoal/audit',
   'POST /shoal/backups/cancel',
   'POST /shoal/backups/pin',
+  'GET /shoal/backups/archive',
   'POST /shoal/backups/rebuild',
   'POST /shoal/backups/restore',
   'POST /shoal/backups/run',

@@ -39,6 +39,7 @@ const NAMES: ReadonlyMap<string, string> = new Map([
   ['GET /containers/:id/export', 'container export'],
   ['GET /images/get', 'image save'],
   ['GET /images/*/get', 'image save'],
+  ['GET /shoal/backups/archive', 'backup copy-from'],
   ['GET /swarm/backup', 'swarm backup'],
   ['GET /swarm/unlockkey', 'swarm unlock-key'],
   ['PUT /containers/:id/archive', 'container copy-to'],

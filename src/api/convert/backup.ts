@@ -89,6 +89,7 @@ export const runJson = (run: BackupRun, volume = ''): object => ({
   EndedAt: time(run.ended),
   Result:
     run.result === JobResult.RUN_UNDER_WAY ? 'running' : run.result === JobResult.RUN_COMPLETE ? 'complete' : 'failed',
+  WaitingFor: run.waitingFor || undefined,
   Target: run.target,
   Node: run.hostname,
   Snapshot: run.snapshot

@@ -159,6 +159,7 @@ export const runsJson = (s: JobStatus): object => ({
           ...(r.started ? { StartedAt: timeJson(r.started) } : {}),
           ...(r.ended ? { EndedAt: timeJson(r.ended) } : {}),
           Result: RESULTS[r.result],
+          ...(r.timedOut ? { TimedOut: true } : {}),
         })),
       }
     : {}),

@@ -123,6 +123,23 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
     return jobs.filter((job) => volume === '' || volumeOfJob(job.id) === volume).map(jobJson)
   })
 
+  app.get('/shoal/backups/archive', async (request, reply) => {
+    const q = request.query as Query
+    const volume = text(q, 'volume')
+    const closed = new AbortController()
+    reply.raw.once('close', () => closed.abort())
+    const { repository, snapshot } = await manager().locate({
+      volume,
+      target: text(q, 'target'),
+      node: '',
+      atMs: atMs(text(q, 'at')),
+      snapshot: text(q, 'snapshot'),
+    })
+    const source = { volume, snapshot, path: text(q, 'path'), name: text(q, 'name') }
+    const archive = await backend.readArchive(repository, source, closed.signal)
+    return reply.type('application/x-tar').send(archive)
+  })
+
   app.post('/shoal/backups/run', async (request, reply) => {
     const q = request.query as Query
     const backups = manager()
@@ -130,6 +147,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       ...{ volumes: list(q, 'volume'), target: text(q, 'target'), node: text(q, 'node') },
       removeLocks: bool(q, 'removeLocks'),
       resume: bool(q, 'resume'),
+      force: bool(q, 'force'),
       includesAllImages: bool(q, 'allImages'),
     })
     if (bool(q, 'detach')) {
@@ -180,6 +198,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
         snapshot: text(q, 'snapshot'),
         force: bool(q, 'force'),
         dryRun: bool(q, 'dryRun'),
+        mayReplace: bool(q, 'replace'),
       },
     })
     const { runs, downHostname, warnings } = await backups.startRestore(wanted)

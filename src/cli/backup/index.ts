@@ -1,5 +1,6 @@
 import { type Cli, type Command, Exit, forEach } from '../command.js'
 import { showProgress } from '../progress.js'
+import { registerCopy } from './copy.js'
 import { AT_HELP, parseAt, readSecretFile } from './input.js'
 import { type JobJson, registerLists } from './lists.js'
 import { registerPins } from './pin.js'
@@ -21,6 +22,7 @@ interface RebuildFlags {
 export function registerBackups(parent: Command, cli: Cli): void {
   registerTargets(parent.command('target').description('Manage backup targets'), cli)
   registerLists(parent, cli)
+  registerCopy(parent, cli)
   registerPins(parent, cli)
   registerVerify(parent, cli)
   parent
@@ -29,6 +31,7 @@ export function registerBackups(parent: Command, cli: Cli): void {
     .argument('[volume...]', 'by default all volumes that have backup labels or a home')
     .option('--all-images', 'also back up the images that a registry has')
     .option('-d, --detach', 'do not wait for the backups')
+    .option('--force', 'pause or stop tasks even if their service falls below its shoal.min-available')
     .option('--node <node>', 'node whose volume to back up, if several have one of this name')
     .option('--remove-locks', "first remove restic's locks, even those that are not stale yet")
     .option('--resume', 'back up a volume whose restore has failed, once you have repaired its data')
@@ -39,6 +42,7 @@ export function registerBackups(parent: Command, cli: Cli): void {
         f: {
           allImages?: boolean
           detach?: boolean
+          force?: boolean
           node?: string
           removeLocks?: boolean
           resume?: boolean

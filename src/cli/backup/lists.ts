@@ -26,7 +26,7 @@ export interface JobJson {
   readonly Suspended?: string
   readonly Verification?: Pick<JobJson, 'Next' | 'Runs'>
   readonly Runs: readonly Readonly<
-    Partial<Record<'Kind' | 'StartedAt' | 'EndedAt' | 'Node' | 'Result' | 'Error' | 'Warning', string>>
+    Partial<Record<'Kind' | 'StartedAt' | 'EndedAt' | 'Node' | 'Result' | 'Error' | 'Warning' | 'WaitingFor', string>>
   >[]
 }
 
@@ -110,8 +110,8 @@ export function registerLists(parent: Command, cli: Cli): void {
           StartedAt: time(run.StartedAt),
           EndedAt: time(run.EndedAt),
           Node: run.Node ?? '',
-          Result: run.Result ?? '',
-          Error: run.Error ?? run.Warning ?? '',
+          Result: run.WaitingFor ? 'waiting' : (run.Result ?? ''),
+          Error: run.Error ?? run.Warning ?? run.WaitingFor ?? '',
         }))
       })
       printList(cli, rows, { columns: RUN_COLUMNS, shown: Object.keys(RUN_COLUMNS), id: 'Volume' }, f)

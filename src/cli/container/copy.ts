@@ -144,6 +144,8 @@ async function unpack(from: Readable, o: Unpack): Promise<number> {
   const directories: [string, Header][] = []
   const reader = extract()
   const done = pipeline(from, reader)
+  // The loop may throw before this is awaited.
+  done.catch(() => {})
   for await (const entry of reader) {
     const h = entry.header
     const where = await target(base, h.name, o.rename)
@@ -213,10 +215,10 @@ async function target(base: string, name: string, rename: string | null): Promis
   return path
 }
 
-async function copyIn(api: Api, from: string, to: { container: string; path: string }, f: CopyFlags): Promise<number> {
-  const local = (f.followLink || asDirectory(from)) && from !== '-' && statOrNull(from) ? realpathSync(from) : from
-  const missing = from !== '-' && !(f.followLink ? statSync : lstatSync)(local, { throwIfNoEntry: false })
-  if (missing) throw new Exit(1, `lstat ${resolve(from)}: no such file or directory`)
+async function statDestination(
+  api: Api,
+  to: { container: string; path: string },
+): Promise<{ path: string; stat: PathStat | null; isDirectory: boolean }> {
   let path = inContainer(to.path)
   let stat: PathStat | null = null
   try {
@@ -231,6 +233,57 @@ async function copyIn(api: Api, from: string, to: { container: string; path: str
     stat = null
   }
   const isDirectory = stat !== null && (stat.mode & GO_DIRECTORY) !== 0
+  return { path, stat, isDirectory }
+}
+
+/**
+ * Copies the archive of one file or directory to a local path, a container, or with "-" the standard output. `open` gets
+ * the name that the file or directory needs in the archive; "" for its own.
+ */
+export async function copyArchive(
+  api: Api,
+  source: { readonly path: string; readonly open: (name: string) => Promise<Readable> },
+  to: string,
+  f: Pick<CopyFlags, 'archive'>,
+): Promise<void> {
+  const ownName = contentOnly(source.path) ? '.' : ''
+  if (to === '-') {
+    if (process.stdout.isTTY) throw new Exit(1, 'cannot copy a tar archive to a terminal: redirect the output')
+    return pipeline(await source.open(ownName), process.stdout, { end: false })
+  }
+  const remote = splitReference(to)
+  const { path, stat, isDirectory } = remote
+    ? await statDestination(api, remote)
+    : { path: resolve(to), stat: statOrNull(to), isDirectory: statOrNull(to)?.isDirectory() }
+  if (!isDirectory && asDirectory(to)) throw new Exit(1, `destination directory "${to}" does not exist`)
+  const base = isDirectory ? path : dirname(path)
+  if (!remote && !statOrNull(base)?.isDirectory())
+    throw new Exit(1, `invalid output path: directory "${base}" does not exist`)
+  const stream = await source.open(isDirectory ? ownName : basename(path))
+  try {
+    if (remote)
+      await api.put(archive(remote.container), {
+        query: { path: base, noOverwriteDirNonDir: true },
+        stream,
+        headers: { 'Content-Type': 'application/x-tar' },
+      })
+    else
+      await unpack(stream, {
+        base,
+        rename: null,
+        existingFile: stat && !isDirectory ? to : null,
+        owner: f.archive ?? false,
+      })
+  } finally {
+    stream.destroy()
+  }
+}
+
+async function copyIn(api: Api, from: string, to: { container: string; path: string }, f: CopyFlags): Promise<number> {
+  const local = (f.followLink || asDirectory(from)) && from !== '-' && statOrNull(from) ? realpathSync(from) : from
+  const missing = from !== '-' && !(f.followLink ? statSync : lstatSync)(local, { throwIfNoEntry: false })
+  if (missing) throw new Exit(1, `lstat ${resolve(from)}: no such file or directory`)
+  const { path, stat, isDirectory } = await statDestination(api, to)
   if (from === '-') {
     if (stat && !isDirectory) throw new Exit(1, `destination "${to.container}:${to.path}" must be a directory`)
     await api.put(archive(to.container), {

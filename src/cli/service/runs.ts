@@ -8,6 +8,7 @@ export interface RunJson {
   readonly StartedAt?: string
   readonly EndedAt?: string
   readonly Result: string
+  readonly TimedOut?: boolean
 }
 
 const COLUMNS = { Due: 'DUE', StartedAt: 'STARTED', EndedAt: 'ENDED', Result: 'RESULT' }
@@ -40,7 +41,7 @@ export function registerRuns(parent: Command, cli: Cli): void {
         Due: r.Due ? localTime(r.Due, zone) : 'manual',
         StartedAt: localTime(r.StartedAt, zone),
         EndedAt: localTime(r.EndedAt, zone),
-        Result: r.Result,
+        Result: r.TimedOut ? 'timed out' : r.Result,
       }))
       printList(cli, rows, { columns: COLUMNS, shown: ['Due', 'StartedAt', 'EndedAt', 'Result'], id: 'Due' }, f)
     })

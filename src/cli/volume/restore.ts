@@ -13,6 +13,7 @@ interface RestoreFlags {
   readonly snapshot?: string
   readonly node?: string
   readonly as?: string
+  readonly into?: string
   readonly target?: string
   readonly force?: boolean
   readonly detach?: boolean
@@ -39,12 +40,18 @@ export function registerRestore(parent: Command, cli: Cli): void {
     .option('--at <time>', AT_HELP)
     .option('-d, --detach', 'do not wait for the restore')
     .option('-f, --force', "do not prompt for confirmation, even if the volume's node is down")
+    .option('--into <volume>', 'replace the data of this other volume, such as that of a staging service')
     .option('--node <node>', "node to restore on (default: the volume's own)")
     .option('--snapshot <id>', 'use the backup with this ID')
     .option('--target <name>', "backup target (default: that of the volume's last backup)")
-    .action(async (volume: string, f: RestoreFlags) => {
+    .action(async (source: string, { into, ...f }: RestoreFlags) => {
+      if (into === '') throw new Exit(1, '--into needs the name of a volume')
+      if (into && f.as !== undefined)
+        throw new Exit(1, 'give either --as for a new volume, or --into for one that exists')
+      const volume = into ?? source
       const api = await cli.api()
-      let query = { ...f, volume, at: await parseAt(f.at) }
+      // An older daemon would ignore a parameter `into`, and replace the source's data.
+      let query = { ...f, ...(into && { as: into, replace: true }), volume: source, at: await parseAt(f.at) }
       if (!f.force && !f.as) {
         const plan = await waitForTarget(cli, api.post<PlanJson>(PATH, { query: { ...query, dryRun: true } }))
         if (process.stdin.isTTY || plan.DownNode) await confirmRestore(cli, volume, plan)

@@ -31,6 +31,7 @@ import { backupId, chooseSnapshot, hasId, jobOf, stateJobId, volumeOfJob } from 
 import { callNode } from './node-client.js'
 import { LISTINGS_MAX, RECONNECT_DELAY_MS, RESTIC_CALL_MS, STATE_WAIT_MS, TARGETS_MAX } from './options.js'
 import { inJobOrder } from './order.js'
+import { replicaWithLaterBackup, restoreFromReplica } from './replicas.js'
 import {
   acknowledgeShrinkage,
   cancelRun,
@@ -58,10 +59,12 @@ import {
 } from './targets.js'
 import { VerificationCoordinator } from './verification-coordinator.js'
 import { startVerification } from './verification-requests.js'
-import { BACKUP_RETENTION, BACKUPS, VolumeCatalog } from './volume-catalog.js'
+import { BACKUP_RETENTION, BACKUPS, RESTORE_INTO, VolumeCatalog } from './volume-catalog.js'
 
 /** What backups need of the manager. */
 export type BackupModules = CoordinatorModules & LeaderCallModules
+
+type BackupChoice = Pick<StartRestoreRequest, 'volume' | 'target' | 'node' | 'atMs' | 'snapshot'>
 
 /** Backups on one manager. It forwards calls to the leader, and runs the coordinator while it is the leader. */
 export class BackupService {
@@ -115,7 +118,10 @@ export class BackupService {
   removeTarget = (r: BackupNameRequest) => this.#calls.call('RemoveTarget', r)
   /** Resolves when the runs are in the store. `status` shows how they go on. */
   startBackup = (r: StartBackupRequest) => this.#calls.call('StartBackup', r)
-  startRestore = (r: StartRestoreRequest) => this.#calls.call('StartRestore', r)
+  startRestore = async (r: StartRestoreRequest) => {
+    if (r.mayReplace) requireManagers(this.modules.store.view(), RESTORE_INTO, '--into')
+    return this.#calls.call('StartRestore', r)
+  }
   cancelRun = (r: BackupNameRequest) => this.#calls.call('CancelRun', r)
   updateTarget = (r: UpdateBackupTargetRequest) => this.#calls.call('UpdateTarget', r)
   startVerification = (r: StartVerificationRequest) => this.#calls.call('StartVerification', r)
@@ -124,6 +130,12 @@ export class BackupService {
   list = (r: ListBackupsRequest) => this.#calls.read('ListBackups', r)
   /** Targets, schedules and runs, from the store. */
   status = () => this.#calls.read('Status', Empty.create())
+
+  /** The backup that a restore would use, for this manager's own restic to read. */
+  async locate(choice: BackupChoice): Promise<{ repository: BackupRepository; snapshot: BackupSnapshot }> {
+    const { target, snapshot } = await this.#chooseBackup(choice)
+    return { repository: volumeRepository(accessOf(this.modules.store.view(), target), choice.volume), snapshot }
+  }
 
   handlers(): grpc.UntypedServiceImplementation {
     return this.#calls.handlers()
@@ -222,17 +234,30 @@ export class BackupService {
 
   async #startRestore(request: StartRestoreRequest): Promise<StartedRuns> {
     const { store } = this.modules
-    const { volume, newName, atMs, snapshot: id } = request
-    for (const name of newName === '' ? [volume] : [volume, newName]) checkVolumeName(name)
+    if (request.newName !== '') checkVolumeName(request.newName)
+    const { target, snapshot } = await this.#chooseBackup(request)
+    return store.update((tx) => startRestore(tx, this.#leader().context(), { ...request, target: target.id }, snapshot))
+  }
+
+  async #chooseBackup(request: BackupChoice): Promise<{ target: BackupTarget; snapshot: BackupSnapshot }> {
+    const { store } = this.modules
+    const { volume, atMs, snapshot: id } = request
+    checkVolumeName(volume)
     if (atMs !== 0 && id !== '') throw invalid('conflictingOptions', 'give either a time or a snapshot')
     const target = sourceTarget(store.view(), volume, request.target)
     const snapshots = await this.#backups(target, volume)
     const view = store.view()
+    const other = snapshots.length === 0 ? replicaWithLaterBackup(new VolumeCatalog(view).index, volume) : null
+    if (other !== null)
+      throw notFound(
+        'noBackup',
+        `there is no backup of volume ${volume}, but one of ${other}: ${restoreFromReplica(other, volume)}`,
+      )
     const nodeId = request.node === '' ? '' : lookUp(view, 'node', request.node).id
     const candidates = id === '' ? new VolumeCatalog(view).ownBackups(volume, snapshots, nodeId) : snapshots
     const scope = candidates.length < snapshots.length ? " (those of other nodes' volumes need --snapshot)" : ''
     const snapshot = chooseSnapshot(candidates, { atMs, id }, `volume ${volume} on target ${target.id}${scope}`)
-    return store.update((tx) => startRestore(tx, this.#leader().context(), { ...request, target: target.id }, snapshot))
+    return { target, snapshot }
   }
 
   #startVerification(request: StartVerificationRequest): Promise<StartedRuns> {
@@ -320,7 +345,7 @@ export class BackupService {
     )
   }
 
-  /** Runs restic on the leader's node. Errors name it, since the user may have asked another manager. */
+  /** Runs restic on this manager's node. Errors name it, since the user may have asked another manager. */
   async #callSelf(repository: BackupRepository, kind: Partial<BackupOperation>): Promise<BackupResult> {
     const nodeId = this.modules.selfId()
     const operation = BackupOperation.create({ id: newObjectId(), repository, ...kind })

@@ -1,10 +1,10 @@
 import { type BackupJob, type BackupRun, JobResult } from '#proto'
 import { newObjectId, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { millis, WorkLoop } from '../objects/index.js'
+import { hasMinAvailable, millis, WorkLoop } from '../objects/index.js'
 import type { Commit, StoreEvent } from '../store/index.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
-import { activeRun, endRun, type Outcome, volumeOfJob } from './jobs.js'
+import { activeRun, endRun, isOnNode, type Outcome, volumeOfJob } from './jobs.js'
 import { RECONNECT_DELAY_MS, SCHEDULE_POLL_MS } from './options.js'
 import { RunExecutor, type RunModules } from './run-executor.js'
 import { type PlanContext, reconcileJobs } from './schedules.js'
@@ -38,6 +38,7 @@ export class BackupCoordinator {
   readonly #executions = new Map<string, Execution>()
   readonly #stopping = new AbortController()
   #timer: Timer | null = null
+  #hasActiveRuns = false
 
   constructor(private readonly modules: CoordinatorModules) {
     this.#loop = new WorkLoop(() => this.#pass(), modules)
@@ -45,7 +46,7 @@ export class BackupCoordinator {
       modules.store,
       () => this.#loop.kick(),
       (commit: Commit) => {
-        if (commit.events.some(concernsBackups)) this.#loop.kick()
+        if (commit.events.some((e) => concernsBackups(e) || this.#concernsAdmission(e))) this.#loop.kick()
       },
     )
   }
@@ -76,14 +77,23 @@ export class BackupCoordinator {
     return progress ? { ...job, runs: [...job.runs.slice(0, -1), { ...run, progress }] } : job
   }
 
+  #concernsAdmission(e: StoreEvent): boolean {
+    return (
+      this.#hasActiveRuns &&
+      e.kind === 'task' &&
+      hasMinAvailable(this.modules.store.view().get('service', e.object.serviceId))
+    )
+  }
+
   async #pass(): Promise<void> {
     const { store, clock } = this.modules
     await store.update((tx) => reconcileJobs(tx, this.context()))
     const jobs = store.view().list('backupJob')
+    this.#hasActiveRuns = jobs.some(activeRun)
     const active = new Set<string>()
     for (const job of jobs) {
       const run = activeRun(job)
-      if (!run || run.nodeId === '') continue
+      if (!run || !isOnNode(run)) continue
       active.add(run.id)
       if (!this.#executions.has(run.id) && !this.#stopping.signal.aborted) this.#begin(job.id, run)
     }

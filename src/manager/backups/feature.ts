@@ -1,6 +1,7 @@
 import { Backups, TunnelEndpoint } from '#proto'
 import { type Feature, forComponent } from '../feature/index.js'
-import { requireManagers } from '../objects/index.js'
+import { hasReplicasLabel, requireManagers } from '../objects/index.js'
+import { blockedBackupProblems } from './admission.js'
 import { BackupService } from './backup-service.js'
 import { commandWarnings } from './command-service.js'
 import { unconfirmedBackupProblems } from './confirmation.js'
@@ -10,7 +11,7 @@ import { checkBackupLabels, hasRetentionLabels, restoreCommandWarnings } from '.
 import { backupProblems } from './problems.js'
 import { BACKUP_VERIFY, hasVerifyLabels } from './verification-policy.js'
 import { verificationProblems } from './verification-problems.js'
-import { BACKUP_RETENTION, BACKUPS } from './volume-catalog.js'
+import { BACKUP_RETENTION, BACKUPS, REPLICA_BACKUPS } from './volume-catalog.js'
 
 /** Backups of volumes and of the swarm's state. */
 export const backups: Feature<BackupService> = {
@@ -21,11 +22,19 @@ export const backups: Feature<BackupService> = {
       if (checkBackupLabels(spec, nowMs)) requireManagers(tx, BACKUPS, 'the label shoal.backup')
       if (hasRetentionLabels(spec))
         requireManagers(tx, BACKUP_RETENTION, 'shoal.backup.max-shrink, or manual in shoal.backup.keep,')
+      if (hasReplicasLabel(spec)) requireManagers(tx, REPLICA_BACKUPS, 'the label shoal.backup.replicas')
       if (hasVerifyLabels(spec)) requireManagers(tx, BACKUP_VERIFY, 'the label shoal.backup.verify')
     },
     serviceWarnings: (view, service) => [...restoreCommandWarnings(service.spec), ...commandWarnings(view, service)],
   },
-  problems: [backupProblems, downtimeProblems, unconfirmedBackupProblems, imageBackupProblems, verificationProblems],
+  problems: [
+    backupProblems,
+    blockedBackupProblems,
+    downtimeProblems,
+    unconfirmedBackupProblems,
+    imageBackupProblems,
+    verificationProblems,
+  ],
   api: {
     service: Backups,
     create: (modules) =>

@@ -1,7 +1,7 @@
 import { BackupJob, type BackupRun, type BackupSnapshot, ConfirmedLabels, JobResult } from '#proto'
 import { invalid, notFound, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { equal, millis, timestamp, VOLUME_JOB } from '../objects/index.js'
+import { activeBackupRun as activeRun, equal, millis, timestamp, VOLUME_JOB } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { afterRestore } from './failed-restores.js'
 import { ATTEMPTS_MAX, LOCK_EXPIRY_MS, RETRY_DELAY_MS, RUNS_KEPT } from './options.js'
@@ -19,10 +19,14 @@ export const targetOfStateJob = (jobId: string): string => jobId.slice(STATE.len
 export const jobOf = (view: Pick<ReadView, 'get'>, id: string): BackupJob =>
   view.get('backupJob', id) ?? BackupJob.create({ id, confirmed: ConfirmedLabels.create() })
 
-export function activeRun(job: BackupJob | null): BackupRun | null {
-  const last = job?.runs.at(-1)
-  return last?.result === JobResult.RUN_UNDER_WAY ? last : null
-}
+export { activeRun }
+
+/** Whether the run has a node, and nothing to wait for. */
+export const isOnNode = (run: BackupRun | null): boolean => run !== null && run.nodeId !== '' && run.waitingFor === ''
+
+/** Whether a restore reads the volume's repository, from which a backup's retention would remove data. */
+export const isRestoreSource = (view: ReadView, volume: string): boolean =>
+  view.list('backupJob').some((job) => activeRun(job)?.restore?.volume === volume)
 
 /** The ID of a backup as users see it. It does not change with a pin. */
 export const backupId = ({ id, firstId }: BackupSnapshot): string => firstId || id
@@ -81,7 +85,7 @@ export type Outcome = Partial<
 export function endRun(tx: Transaction, jobId: string, runId: string, outcome: Outcome, nowMs: number): void {
   const { isRetryable, ...fields } = outcome
   const result = outcome.error ? JobResult.RUN_FAILED : JobResult.RUN_COMPLETE
-  const run = updateRun(tx, jobId, runId, { ...fields, result, ended: timestamp(nowMs) })
+  const run = updateRun(tx, jobId, runId, { ...fields, waitingFor: '', result, ended: timestamp(nowMs) })
   if (!run) return
   const job = jobOf(tx, jobId)
   if (run.restore) {

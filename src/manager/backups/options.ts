@@ -69,3 +69,5 @@ export const RESULT_TEXT_LENGTH_MAX = 2_000
 export const LOCK_EXPIRY_MS = 30 * 60_000
 /** A restore whose command has not finished after this long is a problem, since its service gets no traffic. In ms. */
 export const SLOW_LOAD_MS = 2 * 60_000
+/** A backup that has waited this long for shoal.min-available is a problem. In ms. */
+export const BLOCKED_MS = 5 * 60_000

@@ -2,7 +2,7 @@ import { Schedule, type ServiceSpec } from '#proto'
 import { goDuration, invalid, parseNonNegativeDuration, ShoalError } from '../../common/index.js'
 import { labelGroup } from '../../common/label-table.js'
 import { printable } from '../../common/printable.js'
-import { checkSchedule } from '../objects/index.js'
+import { BACKUP_REPLICAS_LABEL, checkSchedule } from '../objects/index.js'
 import { backupLabels, HOME_LABEL } from '../volumes/contract.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { SHRINK_DEFAULT_PERCENT, SUSPEND_DEFAULT_MS, SUSPEND_MAX_MS } from './options.js'
@@ -78,6 +78,9 @@ export function parsePolicy(labels: Labels, nowMs: number): Policy {
   if (suspendMaxMs < 1 || suspendMaxMs > SUSPEND_MAX_MS)
     throw bad('max-pause', `give a duration such as 90s or 5m, at most ${goDuration(SUSPEND_MAX_MS * NANOS_PER_MS)}`)
   if (get('max-pause') && mode !== 'pause' && mode !== 'stop') throw bad('max-pause', `the mode ${mode} pauses nothing`)
+
+  const replicas = get('replicas').toLowerCase() || 'all'
+  if (replicas !== 'all' && replicas !== 'one') throw bad('replicas', 'use all or one')
 
   const keep = parseKeep(get('keep'))
   if (!keep) throw bad('keep', `give counts such as daily=7,weekly=4; the periods are ${PERIODS.join(', ')}`)
@@ -158,6 +161,8 @@ export function checkBackupLabels(spec: ServiceSpec, nowMs: number): boolean {
       throw refuse(
         `a global service has one such volume on each node: use a replicated service with {{.Task.Slot}} in the volume's name`,
       )
+    if (BACKUP_REPLICAS_LABEL in use.labels && !use.isPerSlot)
+      throw refuse(`${BACKUP_REPLICAS_LABEL} needs a volume for each replica: put {{.Task.Slot}} in its name`)
     try {
       parsePolicy(backupLabels(use.labels), nowMs)
     } catch (e) {

@@ -6,6 +6,7 @@ import { nodeFailure, serviceOutage } from '../problems/problem-key.js'
 import { isPartlyLoaded } from './failed-restores.js'
 import { activeRun, shortId, volumeOfJob } from './jobs.js'
 import { FAILURE_SHOWN_MS, OVERDUE_MS, SLOW_LOAD_MS } from './options.js'
+import { replicaWithLaterBackup } from './replicas.js'
 import { shrinkageRemedy, shrinkageText } from './shrinkage.js'
 import { VolumeCatalog } from './volume-catalog.js'
 
@@ -15,7 +16,12 @@ export const backupProblems: ProblemRule = (view, nowMs) => {
   return view.list('backupJob').flatMap((job) => {
     const volume = volumeOfJob(job.id)
     const ofRuns = problemOf(job, nowMs)
-    const problems = [ofRuns ? withCauses(ofRuns, job, catalog) : [], dataProblems(job, nowMs)].flat()
+    const isSuperseded = ({ kind, sinceMs }: Problem): boolean =>
+      ['backup_failed', 'backup_unreliable'].includes(kind) &&
+      replicaWithLaterBackup(catalog.index, volume ?? '', sinceMs) !== null
+    const problems = [ofRuns ? withCauses(ofRuns, job, catalog) : [], dataProblems(job, nowMs)]
+      .flat()
+      .filter((p) => !isSuperseded(p))
     if (problems.length === 0 || volume === null || job.schedule || job.error !== '') return problems
     // A volume that was removed needs no backups. One that a restore was to create has never existed.
     return catalog.exists(volume) ? problems : problems.filter((p) => p.kind.startsWith('restore_'))
@@ -65,6 +71,11 @@ function dataProblems({ id, shrinkage, lastBackup, schedule }: BackupJob, nowMs:
 const snapshotFlag = (restore: BackupRun | undefined): string =>
   restore?.snapshot ? `--snapshot ${shortId(restore.snapshot)} ` : ''
 
+function restoreArguments(run: BackupRun | undefined, name: string): string {
+  const { volume = name, mayReplace = false } = run?.restore ?? {}
+  return `${snapshotFlag(run)}${volume}${volume === name ? '' : ` ${mayReplace ? '--into' : '--as'} ${name}`}`
+}
+
 function problemOf(job: BackupJob, nowMs: number): Problem | null {
   const volume = volumeOfJob(job.id)
   const subject: Subject = volume === null ? { type: 'swarm', name: '' } : { type: 'volume', name: volume }
@@ -92,7 +103,7 @@ function problemOf(job: BackupJob, nowMs: number): Problem | null {
       subject,
       sinceMs: millis((restore ?? job.runs[0])?.ended ?? null),
       cause: `was not restored${restore ? ` on ${restore.hostname}: ${restore.error}` : ''}; its tasks get no traffic, and its backups are suspended`,
-      remedy: `fix the cause, then: shoal volume restore ${snapshotFlag(restore)}${volume}; or repair the data, then: shoal backup run --resume ${volume}`,
+      remedy: `fix the cause, then: shoal volume restore ${restoreArguments(restore, subject.name)}; or repair the data, then: shoal backup run --resume ${volume}`,
     }
   }
   if (job.error !== '')
@@ -124,7 +135,7 @@ function problemOf(job: BackupJob, nowMs: number): Problem | null {
     return {
       ...{ kind: 'restore_failed', subject, sinceMs },
       cause: `was not restored${where}: ${failed.error}`,
-      remedy: `fix the cause, then: shoal volume restore ${snapshotFlag(failed)}${failed.restore.volume}${failed.restore.volume === volume ? '' : ` --as ${volume}`}`,
+      remedy: `fix the cause, then: shoal volume restore ${restoreArguments(failed, subject.name)}`,
     }
   const remedy = `fix the cause, then: ${rerun}`
   if (failed.warning !== '')

@@ -16,6 +16,7 @@ import { equal, hostnameOf, timestamp } from '../objects/index.js'
 import { newVolume } from '../volumes/homes.js'
 import { VolumeIndex, volumeName } from '../volumes/volume-index.js'
 import { activeRun, volumeOfJob, withRun } from './jobs.js'
+import { replicaWithLaterBackup } from './replicas.js'
 import { savedImages } from './service-images.js'
 import { shrinkageRemedy, shrinkageText } from './shrinkage.js'
 import { readBackup, writeBackup } from './swarm-backup-file.js'
@@ -75,7 +76,8 @@ export function planRebuild(
   if (!options.restoresVolumes) return { state, plan: { restores: [], withoutBackup: [], unused: [], warnings: [] } }
 
   const index = new VolumeIndex({
-    get: () => null,
+    get: ((kind: string, id: string) =>
+      (kind === 'backupJob' && state.backupJobs.find((job) => job.id === id)) || null) as VolumeIndex['view']['get'],
     list: ((kind: string) => (kind === 'service' ? state.services : [])) as VolumeIndex['view']['list'],
     tasksOfService: (id) => state.tasks.filter((task) => task.serviceId === id),
   })
@@ -89,6 +91,13 @@ export function planRebuild(
     const last = job.lastBackup
     if (name === null || last === null) return job
     withoutBackup.delete(name)
+    const later = replicaWithLaterBackup(index, name)
+    if (later !== null && volumes.get(name)?.home) {
+      warnings.push(
+        `${name} is not restored, since ${later} has a later backup: its task waits until "shoal volume abandon ${name}"`,
+      )
+      return job
+    }
     if (index.services(name).length === 0) {
       unused.push(name)
       return job

@@ -12,22 +12,35 @@ import {
 } from '#proto'
 import { conflict, invalid, notFound, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { hostnameOf, lastBackupOf, lookUp, requireManagers, volumeJobId } from '../objects/index.js'
+import { hostnameOf, lastBackupOf, lookUp, managersSupport, requireManagers, volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { findVolume, listOf, requireHomeAllowed, requireNoMove, requireVolumeNode } from '../volumes/homes.js'
 import { commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
 import { confirmLabels } from './confirmation.js'
 import { isShrunken, withRepairedCopy } from './failed-restores.js'
-import { activeRun, backupId, endRun, jobOf, saveJob, stateJobId, volumeOfJob, withRun } from './jobs.js'
+import {
+  activeRun,
+  backupId,
+  endRun,
+  isOnNode,
+  isRestoreSource,
+  jobOf,
+  saveJob,
+  stateJobId,
+  updateRun,
+  volumeOfJob,
+  withRun,
+} from './jobs.js'
 import { misdatedWarnings } from './order.js'
 import type { Policy } from './policy.js'
+import { replicaVolumes, replicaWithLaterBackup, restoreFromReplica } from './replicas.js'
 import { checkRestorePlacement } from './restore-placement.js'
-import { beginBackup, isRestoreSource, newRun, type PlanContext, requireComplete, writableTarget } from './schedules.js'
+import { beginBackup, isBusy, newRun, type PlanContext, requireComplete, writableTarget } from './schedules.js'
 import { BACKUP_IMAGES } from './service-images.js'
 import { shrinkageText } from './shrinkage.js'
 import { findTarget, isVolumeName } from './targets.js'
 import { cancelVerification, forgetVerifications } from './verifications.js'
-import { requireBackupNode, VolumeCatalog } from './volume-catalog.js'
+import { REPLICA_BACKUPS, requireBackupNode, VolumeCatalog } from './volume-catalog.js'
 
 /** The name becomes part of a repository's path. */
 export function checkVolumeName(name: string): void {
@@ -62,24 +75,47 @@ export function startBackup(tx: Transaction, ctx: PlanContext, request: StartBac
     const [nodeId, ...others] = node ? [node.id] : catalog.dataNodes(volume)
     if (nodeId && others.length === 0) confirmLabels(tx, volume, nodeId)
   }
+  const replicasOf = (name: string): string[] => (isNamed ? [] : replicaVolumes(catalog.index, name))
+  const isFirstReplica = (name: string): boolean => (replicasOf(name).find((v) => catalog.exists(v)) ?? name) === name
+  const isForced = request.force && managersSupport(tx, REPLICA_BACKUPS)
   const volumes = isNamed
     ? [...new Set(request.volumes)]
-    : catalog.names().filter((name) => catalog.hasBackupLabels(name) || findVolume(tx, name))
+    : catalog
+        .names()
+        .filter((name) => catalog.hasBackupLabels(name) || findVolume(tx, name))
+        .filter(isFirstReplica)
   const runs: StartedRun[] = volumes.map((volume) => {
     checkVolumeName(volume)
     const jobId = volumeJobId(volume)
     const target = writableTarget(tx, request.target || policyOf(catalog, volume, ctx.nowMs).target)
     if (!catalog.exists(volume))
       throw notFound('volumeNotFound', `no node has a volume named ${volume}: see "shoal volume ls --cluster"`)
+    const group = [volume, ...replicasOf(volume)]
+    for (const name of group) {
+      const waiting = activeRun(jobOf(tx, volumeJobId(name)))
+      if (!waiting?.waitingFor || waiting.target !== target.id || (node && node.id !== waiting.nodeId)) continue
+      // One that waits has read nothing yet, so it serves this request too.
+      const run = updateRun(tx, volumeJobId(name), waiting.id, {
+        isForced: isForced || waiting.isForced,
+        removeLocks: removeLocks || waiting.removeLocks,
+        includesAllImages: includesAllImages || waiting.includesAllImages,
+      })
+      return { jobId: volumeJobId(name), run }
+    }
     // A backup that is in progress may have begun before the writes that the caller wants saved.
-    if (activeRun(jobOf(tx, jobId)) || isRestoreSource(tx, volume)) throw inProgress(volume)
+    for (const name of group) if (isBusy(tx, name)) throw inProgress(name)
     if (request.resume) saveJob(tx, withRepairedCopy(tx, volume, jobOf(tx, jobId)))
     // Among all volumes, its run fails and the others go on.
     if (isNamed) requireComplete(tx, volume)
-    return {
-      jobId,
-      run: beginBackup(tx, catalog, ctx, { volume, node, isNamed, target: target.id, removeLocks, includesAllImages }),
-    }
+    return beginBackup(tx, catalog, ctx, {
+      volume,
+      node,
+      isNamed,
+      target: target.id,
+      removeLocks,
+      includesAllImages,
+      isForced,
+    })
   })
   if (runs.length > 0) return StartedRuns.create({ runs })
 
@@ -116,18 +152,23 @@ export function startRestore(
   snapshot: BackupSnapshot,
 ): StartedRuns {
   const catalog = new VolumeCatalog(tx)
-  const { volume, newName } = request
+  const { volume, newName, mayReplace } = request
   const name = newName || volume
   const jobId = volumeJobId(name)
-  if (newName !== '' && catalog.exists(newName))
-    throw conflict('volumeExists', `volume ${newName} exists already: choose another name for --as`)
-  // A restore that waits for a node is replaced by this one.
-  for (const v of new Set([name, volume])) if (activeRun(jobOf(tx, volumeJobId(v)))?.nodeId) throw inProgress(v)
+  if (mayReplace && !catalog.exists(name) && catalog.index.services(name).length === 0)
+    throw notFound('volumeNotFound', `there is no volume ${name}: deploy its service first, or create it with --as`)
+  if (newName !== '' && !mayReplace && catalog.exists(newName))
+    throw conflict(
+      'volumeExists',
+      `volume ${newName} exists already: choose another name for --as, or replace its data with --into`,
+    )
+  // A restore or backup that still waits is replaced by this one.
+  for (const v of new Set([name, volume])) if (isOnNode(activeRun(jobOf(tx, volumeJobId(v))))) throw inProgress(v)
   const known = findVolume(tx, name)
   if (known) requireNoMove(tx, known)
   else requireHomeAllowed(tx, catalog.index, name)
-  if (snapshot.mode === 'command' && newName === '') {
-    requireRestoreCommand(catalog, name, ctx.nowMs)
+  if (snapshot.mode === 'command' && (newName === '' || mayReplace)) {
+    requireRestoreCommand(catalog, name, ctx.nowMs, volume)
     // In the wrong container, the command may succeed and leave the volume empty.
     const ambiguity = commandAmbiguity(catalog.index, name, RESTORE_COMMAND_LABEL)
     if (ambiguity !== null) throw conflict('commandAmbiguous', `volume ${name}: ${ambiguity}`)
@@ -145,32 +186,41 @@ export function startRestore(
       'homeDown',
       `volume ${name} is on ${hostnameOf(down)}, which is down and may have newer data: use --force to restore it elsewhere`,
     )
-  const node = request.node === '' ? defaultNode(tx, catalog, request, snapshot) : lookUp(tx, 'node', request.node)
+  const destination = mayReplace ? { ...request, volume: name, newName: '' } : request
+  const node = request.node === '' ? defaultNode(tx, catalog, destination, snapshot) : lookUp(tx, 'node', request.node)
   requireVolumeNode(node)
   requireBackupNode(node)
   const warnings = [...checkRestorePlacement(tx, catalog, name, node), ...misdatedWarnings(snapshot, ctx.nowMs)]
   const source = jobOf(tx, volumeJobId(volume))
   if (isShrunken(source, snapshot))
     warnings.push(`the backup ${shrinkageText(source.shrinkage!)}: --snapshot restores that one`)
+  const later = request.atMs === 0 && request.snapshot === '' ? replicaWithLaterBackup(catalog.index, volume) : null
+  if (later !== null) warnings.push(`another replica has a later backup: ${restoreFromReplica(later, name)}`)
 
   const target = sourceTarget(tx, volume, request.target).id
-  const restore = RestoreSource.create({ volume, needsHome: !request.force && current.length > 0 })
+  const restore = RestoreSource.create({ volume, mayReplace, needsHome: !request.force && current.length > 0 })
   const run = newRun(ctx, node, { target, snapshot, restore })
   if (!request.dryRun) {
     const waiting = activeRun(jobOf(tx, jobId))
-    if (waiting) endRun(tx, jobId, waiting.id, { error: 'replaced by another restore' }, ctx.nowMs)
+    if (waiting)
+      endRun(tx, jobId, waiting.id, { error: `replaced by ${waiting.restore ? 'another' : 'a'} restore` }, ctx.nowMs)
     saveJob(tx, withRun(jobOf(tx, jobId), run))
   }
   return StartedRuns.create({ runs: [{ jobId, run }], downHostname: down ? hostnameOf(down) : '', warnings })
 }
 
 /** The command that loads the output of a backup command. @throws conflict `noRestoreCommand` */
-export function requireRestoreCommand(catalog: VolumeCatalog, volume: string, nowMs: number): readonly string[] {
+export function requireRestoreCommand(
+  catalog: VolumeCatalog,
+  volume: string,
+  nowMs: number,
+  source = volume,
+): readonly string[] {
   const { restoreCommand } = policyOf(catalog, volume, nowMs)
   if (restoreCommand.length > 0 && catalog.index.services(volume).length > 0) return restoreCommand
   throw conflict(
     'noRestoreCommand',
-    `the backup of ${volume} is the output of a command: give its service the volume label shoal.backup.restore-command, or get the file with "shoal volume restore --as NEW ${volume}"`,
+    `the backup of ${source} is the output of a command: give ${source === volume ? 'its service' : `the service of ${volume}`} the volume label shoal.backup.restore-command, or get the file with "shoal backup cp ${source}:dump ."`,
   )
 }
 

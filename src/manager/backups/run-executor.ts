@@ -235,9 +235,9 @@ export class RunExecutor {
     const repository = (): BackupRepository => volumeRepository(this.#access(), source)
     const snapshot = this.run.snapshot ?? (await this.#chooseSnapshot(repository, source))
     const catalog = new VolumeCatalog(store.view())
-    // Under another name, the output of a command is restored as a file.
-    const isLoaded = snapshot.mode === 'command' && name === source
-    const command = isLoaded ? requireRestoreCommand(catalog, name, clock.now()) : []
+    // In a new volume, the output of a command is restored as a file.
+    const isLoaded = snapshot.mode === 'command' && (name === source || this.run.restore!.mayReplace)
+    const command = isLoaded ? requireRestoreCommand(catalog, name, clock.now(), source) : []
     const labels = catalog.labels(name)
 
     const volume = findVolume(store.view(), name)

@@ -5,17 +5,20 @@ import {
   JobResult,
   type Node,
   type Schedule,
+  type StartedRun,
   type Timestamp,
 } from '#proto'
 import { conflict, ShoalError } from '../../common/index.js'
 import { correctedDue, equal, hostnameOf, millis, nextDue, timestamp, volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { BACKUP_LABEL } from '../volumes/contract.js'
+import { admit, reconcileAdmissions } from './admission.js'
 import { withConfirmedCopies } from './confirmation.js'
 import { followPartialLoad, isPartlyLoaded, partlyLoadedMessage } from './failed-restores.js'
 import {
   activeRun,
   endRun,
+  isRestoreSource,
   jobOf,
   saveJob,
   stateJobId,
@@ -33,6 +36,7 @@ import {
   UNSCHEDULED_JOBS_MAX,
 } from './options.js'
 import type { Policy } from './policy.js'
+import { chooseReplica, NO_HEALTHY_REPLICA, replicaVolumes } from './replicas.js'
 import { findTarget } from './targets.js'
 import { VolumeCatalog } from './volume-catalog.js'
 
@@ -55,9 +59,9 @@ export function writableTarget(view: ReadView, name: string): BackupTarget {
   return target
 }
 
-/** Whether a restore reads the volume's repository, from which a backup's retention would remove data. */
-export const isRestoreSource = (view: ReadView, volume: string): boolean =>
-  view.list('backupJob').some((job) => activeRun(job)?.restore?.volume === volume)
+/** Whether a backup or restore keeps another backup of the volume from beginning. */
+export const isBusy = (view: ReadView, volume: string): boolean =>
+  activeRun(jobOf(view, volumeJobId(volume))) !== null || isRestoreSource(view, volume)
 
 export const newRun = (ctx: PlanContext, node: Node | null, fields: Partial<BackupRun>): BackupRun =>
   BackupRun.create({
@@ -68,7 +72,10 @@ export const newRun = (ctx: PlanContext, node: Node | null, fields: Partial<Back
     ...fields,
   })
 
-/** Begins a volume's backup. If that is not possible, the run that it returns has failed and says why. */
+/**
+ * Begins a volume's backup, or with shoal.backup.replicas=one that of a healthy replica's. If that is not possible, the run
+ * that it returns has failed and says why.
+ */
 export function beginBackup(
   tx: Transaction,
   catalog: VolumeCatalog,
@@ -79,12 +86,16 @@ export function beginBackup(
     /** An operator has named the volume, so any node that has it may back it up. */
     readonly isNamed?: boolean
   },
-): BackupRun {
-  const { volume, node: chosen, isNamed = false, ...fields } = request
+): StartedRun {
+  const { volume: asked, node: chosen, isNamed = false, ...fields } = request
+  const replicas = isNamed ? [] : replicaVolumes(catalog.index, asked)
+  const healthy = replicas.length > 0 ? chooseReplica(tx, catalog, replicas) : asked
+  const volume = healthy ?? asked
   const jobId = volumeJobId(volume)
   let node: Node | null = null
   let error = ''
   try {
+    if (healthy === null) throw conflict('noHealthyReplica', NO_HEALTHY_REPLICA)
     requireComplete(tx, volume)
     node = catalog.sourceNode(volume, chosen, isNamed)
   } catch (e) {
@@ -93,7 +104,8 @@ export function beginBackup(
   const run = newRun(ctx, node, fields)
   saveJob(tx, withRun(jobOf(tx, jobId), run))
   if (error !== '') endRun(tx, jobId, run.id, { error, isRetryable: true }, ctx.nowMs)
-  return jobOf(tx, jobId).runs.at(-1)!
+  else admit(tx, catalog, { volume, run }, ctx.nowMs)
+  return { jobId, run: jobOf(tx, jobId).runs.at(-1)! }
 }
 
 /** @throws conflict `volumePartlyLoaded` */
@@ -108,6 +120,7 @@ export function requireComplete(view: ReadView, volume: string): void {
  */
 export function reconcileJobs(tx: Transaction, ctx: PlanContext): void {
   const catalog = new VolumeCatalog(tx)
+  reconcileAdmissions(tx, catalog, ctx.nowMs)
   const stored = tx.list('backupJob').flatMap((job) => volumeOfJob(job.id) ?? [])
   for (const volume of new Set([...catalog.names().filter((name) => catalog.hasBackupLabels(name)), ...stored])) {
     placeRestore(tx, catalog, volume)
@@ -138,10 +151,17 @@ function followSchedule(tx: Transaction, catalog: VolumeCatalog, ctx: PlanContex
   const following = nextDue(schedule, ctx.nowMs)
   const next = following === null ? null : timestamp(following)
   const due = equal(schedule, job.schedule) && job.next ? storedDue(schedule, job.next, ctx.nowMs) : next
+  const isDue = due !== null && millis(due) <= ctx.nowMs
+  const replicas = isDue ? replicaVolumes(catalog.index, volume) : []
+  const hasBegun = replicas.some((name) =>
+    jobOf(tx, volumeJobId(name)).runs.some(
+      (run) => run.due && millis(run.started) >= millis(due) && millis(run.started) <= ctx.nowMs,
+    ),
+  )
   const isBlocked = (): boolean =>
-    activeRun(job) !== null || isPartlyLoaded(job) || catalog.isMoving(volume) || isRestoreSource(tx, volume)
-  const begins = due !== null && millis(due) <= ctx.nowMs && !isBlocked()
-  saveJob(tx, { ...job, schedule, next: begins ? next : due, error })
+    [volume, ...replicas].some((name) => isBusy(tx, name)) || isPartlyLoaded(job) || catalog.isMoving(volume)
+  const begins = isDue && !hasBegun && !isBlocked()
+  saveJob(tx, { ...job, schedule, next: begins || hasBegun ? next : due, error })
   if (begins) beginBackup(tx, catalog, ctx, { volume, node: null, target: target.id, due })
 }
 
@@ -183,11 +203,11 @@ function scheduleStateBackup(tx: Transaction, ctx: PlanContext, target: BackupTa
 function beginStateBackup(tx: Transaction, ctx: PlanContext, job: BackupJob): void {
   const target = targetOfStateJob(job.id)
   if (job.next === null || millis(job.next) > ctx.nowMs || activeRun(job)) return
-  const isBusy = tx.list('backupJob').some((other) => {
+  const hasOtherBackups = tx.list('backupJob').some((other) => {
     const run = activeRun(other)
-    return run?.target === target && !run.restore
+    return run?.target === target && !run.restore && run.waitingFor === ''
   })
-  if (isBusy && ctx.nowMs < millis(job.next) + STATE_DELAY_MAX_MS) return
+  if (hasOtherBackups && ctx.nowMs < millis(job.next) + STATE_DELAY_MAX_MS) return
   saveJob(tx, withRun({ ...job, next: null }, newRun(ctx, tx.get('node', ctx.selfId), { target, due: job.next })))
 }
 

@@ -6,7 +6,7 @@ import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import { equal, hasFeature, hostnameOf, millis, nextDue, timestamp } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { activeRun, backupId, jobOf, saveJob, stateJobId, volumeOfJob } from './jobs.js'
+import { activeRun, backupId, isOnNode, jobOf, saveJob, stateJobId, volumeOfJob } from './jobs.js'
 import { RUNS_KEPT, STATE_VERIFY_INTERVAL_MS, VERIFY_ATTEMPTS_MAX } from './options.js'
 import { newRun, type PlanContext, storedDue } from './schedules.js'
 import { BACKUP_VERIFY } from './verification-policy.js'
@@ -40,7 +40,7 @@ export function verifiedBackupId(job: BackupJob | null): string {
 }
 
 /** Whether a backup of the job is in progress. Its retention may remove the files that a verification reads. */
-export const isBackingUp = (job: BackupJob): boolean => activeRun(job)?.restore === null
+export const isBackingUp = (job: BackupJob): boolean => activeRun(job)?.restore === null && isOnNode(activeRun(job))
 
 function save(tx: Transaction, jobId: string, change: Partial<BackupVerification>): void {
   const job = jobOf(tx, jobId)

@@ -34,6 +34,9 @@ import { type Policy, parsePolicy } from './policy.js'
 export const BACKUPS = 'backups'
 /** Pins, and manual backups that are counted apart. */
 export const BACKUP_RETENTION = 'backup-retention'
+/** The label shoal.backup.replicas, and backups that wait in the store. */
+export const REPLICA_BACKUPS = 'replica-backups'
+export const RESTORE_INTO = 'restore-into'
 
 const isReady = (node: Node | null): node is Node => node?.status?.state === NodeState.NODE_READY
 

@@ -6,6 +6,7 @@ import {
   isGlobal,
   isHalted,
   isWanted,
+  jobTimeoutMs,
   lookUp,
   objectNotFound,
   refused,
@@ -143,7 +144,12 @@ function resumeSlots(
     if (last.replace === null) tx.update('task', { ...last, replace: UpdateOrder.STOP_FIRST })
   }
   for (const p of places.size > 0 ? places : [...halted]) halted.delete(p)
-  const next = { ...service, halt: halted.size > 0 ? Halt.create({ places: [...halted] }) : null }
+  // The time limit of a job that was stopped, or has exceeded it, counts from now.
+  const { jobStatus: before } = service
+  const resetsTimeout =
+    before?.lastExecution && jobTimeoutMs(service.spec) !== null && (service.halt || before.timedOut)
+  const jobStatus = resetsTimeout ? { ...before, lastExecution: tx.now, timedOut: false } : before
+  const next = { ...service, jobStatus, halt: halted.size > 0 ? Halt.create({ places: [...halted] }) : null }
   tx.update('service', next)
   return tx.get('service', service.id) ?? next
 }

@@ -109,7 +109,7 @@ export class ServiceControl {
       spec,
       author: caller?.user ?? '',
       specVersion: Version.create(),
-      jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, this.clock.now(), options.completed === true) : null,
+      jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, tx.now, options.completed === true) : null,
       halt: options.stopped ? Halt.create({ all: true, untilUpdate: options.untilUpdate ?? false }) : null,
     })
     const admitted = this.#admit(tx, { old: null, next, isRollback: false, nowMs: this.clock.now() })
@@ -233,7 +233,7 @@ export class ServiceControl {
       // This is not the version that the write will get. It only has to differ from the one before.
       specVersion: Version.create({ index: service.meta?.version?.index ?? 0 }),
       halt: service.halt?.untilUpdate && runsAgain(service, spec) ? null : service.halt,
-      jobStatus: nextIteration(tx, service, spec, this.clock.now()),
+      jobStatus: nextIteration(tx, service, spec, tx.now),
     }
     return withHistory(service, next, tx.now)
   }
@@ -306,25 +306,25 @@ function runsAgain(service: Service, spec: ServiceSpec): boolean {
 }
 
 /** A job runs as soon as it is made, unless it has a schedule or has completed in another cluster. */
-function firstIteration(view: ReadView, spec: ServiceSpec, nowMs: number, imported: boolean): JobStatus {
+function firstIteration(view: ReadView, spec: ServiceSpec, now: Timestamp, imported: boolean): JobStatus {
   const { schedule } = spec
   return schedule
-    ? JobStatus.create({ next: dueAfter(schedule, nowMs) })
-    : { ...newIteration(view.list('node'), spec, 0, nowMs), imported }
+    ? JobStatus.create({ next: dueAfter(schedule, millis(now)) })
+    : { ...newIteration(view.list('node'), spec, 0, now), imported }
 }
 
 /**
  * An update or rollback reruns a job. A scheduled job runs only if the update was forced; a run in progress continues.
  */
-function nextIteration(view: ReadView, service: Service, spec: ServiceSpec, nowMs: number): JobStatus | null {
+function nextIteration(view: ReadView, service: Service, spec: ServiceSpec, now: Timestamp): JobStatus | null {
   if (!isJob(spec.mode)) return service.jobStatus
   const before = service.jobStatus ?? JobStatus.create()
   const { schedule } = spec
-  if (!schedule) return newIteration(view.list('node'), spec, before.jobIteration + 1, nowMs)
+  if (!schedule) return newIteration(view.list('node'), spec, before.jobIteration + 1, now)
   const isSame = equal(schedule, service.spec?.schedule ?? null)
-  const status = { ...before, next: isSame ? before.next : dueAfter(schedule, nowMs) }
+  const status = { ...before, next: isSame ? before.next : dueAfter(schedule, millis(now)) }
   const isForced = (spec.task?.forceUpdate ?? 0) > (service.spec?.task?.forceUpdate ?? 0)
-  return isForced ? beginRun(status, view.list('node'), spec, { nowMs, dueMs: null }) : status
+  return isForced ? beginRun(status, view.list('node'), spec, { now, dueMs: null }) : status
 }
 
 const dueAfter = (schedule: Schedule, nowMs: number): Timestamp | null => {
@@ -360,7 +360,7 @@ function rolledBack(view: ReadView, service: Service, now: Timestamp, caller: Ca
           startedAt: now,
           message: 'manually requested rollback',
         }),
-    jobStatus: nextIteration(view, service, service.previousSpec, millis(now)),
+    jobStatus: nextIteration(view, service, service.previousSpec, now),
   }
 }
 

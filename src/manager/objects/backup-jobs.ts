@@ -1,4 +1,4 @@
-import { type BackupJob, type BackupRun, JobResult, type VolumeCopy } from '#proto'
+import { type BackupJob, type BackupRun, JobResult, type ServiceSpec, type VolumeCopy } from '#proto'
 import type { ReadView } from '../store/index.js'
 
 export const VOLUME_JOB = 'volume/'
@@ -26,3 +26,14 @@ export const copyKey = (volumeId: string, generation: number): string => `${volu
 /** Whether a failed restore has left this copy empty or partly loaded. */
 export const isIncompleteCopy = (view: Pick<ReadView, 'get'>, { name, volumeId, generation }: VolumeCopy): boolean =>
   view.get('backupJob', volumeJobId(name))?.incompleteCopies.includes(copyKey(volumeId, generation)) ?? false
+
+/** The backup or restore that has not ended yet. */
+export function activeBackupRun(job: BackupJob | null): BackupRun | null {
+  const last = job?.runs.at(-1)
+  return last?.result === JobResult.RUN_UNDER_WAY ? last : null
+}
+
+export const BACKUP_REPLICAS_LABEL = 'shoal.backup.replicas'
+
+export const hasReplicasLabel = (spec: ServiceSpec | null): boolean =>
+  spec?.task?.container?.mounts.some((mount) => BACKUP_REPLICAS_LABEL in mount.volumeLabels) ?? false

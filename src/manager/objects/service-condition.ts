@@ -9,6 +9,7 @@ import {
 } from '../../common/service-condition.js'
 import type { ReadView } from '../store/index.js'
 import { matchesConstraints } from './constraints.js'
+import { TIMED_OUT_MESSAGE } from './job-timeout.js'
 import { isDirty } from './outdated-task.js'
 import { desiredReplicas } from './replicas.js'
 import { isUpdating } from './stable-spec.js'
@@ -74,6 +75,7 @@ function judge(service: Service, slots: SlotSummary, { onlyTasks }: ConditionSco
   if (service.spec?.schedule && !onlyTasks) return ['scheduled']
   if (service.jobStatus?.imported) return ['completed']
   if (service.halt && slots.desired === 0) return ['stopped']
+  if (service.jobStatus?.timedOut) return ['task_failed', TIMED_OUT_MESSAGE]
   const update = onlyTasks ? null : service.updateStatus
   if (update?.state === UpdateState.UPDATE_PAUSED) return ['update_paused', update.message]
   if (update?.state === UpdateState.ROLLBACK_PAUSED) return ['rollback_paused', update.message]

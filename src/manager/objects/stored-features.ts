@@ -5,7 +5,9 @@ import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import { usesReadiness } from '../../common/readiness.js'
 import type { ReadView } from '../store/index.js'
+import { activeBackupRun, hasReplicasLabel } from './backup-jobs.js'
 import { hasMinAvailable } from './disruption-budget.js'
+import { JOB_TIMEOUT, jobTimeoutMs } from './job-timeout.js'
 import { isDeploying } from './stack.js'
 
 interface StoredFeature {
@@ -36,6 +38,21 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: 'halt-until-update',
     what: 'the state of imported services that have not run yet',
     isInUse: (view) => view.list('service').some((service) => service.halt?.untilUpdate),
+  },
+  {
+    feature: JOB_TIMEOUT,
+    what: 'the time limits of jobs',
+    isInUse: (view) => view.list('service').some((service) => jobTimeoutMs(service.spec) !== null),
+  },
+  {
+    feature: 'replica-backups',
+    what: 'the backup schedules with shoal.backup.replicas',
+    isInUse: (view) => view.list('service').some((service) => hasReplicasLabel(service.spec)),
+  },
+  {
+    feature: 'restore-into',
+    what: 'a restore in progress',
+    isInUse: (view) => view.list('backupJob').some((job) => activeBackupRun(job)?.restore?.mayReplace),
   },
   {
     feature: 'deployments',

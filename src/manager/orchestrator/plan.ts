@@ -2,6 +2,7 @@ import { type Cluster, type Service, TaskState, type Timestamp } from '#proto'
 import { forEachInSteps, type Steps, someInSteps } from '../../common/index.js'
 import { isLostNode, stackOf, stateOf } from '../objects/index.js'
 import { planGlobal } from './global.js'
+import { planWithinTimeout } from './job-timeout.js'
 import { planGlobalJob, planReplicatedJob } from './jobs.js'
 import { planReplicas } from './replicated.js'
 import { planPromotions, planRestarts } from './restart.js'
@@ -42,7 +43,8 @@ export function* planService(input: {
   } else if (mode?.global) yield* planUpdate(draft, yield* planGlobal(draft, view.list('node')), input.memory)
   else if (mode?.replicatedJob || mode?.globalJob) {
     const nodes = view.list('node')
-    const plan = (): Steps<Outcome> => (mode.globalJob ? planGlobalJob(draft, nodes) : planReplicatedJob(draft))
+    const plan = (): Steps<Outcome> =>
+      planWithinTimeout(draft, view, () => (mode.globalJob ? planGlobalJob(draft, nodes) : planReplicatedJob(draft)))
     if (service.spec?.schedule) yield* planSchedule(draft, nodes, plan)
     else if (!service.jobStatus?.imported) yield* plan()
   }

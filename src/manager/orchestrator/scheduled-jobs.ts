@@ -1,4 +1,14 @@
-import { JobResult, JobRun, JobStatus, type Node, NodeAvailability, NodeState, Overlap, type ServiceSpec } from '#proto'
+import {
+  JobResult,
+  JobRun,
+  JobStatus,
+  type Node,
+  NodeAvailability,
+  NodeState,
+  Overlap,
+  type ServiceSpec,
+  type Timestamp,
+} from '#proto'
 import type { Steps } from '../../common/index.js'
 import {
   activeRun,
@@ -20,14 +30,14 @@ const RUN_HISTORY_LIMIT = 20
 const GRACE_MS = 60_000
 
 /** What became of a run so far. */
-export type Outcome = 'open' | 'complete' | 'failed'
+export type Outcome = 'open' | 'complete' | 'failed' | 'timedOut'
 
 /** Begins another round of a job. A global job runs on the nodes that fit at this moment, and on no others later. */
 export function newIteration(
   nodes: readonly Node[],
   spec: ServiceSpec,
   jobIteration: number,
-  nowMs: number,
+  now: Timestamp,
 ): JobStatus {
   const fits = (node: Node): boolean =>
     node.spec?.availability === NodeAvailability.ACTIVE &&
@@ -35,7 +45,7 @@ export function newIteration(
     matchesConstraints(spec.task?.placement?.constraints ?? [], node)
   return JobStatus.create({
     jobIteration,
-    lastExecution: timestamp(nowMs),
+    lastExecution: now,
     nodes: spec.mode?.globalJob ? { ids: nodes.filter(fits).map((n) => n.id) } : null,
   })
 }
@@ -48,27 +58,34 @@ export function beginRun(
   status: JobStatus,
   nodes: readonly Node[],
   spec: ServiceSpec,
-  time: { readonly nowMs: number; readonly dueMs: number | null },
+  time: { readonly now: Timestamp; readonly dueMs: number | null },
 ): JobStatus {
-  const { nowMs, dueMs } = time
-  const iteration = newIteration(nodes, spec, status.jobIteration + 1, nowMs)
+  const { now, dueMs } = time
+  const iteration = newIteration(nodes, spec, status.jobIteration + 1, now)
   const run = JobRun.create({
     iteration: iteration.jobIteration,
     due: dueMs === null ? null : timestamp(dueMs),
-    started: timestamp(nowMs),
+    started: now,
   })
   return {
     ...iteration,
     next: status.next,
-    runs: trimHistory([...ended(status, JobResult.RUN_REPLACED, nowMs).runs, run]),
+    runs: trimHistory([...ended(status, JobResult.RUN_REPLACED, millis(now)).runs, run]),
   }
 }
 
-const trimHistory = (runs: readonly JobRun[]): JobRun[] => runs.slice(-RUN_HISTORY_LIMIT)
+/** The last run that has begun stays, however many were skipped because of it. */
+function trimHistory(runs: readonly JobRun[]): JobRun[] {
+  const recent = runs.slice(-RUN_HISTORY_LIMIT)
+  const begun = runs.findLast((run) => run.started !== null)
+  return !begun || recent.includes(begun) ? recent : recent.with(0, begun)
+}
 
 const ended = (status: JobStatus, result: JobResult, nowMs: number): JobStatus => ({
   ...status,
-  runs: status.runs.map((r) => (r.result === JobResult.RUN_UNDER_WAY ? { ...r, result, ended: timestamp(nowMs) } : r)),
+  runs: status.runs.map((r) =>
+    r.result === JobResult.RUN_UNDER_WAY ? { ...r, result, timedOut: status.timedOut, ended: timestamp(nowMs) } : r,
+  ),
 })
 
 /**
@@ -88,6 +105,7 @@ export function* planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan:
   const isReplaced = isDue && schedule.overlap === Overlap.OVERLAP_REPLACE
   if (activeRun(status) !== null && !isReplaced) {
     const outcome = yield* plan()
+    if (outcome === 'timedOut') status = { ...status, timedOut: true }
     if (outcome !== 'open')
       status = ended(status, outcome === 'complete' ? JobResult.RUN_COMPLETE : JobResult.RUN_FAILED, nowMs)
   }
@@ -96,7 +114,7 @@ export function* planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan:
     const dueMs = lastDue(schedule, nextMs, nowMs)
     const mayBegin =
       nowMs - dueMs <= GRACE_MS + schedule.catchUp / NANOS_PER_MS || hasWaited(status, schedule.overlap, dueMs)
-    if (mayBegin && (!isBusy || isReplaced)) status = beginRun(status, nodes, spec, { nowMs, dueMs })
+    if (mayBegin && (!isBusy || isReplaced)) status = beginRun(status, nodes, spec, { now, dueMs })
     else {
       const result = mayBegin ? JobResult.RUN_SKIPPED : JobResult.RUN_MISSED
       status = { ...status, runs: trimHistory([...status.runs, JobRun.create({ due: timestamp(dueMs), result })]) }

@@ -22,6 +22,7 @@ import {
   networksOf,
   stateOf,
   statusMs,
+  TIMED_OUT_MESSAGE,
 } from '../objects/index.js'
 import type { Problem } from './contract.js'
 import { dependencyOutage, nodeFailure, serviceFailure, serviceOutage, volumeOutage } from './problem-key.js'
@@ -146,14 +147,16 @@ function blockedUpdate(service: Service): Finding[] {
 }
 
 function failedRun(service: Service): Finding[] {
-  const run = service.jobStatus?.runs.findLast((r) => r.result !== JobResult.RUN_UNDER_WAY)
+  const run = service.jobStatus?.runs.findLast(
+    (r) => r.result !== JobResult.RUN_UNDER_WAY && r.result !== JobResult.RUN_SKIPPED,
+  )
   if (run?.result !== JobResult.RUN_FAILED && run?.result !== JobResult.RUN_MISSED) return []
   const name = nameOf(service)
   const isMissed = run.result === JobResult.RUN_MISSED
   return [
     {
       kind: 'job_failed',
-      cause: `its last run ${isMissed ? 'was missed' : 'failed'}: see shoal service runs ${name}`,
+      cause: `its last run ${isMissed ? 'was missed' : run.timedOut ? 'timed out' : 'failed'}: see shoal service runs ${name}`,
       remedy: `${isMissed ? '' : `see shoal service logs ${name}; `}to run it now: shoal service restart ${name}`,
       sinceMs: millis(run.ended ?? run.due) || undefined,
     },
@@ -169,7 +172,7 @@ function failedJob({ service, slots, condition }: ServiceState, context: History
   return [
     {
       kind: 'job_failed',
-      cause: `the job has failed: ${exit?.text ?? 'a task was stopped before it completed, and is not restarted'}`,
+      cause: `the job has failed: ${service.jobStatus?.timedOut ? TIMED_OUT_MESSAGE : (exit?.text ?? 'a task was stopped before it completed, and is not restarted')}`,
       remedy: `see shoal service logs ${name}; to run it again: shoal service restart ${name}; or remove it`,
       task: exit?.task,
     },

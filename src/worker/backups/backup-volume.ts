@@ -19,7 +19,7 @@ import { commitBackup, retentionOf } from './commit-backup.js'
 import { hiddenPaths, hiddenPathText } from './hidden-paths.js'
 import { checkLinksToSave } from './link-targets.js'
 import { MappedFiles } from './mapped-files.js'
-import { STALL_TIMEOUT_MS } from './options.js'
+import { SLOW_COMMAND_BYTES, SLOW_COMMAND_MS, STALL_TIMEOUT_MS } from './options.js'
 import { withPipefail } from './pipefail.js'
 import type { Repository, SavedSnapshot } from './repository.js'
 import type { Suspensions } from './suspensions.js'
@@ -33,6 +33,8 @@ export interface OperationContext {
   readonly repository: Repository
   readonly signal: AbortSignal
   readonly onProgress: (step: string, doneBytes?: number, totalBytes?: number) => void
+  /** A backup command has started, and writes little or nothing. */
+  readonly onSlowCommand?: () => void
 }
 
 /** The name of a command's output in a snapshot. */
@@ -106,10 +108,12 @@ async function dataDirectory({ engine }: OperationContext, name: string): Promis
 
 async function saveOutput(ctx: OperationContext, { taskIds, command }: BackupVolumeOperation): Promise<Saved> {
   let isWaitingForCommand = false
+  let recentBytes = 0
   async function* watched(output: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
     isWaitingForCommand = true
     for await (const data of output) {
       isWaitingForCommand = false
+      recentBytes += data.length
       yield data
       isWaitingForCommand = true
     }
@@ -124,7 +128,15 @@ async function saveOutput(ctx: OperationContext, { taskIds, command }: BackupVol
   const { containers } = ctx.engine
   const { command: checked, warnings } = await withPipefail(containers, { taskIds, command }, ctx.signal)
   ctx.onProgress('Waiting for the output of the command')
-  return { snapshot: await runInTask(containers, { taskIds, command: checked }, consume, ctx.signal), warnings }
+  const timer = ctx.clock.every(SLOW_COMMAND_MS, () => {
+    if (recentBytes < SLOW_COMMAND_BYTES) ctx.onSlowCommand?.()
+    recentBytes = 0
+  })
+  try {
+    return { snapshot: await runInTask(containers, { taskIds, command: checked }, consume, ctx.signal), warnings }
+  } finally {
+    timer.cancel()
+  }
 }
 
 /** One backup of a volume's files. */

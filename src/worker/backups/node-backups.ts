@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import type { Duplex } from 'node:stream'
+import type { Duplex, Readable } from 'node:stream'
 import {
   type BackupImage,
   BackupOperation,
@@ -18,10 +18,12 @@ import type { Logger } from '../../common/log.js'
 import type { Engine } from '../../engine/index.js'
 import type { NodeVolumes } from '../volumes/index.js'
 import { backUpImages, restoreImages } from './backup-images.js'
+import { BackupQueue } from './backup-queue.js'
 import { backUpVolume, type OperationContext } from './backup-volume.js'
 import { applyRetention, commitBackup, retentionOf } from './commit-backup.js'
 import { type ImageArchiveModules, ImageArchives } from './image-archives.js'
 import { OUTPUT_BYTES_MAX, PROGRESS_INTERVAL_MS, RESULT_RETENTION_MS } from './options.js'
+import { type ArchiveSource, readArchive } from './read-archive.js'
 import { Repository } from './repository.js'
 import type { ResticHost } from './restic.js'
 import { killRecordedProcesses } from './restic-processes.js'
@@ -64,8 +66,7 @@ export class NodeBackups {
   readonly suspensions: Suspensions
   readonly #host: ResticHost
   readonly #operations = new Map<string, Operation>()
-  /** One at a time: two backups must not pause and unpause the same container. */
-  readonly #volumeBackups = new Limiter(1)
+  readonly #volumeBackups = new BackupQueue()
   /** One at a time, so that the scratch space has to hold only one volume. */
   readonly #verifications = new Limiter(1)
   readonly #archives: ImageArchives
@@ -128,6 +129,10 @@ export class NodeBackups {
     const all = await repository.list()
     const snapshot = choose(all)
     return { all: all ?? [], snapshot, state: await repository.dump(snapshot.id, STATE_FILE) }
+  }
+
+  readArchive(location: BackupRepository, source: ArchiveSource, signal: AbortSignal): Promise<Readable> {
+    return readArchive(new Repository(this.#host, location, AbortSignal.any([signal, this.#stopping.signal])), source)
   }
 
   /** Loads the images that have a backup, on a host that is in no swarm yet. */
@@ -196,7 +201,11 @@ export class NodeBackups {
     const { backupVolume } = request
     if (backupVolume) {
       ctx.onProgress('Waiting for other backups on the node')
-      return this.#volumeBackups.run(() => backUpVolume(ctx, backupVolume), ctx.signal)
+      return this.#volumeBackups.run(
+        backupVolume,
+        (onSlowCommand) => backUpVolume({ ...ctx, onSlowCommand }, backupVolume),
+        ctx.signal,
+      )
     }
     if (request.backupState) return backUpState(ctx, request.backupState)
     if (request.applyRetention) return applyRetention(ctx, request.applyRetention)

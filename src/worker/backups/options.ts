@@ -33,3 +33,6 @@ export const RESERVED_FRACTION = 0.05
 export const FREE_SPACE_POLL_MS = 250
 /** How long a verify command may run, in ms. */
 export const VERIFY_COMMAND_TIMEOUT_MS = 6 * 3_600_000
+/** A command that writes less than this many bytes in this many ms no longer delays the node's other backups. */
+export const SLOW_COMMAND_BYTES = 1024 * 1024
+export const SLOW_COMMAND_MS = 10_000

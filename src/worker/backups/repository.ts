@@ -29,6 +29,18 @@ export interface SavedSnapshot {
   readonly addedBytes: number
 }
 
+/** A line of `restic ls --json`. */
+export interface SnapshotFile {
+  readonly path: string
+  readonly type: string
+  readonly uid: number
+  readonly gid: number
+  readonly size?: number
+  /** With the bits of Go's os.FileMode. */
+  readonly mode?: number
+  readonly mtime: string
+}
+
 interface SnapshotJson {
   readonly id: string
   /** The id before its tags were changed. */
@@ -223,7 +235,19 @@ export class Repository {
     await this.#run({ args: ['restore', '--no-lock', '--verify', '--target', dir, id] })
   }
 
-  /** One file of a snapshot. With `read`, it is streamed and the result is empty. */
+  /** Visits `path` and all that is below it. */
+  async walk(id: string, path: string, visit: (file: SnapshotFile) => void): Promise<void> {
+    const read = async (stdout: Readable, resetTimeout: () => void): Promise<void> => {
+      for await (const line of createInterface({ input: stdout })) {
+        resetTimeout()
+        const file = line.startsWith('{') ? (JSON.parse(line) as SnapshotFile) : null
+        if (file && `${file.path}/`.startsWith(`${path}/`)) visit(file)
+      }
+    }
+    await this.#run({ args: ['ls', '--json', '--no-lock', '--recursive', id, path], read, timeoutMs: STALL_TIMEOUT_MS })
+  }
+
+  /** One file of a snapshot, or a directory's contents as a tar archive. With `read`, it is streamed and the result is empty. */
   dump(id: string, name: string, read?: ResticCall['read']): Promise<Buffer> {
     return this.#run({ args: ['dump', '--no-lock', id, `/${name}`], ...(read && { read }) })
   }

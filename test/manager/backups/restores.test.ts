@@ -340,3 +340,17 @@ test('a command that could run in two different services is reported by deploys 
   await c.backUp()
   t.regex(c.problems().join(), message)
 })
+
+test("--into empties the destination for another volume's dump, on the destination's node", async (t) => {
+  const c = await setUp(t, DUMPED)
+  await c.addNode('w2', { volumes: ['production'] })
+  const into = { volume: 'production', newName: 'db', mayReplace: true }
+  await t.throwsAsync(c.restore({ ...into, mayReplace: false }), { message: /exists already.*--into/ })
+  await t.throwsAsync(c.restore({ ...into, newName: 'typo' }), { message: /there is no volume typo/ })
+  await t.throwsAsync(c.restore({ ...into, volume: 'db', newName: 'production' }), { code: 'noRestoreCommand' })
+  await c.restore(into)
+  await stageAndSwitch(c)
+  t.like(c.runs().at(-1), { nodeId: 'w1', restore: { volume: 'production', isEmptied: true } })
+  await c.backups.cancelRun({ name: 'db' })
+  t.regex(backupProblems(c.store.view(), c.clock.now())[0]!.remedy, /restore --snapshot abcd production --into db/)
+})

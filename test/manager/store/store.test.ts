@@ -372,6 +372,7 @@ test('property: members agree with each other and with a map, whatever fails', a
                       next: null,
                       runs: [],
                       imported: false,
+                      timedOut: false,
                     },
                   }),
                 )
@@ -381,6 +382,7 @@ test('property: members agree with each other and with a map, whatever fails', a
                   ...found,
                   jobStatus: {
                     imported: false,
+                    timedOut: false,
                     jobIteration: found.jobStatus!.jobIteration + 1,
                     lastExecution: null,
                     nodes: null,

@@ -6,6 +6,7 @@ import { PassThrough } from 'node:stream'
 import test, { type ExecutionContext } from 'ava'
 import { BackupSnapshot, BackupVolumeOperation } from '#proto'
 import { nullLogger, unavailable } from '../../../src/common/index.js'
+import { BackupQueue } from '../../../src/worker/backups/backup-queue.js'
 import { backUpVolume, type OperationContext } from '../../../src/worker/backups/backup-volume.js'
 import type { SavedSnapshot } from '../../../src/worker/backups/repository.js'
 import { Suspensions } from '../../../src/worker/backups/suspensions.js'
@@ -64,9 +65,9 @@ function setUp(t: ExecutionContext) {
     await until(`pass ${n} has begun`, async () => passes.length >= n)
     return { ...passes[n - 1]!, succeed: () => passes[n - 1]!.resolve({ id: `pass${n}`, sizeBytes: 1, addedBytes: 1 }) }
   }
-  const begin = (mode: string) =>
+  const begin = (mode: string, onSlowCommand?: () => void) =>
     backUpVolume(
-      { ...ctx, signal: new AbortController().signal } as unknown as OperationContext,
+      { ...ctx, onSlowCommand, signal: new AbortController().signal } as unknown as OperationContext,
       BackupVolumeOperation.create({ volume: 'db', mode, taskIds: ['task-writer'], suspendMaxMs: 60_000 }),
     )
   const states = (): string => all.map((c) => c.state.status).join(' ')
@@ -166,4 +167,23 @@ test('a command that stalls is killed, and the error names it and not the target
   ;(await pass(1)).reject(unavailable('targetUnreachable', 'no answer', { isTimeout: true }))
   await t.throwsAsync(done, { message: /^the command wrote nothing for 10 minutes/ })
   t.deepEqual(calls, ['kill'])
+})
+
+test('a command that hangs delays only the backups that would stop its container', async (t) => {
+  const { begin, pass, clock } = setUp(t)
+  const queue = new BackupQueue()
+  const { signal } = new AbortController()
+  const taskIds = ['task-writer']
+  const hung = queue.run({ mode: 'command', taskIds }, (release) => begin('command', release), signal)
+  const begun: string[] = []
+  const others = ['stop', 'pause'].map((mode) => queue.run({ mode, taskIds }, async () => begun.push(mode), signal))
+  const output = await pass(1)
+  t.is(begun.length, 0)
+  await clock.advance(10_000)
+  await others[1]
+  t.deepEqual(begun, ['pause'])
+  output.reject(unavailable('cancelled', 'cancelled'))
+  await t.throwsAsync(hung)
+  await others[0]
+  t.deepEqual(begun, ['pause', 'stop'])
 })

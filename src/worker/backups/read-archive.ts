@@ -1,0 +1,117 @@
+import { posix } from 'node:path'
+import { Readable } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import type { Header, Pack } from 'tar-stream'
+import type { BackupSnapshot } from '#proto'
+import { invalid, notFound, timeText } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { DATA_DIR, DUMP_FILE } from './backup-volume.js'
+import type { Repository, SnapshotFile } from './repository.js'
+
+/** A file or directory in a backup. */
+export interface ArchiveSource {
+  readonly volume: string
+  readonly snapshot: BackupSnapshot
+  /** From the volume's root. */
+  readonly path: string
+  /** Its name in the archive; "" for its own. */
+  readonly name: string
+}
+
+interface Found {
+  readonly root: SnapshotFile
+  /** Devices and FIFOs, which restic would pack as empty files. */
+  readonly omitted: ReadonlySet<string>
+}
+
+/**
+ * Packs a part of a backup as the archive of a container's path is packed. The stream fails unless restic succeeds.
+ *
+ * @throws notFound `noSuchPath`; invalid `badPath`
+ */
+export async function readArchive(repository: Repository, source: ArchiveSource): Promise<Readable> {
+  const { root, omitted } = await find(repository, source)
+  const name = source.name || (root.path === `/${DATA_DIR}` ? source.volume : posix.basename(root.path))
+  const { extract, pack } = await import('tar-stream')
+  const archive = pack()
+  const read = async (stdout: Readable): Promise<void> => {
+    await addEntry(archive, { ...headerOf(root), name }, stdout)
+    if (root.type !== 'dir') return
+    const entries = extract()
+    // The loop gets the error too.
+    pipeline(stdout, entries).catch(() => {})
+    for await (const entry of entries) {
+      const path = posix.resolve('/', entry.header.name)
+      if (path !== root.path && !omitted.has(path))
+        await addEntry(archive, { ...entry.header, name: name + path.slice(root.path.length) }, entry)
+      entry.resume()
+    }
+  }
+  const output = Readable.from(archive, { objectMode: false })
+  archive.on('error', (e) => output.destroy(e))
+  output.once('close', () => archive.destroy())
+  repository.dump(source.snapshot.id, root.path.slice(1), read).then(
+    () => archive.finalize(),
+    (e: Error) => archive.destroy(e),
+  )
+  return output
+}
+
+async function find(repository: Repository, { volume, snapshot, path }: ArchiveSource): Promise<Found> {
+  const shown = printable(path, 200)
+  if (path.includes('\0') || path.split('/').includes('..'))
+    throw invalid('badPath', `invalid path "${shown}": give a path from the root of the volume, without ".."`)
+  const isDump = snapshot.mode === 'command'
+  const relative = posix.resolve('/', path).slice(1)
+  const wanted = isDump ? `/${relative || DUMP_FILE}` : posix.join('/', DATA_DIR, relative)
+  let root: SnapshotFile | undefined
+  const omitted = new Set<string>()
+  await repository.walk(snapshot.id, wanted, (file) => {
+    if (file.path.includes('\ufffd'))
+      throw invalid(
+        'badPath',
+        `"${shown}" has file names that are not UTF-8: use "shoal volume restore --as NEW ${volume}"`,
+      )
+    if (file.path === wanted) root = file
+    else if (!['file', 'dir', 'symlink'].includes(file.type)) omitted.add(file.path)
+  })
+  if (!root) {
+    const remedy = isDump
+      ? `it is the output of a command, in the file ${DUMP_FILE}`
+      : 'give a path from the root of the volume, or choose another backup with --at'
+    throw notFound('noSuchPath', `the backup of ${volume} of ${timeText(snapshot.timeMs)} has no "${shown}": ${remedy}`)
+  }
+  if (root.type !== 'file' && root.type !== 'dir')
+    throw invalid('badPath', `"${shown}" is a ${root.type}: copy a regular file or a directory`)
+  if (root.type === 'file' && relative !== '' && /\/\.?$/.test(path))
+    throw invalid('badPath', `"${shown}" is not a directory`)
+  return { root, omitted }
+}
+
+function headerOf({ type, uid, gid, size = 0, mode = 0, mtime }: SnapshotFile): Partial<Header> {
+  // Go has setuid, setgid and sticky in the bits 23, 22 and 20.
+  const special = ((mode >> 12) & 0o6000) | ((mode >> 11) & 0o1000)
+  return {
+    type: type === 'dir' ? 'directory' : 'file',
+    uid,
+    gid,
+    size,
+    mode: (mode & 0o777) | special,
+    mtime: new Date(mtime),
+  }
+}
+
+/** Reads `content` only for a regular file. */
+function addEntry(
+  archive: Pack,
+  entry: Partial<Header> & { name: string },
+  content: AsyncIterable<unknown>,
+): Promise<void> {
+  const { uid = 0, gid = 0 } = entry
+  // A ustar header has no room for larger IDs. The source's own records would have the old name.
+  const header = { ...entry, pax: Math.max(uid, gid) > 0o777777 ? { uid: String(uid), gid: String(gid) } : null }
+  if (header.type === 'file') return pipeline(content, archive.entry(header))
+  return new Promise((resolve, reject) => {
+    archive.entry(header, (e) => (e ? reject(e) : resolve())).on('error', reject)
+  })
+}
