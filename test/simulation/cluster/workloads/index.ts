@@ -5,10 +5,12 @@ import { application } from './application.js'
 import { backups } from './backups.js'
 import { faults } from './faults.js'
 import { gateway } from './gateway.js'
+import { hungJobs } from './hung-jobs.js'
 import { maintenance } from './maintenance.js'
 import { networks } from './networks.js'
 import { nodes } from './nodes.js'
 import { recovery } from './recovery.js'
+import { replicaBackups } from './replica-backups.js'
 import { autoscaling, schedules } from './schedules.js'
 import { services } from './services.js'
 import { stacks } from './stacks.js'
@@ -26,6 +28,8 @@ export const WORKLOADS: readonly Workload[] = [
   falseReports,
   faults,
   gateway,
+  hungJobs,
+  replicaBackups,
   maintenance,
   networks,
   nodes,
