@@ -107,9 +107,12 @@ function addEntry(
   entry: Partial<Header> & { name: string },
   content: AsyncIterable<unknown>,
 ): Promise<void> {
-  const { uid = 0, gid = 0 } = entry
-  // A ustar header has no room for larger IDs. The source's own records would have the old name.
-  const header = { ...entry, pax: Math.max(uid, gid) > 0o777777 ? { uid: String(uid), gid: String(gid) } : null }
+  const { uid = entry.uid, gid = entry.gid } = (entry.pax ?? {}) as { uid?: string; gid?: string }
+  // A ustar header has no room for larger IDs. The source's other records would have the old name.
+  const header = {
+    ...entry,
+    pax: Math.max(Number(uid), Number(gid)) > 0o777777 ? { uid: String(uid), gid: String(gid) } : null,
+  }
   if (header.type === 'file') return pipeline(content, archive.entry(header))
   return new Promise((resolve, reject) => {
     archive.entry(header, (e) => (e ? reject(e) : resolve())).on('error', reject)
