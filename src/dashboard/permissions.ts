@@ -1,4 +1,5 @@
 // What a user may do in the dashboard. The page hides the rest, and the server refuses it. The engine checks it again.
+import { matchesAnyStack } from '../common/stack-pattern.js'
 import type { UserView } from './protocol.js'
 
 export const isAdmin = (user: UserView): boolean => user.role === 'admin'
@@ -12,5 +13,5 @@ export const seesAllStacks = (user: UserView): boolean => isAdmin(user) || user.
  */
 export function mayChange(user: UserView, stack: string): boolean {
   if (isAdmin(user)) return true
-  return user.role === 'deployer' && stack !== '' && (seesAllStacks(user) || user.stacks.includes(stack))
+  return user.role === 'deployer' && stack !== '' && matchesAnyStack(user.stacks, stack)
 }

@@ -1,6 +1,6 @@
 import { type Annotations, type Caller, type Service, type Task, UserRole } from '#proto'
 import { DOMAIN_LABEL, labelEntries, REDIRECT_LABEL } from '../../common/domain-labels.js'
-import { forbidden, STACK_LABEL } from '../../common/index.js'
+import { forbidden, matchesAnyStack, STACK_LABEL } from '../../common/index.js'
 import { isGrantedTo, listVolumes, type ReadView, stackOf } from '../../manager/index.js'
 
 /** A service, network, secret or config. */
@@ -29,8 +29,7 @@ export class Scope {
 
   /** "*" also shows what belongs to no stack. */
   sees(stack: string | undefined): boolean {
-    const { stacks } = this.caller
-    return stacks.includes('*') || (stack !== undefined && stacks.includes(stack))
+    return matchesAnyStack(this.caller.stacks, stack ?? '')
   }
 
   /** Whether the user may change the stack, and read its environment values and config data. */

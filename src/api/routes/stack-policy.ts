@@ -40,7 +40,13 @@ export function registerStackPolicy(app: FastifyInstance, m: ApiModules): void {
   const policy = () => m.cluster.features().stackPolicy
 
   app.get<P>('/shoal/stacks/:name/grants', async (request) =>
-    (await policy().grants(request.params.name)).map(({ kind, value }) => ({ Kind: kind, Value: value })),
+    (await policy().allowlists(request.params.name)).flatMap(({ id, grants }) =>
+      grants.map(({ kind, value }) => ({
+        Kind: kind,
+        Value: value,
+        ...(id !== request.params.name && { Pattern: id }),
+      })),
+    ),
   )
 
   app.post<P>('/shoal/stacks/:name/grants', async (request, reply) => {

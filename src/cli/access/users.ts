@@ -49,7 +49,7 @@ export function registerUser(parent: Command, cli: Cli): void {
     )
     .option('-o, --output <file>', 'write a context file with a new key, or "-" for stdout')
     .option('--role <role>', '"viewer", "deployer" or "admin"')
-    .option('--stack <name>', 'stack that the role applies to, or "*" for all', collect)
+    .option('--stack <name>', 'stack that the role applies to, a pattern such as "pr-*", or "*" for all', collect)
     .action(async (name: string, f: UserFlags) => {
       await save('/shoal/users', name, { Name: name }, f)
       if (f.output === undefined)
@@ -81,7 +81,7 @@ export function registerUser(parent: Command, cli: Cli): void {
     .option('--expires <duration>', 'time from now until the user expires, such as 12h or 90d, or "never"', lifetime)
     .option('-o, --output <file>', 'revoke the key, and write a context file with a new one, or "-" for stdout')
     .option('--role <role>', '"viewer", "deployer" or "admin"')
-    .option('--stack <name>', 'replace the stacks that the role applies to, or "*" for all', collect)
+    .option('--stack <name>', 'replace the stacks that the role applies to: names, patterns, or "*" for all', collect)
     .action(async (name: string, f: UserFlags) => {
       if (f.enable && f.disable) throw new Exit(1, '--enable cannot be combined with --disable')
       const Disabled = f.enable ? false : f.disable || undefined

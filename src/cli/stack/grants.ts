@@ -1,4 +1,5 @@
 import { isUnknownRoute } from '../../common/engine-client.js'
+import { rootGrantWarning } from '../../common/root-grants.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, type ListFlags, printList } from '../command.js'
 import { stackNotFound, stackPath } from './history.js'
@@ -6,6 +7,8 @@ import { stackNotFound, stackPath } from './history.js'
 interface Grant {
   readonly Kind: string
   readonly Value: string
+  /** Set if the stack has the grant by a pattern. */
+  readonly Pattern?: string
 }
 
 type GrantFlags = Readonly<Record<string, readonly string[] | undefined>>
@@ -16,10 +19,18 @@ const KINDS = [
   { kind: 'domain', value: 'name', text: 'domain of the gateway; *.example.com covers all names below it' },
   { kind: 'network', value: 'name', text: 'network outside the stack' },
   { kind: 'bind', value: 'path', text: 'host path for bind mounts; PATH:ro for read-only mounts' },
-  { kind: 'backup-target', value: 'name', text: 'target for backups of the stack\'s volumes, or "default"' },
+  {
+    kind: 'backup-target',
+    value: 'name',
+    text: 'target for backups and restores of the stack\'s volumes, or "default"',
+  },
   { kind: 'volume', value: 'name', text: 'volume outside the stack' },
   { kind: 'secret', value: 'name', text: 'secret outside the stack' },
   { kind: 'config', value: 'name', text: 'config outside the stack' },
+  { kind: 'sysctl', value: 'name', text: 'namespaced sysctl; net.ipv4.* covers all names below it' },
+  { kind: 'cap-add', value: 'name', text: 'Linux capability' },
+  { kind: 'log-driver', value: 'name', text: 'log driver, with its options' },
+  { kind: 'volume-driver', value: 'name', text: 'volume plugin, or a type of the local driver such as local:nfs' },
 ] as const
 
 /** `stack allow`, `stack revoke` and `stack grants`. `named` checks a stack's name. */
@@ -29,11 +40,12 @@ export function registerGrants(parent: Command, cli: Cli, named: (stack: string)
     { verb: 'revoke', field: 'Remove', text: 'Revoke grants of a stack; its services keep running' },
   ]
   for (const { verb, field, text } of changes) {
-    const command = parent.command(verb).description(text).argument('<stack>')
+    const command = parent.command(verb).description(text).argument('<stack>', 'a name, or a pattern such as "pr-*"')
     for (const { kind, value, text } of KINDS) command.option(`--${kind} <${value}>`, text, collect)
     command.action(async (stack: string, f: GrantFlags) => {
       const body = { [field]: grantsOf(f) }
       await withGrants(await cli.api(), named(stack), (api, path) => api.post(path, { body }))
+      if (verb === 'allow') warnOfRoot(cli, grantsOf(f))
       cli.out(`${stack}\n`)
     })
   }
@@ -44,15 +56,22 @@ export function registerGrants(parent: Command, cli: Cli, named: (stack: string)
     .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
     .action(async (stack: string, f: ListFlags) => {
       const grants = await withGrants(await cli.api(), named(stack), (api, path) => api.get<Grant[]>(path))
-      const columns = { Kind: 'KIND', Value: 'VALUE' }
-      const rows = grants.map(({ Kind, Value }) => ({ Kind, Value }))
-      printList(cli, rows, { columns, shown: Object.keys(columns), id: 'Value' }, f)
+      const columns = { Kind: 'KIND', Value: 'VALUE', Pattern: 'PATTERN' }
+      const rows = grants.map(({ Kind, Value, Pattern = '' }) => ({ Kind, Value, Pattern }))
+      const shown = ['Kind', 'Value', ...(rows.some((row) => row.Pattern) ? ['Pattern'] : [])]
+      printList(cli, rows, { columns, shown, id: 'Value' }, f)
+      warnOfRoot(cli, grants)
     })
+}
+
+function warnOfRoot(cli: Cli, grants: readonly Grant[]): void {
+  for (const warning of grants.flatMap(({ Kind, Value }) => rootGrantWarning(Kind, Value) || []))
+    cli.err(`WARNING: ${warning}\n`)
 }
 
 function grantsOf(flags: GrantFlags): Grant[] {
   const grants = KINDS.flatMap(({ kind }) => {
-    const values = flags[kind === 'backup-target' ? 'backupTarget' : kind] ?? []
+    const values = flags[kind.replace(/-(.)/, (_, letter: string) => letter.toUpperCase())] ?? []
     return values.map((Value) => ({ Kind: kind, Value }))
   })
   if (grants.length === 0) throw new Exit(1, `give at least one of ${KINDS.map(({ kind }) => `--${kind}`).join(', ')}`)

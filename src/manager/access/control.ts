@@ -11,7 +11,7 @@ import {
   UserResponse,
   Users,
 } from '#proto'
-import { conflict, invalid, unavailable } from '../../common/index.js'
+import { conflict, invalid, isStackPattern, unavailable } from '../../common/index.js'
 import { keyFingerprint } from '../../common/key-fingerprint.js'
 import type { RootKeyPair } from '../ca/index.js'
 import type { ApiModules } from '../feature/index.js'
@@ -143,7 +143,9 @@ export class AccessControl {
     // Nothing is signed for a request that is invalid.
     let user = make(before.users, clock.now())
     const certificate = key ? await signUser(caOf(before), user.name, key) : ''
-    await this.#change((current) => {
+    await this.#change((current, view) => {
+      if (request.stacks.some((stack) => stack !== '*' && isStackPattern(stack)))
+        requireManagers(view, 'stack-patterns', 'a pattern of stacks')
       const state = requireState(current)
       user = make(state.users, clock.now())
       const others = state.users.filter((u) => u.name !== user.name)

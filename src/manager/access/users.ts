@@ -9,7 +9,7 @@ const DAY_MS = 86_400_000
 const DEFAULT_LIFETIME_MS = 365 * DAY_MS
 const LIFETIME_MAX_DAYS = 3650
 const USER_NAME = /^[a-z0-9][a-z0-9_.@-]{0,63}$/
-const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/
+const STACK_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}\*?$/
 
 /** @throws notFound `userNotFound` */
 export function findUser(users: readonly User[], name: string): User {
@@ -63,7 +63,7 @@ function stacksOf(role: UserRole, given: readonly string[], old: readonly string
   if (bad !== undefined)
     throw invalid(
       'badStackName',
-      `invalid stack name ${JSON.stringify(bad.slice(0, 80))}: give each stack's full name, or '*' for all`,
+      `invalid stack name ${JSON.stringify(bad.slice(0, 80))}: give a stack's name, a pattern with a final * such as 'pr-*', or '*' for all`,
     )
   return stacks.includes('*') ? ['*'] : stacks
 }

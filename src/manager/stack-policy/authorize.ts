@@ -1,7 +1,7 @@
 // What the control API checks of a deployer's change, in the transaction that stores it. Each function does nothing for an
 // admin or without a user, and throws forbidden.
 import type { Annotations, Caller, ServiceSpec } from '#proto'
-import { forbidden, STACK_LABEL } from '../../common/index.js'
+import { forbidden, isStackPattern, STACK_LABEL } from '../../common/index.js'
 import { stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { isRestricted, mayDeploy, requireStack } from './caller.js'
@@ -89,7 +89,7 @@ export function authorizePayloadUpdate(
 
 function missingLabel({ user, stacks }: Caller, what: string, stack: string): Error {
   const [only = '*'] = stacks.length === 1 ? stacks : []
-  const name = stack || (only === '*' ? 'STACK' : only)
+  const name = stack || (isStackPattern(only) ? 'STACK' : only)
   return forbidden(
     'noStack',
     `user ${user} may not ${what} outside a stack: it needs the label ${STACK_LABEL}=${name}, and a name that begins with ${name}_`,

@@ -1,5 +1,5 @@
 import { type Caller, UserRole } from '#proto'
-import { forbidden } from '../../common/index.js'
+import { forbidden, isStackPattern, matchesAnyStack } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 
 /** Whether the rules for deployers apply. They do not to admins, nor to requests without a user. */
@@ -7,7 +7,7 @@ export const isRestricted = (caller: Caller | null): caller is Caller =>
   (caller?.role ?? UserRole.ADMIN) !== UserRole.ADMIN
 
 export const mayDeploy = ({ role, stacks }: Caller, stack: string): boolean =>
-  role === UserRole.DEPLOYER && stack !== '' && (stacks.includes(stack) || stacks.includes('*'))
+  role === UserRole.DEPLOYER && stack !== '' && !isStackPattern(stack) && matchesAnyStack(stacks, stack)
 
 /** @param what for the message: "change a node" @throws forbidden `adminRequired` */
 export function requireAdmin(caller: Caller | null, what: string): void {

@@ -1,4 +1,5 @@
 // What `shoal stack allow` stores, and what a grant covers.
+
 import { posix } from 'node:path'
 import {
   type Caller,
@@ -8,14 +9,27 @@ import {
   type StackGrant,
   type UpdateGrantsRequest,
 } from '#proto'
-import { invalid, notFound } from '../../common/index.js'
+import { CAPABILITIES, shortCapability } from '../../common/capabilities.js'
+import { invalid, isStackPattern, matchesStack, notFound, stacksOverlap } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { LOCAL_MOUNT_TYPES, withoutLatest } from '../../common/volume-driver.js'
 import { isDomainName, normalName } from '../gateway/labels.js'
-import { isNodeLocalNetwork } from '../objects/index.js'
+import { isNodeLocalNetwork, requireManagers } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 
+const CONTAINER_KINDS = ['sysctl', 'cap-add', 'log-driver', 'volume-driver'] as const
 /** The flags of `shoal stack allow`. */
-export const GRANT_KINDS = ['port', 'domain', 'network', 'bind', 'backup-target', 'volume', 'secret', 'config'] as const
+export const GRANT_KINDS = [
+  'port',
+  'domain',
+  'network',
+  'bind',
+  'backup-target',
+  'volume',
+  'secret',
+  'config',
+  ...CONTAINER_KINDS,
+] as const
 export type GrantKind = (typeof GRANT_KINDS)[number]
 
 /** Stands for a published port that the swarm chooses. */
@@ -27,13 +41,21 @@ export const READ_ONLY = ':ro'
 /** For each stack. */
 const GRANTS_MAX = 1000
 const PATH_LENGTH_MAX = 4096
-const STACK_NAME = /^[a-zA-Z0-9][\w-]{0,62}$/
+const STACK_NAME = /^[a-zA-Z0-9][\w-]{0,62}\*?$/
+const PLUGIN_NAME = /^[a-zA-Z0-9][\w./:-]{0,254}$/
+/** Those of a container's own network, IPC and UTS namespaces. The runtime sets no others. */
+const NAMESPACED_SYSCTL =
+  /^((net|fs\.mqueue)(\.[\w-]{1,64}){0,8}\.([\w-]{1,64}|\*)|kernel\.(msg(max|mnb|mni)|sem|shm(all|max|mni|_rmid_forced)|(msg|sem|shm)_next_id|domainname))$/
 const OBJECT_NAME = /^[a-zA-Z0-9][\w.-]{0,254}$/
 const PORTS = /^(\d{1,5})(?:-(\d{1,5}))?(?:\/(tcp|udp|sctp))?$/
 const PROTOCOLS = { [PortProtocol.TCP]: 'tcp', [PortProtocol.UDP]: 'udp', [PortProtocol.SCTP]: 'sctp' } as const
 
+/** The grants of the stack itself, and of the patterns that match it. */
+export const allowlistsOf = (view: ReadView, stack: string): StackAllowlist[] =>
+  view.list('stackAllowlist').filter(({ id }) => matchesStack(id, stack))
+
 export const grantsOf = (view: ReadView, stack: string): readonly StackGrant[] =>
-  view.get('stackAllowlist', stack)?.grants ?? []
+  allowlistsOf(view, stack).flatMap(({ grants }) => grants)
 
 export const grantedValues = (view: ReadView, stack: string, kind: GrantKind): string[] =>
   grantsOf(view, stack).flatMap((grant) => (grant.kind === kind ? grant.value : []))
@@ -46,8 +68,9 @@ export const isNameGranted = (view: ReadView, stack: string, kind: GrantKind, na
 
 /** The same for any of the caller's stacks. Clients look up what a stack file names, so its users have to see it. */
 export function isGrantedTo(view: ReadView, { stacks }: Caller, kind: GrantKind, name: string): boolean {
-  const names = stacks.includes('*') ? view.list('stackAllowlist').map(({ id }) => id) : stacks
-  return names.some((stack) => isNameGranted(view, stack, kind, name))
+  return view
+    .list('stackAllowlist')
+    .some(({ id }) => stacks.some((stack) => stacksOverlap(stack, id)) && isNameGranted(view, id, kind, name))
 }
 
 /** The value of the grant for exactly this port. */
@@ -62,15 +85,24 @@ export function coversPort(value: string, { publishedPort, protocol }: PortConfi
   return name === PROTOCOLS[protocol] && publishedPort >= Number(first) && publishedPort <= Number(last)
 }
 
+/** `net.ipv4.*` covers all names below it. */
+export const coversSysctl = (value: string, name: string): boolean =>
+  NAMESPACED_SYSCTL.test(name) && (value.endsWith('*') ? name.startsWith(value.slice(0, -1)) : name === value)
+
 /** Adds and revokes grants. @throws invalid `badGrant`; notFound `noSuchGrant` */
 export function updateGrants(tx: Transaction, { stack, add, remove }: UpdateGrantsRequest): void {
   if (!STACK_NAME.test(stack))
-    throw invalid('badGrant', `invalid stack name "${printable(stack, 100)}": use up to 63 letters, digits, _ and -`)
+    throw invalid(
+      'badGrant',
+      `invalid stack name "${printable(stack, 100)}": use up to 63 letters, digits, _ and -, and a final * for a pattern such as 'pr-*'`,
+    )
+  if (isStackPattern(stack)) requireManagers(tx, 'stack-patterns', 'a pattern of stacks')
+  for (const kind of CONTAINER_KINDS)
+    if (add.some((grant) => grant.kind === kind)) requireManagers(tx, 'container-grants', `--${kind}`)
   const stored = tx.get('stackAllowlist', stack)
   const byFlag = new Map(stored?.grants.map((grant) => [grantFlag(grant), grant]))
   for (const flag of new Set(remove.map(parseGrant).map(grantFlag)))
-    if (!byFlag.delete(flag))
-      throw notFound('noSuchGrant', `stack ${stack} has no grant ${flag}: see \`shoal stack grants ${stack}\``)
+    if (!byFlag.delete(flag)) throw noSuchGrant(tx, stack, flag)
   for (const grant of add.map(parseGrant)) byFlag.set(grantFlag(grant), grant)
   if (byFlag.size > GRANTS_MAX)
     throw invalid('badGrant', `a stack can have at most ${GRANTS_MAX} grants: use port ranges and wildcard domains`)
@@ -78,6 +110,16 @@ export function updateGrants(tx: Transaction, { stack, add, remove }: UpdateGran
   if (stored && grants.length === 0) tx.remove('stackAllowlist', stack)
   else if (stored) tx.update('stackAllowlist', { ...stored, grants })
   else if (grants.length > 0) tx.create('stackAllowlist', StackAllowlist.create({ id: stack, grants }))
+}
+
+function noSuchGrant(view: ReadView, stack: string, flag: string): Error {
+  const pattern = allowlistsOf(view, stack).find(({ grants }) => grants.map(grantFlag).includes(flag))
+  return notFound(
+    'noSuchGrant',
+    pattern
+      ? `stack ${stack} has ${flag} by a pattern: revoke it for all its stacks with \`shoal stack revoke ${shellWord(pattern.id)} ${flag}\``
+      : `stack ${stack} has no grant ${flag}: see \`shoal stack grants ${shellWord(stack)}\``,
+  )
 }
 
 /** The grant in the form that is stored. @throws invalid `badGrant` */
@@ -104,6 +146,10 @@ const shellWord = (text: string): string => (/^[\w./:@-]+$/.test(text) ? text : 
 
 const parseName = (text: string): string | null => (OBJECT_NAME.test(text) ? text : null)
 
+const parsePlugin = (text: string): string | null => (PLUGIN_NAME.test(text) ? withoutLatest(text) : null)
+
+const LOCAL_DRIVERS = LOCAL_MOUNT_TYPES.map((type) => `local:${type}`)
+
 const PARSERS: Readonly<Record<GrantKind, { parse(text: string): string | null; readonly remedy: string }>> = {
   port: {
     parse: parsePorts,
@@ -125,6 +171,20 @@ const PARSERS: Readonly<Record<GrantKind, { parse(text: string): string | null; 
   volume: { parse: parseName, remedy: 'give the name of a volume, without a template' },
   secret: { parse: parseName, remedy: 'give the name of a secret' },
   config: { parse: parseName, remedy: 'give the name of a config' },
+  sysctl: {
+    parse: (text) => (NAMESPACED_SYSCTL.test(text) ? text : null),
+    remedy:
+      "give the name of a namespaced sysctl without a value, such as net.core.somaxconn, 'net.ipv4.*' or kernel.shmmax; set others on the hosts",
+  },
+  'cap-add': {
+    parse: (text) => (CAPABILITIES.includes(`CAP_${shortCapability(text)}`) ? shortCapability(text) : null),
+    remedy: 'give one Linux capability, such as IPC_LOCK; only admins may use ALL',
+  },
+  'log-driver': { parse: parsePlugin, remedy: 'give the name of a log driver or plugin, such as journald' },
+  'volume-driver': {
+    parse: (text) => (text.startsWith('local:') && !LOCAL_DRIVERS.includes(text) ? null : parsePlugin(text)),
+    remedy: `give the name of a volume plugin, ${LOCAL_DRIVERS.join(', ')}, or local for any options`,
+  },
 }
 
 function parsePorts(text: string): string | null {

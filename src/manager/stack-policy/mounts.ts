@@ -1,13 +1,14 @@
 import { type Mount, MountType, type ServiceSpec, type VolumeCopy } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
 import { shoalLabels } from '../../common/known-labels.js'
+import { volumeDriverKind } from '../../common/volume-driver.js'
 import { findTarget } from '../backups/targets.js'
 import { stackOf } from '../objects/index.js'
 import { backupLabels } from '../volumes/contract.js'
 import type { ServiceContext } from './context.js'
 import { DEFAULT_TARGET, grantedValues, isNameGranted, READ_ONLY, withoutTrailingSlash } from './grants.js'
 import { at, checkLabels } from './labels.js'
-import { ADMIN_ONLY, type Finding, oneOf, type Rules, refused } from './rules.js'
+import { ADMIN_ONLY, type Finding, oneOf, type Rules } from './rules.js'
 import { type Denial, denied, fixedPrefix, needsGrant, type StackScope, shown } from './scope.js'
 
 const TARGET_LABEL = 'shoal.backup.target'
@@ -30,10 +31,15 @@ export const MOUNT: Rules<Mount, ServiceContext> = {
   bindReadonlyForceRecursive: 'allowed',
   volumeNoCopy: 'allowed',
   volumeLabels: { name: 'VolumeOptions.Labels', check: checkVolumeLabels },
-  // The options of the local driver can mount any path of the host.
   volumeDriver: {
     name: 'VolumeOptions.DriverConfig',
-    fields: { name: oneOf('Name', ['local']), options: refused('Options') },
+    fields: {
+      name: { name: 'Name', check: (name, { scope }, driver) => (isLocal(name) ? [] : checkDriver(driver, scope)) },
+      options: {
+        name: 'Options',
+        check: (_, { scope }, driver) => (isLocal(driver.name) ? checkDriver(driver, scope) : []),
+      },
+    },
   },
   volumeSubpath: 'allowed',
   tmpfsSizeBytes: 'allowed',
@@ -46,22 +52,29 @@ export const MOUNT: Rules<Mount, ServiceContext> = {
 
 function checkSource(source: string, context: ServiceContext, mount: Mount): Denial[] {
   if (mount.type === MountType.BIND) return checkBind(mount, context.scope)
-  // A driver is refused in its own field, and no grant would help.
-  if (mount.type !== MountType.VOLUME || source === '' || specifiesDriver(mount)) return []
+  if (mount.type !== MountType.VOLUME || source === '') return []
   const { view, stack } = context.scope
   if (isNameGranted(view, stack, 'volume', source)) return []
   return checkOwnVolume(source, context).flatMap(({ reason }) => needsGrant('volume', source, reason))
 }
 
-function checkBind({ source, readonly, bindReadonlyNonRecursive }: Mount, { view, stack }: StackScope): Denial[] {
+const checkBind = ({ source, readonly, bindReadonlyNonRecursive }: Mount, scope: StackScope): Denial[] =>
+  checkHostPath(source, { isReadOnly: readonly && !bindReadonlyNonRecursive, what: 'the bind mount of' }, scope)
+
+/** Checks that a `bind` grant covers the path. `what` precedes the path in the message. */
+export function checkHostPath(
+  source: string,
+  { isReadOnly, what }: { readonly isReadOnly: boolean; readonly what: string },
+  { view, stack }: StackScope,
+): Denial[] {
   const path = withoutTrailingSlash(source)
-  const needed = readonly && !bindReadonlyNonRecursive ? path + READ_ONLY : path
+  const needed = isReadOnly ? path + READ_ONLY : path
   const granted = grantedValues(view, stack, 'bind')
   // Such a source would match the grant of another path.
   if (path.includes(':')) return denied(`only an admin may mount ${shown(source)}`)
   if (granted.includes(path) || granted.includes(needed)) return []
   const state = granted.includes(path + READ_ONLY) ? 'is granted only read-only' : 'is not granted'
-  return needsGrant('bind', needed, `the bind mount of ${shown(source)} ${state}`)
+  return needsGrant('bind', needed, `${what} ${shown(source)} ${state}`)
 }
 
 /** A volume is the stack's own if its name is, and no service outside the stack had it first. */
@@ -70,25 +83,52 @@ function checkOwnVolume(source: string, context: ServiceContext): Denial[] {
   const { text, isPartial } = fixedPrefix(source, context.name)
   if (!text.startsWith(scope.prefix))
     return denied(`the name of volume ${shown(source)} does not begin with ${scope.prefix}`)
-  if (hasDriver(source, context)) return denied(`volume ${shown(source)} exists with a plugin or driver options`)
+  if (hasForbiddenDriver(source, context))
+    return denied(`volume ${shown(source)} exists with a plugin or driver options`)
   if (isMountedAlready(source, context)) return []
   const isTaken = scope.otherServices().some(({ spec }) => mountsOf(spec, source, context).length > 0)
   if (isTaken) return denied(`a service outside the stack uses volume ${shown(source)}`)
   return scope.checkName(text, isPartial)
 }
 
-const specifiesDriver = ({ volumeDriver: driver }: Mount): boolean =>
-  driver !== null && (!['', 'local'].includes(driver.name) || Object.keys(driver.options).length > 0)
+const isLocal = (driver: string): boolean => driver === '' || driver === 'local'
+
+const kindOf = (driver: Mount['volumeDriver']): string => (driver ? volumeDriverKind(driver.name, driver.options) : '')
+
+/** "local" includes "local:nfs". */
+const isDriverGranted = (kind: string, { view, stack }: StackScope): boolean =>
+  kind === '' ||
+  grantedValues(view, stack, 'volume-driver').some(
+    (value) => value === kind || (value === 'local' && kind.startsWith('local:')),
+  )
+
+function checkDriver(driver: Mount['volumeDriver'], scope: StackScope): Denial[] {
+  const kind = kindOf(driver)
+  if (driver?.name.startsWith('local:')) return denied('use the driver local, with the option type')
+  if (isDriverGranted(kind, scope)) return []
+  return needsGrant(
+    'volume-driver',
+    kind,
+    `volume driver ${kind === 'local' ? 'local with these options' : shown(kind)} is not granted`,
+  )
+}
 
 /** A node uses the volume that it has, whatever the mount says, and its options may name any path of the host. */
-function hasDriver(source: string, context: ServiceContext): boolean {
+function hasForbiddenDriver(source: string, context: ServiceContext): boolean {
   const { view } = context.scope
   const { text, isPartial } = fixedPrefix(source, context.name)
+  // The driver that the mount itself specifies is checked in its own field.
+  const specified = mountsOf(context.spec, source, context).map((mount) => kindOf(mount.volumeDriver))
+  const isForbidden = (kind: string): boolean => !specified.includes(kind) && !isDriverGranted(kind, context.scope)
   const isReported = (copy: VolumeCopy): boolean =>
-    copy.isExternal && (isPartial ? copy.name.startsWith(text) : copy.name === text)
+    copy.isExternal &&
+    isForbidden(copy.driverKind || 'local') &&
+    (isPartial ? copy.name.startsWith(text) : copy.name === text)
   return (
     view.list('node').some((node) => node.description?.volumes.some(isReported)) ||
-    view.list('service').some(({ spec }) => mountsOf(spec, source, context).some(specifiesDriver))
+    view
+      .list('service')
+      .some(({ spec }) => mountsOf(spec, source, context).some((mount) => isForbidden(kindOf(mount.volumeDriver))))
   )
 }
 
@@ -140,7 +180,8 @@ function checkVolumeLabels(labels: Record<string, string>, context: ServiceConte
   ]
 }
 
-function checkBackupTarget(given: string, { view, stack }: StackScope): Denial[] {
+/** `given` is empty for the default target. */
+export function checkBackupTarget(given: string, { view, stack }: StackScope): Denial[] {
   const granted = grantedValues(view, stack, 'backup-target')
   const defaultName = view.list('backupTarget').length > 0 ? findTarget(view, '').id : DEFAULT_TARGET
   const name = given || defaultName

@@ -1,12 +1,12 @@
 import type * as grpc from '@grpc/grpc-js'
-import { type Caller, Empty, ServiceSpec, type StackGrant, StackPolicy, type UpdateGrantsRequest } from '#proto'
+import { type Caller, Empty, ServiceSpec, type StackAllowlist, StackPolicy, type UpdateGrantsRequest } from '#proto'
 import { forbidden } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
 import { LeaderCalls } from '../leader/index.js'
 import { requireManagers } from '../objects/index.js'
 import { authorizeService } from './authorize.js'
 import { isRestricted, requireAdmin } from './caller.js'
-import { grantsOf, updateGrants } from './grants.js'
+import { allowlistsOf, updateGrants } from './grants.js'
 import { checkPlannedStack, type PlannedStack } from './preflight.js'
 
 type Modules = Pick<ApiModules, 'store' | 'link' | 'authorise' | 'readBarrier'>
@@ -27,9 +27,10 @@ export class StackPolicyControl {
     })
   }
 
-  async grants(stack: string): Promise<readonly StackGrant[]> {
+  /** The stack's own grants, and those of the patterns that match it. */
+  async allowlists(stack: string): Promise<readonly StackAllowlist[]> {
     await this.#catchUp()
-    return grantsOf(this.modules.store.view(), stack)
+    return allowlistsOf(this.modules.store.view(), stack)
   }
 
   /** @throws invalid `badGrant`; notFound `noSuchGrant`; conflict `managersTooOld` */

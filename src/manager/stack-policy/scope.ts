@@ -1,4 +1,5 @@
 import type { Service, StackGrant } from '#proto'
+import { isStackPattern } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -93,7 +94,7 @@ export class StackScope {
         ),
         ...view.list('stackAllowlist').map((grants) => grants.id),
       ]),
-    ].filter((stack) => stack !== '' && stack !== this.stack)
+    ].filter((stack) => stack !== '' && stack !== this.stack && !isStackPattern(stack))
     return this.#otherStacks
   }
 }

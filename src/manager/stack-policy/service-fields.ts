@@ -1,4 +1,5 @@
 // The classification of every field of a service (docs/reference/deployers.md).
+
 import type {
   ContainerSpec,
   HostOptions,
@@ -10,12 +11,14 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from '#proto'
+import { DEFAULT_CAPABILITIES, shortCapability } from '../../common/capabilities.js'
 import type { ServiceContext } from './context.js'
 import { ATTACHMENT, checkHostname } from './dns-names.js'
-import { coversPort, grantedValues, portValue } from './grants.js'
-import { checkServiceLabels } from './labels.js'
+import { coversPort, coversSysctl, grantedValues, portValue } from './grants.js'
+import { at, checkServiceLabels } from './labels.js'
+import { LOG_DRIVER } from './log-driver.js'
 import { MOUNT } from './mounts.js'
-import { ADMIN_ONLY, keysOf, oneOf, type Rules, refused, type Violation, violationsOf } from './rules.js'
+import { ADMIN_ONLY, oneOf, type Rules, refused, type Violation, violationsOf } from './rules.js'
 import { type Denial, denied, needsGrant, type StackScope, shown } from './scope.js'
 
 type Fields<M> = Rules<M, ServiceContext>
@@ -27,37 +30,6 @@ export function serviceViolations(scope: StackScope, spec: ServiceSpec): Violati
   return check(spec, (other) => check(other, () => true).length === 0)
 }
 
-/** What every container has. A file that drops all capabilities adds some of them again. */
-export const DEFAULT_CAPABILITIES: readonly string[] = [
-  'AUDIT_WRITE',
-  'CHOWN',
-  'DAC_OVERRIDE',
-  'FOWNER',
-  'FSETID',
-  'KILL',
-  'MKNOD',
-  'NET_BIND_SERVICE',
-  'NET_RAW',
-  'SETFCAP',
-  'SETGID',
-  'SETPCAP',
-  'SETUID',
-  'SYS_CHROOT',
-]
-/** Other drivers connect from the host's network, or read its files. */
-const LOG_DRIVERS = ['json-file', 'local', 'none']
-const LOG_OPTIONS = [
-  'compress',
-  'env',
-  'env-regex',
-  'labels',
-  'labels-regex',
-  'max-buffer-size',
-  'max-file',
-  'max-size',
-  'mode',
-  'tag',
-]
 /** They raise a process above the host's own. */
 const PRIORITY_ULIMITS = ['nice', 'rtprio']
 
@@ -65,6 +37,17 @@ const each =
   (isAllowed: (value: string) => boolean) =>
   (values: readonly string[]): Denial[] =>
     values.flatMap((value) => (isAllowed(value) ? [] : denied(`only an admin may use ${shown(value)}`)))
+
+const checkSysctl = (name: string, { view, stack }: StackScope): Denial[] =>
+  grantedValues(view, stack, 'sysctl').some((value) => coversSysctl(value, name))
+    ? []
+    : needsGrant('sysctl', name, `sysctl ${shown(name)} is not granted`)
+
+/** A file that drops all capabilities adds some of the default ones again. */
+const checkCapability = (name: string, { view, stack }: StackScope): Denial[] =>
+  DEFAULT_CAPABILITIES.includes(`CAP_${name}`) || grantedValues(view, stack, 'cap-add').includes(name)
+    ? []
+    : needsGrant('cap-add', name, `capability ${shown(name)} is not granted`)
 
 const PRIVILEGES: Fields<Privileges> = {
   credentialSpecConfig: refused('CredentialSpec.Config'),
@@ -146,10 +129,13 @@ const CONTAINER: Fields<ContainerSpec> = {
   // It has no effect on Linux.
   isolation: 'allowed',
   init: 'allowed',
-  sysctls: refused('Sysctls'),
+  sysctls: {
+    name: 'Sysctls',
+    check: (all, { scope }) => Object.keys(all).flatMap((name) => at(name, checkSysctl(name, scope))),
+  },
   capabilityAdd: {
     name: 'CapabilityAdd',
-    check: each((name) => DEFAULT_CAPABILITIES.includes(name.toUpperCase().replace(/^CAP_/, ''))),
+    check: (names, { scope }) => names.flatMap((name) => checkCapability(shortCapability(name), scope)),
   },
   capabilityDrop: 'allowed',
   ulimits: {
@@ -202,10 +188,7 @@ const TASK: Fields<TaskSpec> = {
   forceUpdate: 'allowed',
   runtime: oneOf('Runtime', ['container']),
   networks: { name: 'Networks', fields: ATTACHMENT },
-  logDriver: {
-    name: 'LogDriver',
-    fields: { name: oneOf('Name', LOG_DRIVERS), options: keysOf('Options', LOG_OPTIONS) },
-  },
+  logDriver: { name: 'LogDriver', fields: LOG_DRIVER },
 }
 
 const UPDATE: Fields<UpdateConfig> = {

@@ -1,7 +1,9 @@
 // Finds the forbidden settings of whole objects, and reports them.
+
 import type { Annotations, Caller, ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '#proto'
 import { forbidden } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { rootGrantWarning } from '../../common/root-grants.js'
 import { stackOf, supersededBy } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { mayDeploy } from './caller.js'
@@ -90,6 +92,9 @@ export function refuse(caller: Caller, stack: string, what: string, violations: 
     ...(grants.length < violations.length
       ? [`No grant allows ${grants.length > 0 ? 'some of ' : ''}this: change it, or ask an admin to make the change.`]
       : []),
+    ...new Set(
+      grants.flatMap(({ kind, value }) => rootGrantWarning(kind, value) || []).map((text) => `WARNING: ${text}`),
+    ),
     ...(grants.length > 0
       ? [
           `An admin can allow ${grants.length < violations.length ? 'the rest' : 'this'} with: ${allowCommand(stack, grants)}`,

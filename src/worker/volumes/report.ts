@@ -1,4 +1,6 @@
 import { CopyState, VolumeCopy } from '#proto'
+import { STACK_LABEL } from '../../common/stack-label.js'
+import { volumeDriverKind } from '../../common/volume-driver.js'
 import type { VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import { REPORTED_VOLUMES_MAX } from './options.js'
 
@@ -31,5 +33,7 @@ function reportOf({ name, driver, options, labels, cluster }: VolumeRecord, stat
     ...{ name, state, id, volumeId: cluster?.volumeId ?? '', generation: cluster?.generation ?? 0 },
     isExternal: driver !== 'local' || Object.keys(options ?? {}).length > 0,
     labels: Object.fromEntries(own),
+    driverKind: volumeDriverKind(driver, options ?? {}),
+    stack: labels?.[STACK_LABEL]?.slice(0, LABEL_CHARS_MAX) ?? '',
   })
 }

@@ -150,7 +150,7 @@ test.serial('invalid users are refused with the remedy', async (t) => {
     [{ Name: 'a', Role: 'deployer' }, /--stack/],
     [{ Name: 'a', Role: 'admin', Stacks: ['shop'] }, /cannot be limited/],
     [{ Name: 'a', Role: 'admin', Stack: 'shop' }, /unknown field/],
-    [{ ...viewerOf('a'), Stacks: ['shop*'] }, /invalid stack name/],
+    [{ ...viewerOf('a'), Stacks: ['sh*op'] }, /invalid stack name/],
     [{ ...viewerOf('a'), ExpiresInSeconds: -1 }, /expiry/],
     [{ ...viewerOf('a'), PublicKey: 'AAAA' }, /ECDSA P-256/],
   ]

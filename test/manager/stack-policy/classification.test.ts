@@ -4,10 +4,9 @@ import { join } from 'node:path'
 import test from 'ava'
 import protobuf from 'protobufjs'
 import { findLabel } from '../../../src/common/label-table.js'
-import { DEFAULT_CAPABILITIES as ENGINE_CAPABILITIES } from '../../../src/engine/spec/capabilities.js'
 import { CONFIG, NETWORK, SECRET } from '../../../src/manager/stack-policy/object-fields.js'
 import { violationsOf } from '../../../src/manager/stack-policy/rules.js'
-import { DEFAULT_CAPABILITIES, SERVICE } from '../../../src/manager/stack-policy/service-fields.js'
+import { SERVICE } from '../../../src/manager/stack-policy/service-fields.js'
 
 type AnyRules = Readonly<Record<string, 'allowed' | { readonly fields?: object } | undefined>>
 
@@ -54,8 +53,4 @@ test('every label that Shoal reads is classified', (t) => {
     constants.filter((label) => !findLabel(label)),
     [],
   )
-})
-
-test('a deployer may add exactly the capabilities that every container has', (t) => {
-  t.deepEqual(DEFAULT_CAPABILITIES.map((name) => `CAP_${name}`).sort(), [...ENGINE_CAPABILITIES].sort())
 })
