@@ -11,6 +11,10 @@ import { redact } from './redact.js'
 export const isEventVisible = ({ scope, isDiscovery }: FastifyRequest, event: EngineEvent): boolean =>
   scope ? seesEvent(event, scope) : !isDiscovery || isDiscoveryEvent(event)
 
+/** The command of an exec may contain a password, so only admins get it. */
+export const redactEvent = ({ scope }: FastifyRequest, event: EngineEvent): EngineEvent =>
+  scope && event.action.startsWith('exec_') ? { ...event, action: event.action.split(':')[0]! } : event
+
 export const isServiceVisible = ({ scope }: FastifyRequest, service: Service): boolean =>
   !scope || scope.sees(stackOf(service.spec))
 

@@ -1,7 +1,9 @@
 // Which requests are audited, and under which action.
+
 import type { FastifyRequest } from 'fastify'
 import { bool, type Query } from '../query.js'
 import { bodyField } from './body-field.js'
+import { grantFlags } from './details.js'
 
 /** What a request does. */
 export interface Action {
@@ -111,6 +113,8 @@ function nameOf({ query, body }: FastifyRequest, key: string): string {
   if (key === 'POST /secrets/:id/update' && (query as { version?: unknown }).version === '0') return SECRET_COMPARE
   if (key === 'POST /shoal/swarm/upgrade' && bodyField(body, 'Rollback') === true) return 'swarm upgrade rollback'
   if (key === 'POST /shoal/stacks/:name/deployments' && bodyField(body, 'RollbackTo')) return 'stack rollback'
+  if (key === 'POST /shoal/stacks/:name/grants' && grantFlags(body, 'Remove').length > 0)
+    return grantFlags(body, 'Add').length > 0 ? 'stack allow' : 'stack revoke'
   return NAMES.get(key) ?? nameFromRoute(key)
 }
 

@@ -1,15 +1,29 @@
 // Records requests in the daemon's log, and on managers in the store (docs/reference/audit.md).
+
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { AuditEvent } from '#proto'
 import { newObjectId, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import type { FeatureApis } from '../../manager/index.js'
+import { type FeatureApis, requireStack } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { hasFailedInStream } from '../progress.js'
 import { type Action, actionOf, auditedAction, isPolledRead, SECRET_COMPARE } from './actions.js'
-import { clientOf, objectOf } from './subject.js'
+import { detailsOf } from './details.js'
+import { clientOf, isUnchanged, lateObjectOf, objectOf } from './subject.js'
 
 const NAME_LENGTH_MAX = 255
+const DETAILS_LENGTH_MAX = 8192
+/** The errors of a route that mean a lack of rights. Docker's API also has status 403 for others, such as a subnet in use. */
+const DENIALS: ReadonlySet<string> = new Set([
+  'adminRequired',
+  'authorizationDenied',
+  'forbiddenSetting',
+  'noStack',
+  'notForManagers',
+  'otherExec',
+  'otherStack',
+  'outsideStacks',
+])
 /** How long a polled read of the same client is not recorded again, in ms. */
 const POLL_INTERVAL_MS = 3_600_000
 
@@ -21,6 +35,8 @@ interface Pending {
   readonly action: Action
   /** Null if the entry is only for the daemon's log. */
   readonly store: AuditLog | null
+  /** It is an update that changes nothing if it succeeds. */
+  readonly isComparison: boolean
 }
 
 /**
@@ -37,6 +53,9 @@ export function registerAudit(
   /** From a user and address to its last recorded polled read, in ms of the monotonic clock. */
   const polledMs = new Map<string, number>()
 
+  /** Those that have begun, and have failed for another reason than their rights. */
+  const failed = new WeakSet<FastifyRequest>()
+
   const begin = (request: FastifyRequest, action: Action): Pending => {
     const log = auditLogOf(m)
     const { name, stack, isOfSwarm } = objectOf(m, log, request, action)
@@ -48,22 +67,38 @@ export function registerAudit(
       action: action.name,
       object: printable(name, NAME_LENGTH_MAX),
       stack: printable(stack, NAME_LENGTH_MAX),
+      details: printable(detailsOf(request, action.name), DETAILS_LENGTH_MAX),
       result: action.isStream ? 'started' : 'unknown',
     })
     // The manager at the other end of a tunnel has stored the request.
     const isStored = request.caller !== null || (isOfSwarm && !isTunnel(request))
-    return { entry, action, store: isStored ? log : null }
+    return {
+      entry,
+      action,
+      store: isStored ? log : null,
+      isComparison: log !== null && isUnchanged(log, request, action),
+    }
   }
 
-  const write = ({ user, address, action, object, stack, result, status }: AuditEvent): void => {
-    const fields = Object.entries({ user, address, action, object, stack, result, status }).filter(([, value]) => value)
+  const write = ({ user, address, action, object, stack, details, result, status }: AuditEvent): void => {
+    const fields = Object.entries({ user, address, action, object, stack, details, result, status }).filter(
+      ([, value]) => value,
+    )
     m.logger.info('audit', Object.fromEntries(fields))
   }
 
-  const end = (request: FastifyRequest, { entry, action, store }: Pending, status: number): void => {
+  const end = (request: FastifyRequest, { entry, action, store, isComparison }: Pending, status: number): void => {
     requests.set(request, null)
     if (action.isStream && status < 400) return
-    const ended = { ...entry, status, result: resultOf(request, action, status) }
+    const result = status === 403 && failed.has(request) ? 'failed' : resultOf(request, action, status)
+    const late = lateObjectOf(request)
+    const ended = {
+      ...entry,
+      ...(late && { object: printable(late.name, NAME_LENGTH_MAX), stack: printable(late.stack, NAME_LENGTH_MAX) }),
+      ...(isComparison && result === 'ok' && { action: `${action.noun} compare` }),
+      status,
+      result,
+    }
     write(ended)
     store?.enqueue(ended)
   }
@@ -87,6 +122,9 @@ export function registerAudit(
       pending = begin(request, action)
     }
     const { entry, store } = pending
+    // The stack of a new object is in the body, which the route table does not see. The leader would refuse it too.
+    if (request.scope && request.routeOptions.url?.endsWith('/create') && entry.stack !== '')
+      requireStack(request.caller, entry.stack)
     requests.set(request, pending)
     // Without a response the request may still have had its effect.
     reply.raw.once('close', () => {
@@ -95,6 +133,10 @@ export function registerAudit(
     if (request.caller) await store?.commit(entry).catch(rethrowNotAudited)
     else if (action.isStream) store?.enqueue(entry)
     if (action.isStream) write(entry)
+  })
+
+  app.addHook('onError', async (request, _, error) => {
+    if (requests.get(request) && !DENIALS.has(ShoalError.from(error).code)) failed.add(request)
   })
 
   app.addHook('onResponse', async (request, reply) => {

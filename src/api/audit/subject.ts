@@ -52,6 +52,25 @@ export function objectOf(
   return { name: textOf(bodyField(request.body, 'Name')), stack: textOf(labels?.[STACK_LABEL]), isOfSwarm }
 }
 
+const lateObjects = new WeakMap<FastifyRequest, AuditedObject>()
+
+/** For a route that learns its object from a stream, after the entry was written. */
+export const setAuditedObject = (request: FastifyRequest, object: AuditedObject): void =>
+  void lateObjects.set(request, object)
+
+export const lateObjectOf = (request: FastifyRequest): AuditedObject | undefined => lateObjects.get(request)
+
+/** `docker stack deploy` sends an update for each secret and config, also if it is the same. */
+export function isUnchanged(
+  log: Pick<FeatureApis['audit'], 'isUnchanged'>,
+  request: FastifyRequest,
+  { noun: kind, reference }: Action,
+): boolean {
+  if ((kind !== 'secret' && kind !== 'config') || request.routeOptions.url !== `/${kind}s/:id/update`) return false
+  const version = Number((request.query as { version?: string }).version)
+  return log.isUnchanged({ kind, reference, version, labels: bodyField(request.body, 'Labels') as object | undefined })
+}
+
 function isSwarmRequest(request: FastifyRequest, noun: string): boolean {
   if (noun === 'network')
     return bodyField(request.body, 'Driver') === 'overlay' || bodyField(request.body, 'Scope') === 'swarm'

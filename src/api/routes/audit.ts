@@ -21,6 +21,7 @@ export function registerAuditLog(app: FastifyInstance, m: ApiModules): void {
       Action: e.action,
       Object: e.object,
       Stack: e.stack,
+      Details: e.details,
       Result: e.result,
       Status: e.status,
     }))

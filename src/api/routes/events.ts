@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { invalid } from '../../common/index.js'
-import { isEventVisible } from '../access/index.js'
+import { isEventVisible, redactEvent } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
 import { eventJson, eventMatches } from '../convert/event.js'
 import { Filters, type Query, text, timestamp } from '../query.js'
@@ -57,7 +57,9 @@ export function registerEvents(app: FastifyInstance, m: ApiModules): void {
     const type = streamTypeOf(request)
     const prefix = type === JSON_SEQUENCE ? RECORD_SEPARATOR : ''
     const out = startStream(request, reply, type)
-    for await (const e of events) {
+    for await (const event of events) {
+      // Before the filters, which could otherwise test for a command.
+      const e = redactEvent(request, event)
       if (!isEventVisible(request, e) || !eventMatches(filters, e)) continue
       if (!(await writeChunk(out, `${prefix}${JSON.stringify(eventJson(e))}\n`))) break
     }

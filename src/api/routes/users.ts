@@ -80,8 +80,13 @@ export function registerUsers(app: FastifyInstance, m: ApiModules, connections: 
   })
 
   app.post<Named>('/shoal/users/:name/update', async (request) => {
-    const body = strictObject<UserBody>(request.body ?? {}, USER_BODY, 'user')
-    return responseJson(await access().update(userRequest(request.params.name, body)), m.clock.now())
+    const body = strictObject<UserBody & { RevokeSSH?: boolean }>(
+      request.body ?? {},
+      { ...USER_BODY, RevokeSSH: 'boolean' },
+      'user',
+    )
+    const update = { ...userRequest(request.params.name, body), revokesSsh: body.RevokeSSH ?? false }
+    return responseJson(await access().update(update), m.clock.now())
   })
 
   app.delete<Named>('/shoal/users/:name', async (request, reply) => {
@@ -119,12 +124,13 @@ function userJson(user: User, nowMs: number): object {
     CreatedAt: rfc3339(user.createdMs),
     Expires: expiryJson(user),
     Fingerprint: user.fingerprint,
+    SSHName: user.sshName || user.name,
   }
 }
 
-const responseJson = ({ user, certificate, caCert, host }: UserResponse, nowMs: number): object => ({
+const responseJson = ({ user, certificate, caCert, host, hosts }: UserResponse, nowMs: number): object => ({
   ...userJson(user!, nowMs),
-  ...(certificate && { Certificate: certificate, CACertificate: caCert, Host: host }),
+  ...(certificate && { Certificate: certificate, CACertificate: caCert, Host: host, Hosts: hosts }),
 })
 
 const accessJson = ({ isEnabled, port, names, users, listeners }: AccessStatus): object => ({

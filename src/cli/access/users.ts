@@ -4,7 +4,14 @@ import { type Cli, type Command, collect, Exit, forEach, type ListFlags, printLi
 import { type IssuedJson, writeContextFile } from './context-file.js'
 import { supported } from './supported.js'
 
-const COLUMNS = { Name: 'NAME', Role: 'ROLE', Stacks: 'STACKS', Status: 'STATUS', Expires: 'EXPIRES' }
+const COLUMNS = {
+  Name: 'NAME',
+  Role: 'ROLE',
+  Stacks: 'STACKS',
+  Status: 'STATUS',
+  Expires: 'EXPIRES',
+  SSHName: 'SSH NAME',
+}
 const DAY_NANOS = 86_400e9
 const LIFETIME_UNITS = { ...DURATION_UNITS, d: DAY_NANOS, w: 7 * DAY_NANOS, y: 365 * DAY_NANOS }
 
@@ -14,6 +21,7 @@ interface UserJson {
   readonly Stacks: readonly string[]
   readonly Status: string
   readonly Expires: string | null
+  readonly SSHName?: string
 }
 
 interface UserFlags {
@@ -24,6 +32,7 @@ interface UserFlags {
   readonly output?: string
   readonly enable?: boolean
   readonly disable?: boolean
+  readonly revokeSsh?: boolean
 }
 
 const pathOf = (name: string): string => `/shoal/users/${encodeURIComponent(name)}`
@@ -34,7 +43,14 @@ export function registerUser(parent: Command, cli: Cli): void {
     const api = await cli.api()
     const stacks = f.stack?.flatMap((list) => list.split(','))
     const body = { ...fields, Role: f.role, Stacks: stacks, ExpiresInSeconds: f.expires }
-    const send = (PublicKey?: string) => supported(api.post<IssuedJson>(path, { body: { ...body, PublicKey } }))
+    const send = async (PublicKey?: string): Promise<IssuedJson> => {
+      const user = await supported(api.post<IssuedJson & UserJson>(path, { body: { ...body, PublicKey } }))
+      if (('Name' in fields || f.revokeSsh) && (user.SSHName ?? name) !== name)
+        cli.err(
+          `Earlier SSH keys of ${name} are revoked. New ones need the command: shoal system dial-stdio --as ${user.SSHName}\n`,
+        )
+      return user
+    }
     await (f.output === undefined ? send() : writeContextFile(f.output, send))
     if (f.output !== '-') cli.out(`${name}\n`)
   }
@@ -63,14 +79,16 @@ export function registerUser(parent: Command, cli: Cli): void {
     .option('-q, --quiet', 'only display names')
     .action(async (f: ListFlags) => {
       const users = await supported((await cli.api()).get<UserJson[]>('/shoal/users'))
-      const rows = users.map(({ Name, Role, Stacks, Status, Expires }) => ({
+      const rows = users.map(({ Name, Role, Stacks, Status, Expires, SSHName = Name }) => ({
+        SSHName,
         Name,
         Role,
         Stacks: Role === 'admin' ? '*' : Stacks.join(','),
         Status,
         Expires: Expires?.replace(/\.\d+/, '') ?? 'never',
       }))
-      printList(cli, rows, { columns: COLUMNS, shown: Object.keys(COLUMNS), id: 'Name' }, f)
+      const shown = Object.keys(COLUMNS).filter((key) => key !== 'SSHName' || rows.some((u) => u.SSHName !== u.Name))
+      printList(cli, rows, { columns: COLUMNS, shown, id: 'Name' }, f)
     })
   parent
     .command('update')
@@ -80,19 +98,25 @@ export function registerUser(parent: Command, cli: Cli): void {
     .option('--enable', 'accept a disabled user again')
     .option('--expires <duration>', 'time from now until the user expires, such as 12h or 90d, or "never"', lifetime)
     .option('-o, --output <file>', 'revoke the key, and write a context file with a new one, or "-" for stdout')
+    .option('--revoke-ssh', "revoke the user's SSH keys, by a new name for dial-stdio --as")
     .option('--role <role>', '"viewer", "deployer" or "admin"')
     .option('--stack <name>', 'replace the stacks that the role applies to: names, patterns, or "*" for all', collect)
     .action(async (name: string, f: UserFlags) => {
       if (f.enable && f.disable) throw new Exit(1, '--enable cannot be combined with --disable')
       const Disabled = f.enable ? false : f.disable || undefined
-      if ([Disabled, f.role, f.stack, f.expires, f.output].every((value) => value === undefined))
-        throw new Exit(1, 'nothing to change: give --role, --stack, --expires, --output, --enable or --disable')
-      await save(`${pathOf(name)}/update`, name, { Disabled }, f)
+      if ([Disabled, f.role, f.stack, f.expires, f.output, f.revokeSsh].every((value) => value === undefined))
+        throw new Exit(
+          1,
+          'nothing to change: give --role, --stack, --expires, --output, --revoke-ssh, --enable or --disable',
+        )
+      await save(`${pathOf(name)}/update`, name, { Disabled, RevokeSSH: f.revokeSsh }, f)
+      if (f.output !== undefined && !f.revokeSsh)
+        cli.err(`SSH keys of ${name}, if any, stay valid: --revoke-ssh revokes them\n`)
     })
   parent
     .command('rm')
     .alias('remove')
-    .description('Remove one or more users, and close their connections')
+    .description('Remove one or more users, revoke their certificates and SSH keys, and close their connections')
     .argument('<name...>')
     .action(async (names: string[]) => {
       const api = await cli.api()

@@ -13,6 +13,7 @@ interface EntryJson {
   readonly Action: string
   readonly Object: string
   readonly Stack: string
+  readonly Details?: string
   readonly Result: string
   readonly Status: number
 }
@@ -24,7 +25,7 @@ interface AuditFlags extends ListFlags {
 }
 
 const SHOWN = { Time: 'TIME', User: 'USER', Address: 'ADDRESS', Action: 'ACTION', Object: 'OBJECT', Result: 'RESULT' }
-const COLUMNS = { ...SHOWN, ID: 'ID', NodeID: 'NODE ID', Stack: 'STACK', Status: 'STATUS' }
+const COLUMNS = { ...SHOWN, ID: 'ID', NodeID: 'NODE ID', Stack: 'STACK', Status: 'STATUS', Details: 'DETAILS' }
 
 /** `audit` lists the entries that the managers keep. */
 export function registerAudit(parent: Command, cli: Cli): void {
@@ -51,7 +52,9 @@ export function registerAudit(parent: Command, cli: Cli): void {
         Time: f.format ? e.Time : e.Time.replace(/\.\d+/, ''),
         Address: f.format ? e.Address : e.Address || '-',
         Object: printable(f.format ? e.Object : e.Object || '-'),
+        Details: printable(e.Details ?? ''),
       }))
-      printList(cli, rows, { columns: COLUMNS, shown: Object.keys(SHOWN), id: 'ID' }, f)
+      const shown = [...Object.keys(SHOWN), ...(rows.some((row) => row.Details) ? ['Details'] : [])]
+      printList(cli, rows, { columns: COLUMNS, shown, id: 'ID' }, f)
     })
 }

@@ -16,11 +16,12 @@ import { keyFingerprint } from '../../common/key-fingerprint.js'
 import type { RootKeyPair } from '../ca/index.js'
 import type { ApiModules } from '../feature/index.js'
 import { LeaderCalls } from '../leader/index.js'
-import { hostnameOf, requireManagers } from '../objects/index.js'
+import { hostnameOf, managersSupport, requireManagers } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { createUserCa, issueServer, parsePublicKey, signUser } from './certificates.js'
 import { UserDirectory } from './directory.js'
 import { managerListeners } from './problems.js'
+import { SSH_NAMES, wasRemoved, withNewSshName, withRemovedName } from './ssh-names.js'
 import { findUser, newUser, updatedUser } from './users.js'
 
 const ACCESS_FEATURE = 'users'
@@ -60,9 +61,11 @@ export class AccessControl {
       Update: (request) =>
         this.#saveUser(request, (users, nowMs) => updatedUser(findUser(users, request.name), request, nowMs)),
       Remove: ({ name }) =>
-        this.#change((state) => {
+        this.#change((state, view) => {
           const user = findUser(state?.users ?? [], name)
-          return state && { ...state, users: state.users.filter((u) => u !== user) }
+          const rest = state && { ...state, users: state.users.filter((u) => u !== user) }
+          // A removal must not wait for the end of an upgrade.
+          return rest && managersSupport(view, SSH_NAMES) ? withRemovedName(rest, name) : rest
         }),
       ReportListener: (report) => this.#change((state, view) => state && withListener(state, report, view)),
     })
@@ -96,7 +99,9 @@ export class AccessControl {
     return this.#calls.call('Create', request)
   }
 
-  update(request: UserRequest): Promise<UserResponse> {
+  async update(request: UserRequest): Promise<UserResponse> {
+    // Checked here, since an older leader would ignore the field.
+    if (request.revokesSsh) requireManagers(this.modules.store.view(), SSH_NAMES, '--revoke-ssh')
     return this.#calls.call('Update', request)
   }
 
@@ -149,6 +154,8 @@ export class AccessControl {
       const state = requireState(current)
       user = make(state.users, clock.now())
       const others = state.users.filter((u) => u.name !== user.name)
+      const isNew = others.length === state.users.length
+      if (request.revokesSsh || (isNew && wasRemoved(state, user.name))) user = withNewSshName(user, clock.now())
       if (key) {
         user = { ...user, fingerprint: keyFingerprint(key) }
         const owner = others.find((u) => u.fingerprint === user.fingerprint)
@@ -157,9 +164,8 @@ export class AccessControl {
       return { ...state, users: [...others, user].sort((a, b) => (a.name < b.name ? -1 : 1)) }
     })
     if (!key) return UserResponse.create({ user })
-    const [name = ''] = before.names
-    const host = `tcp://${isIP(name) === 6 ? `[${name}]` : name}:${before.port}`
-    return { user, certificate, caCert: before.caCert, host }
+    const hosts = hostsOf(store.view(), before)
+    return { user, certificate, caCert: before.caCert, host: hosts[0]!, hosts }
   }
 
   /** Writes nothing if `to` returns null. */
@@ -176,6 +182,14 @@ export class AccessControl {
 
 const caOf = (state: AccessState): RootKeyPair => ({ cert: state.caCert, key: state.caKey })
 const isHostName = (name: string): boolean => (isIP(name) !== 0 && !name.includes('%')) || DNS_NAME.test(name)
+
+/** A manager's certificate is valid for the names, and for its advertised address. */
+function hostsOf(view: ReadView, { names, port }: AccessState): string[] {
+  const addresses = view
+    .list('node')
+    .flatMap((node) => /^\[?(.+?)\]?:\d+$/.exec(node.managerStatus?.address ?? '')?.[1] ?? [])
+  return [...new Set([...names, ...addresses])].map((name) => `tcp://${isIP(name) === 6 ? `[${name}]` : name}:${port}`)
+}
 
 function requireState(state: AccessState | null): AccessState {
   if (!state) throw conflict('accessDisabled', 'user access is not enabled: run `shoal access enable` first')

@@ -2,11 +2,12 @@ import { type AccessState, Caller, type User } from '#proto'
 import { type ShoalError, timeText, unauthorized, unavailable } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
 import type { ReadView } from '../store/index.js'
+import { sshNameOf } from './ssh-names.js'
 
 /** What a connection has proved. */
 export type Credential =
   | { readonly kind: 'certificate'; readonly fingerprint: string }
-  /** A client with all rights has bound the connection to this user. */
+  /** A client with all rights has bound the connection to the user with this SSH name. */
   | { readonly kind: 'name'; readonly name: string }
 
 /** A replica that the leader has not confirmed for this long may lack a removal, and admits nobody. In ms. */
@@ -76,7 +77,9 @@ export class UserDirectory {
 
 /** A user with their present rights, for what the leader does on their behalf. @throws unauthorized */
 export function callerNamed(view: ReadView, name: string, nowMs: number): Caller {
-  const user = admit(view.cluster()?.access ?? null, { kind: 'name', name }, nowMs)
+  const access = view.cluster()?.access ?? null
+  const named = access?.users.find((u) => u.name === name)
+  const user = admit(access, { kind: 'name', name: named ? sshNameOf(named) : name }, nowMs)
   if (user instanceof Error) throw user
   return Caller.create({ user: name, role: user.role, stacks: user.stacks })
 }
@@ -94,7 +97,7 @@ function admit(access: AccessState | null, credential: Credential, nowMs: number
     return unauthorized('accessDisabled', 'user access is disabled: an admin can run `shoal access enable`')
   const user = access.users.find((u) =>
     credential.kind === 'name'
-      ? u.name === credential.name
+      ? u.name === credential.name.split('+')[0]
       : u.fingerprint !== '' && u.fingerprint === credential.fingerprint,
   )
   if (!user)
@@ -105,6 +108,11 @@ function admit(access: AccessState | null, credential: Credential, nowMs: number
         : 'this certificate was revoked: its user was removed, or has a new key. Ask an admin for a new context file',
     )
   const { name, expiresMs } = user
+  if (credential.kind === 'name' && credential.name !== sshNameOf(user))
+    return unauthorized(
+      'unknownUser',
+      `this SSH key was revoked: user ${name} was removed and created again, or has a new SSH name. An admin finds the name for --as in \`shoal user ls\``,
+    )
   if (user.isDisabled)
     return unauthorized(
       'userDisabled',

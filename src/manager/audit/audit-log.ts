@@ -3,9 +3,9 @@ import { Audit, type AuditEvent, Empty } from '#proto'
 import { isKind, ShoalError, type Timer } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
 import { LeaderCalls } from '../leader/index.js'
-import { requireManagers } from '../objects/index.js'
+import { managersSupport, requireManagers } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
-import { type AuditedKind, type AuditedObject, describeObject } from './describe.js'
+import { type AuditedKind, type AuditedObject, describeObject, hasLabels, type LabelUpdate } from './describe.js'
 
 /** How many entries the store keeps. */
 export const ENTRIES_MAX = 10_000
@@ -84,6 +84,11 @@ export class AuditLog {
     return describeObject(this.modules.store.view(), kind, reference)
   }
 
+  /** Whether the update leaves the object as this replica has it. */
+  isUnchanged(update: LabelUpdate): boolean {
+    return hasLabels(this.modules.store.view(), update)
+  }
+
   handlers(): grpc.UntypedServiceImplementation {
     return this.#calls.handlers()
   }
@@ -129,7 +134,9 @@ export class AuditLog {
 function append(tx: Transaction, entries: readonly AuditEvent[]): void {
   requireManagers(tx, 'audit', 'the audit log')
   let hasGrown = false
-  for (const entry of entries) {
+  const hasDetails = managersSupport(tx, 'audit-details')
+  for (const given of entries) {
+    const entry = hasDetails ? given : { ...given, details: '' }
     const stored = tx.get('auditEvent', entry.id)
     if (stored) tx.update('auditEvent', { ...entry, meta: stored.meta })
     else tx.create('auditEvent', entry)

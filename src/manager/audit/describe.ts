@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { isKind, STACK_LABEL } from '../../common/index.js'
 import { hostnameOf, lookUp, taskName } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -26,6 +27,19 @@ export function describeObject(view: ReadView, kind: AuditedKind, reference: str
     if (isKind(e, 'notFound') || isKind(e, 'invalid')) return null
     throw e
   }
+}
+
+/** Whether a secret or config has exactly these labels in this version. An update can change nothing else of it. */
+export function hasLabels(view: ReadView, { kind, reference, version, labels }: LabelUpdate): boolean {
+  const stored = view.get(kind, reference) ?? view.byName(kind, reference)
+  return stored?.meta?.version === version && isDeepStrictEqual({ ...stored.spec?.annotations?.labels }, { ...labels })
+}
+
+export interface LabelUpdate {
+  readonly kind: 'secret' | 'config'
+  readonly reference: string
+  readonly version: number
+  readonly labels: object | undefined
 }
 
 function stackOfVolume(view: ReadView, name: string): string {

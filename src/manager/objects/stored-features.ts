@@ -35,6 +35,14 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => view.list('service').some(({ spec }) => usesReadiness(spec?.annotations)),
   },
   {
+    feature: 'ssh-names',
+    what: 'the revocations of SSH keys',
+    isInUse(view) {
+      const { users = [], removedNames = [] } = view.cluster()?.access ?? {}
+      return removedNames.length > 0 || users.some((user) => user.sshName !== '')
+    },
+  },
+  {
     feature: 'halt-until-update',
     what: 'the state of imported services that have not run yet',
     isInUse: (view) => view.list('service').some((service) => service.halt?.untilUpdate),

@@ -193,6 +193,11 @@ test('events are filtered, and the discovery socket has none of exec', async (t)
     return found
   }
   t.deepEqual(await actors(viewer), ['own', 'node', 'exec'])
+  const all = async (client: Client): Promise<string> =>
+    (await (await client.open('GET', '/events')).toArray()).join('')
+  t.regex(await all(api.root), /exec_create: login hush/)
+  t.regex(await all(viewer), /"Action":"exec_create"/)
+  t.notRegex(await all(viewer), /hush/)
   t.deepEqual(await actors(api.discovery), ['own', 'other', 'node', 'other task', 'plain'])
 })
 

@@ -19,6 +19,7 @@ interface Entry {
   readonly Action: string
   readonly Object: string
   readonly Stack: string
+  readonly Details?: string
   readonly Result: string
 }
 
@@ -81,7 +82,7 @@ const EntryTable = ({ entries }: { entries: readonly Entry[] }): VNode => (
       User: (entry) => <strong>{textCell(entry.User)}</strong>,
       Address: (entry) => textCell(entry.Address),
       Action: (entry) => entry.Action,
-      Object: (entry) => textCell(entry.Object),
+      Object: (entry) => textCell([entry.Object, entry.Details].filter(Boolean).join(' ')),
       Stack: (entry) => textCell(entry.Stack),
       Result: (entry) => <Badge status={{ tone: RESULT_TONES[entry.Result] ?? 'neutral', label: entry.Result }} />,
     }}
