@@ -10,6 +10,8 @@ export interface RunFollower {
   readonly clock: Clock
   readonly onProgress: (message: ProgressMessage) => void
   readonly signal: AbortSignal
+  /** For deployers: the state's backup waits for other stacks' volumes, and its messages name them. */
+  readonly ignoresState?: boolean
 }
 
 const POLL_INTERVAL_MS = 200
@@ -43,7 +45,7 @@ export async function followRuns(
     const isLater = ({ started: s }: BackupRun): boolean => s !== null && millisOf(s.seconds, s.nanos) >= afterMs
     return { jobId: stateJobId(target), find: (job) => (job ? job.runs.find(isLater) : GONE) }
   })
-  const all = [...ended, ...(await untilEnded(follower, states, skips))]
+  const all = [...ended, ...(await untilEnded(follower, follower.ignoresState ? [] : states, skips))]
   // On lines of their own, since a terminal cuts off those of the progress.
   for (const { jobId, run } of all.filter(({ run }) => run.error === ''))
     for (const warning of warningsOf(run, nameOf(jobId)))

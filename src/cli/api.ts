@@ -173,7 +173,8 @@ export const withOwnCommands = (message: string): string =>
     'shoal ',
   )
 
-function refusal(status: number, body: string, what: string): ApiError {
+/** The error for a response with this status and body. */
+export function refusal(status: number, body: string, what: string): ApiError {
   const message = ((parsed(body) as { message?: string } | null)?.message ?? body).trim()
   return new ApiError(
     message === ''

@@ -33,6 +33,15 @@ export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSourc
 export { diskProblems, incidentsOf, missingAddressProblem, problemKey } from './problems/index.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
 export { checkPlannedTasks } from './scheduler/index.js'
-export { isGrantedTo, isRestricted, type PlannedStack, requireAdmin, requireStack } from './stack-policy/index.js'
+export {
+  authorizeBackup,
+  authorizeVolumeRemoval,
+  type BackupAccess,
+  isGrantedTo,
+  isRestricted,
+  type PlannedStack,
+  requireAdmin,
+  requireStack,
+} from './stack-policy/index.js'
 export * from './store/index.js'
 export { type ClusterVolume, listVolumes } from './volumes/index.js'

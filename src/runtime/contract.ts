@@ -193,7 +193,15 @@ export interface ImageService {
   /** Loads a docker-archive or an OCI layout. Returns the references and ids. */
   load(
     tar: Readable,
-    options: { readonly onProgress?: OnProgress; readonly platform?: ImagePlatform },
+    options: {
+      readonly onProgress?: OnProgress
+      readonly platform?: ImagePlatform
+      /**
+       * For an archive that is not trusted. It gets the names of each image before any is loaded, and throws to refuse the
+       * archive. Nothing but these names is then changed of the images that exist.
+       */
+      readonly authorize?: (names: readonly string[]) => void
+    },
   ): Promise<readonly string[]>
   /** With a platform, images for several platforms are reduced to that one. */
   save(references: readonly string[], platform?: ImagePlatform): Promise<Readable>

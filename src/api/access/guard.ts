@@ -1,7 +1,9 @@
 // The hooks that authenticate users, and apply the route table to their requests.
+
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type Caller, UserRole } from '#proto'
 import { forbidden, isKind, notFound } from '../../common/index.js'
+import { STACK_IMAGE_DOMAIN } from '../../common/stack-image.js'
 import type { Credential, UserDirectory } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { unknownPath } from '../unknown-path.js'
@@ -27,6 +29,13 @@ const routeOf = (request: FastifyRequest): string => `${request.method} ${reques
 const ruleOf = (request: FastifyRequest): RouteRule => ROUTE_TABLE.get(routeOf(request)) ?? ADMIN_RULE
 const pathOf = (request: FastifyRequest): string => request.url.split('?')[0]!.slice(0, 200)
 
+const BUILD_ROUTES = /^(POST \/(build|grpc|session|images\/\*)|GET \/images\/(\*|get))$/
+
+const remedyOf = (request: FastifyRequest): string =>
+  request.caller?.role === UserRole.DEPLOYER && BUILD_ROUTES.test(routeOf(request))
+    ? `: build images on your own engine. Then push them to a registry, or name them ${STACK_IMAGE_DOMAIN}/STACK/NAME and send them with "docker save IMAGE | shoal --context NAME load"`
+    : ''
+
 /** Guards all routes that are registered after this. */
 export function guardAccess(app: FastifyInstance, modules: ApiModules, connections: Connections): void {
   app.decorateRequest('scope', null)
@@ -50,7 +59,7 @@ export function guardAccess(app: FastifyInstance, modules: ApiModules, connectio
     if (caller.role < role)
       throw forbidden(
         'roleTooLow',
-        `${request.method} ${pathOf(request)} needs the role ${ROLE_NAMES[role]}, and user ${caller.user} is a ${ROLE_NAMES[caller.role]}`,
+        `${request.method} ${pathOf(request)} needs the role ${ROLE_NAMES[role]}, and user ${caller.user} is a ${ROLE_NAMES[caller.role]}${remedyOf(request)}`,
       )
     await checkTarget(directory, { modules, request, scope, role })
   })

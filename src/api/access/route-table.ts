@@ -4,7 +4,9 @@ import type { Filter } from './filters.js'
 import * as filters from './filters.js'
 import { redact } from './redact.js'
 import {
+  backupInQuery,
   containerInPath,
+  imageInPath,
   objectInPath,
   serviceInQuery,
   sharedInPath,
@@ -85,7 +87,14 @@ const FOR_VIEWERS: Rules = {
 
 /** The leader checks the stack and the fields of each specification, in the transaction that stores it. */
 const FOR_DEPLOYERS: Rules = {
-  'GET /distribution/*': {},
+  'POST /auth': {},
+  'GET /distribution/*': { target: imageInPath },
+  // load-stack-images.ts checks the names in the archive.
+  'POST /images/load': {},
+  'POST /shoal/backups/run': { target: backupInQuery('back up') },
+  'POST /shoal/backups/restore': { target: backupInQuery('restore') },
+  'POST /shoal/backups/cancel': { target: backupInQuery('cancel the backup or restore of') },
+  'DELETE /shoal/stacks/:name/volumes': { target: stackInPath },
   'GET /shoal/stacks/:name/image': { target: stackInPath },
   'POST /services/create': {},
   'POST /services/:id/update': { target: service },
@@ -119,7 +128,6 @@ const FOR_DEPLOYERS: Rules = {
 
 const FOR_ADMINS: readonly string[] = [
   'OPTIONS /*',
-  'POST /auth',
   'POST /build',
   'POST /build/cancel',
   'POST /build/prune',
@@ -162,7 +170,6 @@ const FOR_ADMINS: readonly string[] = [
   'POST /images/create',
   'GET /images/get',
   'GET /images/json',
-  'POST /images/load',
   'POST /images/prune',
   'GET /images/search',
   'POST /networks/:id/connect',
@@ -190,12 +197,9 @@ const FOR_ADMINS: readonly string[] = [
   'POST /shoal/silences',
   'DELETE /shoal/silences/:id',
   'GET /shoal/audit',
-  'POST /shoal/backups/cancel',
   'POST /shoal/backups/pin',
   'GET /shoal/backups/archive',
   'POST /shoal/backups/rebuild',
-  'POST /shoal/backups/restore',
-  'POST /shoal/backups/run',
   'GET /shoal/backups/targets',
   'POST /shoal/backups/targets',
   'DELETE /shoal/backups/targets/:name',
@@ -221,6 +225,7 @@ const FOR_ADMINS: readonly string[] = [
   'GET /shoal/node/volume-copies',
   'POST /shoal/node/volume-copies/remove',
   'GET /shoal/node/volumes',
+  'POST /shoal/node/volumes/remove',
   'POST /shoal/nodes/:id/prune',
   'DELETE /shoal/rebalance',
   'GET /shoal/rebalance',

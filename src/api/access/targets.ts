@@ -1,12 +1,14 @@
 // How the stack of a request is found. Each function checks the object that the request names, and replaces the name
 // by one that cannot mean another object when the handler runs.
+
 import type { FastifyRequest } from 'fastify'
 import type { UserRole } from '#proto'
-import { isKind, notFound } from '../../common/index.js'
+import { forbidden, isKind, notFound } from '../../common/index.js'
+import { stackOfImage } from '../../common/stack-image.js'
 import type { ContainerView } from '../../engine/index.js'
-import { lookUp, stackOf } from '../../manager/index.js'
+import { authorizeBackup, type BackupAccess, lookUp, requireAdmin, stackOf } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
-import { type Query, text } from '../query.js'
+import { list, type Query, text } from '../query.js'
 import type { Scope, SharedKind } from './scope.js'
 
 export interface TargetContext {
@@ -60,6 +62,46 @@ export const stackInPath: Target = ({ request, scope, role }) => {
   const { name } = paramsOf(request)
   scope.require(role, name, `stack ${name}`)
 }
+
+/** The digest of another stack's image would be enough to run it. */
+export const imageInPath: Target = ({ request, scope, role }) => {
+  const stack = stackOfImage((request.params as { '*': string })['*'])
+  if (stack !== null) scope.require(role, stack, `an image of stack ${stack}`)
+}
+
+/** The parameters of backup routes that deployers may give. Others concern nodes or the whole target. */
+const BACKUP_PARAMETERS = [
+  'as',
+  'at',
+  'detach',
+  'dryRun',
+  'force',
+  'into',
+  'path',
+  'resume',
+  'snapshot',
+  'target',
+  'volume',
+]
+
+/** The volumes of a backup or restore. */
+export const backupInQuery =
+  (verb: BackupAccess['verb']): Target =>
+  ({ request, scope }) => {
+    const q = request.query as Query
+    const other = Object.keys(q).find((name) => !BACKUP_PARAMETERS.includes(name))
+    if (other !== undefined)
+      requireAdmin(scope.caller, `use --${other.slice(0, 40).replace(/[A-Z]/g, '-$&').toLowerCase()}`)
+    const volumes = list(q, 'volume')
+    if (volumes.length === 0)
+      throw forbidden(
+        'adminRequired',
+        `user ${scope.caller.user} may not ${verb} all volumes: name them, or their stack with --stack`,
+      )
+    const destinations = [text(q, 'as'), text(q, 'into')].filter(Boolean)
+    for (const volume of volumes)
+      authorizeBackup(scope.view(), scope.caller, { verb, volume, target: text(q, 'target'), destinations })
+  }
 
 /** The parameter `service`, if the request has it. */
 export const serviceInQuery: Target = ({ request, scope, role }) => {

@@ -12,7 +12,7 @@ const FOR_CONTAINERS =
   /^\/containers\/[^/?]+\/(json|top|logs|changes|export|stats|archive|attach|attach\/ws|exec|resize|wait)(\?|$)/
 const FOR_EXECS = /^\/exec\/[^/?]+\/(start|resize|json)(\?|$)/
 const FOR_NODES =
-  /^\/shoal\/(node\/stats|node\/images|node\/volumes|node\/volume-copies|node\/volume-copies\/remove)(\?|$)/
+  /^\/shoal\/(node\/stats|node\/images|node\/volumes|node\/volumes\/remove|node\/volume-copies|node\/volume-copies\/remove)(\?|$)/
 
 /** Serves the connections that the agent has opened for a manager. */
 export class TunnelServer {

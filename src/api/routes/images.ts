@@ -10,6 +10,7 @@ import {
 } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
 import { imageHistory, imageInspect, imageSummary } from '../convert/image.js'
+import { loadStackImages } from '../load-stack-images.js'
 import { progress } from '../progress.js'
 import { pruneEvent, pruneUntil, unlessGoneOrInUse } from '../prune.js'
 import { bool, Filters, int, list, type Query, text } from '../query.js'
@@ -96,13 +97,13 @@ export function registerImages(app: FastifyInstance, m: ApiModules): void {
     return progress(
       request,
       reply,
-      async (onProgress) => {
-        await images.load(bodyOf(request), {
-          onProgress: bool(request.query as Query, 'quiet') ? keepStreams(onProgress) : onProgress,
-          platform,
-        })
+      async (send, signal) => {
+        const { scope } = request
+        const onProgress = bool(request.query as Query, 'quiet') ? keepStreams(send) : send
+        if (scope) await loadStackImages(m, request, { scope, onProgress, signal })
+        else await images.load(bodyOf(request), { onProgress, platform })
       },
-      { hasStatus: false },
+      { hasStatus: request.scope !== null },
     )
   })
 

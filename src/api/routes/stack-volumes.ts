@@ -1,16 +1,17 @@
 import type { FastifyInstance } from 'fastify'
+import { STACK_LABEL } from '../../common/index.js'
 import type { ApiModules } from '../contract.js'
-import { requestJsonLines } from '../node-proxy/json-lines.js'
 import { type Query, text } from '../query.js'
+import { listStackVolumes, removeStackVolumes } from '../stack-volumes.js'
+import { removeVolume } from './volumes.js'
 
-const STACK_LABEL = 'com.docker.stack.namespace'
-/** How long a node has to list its volumes. */
-const NODE_TIMEOUT_MS = 10_000
+type P = { Params: { name: string } }
 
-/**
- * Lists the volumes that nodes have created for a stack (docs/api.md), so that a deploy can compare them with its file.
- * A node shows managers no other volumes.
- */
+/** How long a node waits for the containers of removed tasks to release a volume, and how often it checks, in ms. */
+const RELEASE_TIMEOUT_MS = 30_000
+const RELEASE_POLL_INTERVAL_MS = 100
+
+/** Lists and removes the volumes that nodes have created for a stack (docs/api.md). A node shows managers no other volumes. */
 export function registerStackVolumes(app: FastifyInstance, m: ApiModules): void {
   app.get('/shoal/node/volumes', async (request) => {
     const stack = text(request.query as Query, 'stack')
@@ -23,26 +24,19 @@ export function registerStackVolumes(app: FastifyInstance, m: ApiModules): void 
     }
   })
 
-  app.get<{ Params: { name: string } }>('/shoal/stacks/:name/volumes', async (request) => {
-    // If this node is not a manager, this throws the explanation.
-    m.cluster.control()
-    const proxy = m.cluster.nodeProxy()!
-    const path = `/shoal/node/volumes?stack=${encodeURIComponent(request.params.name)}`
-    const Volumes: object[] = []
-    const Unreachable: string[] = []
-    await Promise.all(
-      proxy.nodes().map(async ({ nodeId, hostname, isReady }) => {
-        if (!isReady) return void Unreachable.push(hostname)
-        try {
-          const connection = await proxy.connect(nodeId)
-          for await (const answer of requestJsonLines(connection, 'GET', path, AbortSignal.timeout(NODE_TIMEOUT_MS)))
-            for (const v of answer.Volumes as object[]) Volumes.push({ NodeID: nodeId, Hostname: hostname, ...v })
-        } catch {
-          // The node has just gone down, or its version does not have the route.
-          Unreachable.push(hostname)
-        }
-      }),
-    )
-    return { Volumes, Unreachable: Unreachable.sort() }
+  app.post('/shoal/node/volumes/remove', async (request) => {
+    const q = request.query as Query
+    const name = text(q, 'name')
+    const deadlineMs = m.clock.monotonic() + RELEASE_TIMEOUT_MS
+    while (m.engine.volumes.users(name).length > 0 && m.clock.monotonic() < deadlineMs)
+      await m.clock.sleep(RELEASE_POLL_INTERVAL_MS)
+    // Another node may have removed the volume of a plugin.
+    const volume = (await m.engine.volumes.list(() => {})).find((v) => v.name === name)
+    if (volume?.labels?.[STACK_LABEL] === text(q, 'stack')) await removeVolume(m, name, false)
+    return {}
   })
+
+  app.get<P>('/shoal/stacks/:name/volumes', (request) => listStackVolumes(m, request.params.name))
+
+  app.delete<P>('/shoal/stacks/:name/volumes', (request) => removeStackVolumes(m, request.params.name, request.caller))
 }

@@ -4,6 +4,7 @@ import { registerCopy } from './copy.js'
 import { AT_HELP, parseAt, readSecretFile } from './input.js'
 import { type JobJson, registerLists } from './lists.js'
 import { registerPins } from './pin.js'
+import { stackVolumes } from './stack-volumes.js'
 import { registerTargets } from './targets.js'
 import { registerVerify } from './verify.js'
 import { waitForTarget } from './waiting.js'
@@ -35,11 +36,16 @@ export function registerBackups(parent: Command, cli: Cli): void {
     .option('--node <node>', 'node whose volume to back up, if several have one of this name')
     .option('--remove-locks', "first remove restic's locks, even those that are not stale yet")
     .option('--resume', 'back up a volume whose restore has failed, once you have repaired its data')
+    .option('--stack <name>', "back up this stack's volumes, if it has any")
     .option('--target <name>', "backup target (default: that in the volume's labels, or the first)")
     .action(
       async (
-        volume: string[],
-        f: {
+        named: string[],
+        {
+          stack,
+          ...f
+        }: {
+          stack?: string
           allImages?: boolean
           detach?: boolean
           force?: boolean
@@ -49,7 +55,10 @@ export function registerBackups(parent: Command, cli: Cli): void {
           target?: string
         },
       ) => {
-        const stream = await (await cli.api()).stream('POST', '/shoal/backups/run', { query: { ...f, volume } })
+        const api = await cli.api()
+        const volume = stack === undefined ? named : [...named, ...(await stackVolumes(api, stack))]
+        if (stack !== undefined && volume.length === 0) return cli.err(`Stack ${stack} has no volumes to back up\n`)
+        const stream = await api.stream('POST', '/shoal/backups/run', { query: { ...f, volume } })
         await showProgress(cli, stream, { quiet: false })
       },
     )

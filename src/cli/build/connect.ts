@@ -1,8 +1,9 @@
 import { request as httpRequest } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
+import { text } from 'node:stream/consumers'
 import { withHttp2Alpn } from '../../buildkit/wire/alpn.js'
-import { Api } from '../api.js'
+import { Api, refusal } from '../api.js'
 import { Exit } from '../command.js'
 import { readOptionalConfig } from '../config-file.js'
 import type { Target } from '../host.js'
@@ -35,11 +36,14 @@ export function dialHttp2(
       resolve(withHttp2Alpn(socket))
     })
     request.once('response', (response) => {
+      const { statusCode: status } = response
+      if (status === 401 || status === 403)
+        return void text(response).then((body) => reject(refusal(status, body, `POST ${path}`)), reject)
       response.resume()
       reject(
         new Exit(
           1,
-          `the daemon at ${host} does not accept builds over ${path} (status ${response.statusCode}): set DOCKER_BUILDKIT=0 for the classic builder`,
+          `the daemon at ${host} does not accept builds over ${path} (status ${status}): set DOCKER_BUILDKIT=0 for the classic builder`,
         ),
       )
     })

@@ -23,7 +23,7 @@ import { printHistory } from './history.js'
 import { type LogFlags, printStackLogs } from './logs.js'
 import { requireVisible } from './permissions.js'
 import { type FileFlags, stackProject, withSeccompProfiles } from './project.js'
-import { removeStacks, stackRows } from './remove.js'
+import { type RemoveFlags, removeStacks, stackRows } from './remove.js'
 import { type RollbackFlags, restoreRevision } from './restore-revision.js'
 import { waitForStack } from './wait.js'
 
@@ -87,7 +87,8 @@ export function registerStack(parent: Command, cli: Cli): void {
     .description('Remove one or more stacks')
     .argument('<stack...>')
     .option('-d, --detach', 'do not wait for the tasks to stop')
-    .action((stacks: string[], f: { detach?: boolean }) => removeStacks(cli, stacks, f.detach ?? false))
+    .option('-v, --volumes', "also remove the stack's volumes on all nodes, with their data")
+    .action((stacks: string[], f: RemoveFlags) => removeStacks(cli, stacks, f))
   listFlags(parent.command('services').description('List the services in the stack'))
     .argument('<stack>')
     .action(async (stack: string, f: ListFlags) => {

@@ -1,8 +1,12 @@
+import { isUnknownRoute } from '../../common/engine-client.js'
+import { versionNeededFor } from '../../common/features.js'
+import { isStackPattern } from '../../common/stack-pattern.js'
 import { STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { pollerFor } from '../polling.js'
 import { cancelDeployment } from './deployment.js'
+import { stackPath } from './history.js'
 import { requireVisible } from './permissions.js'
 import { stackFilter } from './queries.js'
 import { waitForRemovedTasks } from './removed-tasks.js'
@@ -24,8 +28,20 @@ const listResources = (api: Api, query: { readonly filters: Record<string, strin
     api.get<Labelled[]>('/networks', query),
   ])
 
+export interface RemoveFlags {
+  readonly detach?: boolean
+  readonly volumes?: boolean
+}
+
 /** Removes everything that has a stack's label, and waits until its tasks on the nodes that are up have ended. */
-export async function removeStacks(cli: Cli, stacks: readonly string[], isDetached: boolean): Promise<void> {
+export async function removeStacks(
+  cli: Cli,
+  stacks: readonly string[],
+  { detach: isDetached, volumes }: RemoveFlags,
+): Promise<void> {
+  if (isDetached && volumes) throw new Exit(1, '--volumes has to wait for the tasks to stop: omit --detach')
+  const pattern = volumes && stacks.find(isStackPattern)
+  if (pattern) throw new Exit(1, `invalid stack name ${JSON.stringify(pattern)}: name each stack to remove`)
   const api = await cli.api()
   const failures: string[] = []
   for (const stack of stacks) {
@@ -34,7 +50,10 @@ export async function removeStacks(cli: Cli, stacks: readonly string[], isDetach
     const [services, secrets, configs, networks] = await listResources(api, query)
     if (services.length + secrets.length + configs.length + networks.length === 0) {
       await requireVisible(api, stack).then(
-        () => cli.err(`Nothing found in stack: ${stack}\n`),
+        async () => {
+          if (!(volumes && (await removeVolumes(cli, api, stack, failures))))
+            cli.err(`Nothing found in stack: ${stack}\n`)
+        },
         (e: Error) => failures.push(e.message),
       )
       continue
@@ -54,8 +73,22 @@ export async function removeStacks(cli: Cli, stacks: readonly string[], isDetach
     ])
     const warning = isDetached ? '' : await waitForRemovedTasks(pollerFor(api, cli), stack)
     if (warning) cli.err(`WARNING: ${warning}\n`)
+    if (volumes) await removeVolumes(cli, api, stack, failures)
   }
   if (failures.length > 0) throw new Exit(1, failures.join('\n'))
+}
+
+/** Adds its errors to `failures`. Returns false if the stack has no volumes. */
+async function removeVolumes(cli: Cli, api: Api, stack: string, failures: string[]): Promise<boolean> {
+  const { Removed, Errors } = await api
+    .delete<{ Removed: string[]; Errors: string[] }>(`${stackPath(stack)}/volumes`)
+    .catch((e: Error) => {
+      const cause = isUnknownRoute(e) ? `--volumes needs ${versionNeededFor('stack-patterns')}` : e.message
+      return { Removed: [], Errors: [`failed to remove the volumes of stack ${stack}: ${cause}`] }
+    })
+  for (const name of Removed) cli.out(`Removing volume ${name}\n`)
+  failures.push(...Errors)
+  return Removed.length + Errors.length > 0
 }
 
 /** The stacks with the number of their services. It is 0 if only networks, secrets or configs are left. */

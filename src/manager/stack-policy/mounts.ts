@@ -11,7 +11,7 @@ import { at, checkLabels } from './labels.js'
 import { ADMIN_ONLY, type Finding, oneOf, type Rules } from './rules.js'
 import { type Denial, denied, fixedPrefix, needsGrant, type StackScope, shown } from './scope.js'
 
-const TARGET_LABEL = 'shoal.backup.target'
+export const TARGET_LABEL = 'shoal.backup.target'
 const COMMAND_LABELS = ['shoal.backup.command', 'shoal.backup.restore-command']
 const STABLE_TEMPLATE = /\{\{\s*\.(Service\.Name|Task\.Slot|Node\.ID|Node\.Hostname)\s*\}\}/g
 const TMPFS_OPTION = /^(exec|noexec|nosuid|nodev|(no|rel|strict)atime|(size|mode|uid|gid|nr_inodes)=[\w%]+)$/

@@ -1,4 +1,5 @@
 import { notFound, ShoalError, unavailable } from '../../common/index.js'
+import { STACK_IMAGE_DOMAIN } from '../../common/stack-image.js'
 import type { RegistryAuth } from '../contract.js'
 import { registryErrorsOf, registryErrorText, statusOf } from '../registry/errors.js'
 import { parseMirror } from '../registry/mirror.js'
@@ -14,6 +15,11 @@ export const retryPolicy = (store: ImageStore): RetryPolicy =>
 
 /** Opens connections to a registry, with the settings for registries. The caller must close them. */
 export function openTransport(store: ImageStore, endpoint: string, auth: RegistryAuth | undefined): Transport {
+  if (endpoint === STACK_IMAGE_DOMAIN)
+    throw notFound(
+      'noRegistry',
+      `${STACK_IMAGE_DOMAIN} is not a registry: send the image to a manager with "docker save IMAGE | shoal --context NAME load"`,
+    )
   const { insecureRegistries, certsDirs, idleTimeoutMs, proxies } = store.options
   const now = (): number => store.modules.clock.now()
   return new Transport(endpoint, auth, { insecureRegistries, certsDirs, idleTimeoutMs, proxies, now })

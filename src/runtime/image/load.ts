@@ -4,7 +4,7 @@ import { join, sep } from 'node:path'
 import type { Readable } from 'node:stream'
 import { invalid, notFound, ShoalError } from '../../common/index.js'
 import { digestOf } from '../content/blob-store.js'
-import type { Descriptor, Digest, ImageConfig, ImagePlatform, OnProgress } from '../contract.js'
+import type { Descriptor, Digest, ImageConfig, ImageService } from '../contract.js'
 import {
   artifactPart,
   hostPlatform,
@@ -38,10 +38,7 @@ import { type ImageStore, type Lease, noSuchImage } from './store.js'
 const DOCUMENT_BYTES_MAX = 16 * 1024 * 1024
 
 /** How images are loaded. */
-export interface LoadOptions {
-  readonly onProgress?: OnProgress
-  readonly platform?: ImagePlatform
-}
+export type LoadOptions = Parameters<ImageService['load']>[1]
 
 /** The files of an archive, unpacked into a directory that nobody else writes to. */
 class Archive {
@@ -111,6 +108,7 @@ export async function loadImages(store: ImageStore, tar: Readable, o: LoadOption
       })
       .consume(tar)
     const archive = new Archive(await realpath(root))
+    if (o.authorize) return await loadUntrusted(store, archive, o)
     const isLayout = await archive.has('oci-layout')
     const isDocker = await archive.has('manifest.json')
     if (!isLayout && !isDocker && (await archive.has('repositories'))) return await loadLegacy(store, archive, o)
@@ -391,6 +389,23 @@ async function loadDocker(store: ImageStore, archive: Archive, o: LoadOptions): 
   return loaded
 }
 
+/** Reads only manifest.json: an OCI index, digests and parents could change the records of other images. */
+async function loadUntrusted(store: ImageStore, archive: Archive, o: LoadOptions): Promise<string[]> {
+  const manifests = (await archive.has('manifest.json')) ? dockerManifests(await archive.json('manifest.json')) : []
+  if (manifests.length === 0)
+    throw invalid(
+      'badArchive',
+      'the archive has no image in manifest.json: write it with "docker save", or with --output type=docker',
+    )
+  for (const { RepoTags } of manifests) {
+    const names = (RepoTags ?? []).map((tag) => withDefaultTag(parseReference(tag)))
+    const pinned = names.find((name) => name.digest)
+    if (pinned) throw invalid('badArchive', `${familiarString(pinned)} in the image archive is not a tag`)
+    o.authorize?.(names.map(familiarString))
+  }
+  return loadDocker(store, archive, o)
+}
+
 async function loadDockerImage(
   store: ImageStore,
   lease: Lease,
@@ -417,8 +432,13 @@ async function loadDockerImage(
       known: await store.packedLayer(lease, chain[i]!),
     })),
   )
-  if (store.db.images.has(id) && layers.every((l) => l.known)) return tagExisting(store, id, names, o)
-  return installLayers(store, lease, archive, layers, names, o, () => ({ config, rawConfig }))
+  if (store.db.images.has(id) && (o.authorize || layers.every((l) => l.known))) return tagExisting(store, id, names, o)
+  return installLayers(store, lease, archive, layers, names, o, (actual) => {
+    // A layer that is unpacked here already is not verified later, and other images would share its new blob.
+    const i = o.authorize ? actual.findIndex((diffId, at) => diffId !== diffIds[at]) : -1
+    if (i >= 0) throw invalid('digestMismatch', `${m.Layers[i]} in the image archive is not the layer ${diffIds[i]}`)
+    return { config, rawConfig }
+  })
 }
 
 /** Names an image that exists already. It keeps the manifest by which registries know it. */

@@ -1,0 +1,56 @@
+import type { FastifyRequest } from 'fastify'
+import { NodeRole } from '#proto'
+import { forbidden, invalid, isStackPattern } from '../common/index.js'
+import { STACK_IMAGE_DOMAIN, stackOfImage } from '../common/stack-image.js'
+import type { OnProgress } from '../runtime/index.js'
+import type { Scope } from './access/index.js'
+import { setAuditedObject } from './audit/subject.js'
+import type { ApiModules } from './contract.js'
+import { copyImage } from './copy-image.js'
+import { type Query, text } from './query.js'
+import { bodyOf } from './streams.js'
+
+/**
+ * `POST /images/load` for a deployer. The other managers get the images too, so that a deploy does not depend on this one,
+ * and a tag means the same on all of them.
+ */
+export async function loadStackImages(
+  m: ApiModules,
+  request: FastifyRequest,
+  {
+    scope,
+    onProgress,
+    signal,
+  }: { readonly scope: Scope; readonly onProgress: OnProgress; readonly signal: AbortSignal },
+): Promise<void> {
+  if (text(request.query as Query, 'platform') !== '')
+    throw invalid('badParameter', 'a deployer cannot choose the platform of a load: give --platform to "docker save"')
+  const seen: string[] = []
+  const authorize = (names: readonly string[]): void => {
+    seen.push(...names)
+    setAuditedObject(request, { name: seen.join(','), stack: stackOfImage(seen[0] ?? '') ?? '' })
+    requireOwnNames(scope, names)
+  }
+  const loaded = await m.engine.images.load(bodyOf(request), { onProgress, authorize })
+  const proxy = m.cluster.nodeProxy()!
+  const isOtherManager = (id: string): boolean =>
+    id !== m.cluster.state().nodeId && scope.view().get('node', id)?.role === NodeRole.MANAGER
+  const nodes = proxy.nodes().filter(({ nodeId, isReady }) => isReady && isOtherManager(nodeId))
+  for (const reference of nodes.length > 0 ? loaded : []) {
+    const { digest } = (await m.engine.images.get(reference)).manifest!
+    const failed = await copyImage(proxy, { reference, digest, nodes, onProgress, signal })
+    if (failed.length > 0) onProgress({ stream: `WARNING: failed to copy ${reference} to ${failed.join(', ')}\n` })
+  }
+}
+
+function requireOwnNames(scope: Scope, names: readonly string[]): void {
+  const other =
+    names.length === 0 ? 'an image without a name' : names.find((name) => !scope.deploys(stackOfImage(name) ?? ''))
+  if (other === undefined) return
+  const { user, stacks } = scope.caller
+  const stack = stacks.length === 1 && !isStackPattern(stacks[0]!) ? stacks[0] : 'STACK'
+  throw forbidden(
+    'otherStack',
+    `user ${user} may load only images of their stacks (${stacks.join(', ')}), and the archive has ${other}: tag and save it as ${STACK_IMAGE_DOMAIN}/${stack}/NAME:TAG. Nothing was loaded`,
+  )
+}

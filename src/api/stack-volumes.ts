@@ -1,0 +1,122 @@
+// The volumes of a stack on all nodes, for a manager.
+import { type Caller, CopyState, VolumeRequest } from '#proto'
+import { conflict, ShoalError, STACK_LABEL, unavailable } from '../common/index.js'
+import { authorizeVolumeRemoval, type ClusterVolume, type NodeProxy, stackOf } from '../manager/index.js'
+import type { ApiModules } from './contract.js'
+import { requestJsonLines } from './node-proxy/json-lines.js'
+
+/** How long a node has to list its volumes, and to remove one, in ms. */
+const TIMEOUTS_MS = { GET: 10_000, POST: 600_000 } as const
+
+interface StackVolumes {
+  readonly Volumes: { readonly NodeID: string; readonly Hostname: string; readonly Name: string }[]
+  /** Host names. */
+  readonly Unreachable: string[]
+}
+
+async function askNode(
+  proxy: NodeProxy,
+  nodeId: string,
+  method: 'GET' | 'POST',
+  path: string,
+): Promise<Record<string, unknown>> {
+  const signal = AbortSignal.timeout(TIMEOUTS_MS[method])
+  for await (const answer of requestJsonLines(
+    await proxy.connect(nodeId, signal),
+    method,
+    `/shoal/node/${path}`,
+    signal,
+  ))
+    return answer
+  throw unavailable('nodeSilent', 'the node did not answer')
+}
+
+/** Asks every node for the volumes with the stack's label. */
+export async function listStackVolumes(m: ApiModules, stack: string): Promise<StackVolumes> {
+  // If this node is not a manager, this throws the explanation.
+  m.cluster.control()
+  const proxy = m.cluster.nodeProxy()!
+  const { Volumes, Unreachable }: StackVolumes = { Volumes: [], Unreachable: [] }
+  await Promise.all(
+    proxy.nodes().map(async ({ nodeId, hostname, isReady }) => {
+      if (!isReady) return void Unreachable.push(hostname)
+      try {
+        const answer = await askNode(proxy, nodeId, 'GET', `volumes?stack=${encodeURIComponent(stack)}`)
+        for (const v of answer.Volumes as { Name: string }[]) Volumes.push({ ...v, NodeID: nodeId, Hostname: hostname })
+      } catch {
+        // The node has just gone down, or its version does not have the route.
+        Unreachable.push(hostname)
+      }
+    }),
+  )
+  return { Volumes, Unreachable: Unreachable.sort() }
+}
+
+/**
+ * Removes the volumes with the stack's label, with their homes and retired copies. It can be repeated for those that have
+ * failed. @throws conflict `stackHasServices`
+ */
+export async function removeStackVolumes(
+  m: ApiModules,
+  stack: string,
+  caller: Caller | null,
+): Promise<{ Removed: string[]; Errors: string[] }> {
+  const listed = await listStackVolumes(m, stack)
+  const { access, volumes } = m.cluster.features()
+  const known = await volumes.list()
+  const view = access.directory.view()
+  const services = view.list('service').filter((service) => !service.pendingDelete)
+  if (services.some(({ spec }) => stackOf(spec) === stack))
+    throw conflict(
+      'stackHasServices',
+      `stack ${stack} has services: remove it with "shoal stack rm --volumes ${stack}"`,
+    )
+  const isOfStack = (v: ClusterVolume): boolean =>
+    v.labels[STACK_LABEL] === stack || v.copies.some(({ copy }) => copy.stack === stack)
+  const names = new Set([...listed.Volumes.map((v) => v.Name), ...known.filter(isOfStack).map((v) => v.name)])
+  const result = { Removed: [] as string[], Errors: [] as string[] }
+  for (const name of [...names].sort())
+    try {
+      const volume = known.find((v) => v.name === name)
+      // Anonymous volumes go with their containers.
+      if (/^[0-9a-f]{64}$/.test(name)) continue
+      authorizeVolumeRemoval(view, caller, name)
+      if (
+        volume?.services.length ||
+        services.some(({ spec }) => spec?.task?.container?.mounts.some((mount) => mount.source === name))
+      )
+        throw conflict('volumeInUse', 'a service outside the stack mounts it')
+      await removeEverywhere(m, { stack, name, listed, volume })
+      result.Removed.push(name)
+    } catch (e) {
+      result.Errors.push(`failed to remove volume ${name}: ${ShoalError.from(e).message}`)
+    }
+  return result
+}
+
+async function removeEverywhere(
+  m: ApiModules,
+  {
+    stack,
+    name,
+    listed,
+    volume,
+  }: { stack: string; name: string; listed: StackVolumes; volume: ClusterVolume | undefined },
+): Promise<void> {
+  const proxy = m.cluster.nodeProxy()!
+  const home = volume?.volume?.spec?.annotations?.labels[STACK_LABEL] === stack ? volume.volume : null
+  const copies = volume?.copies.filter(({ copy }) => copy.stack === stack || copy.volumeId === home?.id) ?? []
+  const silent = listed.Unreachable.find((hostname) =>
+    copies.some(({ node }) => node.description?.hostname === hostname),
+  )
+  if (silent)
+    throw unavailable(
+      'nodeDown',
+      `it is on ${silent}, which does not answer: repeat the command when the node is back or removed`,
+    )
+  for (const { NodeID } of listed.Volumes.filter((v) => v.Name === name))
+    await askNode(proxy, NodeID, 'POST', `volumes/remove?${new URLSearchParams({ stack, name })}`)
+  if (home) await m.cluster.features().volumes.remove(VolumeRequest.create({ name }))
+  for (const { node, copy } of copies.filter((c) => c.copy.state === CopyState.COPY_RETIRED))
+    await askNode(proxy, node.id, 'POST', `volume-copies/remove?id=${encodeURIComponent(copy.id)}`)
+}

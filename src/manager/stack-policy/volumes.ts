@@ -1,0 +1,97 @@
+// Which volumes a deployer may back up, restore and remove.
+import type { Caller, ServiceSpec } from '#proto'
+import { forbidden, STACK_LABEL } from '../../common/index.js'
+import { sourceTarget } from '../backups/requests.js'
+import { VolumeCatalog } from '../backups/volume-catalog.js'
+import { stackOf } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import { findVolume } from '../volumes/homes.js'
+import { VolumeIndex } from '../volumes/volume-index.js'
+import { authorizeService } from './authorize.js'
+import { isRestricted, mayDeploy } from './caller.js'
+import { isNameGranted } from './grants.js'
+import { checkBackupTarget, TARGET_LABEL } from './mounts.js'
+import { StackScope, shown } from './scope.js'
+import { refuse } from './violations.js'
+
+const STACK_LENGTH_MAX = 63
+
+export interface BackupAccess {
+  readonly verb: 'back up' | 'restore' | 'read the backups of' | 'cancel the backup or restore of'
+  readonly volume: string
+  /** Empty if the request names none. */
+  readonly target: string
+  /** The volumes that a restore writes, if that is not `volume` itself. */
+  readonly destinations: readonly string[]
+}
+
+/** Checks that the volumes are the caller's own, and that their target is granted. @throws forbidden */
+export function authorizeBackup(view: ReadView, caller: Caller, access: BackupAccess): void {
+  const { verb, volume, destinations } = access
+  const catalog = new VolumeCatalog(view)
+  const { index } = catalog
+  const target = access.target || defaultTarget(catalog, access)
+  for (const name of [volume, ...destinations]) {
+    const stack = requireOwnVolume(index, caller, name)
+    const object = `volume ${shown(name)}`
+    const denials = checkBackupTarget(target, new StackScope(view, stack))
+    refuse(
+      caller,
+      stack,
+      `${verb} ${object}`,
+      denials.map((denial) => ({ ...denial, object, field: 'Target' })),
+    )
+  }
+  // A backup gives the target's credentials to the volume's node, which any worker can claim to be.
+  if (verb === 'back up' && catalog.exists(volume) && usersOf(index, volume).length === 0 && !findVolume(view, volume))
+    throw forbidden('adminRequired', `no service mounts volume ${shown(volume)}: only an admin may back it up`)
+  if (verb !== 'restore') return
+  // A restore stops the tasks of these services, and may run a command in one.
+  for (const name of destinations.length > 0 ? destinations : [volume])
+    for (const spec of usersOf(index, name)) {
+      if (!mayDeploy(caller, stackOf(spec)))
+        throw forbidden(
+          'otherStack',
+          `a service of another stack mounts volume ${shown(name)}: only an admin may restore it`,
+        )
+      authorizeService(view, caller, spec, 'restore a volume of')
+    }
+}
+
+function defaultTarget(catalog: VolumeCatalog, { verb, volume }: BackupAccess): string {
+  const { view } = catalog.index
+  if (verb === 'back up' || verb === 'cancel the backup or restore of')
+    return catalog.labels(volume)[TARGET_LABEL]?.trim() ?? ''
+  return view.list('backupTarget').length > 0 ? sourceTarget(view, volume, '').id : ''
+}
+
+/** @throws forbidden unless the caller may remove the volume */
+export function authorizeVolumeRemoval(view: ReadView, caller: Caller | null, name: string): void {
+  if (isRestricted(caller)) requireOwnVolume(new VolumeIndex(view), caller, name)
+}
+
+const usersOf = (index: VolumeIndex, volume: string): ServiceSpec[] =>
+  index.services(volume).flatMap(({ service }) => service.spec ?? [])
+
+/** Returns the stack that the volume is named after, unless its labels or its services show that it is another's. It need not exist. */
+function requireOwnVolume(index: VolumeIndex, caller: Caller, name: string): string {
+  const { view } = index
+  const labelled = [
+    findVolume(view, name)?.spec?.annotations?.labels[STACK_LABEL],
+    ...index.services(name).map(({ use }) => use.labels[STACK_LABEL]),
+    ...index.copies(name).map(({ copy }) => copy.stack),
+  ].filter(Boolean)
+  const isOwner = (stack: string): boolean => {
+    if (labelled.length > 0) return labelled.every((label) => label === stack)
+    const isShared =
+      isNameGranted(view, stack, 'volume', name) || usersOf(index, name).some((spec) => stackOf(spec) !== stack)
+    return !isShared && new StackScope(view, stack).checkName(name).length === 0
+  }
+  const prefixes = [...name.slice(0, STACK_LENGTH_MAX + 1).matchAll(/_/g)].map((match) => name.slice(0, match.index))
+  const stack = prefixes.find((prefix) => mayDeploy(caller, prefix) && isOwner(prefix))
+  if (stack !== undefined) return stack
+  throw forbidden(
+    'otherStack',
+    `volume ${shown(name)} does not belong to the stacks of user ${caller.user} (${caller.stacks.join(', ')}): their own volumes are named STACK_NAME`,
+  )
+}
