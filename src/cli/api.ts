@@ -4,18 +4,31 @@ import { ApiError, type CallOptions, type EngineClient, type QueryValue } from '
 import { printable } from '../common/printable.js'
 import { readOptionalConfig } from './config-file.js'
 import { type Dialer, dialerFor, socketOf } from './dial.js'
+import type { Failover } from './failover.js'
 import { getOnce, isPlainPath } from './get-once.js'
 import { resolveTarget, type Target } from './host.js'
 
 export { ApiError, type CallOptions, type QueryValue }
 
 const VERSION = '/v1.50'
+const REVOCATION_TIMEOUT_MS = 10_000
 
 /** Statuses that are not errors. 304 means that the object was in the wanted state already. */
 const ACCEPTED: Readonly<Record<number, true>> = { 101: true, 200: true, 201: true, 202: true, 204: true, 304: true }
 
 /** A command may create several clients, but reports an unusable config.json once. */
 let hasWarned = false
+/** They all use the same manager. */
+let sharedFailover: Promise<Failover> | null = null
+
+async function failoverFor(target: Target, command: string, warn: (text: string) => void): Promise<Failover> {
+  const [{ Failover }, { systemClock: clock }] = await Promise.all([
+    import('./failover.js'),
+    import('../common/clock.js'),
+  ])
+  const dial = (host: string): Duplex => new Api({ host, tls: target.tls }).dialer.dial()
+  return new Failover([target.host, ...(target.otherHosts ?? [])], command, { clock, dial, warn })
+}
 
 /** Calls the Engine API of one host. */
 export class Api implements EngineClient {
@@ -26,6 +39,7 @@ export class Api implements EngineClient {
     readonly target: Target,
     /** Headers for each request. */
     readonly headers: Readonly<Record<string, string>> = {},
+    private readonly failover: Failover | null = null,
   ) {
     const dialer = dialerFor(target)
     if (!dialer)
@@ -37,16 +51,22 @@ export class Api implements EngineClient {
   }
 
   get host(): string {
-    return this.target.host
+    return this.failover?.host ?? this.target.host
   }
 
-  static fromFlags(flags: Parameters<typeof resolveTarget>[0]): Api {
+  /** @param command such as "stack deploy" */
+  static async fromFlags(
+    flags: Parameters<typeof resolveTarget>[0],
+    command: string,
+    warn: (text: string) => void,
+  ): Promise<Api> {
     const target = resolveTarget(flags)
+    if (target.otherHosts) sharedFailover ??= failoverFor(target, command, warn)
     const { HttpHeaders } = readOptionalConfig((message) => {
       if (!hasWarned) process.stderr.write(`WARNING: ${printable(message)}\n`)
       hasWarned = true
     })
-    return new Api(target, HttpHeaders)
+    return new Api(target, HttpHeaders, await sharedFailover)
   }
 
   async get<T>(path: string, query?: CallOptions['query'], headers?: CallOptions['headers']): Promise<T> {
@@ -99,8 +119,19 @@ export class Api implements EngineClient {
     // Node's message is only "aborted". The stream's readers get this same object.
     return response.once('error', (e: NodeJS.ErrnoException) => {
       if (e.code === 'ECONNRESET')
-        e.message = `lost the connection to the daemon at ${this.host}: check whether it has stopped or restarted`
+        e.message = `lost the connection to the daemon at ${this.host}: check whether it has stopped or restarted${socketOf(this.target) === null ? ", or your user's rights have changed" : ''}`
     })
+  }
+
+  /** Why the daemon now refuses the user, whose connections it closes without a reason; null if it does not. */
+  async revocation(): Promise<string | null> {
+    if (socketOf(this.target) !== null) return null
+    const refused = this.get('/_ping').then(
+      () => null,
+      (e: ApiError) => (e.status === 401 ? e.message : null),
+    )
+    const { systemClock } = await import('../common/clock.js')
+    return Promise.race([refused, systemClock.sleep(REVOCATION_TIMEOUT_MS).then(() => null)])
   }
 
   /** Takes over the connection. After the answer, both directions carry raw bytes. */
@@ -121,7 +152,8 @@ export class Api implements EngineClient {
     const what = `${method} ${path}`
     // Without a `servername`, Node compiles a regular expression to find one, which takes 2 ms.
     this.#agent ??= Object.assign(new Agent({ keepAlive: true, servername: '' } as AgentOptions), {
-      createConnection: this.dialer.dial,
+      createConnection: (_: unknown, done: (error: Error | null, socket?: Duplex) => void) =>
+        this.failover ? void this.failover.connect().then((socket) => done(null, socket), done) : this.dialer.dial(),
     })
     const agent = this.#agent
     const json = o.body ? JSON.stringify(o.body) : '{}'

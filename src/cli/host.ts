@@ -11,6 +11,8 @@ export const DEFAULT_HOST = 'unix:///var/run/shoal/shoal.sock'
 export interface Target {
   /** "unix://...", "tcp://..." or "ssh://...". */
   readonly host: string
+  /** Other addresses of the cluster's managers. */
+  readonly otherHosts?: readonly string[]
   /** Without `ca`, the system's CAs are trusted. */
   readonly tls: {
     readonly ca?: string
@@ -49,12 +51,16 @@ export function contextName(flags: HostFlags): string {
 export function resolveTarget(flags: HostFlags): Target {
   const name = contextName(flags)
   if (name === 'default') return defaultTarget(flags)
-  const { Host: host, SkipTLSVerify: skipsVerify = false } = readContext(name).Endpoints?.docker ?? {}
+  const { Endpoints, Metadata } = readContext(name)
+  const { Host: host, SkipTLSVerify: skipsVerify = false } = Endpoints?.docker ?? {}
   if (!host)
     throw new Error(`context "${name}" names no Docker endpoint: give it one with shoal context update --docker`)
   const files = tlsFilesIn(join(contextDirs(name).tls, 'docker'))
   if (skipsVerify) return { host, tls: { ...files, rejectUnauthorized: false } }
-  return { host, tls: Object.keys(files).length > 0 ? files : null }
+  // After `context update`, the list may be that of another cluster.
+  const managers = Array.isArray(Metadata?.ShoalManagers) && files.ca ? Metadata.ShoalManagers : []
+  const otherHosts = managers.includes(host) ? managers.filter((h) => h !== host && /^tcp:\/\//.test(h)) : []
+  return { host, tls: Object.keys(files).length > 0 ? files : null, ...(otherHosts.length > 0 && { otherHosts }) }
 }
 
 /** Those of ca.pem, cert.pem and key.pem that a directory has. */

@@ -85,14 +85,19 @@ async function main(argv: readonly string[], cli: Cli & { flags: HostFlags }): P
   if (help || read.help) return cli.out(helpText(command))
   checkArguments(command, read.rest.length)
   applyConfigDefaults(command, path.join(' '))
-  await program.parseAsync([...path, '--', ...read.rest], { from: 'user' })
+  commandPath = path.join(' ')
+  await program.parseAsync([...path, '--', ...read.rest], { from: 'user' }).catch(async (e: unknown) => {
+    const reason = (e as NodeJS.ErrnoException).code === 'ECONNRESET' && (await (await cli.api()).revocation())
+    throw reason ? new Exit(1, reason) : e
+  })
 }
 
+let commandPath = ''
 const writeError = writerFor(() => process.stderr)
 const cli: Cli & { flags: HostFlags & { readonly logLevel?: string; readonly debug?: boolean } } = {
   flags: {},
   async api(): Promise<Api> {
-    return (await import('./api.js')).Api.fromFlags(cli.flags)
+    return (await import('./api.js')).Api.fromFlags(cli.flags, commandPath, (text) => cli.err(`WARNING: ${text}\n`))
   },
   out: writerFor(() => process.stdout),
   err(text, mode): void {

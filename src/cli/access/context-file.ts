@@ -7,6 +7,8 @@ import { packContext } from '../context/archive.js'
 export interface IssuedJson {
   readonly Name: string
   readonly Host: string
+  /** Of all managers. Older versions send none. */
+  readonly Hosts?: string[]
   readonly Certificate: string
   readonly CACertificate: string
 }
@@ -40,7 +42,7 @@ async function newContext(issue: (publicKey: string) => Promise<IssuedJson>): Pr
   return packContext({
     meta: {
       Name: issued.Name,
-      Metadata: { Description: `Shoal user ${issued.Name}` },
+      Metadata: { Description: `Shoal user ${issued.Name}`, ShoalManagers: issued.Hosts },
       Endpoints: { docker: { Host: issued.Host, SkipTLSVerify: false } },
     },
     tls: {

@@ -7,7 +7,8 @@ import { configDir } from '../config-file.js'
 /** A context's meta.json, in the docker command's format. */
 export interface ContextMeta {
   Name: string
-  Metadata: { Description?: string }
+  /** The docker command keeps fields that it does not know. `ShoalManagers` has the hosts for a failover. */
+  Metadata: { Description?: string; ShoalManagers?: string[] }
   Endpoints: { docker?: { Host?: string; SkipTLSVerify?: boolean } }
 }
 

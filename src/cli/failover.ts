@@ -1,0 +1,117 @@
+// Chooses a manager for each new connection of a context. It sends only its own probes, and never repeats a request.
+import { request } from 'node:http'
+import type { Socket } from 'node:net'
+import type { Duplex } from 'node:stream'
+import { json } from 'node:stream/consumers'
+import type { Clock } from '../common/clock.js'
+
+/** How long a manager may be silent before the next one is probed too, in ms. */
+export const NEXT_HOST_DELAY_MS = 3000
+/** Longer than the 10 s in which a manager finds that it has no quorum, in ms. */
+export const PROBE_TIMEOUT_MS = 20_000
+/** After this time without data on a connection, its manager is probed, in ms. */
+export const IDLE_MS = 5000
+
+/** Commands that do the same on every manager. */
+const CLUSTER_COMMAND =
+  /^((access|alert|audit|config|domain|login|secret|service|stack|status|user)( |$)|backup (?!rebuild)|node ls$|volume (move|restore)$)/
+
+export interface FailoverModules {
+  readonly clock: Clock
+  readonly dial: (host: string) => Duplex
+  readonly warn: (text: string) => void
+}
+
+export class Failover {
+  #current: string
+
+  constructor(
+    /** The context's own host is the first. */
+    private readonly hosts: readonly string[],
+    /** Such as "stack deploy". */
+    private readonly command: string,
+    private readonly modules: FailoverModules,
+  ) {
+    this.#current = hosts[0]!
+  }
+
+  /** The manager that was chosen last. It is tried first. */
+  get host(): string {
+    return this.#current
+  }
+
+  /** @throws with the error of each manager, if none is available */
+  async connect(): Promise<Duplex> {
+    const host = await this.#choose()
+    if (host !== this.#current) this.modules.warn(`the manager at ${this.#current} is not available: using ${host}`)
+    this.#current = host
+    const socket = this.modules.dial(host) as Socket
+    // It ends by rejecting when the socket closes.
+    this.#closeWhenDown(host, socket).catch(() => {})
+    return socket
+  }
+
+  async #choose(): Promise<string> {
+    const hosts = [...new Set([this.#current, ...this.hosts])]
+    const chosen = new AbortController()
+    const { signal } = chosen
+    let previous: Promise<unknown> = Promise.resolve()
+    const attempts = hosts.map((host) => {
+      const attempt = previous.then(() => this.#check(host, signal))
+      const delay = previous.then(() => this.modules.clock.sleep(NEXT_HOST_DELAY_MS, signal))
+      // The next attempt begins after the delay, or as soon as this one fails.
+      previous = Promise.race([attempt.then(() => delay), delay]).catch(() => {})
+      return attempt
+    })
+    try {
+      return await Promise.any(attempts)
+    } catch (e) {
+      const lines = ((e as AggregateError).errors as Error[]).map(({ message }, i) => `\n  ${hosts[i]}: ${message}`)
+      throw new Error(`no manager is available:${lines.join('')}`)
+    } finally {
+      chosen.abort()
+    }
+  }
+
+  /** A manager that refuses the user counts as available: the request then gets the reason. */
+  async #check(host: string, signal: AbortSignal): Promise<string> {
+    const { status, Role, message } = await this.#probe(host, signal)
+    if (status >= 500) throw new Error(message ?? `status ${status}`)
+    // An admin's `volume prune` or `swarm leave` must not reach another host than the one that was meant.
+    if (host !== this.hosts[0] && Role === 'admin' && !CLUSTER_COMMAND.test(this.command))
+      throw new Error(`not used, since "shoal ${this.command}" may act on one host`)
+    return host
+  }
+
+  #probe(host: string, signal: AbortSignal): Promise<{ status: number; Role?: string; message?: string }> {
+    signal.throwIfAborted()
+    return new Promise((resolve, reject) => {
+      const createConnection = (): Socket => this.modules.dial(host) as Socket
+      const probe = request({ path: '/shoal/whoami', createConnection, signal }, (response) => {
+        json(response).then((body) => resolve({ ...(body as object), status: response.statusCode! }), reject)
+      })
+      const timer = this.modules.clock.after(PROBE_TIMEOUT_MS, () =>
+        probe.destroy(new Error(`no answer in ${PROBE_TIMEOUT_MS / 1000} s`)),
+      )
+      probe
+        .on('error', reject)
+        .once('close', () => timer.cancel())
+        .end()
+    })
+  }
+
+  /** A host that loses power closes no connection, so a request to it would wait for many minutes. */
+  async #closeWhenDown(host: string, socket: Socket): Promise<void> {
+    const closed = new AbortController()
+    socket.once('close', () => closed.abort())
+    for (;;) {
+      const { bytesRead } = socket
+      await this.modules.clock.sleep(IDLE_MS, closed.signal)
+      if (socket.bytesRead > bytesRead) continue
+      await this.#probe(host, closed.signal).catch((e: Error) => {
+        if (socket.bytesRead === bytesRead)
+          socket.destroy(new Error(`the manager has stopped answering, so the result is unknown: ${e.message}`))
+      })
+    }
+  }
+}
