@@ -4,8 +4,8 @@ import { clock } from '../integration/support.js'
 import { ManualLab } from './manual-lab.js'
 import { manualPages } from './pages.js'
 
-/** deploy.test.ts and recover.test.ts run these, on labs of their own. */
-const OWN_LAB = ['docs/manual/deploy.md', 'docs/manual/backups.md', 'docs/manual/recover.md']
+/** ci.test.ts, deploy.test.ts and recover.test.ts run these, on labs of their own. */
+const OWN_LAB = ['docs/manual/ci.md', 'docs/manual/deploy.md', 'docs/manual/backups.md', 'docs/manual/recover.md']
 
 let lab: ManualLab | undefined
 test.before(async () => {

@@ -136,12 +136,16 @@ test.serial('a container reaches the discovery socket again after a restart of t
 
 test.serial('removing a user ends service logs --follow, and a restored backup does not bring it back', async (t) => {
   await admin('swarm', 'backup', 'swarm.backup')
-  const follower = await until('logs are followed', 60, async () => {
-    const logs = begin(DOCKER, '--context', 'ann', 'service', 'logs', '--follow', 'shop_web')
-    const line = new Promise<string>((done) => logs.running.stdout!.once('data', (b) => done(String(b))))
-    return (await Promise.race([line, logs.done.then(() => '')])) !== '' && logs
-  })
+  const follow = (program: string, ...args: string[]) =>
+    until('logs are followed', 60, async () => {
+      const logs = begin(program, '--context', 'ann', ...args, '--follow')
+      const line = new Promise<string>((done) => logs.running.stdout!.once('data', (b) => done(String(b))))
+      return (await Promise.race([line, logs.done.then(() => '')])) !== '' && logs
+    })
+  const follower = await follow(DOCKER, 'service', 'logs', 'shop_web')
+  const ofStack = await follow(SHOAL, 'stack', 'logs', 'shop')
   await admin('user', 'rm', 'ann')
+  t.regex((await ofStack.done).stderr, /certificate was revoked|your user's rights have changed/)
   t.not((await follower.done).status, 128, 'it was not killed by the timeout')
   t.regex((await client(DOCKER, '--context', 'ann', 'service', 'ls')).stderr, /certificate was revoked/)
   await output(DOCKER, '--context', 'ci0', 'stack', 'rm', 'shop')

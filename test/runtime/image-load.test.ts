@@ -66,3 +66,36 @@ test('the artifacts of a layout are skipped, and a layout without an image is re
   const damaged = blob(MEDIA.ociManifest, Buffer.from('{'))
   await t.throwsAsync(images.load(archive(app, damaged), {}), { message: /not valid JSON/ })
 })
+
+test('an untrusted archive sets only authorized tags, and changes no other image', async (t) => {
+  const { images } = await newHost(t)
+  const { image, archive } = layout()
+  await images.load(archive(image('docker.io/other/app:1')), {})
+  const before = await images.get('other/app:1')
+  const authorize = (names: readonly string[]): void => {
+    if (!names.every((name) => name.startsWith('own/'))) throw new Error('refused')
+  }
+  const load = (...tags: string[]) =>
+    images.load(
+      streamOf(
+        tarOf([
+          { name: 'oci-layout', data: '{}' },
+          { name: 'index.json', data: JSON.stringify({ schemaVersion: 2, manifests: [image('other/app:2')] }) },
+          {
+            name: 'manifest.json',
+            data: JSON.stringify(tags.map((tag) => ({ Config: 'c', RepoTags: [tag], Layers: ['l'] }))),
+          },
+          { name: 'c', data: JSON.stringify(CONFIG) },
+          { name: 'l', data: LAYER },
+        ]),
+      ),
+      { authorize },
+    )
+  await t.throwsAsync(load('own/app:1', 'other/app:1'), { message: 'refused' })
+  await t.throwsAsync(load(`own/app@${digestOf(LAYER)}`), { code: 'badArchive' })
+  await t.throwsAsync(images.load(archive(image('own/app:1')), { authorize }), { code: 'badArchive' })
+  t.deepEqual(await images.get('other/app:1'), before)
+  t.deepEqual(await load('own/app:1'), ['own/app:1'])
+  const after = await images.get('other/app:1')
+  t.deepEqual([after.manifest, after.repoTags.toSorted()], [before.manifest, ['other/app:1', 'own/app:1']])
+})

@@ -76,7 +76,7 @@ const BACKUP_PARAMETERS = [
   'detach',
   'dryRun',
   'force',
-  'into',
+  'replace',
   'path',
   'resume',
   'snapshot',
@@ -98,9 +98,9 @@ export const backupInQuery =
         'adminRequired',
         `user ${scope.caller.user} may not ${verb} all volumes: name them, or their stack with --stack`,
       )
-    const destinations = [text(q, 'as'), text(q, 'into')].filter(Boolean)
+    const destination = text(q, 'as')
     for (const volume of volumes)
-      authorizeBackup(scope.view(), scope.caller, { verb, volume, target: text(q, 'target'), destinations })
+      authorizeBackup(scope.view(), scope.caller, { verb, volume, target: text(q, 'target'), destination })
   }
 
 /** The parameter `service`, if the request has it. */

@@ -32,7 +32,10 @@ export function describeObject(view: ReadView, kind: AuditedKind, reference: str
 /** Whether a secret or config has exactly these labels in this version. An update can change nothing else of it. */
 export function hasLabels(view: ReadView, { kind, reference, version, labels }: LabelUpdate): boolean {
   const stored = view.get(kind, reference) ?? view.byName(kind, reference)
-  return stored?.meta?.version === version && isDeepStrictEqual({ ...stored.spec?.annotations?.labels }, { ...labels })
+  return (
+    stored?.meta?.version?.index === version &&
+    isDeepStrictEqual({ ...stored.spec?.annotations?.labels }, { ...labels })
+  )
 }
 
 export interface LabelUpdate {

@@ -21,18 +21,18 @@ export interface BackupAccess {
   readonly volume: string
   /** Empty if the request names none. */
   readonly target: string
-  /** The volumes that a restore writes, if that is not `volume` itself. */
-  readonly destinations: readonly string[]
+  /** The volume that a restore writes; empty if that is `volume` itself. */
+  readonly destination: string
 }
 
 /** Checks that the volumes are the caller's own, and that their target is granted. @throws forbidden */
 export function authorizeBackup(view: ReadView, caller: Caller, access: BackupAccess): void {
-  const { verb, volume, destinations } = access
+  const { verb, volume, destination } = access
   const catalog = new VolumeCatalog(view)
   const { index } = catalog
-  const target = access.target || defaultTarget(catalog, access)
-  for (const name of [volume, ...destinations]) {
-    const stack = requireOwnVolume(index, caller, name)
+  const target = access.target || defaultTarget(view, catalog, access)
+  for (const name of new Set([volume, destination || volume])) {
+    const stack = requireOwnVolume(view, caller, name)
     const object = `volume ${shown(name)}`
     const denials = checkBackupTarget(target, new StackScope(view, stack))
     refuse(
@@ -47,19 +47,18 @@ export function authorizeBackup(view: ReadView, caller: Caller, access: BackupAc
     throw forbidden('adminRequired', `no service mounts volume ${shown(volume)}: only an admin may back it up`)
   if (verb !== 'restore') return
   // A restore stops the tasks of these services, and may run a command in one.
-  for (const name of destinations.length > 0 ? destinations : [volume])
-    for (const spec of usersOf(index, name)) {
-      if (!mayDeploy(caller, stackOf(spec)))
-        throw forbidden(
-          'otherStack',
-          `a service of another stack mounts volume ${shown(name)}: only an admin may restore it`,
-        )
-      authorizeService(view, caller, spec, 'restore a volume of')
-    }
+  const name = destination || volume
+  for (const spec of usersOf(index, name)) {
+    if (!mayDeploy(caller, stackOf(spec)))
+      throw forbidden(
+        'otherStack',
+        `a service of another stack mounts volume ${shown(name)}: only an admin may restore it`,
+      )
+    authorizeService(view, caller, spec, 'restore a volume of')
+  }
 }
 
-function defaultTarget(catalog: VolumeCatalog, { verb, volume }: BackupAccess): string {
-  const { view } = catalog.index
+function defaultTarget(view: ReadView, catalog: VolumeCatalog, { verb, volume }: BackupAccess): string {
   if (verb === 'back up' || verb === 'cancel the backup or restore of')
     return catalog.labels(volume)[TARGET_LABEL]?.trim() ?? ''
   return view.list('backupTarget').length > 0 ? sourceTarget(view, volume, '').id : ''
@@ -67,15 +66,15 @@ function defaultTarget(catalog: VolumeCatalog, { verb, volume }: BackupAccess): 
 
 /** @throws forbidden unless the caller may remove the volume */
 export function authorizeVolumeRemoval(view: ReadView, caller: Caller | null, name: string): void {
-  if (isRestricted(caller)) requireOwnVolume(new VolumeIndex(view), caller, name)
+  if (isRestricted(caller)) requireOwnVolume(view, caller, name)
 }
 
 const usersOf = (index: VolumeIndex, volume: string): ServiceSpec[] =>
   index.services(volume).flatMap(({ service }) => service.spec ?? [])
 
 /** Returns the stack that the volume is named after, unless its labels or its services show that it is another's. It need not exist. */
-function requireOwnVolume(index: VolumeIndex, caller: Caller, name: string): string {
-  const { view } = index
+function requireOwnVolume(view: ReadView, caller: Caller, name: string): string {
+  const index = new VolumeIndex(view)
   const labelled = [
     findVolume(view, name)?.spec?.annotations?.labels[STACK_LABEL],
     ...index.services(name).map(({ use }) => use.labels[STACK_LABEL]),

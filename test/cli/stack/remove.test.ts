@@ -11,6 +11,8 @@ test("stack rm fails for another team's stack, and only warns of an empty one, a
   const get = (path: string): Promise<object[]> => (errors[path] ? Promise.reject(errors[path]) : Promise.resolve([]))
   const lines: string[] = []
   const cli = { api: async () => ({ get }), err: (line: string) => lines.push(line) } as unknown as Cli
-  await t.throwsAsync(removeStacks(cli, ['bank', 'shop', 'old'], true), { message: /stack bank does not belong/ })
+  await t.throwsAsync(removeStacks(cli, ['bank', 'shop', 'old'], { detach: true }), {
+    message: /stack bank does not belong/,
+  })
   t.deepEqual(lines, ['Nothing found in stack: shop\n', 'Nothing found in stack: old\n'])
 })

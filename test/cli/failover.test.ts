@@ -1,0 +1,75 @@
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { type AddressInfo, connect } from 'node:net'
+import test, { type ExecutionContext } from 'ava'
+import { Api } from '../../src/cli/api.js'
+import { Failover, IDLE_MS, NEXT_HOST_DELAY_MS, PROBE_TIMEOUT_MS } from '../../src/cli/failover.js'
+import { FakeClock } from '../manager/support/fake-clock.js'
+import { until } from '../support/until.js'
+
+type State = 'up' | 'down' | 'silent' | 'no quorum' | 'crashes' | 'loses power' | 'revokes'
+
+async function cluster(t: ExecutionContext, states: State[], { Role = 'deployer', command = 'stack deploy' } = {}) {
+  /** The managers that have received a change, and a probe. */
+  const [changes, probes]: [number[], number[]] = [[], []]
+  const hosts: string[] = []
+  for (const i of states.keys()) {
+    const server = createServer((request, response) => {
+      ;(request.method === 'POST' ? changes : probes).push(i)
+      if (request.method === 'POST' && states[i] === 'crashes') states[i] = 'down'
+      if (request.method === 'POST' && states[i] === 'loses power') states[i] = 'silent'
+      const status = states[i] === 'no quorum' ? 503 : states[i] === 'revokes' ? 401 : 200
+      if (states[i] === 'down') request.socket.destroy()
+      else if (states[i] !== 'silent') response.writeHead(status).end(JSON.stringify({ Role, message: states[i] }))
+    })
+    t.teardown(() => server.close().closeAllConnections())
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    hosts.push(`tcp://127.0.0.1:${(server.address() as AddressInfo).port}`)
+  }
+  const clock = new FakeClock()
+  const dial = (host: string) => connect(Number(new URL(host).port), '127.0.0.1')
+  const api = new Api({ host: hosts[0]!, tls: null }, {}, new Failover(hosts, command, { clock, dial, warn() {} }))
+  return { clock, changes, probes, change: () => api.post('/services/create') }
+}
+
+test('managers that are down, without a quorum or silent get no change', async (t) => {
+  const { change, changes, probes, clock } = await cluster(t, ['down', 'no quorum', 'silent', 'up', 'up'])
+  const done = change()
+  await until('the silent one is probed', () => probes.includes(2))
+  await clock.advance(NEXT_HOST_DELAY_MS)
+  await done
+  t.deepEqual([changes, probes], [[3], [0, 1, 2, 3]])
+})
+
+test('a change whose manager crashes is not sent again, and the next request finds another', async (t) => {
+  const { change, changes } = await cluster(t, ['crashes', 'up'])
+  await t.throwsAsync(change())
+  t.deepEqual(changes, [0])
+  await change()
+  t.deepEqual(changes, [0, 1])
+})
+
+test('a change whose manager loses power fails, and is not sent again', async (t) => {
+  const { change, changes, probes, clock } = await cluster(t, ['loses power', 'up'])
+  const failed = t.throwsAsync(change(), { message: /the result is unknown/ })
+  await until('it has the change', () => changes.length === 1)
+  await clock.advance(IDLE_MS)
+  await until('it is probed again', () => probes.length === 2)
+  await clock.advance(PROBE_TIMEOUT_MS)
+  await failed
+  t.deepEqual(changes, [0])
+})
+
+test("an admin's command goes to another manager only if it concerns the whole cluster", async (t) => {
+  const prune = await cluster(t, ['down', 'up'], { Role: 'admin', command: 'volume prune' })
+  await t.throwsAsync(prune.change(), { message: /no manager is available.*may act on one host/s })
+  const scale = await cluster(t, ['down', 'up'], { Role: 'admin', command: 'service scale' })
+  await scale.change()
+  t.deepEqual([prune.changes, scale.changes], [[], [1]])
+})
+
+test('a user who is refused gets the reason, and no other manager is tried', async (t) => {
+  const { change, changes } = await cluster(t, ['revokes', 'up'])
+  await t.throwsAsync(change(), { message: 'Error response from daemon: revokes' })
+  t.deepEqual(changes, [0])
+})

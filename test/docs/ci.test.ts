@@ -1,0 +1,88 @@
+// Runs docs/manual/ci.md. m1 and m2 are managers; m3 is the CI system's machine, outside the cluster.
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test from 'ava'
+import { until } from '../integration/support.js'
+import { presetElectionTimeout, TEST_TIMEOUTS } from '../support/timeouts.js'
+import { ApplicationLab } from './application-lab.js'
+
+const SUBNET = '10.107.1'
+const JOB = 'DB_PASSWORD=hush bash deploy.sh'
+const CI = 'shoal --context prod'
+const ORDERS = '/var/lib/postgresql/data/orders'
+const SHORT_MONITOR = 'deploy: { update_config: { monitor: 1s }, rollback_config: { monitor: 1s } }'
+
+let app: ApplicationLab
+test.before(async () => {
+  app = await ApplicationLab.up('mci', SUBNET, ['docs/manual/ci.md'])
+  await app.pushPostgres()
+  const { lab, home } = app.manual
+  for (const name of ['m1', 'm2']) await presetElectionTimeout(join(lab.host(name).dataRoot, 'swarm'), TEST_TIMEOUTS)
+  const { address } = lab.host('m1')
+  await app.shell(
+    'm1',
+    `shoal swarm init --advertise-addr ${address} --dispatcher-heartbeat ${TEST_TIMEOUTS.dispatcherHeartbeatPeriod}ns`,
+  )
+  const token = await app.shell('m1', 'shoal swarm join-token -q manager')
+  await app.shell('m2', `shoal swarm join --token ${token} ${address}:2377`)
+  // Nothing listens at the first name, so every command of the job has to find a manager.
+  await app.shell('m1', `shoal access enable --name ${SUBNET}.254; shoal backup target add main ${home}/backups`)
+  writeFileSync(join(home, '.dockerignore'), '*\n!migrate\n')
+  app.replacements.push(
+    ['echo "$SHOAL_CONTEXT"', 'cat ci.base64'],
+    ['bash deploy.sh', JOB],
+    [/^ {2}(web|db):\n(?= {4}image)/gm, `$&    ${SHORT_MONITOR}\n`],
+  )
+})
+test.after.always(() => app?.manual.down())
+
+function commit(version: string, instruction = ''): void {
+  const { home } = app.manual
+  writeFileSync(join(home, 'migrate'), `#!/bin/sh\necho migrated to ${version}\n`, { mode: 0o755 })
+  writeFileSync(join(home, 'Dockerfile'), `FROM nginx:1.28\nCOPY migrate /app/\n${instruction}\n`)
+}
+
+const ci = (command: string): Promise<string> => app.shell('m3', `${CI} --log-level error ${command}`)
+const attempt = (command: string) => app.manual.runCommand('m3', app.manual.home, command)
+const onManagers = (command: string): Promise<string[]> => Promise.all(['m1', 'm2'].map((m) => app.shell(m, command)))
+
+test('a deployer builds, sends, backs up, migrates and deploys, and a broken release is rolled back', async (t) => {
+  t.timeout(900_000)
+  commit('v1')
+  await app.run("Create the job's user", 'Write the job')
+  t.regex(await ci('service logs shop_migrate'), /migrated to v1/)
+  await ci(`exec shop_db.1 sh -c 'echo 42 >${ORDERS}'`)
+
+  commit('v2', 'CMD ["/app/missing"]')
+  const broken = await attempt(`${JOB} shop v2`)
+  t.is(broken.status, 1, broken.output)
+  t.regex(broken.output, /shop_db: Saved backup/)
+  t.regex(await ci('service logs shop_migrate'), /migrated to v2/)
+  t.regex(
+    await ci("service ps -f desired-state=running --format '{{.Image}} {{.CurrentState}}' shop_web"),
+    /^stack\.shoal\/shop\/web:v1\S* Running[^\n]*$/,
+  )
+  for (const tags of await onManagers("shoal images --format '{{.Tag}}' stack.shoal/shop/web")) t.regex(tags, /v2/)
+
+  await ci(`exec shop_db.1 rm ${ORDERS}`)
+  await app.run('Undo a migration')
+  t.is(await until('the database runs', 60, () => ci(`exec shop_db.1 cat ${ORDERS}`)), '42')
+
+  const foreign = await attempt(
+    `shoal tag nginx:1.28 stack.shoal/bank/web; shoal save stack.shoal/bank/web | ${CI} load`,
+  )
+  t.regex(foreign.output, /may load only images of their stacks/)
+  t.deepEqual(await onManagers('shoal images -q stack.shoal/bank/web'), ['', ''])
+  await ci(`login -u ci -p hush ${app.manual.lab.plan.registry}`)
+
+  commit('v1')
+  await app.run('A stack for each pull request')
+  t.is((await onManagers('shoal volume ls -q')).join(''), 'shop_db')
+  await ci('stack rm --volumes shop')
+  await until(
+    'no home or retired copy is left',
+    60,
+    async () => (await app.shell('m1', 'shoal volume ls --cluster -q')) === '',
+  )
+  t.deepEqual(app.remainingSections, [])
+})
