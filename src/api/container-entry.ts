@@ -1,10 +1,12 @@
 // Which containers a deployer may enter: by exec, attach, or a file copy (docs/reference/deployers.md).
+
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { forbidden, notFound, ShoalError, STACK_LABEL } from '../common/index.js'
+import { conflict, forbidden, notFound, ShoalError, STACK_LABEL } from '../common/index.js'
 import { isRestricted, requireAdmin } from '../manager/index.js'
 import { object } from './body.js'
 import type { ApiModules } from './contract.js'
 import { EXEC_BODY } from './convert/container-shape.js'
+import { onInterruption } from './interruption.js'
 
 declare module 'fastify' {
   interface FastifyInstance {
@@ -21,6 +23,8 @@ const EXECS_MAX = 10_000
 interface Exec {
   readonly user: string | null
   readonly containerId: string
+  /** Why the daemon has closed its stream before the end. */
+  interruption?: string
 }
 
 /** The latest execs that were created through this daemon, also those on other nodes. */
@@ -58,6 +62,23 @@ export function guardContainerEntry(app: FastifyInstance, m: ApiModules): void {
     if (!container) throw notFound('noSuchContainer', `No such container: ${id}`)
     await m.cluster.features().stackPolicy.authorizeEntry(container.taskId, caller)
   })
+  app.addHook('preHandler', async (request) => checkInterruption(app.execs, request))
+}
+
+/** docker inspects an exec when its stream ends, and takes the missing exit code of a running one for 0. */
+function checkInterruption(execs: Execs, request: FastifyRequest): void {
+  const verb = EXEC_ROUTE.exec(request.routeOptions.url ?? '')?.[1]
+  const exec = verb && execs.get((request.params as { id: string }).id)
+  if (!exec) return
+  if (verb === 'start' && (request.body as { Detach?: boolean } | null)?.Detach !== true)
+    onInterruption(request.raw.socket, (reason) => {
+      exec.interruption = reason
+    })
+  if (verb === 'json' && exec.interruption && exec.user === (request.caller?.user ?? null))
+    throw conflict(
+      'execInterrupted',
+      `the exec was interrupted (${exec.interruption}): its command may still be running, so check its result before you repeat it`,
+    )
 }
 
 /**

@@ -5,6 +5,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify'
 import { ShoalError } from '../../common/index.js'
 import { readsResponse } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
+import { reportInterruption } from '../interruption.js'
 import { bodyOf, hijack, waitForHeadersRead } from '../streams.js'
 
 /** The limit of a response that is filtered, and therefore held in memory. */
@@ -127,7 +128,10 @@ async function proxyUpgrade(
     ? webSocketOf(request, reply, response)
     : hijack(request, reply, response.headers['content-type'] ?? 'application/vnd.docker.raw-stream')
   if (head.length > 0) node.unshift(head)
-  node.on('error', () => {})
+  node.on('error', () => {
+    if (!node.readableEnded && !client.destroyed)
+      reportInterruption(client, "the connection to the task's node was lost")
+  })
   client.on('close', () => node.destroy())
   // The process has ended, and nobody waits for further input of the client.
   node.on('close', () => client.destroySoon?.())
