@@ -33,6 +33,7 @@ const SINCE_0_3_0: readonly string[] = [
   'job-timeout',
   'replica-backups',
   'restore-into',
+  'name-ownership',
   'deployments',
   'stack-patterns',
   'container-grants',

@@ -51,6 +51,8 @@ const file = (kind: 'Secret' | 'Config', name: string): Parts => {
   })
 }
 const ROOT_OF_HOST = { DriverConfig: { Name: 'local', Options: { type: 'none', o: 'bind', device: '/' } } }
+/** The reasons for settings that give no privileges. A stored service may keep those. */
+const CONFLICT = /belongs to another stack|that other stacks use|is outside the stack/
 const BACKUP = { 'shoal.backup': '@daily' }
 
 /** The field that the message names, the setting, and the grant that allows it. */
@@ -168,6 +170,7 @@ test.serial('each forbidden setting is refused in a create, update, rollback and
     for (const version of ['', '/v1.24', '/v1.41'])
       refused(await team.ask('ci', 'POST', `${version}/services/create`, body), `create ${version}`)
     refused(await team.ask('ci', 'POST', '/shoal/stacks/shop/check', { Services: [body] }), 'check')
+    const isConflict = CONFLICT.test(message(await team.ask('ci', 'POST', '/services/create', body)))
     await team.must('ci', 'POST', '/services/create', plain)
     refused(await team.update('ci', body), 'update')
     refused(await team.update('ci', body, '', '/v1.24'), 'update in API 1.24')
@@ -177,8 +180,11 @@ test.serial('each forbidden setting is refused in a create, update, rollback and
       t.like(await team.update('ci', body), { status: 200 }, `${field} after ${grant}`)
       await allow('shop', kind, value, 'Remove')
     } else t.like(await team.update('admin', body), { status: 200 }, `${field} by an admin`)
-    refused(await team.update('ci', plain), 'update of the stored service')
-    refused(await team.ask('ci', 'POST', `/shoal/services/${name}/restart`), 'restart')
+    if (isConflict) t.like(await team.update('ci', body), { status: 200 }, `${field} is kept`)
+    else {
+      refused(await team.update('ci', plain), 'update of the stored service')
+      refused(await team.ask('ci', 'POST', `/shoal/services/${name}/restart`), 'restart')
+    }
     await team.update('admin', serviceBody(name, host({})))
     refused(await team.update('ci', plain, '&rollback=previous'), 'rollback')
     await team.must('ci', 'DELETE', `/services/${name}`)

@@ -21,8 +21,14 @@ const DEFAULT_SUBNET_BITS = 24
 const ANY_V6 = '::'
 
 /** What was allocated, or why allocation failed. */
-export type Outcome<T> = { readonly ok: true; readonly value: T } | { readonly ok: false; readonly reason: string }
-const failure = (reason: string): { readonly ok: false; readonly reason: string } => ({ ok: false, reason })
+export type Outcome<T> = { readonly ok: true; readonly value: T } | Failure
+interface Failure {
+  readonly ok: false
+  readonly reason: string
+  /** Set if that network has no free address. */
+  readonly fullNetworkId?: string
+}
+const failure = (reason: string): Failure => ({ ok: false, reason })
 const success = <T>(value: T): Outcome<T> => ({ ok: true, value })
 
 interface AllocatedNetwork {
@@ -132,6 +138,11 @@ export class AllocationState {
       this.#claim(owner, networkId, address)
     }
     return losers
+  }
+
+  /** Gives the owner those of the addresses that are free. */
+  claimIfFree(owner: string, addresses: readonly (readonly [networkId: string, address: string])[]): void {
+    for (const [networkId, address] of addresses) this.#claim(owner, networkId, address)
   }
 
   /** Returns whether anything became free. */
@@ -251,7 +262,7 @@ export class AllocationState {
     const network = this.#networks.get(networkId)
     if (network === undefined) return failure(`network ${networkId} has no addresses yet`)
     const taken: string[] = []
-    const undo = (reason: string): Outcome<readonly string[]> => {
+    const undo = (reason: string): Failure => {
       for (const address of taken) this.#release(owner, networkId, address)
       return failure(reason)
     }
@@ -270,7 +281,10 @@ export class AllocationState {
       if (address === null) {
         const used = pools.reduce((sum, p) => sum + p.usage.used, 0)
         const total = pools.reduce((sum, p) => sum + p.usage.total, 0)
-        return undo(`no free address in network ${network.name} (${used} of ${total} in use)`)
+        return {
+          ...undo(`no free address in network ${network.name} (${used} of ${total} in use)`),
+          fullNetworkId: networkId,
+        }
       }
       this.#record(owner, networkId, address)
       taken.push(address)

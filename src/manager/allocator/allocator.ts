@@ -1,4 +1,4 @@
-import { Endpoint, type Network, type Node, type Service, type Task, TaskState } from '#proto'
+import { Endpoint, type Network, type NetworkAttachment, type Node, type Service, type Task, TaskState } from '#proto'
 import type { Clock, Steps } from '../../common/index.js'
 import { forEachInSteps } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -19,8 +19,9 @@ import {
   writePlanned,
 } from '../objects/index.js'
 import type { Commit, Kind, ReadView, Store, StoreEvent, Tables } from '../store/contract.js'
-import { AllocationState, addressesOf } from './allocation-state.js'
+import { AllocationState, addressesOf, type Outcome } from './allocation-state.js'
 import { planAttachments, planEndpoint, taskEndpoint } from './plan.js'
+import { SlotAddresses } from './slot-addresses.js'
 
 export interface AllocatorModules {
   readonly store: Store
@@ -42,6 +43,7 @@ export class Allocator {
   readonly #modules: AllocatorModules
   readonly #loop: WorkLoop
   #allocations = new AllocationState()
+  #slots = new SlotAddresses(() => this.#modules.store.view(), this.#allocations)
   readonly #nodes = new Set<string>()
   readonly #networks = new Set<string>()
   readonly #services = new Set<string>()
@@ -75,6 +77,7 @@ export class Allocator {
   *#rebuild(view: ReadView): Steps {
     const allocations = new AllocationState()
     this.#allocations = allocations
+    this.#slots = new SlotAddresses(() => this.#modules.store.view(), allocations)
     for (const set of [this.#nodes, this.#networks, this.#services, this.#inFlight]) set.clear()
     this.#tasks = new TaskQueue(groupOf)
     this.#revoked.clear()
@@ -91,6 +94,7 @@ export class Allocator {
       // Tasks come in the order of their creation. A standalone container may have chosen its address.
       if (task.serviceId !== '') allocations.continueAfter(addressesOf(task))
     })
+    yield* forEachInSteps(view.iterate('task'), (task) => this.#slots.restore(task))
     this.#kick()
   }
 
@@ -100,6 +104,7 @@ export class Allocator {
 
   #onCommit(commit: Commit): void {
     for (const event of commit.events) this.#onEvent(event)
+    if (this.#slots.expire(commit)) this.#retryWaiting()
     if (this.#deletingNetworks.size > 0) this.#loop.kick()
     this.#kick()
   }
@@ -135,6 +140,7 @@ export class Allocator {
         }
         break
       case 'task':
+        if (this.#slots.observe(event)) this.#tasks.retry()
         if (event.action === 'remove') this.#release(event.object)
         else this.#observeTask(event.object)
         break
@@ -188,7 +194,7 @@ export class Allocator {
 
   #release(task: Task): void {
     this.#tasks.delete(task)
-    if (this.#allocations.releaseAddresses(task.id)) this.#retryWaiting()
+    if (!this.#slots.isKept(task.id) && this.#allocations.releaseAddresses(task.id)) this.#retryWaiting()
   }
 
   #retryWaiting(): void {
@@ -351,6 +357,7 @@ export class Allocator {
     endpoints: ReadonlyMap<string, Endpoint>,
     writes: Write[],
   ): void {
+    this.#slots.beginPass()
     for (const { task, batch } of tasksOf(this.#tasks.batches())) {
       const { id } = task
       const service = task.serviceId === '' ? null : view.get('service', task.serviceId)
@@ -359,12 +366,15 @@ export class Allocator {
         continue
       }
       const blocked = service === null ? undefined : this.#waitingServices.get(service.id)
-      const result = blocked
-        ? ({ ok: false, reason: blocked } as const)
-        : planAttachments(task, service, reads, this.#allocations)
+      const result: Outcome<NetworkAttachment[]> = blocked
+        ? { ok: false, reason: blocked }
+        : this.#slots.allocate(task, () => planAttachments(task, service, reads, this.#allocations))
       if (!result.ok) {
-        batch.endRetry()
-        if (task.status?.err !== result.reason)
+        const preemption = result.fullNetworkId && this.#slots.preempt(task, result.fullNetworkId)
+        // A replacement in a later batch may succeed.
+        if (!this.#slots.hasAnyFor(task.serviceId)) batch.endRetry()
+        if (preemption) writes.push({ write: preemption, undo: () => this.#tasks.retry() })
+        else if (task.status?.err !== result.reason)
           writes.push({
             write: writePendingReason({ taskId: id, state: TaskState.TASK_NEW, reason: result.reason }),
             undo: () => {},
@@ -392,6 +402,7 @@ export class Allocator {
         },
         undo: (present) => {
           this.#allocations.releaseAddresses(id)
+          this.#slots.keepFor(task)
           if (present) this.#observeTask(present)
         },
       })

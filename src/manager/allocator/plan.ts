@@ -1,7 +1,15 @@
 import type { Endpoint, Network, NetworkAttachment, NetworkAttachmentConfig, PortConfig, Service, Task } from '#proto'
 import { NetworkAttachment as Attachment, EndpointMode, Endpoint as EndpointType, PublishMode } from '#proto'
 import { addressesOfVip, ingressNetwork, isOverlay, type NetworkReads, resolveNetwork } from '../ipam/networks.js'
-import { equal, gatewayNetwork, ingressPortsOf, joinsGateway, networksOf, usesIngress } from '../objects/index.js'
+import {
+  equal,
+  gatewayNetwork,
+  ingressPortsOf,
+  joinsGateway,
+  networksOf,
+  scopedAliases,
+  usesIngress,
+} from '../objects/index.js'
 import { type AllocationState, addressesOf, type Outcome } from './allocation-state.js'
 
 /** The networks on which the service gets a virtual address. */
@@ -99,17 +107,24 @@ export function planAttachments(
     let addresses: readonly string[] = []
     if (isOverlay(network)) {
       const result = allocations.allocateAddresses(task.id, network.id, config.addresses)
-      if (!result.ok) return undo(result.reason)
+      if (!result.ok) return { ...undo(result.reason), ...result }
       addresses = result.value
     }
     attachments.push(
       Attachment.create({
         network,
         addresses: [...addresses],
-        aliases: config.aliases,
+        aliases: aliasesOf(task, service, config),
         driverOpts: config.driverOpts,
       }),
     )
   }
   return { ok: true, value: attachments }
+}
+
+/** A host name that is scoped to the stack is listed too, since the dispatcher reads only the task. */
+function aliasesOf(task: Task, service: Service | null, { target, aliases }: NetworkAttachmentConfig): string[] {
+  const hostname = task.spec?.container?.hostname ?? ''
+  const ofHostname = scopedAliases(service, target, [hostname]).filter((name) => name !== hostname)
+  return [...scopedAliases(service, target, aliases), ...ofHostname]
 }

@@ -112,7 +112,7 @@ export class ServiceControl {
       jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, tx.now, options.completed === true) : null,
       halt: options.stopped ? Halt.create({ all: true, untilUpdate: options.untilUpdate ?? false }) : null,
     })
-    const admitted = this.#admit(tx, { old: null, next, isRollback: false, nowMs: this.clock.now() })
+    const admitted = this.#admit(tx, { old: null, next, isRollback: false, caller, nowMs: this.clock.now() })
     this.beforeChange(tx, { from: null, to: spec }, caller)
     if (!options.dryRun) tx.create('service', admitted.service)
     return [...warningsFor(given, null), ...admitted.warnings]
@@ -152,7 +152,13 @@ export class ServiceControl {
       ? rolledBack(tx, { ...service, ...target }, tx.now, caller)
       : this.#updated(tx, service, request, caller)
     checkServiceLimits(tx, next.spec!, service.spec)
-    const admitted = this.#admit(tx, { old: service, next, isRollback: request.rollback, nowMs: this.clock.now() })
+    const admitted = this.#admit(tx, {
+      old: service,
+      next,
+      isRollback: request.rollback,
+      caller,
+      nowMs: this.clock.now(),
+    })
     this.beforeChange(tx, { from: service.spec, to: admitted.service.spec }, caller)
     // Admissions may have changed the specification.
     const stored = hasStableSpec(admitted.service) ? withStableSpec(admitted.service) : admitted.service

@@ -14,7 +14,7 @@ import {
 import { forEachInSteps, runAtOnce, STACK_LABEL, type Steps } from '../../common/index.js'
 import { usesReadiness } from '../../common/readiness.js'
 import { taskHostname } from '../../common/task-template.js'
-import { equal, isWanted, taskName } from '../objects/index.js'
+import { equal, isWanted, scopedAliases, taskName } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
 import { LoadingVolumes } from './loading-volumes.js'
 import { TargetPorts } from './target-ports.js'
@@ -64,13 +64,14 @@ function endpointsOf(
   // A task on a dead node stays "running", and must not keep the host name that its replacement has.
   // Nor does a prepared successor share it while the old task runs.
   const isStandby = task.predecessorId !== '' && task.desiredState === TaskState.TASK_READY
-  const hostNames = isWanted(task) && !isStandby ? hostNamesOf(task, nodes) : []
+  const ownNames = isWanted(task) && !isStandby ? hostNamesOf(task, nodes) : []
   const stack = task.spec?.container?.hostname ? (task.serviceAnnotations?.labels[STACK_LABEL] ?? '') : ''
   const publishNotReady = task.desiredState === TaskState.TASK_RUNNING && usesReadiness(task.serviceAnnotations)
   for (const n of task.networks) {
     const address = n.addresses.find(isIpv4) ?? ''
     const ipv6Address = n.addresses.find((a) => !isIpv4(a)) ?? ''
     if (!n.network || (address === '' && ipv6Address === '')) continue
+    const hostNames = ownNames.map((name) => (n.aliases.includes(`${name}@${stack}`) ? `${name}@${stack}` : name))
     found.set(
       n.network.id,
       NetworkEndpoint.create({
@@ -105,7 +106,8 @@ function entriesOf(service: Service | null): Map<string, NetworkServiceEntry> {
     stack: labels[STACK_LABEL] ?? '',
   }
   const entry = (networkId: string, own: Partial<NetworkServiceEntry>): void => {
-    const aliases = service.spec?.task?.networks.find((n) => n.target === networkId)?.aliases ?? []
+    const given = service.spec?.task?.networks.find((n) => n.target === networkId)?.aliases ?? []
+    const aliases = scopedAliases(service, networkId, given)
     const name = service.spec?.annotations?.name ?? ''
     found.set(networkId, NetworkServiceEntry.create({ serviceId: service.id, name, aliases, mode, ...options, ...own }))
   }

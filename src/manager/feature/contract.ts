@@ -2,7 +2,7 @@
 import type { Duplex } from 'node:stream'
 import type * as grpc from '@grpc/grpc-js'
 import type { Dispatcher } from 'undici'
-import type { AnySpec, Config, FindImageResponse, Node, Secret, Service, TunnelEndpoint } from '#proto'
+import type { AnySpec, Caller, Config, FindImageResponse, Node, Secret, Service, TunnelEndpoint } from '#proto'
 import type { Clock, Rng } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { LeaderCallModules } from '../leader/index.js'
@@ -44,6 +44,8 @@ export interface ServiceChange {
   readonly old: Service | null
   readonly next: Service
   readonly isRollback: boolean
+  /** Null for a request without a user. */
+  readonly caller: Caller | null
   readonly nowMs: number
 }
 

@@ -63,6 +63,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => view.list('backupJob').some((job) => activeBackupRun(job)?.restore?.mayReplace),
   },
   {
+    feature: 'name-ownership',
+    what: 'the owners of DNS names',
+    isInUse: (view) => view.list('service').some((service) => service.scopedNames.length > 0),
+  },
+  {
     feature: 'deployments',
     what: 'a deployment in progress',
     isInUse: (view) => view.list('deployment').some(isDeploying),

@@ -136,9 +136,17 @@ export class NodeInfo {
 
   /** Records the task's current usage, which may be none. Idempotent. Returns whether that freed something. */
   updateTask(task: Task, hasSuccessor = false): boolean {
-    const before = this.#held.get(task.id)
     if (task.nodeId !== this.node.id || !holdsNode(task)) return this.forget(task.id)
-    const role = !isWanted(task) ? 'stopping' : hasSuccessor ? 'replaced' : 'wanted'
+    return this.#record(task, !isWanted(task) ? 'stopping' : hasSuccessor ? 'replaced' : 'wanted')
+  }
+
+  /** Keeps the resources and ports of a task that has ended, until it is forgotten. */
+  reserve(ended: Task): void {
+    this.#record(ended, 'stopping')
+  }
+
+  #record(task: Task, role: Role): boolean {
+    const before = this.#held.get(task.id)
     if (before?.role === role) return false
     if (before !== undefined) this.#drop(task.id, before)
     const held: TaskUsage = {

@@ -5,9 +5,11 @@ import {
   clusterMs,
   equal,
   hasFailedByItself,
+  holdsNode,
   isTerminal,
   isWanted,
   type PlannedWrite,
+  SlotReservations,
   stateOf,
   TaskQueue,
   WorkLoop,
@@ -15,10 +17,10 @@ import {
   writePlanned,
 } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
-import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
+import { hostPortsOf, NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { placeGroup } from '../placement/placement.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
-import { claimGeneric, fits, reservationsOf } from '../placement/resources.js'
+import { claimGeneric, fits, isEmptyReservation, reservationsOf } from '../placement/resources.js'
 import type { Commit, ReadView, Store, StoreEvent, Transaction } from '../store/contract.js'
 import { type VolumeAssignment, VolumePlacement } from '../volumes/placement.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
@@ -59,6 +61,7 @@ export class Scheduler {
   readonly #inFlight = new Set<string>()
   /** From a task that a stop-first update is about to stop to its successor. */
   readonly #successors = new Map<string, string>()
+  #reservations = this.#newReservations()
   #retry: Timer | null = null
   #burst: Timer | null = null
   /** When the present burst is placed at the latest, in ms of the monotonic clock. */
@@ -93,17 +96,45 @@ export class Scheduler {
     this.#pending = new TaskQueue(groupOf)
     this.#inFlight.clear()
     this.#successors.clear()
+    this.#reservations = this.#newReservations()
     for (const node of view.list('node')) this.#nodes.set(node.id, new NodeInfo(node, this.#counts))
     for (const task of view.iterate('task')) {
       yield
       this.#noteTask(task)
+      if (isTerminal(task) && needsResources(task) && this.#reservations.restore(task)) this.#reserve(task)
       if (hasFailedByItself(task)) this.#nodes.get(task.nodeId)?.recordFailure(task)
     }
     if (this.#pending.isDue) this.#loop.kick()
   }
 
+  #newReservations(): SlotReservations {
+    return new SlotReservations(() => this.#modules.store.view(), TaskState.TASK_ASSIGNED)
+  }
+
+  #reserve(ended: Task): void {
+    this.#nodes.get(ended.nodeId)?.reserve(ended)
+    // Its replacement may be waiting already.
+    this.#retryUnschedulable()
+  }
+
+  #release({ id, nodeId }: Task): void {
+    if (this.#nodes.get(nodeId)?.forget(id)) this.#retryUnschedulable()
+  }
+
+  /** Frees what was kept for the task, just before it is placed. It stays kept while its node takes no tasks. */
+  #inherit(task: Task): boolean {
+    if (!this.#hasReadyNode(this.#reservations.for(task))) return false
+    for (const ended of this.#reservations.take(task)) this.#release(ended)
+    return true
+  }
+
+  #hasReadyNode(tasks: readonly Task[]): boolean {
+    return tasks.some((task) => this.#nodes.get(task.nodeId)?.isReady)
+  }
+
   #onCommit(commit: Commit): void {
     for (const event of commit.events) this.#onEvent(event)
+    for (const ended of this.#reservations.expire(commit)) this.#release(ended)
     if (this.#pending.isDue) this.#schedulePass()
   }
 
@@ -128,9 +159,11 @@ export class Scheduler {
       if (event.action === 'remove') {
         this.#pending.delete(event.object)
         this.#noteSuccessor(event.object, false)
-        if (this.#nodes.get(event.object.nodeId)?.forget(event.object.id)) this.#retryUnschedulable()
+        if (!this.#reservations.has(event.object.id)) this.#release(event.object)
         return
       }
+      const hasEnded = event.old !== null && holdsNode(event.old) && !holdsNode(event.object)
+      if (hasEnded && needsResources(event.object) && this.#reservations.add(event.object)) this.#reserve(event.object)
       this.#noteTask(event.object)
       if (event.action === 'update' && hasFailedByItself(event.object) && !hasFailedByItself(event.old))
         this.#nodes.get(event.object.nodeId)?.recordFailure(event.object)
@@ -169,6 +202,7 @@ export class Scheduler {
 
   /** Returns whether the change freed something on the task's node. */
   #updateNode(task: Task): boolean {
+    if (this.#reservations.has(task.id)) return false
     return this.#nodes.get(task.nodeId)?.updateTask(task, this.#successors.has(task.id)) ?? false
   }
 
@@ -225,7 +259,7 @@ export class Scheduler {
     const endMs = clock.monotonic() + PASS_MS
     for (const batch of this.#pending.batches(() => clock.monotonic() >= endMs)) {
       // Tasks whose volumes restrict them are placed one by one, and first, so that the others spread around them. So are
-      // successors, each as if its predecessor had stopped.
+      // successors, each as if its predecessor had stopped, and replacements for which resources were kept.
       const tasks: Task[] = []
       const chooseImported = importedPlacement(batch.tasks[0], volumes, state)
       for (const task of batch.tasks) {
@@ -233,7 +267,7 @@ export class Scheduler {
         const isSuccessor = this.#successors.get(task.predecessorId) === task.id
         const predecessor = isSuccessor ? state.view.get('task', task.predecessorId) : null
         if (predecessor !== null) this.#nodes.get(predecessor.nodeId)?.forget(predecessor.id)
-        const isFree = constraint.kind === 'none' && predecessor === null
+        const isFree = !this.#inherit(task) && constraint.kind === 'none' && predecessor === null
         const choice = chooseImported?.(task) ?? (isFree ? null : chooseNode(task, constraint, state))
         if (choice === null) tasks.push(task)
         else if (choice.node === null) leavePending(task, choice.reason)
@@ -245,7 +279,13 @@ export class Scheduler {
         : placeGroup({ tasks, nodes: this.#nodes.values(), counts: this.#counts, nowMs, place })
       for (const task of unplaced) leavePending(task, reason)
       // A task with a volume may fit at its home, or wait for it, whatever becomes of the others.
-      if (unplaced.length > 0 && tasks.length === batch.tasks.length) batch.endRetry()
+      // So may a replacement in a later batch.
+      if (
+        unplaced.length > 0 &&
+        tasks.length === batch.tasks.length &&
+        !this.#hasReadyNode(this.#reservations.ofService(tasks[0]!.serviceId))
+      )
+        batch.endRetry()
     }
     if (writes.length === 0) {
       if (this.#pending.isDue) this.#loop.continueLater()
@@ -291,6 +331,9 @@ export class Scheduler {
     return { unplaced, reason }
   }
 }
+
+const needsResources = (task: Task): boolean =>
+  !isEmptyReservation(reservationsOf(task)) || hostPortsOf(task).length > 0
 
 const groupOf = (task: Task): string =>
   task.nodeId !== ''

@@ -1,4 +1,5 @@
 // Checks the labels that a deployer sets.
+
 import {
   AUTH_LABEL,
   DOMAIN_LABEL,
@@ -11,14 +12,15 @@ import {
 import { isWildcard } from '../../common/gateway.js'
 import { ShoalError, STACK_LABEL } from '../../common/index.js'
 import { findLabel } from '../../common/label-table.js'
+import { matchesStack } from '../../common/stack-pattern.js'
 import { normalName, storedDomainLabels } from '../gateway/labels.js'
 import { scopedName } from '../gateway/route-files.js'
 import { stackOf } from '../objects/index.js'
 import { AVOID_LABEL, WITH_LABEL } from '../placement/placement-labels.js'
 import type { ServiceContext } from './context.js'
-import { grantedValues, isNameGranted } from './grants.js'
+import { grantedValues } from './grants.js'
 import { ADMIN_ONLY, type Finding, keyPart } from './rules.js'
-import { type Denial, denied, needsGrant, type StackScope, shown } from './scope.js'
+import { asConflicts, type Denial, denied, needsGrant, type StackScope, shown } from './scope.js'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -58,29 +60,40 @@ function checkLabel(key: string, value: string, { stack }: StackScope): Denial[]
 }
 
 function checkDomains(value: string, { scope }: ServiceContext): Denial[] {
-  const names = labelEntries(value).map((entry) => normalName(entry.split(/[/:]/)[0]!))
-  return [...new Set(names)].flatMap((name) => checkDomain(name, scope))
+  return labelEntries(value).flatMap((entry) =>
+    checkDomain(normalName(entry.split(/[/:]/)[0]!), scope, /\/[^:]*/.exec(entry)?.[0]),
+  )
 }
 
-/** A wildcard grant does not cover a name that another stack has, since a route with a path would take a part of it. */
-export function checkDomain(name: string, scope: StackScope): Denial[] {
-  const granted = grantedValues(scope.view, scope.stack, 'domain')
+/**
+ * A wildcard grant does not cover a name that another stack has, since a route with a path would take a part of it. Nor
+ * does it cover the names below another stack's narrower wildcard.
+ */
+export function checkDomain(name: string, scope: StackScope, path = ''): Denial[] {
+  const covers = (domain: string): boolean => domain === name || (isWildcard(domain) && name.endsWith(domain.slice(1)))
+  const granted = grantedValues(scope.view, scope.stack, 'domain').filter(covers)
   if (granted.includes(name)) return []
-  if (!granted.some((grant) => isWildcard(grant) && name.endsWith(grant.slice(1))))
-    return needsGrant('domain', name, `domain ${shown(name)} is not granted`)
-  return isDomainOfOthers(name, scope)
-    ? needsGrant('domain', name, `domain ${shown(name)} belongs to another stack`)
+  if (granted.length === 0) return needsGrant('domain', name, `domain ${shown(name)} is not granted`)
+  const isTaken = domainsOfOthers(scope).some(
+    (domain) => domain === name || (covers(domain) && granted.every((own) => domain.length > own.length)),
+  )
+  return isTaken
+    ? asConflicts(`domain ${name}${path}`, needsGrant('domain', name, `domain ${shown(name)} belongs to another stack`))
     : []
 }
 
-function isDomainOfOthers(name: string, scope: StackScope): boolean {
-  const { view, stack } = scope
-  if (view.list('stackAllowlist').some(({ id }) => id !== stack && isNameGranted(view, id, 'domain', name))) return true
-  return scope.otherServices().some(({ spec, pendingDelete }) => {
+/** The names and wildcards that other stacks serve or were granted. */
+function domainsOfOthers(scope: StackScope): string[] {
+  const grants = scope.view
+    .list('stackAllowlist')
+    .flatMap(({ id, grants }) => (matchesStack(id, scope.stack) ? [] : grants))
+  const served = scope.otherServices().flatMap(({ spec, pendingDelete }) => {
     const labels = spec && !pendingDelete ? storedDomainLabels(spec) : null
-    if (!labels || labels instanceof ShoalError) return false
-    return labels.routes.some((route) => route.name === name) || labels.redirects.includes(name)
+    return !labels || labels instanceof ShoalError
+      ? []
+      : [...labels.routes.map((route) => route.name), ...labels.redirects]
   })
+  return [...grants.flatMap(({ kind, value }) => (kind === 'domain' ? value : [])), ...served]
 }
 
 /** The gateway tries the name with the stack's prefix first. */
@@ -97,11 +110,16 @@ function checkFileReference(value: string, { scope, spec }: ServiceContext, key:
 }
 
 /** These labels also keep the tasks of the named services on a node, or away from it. */
-function checkServiceNames(value: string, { scope }: ServiceContext): Denial[] {
+function checkServiceNames(value: string, { scope }: ServiceContext, key: string): Denial[] {
   return labelEntries(value).flatMap((name) => {
     if (scope.isPlanned('service', scope.prefix + name)) return []
     const service = scope.view.byName('service', scope.prefix + name) ?? scope.view.byName('service', name)
     const isOwn = service ? stackOf(service.spec) === scope.stack : scope.otherStackOf(name) === null
-    return isOwn ? [] : denied(`${shown(name)} is outside the stack: name its own services, as ${scope.prefix}NAME`)
+    return isOwn
+      ? []
+      : asConflicts(
+          `${key} ${name}`,
+          denied(`${shown(name)} is outside the stack: name its own services, as ${scope.prefix}NAME`),
+        )
   })
 }

@@ -1,4 +1,4 @@
-import { type Mount, MountType, type ServiceSpec, type VolumeCopy } from '#proto'
+import { type Mount, MountType, type Service, type ServiceSpec, type VolumeCopy } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
 import { shoalLabels } from '../../common/known-labels.js'
 import { volumeDriverKind } from '../../common/volume-driver.js'
@@ -9,7 +9,7 @@ import type { ServiceContext } from './context.js'
 import { DEFAULT_TARGET, grantedValues, isNameGranted, READ_ONLY, withoutTrailingSlash } from './grants.js'
 import { at, checkLabels } from './labels.js'
 import { ADMIN_ONLY, type Finding, oneOf, type Rules } from './rules.js'
-import { type Denial, denied, fixedPrefix, needsGrant, type StackScope, shown } from './scope.js'
+import { asConflicts, type Denial, denied, fixedPrefix, needsGrant, type StackScope, shown } from './scope.js'
 
 export const TARGET_LABEL = 'shoal.backup.target'
 const COMMAND_LABELS = ['shoal.backup.command', 'shoal.backup.restore-command']
@@ -137,12 +137,22 @@ function hasForbiddenDriver(source: string, context: ServiceContext): boolean {
  * templates, such as labels, can mean another volume after an update.
  */
 function isMountedAlready(source: string, { scope, name }: ServiceContext): boolean {
-  const hasIt = (spec: ServiceSpec | null): boolean =>
-    stackOf(spec) === scope.stack &&
-    volumesOf(spec).some((mount) => mount.source === source && STACK_LABEL in mount.volumeLabels)
-  if (!source.includes('{{')) return scope.view.list('service').some((s) => hasIt(s.spec))
+  const hasIt = (service: Service | null): boolean =>
+    service !== null &&
+    stackOf(service.spec) === scope.stack &&
+    (service.ownVolumes.includes(source) ||
+      volumesOf(service.spec).some((mount) => mount.source === source && STACK_LABEL in mount.volumeLabels))
+  if (!source.includes('{{')) return scope.view.list('service').some(hasIt)
   const isStable = !source.replace(STABLE_TEMPLATE, '').includes('{{')
-  return isStable && hasIt(scope.view.byName('service', name)?.spec ?? null)
+  return isStable && hasIt(scope.view.byName('service', name))
+}
+
+/** The volumes that are the stack's own now, and whose mounts have no label that says so. */
+export function unlabelledOwnVolumes(scope: StackScope, spec: ServiceSpec): string[] {
+  const context = { scope, spec, name: spec.annotations?.name ?? '', isAllowed: () => true }
+  return volumesOf(spec)
+    .filter((mount) => !(STACK_LABEL in mount.volumeLabels) && checkOwnVolume(mount.source, context).length === 0)
+    .map((mount) => mount.source)
 }
 
 const volumesOf = (spec: ServiceSpec | null): Mount[] =>
@@ -176,7 +186,9 @@ function checkVolumeLabels(labels: Record<string, string>, context: ServiceConte
       TARGET_LABEL in labels ? TARGET_LABEL : backupKey,
       checkBackupTarget(labels[TARGET_LABEL]?.trim() ?? '', scope),
     ),
-    ...COMMAND_LABELS.filter((key) => key in labels).flatMap((key) => at(key, checkWriters(source, context))),
+    ...COMMAND_LABELS.filter((key) => key in labels).flatMap((key) =>
+      at(key, asConflicts(`${key} ${source} ${labels[key]}`, checkWriters(source, context))),
+    ),
   ]
 }
 

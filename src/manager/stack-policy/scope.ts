@@ -13,12 +13,21 @@ export interface Denial {
   readonly reason: string
   /** What would allow it; absent if only an admin may use it. */
   readonly grant?: StackGrant
+  /**
+   * Identifies the value if only what other stacks have forbids it. It gives no privileges, so a service that has it
+   * already keeps it.
+   */
+  readonly conflict?: string
 }
 
 /** A user's text as part of a message. */
 export const shown = (text: string): string => printable(text, 200)
 
 export const denied = (reason: string): Denial[] => [{ reason }]
+
+/** Marks denials as conflicts with other stacks. */
+export const asConflicts = (conflict: string, denials: readonly Denial[]): Denial[] =>
+  denials.map((denial) => ({ ...denial, conflict }))
 
 /** A denial that a grant lifts, if there can be one with this value. */
 export const needsGrant = (kind: GrantKind, value: string, reason: string): Denial[] => [

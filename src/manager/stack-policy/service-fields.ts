@@ -28,7 +28,7 @@ type Fields<M> = Rules<M, ServiceContext>
 export function serviceViolations(scope: StackScope, spec: ServiceSpec): Violation[] {
   const check = (of: ServiceSpec, isAllowed: ServiceContext['isAllowed']): Violation[] =>
     violationsOf(of, SERVICE, { scope, spec: of, name: of.annotations?.name ?? '', isAllowed })
-  return check(spec, (other) => check(other, () => true).length === 0)
+  return check(spec, (other) => check(other, () => true).every((violation) => violation.conflict))
 }
 
 /** They raise a process above the host's own. */

@@ -43,7 +43,7 @@ export function specViolations(scope: StackScope, object: StackSpec, isNew: bool
 function fieldViolations(scope: StackScope, { kind, spec }: StackSpec): Violation[] {
   switch (kind) {
     case 'service':
-      return serviceViolations(scope, spec)
+      return withoutStoredConflicts(scope, spec, serviceViolations(scope, spec))
     case 'network':
       return violationsOf(spec, NETWORK, scope)
     case 'secret':
@@ -53,9 +53,18 @@ function fieldViolations(scope: StackScope, { kind, spec }: StackSpec): Violatio
   }
 }
 
-/** The same for a service as it is stored, which an admin may have created or a revoked grant may have allowed. */
+function withoutStoredConflicts(scope: StackScope, spec: ServiceSpec, violations: Violation[]): Violation[] {
+  const stored = scope.view.byName('service', spec.annotations?.name ?? '')?.spec
+  if (!stored || !violations.some((v) => v.conflict)) return violations
+  const kept = new Set(serviceViolations(scope, stored).map((v) => v.conflict))
+  return violations.filter((v) => !v.conflict || !kept.has(v.conflict))
+}
+
+/** The privileges of a stored service, which an admin may have created or a revoked grant may have allowed. */
 export const storedViolations = (scope: StackScope, spec: ServiceSpec): ObjectViolation[] =>
-  specViolations(scope, { kind: 'service', spec }, false).map((v) => ({ ...v, object: `${v.object}, as it runs now` }))
+  serviceViolations(scope, spec)
+    .filter((v) => !v.conflict)
+    .map((v) => ({ ...v, object: `${objectText('service', spec.annotations)}, as it runs now` }))
 
 /** What keeps a deployer from changing the value of a secret or config, which updates every service that uses it. */
 export function payloadUserViolations(

@@ -267,7 +267,10 @@ export function loadingAliases(s: NetworkState, address: string): Record<string,
   // Among the replicas of its own service, the task itself counts.
   const entries = [...loading, own].flatMap((e) => {
     const service = s.services[e.serviceId]
-    return lower(service ? serviceNames({ ...service, stack: '' }) : []).map((name) => [name, e.name.toLowerCase()])
+    return lower(service ? serviceNames({ ...service, stack: '' }) : []).map((name) => [
+      name.split('@')[0],
+      e.name.toLowerCase(),
+    ])
   })
   return Object.fromEntries(entries)
 }
