@@ -42,6 +42,7 @@ import { registerNetworks } from './routes/networks.js'
 import { registerNodeOperations } from './routes/node-operations.js'
 import { registerNodes } from './routes/nodes.js'
 import { registerPlugins } from './routes/plugins.js'
+import { registerQuotas } from './routes/quotas.js'
 import { registerRaftStatus } from './routes/raft-status.js'
 import { registerRebalance } from './routes/rebalance.js'
 import { registerRegistries } from './routes/registries.js'
@@ -233,6 +234,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerUsers(app, modules, connections)
   registerStacks(app, modules)
   registerStackPolicy(app, modules)
+  registerQuotas(app, modules)
   registerAuditLog(app, modules)
   registerRebalance(app, modules)
   registerMaintenance(app, modules)

@@ -34,6 +34,7 @@ const SINCE_0_3_0: readonly string[] = [
   'replica-backups',
   'restore-into',
   'name-ownership',
+  'quotas',
   'deployments',
   'stack-patterns',
   'container-grants',

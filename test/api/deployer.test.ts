@@ -277,6 +277,55 @@ test.serial("a deployer enters only its own stack's containers, and none with fo
   t.is(await startAsDeployer(await exec('admin', { Privileged: true })), 403)
 })
 
+test.serial('a deploy is compared with its quota as a whole, and changes nothing if it is above', async (t) => {
+  t.timeout(240_000)
+  const services = (replicas: Record<string, number>) =>
+    Object.entries(replicas).map(([name, Replicas]) => ({
+      Spec: serviceBody(`pr-1_${name}`, { Mode: { Replicated: { Replicas } } }),
+    }))
+  const deploy = (ID: string, replicas: Record<string, number>) =>
+    team.ask('admin', 'POST', '/shoal/stacks/pr-1/deployments', { ID, Services: services(replicas) })
+  succeeds(
+    t,
+    await team.shoal('admin', [
+      'stack',
+      'quota',
+      'set',
+      'pr-*',
+      '--replicas',
+      '3',
+      '--volume-size',
+      '1g',
+      '--cpus',
+      'none',
+    ]),
+  )
+  await team.must('admin', 'POST', '/services/create', services({ b: 3 })[0]!.Spec)
+  const before = await names()
+  const excess = /replicas: the limit is 3 for each stack of pr-\*, the usage is 3 and would be 4/
+  t.regex(message(await deploy('above', { b: 2, a: 1, c: 1 })), excess)
+  const dryRun = (...flags: string[]) =>
+    team.shoal(
+      'admin',
+      [...DEPLOY, '--dry-run', ...flags, '-c', '-', 'pr-1'],
+      'services: {a: {image: registry.invalid/app}}',
+    )
+  t.regex((await dryRun()).stderr, excess)
+  succeeds(t, await dryRun('--prune'))
+  t.deepEqual(await names(), before)
+
+  t.true((await deploy('within', { a: 2, b: 1 })).status < 300)
+  await until('it is applied', async () => (await names()).includes('pr-1_a'))
+  t.regex(
+    (await team.shoal('admin', ['stack', 'quota', 'ls'])).stdout,
+    /pr-1 +pr-\* +3 \/ 3 +0B \/ - +0 \/ - +0B \/ 1GiB +all/,
+  )
+  t.deepEqual(await team.must('ci', 'GET', '/shoal/quotas'), [])
+  t.is((await team.ask('ci', 'POST', '/shoal/stacks/shop/quota', { Replicas: 9 })).status, 403)
+  t.is((await team.ask('admin', 'POST', '/shoal/stacks/shop/quota', { Replicas: -2 })).status, 400)
+  await team.must('admin', 'DELETE', '/shoal/stacks/pr-*/quota')
+})
+
 test.serial('an invalid grant is refused with its value, and changes nothing', async (t) => {
   const invalid = {
     port: ['0', '70000', '90-80', '8080:80', '80/http', ''],

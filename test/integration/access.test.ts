@@ -114,6 +114,27 @@ test.serial('a forced SSH command has the rights of its user', async (t) => {
   t.regex((await client(DOCKER, ...ssh, 'swarm', 'join-token', 'manager')).stderr, /needs the role admin/)
 })
 
+test.serial('an exec continues when its user gains rights, and fails when the user loses some', async (t) => {
+  const inTask = (script: string) => ['exec', 'shop_web.1', 'sh', '-c', script]
+  const statusAfter = async (file: string, change: () => Promise<unknown>) => {
+    const exec = begin(
+      DOCKER,
+      '--context',
+      'ci0',
+      ...inTask(`: >${file}; while [ -e ${file} ]; do sleep 1; done; exit 3`),
+    )
+    await ok(m1, ...inTask(`until [ -e ${file} ]; do sleep 1; done`))
+    await change()
+    return (await exec.done).status
+  }
+  const gain = async () => {
+    await admin('user', 'update', 'ci', '--stack', 'shop', '--stack', 'blog')
+    await ok(m1, ...inTask('sleep 1; rm /gain'))
+  }
+  t.is(await statusAfter('/gain', gain), 3)
+  t.is(await statusAfter('/loss', () => admin('user', 'update', 'ci', '--stack', 'shop')), 1)
+})
+
 test.serial("shoal refuses another team's stack instead of finding nothing in it", async (t) => {
   for (const verb of ['rm', 'ps', 'services']) {
     const { status, stderr } = await client(SHOAL, '--context', 'ci0', 'stack', verb, 'bank')

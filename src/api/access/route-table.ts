@@ -78,6 +78,8 @@ const FOR_VIEWERS: Rules = {
   'GET /shoal/stacks/:name/volumes': { target: stackInPath, filter: filters.byRole },
   'GET /shoal/stacks/:name/deployments': { target: stackInPath },
   'GET /shoal/stacks/:name/deployments/:id': { target: stackInPath },
+  // The manager lists only the caller's stacks.
+  'GET /shoal/quotas': {},
   'GET /shoal/stacks/:name/grants': { target: stackInPath },
   'GET /shoal/status': { filter: filters.status },
   'GET /shoal/changes': { filter: filters.changes },
@@ -236,6 +238,8 @@ const FOR_ADMINS: readonly string[] = [
   'POST /shoal/services/check-placement',
   'POST /shoal/services/create',
   'POST /shoal/stacks/:name/grants',
+  'POST /shoal/stacks/:name/quota',
+  'DELETE /shoal/stacks/:name/quota',
   'GET /shoal/swarm/maintenance',
   'DELETE /shoal/swarm/reboot',
   'POST /shoal/swarm/reboot',

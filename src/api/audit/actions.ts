@@ -63,6 +63,7 @@ const NAMES: ReadonlyMap<string, string> = new Map([
   ['POST /shoal/registries', 'registry login'],
   ['DELETE /shoal/registries', 'registry logout'],
   ['POST /shoal/stacks/:name/grants', 'stack allow'],
+  ['POST /shoal/stacks/:name/quota', 'stack quota set'],
   ['POST /shoal/stacks/:name/deployments', 'stack deploy'],
   ['POST /shoal/stacks/:name/deployments/cancel', 'stack deploy cancel'],
 ])

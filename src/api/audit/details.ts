@@ -1,5 +1,7 @@
 // Which rights a request gives or takes. Roles and grants are names, and no other record keeps them once they are revoked.
+
 import type { FastifyRequest } from 'fastify'
+import { QUOTA_RESOURCES } from '../../common/quota.js'
 import { bodyField } from './body-field.js'
 
 const DAY_SECONDS = 86_400
@@ -12,6 +14,7 @@ export function detailsOf({ body }: FastifyRequest, action: string): string {
 const FLAGS: ReadonlyMap<string, (body: unknown) => string[]> = new Map([
   ['user create', userFlags],
   ['user update', userFlags],
+  ['stack quota set', quotaFlags],
   ['stack allow', allowFlags],
   ['stack revoke', (body) => grantFlags(body, 'Remove')],
   [
@@ -47,6 +50,18 @@ function userFlags(body: unknown): string[] {
 function lifetimeText(seconds: number): string {
   if (seconds === 0) return 'never'
   return seconds % DAY_SECONDS === 0 ? `${seconds / DAY_SECONDS}d` : `${seconds}s`
+}
+
+function quotaFlags(body: unknown): string[] {
+  const [constraints, isShared] = [bodyField(body, 'Constraints'), bodyField(body, 'Shared')]
+  return [
+    ...QUOTA_RESOURCES.flatMap(({ field, name, format }) => {
+      const limit = bodyField(body, field)
+      return flags(name, typeof limit === 'number' && (limit < 0 ? 'none' : format(limit)))
+    }),
+    ...flags('constraint', Array.isArray(constraints) && constraints.length === 0 ? 'none' : constraints),
+    ...flags('scope', typeof isShared === 'boolean' && (isShared ? 'shared' : 'each')),
+  ]
 }
 
 function allowFlags(body: unknown): string[] {

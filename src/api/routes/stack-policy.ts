@@ -20,6 +20,7 @@ interface CheckBody {
   readonly Networks?: readonly CreateBody[] | null
   readonly Secrets?: readonly DataSpecJson[] | null
   readonly Configs?: readonly DataSpecJson[] | null
+  readonly Removes?: readonly string[] | null
   readonly Replaces?: readonly string[] | null
 }
 
@@ -29,6 +30,7 @@ const CHECK = {
   Secrets: [DATA_SPEC_BODY],
   Configs: [DATA_SPEC_BODY],
   Replaces: 'string[]',
+  Removes: 'string[]',
 } as const
 const NO_DRY_RUN: ReadonlySet<string> = new Set(['managersTooOld', 'upgradeNotFinalized'])
 const GRANT = { Kind: 'string', Value: 'string' } as const
@@ -65,6 +67,10 @@ export function registerStackPolicy(app: FastifyInstance, m: ApiModules): void {
     const body = object<CheckBody>(request.body, CHECK, 'check')
     if (isRestricted(request.caller))
       await policy().check({ stack: request.params.name, objects: plannedObjects(body) }, request.caller)
+    if (body.Removes) {
+      const specs = () => (body.Services ?? []).filter(Boolean).map((service) => serviceSpecFrom(service, ''))
+      await m.cluster.features().quotas.check(request.params.name, specs, body.Removes)
+    }
     if (body.Replaces) await validateServices(m, body, request.caller)
     return reply.code(204).send()
   })

@@ -74,7 +74,8 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
   if (f.requiresDigests) images.requireResolved(p)
   const plan = planStack(p, existing, finder(files), images.pin)
   progress.lastWarning = images.keptWarning()
-  await checkPermissions(api, p.name, plannedChanges(p, plan, files))
+  const Removes = f.prune ? plan.orphans.map((service) => service.Spec.Name) : []
+  await checkPermissions(api, p.name, { ...plannedChanges(p, plan, files), Removes })
   const warn = once(context.warn)
   for (const warning of labelWarnings(
     p,

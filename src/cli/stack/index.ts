@@ -23,6 +23,7 @@ import { printHistory } from './history.js'
 import { type LogFlags, printStackLogs } from './logs.js'
 import { requireVisible } from './permissions.js'
 import { type FileFlags, stackProject, withSeccompProfiles } from './project.js'
+import { registerQuota } from './quota.js'
 import { type RemoveFlags, removeStacks, stackRows } from './remove.js'
 import { type RollbackFlags, restoreRevision } from './restore-revision.js'
 import { waitForStack } from './wait.js'
@@ -129,6 +130,7 @@ function registerOperations(parent: Command, cli: Cli): void {
     return stack
   }
   registerGrants(parent, cli, named)
+  registerQuota(parent, cli, named)
   statusFlags(
     parent
       .command('status')

@@ -14,6 +14,8 @@ interface Changes {
   readonly Networks?: readonly object[]
   readonly Secrets?: readonly object[]
   readonly Configs?: readonly object[]
+  /** The names of the services that are pruned. With this list, quotas are checked too. */
+  readonly Removes?: readonly string[]
 }
 
 /** @throws Exit with every setting that the user may not use */

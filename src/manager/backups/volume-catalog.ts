@@ -20,6 +20,7 @@ import {
   isWanted,
   matchesConstraints,
   stateOf,
+  taskConstraints,
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -215,8 +216,8 @@ export class VolumeCatalog {
 
   /** Whether the service's placement allows the node. */
   canRun({ service, task, use }: ServiceUse, node: Node): boolean {
-    const { constraints = [], maxReplicas = 0 } = task.spec?.placement ?? {}
-    if (!matchesConstraints(constraints, node)) return false
+    const { maxReplicas = 0 } = task.spec?.placement ?? {}
+    if (!matchesConstraints(taskConstraints(task), node)) return false
     if (maxReplicas === 0 || !use.isPerSlot) return true
     const slots = Array.from({ length: desiredReplicas(service) }, (_, i) => i + 1)
     const isHere = (slot: number): boolean =>

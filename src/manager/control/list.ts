@@ -113,6 +113,7 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
   stackRevision: {},
   deployment: {},
   deploymentStep: {},
+  stackQuota: {},
   stackAllowlist: {},
   auditEvent: {},
   node: {

@@ -47,6 +47,7 @@ import {
 } from '../objects/index.js'
 import { beginRun, isDirty, missingDependencies, newIteration } from '../orchestrator/index.js'
 import { isInCrashLoop } from '../placement/crash-loop.js'
+import { checkQuotas } from '../quotas/index.js'
 import { registryOf } from '../registries/index.js'
 import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'
 import { supersedeDeployment, withAuthor } from '../stacks/index.js'
@@ -85,6 +86,7 @@ export class ServiceControl {
         if (options.dryRun) for (const other of options.replaces ?? []) this.removeIn(tx, other, caller)
         const warnings = this.createIn(tx, { ...options, id, given }, caller)
         if (options.dryRun) throw new DryRun(warnings)
+        checkQuotas(tx, [{ from: null, to: tx.get('service', id)!.spec }])
         return warnings
       })
       .catch(warningsOfDryRun)
@@ -119,7 +121,12 @@ export class ServiceControl {
   }
 
   async update(request: UpdateRequest, caller: Caller | null = null): Promise<{ warnings: string[] }> {
-    const warnings = await this.store.update((tx) => this.updateIn(tx, request, caller))
+    const warnings = await this.store.update((tx) => {
+      const from = tx.get('service', request.id)?.spec ?? null
+      const warnings = this.updateIn(tx, request, caller)
+      checkQuotas(tx, [{ from, to: tx.get('service', request.id)!.spec }])
+      return warnings
+    })
     if (!request.onlyRegistryAuth) warnings.push(...this.featureWarnings(this.store.view(), request.id))
     return { warnings }
   }

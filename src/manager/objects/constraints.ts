@@ -1,5 +1,5 @@
 import { BlockList, isIP } from 'node:net'
-import type { Node, Platform } from '#proto'
+import type { Node, Platform, Service, Task } from '#proto'
 import { NodeRole } from '#proto'
 import { badSpec } from './errors.js'
 
@@ -45,6 +45,18 @@ export function matchesConstraints(constraints: readonly string[], node: Node): 
   }
   return true
 }
+
+/** What the nodes of a service have to meet: its own constraints, and those of its stack's quotas. */
+export const serviceConstraints = ({ spec, quotaConstraints }: Service): readonly string[] =>
+  joined(spec?.task?.placement?.constraints, quotaConstraints)
+
+/** The same for a task. */
+export const taskConstraints = ({ spec, quotaConstraints }: Task): readonly string[] =>
+  joined(spec?.placement?.constraints, quotaConstraints)
+
+/** The scheduler asks for each node, so this allocates nothing without a quota. */
+const joined = (own: readonly string[] | undefined, ofQuotas: readonly string[]): readonly string[] =>
+  own && ofQuotas.length > 0 ? [...own, ...ofQuotas] : (own ?? ofQuotas)
 
 const NODE_LABEL = 'node.labels.'
 const ENGINE_LABEL = 'engine.labels.'

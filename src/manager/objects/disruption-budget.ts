@@ -12,7 +12,7 @@ import {
   UpdateOrder,
 } from '#proto'
 import type { ReadView, StoreEvent } from '../store/index.js'
-import { matchesConstraints } from './constraints.js'
+import { matchesConstraints, serviceConstraints } from './constraints.js'
 import { desiredReplicas } from './replicas.js'
 import { isGlobal, isHalted, isJob, isLostNode } from './task.js'
 import { isReady, isRunning, isStable } from './task-health.js'
@@ -79,7 +79,7 @@ export function minAvailable({ spec }: Service, replicas: number): number | null
 /** A global service has a replica for each node that meets its constraints, also one that is down or drained. */
 export function replicaCount(view: Pick<View, 'list'>, service: Service): number {
   if (!isGlobal(service)) return desiredReplicas(service)
-  const constraints = service.spec?.task?.placement?.constraints ?? []
+  const constraints = serviceConstraints(service)
   return view.list('node').filter((node) => matchesConstraints(constraints, node)).length
 }
 

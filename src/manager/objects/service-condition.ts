@@ -8,7 +8,7 @@ import {
   stateOfReason,
 } from '../../common/service-condition.js'
 import type { ReadView } from '../store/index.js'
-import { matchesConstraints } from './constraints.js'
+import { matchesConstraints, serviceConstraints } from './constraints.js'
 import { TIMED_OUT_MESSAGE } from './job-timeout.js'
 import { isDirty } from './outdated-task.js'
 import { desiredReplicas } from './replicas.js'
@@ -154,7 +154,7 @@ class SlotSummary {
   }
 
   *#readNodes(slots: ReadonlyMap<string, Task[]>): Steps {
-    const { spec, jobStatus } = this.service
+    const { jobStatus } = this.service
     const chosen = new Set(jobStatus?.nodes?.ids)
     for (const node of this.view.list('node')) {
       yield
@@ -164,7 +164,7 @@ class SlotSummary {
         !isInvalidNode(node) &&
         node.spec?.availability === NodeAvailability.ACTIVE &&
         (!jobStatus || chosen.has(node.id) || slot.length > 0) &&
-        matchesConstraints(spec?.task?.placement?.constraints ?? [], node)
+        matchesConstraints(serviceConstraints(this.service), node)
       if (!getsTask && !slot.some(isWanted)) continue
       this.desired++
       this.#add(slot)

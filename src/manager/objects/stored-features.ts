@@ -67,6 +67,7 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     what: 'the owners of DNS names',
     isInUse: (view) => view.list('service').some((service) => service.scopedNames.length > 0),
   },
+  { feature: 'quotas', what: 'the quotas of stacks', isInUse: (view) => view.list('stackQuota').length > 0 },
   {
     feature: 'deployments',
     what: 'a deployment in progress',

@@ -1,5 +1,5 @@
 import { type Task, TaskState } from '#proto'
-import { stateOf } from '../objects/index.js'
+import { stateOf, taskConstraints } from '../objects/index.js'
 import { hostPortsOf, matchesConstraints, reservationsOf } from '../placement/index.js'
 import type { ServiceDraft } from './service-draft.js'
 
@@ -11,7 +11,7 @@ import type { ServiceDraft } from './service-draft.js'
 export function mayBeDeadlocked(draft: ServiceDraft, successor: Task): boolean {
   const old = draft.predecessorOf(successor)
   if (!old || stateOf(successor) !== TaskState.TASK_PENDING || !successor.status?.err) return false
-  const constraints = successor.spec?.placement?.constraints ?? []
+  const constraints = taskConstraints(successor)
   // No other service is in the way of a mistyped constraint.
   if (!draft.hasNodeFor(constraints)) return false
   const node = draft.node(old.nodeId)

@@ -1,14 +1,22 @@
 import type { Node, Task } from '#proto'
 import { NodeAvailability, TaskState, UpdateOrder } from '#proto'
 import { filterInSteps, type Steps } from '../../common/index.js'
-import { isDrained, isInvalidNode, isLostNode, isTerminal, isWanted, stateOf } from '../objects/index.js'
+import {
+  isDrained,
+  isInvalidNode,
+  isLostNode,
+  isTerminal,
+  isWanted,
+  serviceConstraints,
+  stateOf,
+} from '../objects/index.js'
 import { matchesConstraints } from '../placement/index.js'
 import { planRestarts, restartsExhausted } from './restart.js'
 import { currentTasks, type ServiceDraft } from './service-draft.js'
 
 /** Whether a global service or job is to run on the node. */
 export const isEligible = (node: Node, draft: ServiceDraft): boolean =>
-  !isInvalidNode(node) && matchesConstraints(draft.service.spec?.task?.placement?.constraints ?? [], node)
+  !isInvalidNode(node) && matchesConstraints(serviceConstraints(draft.service), node)
 
 /**
  * Plans one task on each eligible node. If a node is no longer eligible, its task is stopped; a paused node keeps its
@@ -44,7 +52,7 @@ function waitsForReplicas(draft: ServiceDraft, task: Task): boolean {
   return (
     stateOf(task) === TaskState.TASK_RUNNING &&
     task.replace === null &&
-    matchesConstraints(draft.service.spec?.task?.placement?.constraints ?? [], node) &&
+    matchesConstraints(serviceConstraints(draft.service), node) &&
     draft.hasReplicas(node.id)
   )
 }

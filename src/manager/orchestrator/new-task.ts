@@ -57,6 +57,7 @@ export function newTask(options: {
     spec: service.spec?.task ?? null,
     specVersion: service.specVersion,
     serviceId: service.id,
+    quotaConstraints: service.quotaConstraints,
     slot: options.slot,
     nodeId: options.nodeId,
     annotations: Annotations.create(),

@@ -24,6 +24,7 @@ import {
   isDrained,
   isGlobal,
   isHalted,
+  isJob,
   isLostNode,
   isMoving,
   isPaused,
@@ -36,6 +37,7 @@ import {
   replacementOrder,
   replicaCount,
   rulesFor,
+  serviceConstraints,
   stateOf,
   type UpdateRules,
 } from '../objects/index.js'
@@ -203,7 +205,7 @@ export class ServiceDraft {
     if (isGlobal(this.service)) return node
     const spec = this.service.spec?.task ?? null
     if (usesAtHome(this.view, { ...task, spec }).length > 0) return node
-    const isEligible = (n: Node): boolean => matchesConstraints(spec?.placement?.constraints ?? [], n)
+    const isEligible = (n: Node): boolean => matchesConstraints(serviceConstraints(this.service), n)
     const isAvailable = (n: Node): boolean =>
       !isLostNode(n) && !hasFullDisk(n) && n.spec?.availability === NodeAvailability.ACTIVE
     this.#hasAvailableNode ??= this.view.list('node').some((n) => isAvailable(n) && isEligible(n))
@@ -252,10 +254,13 @@ export class ServiceDraft {
     const node = this.node(task.nodeId)
     if (holdsNode(task) && isLostNode(node)) return UpdateOrder.STOP_FIRST
     if (task.replace !== null) return this.writesAtHome(task) ? UpdateOrder.STOP_FIRST : task.replace
-    if (!holdsNode(task) || !(isDrained(node) || this.#violatesConstraints(task, node!))) return null
-    const order = this.#needsAllReplicas()
-      ? this.updateRules(false).order
-      : (node?.spec?.drainOrder ?? UpdateOrder.STOP_FIRST)
+    if (!holdsNode(task)) return null
+    const violatesQuota = !isJob(this.service) && !matchesConstraints(this.service.quotaConstraints, node!)
+    if (!(isDrained(node) || violatesQuota || this.#violatesConstraints(task, node!))) return null
+    const order =
+      violatesQuota || this.#needsAllReplicas()
+        ? this.updateRules(false).order
+        : (node?.spec?.drainOrder ?? UpdateOrder.STOP_FIRST)
     // A global task has no successor. `planGlobal` stops it.
     if (order === UpdateOrder.START_FIRST && this.service.spec?.mode?.global) return null
     // No successor can start before the volume has moved.

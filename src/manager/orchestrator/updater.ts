@@ -19,6 +19,7 @@ import {
   isWanted,
   monitorMsOf,
   type StopRefusal,
+  serviceConstraints,
   stateOf,
   statusMs,
   type UpdateRules,
@@ -467,12 +468,7 @@ function* complete(
   isRollback: boolean,
 ): Steps {
   // The nodes of a global service are all away, so nothing shows that the update works.
-  if (
-    slots.length === 0 &&
-    isGlobal(draft.service) &&
-    draft.hasNodeFor(draft.service.spec?.task?.placement?.constraints ?? [])
-  )
-    return
+  if (slots.length === 0 && isGlobal(draft.service) && draft.hasNodeFor(serviceConstraints(draft.service))) return
   let endMs = 0
   for (const { key, clean, created } of slots) {
     yield

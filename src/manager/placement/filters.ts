@@ -8,6 +8,7 @@ import {
   NODE_TASKS_MAX,
   normalArch,
   parseConstraint,
+  taskConstraints,
 } from '../objects/index.js'
 import { hasDevice, requestedDevices } from './devices.js'
 import { hostPortsOf, type NodeInfo } from './node-info.js'
@@ -168,14 +169,15 @@ const devices: Filter = {
 
 const constraints: Filter = {
   name: 'constraints',
-  fits: (task, { node }) => {
-    const wanted = task.spec?.placement?.constraints
-    return !wanted?.length || matchesConstraints(wanted, node)
-  },
+  fits: (task, { node }) => matchesConstraints(taskConstraints(task), node),
   explain: on('scheduling constraints not satisfied'),
-  requested: (task) => (task.spec?.placement?.constraints ?? []).join(', '),
+  requested: (task) =>
+    [
+      ...(task.spec?.placement?.constraints ?? []),
+      ...task.quotaConstraints.map((text) => `${text} (the stack's quota)`),
+    ].join(', '),
   compare: (task, { node }) =>
-    (task.spec?.placement?.constraints ?? [])
+    taskConstraints(task)
       .map((text) => {
         const value = constraintValue(parseConstraint(text)?.key ?? '', node)
         return `${text}: ${value === null ? 'no such property' : `it is ${JSON.stringify(value)}`}`

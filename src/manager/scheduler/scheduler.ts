@@ -7,6 +7,7 @@ import {
   hasFailedByItself,
   holdsNode,
   isTerminal,
+  isUnschedulable,
   isWanted,
   type PlannedWrite,
   SlotReservations,
@@ -23,7 +24,7 @@ import { PlacementPolicies } from '../placement/placement-policies.js'
 import { claimGeneric, fits, isEmptyReservation, reservationsOf } from '../placement/resources.js'
 import type { Commit, ReadView, Store, StoreEvent, Transaction } from '../store/contract.js'
 import { type VolumeAssignment, VolumePlacement } from '../volumes/placement.js'
-import { mountsNamedVolume } from '../volumes/uses.js'
+import { mountsNamedVolume, volumeUses } from '../volumes/uses.js'
 import { importedPlacement } from './imported-tasks.js'
 import { chooseNode } from './volume-constraints.js'
 
@@ -123,14 +124,19 @@ export class Scheduler {
 
   /** Frees what was kept for the task, just before it is placed. It stays kept while its node takes no tasks. */
   #inherit(task: Task): boolean {
-    if (!this.#hasReadyNode(this.#reservations.for(task))) return false
-    for (const ended of this.#reservations.take(task)) this.#release(ended)
+    if (!this.#reservations.hasAnyFor(task.serviceId)) return false
+    // A waiting task with the same needs can start at once, without the replacement's restart delay.
+    const isInterchangeable = isUnschedulable(task) && task.nodeId === '' && volumeUses(task).length === 0
+    const ofOtherSlots = isInterchangeable
+      ? this.#reservations.ofService(task.serviceId).filter((t) => t.specVersion?.index === task.specVersion?.index)
+      : []
+    const kept = [...this.#reservations.for(task), ...ofOtherSlots].find(this.#isOnReadyNode)
+    if (kept === undefined) return false
+    for (const ended of this.#reservations.take(kept)) this.#release(ended)
     return true
   }
 
-  #hasReadyNode(tasks: readonly Task[]): boolean {
-    return tasks.some((task) => this.#nodes.get(task.nodeId)?.isReady)
-  }
+  readonly #isOnReadyNode = (task: Task): boolean => this.#nodes.get(task.nodeId)?.isReady ?? false
 
   #onCommit(commit: Commit): void {
     for (const event of commit.events) this.#onEvent(event)
@@ -165,6 +171,7 @@ export class Scheduler {
       const hasEnded = event.old !== null && holdsNode(event.old) && !holdsNode(event.object)
       if (hasEnded && needsResources(event.object) && this.#reservations.add(event.object)) this.#reserve(event.object)
       this.#noteTask(event.object)
+      if (event.old && !equal(event.old.quotaConstraints, event.object.quotaConstraints)) this.#retryUnschedulable()
       if (event.action === 'update' && hasFailedByItself(event.object) && !hasFailedByItself(event.old))
         this.#nodes.get(event.object.nodeId)?.recordFailure(event.object)
     } else if (event.kind === 'node') this.#noteNode(event.action, event.object)
@@ -283,7 +290,7 @@ export class Scheduler {
       if (
         unplaced.length > 0 &&
         tasks.length === batch.tasks.length &&
-        !this.#hasReadyNode(this.#reservations.ofService(tasks[0]!.serviceId))
+        !this.#reservations.ofService(tasks[0]!.serviceId).some(this.#isOnReadyNode)
       )
         batch.endRetry()
     }

@@ -1,4 +1,5 @@
 // Validates a request for a deployment, and stores it.
+
 import {
   type DeployedService,
   Deployment,
@@ -11,6 +12,7 @@ import { checkStackSize } from '../../common/deployment.js'
 import { type Clock, conflict, invalid, ShoalError, SLICE_MS, STACK_LABEL, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { equal, requireManagers, stackOf, withPayloadIds } from '../objects/index.js'
+import { checkQuotas } from '../quotas/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { ServiceBatch } from './apply.js'
@@ -112,6 +114,10 @@ async function dryRun({ store, clock, writer }: DeploymentModules, request: Depl
   const steps = stepsFor(tx, request)
   const batch = new ServiceBatch(tx, { writer, stack, caller }, steps)
   for (const step of steps) await checkService(step, () => batch.write(step))
+  const changes = steps
+    .filter(({ action }) => action !== StepAction.STEP_KEEP)
+    .map(({ name, previousSpec }) => ({ from: previousSpec, to: serviceNamed(tx, stack, name)?.spec ?? null }))
+  checkQuotas(tx, changes, { isDeployment: true })
   for (const step of steps.filter(({ spec, action }) => spec && action !== StepAction.STEP_KEEP))
     await checkService(step, () => writer.serviceWarnings(tx, serviceNamed(tx, stack, step.name)!))
   return warnings

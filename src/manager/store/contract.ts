@@ -14,6 +14,7 @@ import type {
   Secret,
   Service,
   StackAllowlist,
+  StackQuota,
   StackRevision,
   StoreAction,
   Task,
@@ -30,6 +31,7 @@ export interface Tables {
   readonly stackRevision: StackRevision
   readonly deployment: Deployment
   readonly deploymentStep: DeploymentStep
+  readonly stackQuota: StackQuota
   readonly stackAllowlist: StackAllowlist
   readonly auditEvent: AuditEvent
   readonly node: Node

@@ -16,6 +16,7 @@ import {
   Service,
   type ServiceSpec,
   StackAllowlist,
+  StackQuota,
   StackRevision,
   StoreAction,
   StoreActionKind,
@@ -49,6 +50,7 @@ export const KINDS: readonly Kind[] = [
   'stackRevision',
   'deployment',
   'deploymentStep',
+  'stackQuota',
   'stackAllowlist',
   'auditEvent',
   'domain',
@@ -125,6 +127,7 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   stackRevision: { codec: StackRevision, uniqueName: () => null, keys: () => [] },
   deployment: { codec: Deployment, uniqueName: () => null, keys: () => [] },
   deploymentStep: { codec: DeploymentStep, uniqueName: () => null, keys: () => [] },
+  stackQuota: { codec: StackQuota, uniqueName: () => null, keys: () => [] },
   stackAllowlist: { codec: StackAllowlist, uniqueName: () => null, keys: () => [] },
   auditEvent: { codec: AuditEvent, uniqueName: () => null, keys: () => [] },
   // Several hosts may have the same name.

@@ -1,6 +1,6 @@
 import { AnySpec, MountType, type Node, NodeAvailability, type Service, type ServiceSpec, UpdateOrder } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
-import { badSpec, equal, matchesConstraints, requireManagers } from '../objects/index.js'
+import { badSpec, equal, matchesConstraints, requireManagers, serviceConstraints } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, VOLUME_HOMES, type VolumeUse } from './contract.js'
 import { findVolume, hostnames } from './homes.js'
@@ -122,8 +122,7 @@ function nameConflicts(view: ReadView, index: VolumeIndex, service: Service, use
   const { name } = use
   if (isPerNode(service, use) || index.label(use, HOME_LABEL) === 'none' || findVolume(view, name) !== null) return []
   const takesTasks = (node: Node): boolean =>
-    node.spec?.availability === NodeAvailability.ACTIVE &&
-    matchesConstraints(service.spec?.task?.placement?.constraints ?? [], node)
+    node.spec?.availability === NodeAvailability.ACTIVE && matchesConstraints(serviceConstraints(service), node)
   const external = index.externalNodes(name).filter(takesTasks)
   if (external.length === 0) return []
   const others = view.list('node').filter((node) => takesTasks(node) && !external.includes(node))

@@ -31,9 +31,10 @@ export function volumeUses(task: Task): readonly VolumeUse[] {
 }
 
 /** The task that the service would create in a slot, as far as volumes and placement depend on it. */
-export const sampleTask = (service: Pick<Service, 'id' | 'spec'>, slot = 1): Task =>
+export const sampleTask = (service: Pick<Service, 'id' | 'spec'> & Partial<Service>, slot = 1): Task =>
   Task.create({
     serviceId: service.id,
+    quotaConstraints: service.quotaConstraints ?? [],
     slot: service.spec?.mode?.global || service.spec?.mode?.globalJob ? 0 : slot,
     spec: service.spec?.task ?? null,
     serviceAnnotations: service.spec?.annotations ?? null,
@@ -54,9 +55,11 @@ export function isSoleUser(service: Service | null, use: VolumeUse): boolean {
   return use.isPerSlot || concurrent <= 1
 }
 
-const isNamedLocal = ({ type, source, volumeDriver }: Mount): boolean =>
+const isNamedLocal = (mount: Mount): boolean => mount.source !== '' && isLocalVolume(mount)
+
+/** Whether the mount is of a volume without a plugin or driver options. */
+export const isLocalVolume = ({ type, volumeDriver }: Mount): boolean =>
   type === MountType.VOLUME &&
-  source !== '' &&
   (volumeDriver === null ||
     (['', 'local'].includes(volumeDriver.name) && Object.keys(volumeDriver.options).length === 0))
 

@@ -30,7 +30,7 @@ const FOR_VIEWERS = [
     /shoal/secrets/:id/versions /shoal/configs/:id/versions /shoal/networks/:id/usage /shoal/volumes
     /shoal/volumes/:name /shoal/backups /shoal/backups/runs /shoal/domains /shoal/domains/:name/explain
     /shoal/stacks/:name/logs /shoal/stacks/:name/revisions /shoal/stacks/:name/volumes /shoal/stacks/:name/grants
-    /shoal/stacks/:name/deployments /shoal/stacks/:name/deployments/:id
+    /shoal/stacks/:name/deployments /shoal/stacks/:name/deployments/:id /shoal/quotas
     /shoal/status /shoal/changes /shoal/stats /shoal/usage`,
   ),
 ]

@@ -54,6 +54,9 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         halt: null,
         autoscale: null,
         author: '',
+        scopedNames: [],
+        ownVolumes: [],
+        quotaConstraints: [],
       })
     })
   await put('abc111', 'one')

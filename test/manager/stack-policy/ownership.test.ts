@@ -97,7 +97,7 @@ const CHANGES: Record<string, [Parts, (c: TestCluster) => Promise<unknown>]> = {
   'an alias with dots': [on('api.example.com'), attach],
   'an alias': [on('store'), (c) => put(c, specOf('infra_web', on('store')), null)],
   'a domain': [domain('a.internal'), (c) => allow(c, 'blog', 'domain', 'a.internal')],
-  'a placement label': [{ labels: { 'shoal.placement.avoid': 'blog_web' } }, attach],
+  'a placement label': [{ labels: { 'shoal.placement.avoid': 'infra_export' } }, mount],
   'a volume': [volume(), mount],
   'a backup command': [volume({ 'shoal.backup': '@daily', 'shoal.backup.command': 'dump' }), mount],
 }

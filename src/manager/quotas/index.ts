@@ -1,0 +1,2 @@
+export { checkQuotas } from './check.js'
+export { quotas } from './feature.js'

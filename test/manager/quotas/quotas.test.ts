@@ -1,0 +1,166 @@
+import test, { type ExecutionContext } from 'ava'
+import { NodeRole, QuotaLimits, UpdateQuotaRequest, UpdateRequest, VolumeCopy } from '#proto'
+import { FEATURES } from '../../../src/common/features.js'
+import { checkQuotas, quotas } from '../../../src/manager/quotas/index.js'
+import { removeQuota, updateQuota } from '../../../src/manager/quotas/update.js'
+import { controlOf, type Parts, put, serviceNamed, specOf } from '../stack-policy/teams.js'
+import { TestCluster } from '../support/cluster.js'
+
+const GIB = 2 ** 30
+const WORKERS = { constraints: ['node.role==worker'] }
+
+async function setUp(t: ExecutionContext): Promise<TestCluster> {
+  const c = new TestCluster()
+  c.features.push(quotas)
+  await c.init(0)
+  for (const id of ['m1', 'w1', 'w2']) await c.addNode(id, { features: FEATURES.filter((f) => f !== 'volume-homes') })
+  await promote(c, 'm1')
+  c.start()
+  t.teardown(() => c.stop())
+  return c
+}
+
+const promote = (c: TestCluster, id: string) =>
+  c.store.update((tx) => tx.update('node', { ...tx.get('node', id)!, role: NodeRole.MANAGER }))
+
+async function set(
+  c: TestCluster,
+  stack: string,
+  limits: Partial<QuotaLimits>,
+  more: Partial<UpdateQuotaRequest> = {},
+) {
+  const warnings = await c.store.update((tx) =>
+    updateQuota(tx, UpdateQuotaRequest.create({ stack, limits: QuotaLimits.create(limits), ...more })),
+  )
+  await c.clock.advance(6000)
+  return warnings
+}
+
+const refused = (t: ExecutionContext, change: Promise<unknown>, message: RegExp) =>
+  t.throwsAsync(change, { code: 'quotaExceeded', message })
+const nodesOf = (c: TestCluster, name: string) =>
+  c
+    .running(serviceNamed(c, name).id)
+    .map((task) => task.nodeId)
+    .sort()
+const on = (constraint: string): Parts => ({ task: { Placement: { Constraints: [constraint] } } })
+const volume = (Source: string, size?: string): Parts => ({
+  container: {
+    Mounts: [{ Type: 'volume', Source, Target: '/d', VolumeOptions: { Labels: size ? { 'shoal.size': size } : {} } }],
+  },
+})
+
+test('every mode counts with the most tasks that it can have, also for an admin', async (t) => {
+  const c = await setUp(t)
+  await set(c, 'shop', { replicas: 4 })
+  await put(c, specOf('shop_web', { replicas: 2 }))
+  for (const parts of [
+    { replicas: 3 },
+    { mode: { Global: {} } },
+    { mode: { ReplicatedJob: { MaxConcurrent: 3, TotalCompletions: 9 } } },
+    { labels: { 'shoal.autoscale': 'min=1,max=3,cpu=50' }, task: { Resources: { Reservations: { NanoCPUs: 1e8 } } } },
+  ])
+    await refused(
+      t,
+      put(c, specOf('shop_more', parts), null),
+      /replicas: the limit is 4, the usage is 2 and would be 5/,
+    )
+  t.is(c.store.view().list('service').length, 1)
+  await put(c, specOf('shop_web', { replicas: 4 }))
+  await put(c, specOf('shopping_web', { replicas: 5 }))
+})
+
+test('a stack above its quota can be updated and can shrink, but cannot grow by a rollback', async (t) => {
+  const c = await setUp(t)
+  await put(c, specOf('shop_web', { replicas: 4 }))
+  t.regex(
+    (await set(c, 'shop', { replicas: 0, memoryBytes: GIB })).join(),
+    /is 4, above the limit of 0.*shop_web has no limit/,
+  )
+  await put(c, specOf('shop_web', { replicas: 4, container: { Env: ['A=1'] } }))
+  await put(c, specOf('shop_web', { replicas: 3 }))
+  const { id, meta } = serviceNamed(c, 'shop_web')
+  await refused(
+    t,
+    controlOf(c).update(UpdateRequest.create({ id, version: meta!.version, rollback: true })),
+    /would be 4/,
+  )
+})
+
+test('a quota of memory or CPU counts the limits, and requires them', async (t) => {
+  const c = await setUp(t)
+  await set(c, 'shop', { memoryBytes: 2 * GIB })
+  await set(c, 'shop', { nanoCpus: 1e9 })
+  const task = { Resources: { Limits: { MemoryBytes: GIB, NanoCPUs: 5e8 } } }
+  await put(c, specOf('shop_web', { task, replicas: 2 }))
+  await refused(t, put(c, specOf('shop_web', { task, replicas: 3 })), /would be 3GiB\n.*would be 1.5\n/)
+  await refused(t, put(c, specOf('shop_web')), /--limit-memory\n.*--limit-cpu\n/)
+})
+
+test('volumes count once for each name, and also without a service', async (t) => {
+  const c = await setUp(t)
+  await c.addNode('w3', {
+    features: [...FEATURES],
+    volumes: ['shop_old', 'blog_old'].map((name) => VolumeCopy.create({ name, labels: { 'shoal.size': '2G' } })),
+  })
+  await set(c, 'shop', { volumeBytes: 4 * GIB })
+  const check = async (...all: Parts[]) =>
+    checkQuotas(
+      c.store.view(),
+      all.map((parts, i) => ({ from: null, to: specOf(`shop_s${i}`, parts) })),
+    )
+  await check(volume('shop_a', '2G'), volume('shop_a', '2G'), volume('shop_old'), volume('granted'))
+  await refused(t, check(volume('shop_a', '3G')), /the limit is 4GiB, the usage is 2GiB and would be 5GiB/)
+  await refused(t, check({ ...volume('shop_{{.Task.Slot}}', '1G'), replicas: 9 }), /would be 11GiB/)
+  await check({ ...volume('shop_a', '1G'), replicas: 9 })
+  for (const parts of [volume('shop_a'), volume(''), volume('shop_old', 'none')])
+    await refused(t, check(parts), /has no size/)
+})
+
+test("a pattern's quota is for each of its stacks, or shared by them", async (t) => {
+  const c = await setUp(t)
+  await set(c, 'pr-*', { replicas: 2 })
+  for (const name of ['pr-1_web', 'pr-2_web']) await put(c, specOf(name, { replicas: 2 }))
+  await refused(t, put(c, specOf('pr-1_db')), /the limit is 2 for each stack of pr-\*/)
+  await set(c, 'pr-*', { replicas: 4 }, { isShared: true })
+  await refused(t, put(c, specOf('pr-3_web')), /the limit is 4 for all stacks of pr-\*, the usage is 4/)
+})
+
+test('tasks leave the nodes that a quota excludes, and may return once it is removed', async (t) => {
+  const c = await setUp(t)
+  await put(c, specOf('shop_web', { replicas: 3, task: { Placement: { MaxReplicas: 1 } } }))
+  await put(c, specOf('shop_agent', { mode: { Global: {} } }))
+  await set(c, 'shop', {}, WORKERS)
+  await put(c, specOf('shop_new', { replicas: 4 }))
+  for (const name of ['shop_web', 'shop_agent']) t.deepEqual(nodesOf(c, name), ['w1', 'w2'])
+  t.regex(c.tasks(serviceNamed(c, 'shop_web').id).at(-1)!.status!.err, /node.role==worker \(the stack's quota\)/)
+  await refused(
+    t,
+    put(c, specOf('shop_db', on('node.role==manager'))),
+    /shop_db can run on no node with node.role==worker/,
+  )
+  await promote(c, 'w1')
+  await c.clock.advance(6000)
+  t.deepEqual(nodesOf(c, 'shop_new'), ['w2', 'w2', 'w2', 'w2'])
+  await c.stop()
+  await c.store.update((tx) => removeQuota(tx, 'shop'))
+  c.start()
+  await c.clock.advance(6000)
+  for (const name of ['shop_web', 'shop_agent']) t.deepEqual(nodesOf(c, name), ['m1', 'w1', 'w2'])
+})
+
+test('a quota is refused if it is invalid, or would stop a service or separate it from its data', async (t) => {
+  const c = await setUp(t)
+  await put(c, specOf('shop_db', { ...volume('shop_data'), ...on('node.role==manager') }))
+  await t.throwsAsync(set(c, 'shop', {}, WORKERS), { message: /shop_db could run on no node/ })
+  await put(c, specOf('shop_db', volume('shop_data')))
+  await t.throwsAsync(set(c, 'shop', {}, WORKERS), { message: /shoal volume move shop_data/ })
+  for (const more of [
+    { stack: '*-pr' },
+    { isShared: true },
+    { constraints: ['worker'] },
+    { constraints: ['node.role==workers'] },
+  ])
+    await t.throwsAsync(set(c, 'blog', { replicas: 1 }, more), { code: 'badQuota' })
+  t.deepEqual(c.store.view().list('stackQuota'), [])
+})
