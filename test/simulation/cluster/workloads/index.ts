@@ -15,6 +15,7 @@ import { autoscaling, schedules } from './schedules.js'
 import { services } from './services.js'
 import { stacks } from './stacks.js'
 import { tasks } from './tasks.js'
+import { teams } from './teams.js'
 import { falseReports, volumes } from './volumes.js'
 
 /** These take part in every scenario. */
@@ -36,5 +37,6 @@ export const WORKLOADS: readonly Workload[] = [
   schedules,
   services,
   stacks,
+  teams,
   volumes,
 ]

@@ -42,7 +42,10 @@ export const networks: Workload = {
           const { owners } = sim.state(Addresses)
           const previous = sim.view().get('task', owners.get(address) ?? '')
           const count = sim.next(`addresses of ${network!.id}`)
-          if (previous && (keepsAddresses(previous) || count < 100))
+          if (
+            previous &&
+            (keepsAddresses(previous) || count < Math.min(100, 2 ** (31 - Number(address.split('/')[1]))))
+          )
             yield `${address} is reused, although the network has unused ones`
           owners.set(address, object.id)
         }
