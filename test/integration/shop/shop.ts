@@ -1,28 +1,15 @@
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { createReadStream, writeFileSync } from 'node:fs'
+import { writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { SHOAL } from '../../../src/lab/index.js'
-import { netnsPath } from '../../../src/lab/kernel.js'
-import { run } from '../../support/run.js'
-import { call, type Lab, type LabHost, type Result, running, until } from '../support.js'
+import { Example, fetchPackagesOf } from '../examples/example.js'
+import { type Result, running, until } from '../support.js'
 
 const STACK = resolve('examples/shop/stack.yaml')
 const REPLICAS = { db: 1, cache: 1, app: 3, web: 2, proxy: 1, etcd: 3, prometheus: 1 }
-const APT_PORT = 8000
 
-/** Downloads the packages of the images, once. Returns their directory. */
-export const fetchPackages = (): string =>
-  execFileSync('test/integration/shop/fetch.sh', { stdio: ['ignore', 'pipe', 'inherit'], encoding: 'utf8' }).trim()
+export const fetchPackages = (): string => fetchPackagesOf('shop')
 
 /** examples/shop on a lab, operated from m1 as docs/manual/shop.md describes. The database is on m3. */
-export class Shop {
-  readonly admin: LabHost
-  #aptServer: ChildProcess | undefined
-
-  constructor(readonly lab: Lab) {
-    this.admin = lab.host('m1')
-  }
-
+export class Shop extends Example {
   async prepare(packages: string): Promise<void> {
     await this.prepareBaseImages(packages)
     await this.ok(['node', 'update', '--label-add', 'shop.admin=true', 'm1'])
@@ -33,26 +20,9 @@ export class Shop {
 
   /** Makes the two images that users pull, and serves the packages that the Dockerfile installs. */
   async prepareBaseImages(packages: string): Promise<void> {
-    const { registry, subnet, switchNetns } = this.lab.plan
-    const httpd = ['busybox', 'httpd', '-f', '-p', `${subnet}.254:${APT_PORT}`, '-h', join(packages, 'apt')]
-    this.#aptServer = spawn('nsenter', [`--net=${netnsPath(switchNetns)}`, ...httpd], { stdio: 'inherit' })
-    await call(this.admin.socket, 'POST', `/images/create?fromSrc=-&repo=${registry}/root`, {
-      stream: createReadStream(join(packages, 'base.tar')),
-    })
-    const dockerfiles = {
-      debian: `FROM ${registry}/root
-        ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
-        RUN echo 'deb [trusted=yes] http://${subnet}.254:${APT_PORT} ./' >/etc/apt/sources.list`,
-      traefik: `FROM ${registry}/debian\nCOPY traefik /\nENTRYPOINT ["/traefik"]`,
-    }
-    for (const [name, input] of Object.entries(dockerfiles)) {
-      await this.ok(['build', '-q', '-t', `${registry}/${name}`, '-f', '-', join(packages, 'traefik')], { input })
-      await this.ok(['push', '-q', `${registry}/${name}`])
-    }
-  }
-
-  close(): void {
-    this.#aptServer?.kill()
+    await this.prepareDebian(packages)
+    const dockerfile = `FROM ${this.lab.plan.registry}/debian\nCOPY traefik /\nENTRYPOINT ["/traefik"]`
+    await this.publish('traefik', dockerfile, join(packages, 'traefik'))
   }
 
   /** The shop's own images are never pushed: nodes fetch them from each other. */
@@ -66,20 +36,6 @@ export class Shop {
       ...variables,
     }
     return this.shoal(['stack', 'deploy', '--compose-file', STACK, 'shop'], { env })
-  }
-
-  shoal(args: readonly string[], { input, env }: { input?: string; env?: object } = {}): Promise<Result> {
-    return run('nsenter', [`--net=${netnsPath(this.admin.netns)}`, SHOAL, ...args], {
-      env: { ...process.env, DOCKER_HOST: `unix://${this.admin.socket}`, DOCKER_CONFIG: '/nonexistent', ...env },
-      input,
-      timeout: 20 * 60_000,
-    })
-  }
-
-  async ok(...args: Parameters<Shop['shoal']>): Promise<string> {
-    const r = await this.shoal(...args)
-    if (r.status !== 0) throw new Error(`shoal ${args[0].join(' ')}: ${r.status}: ${r.stderr}${r.stdout}`)
-    return r.stdout.trim()
   }
 
   async sql(query: string): Promise<string[]> {

@@ -1,24 +1,26 @@
 #!/usr/bin/env bash
-# Downloads what the images of examples/shop need, since a lab has no route to the internet. Prints the directory, which has:
+# fetch.sh NAME: downloads what the images of examples/NAME need, since a lab has no route to the internet. Prints the directory, which has:
 #   base.tar   a minimal Debian 12 root file system
 #   apt/       a flat apt repository with the packages that the Dockerfile installs
-#   traefik/   Traefik, which Debian does not package: the program that TRAEFIK names, or conda-forge's
+#   traefik/   for the shop: Traefik, which Debian does not package: the program that TRAEFIK names, or conda-forge's
 set -euo pipefail
-here=$(dirname "$0")
+here=$(dirname "$0") example=$1
 . "$here/../../vm/images/cache.sh"
-packages=$(sed -n 's/^RUN install-packages \([^\\]*\).*/\1/p' "$here/../../../examples/shop/Dockerfile" | xargs)
-name=shop-$(cksum <<<"$packages" | cut -d' ' -f1)
+packages=$(sed -n 's/^RUN install-packages \([^\\&]*\).*/\1/p' "$here/../../../examples/$example/Dockerfile" | xargs)
+name=$example-$(cksum <<<"$packages" | cut -d' ' -f1)
 make_once "$name" "$name"
 need mmdebstrap:mmdebstrap dpkg-scanpackages:dpkg-dev
 dir=$cache/$name.new
 mkdir -p "$dir/apt/partial" "$dir/traefik"
 
-if [ -z "${TRAEFIK-}" ]; then
-  command -v micromamba >/dev/null || { echo "Traefik is missing: set TRAEFIK to its program, or install micromamba" >&2; exit 1; }
-  micromamba create -q -y -p "$dir/conda" -c conda-forge traefik >&2
+if [ "$example" = shop ]; then
+  if [ -z "${TRAEFIK-}" ]; then
+    command -v micromamba >/dev/null || { echo "Traefik is missing: set TRAEFIK to its program, or install micromamba" >&2; exit 1; }
+    micromamba create -q -y -p "$dir/conda" -c conda-forge traefik >&2
+  fi
+  cp "${TRAEFIK:-$dir/conda/bin/traefik}" "$dir/traefik/traefik"
+  rm -rf "$dir/conda"
 fi
-cp "${TRAEFIK:-$dir/conda/bin/traefik}" "$dir/traefik/traefik"
-rm -rf "$dir/conda"
 
 suite_apt bookworm
 mmdebstrap --quiet --variant=minbase --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/man/*' \
