@@ -41,6 +41,7 @@ import { registerMigrate } from './routes/migrate.js'
 import { registerNetworks } from './routes/networks.js'
 import { registerNodeOperations } from './routes/node-operations.js'
 import { registerNodes } from './routes/nodes.js'
+import { registerOperations } from './routes/operations.js'
 import { registerPlugins } from './routes/plugins.js'
 import { registerQuotas } from './routes/quotas.js'
 import { registerRaftStatus } from './routes/raft-status.js'
@@ -236,6 +237,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerStackPolicy(app, modules)
   registerQuotas(app, modules)
   registerAuditLog(app, modules)
+  registerOperations(app, modules)
   registerRebalance(app, modules)
   registerMaintenance(app, modules)
   registerStackVolumes(app, modules)

@@ -29,6 +29,7 @@ const SINCE_0_3_0: readonly string[] = [
   'task-health',
   'min-available',
   'readiness',
+  'operations',
   'stable-releases',
   'job-timeout',
   'replica-backups',

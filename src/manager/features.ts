@@ -9,6 +9,7 @@ import { jobs } from './jobs/index.js'
 import { labels } from './labels/index.js'
 import { maintenance } from './maintenance/index.js'
 import { nodeReports } from './node-reports/index.js'
+import { operations } from './operations/index.js'
 import { quotas } from './quotas/index.js'
 import { rebalance } from './rebalance/index.js'
 import { registries } from './registries/index.js'
@@ -28,6 +29,7 @@ const BY_NAME = {
   jobs,
   rebalance,
   maintenance,
+  operations,
   usage,
   stacks: stacks(({ store, clock }) => stackWriter(store, clock, ADMISSIONS)),
   stackPolicy,

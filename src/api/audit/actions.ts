@@ -53,6 +53,7 @@ const NAMES: ReadonlyMap<string, string> = new Map([
   ['POST /images/create', 'image pull'],
   ['POST /shoal/backups/targets', 'backup target add'],
   ['POST /shoal/backups/targets/:name/update', 'backup target update'],
+  ['POST /shoal/operations/:id/cancel', 'operation cancel'],
   ['POST /shoal/rebalance', 'swarm rebalance'],
   ['DELETE /shoal/rebalance', 'swarm rebalance cancel'],
   ['DELETE /shoal/swarm/reboot', 'swarm reboot cancel'],

@@ -165,7 +165,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
 }
 
 function clusterVolumeJson(
-  { name, labels, volume, services, copies, status, lastBackupMs }: ClusterVolume,
+  { name, labels, volume, services, copies, status, moveBlocked, lastBackupMs }: ClusterVolume,
   answers: ReadonlyMap<string, NodeCopiesJson | null>,
   hostname: (id: string) => string,
 ): object {
@@ -191,7 +191,7 @@ function clusterVolumeJson(
           Target: { NodeID: move.target, Hostname: hostname(move.target) },
           Phase: move.phase === MovePhase.MOVE_COPYING ? 'copying' : 'switching',
           Attempt: move.attempt,
-          ...(move.blockedStop && { Blocked: `${move.blockedStop.cause}: ${move.blockedStop.remedy}` }),
+          ...(moveBlocked && { Blocked: moveBlocked }),
           Progress: answers.get(move.target)?.Transfers.find((t) => t.Name === name) ?? null,
         }
       : null,

@@ -6,6 +6,7 @@ import { readKey } from '../stdin.js'
 import { registerBackup } from './backup.js'
 import { externalCa, registerCa } from './ca.js'
 import { registerMaintenance } from './maintenance.js'
+import { registerOperations } from './operations.js'
 import { registerRebalance } from './rebalance.js'
 import { registerRecover } from './recover.js'
 import { registerRegistries } from './registries.js'
@@ -271,6 +272,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     })
   registerBackup(parent, cli)
   registerCa(parent, cli)
+  registerOperations(parent, cli)
   registerRebalance(parent, cli)
   registerMaintenance(parent, cli)
   registerRecover(parent, cli)

@@ -10,6 +10,7 @@ import {
   STOP_BLOCKED_MS,
 } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
+import { serviceFailure } from '../problems/problem-key.js'
 import { volumeName } from '../volumes/volume-index.js'
 
 const subjectOf = ({ spec }: Service): Subject => ({ type: 'service', name: spec?.annotations?.name ?? '' })
@@ -17,9 +18,19 @@ const subjectOf = ({ spec }: Service): Subject => ({ type: 'service', name: spec
 /** Updates, drains and moves that have waited too long for a service's minimum. */
 export const blockedStopProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) => {
   const problemOf = (subject: Subject, stops: readonly (BlockedStop | null | undefined)[]): Problem[] => {
+    const causedBy = subject.type === 'service' ? serviceFailure(subject.name) : []
     const stop = stops.find((s) => s && !s.isTransient && clusterNowMs - clusterMs(s.since) >= STOP_BLOCKED_MS)
     return stop
-      ? [{ kind: 'stop_blocked', subject, cause: stop.cause, remedy: stop.remedy, sinceMs: millis(stop.since) }]
+      ? [
+          {
+            kind: 'stop_blocked',
+            subject,
+            cause: stop.cause,
+            remedy: stop.remedy,
+            sinceMs: millis(stop.since),
+            causedBy,
+          },
+        ]
       : []
   }
   const ofService = (service: Service): Problem[] =>

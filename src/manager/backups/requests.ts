@@ -12,7 +12,15 @@ import {
 } from '#proto'
 import { conflict, invalid, notFound, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { hostnameOf, lastBackupOf, lookUp, managersSupport, requireManagers, volumeJobId } from '../objects/index.js'
+import {
+  hostnameOf,
+  lastBackupOf,
+  lookUp,
+  managersSupport,
+  requireManagers,
+  requireUnclaimed,
+  volumeJobId,
+} from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { findVolume, listOf, requireHomeAllowed, requireNoMove, requireVolumeNode } from '../volumes/homes.js'
 import { commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
@@ -188,6 +196,7 @@ export function startRestore(
     )
   const destination = mayReplace ? { ...request, volume: name, newName: '' } : request
   const node = request.node === '' ? defaultNode(tx, catalog, destination, snapshot) : lookUp(tx, 'node', request.node)
+  requireUnclaimed(tx, 'restore', [`node/${node.id}`])
   requireVolumeNode(node)
   requireBackupNode(node)
   const warnings = [...checkRestorePlacement(tx, catalog, name, node), ...misdatedWarnings(snapshot, ctx.nowMs)]

@@ -1,7 +1,6 @@
 // What has to be true of the cluster before and after a node's step. Pure.
 
 import {
-  JobResult,
   MaintenanceKind,
   type MaintenanceOperation,
   type Node,
@@ -15,7 +14,17 @@ import { runAtOnce } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { ServiceCondition } from '../../common/service-condition.js'
 import { isShoalVersion } from '../../common/shoal-version.js'
-import { hostnameOf, isJob, isLostNode, isManager, isRunning, serviceCondition } from '../objects/index.js'
+import {
+  type Claim,
+  claimHolders,
+  claimText,
+  hostnameOf,
+  isJob,
+  isLostNode,
+  isManager,
+  isRunning,
+  serviceCondition,
+} from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { BOOT_ID_LENGTH_MAX, NAMES_MAX, NODE_TEXT_MAX } from './options.js'
 
@@ -69,11 +78,9 @@ export function clusterBlockers(view: ReadView, operation: MaintenanceOperation 
     else if (node.description?.maintenance?.isBusy)
       blockers.push(`node ${hostnameOf(node)} is still busy with an earlier upgrade or reboot: wait until that ends`)
   }
-  for (const volume of view.list('volume'))
-    if (volume.move) blockers.push(`volume ${volume.spec?.annotations?.name} is being moved: wait until that ends`)
-  for (const { id, runs } of view.list('backupJob'))
-    if (runs.some((run) => run.restore && run.nodeId !== '' && run.result === JobResult.RUN_UNDER_WAY))
-      blockers.push(`${id.replace('/', ' ')} is being restored: wait until that ends`)
+  const kind = operation?.kind === MaintenanceKind.KIND_REBOOT ? 'reboot' : 'upgrade'
+  const nodes = view.list('node').map(({ id }): Claim => `node/${id}`)
+  blockers.push(...claimHolders(view, kind, nodes).map(claimText))
   return blockers
 }
 

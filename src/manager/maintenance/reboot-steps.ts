@@ -1,7 +1,19 @@
 // The steps of a reboot. Pure.
+
 import { MaintenanceAction, type MaintenanceStep, type Node, NodeAvailability, StepPhase, UpdateOrder } from '#proto'
-import { holdsNode, isDrained, isWanted, STOP_BLOCKED_MS, stopRefusal } from '../objects/index.js'
+import {
+  type Claim,
+  claimHolders,
+  claimText,
+  holdsNode,
+  isDrained,
+  isWanted,
+  STOP_BLOCKED_MS,
+  stackOf,
+  stopRefusal,
+} from '../objects/index.js'
 import type { MaintenanceDraft } from './draft.js'
+import { PHASE_TIMEOUT_MS } from './options.js'
 import { assessReboot } from './plan.js'
 import { bootIdOf, nodeText, summary, whyNotReady } from './readiness.js'
 import { RebootImpacts } from './reboot-impact.js'
@@ -14,6 +26,15 @@ export function beginDrain(draft: MaintenanceDraft, step: MaintenanceStep, node:
   const { isSkipped, note } = assessReboot(view, node, impact, draft.operation)
   if (isSkipped) {
     draft.endStep(step, StepPhase.STEP_SKIPPED, note)
+    return
+  }
+  const stacks = view
+    .tasksOfNode(node.id)
+    .filter(holdsNode)
+    .map((task): Claim => `stack/${stackOf({ annotations: task.serviceAnnotations })}`)
+  const [deploy] = claimHolders(view, 'reboot', stacks)
+  if (deploy) {
+    draft.waitOrPause(claimText(deploy), PHASE_TIMEOUT_MS)
     return
   }
   if (impact.refusal) {

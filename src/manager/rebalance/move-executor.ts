@@ -65,7 +65,8 @@ export class MoveExecutor {
       } else if (event.kind === 'service') {
         if (this.#policies?.observe(event)) concernsAll = true
         if (this.#moving.has(event.object.id)) this.#dirty.add(event.object.id)
-      } else if (event.kind === 'node') {
+      } else if (event.kind === 'cluster') concernsAll ||= event.old?.maintenance !== event.object.maintenance
+      else if (event.kind === 'node') {
         const { object: node, old } = event
         const isSame =
           old?.status?.state === node.status?.state &&

@@ -1,6 +1,14 @@
 import { type MoveTarget, type Task, TaskMove, TaskMoveState, TaskState, UpdateOrder } from '#proto'
-import type { Steps } from '../../common/index.js'
-import { hasUnfinishedMove, isRunning, isWanted, stateOf, stopRefusal, throwUnavailable } from '../objects/index.js'
+import { type Clock, filterInSteps, runInSlices, type Steps } from '../../common/index.js'
+import {
+  hasUnfinishedMove,
+  isRunning,
+  isWanted,
+  type Operation,
+  stateOf,
+  stopRefusal,
+  throwUnavailable,
+} from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/contract.js'
 import { describeMove, specIndex } from './candidates.js'
 import type { MoveStatus } from './contract.js'
@@ -29,6 +37,15 @@ export async function queueMoves(store: Store, id: string, targets: readonly Mov
   )
   throwUnavailable(results)
   return targets.filter((_, i) => isQueued[i] && results[i] === null).map(({ taskId }) => taskId)
+}
+
+/** Cancels the unfinished moves of a rebalance or, with "", of all. Returns their number. */
+export async function cancelMoves(store: Store, clock: Clock, id: string): Promise<number> {
+  const isChosen = (task: Task): boolean => hasUnfinishedMove(task) && (id === '' || task.move?.id === id)
+  const tasks = await runInSlices(filterInSteps(store.view().iterate('task'), isChosen), { clock })
+  const ending: Ending = { state: TaskMoveState.TASK_MOVE_CANCELLED, error: 'cancelled by an operator', stop: 'new' }
+  throwUnavailable(await store.batch(tasks.map((task) => endMove(task.id, ending))))
+  return tasks.length
 }
 
 /** The task that the task's latest move has created; null if there is none. */
@@ -89,4 +106,29 @@ export function* listMoves(view: ReadView, id: string): Steps<MoveStatus[]> {
     }
   }
   return moves
+}
+
+/** A rebalance has the first of these states that one of its moves has. */
+const OPERATION_STATES = [
+  [TaskMoveState.TASK_MOVE_QUEUED, 'running'],
+  [TaskMoveState.TASK_MOVE_STARTED, 'running'],
+  [TaskMoveState.TASK_MOVE_FAILED, 'failed'],
+  [TaskMoveState.TASK_MOVE_CANCELLED, 'cancelled'],
+] as const
+
+/** The rebalances of which a task still exists. */
+export function* listRebalances(view: ReadView): Steps<Operation[]> {
+  /** For each rebalance, the states of its moves with an error of each. */
+  const byId = new Map<string, Map<TaskMoveState, string>>()
+  for (const { move, createdByMove } of view.iterate('task')) {
+    yield
+    for (const { id } of [move, createdByMove].filter((m) => m !== null)) if (!byId.has(id)) byId.set(id, new Map())
+    if (move) byId.get(move.id)!.set(move.state, move.error)
+  }
+  return [...byId].map(([id, errors]) => {
+    const [moveState, state] =
+      OPERATION_STATES.find(([s]) => errors.has(s)) ?? ([TaskMoveState.TASK_MOVE_COMPLETED, 'completed'] as const)
+    const message = state === 'running' ? 'tasks are being moved' : (errors.get(moveState) ?? '')
+    return { id, kind: 'rebalance', subject: '', state, message, claims: [] }
+  })
 }

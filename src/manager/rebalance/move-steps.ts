@@ -1,5 +1,7 @@
 import { NodeAvailability, NodeState, type Service, type Task, TaskMoveState, TaskState } from '#proto'
 import {
+  type Claim,
+  claimHolders,
   holdsNode,
   isDirty,
   isInvalidNode,
@@ -75,11 +77,13 @@ export function planMoveStep(input: MoveStepInput): MoveStep {
   const failures = endings.flatMap(({ ending }) =>
     ending.state === TaskMoveState.TASK_MOVE_FAILED ? ending.error : [],
   )
+  const targets = queued.map((task): Claim => `node/${task.move!.toNodeId}`)
+  const mustWait = input.mustWait || claimHolders(view, 'rebalance', targets).length > 0
   const writes: ((tx: Transaction) => void)[] = []
   for (const task of queued) {
     const obstacle = failures.length > 0 ? 'another move of the service failed' : obstacleOf(input, task)
     if (obstacle !== null) writes.push(endMove(task.id, cancelled(obstacle, 'neither')))
-    else if (!input.mustWait && busySlots.size < rules.parallelism && isResponsive(view, task.move!.toNodeId)) {
+    else if (!mustWait && busySlots.size < rules.parallelism && isResponsive(view, task.move!.toNodeId)) {
       busySlots.add(task.slot)
       writes.push(startMove(input, task))
     }

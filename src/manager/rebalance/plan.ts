@@ -1,6 +1,6 @@
 import type { Service } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { hostnameOf } from '../objects/index.js'
+import { type Claim, claimHolders, hostnameOf, stackOf } from '../objects/index.js'
 import { STRATEGY_LABEL, serviceName } from '../placement/placement-labels.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import type { ReadView } from '../store/contract.js'
@@ -37,6 +37,8 @@ export function* planRebalance(input: PlanInput): Steps<RebalancePlan> {
   const depths = policies.depths()
   const depthOf = (serviceId: string): number => depths.get(serviceId) ?? 0
 
+  const stacks = input.services.map(({ spec }): Claim => `stack/${stackOf(spec)}`)
+  const deploying = new Set(claimHolders(view, 'rebalance', stacks).map(({ subject }) => subject))
   const skipped: SkippedService[] = []
   const distributions = new Map<string, Distribution>()
   for (const service of input.services.toSorted((a, b) => depthOf(a.id) - depthOf(b.id))) {
@@ -49,6 +51,8 @@ export function* planRebalance(input: PlanInput): Steps<RebalancePlan> {
         isTemporary: false,
       })
     else if ('reason' in candidates) skipped.push(candidates)
+    else if (deploying.has(stackOf(service.spec)))
+      skipped.push({ service: serviceName(service), reason: 'is being deployed', isTemporary: true })
     else if (candidates.sample !== null) {
       const { sample, tasks } = candidates
       const shared = { nodes, others: distributions, nowMs }

@@ -1,13 +1,12 @@
 import type * as grpc from '@grpc/grpc-js'
 import { CancelMovesResponse, Empty, QueueMovesResponse, Rebalance } from '#proto'
-import { type Clock, filterInSteps, newObjectId, runInSlices } from '../../common/index.js'
+import { type Clock, newObjectId, runInSlices } from '../../common/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { clusterMs, hasUnfinishedMove, lookUp, requireManagers, throwUnavailable } from '../objects/index.js'
+import { clusterMs, lookUp, requireManagers } from '../objects/index.js'
 import { PLACEMENT_FEATURE } from '../placement/placement-labels.js'
 import type { Store } from '../store/contract.js'
 import type { MoveStatus, RebalanceApi, RebalancePlan, RebalanceRequest } from './contract.js'
-import { endMove, listMoves, queueMoves } from './move-records.js'
-import { cancelled } from './move-steps.js'
+import { cancelMoves, listMoves, queueMoves } from './move-records.js'
 import { planRebalance } from './plan.js'
 
 export interface RebalanceControlModules extends LeaderCallModules {
@@ -30,12 +29,7 @@ export class RebalanceControl implements RebalanceApi {
         this.#requireManagers()
         return QueueMovesResponse.create({ taskIds: await queueMoves(store, id, moves) })
       },
-      Cancel: async () => {
-        const tasks = await runInSlices(filterInSteps(store.view().iterate('task'), hasUnfinishedMove), { clock })
-        const ending = cancelled('cancelled by an operator', 'new')
-        throwUnavailable(await store.batch(tasks.map((task) => endMove(task.id, ending))))
-        return CancelMovesResponse.create({ count: tasks.length })
-      },
+      Cancel: async () => CancelMovesResponse.create({ count: await cancelMoves(store, clock, '') }),
     })
   }
 

@@ -12,7 +12,15 @@ import {
   VolumeOrigin,
 } from '#proto'
 import { conflict } from '../../common/index.js'
-import { hasFeature, hostnameOf, isLostNode, isWanted, lookUp, requireManagers } from '../objects/index.js'
+import {
+  hasFeature,
+  hostnameOf,
+  isLostNode,
+  isWanted,
+  lookUp,
+  requireManagers,
+  requireUnclaimed,
+} from '../objects/index.js'
 import { FILTERS, NodeInfo, ServiceCounts } from '../placement/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isMissing, newerCopyNode, unavailability } from './availability.js'
@@ -23,7 +31,6 @@ import {
   listOf,
   newVolume,
   requireNoExternalVolume,
-  requireNoMove,
   requireVolumeNode,
   saveVolume,
   volumeWithHome,
@@ -50,11 +57,11 @@ export function beginMove(tx: Transaction, request: MoveVolumeRequest, newId: ()
     const names = tx.list('volume').flatMap((v) => (v.move?.id === move.id ? [volumeName(v)] : []))
     return MoveVolumeResponse.create({ id: move.id, names, sourceId: first.home, targetId: move.target })
   }
-  requireNoMove(tx, first)
+  requireUnclaimed(tx, 'move', [`volume/${name}`])
   const source = requireSource(index, first)
   const volumes = mountedTogether(tx, index, first, source, newId)
   for (const volume of volumes.slice(1)) {
-    requireNoMove(tx, volume)
+    requireUnclaimed(tx, 'move', [`volume/${volumeName(volume)}`])
     requireSource(index, volume)
   }
   if (wanted?.id === source.id) throw conflict('volumeAtTarget', `volume ${name} is already on ${hostnameOf(source)}`)

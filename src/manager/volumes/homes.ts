@@ -12,7 +12,7 @@ import {
 } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, notFound, type ShoalError } from '../../common/index.js'
-import { hasFeature, hostnameOf, isWanted, requireManagers } from '../objects/index.js'
+import { hasFeature, hostnameOf, isWanted, requireManagers, requireUnclaimed } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.js'
 import { laterCopies } from './reported-copies.js'
@@ -139,14 +139,8 @@ export function requireVolumeNode(node: Node): void {
 }
 
 /** @throws conflict `volumeMoving` */
-export function requireNoMove(view: Pick<ReadView, 'get'>, volume: Volume): void {
-  if (volume.move === null) return
-  const target = view.get('node', volume.move.target)
-  const name = volumeName(volume)
-  throw conflict(
-    'volumeMoving',
-    `volume ${name} is being moved to ${target ? hostnameOf(target) : 'another node'}: wait, or run \`shoal volume move --cancel ${name}\``,
-  )
+export function requireNoMove(view: ReadView, volume: Volume): void {
+  requireUnclaimed(view, 'restore', [`volume/${volumeName(volume)}`])
 }
 
 /** Has the orchestrator stop and replace the tasks that use the volume, whatever their restart policy. */

@@ -1,5 +1,5 @@
 import { CopyState, JobResult, MovePhase, type Volume } from '#proto'
-import { hostnameOf, lastBackupMs, partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
+import { hostnameOf, lastBackupMs, moveBlocker, partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { unavailability } from './availability.js'
 import { findVolume, mountLabels } from './homes.js'
@@ -16,6 +16,8 @@ export interface ClusterVolume {
   readonly copies: readonly NodeCopy[]
   /** A few words: "ready", "no home", "moving to w3", "on w2, which is down". */
   readonly status: string
+  /** Why its move waits, with the remedy; "" if it does not. */
+  readonly moveBlocked: string
   /** In ms since 1970; null without a backup. */
   readonly lastBackupMs: number | null
 }
@@ -32,6 +34,7 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
       name,
       labels: volume?.spec?.annotations?.labels ?? mountLabels(index, name) ?? index.copies(name)[0]?.copy.labels ?? {},
       volume,
+      moveBlocked: volume ? whyMoveWaits(view, volume) : '',
       lastBackupMs: lastBackupMs(view, name),
       services: index
         .services(name)
@@ -47,10 +50,17 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
   })
 }
 
+function whyMoveWaits(view: ReadView, volume: Volume): string {
+  const stop = volume.move?.blockedStop
+  if (stop) return `${stop.cause}: ${stop.remedy}`
+  const blocker = moveBlocker(view, volume)
+  return blocker ? `the move waits: ${blocker.message}` : ''
+}
+
 function statusOf(index: VolumeIndex, volume: Volume): string {
   const target = volume.move?.phase === MovePhase.MOVE_COPYING ? index.view.get('node', volume.move.target) : null
   if (volume.move?.blockedStop) return volume.move.blockedStop.cause
-  if (target) return `being copied to ${hostnameOf(target)}`
+  if (target) return whyMoveWaits(index.view, volume) || `being copied to ${hostnameOf(target)}`
   const unavailable = unavailability(index, volume)
   if (unavailable) return unavailable.cause.replace(/^is /, '')
   if (volume.home === '') return 'empty until a task starts'

@@ -15,6 +15,7 @@ import {
   hostnameOf,
   isLostNode,
   isWanted,
+  moveBlocker,
   stopRefusal,
   timestamp,
 } from '../objects/index.js'
@@ -41,6 +42,7 @@ export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: 
   const fail = (error: string): Write[] => [update((volume) => withMoveEnded(volume, error, nowMs))]
 
   if (target === null) return fail('the target was removed from the swarm')
+  if (moveBlocker(index.view, volumes[0]!)) return []
   if (isLostNode(target)) return fail(`node ${hostnameOf(target)} went down`)
   const { home, homeHostname } = volumes[0]!
   if (move.needsHome && home !== '' && isLostNode(index.view.get('node', home)))

@@ -183,7 +183,9 @@ test('a volume move, or a node that is still installing, prevents an upgrade', a
   const c = await MaintenanceCluster.of('m1', 'w1')
   await c.stop()
   const spec = VolumeSpec.create({ annotations: { name: 'data', labels: {} } })
-  await c.store.update((tx) => tx.create('volume', Volume.create({ id: 'v', spec, move: VolumeMove.create() })))
+  await c.store.update((tx) =>
+    tx.create('volume', Volume.create({ id: 'v', spec, move: VolumeMove.create({ target: 'w1' }) })),
+  )
   await c.reportMaintenance('w1', { isBusy: true })
   await t.throwsAsync(c.api.start(NEXT), { message: /node w1 is still busy.*; volume data is being moved/ })
 })

@@ -1,0 +1,177 @@
+// Long operations, and what they claim (docs/reference/maintenance.md, "Concurrent operations"). Both are derived from the
+// operations' own records, so a claim cannot outlive its operation. Pure.
+import { DeploymentState, JobResult, MaintenanceKind, OperationState, StepPhase, type Volume } from '#proto'
+import { conflict } from '../../common/index.js'
+import type { ReadView } from '../store/index.js'
+import { VOLUME_JOB } from './backup-jobs.js'
+import { hostnameOf } from './nodes.js'
+import { isDeploying } from './stack.js'
+
+export type OperationKind = 'deploy' | 'move' | 'restore' | 'rebalance' | 'reboot' | 'upgrade'
+
+/** A stack or a volume by its name, or a node by its id. */
+export type Claim = `${'stack' | 'volume' | 'node'}/${string}`
+
+export interface Operation {
+  readonly id: string
+  readonly kind: OperationKind
+  /** The name of its stack or volume; "" for the other kinds. */
+  readonly subject: string
+  readonly state: 'running' | 'paused' | 'completed' | 'failed' | 'cancelled'
+  /** What it does, or why it has not completed. */
+  readonly message: string
+  /** They hold while it is running. */
+  readonly claims: readonly Claim[]
+}
+
+type View = Pick<ReadView, 'get' | 'list' | 'cluster'>
+
+/** Whose claims each kind respects. A deploy may be the repair that the others wait for, so nothing holds it up. */
+const YIELDS_TO: Readonly<Record<OperationKind, readonly OperationKind[]>> = {
+  deploy: [],
+  move: ['move', 'restore', 'reboot', 'upgrade'],
+  restore: ['move', 'reboot', 'upgrade'],
+  rebalance: ['deploy', 'reboot', 'upgrade'],
+  reboot: ['deploy', 'move', 'restore'],
+  upgrade: ['move', 'restore'],
+}
+
+/** The running operations that keep one of this kind from changing the objects. */
+export function claimHolders(view: View, kind: OperationKind, wanted: readonly Claim[]): Operation[] {
+  const claims = new Set(wanted)
+  // Moves and restores share nodes with each other, but not with maintenance.
+  const excludes = (other: OperationKind, claim: Claim): boolean =>
+    claims.has(claim) && (!claim.startsWith('node/') || isMaintenance(kind) || isMaintenance(other))
+  return listOperations(view).filter(
+    (o) =>
+      o.state === 'running' && YIELDS_TO[kind].includes(o.kind) && o.claims.some((claim) => excludes(o.kind, claim)),
+  )
+}
+
+const isMaintenance = (kind: OperationKind): boolean => kind === 'reboot' || kind === 'upgrade'
+
+const CANCEL_COMMANDS: Readonly<Partial<Record<OperationKind, string>>> = {
+  move: 'shoal volume move --cancel',
+  restore: 'shoal backup cancel',
+}
+
+/** Why another operation has to wait for this one, with the remedy. */
+export function claimText({ kind, subject, message }: Operation): string {
+  const command = CANCEL_COMMANDS[kind]
+  return `${message}: ${command ? `wait, or run \`${command} ${subject}\`` : 'wait until that ends'}`
+}
+
+/** @throws conflict `volumeMoving`, `operationInProgress` */
+export function requireUnclaimed(view: View, kind: OperationKind, wanted: readonly Claim[]): void {
+  const [holder] = claimHolders(view, kind, wanted)
+  if (holder) throw conflict(holder.kind === 'move' ? 'volumeMoving' : 'operationInProgress', claimText(holder))
+}
+
+/** What the volume's move waits for before it copies anything. */
+export const moveBlocker = (view: View, { home, move }: Volume): Operation | undefined =>
+  move && !move.isStaged && move.sourcePort === null
+    ? claimHolders(view, 'move', [`node/${home}`, `node/${move.target}`])[0]
+    : undefined
+
+/**
+ * All that the store has a record of, with one entry for each volume of a move. Rebalances are left out: they claim
+ * nothing, and finding them means reading all tasks.
+ */
+export const listOperations = (view: View): Operation[] => [
+  ...deploys(view),
+  ...restores(view),
+  ...moves(view),
+  ...maintenance(view),
+]
+
+const stateAfter = (error: string): Operation['state'] =>
+  error === '' ? 'completed' : error === 'cancelled' ? 'cancelled' : 'failed'
+
+const DEPLOY_RESULTS: Readonly<Partial<Record<DeploymentState, Operation['state']>>> = {
+  [DeploymentState.DEPLOYMENT_SUCCEEDED]: 'completed',
+  [DeploymentState.DEPLOYMENT_SUPERSEDED]: 'cancelled',
+  [DeploymentState.DEPLOYMENT_CANCELLED]: 'cancelled',
+}
+
+function* deploys(view: View): Iterable<Operation> {
+  for (const deployment of view.list('deployment')) {
+    const { id, stack, error } = deployment
+    const state = isDeploying(deployment) ? 'running' : (DEPLOY_RESULTS[deployment.state] ?? 'failed')
+    const message = state === 'running' ? `stack ${stack} is being deployed` : error
+    yield { id, kind: 'deploy', subject: stack, state, message, claims: [`stack/${stack}`] }
+  }
+}
+
+function* restores(view: View): Iterable<Operation> {
+  for (const job of view.list('backupJob'))
+    for (const { id, restore, result, error, nodeId } of job.runs) {
+      if (!restore) continue
+      const subject = job.id.slice(VOLUME_JOB.length)
+      const state = result === JobResult.RUN_UNDER_WAY ? 'running' : stateAfter(error)
+      const message = state === 'running' ? `volume ${subject} is being restored` : error
+      // One that waits for a node may do so for ever.
+      yield {
+        id,
+        kind: 'restore',
+        subject,
+        state,
+        message,
+        claims: nodeId ? [`volume/${subject}`, `node/${nodeId}`] : [],
+      }
+    }
+}
+
+function* moves(view: View): Iterable<Operation> {
+  for (const { spec, home, move, lastMove } of view.list('volume')) {
+    const subject = spec?.annotations?.name ?? ''
+    if (lastMove)
+      yield {
+        id: lastMove.id,
+        kind: 'move',
+        subject,
+        state: stateAfter(lastMove.error),
+        message: lastMove.error,
+        claims: [],
+      }
+    if (!move) continue
+    const target = view.get('node', move.target)
+    const message = `volume ${subject} is being moved to ${target ? hostnameOf(target) : 'another node'}`
+    yield {
+      id: move.id,
+      kind: 'move',
+      subject,
+      state: 'running',
+      message,
+      claims: [`volume/${subject}`, `node/${home}`, `node/${move.target}`],
+    }
+  }
+}
+
+const MAINTENANCE_STATES = {
+  [OperationState.OPERATION_RUNNING]: 'running',
+  [OperationState.OPERATION_PAUSED]: 'paused',
+  [OperationState.OPERATION_COMPLETED]: 'completed',
+  [OperationState.OPERATION_CANCELLED]: 'cancelled',
+} as const
+
+/** The phases in which a node's daemon is about to stop, or is away. */
+const INTERRUPTING: readonly StepPhase[] = [
+  StepPhase.STEP_INSTALLING,
+  StepPhase.STEP_DRAINING,
+  StepPhase.STEP_REBOOTING,
+]
+
+function* maintenance(view: View): Iterable<Operation> {
+  const operation = view.cluster()?.maintenance?.operation
+  if (!operation) return
+  const kind = operation.kind === MaintenanceKind.KIND_REBOOT ? 'reboot' : 'upgrade'
+  const step = operation.steps.find(({ phase }) => INTERRUPTING.includes(phase))
+  yield {
+    id: operation.id,
+    kind,
+    subject: '',
+    state: MAINTENANCE_STATES[operation.state],
+    message: step ? `node ${step.hostname} is being ${kind === 'reboot' ? 'rebooted' : 'upgraded'}` : operation.message,
+    claims: step ? [`node/${step.nodeId}`] : [],
+  }
+}

@@ -1,0 +1,90 @@
+import type * as grpc from '@grpc/grpc-js'
+import { DeploymentState, Empty, Operations } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
+import { conflict, notFound, runInSlices } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { cancelRun } from '../backups/requests.js'
+import type { ApiModules } from '../feature/index.js'
+import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
+import { cancel as cancelMaintenance } from '../maintenance/commands.js'
+import { MaintenanceDraft } from '../maintenance/draft.js'
+import { listOperations, millis, type Operation } from '../objects/index.js'
+import { cancelMoves, listRebalances } from '../rebalance/move-records.js'
+import { interrupt } from '../stacks/end.js'
+import type { Transaction } from '../store/index.js'
+import { cancelMove } from '../volumes/commands.js'
+
+export class OperationControl {
+  readonly #calls: LeaderCalls<typeof Operations>
+
+  constructor(private readonly modules: LeaderCallModules & Pick<ApiModules, 'store' | 'clock' | 'readBarrier'>) {
+    this.#calls = new LeaderCalls(
+      modules,
+      Operations,
+      { Cancel: ({ id }) => this.#cancel(id) },
+      undefined,
+      versionNeededFor('operations'),
+    )
+  }
+
+  /** Those that are running or paused. */
+  async list(): Promise<Operation[]> {
+    return [...(await this.#stored()), ...(await this.#rebalances())].filter(isUnfinished)
+  }
+
+  /** Also one that has ended, as long as its record is kept. @throws notFound `operationNotFound` */
+  async get(id: string): Promise<Operation> {
+    return (await this.#stored()).find((o) => o.id === id) ?? withId(await this.#rebalances(), id)
+  }
+
+  /** @throws notFound `operationNotFound`; conflict `operationEnded`, `tooLate` */
+  async cancel(id: string): Promise<void> {
+    await this.#calls.call('Cancel', { id })
+  }
+
+  handlers(): grpc.UntypedServiceImplementation {
+    return this.#calls.handlers()
+  }
+
+  async #cancel(id: string): Promise<Empty> {
+    const { store, clock } = this.modules
+    if (requireUnfinished(await this.get(id)).kind === 'rebalance') await cancelMoves(store, clock, id)
+    else await store.update((tx) => cancel(tx, requireUnfinished(withId(listOperations(tx), id))))
+    return Empty.create()
+  }
+
+  async #stored(): Promise<Operation[]> {
+    const { link, readBarrier, store } = this.modules
+    await link.read(readBarrier, () => readBarrier())
+    return listOperations(store.view())
+  }
+
+  #rebalances(): Promise<Operation[]> {
+    const { store, clock } = this.modules
+    return runInSlices(listRebalances(store.view()), { clock })
+  }
+}
+
+const isUnfinished = ({ state }: Operation): boolean => state === 'running' || state === 'paused'
+
+function withId(operations: readonly Operation[], id: string): Operation {
+  const found = operations.find((operation) => operation.id === id)
+  if (found) return found
+  throw notFound('operationNotFound', `operation ${printable(id, 80)} not found: see shoal swarm operations`)
+}
+
+function requireUnfinished(operation: Operation): Operation {
+  if (isUnfinished(operation)) return operation
+  throw conflict('operationEnded', `the ${operation.kind} ${operation.id} has already ended: ${operation.state}`)
+}
+
+function cancel(tx: Transaction, { kind, subject }: Operation): void {
+  if (kind === 'deploy') interrupt(tx, subject, DeploymentState.DEPLOYMENT_CANCELLED, 'another command', null)
+  else if (kind === 'move') cancelMove(tx, subject, millis(tx.now))
+  else if (kind === 'restore') cancelRun(tx, subject, millis(tx.now))
+  else {
+    const draft = new MaintenanceDraft(tx, tx.now)
+    cancelMaintenance(draft, kind === 'reboot')
+    draft.writeTo(tx)
+  }
+}

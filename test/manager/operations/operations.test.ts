@@ -1,0 +1,100 @@
+import test from 'ava'
+import {
+  BackupJob,
+  BackupRun,
+  Deployment,
+  JobResult,
+  MoveVolumeRequest,
+  OperationState,
+  RestoreSource,
+  Volume,
+  VolumeMove,
+  VolumeSpec,
+} from '#proto'
+import { STACK_LABEL } from '../../../src/common/index.js'
+import { requireUnclaimed } from '../../../src/manager/objects/index.js'
+import { OperationControl } from '../../../src/manager/operations/operation-control.js'
+import { beginMove } from '../../../src/manager/volumes/begin-move.js'
+import { listVolumes } from '../../../src/manager/volumes/listing.js'
+import { MaintenanceCluster, MINUTE_MS, reboot } from '../maintenance/cluster.js'
+import { startCluster, type TestCluster } from '../support/cluster.js'
+import { create, rebalance } from '../support/placement.js'
+
+const operationsOf = ({ store, clock }: TestCluster): OperationControl =>
+  new OperationControl({
+    store,
+    clock,
+    link: { leading: true, call: (local) => local(), read: (local) => local() },
+    authorise: (peer) => peer!,
+    readBarrier: async () => {},
+  })
+
+const addVolume = (c: TestCluster, move: VolumeMove | null) => {
+  const spec = VolumeSpec.create({ annotations: { name: 'data', labels: {} } })
+  return c.store.update((tx) => tx.create('volume', Volume.create({ id: 'v', spec, home: 'm1', move })))
+}
+
+async function beginDeploy(c: TestCluster): Promise<void> {
+  await create(c, 'shop_web', { [STACK_LABEL]: 'shop' }, { replicas: 4 })
+  await c.store.update((tx) => tx.create('deployment', Deployment.create({ id: 'd', stack: 'shop', isCurrent: true })))
+}
+
+test('while a node is rebooted, a move to it waits, and a restore on it is refused', async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'w1')
+  const api = operationsOf(c)
+  const { id } = await c.api.start(reboot({ nodes: ['w1'] }))
+  await addVolume(c, VolumeMove.create({ id: 'm', target: 'w1' }))
+  t.is(listVolumes(c.store.view())[0]!.status, 'the move waits: node w1 is being rebooted')
+  t.throws(() => requireUnclaimed(c.store.view(), 'restore', ['node/w1']), { message: /node w1 is being rebooted/ })
+  t.notThrows(() => requireUnclaimed(c.store.view(), 'restore', ['node/m1']))
+  await c.finish()
+  t.is((await api.get(id)).state, 'completed')
+  t.is(listVolumes(c.store.view())[0]!.status, 'being copied to w1')
+  await api.cancel('m')
+  t.deepEqual(await api.list(), [])
+  await t.throwsAsync(api.cancel('m'), { message: /has already ended: cancelled/ })
+  await t.throwsAsync(api.cancel('x'), { message: /operation x not found/ })
+})
+
+test('a volume that is being restored is moved only after that is cancelled', async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'w1')
+  await addVolume(c, null)
+  const run = BackupRun.create({
+    id: 'r',
+    nodeId: 'm1',
+    result: JobResult.RUN_UNDER_WAY,
+    restore: RestoreSource.create(),
+  })
+  await c.store.update((tx) => tx.create('backupJob', BackupJob.create({ id: 'volume/data', runs: [run] })))
+  const move = () =>
+    c.store.update((tx) => beginMove(tx, MoveVolumeRequest.create({ name: 'data', nodeId: 'w1' }), () => c.id('m')))
+  await t.throwsAsync(move, { message: /volume data is being restored: wait, or run `shoal backup cancel data`/ })
+  await operationsOf(c).cancel('r')
+  await t.notThrowsAsync(move)
+})
+
+test('a reboot waits for a deploy on its node, and can be cancelled meanwhile', async (t) => {
+  const c = await MaintenanceCluster.of('m1', 'w1')
+  await beginDeploy(c)
+  const { id } = await c.api.start(reboot({ nodes: ['w1'] }))
+  await c.clock.advance(MINUTE_MS)
+  t.regex(c.operation.message, /stack shop is being deployed/)
+  await operationsOf(c).cancel(id)
+  t.deepEqual([c.operation.state, c.did('reboot')], [OperationState.OPERATION_CANCELLED, []])
+})
+
+test('a rebalance skips a stack until its deploy has ended', async (t) => {
+  const c = await startCluster(1)
+  const api = operationsOf(c)
+  await beginDeploy(c)
+  await c.addNode('n2')
+  t.like(await rebalance(c), { id: '', skipped: [{ reason: 'is being deployed' }] })
+  await api.cancel('d')
+  const first = await rebalance(c)
+  t.like(await api.list(), [{ id: first.id, kind: 'rebalance', state: 'running' }])
+  await api.cancel(first.id)
+  t.is((await api.get(first.id)).state, 'cancelled')
+  const second = await rebalance(c)
+  await c.clock.advance(MINUTE_MS)
+  t.is((await api.get(second.id)).state, 'completed')
+})
