@@ -217,7 +217,7 @@ const DEFINITIONS = {
   stop_blocked: {
     subjects: ['service', 'volume'],
     severity: 'warning',
-    meaning: 'An update, a drain, a move or a backup has waited for five minutes because of `shoal.min-available`',
+    meaning: 'An update, a drain or a move has waited for five minutes because of `shoal.min-available`',
     remedy: 'Bring back the missing replicas, or lower the label',
   },
   task_paused: {

@@ -3,15 +3,30 @@
 import { type Service, type ServiceSpec, type Timestamp, UpdateFailureAction, UpdateState, UpdateStatus } from '#proto'
 import { usesReadiness } from '../../common/readiness.js'
 import { isEquivalent } from '../../common/spec-normal-form.js'
-import { equal, hasStableSpec, isPaused, isUpdating, usesGateway, withStableSpec } from '../objects/index.js'
+import {
+  equal,
+  hasStableSpec,
+  isPaused,
+  isUpdating,
+  usesGateway,
+  withMinAvailableOf,
+  withStableSpec,
+} from '../objects/index.js'
 
 /** Gives `next`, which has a new specification, its update status and the targets of rollbacks. */
 export function withHistory(old: Service, next: Service, now: Timestamp): Service {
   const spec = next.spec!
-  const isScaling = !equal(old.spec!.mode, spec.mode) && isEquivalent({ ...old.spec!, mode: spec.mode }, spec)
+  const changesMode = !equal(old.spec!.mode, spec.mode)
+  // A new minimum counts as scaling: it is how operators let a blocked update continue.
+  const changesMinimum = withMinAvailableOf(spec, old.spec!) !== old.spec
+  const withScale = (earlier: ServiceSpec): ServiceSpec => ({
+    ...(changesMinimum ? withMinAvailableOf(spec, earlier) : earlier),
+    ...(changesMode && { mode: spec.mode }),
+  })
+  const isScaling = (changesMode || changesMinimum) && isEquivalent(withScale(old.spec!), spec)
   // Scaling is not part of an update, so a rollback of that update does not undo it.
   const scaled = (earlier: ServiceSpec | null): ServiceSpec | null =>
-    earlier && isScaling ? { ...earlier, mode: spec.mode } : earlier
+    earlier && isScaling ? withScale(earlier) : earlier
   const updated = {
     ...next,
     stableSpec: scaled(hasStableSpec(old) ? old.spec : old.stableSpec),

@@ -6,6 +6,7 @@ import {
   type Node,
   NodeState,
   type Service,
+  type ServiceSpec,
   type Task,
   TaskReadiness,
   type Timestamp,
@@ -68,6 +69,15 @@ export const blockedStop = (
 
 export const hasMinAvailable = (service: Service | null): boolean =>
   service?.spec?.annotations?.labels[MIN_AVAILABLE_LABEL] !== undefined && !isJob(service) && !service.pendingDelete
+
+/** `spec` with the minimum that `source` has, or lacks. */
+export function withMinAvailableOf(source: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  const value = source.annotations?.labels[MIN_AVAILABLE_LABEL]
+  const { [MIN_AVAILABLE_LABEL]: own, ...labels } = spec.annotations?.labels ?? {}
+  if (value === own) return spec
+  if (value !== undefined) labels[MIN_AVAILABLE_LABEL] = value
+  return { ...spec, annotations: { ...spec.annotations!, labels } }
+}
 
 /** The label's number for a service with that many replicas; null if it is missing or not valid. */
 export function minAvailable({ spec }: Service, replicas: number): number | null {

@@ -8,7 +8,7 @@ import {
   StepAction,
   StepState,
 } from '#proto'
-import { isDeploying, isJob, stackOf } from '../objects/index.js'
+import { isDeploying, isJob, stackOf, withMinAvailableOf } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
 import { isRolledBack } from './convergence.js'
 import { record, specsOf } from './revisions.js'
@@ -87,8 +87,8 @@ export function interrupt(
 }
 
 /**
- * To be called before a client's change of a service is written. Scaling, restarts and updates of services that a
- * deployment does not change do not supersede it.
+ * To be called before a client's change of a service is written. Scaling, restarts, a new minimum and updates of
+ * services that a deployment does not change do not supersede it.
  */
 export function supersedeDeployment(
   tx: Transaction,
@@ -100,7 +100,7 @@ export function supersedeDeployment(
     if (stack === '') continue
     const running = runningDeployment(tx, stack)
     const isUpdate = running && from && to && stackOf(from) === stackOf(to)
-    if (isUpdate && !isRevised(from, to)) continue
+    if (isUpdate && !isRevised(withMinAvailableOf(to, from), to)) continue
     if (isUpdate && leavesAlone(tx, running, nameOf(from)))
       tx.update('deployment', { ...running, updatedByOthers: [...new Set([...running.updatedByOthers, nameOf(from)])] })
     else interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller)

@@ -45,16 +45,20 @@ test('with a member down, an update waits, is a problem after five minutes, and 
   t.is(c.updateState(id), UpdateState.UPDATE_COMPLETED)
 })
 
-test('a restart of one task, or a lower minimum, overrides the wait', async (t) => {
+test('a restart of one task, or a lower minimum, overrides the wait and keeps the target of a rollback', async (t) => {
   const db = await Members.start(MAJORITY)
   await db.c.lose(db.task(3).nodeId)
   await db.update('v2')
   await db.c.operate(db.id, ServiceAction.SERVICE_RESTART, '1')
   await db.c.clock.advance(60_000)
   t.deepEqual(db.images(), ['nginx', 'v2'])
+  const { startedAt } = db.c.service(db.id).updateStatus!
   await relabel(db.c, db.id, { 'shoal.min-available': '1' })
   await db.c.clock.advance(60_000)
-  t.deepEqual(db.images(), ['v2', 'v2'])
+  t.deepEqual([db.images(), db.c.service(db.id).updateStatus?.startedAt], [['v2', 'v2'], startedAt])
+  await db.c.rollBack(db.id)
+  await db.c.clock.advance(60_000)
+  t.deepEqual(db.images(), ['nginx', 'nginx'])
 })
 
 test('the minimum limits the parallelism, and a new task counts only after its monitor period', async (t) => {
