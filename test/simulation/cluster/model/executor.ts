@@ -1,4 +1,4 @@
-import { DiskStatus, GatewayStatus, NodeDescription, type Task, TaskUsage, UsageReport } from '#proto'
+import { DiskStatus, GatewayStatus, NodeDescription, type Task, TaskReadiness, TaskUsage, UsageReport } from '#proto'
 import { FEATURES } from '../../../../src/common/features.js'
 import { Emitter, intBetween, ShoalError, unavailable, unimplemented } from '../../../../src/common/index.js'
 import { UNHEALTHY_ERROR } from '../../../../src/common/unhealthy.js'
@@ -28,6 +28,9 @@ export class Container {
   /** The contents of its volumes, by name. */
   mounts = new Map<string, number[]>()
   readonly exited = new Emitter<void>()
+  /** Whether its readiness check fails. */
+  isUnready = false
+  readonly readinessChanged = new Emitter<void>()
   readonly service: string
   readonly image: string
 
@@ -39,6 +42,11 @@ export class Container {
   ) {
     this.service = task.serviceAnnotations?.name ?? ''
     this.image = task.spec?.container?.image ?? ''
+  }
+
+  setReady(isReady: boolean): void {
+    this.isUnready = !isReady
+    this.readinessChanged.emit()
   }
 
   end(exitCode: number, isInterrupted = false): void {
@@ -147,8 +155,15 @@ function controller(host: Host, process: Process, task: Task, dependencies: Depe
       if (failure === 'health check') throw new ShoalError('unavailable', 'unhealthy', UNHEALTHY_ERROR)
       return container.isRunning
     },
-    async wait(signal) {
+    async wait(signal, onReadiness) {
       const container = containers.get(task.id)!
+      const report = (): void => {
+        if (signal.aborted || !container.isRunning) return
+        if (container.isUnready) onReadiness?.(TaskReadiness.READINESS_UNHEALTHY, 'not ready: health check failed')
+        else onReadiness?.(TaskReadiness.READINESS_OK, '')
+      }
+      report()
+      container.readinessChanged.on(() => process.after(0, report))
       if (container.isRunning)
         await new Promise<void>((resolve, reject) => {
           signal.throwIfAborted()

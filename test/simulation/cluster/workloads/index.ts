@@ -7,8 +7,10 @@ import { faults } from './faults.js'
 import { gateway } from './gateway.js'
 import { hungJobs } from './hung-jobs.js'
 import { maintenance } from './maintenance.js'
+import { members } from './members.js'
 import { networks } from './networks.js'
 import { nodes } from './nodes.js'
+import { operations } from './operations.js'
 import { recovery } from './recovery.js'
 import { replicaBackups } from './replica-backups.js'
 import { autoscaling, schedules } from './schedules.js'
@@ -32,8 +34,10 @@ export const WORKLOADS: readonly Workload[] = [
   hungJobs,
   replicaBackups,
   maintenance,
+  members,
   networks,
   nodes,
+  operations,
   schedules,
   services,
   stacks,

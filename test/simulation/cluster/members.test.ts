@@ -1,0 +1,50 @@
+import test from 'ava'
+import { MoveVolumeRequest } from '#proto'
+import { conditionOf, untilAvailable, updateService, withImage } from './commands.js'
+import { simulate } from './run.js'
+import { MEMBERS, members } from './workloads/members.js'
+
+test.serial('a move waits while another member is not ready, which keeps running', (t) =>
+  simulate({ workloads: [members] }, async (sim) => {
+    const other = sim.containers(MEMBERS).find(({ task }) => task.slot === 2)!
+    const volume = () => sim.view().byName('volume', 'member-1')!
+    other.setReady(false)
+    await sim.until('it is not ready', () => conditionOf(sim, MEMBERS).reason === 'not_ready')
+    const { targetId } = await sim.call(({ features }) =>
+      features.volumes.move(MoveVolumeRequest.create({ name: 'member-1' })),
+    )
+    await sim.clock.sleep(330_000)
+    t.deepEqual(
+      sim
+        .problems()
+        .map(({ kind }) => kind)
+        .sort(),
+      ['stop_blocked', 'task_not_ready'],
+    )
+    other.setReady(true)
+    await sim.until('the move has ended', () => volume().move === null)
+    t.deepEqual([volume().home, other.isRunning], [targetId, true])
+  }),
+)
+
+test.serial(
+  'an update begins with the broken member, whose replacement has to be ready for a whole monitor period',
+  (t) =>
+    simulate({ workloads: [members] }, async (sim) => {
+      const updated = () => sim.containers(MEMBERS).filter(({ image }) => image === 'app:2')
+      sim
+        .containers(MEMBERS)
+        .find(({ task }) => task.slot === 3)!
+        .setReady(false)
+      await sim.until('it is not ready', () => conditionOf(sim, MEMBERS).reason === 'not_ready')
+      await updateService(sim, MEMBERS, (spec) => withImage(spec, 'app:2'))
+      await sim.until('a new task runs', () => conditionOf(sim, MEMBERS).running === 1)
+      updated()[0]!.setReady(false)
+      await sim.clock.sleep(60_000)
+      updated()[0]!.setReady(true)
+      await sim.clock.sleep(4000)
+      t.deepEqual([updated().map(({ task }) => task.slot), conditionOf(sim, MEMBERS).serving], [[3], 3])
+      await untilAvailable(sim, MEMBERS)
+      t.is(updated().length, 3)
+    }),
+)
