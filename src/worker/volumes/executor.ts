@@ -25,15 +25,15 @@ function gated(controller: TaskController, task: Task, gate: TaskGate): Required
       if (!wasStarted) await gate.waitForCopies(task, signal)
       await controller.prepare(signal)
     },
-    async start(signal, runs) {
+    async start(signal, runs, onReadiness) {
       const release = await gate.admit(task, signal)
       try {
-        return await controller.start(signal, runs)
+        return await controller.start(signal, runs, onReadiness)
       } finally {
         release()
       }
     },
-    wait: (signal) => controller.wait(signal),
+    wait: (signal, onReadiness) => controller.wait(signal, onReadiness),
     drain: async (signal) => controller.drain?.(signal),
     shutdown: () => controller.shutdown(),
     remove: () => controller.remove(),
