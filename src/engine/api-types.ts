@@ -209,6 +209,8 @@ export interface ContainerState {
 export interface EngineEvent {
   /** The stack of a swarm object, which decides who may see the event. It is not sent. */
   readonly stack?: string
+  /** The event is about the exec of a health check. This is not sent. */
+  readonly isHealthCheck?: boolean
   readonly type:
     | 'builder'
     | 'config'

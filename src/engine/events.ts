@@ -2,7 +2,7 @@ import { BoundedQueue, type Clock, Emitter } from '../common/index.js'
 import type { EngineEvent } from './api-types.js'
 import type { EventService } from './contract.js'
 
-/** How many events are kept for `since`. dockerd keeps as many. */
+/** How many events are kept for `since`. dockerd keeps as many. Those of health checks have as many again. */
 const MAX_BUFFERED_EVENTS = 256
 /** How many events a reader may fall behind before its stream is ended. */
 const READER_LIMIT = 16_384
@@ -10,6 +10,7 @@ const READER_LIMIT = 16_384
 /** Publishes events in order, each with a later time than the one before. */
 export class EventHub implements EventService {
   readonly #buffer: EngineEvent[] = []
+  readonly #healthCheckBuffer: EngineEvent[] = []
   readonly #emitter = new Emitter<EngineEvent>()
   #lastMs = 0
   /** The wall-clock time at monotonic zero. The monotonic clock supplies sub-millisecond precision. */
@@ -30,8 +31,8 @@ export class EventHub implements EventService {
     const now = Math.abs(fine - wall) < 2 ? fine : wall
     this.#lastMs = Math.max(now, this.#lastMs + 0.001)
     const stamped = { ...event, timeMs: this.#lastMs }
-    this.#buffer.push(stamped)
-    if (this.#buffer.length > MAX_BUFFERED_EVENTS) this.#buffer.shift()
+    const buffer = event.isHealthCheck ? this.#healthCheckBuffer : this.#buffer
+    if (buffer.push(stamped) > MAX_BUFFERED_EVENTS) buffer.shift()
     this.#emitter.emit(stamped)
   }
 
@@ -43,7 +44,8 @@ export class EventHub implements EventService {
     const { sinceMs, untilMs, signal } = options
     const queue = new BoundedQueue<EngineEvent>(READER_LIMIT)
     // As in dockerd, `until` without `since` also returns past events.
-    const past = sinceMs === null && untilMs === null ? [] : this.#buffer.filter((e) => e.timeMs >= (sinceMs ?? 0))
+    const buffered = sinceMs === null && untilMs === null ? [] : [...this.#buffer, ...this.#healthCheckBuffer]
+    const past = buffered.filter((e) => e.timeMs >= (sinceMs ?? 0)).sort((a, b) => a.timeMs - b.timeMs)
     const off = this.#emitter.on((event) => queue.push(event))
     const end = (): void => queue.close()
     signal.addEventListener('abort', end, { once: true })

@@ -63,3 +63,22 @@ test('the newest thousand are kept, and a wall clock that is set back does not p
   t.is(kept.at(-1)!.id, 'last')
   t.true(kept.at(-1)!.timeMs > kept.at(-2)!.timeMs)
 })
+
+test('health checks do not displace other events', async (t) => {
+  const hub = new EventHub(systemClock)
+  publish(hub, 1)
+  for (let i = 0; i < 1000; i++)
+    hub.publish({
+      type: 'container',
+      action: 'exec_die',
+      actorId: 'c',
+      attributes: {},
+      scope: 'local',
+      isHealthCheck: true,
+    })
+  publish(hub, 1)
+  const actions: string[] = []
+  for await (const e of hub.subscribe({ sinceMs: 0, untilMs: null, signal: AbortSignal.abort() }))
+    actions.push(e.action)
+  t.deepEqual(actions, ['create', ...Array(256).fill('exec_die'), 'create'])
+})

@@ -10,6 +10,7 @@ export function containerEvent(
   container: Container,
   action: string,
   attributes: Readonly<Record<string, string>> = {},
+  marks: { readonly isHealthCheck?: boolean } = {},
 ): void {
   const { record } = container
   if (!BEFORE_DIE.has(action)) container.flushDieEvent()
@@ -24,5 +25,6 @@ export function containerEvent(
       ...attributes,
     },
     scope: 'local',
+    ...marks,
   })
 }

@@ -93,7 +93,7 @@ export class HealthMonitor {
     const { ctx, container, live, plan } = this
     const execId = newHexId()
     const command = plan.command.join(' ')
-    containerEvent(ctx, container, `exec_create: ${command}`, { execID: execId })
+    containerEvent(ctx, container, `exec_create: ${command}`, { execID: execId }, { isHealthCheck: true })
     const handle = await live.exec({
       id: execId,
       tty: false,
@@ -109,7 +109,7 @@ export class HealthMonitor {
     })
     const streams = await handle.attach({ stdin: false, stdout: true, stderr: true })
     await handle.start()
-    containerEvent(ctx, container, `exec_start: ${command}`, { execID: execId })
+    containerEvent(ctx, container, `exec_start: ${command}`, { execID: execId }, { isHealthCheck: true })
     const chunks: Uint8Array[] = []
     let bytes = 0
     const reading = (async () => {
@@ -126,7 +126,7 @@ export class HealthMonitor {
     const exitCode = await handle.exited
     timer.cancel()
     await reading
-    containerEvent(ctx, container, 'exec_die', { execID: execId, exitCode: String(exitCode) })
+    containerEvent(ctx, container, 'exec_die', { execID: execId, exitCode: String(exitCode) }, { isHealthCheck: true })
     if (timedOut) return { exitCode: -1, output: `Health check exceeded timeout (${goDuration(plan.timeoutMs * 1e6)})` }
     const output = Buffer.concat(chunks).subarray(0, MAX_OUTPUT_BYTES).toString('utf8')
     return { exitCode, output: bytes > MAX_OUTPUT_BYTES ? `${output}...` : output }
