@@ -1,7 +1,7 @@
 import type { Service, Task } from '#proto'
 import { TaskState } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { isGlobal, isWanted, stateOf } from '../objects/index.js'
+import { isGlobal, isOfEarlierRun, isWanted, stateOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 
 /** `service explain` shows at most this many slots of a replicated service or job. */
@@ -22,7 +22,7 @@ export function* explainedSlots(view: ReadView, service: Service, place: string 
   const all = new Map<string, Task[]>()
   for (const task of tasks) {
     yield
-    if (task.desiredState === TaskState.TASK_REMOVE) continue
+    if (task.desiredState === TaskState.TASK_REMOVE || isOfEarlierRun(task, service)) continue
     const key = global ? task.nodeId : String(task.slot)
     all.set(key, [...(all.get(key) ?? []), task])
   }

@@ -8,6 +8,10 @@ export const isTerminal = (task: Task): boolean => task.status !== null && task.
 /** Whether the task's desired state is to run (or, for a job, to complete). Only then does it count for its service. */
 export const isWanted = (task: Task): boolean => task.desiredState < TaskState.TASK_SHUTDOWN
 
+/** Whether the task belongs to an iteration of a job before the present one. */
+export const isOfEarlierRun = (task: Task, service: Service): boolean =>
+  (task.jobIteration?.index ?? 0) !== (service.jobStatus?.jobIteration ?? 0)
+
 /** The observed state. A task without a status is new. */
 export const stateOf = (task: Task): TaskState => task.status?.state ?? TaskState.TASK_NEW
 

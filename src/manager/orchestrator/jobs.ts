@@ -1,19 +1,34 @@
 import type { Node, Task } from '#proto'
-import { NodeAvailability, TaskState } from '#proto'
+import { JobResult, NodeAvailability, TaskState } from '#proto'
 import { filterInSteps, forEachInSteps, type Steps } from '../../common/index.js'
-import { isTerminal, isWanted, millis, REPLICAS_MAX, stateOf } from '../objects/index.js'
+import {
+  hasFailedByItself,
+  isOfEarlierRun,
+  isTerminal,
+  isWanted,
+  millis,
+  REPLICAS_MAX,
+  stateOf,
+} from '../objects/index.js'
 import { isEligible } from './global.js'
 import { planRestarts, restartsExhausted } from './restart.js'
 import type { Outcome } from './scheduled-jobs.js'
 import { NEW_SLOTS_PER_PLAN, type ServiceDraft } from './service-draft.js'
 
-const iterationOf = (draft: ServiceDraft): number => draft.service.jobStatus?.jobIteration ?? 0
-const isCurrent = (draft: ServiceDraft, task: Task): boolean => (task.jobIteration?.index ?? 0) === iterationOf(draft)
+const isCurrent = (draft: ServiceDraft, task: Task): boolean => !isOfEarlierRun(task, draft.service)
 
-/** Removes the tasks of earlier iterations: an update reruns the job, and their results no longer count. */
+/**
+ * Removes the tasks of earlier iterations: an update reruns the job, and their results no longer count. Those that have
+ * failed, or were stopped in a run that has failed, stay with their logs, within the task history limit.
+ */
 function* planOldIterations(draft: ServiceDraft): Steps {
+  const runs = draft.service.jobStatus?.runs ?? []
+  const failedRuns = new Set(runs.filter((run) => run.result === JobResult.RUN_FAILED).map((run) => run.iteration))
+  const isKept = (task: Task): boolean =>
+    hasFailedByItself(task) ||
+    (stateOf(task) !== TaskState.TASK_COMPLETE && failedRuns.has(task.jobIteration?.index ?? 0))
   for (const task of draft.tasks()) {
-    if (!isCurrent(draft, task)) draft.setDesired(task, TaskState.TASK_REMOVE)
+    if (!isCurrent(draft, task)) draft.setDesired(task, isKept(task) ? TaskState.TASK_SHUTDOWN : TaskState.TASK_REMOVE)
     yield
   }
 }

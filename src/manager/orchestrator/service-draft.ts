@@ -27,6 +27,7 @@ import {
   isJob,
   isLostNode,
   isMoving,
+  isOfEarlierRun,
   isPaused,
   isReady,
   isRunning,
@@ -123,7 +124,7 @@ export class ServiceDraft {
       this.#add(this.#keyOf(task), task)
       if (mayOverlap) this.#hasWriterAtHome ||= this.writesAtHome(task)
       if (isPaused(service) && !this.#oldTask && isRunning(task) && this.isDirty(task)) this.#oldTask = task
-      if (service.spec?.mode?.replicatedJob && this.#isOfEarlierRun(task) && this.#mayRun(task))
+      if (service.spec?.mode?.replicatedJob && isOfEarlierRun(task, service) && this.#mayRun(task))
         this.#earlierRunTask = task
       yield
     }
@@ -169,10 +170,6 @@ export class ServiceDraft {
 
   #mayRun(task: Task): boolean {
     return holdsNode(task) && !isLostNode(this.node(task.nodeId))
-  }
-
-  #isOfEarlierRun(task: Task): boolean {
-    return (task.jobIteration?.index ?? 0) !== (this.service.jobStatus?.jobIteration ?? 0)
   }
 
   isStopping(key: string): boolean {

@@ -20,14 +20,16 @@ export function* planReaping(draft: ServiceDraft, memory: UpdateProgress, stackT
   const limit = draft.cluster?.spec ? draft.cluster.spec.taskHistoryRetentionLimit : DEFAULT_HISTORY
   for (const slot of draft.slots.values()) {
     yield
-    let length = slot.length
+    // Removed tasks, such as those of a job's last run, do not displace the history.
+    let length = slot.filter((task) => task.desiredState !== TaskState.TASK_REMOVE).length
     const keep = Math.max(limit, neededForRestarts(draft, slot))
     for (const task of slot) {
       if (task.desiredState === TaskState.TASK_REMOVE) {
-        if (!isDeletable(task) || (isLingering && isTerminal(task))) continue
-      } else if (limit < 0 || length <= keep || !isPast(task)) continue
-      draft.remove(task)
-      length--
+        if (isDeletable(task) && !(isLingering && isTerminal(task))) draft.remove(task)
+      } else if (limit >= 0 && length > keep && isPast(task)) {
+        draft.remove(task)
+        length--
+      }
     }
   }
 }

@@ -1,7 +1,15 @@
 import type { Service, Task, TaskState } from '#proto'
 import { forEachInSteps, runAtOnce, type Steps } from '../../common/index.js'
 import type { ServiceCondition } from '../../common/service-condition.js'
-import { isGlobal, isLostNode, isWanted, serviceCondition, serviceStatus, stateOf } from '../objects/index.js'
+import {
+  isGlobal,
+  isLostNode,
+  isOfEarlierRun,
+  isWanted,
+  serviceCondition,
+  serviceStatus,
+  stateOf,
+} from '../objects/index.js'
 import { attemptOf } from '../placement/crash-loop.js'
 import type { Commit, ReadView } from '../store/index.js'
 import type { Problem, ServiceSummary } from './contract.js'
@@ -103,7 +111,13 @@ export class ServiceCache {
 
   #evaluate(service: Service, view: ReadView, nowMs: number): EvaluatedService {
     const tasks = this.#tasksOf(service.id, view)!
-    const slots = tasks.slots()
+    // A job keeps the failed tasks of earlier runs, which say nothing about this one.
+    const slots = service.jobStatus
+      ? tasks
+          .slots()
+          .map((slot) => slot.filter((task) => !isOfEarlierRun(task, service)))
+          .filter((slot) => slot.length > 0)
+      : tasks.slots()
     const status = serviceStatus(tasks.counts, service)
     const tasksByState = new Map<TaskState, number>()
     for (const { task, count } of tasks.counts)
@@ -138,6 +152,7 @@ export class ServiceCache {
 
   #countRestart(task: Task, tasks: RecentTasks): void {
     const previous = tasks.newestInSlot(task)
+    if (previous?.jobIteration?.index !== task.jobIteration?.index) return
     if (!previous || attemptOf(previous, task.jobIteration !== null).state !== 'exited') return
     this.#restarts.set(task.serviceId, (this.#restarts.get(task.serviceId) ?? 0) + 1)
   }
