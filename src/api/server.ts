@@ -58,6 +58,7 @@ import { registerStatus } from './routes/status.js'
 import { registerSwarm } from './routes/swarm.js'
 import { registerSystem } from './routes/system.js'
 import { registerTasks } from './routes/tasks.js'
+import { registerTimeline } from './routes/timeline.js'
 import { registerUsage } from './routes/usage.js'
 import { registerUsers } from './routes/users.js'
 import { registerVolumeCopies } from './routes/volume-copies.js'
@@ -231,6 +232,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerStatus(app, modules)
   registerChanges(app, modules)
   registerUsage(app, modules)
+  registerTimeline(app, modules)
   registerAlerts(app, modules)
   registerUsers(app, modules, connections)
   registerStacks(app, modules)

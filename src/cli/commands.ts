@@ -137,6 +137,10 @@ export const WORDS: Readonly<Record<string, Entry>> = {
     text: 'Show who changed, entered or copied what in the swarm',
     load: async () => (await import('./system/audit.js')).registerAudit,
   },
+  timeline: {
+    text: 'Show what has happened in the swarm in the last week',
+    load: async () => (await import('./system/timeline.js')).registerTimeline,
+  },
   commit: { text: "Create a new image from a container's changes", load: files },
   completion: {
     text: 'Print a shell completion script',

@@ -1,4 +1,5 @@
 import { humanDuration } from '../common/duration.js'
+import type { TimelineJson } from '../common/timeline.js'
 import type { Api } from './api.js'
 import { type Cli, type ListFlags, printList, tableWidth } from './command.js'
 import { NOTE, type Row } from './format/table.js'
@@ -87,7 +88,7 @@ export async function taskRows(
   tasks: readonly TaskJson[],
   f: { readonly trunc: boolean; readonly resolve: boolean; readonly format?: string },
 ): Promise<Row[]> {
-  const names = f.resolve ? await resolver(api) : { service: (id: string) => id, node: (id: string) => id }
+  const names = f.resolve ? await resolver(api, tasks) : { service: (id: string) => id, node: (id: string) => id }
   const nameOf = (t: TaskJson): string => `${names.service(t.ServiceID)}.${t.Slot ? t.Slot : (t.NodeID ?? '')}`
   const sorted = [...tasks].sort((a, b) => {
     const [x, y] = [names.service(a.ServiceID), names.service(b.ServiceID)]
@@ -121,13 +122,22 @@ export async function taskRows(
   })
 }
 
-async function resolver(api: Api): Promise<{ service(id: string): string; node(id: string): string }> {
+async function resolver(
+  api: Api,
+  tasks: readonly TaskJson[],
+): Promise<{ service(id: string): string; node(id: string): string }> {
   const [services, nodes] = await Promise.all([
     api.get<{ ID: string; Spec: { Name: string } }[]>('/services'),
     api.get<{ ID: string; Spec: { Name?: string }; Description: { Hostname: string } }[]>('/nodes'),
   ])
   const s = new Map(services.map((x) => [x.ID, x.Spec.Name]))
   const n = new Map(nodes.map((x) => [x.ID, x.Spec.Name || x.Description.Hostname]))
+  if (tasks.some(({ NodeID }) => NodeID && !n.has(NodeID))) {
+    // The timeline has the names of removed nodes. dockerd and older daemons have none.
+    const timeline = await api.get<TimelineJson>('/shoal/timeline', { kind: 'node' }).catch(() => null)
+    for (const { ID, Name } of (timeline?.Entries ?? []).flatMap((entry) => entry.Nodes).reverse())
+      if (!n.has(ID)) n.set(ID, Name)
+  }
   return { service: (id) => s.get(id) ?? id, node: (id) => n.get(id) ?? id }
 }
 

@@ -42,6 +42,7 @@ const SINCE_0_3_0: readonly string[] = [
   'audit-details',
   'ssh-names',
   'cluster-time',
+  'timeline',
   'halt-until-update',
   'incidents',
   'domain-checks',

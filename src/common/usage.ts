@@ -3,3 +3,6 @@ export const USAGE_INTERVAL_MS = 15_000
 
 /** The most tasks in a node's report, which then has about 250 kB. */
 export const USAGE_REPORT_TASKS_MAX = 5_000
+
+/** The most domains in a gateway's report. */
+export const USAGE_REPORT_DOMAINS_MAX = 2_000

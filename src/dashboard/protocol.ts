@@ -23,6 +23,7 @@ export const ENGINE_PATHS: readonly RegExp[] = [
   /^\/shoal\/stacks\/[^/]+\/revisions$/,
   /^\/shoal\/usage$/,
   /^\/shoal\/audit$/,
+  /^\/shoal\/timeline$/,
 ]
 
 export interface Session {
@@ -169,7 +170,7 @@ export interface ProblemView {
   readonly taskId: string
 }
 
-/** An entry of the timeline. */
+/** An entry of the event buffer. */
 export interface EventView {
   /** Rises by one for each event of a server. */
   readonly sequence: number

@@ -15,6 +15,7 @@ import { rebalance } from './rebalance/index.js'
 import { registries } from './registries/index.js'
 import { stackPolicy } from './stack-policy/index.js'
 import { stacks } from './stacks/index.js'
+import { timeline } from './timeline/index.js'
 import { usage } from './usage/index.js'
 import { volumes } from './volumes/index.js'
 
@@ -31,6 +32,7 @@ const BY_NAME = {
   maintenance,
   operations,
   usage,
+  timeline,
   stacks: stacks(({ store, clock }) => stackWriter(store, clock, ADMISSIONS)),
   stackPolicy,
   quotas,

@@ -45,4 +45,5 @@ export {
   requireStack,
 } from './stack-policy/index.js'
 export * from './store/index.js'
+export type { TimelineFilter } from './timeline/index.js'
 export { type ClusterVolume, listVolumes } from './volumes/index.js'

@@ -41,6 +41,7 @@ import type {
 import { controlHandlers, ForwardingControl, LeaderControl, userControlHandlers } from './control/index.js'
 import { Dispatcher, Reporter } from './dispatcher/index.js'
 import { ADMISSIONS, FEATURES, type FeatureApis, RunningFeatures } from './features.js'
+import { SegmentStore } from './history/index.js'
 import { ImageLocator } from './images/index.js'
 import { type Listener, type ManagerIo, type ServiceRegistry, SYSTEM_IO } from './io.js'
 import { AutolockReconciler } from './keys/index.js'
@@ -161,6 +162,7 @@ class SwarmManager implements Manager {
       this.#hub.attach(raft)
       this.#catchingUp = this.#catchUp(raft)
       if (bootstrap.kind !== 'join') this.#updatingAddress = this.#joinClient.updateAddress(raft)
+      this.features.timeline.start(this.monitoring.status)
       await this.#started().monitoring.start()
       await this.#waitUntilReady(raft)
     } catch (e) {
@@ -511,11 +513,22 @@ class SwarmManager implements Manager {
       selfId,
       readBarrier: (signal) => raft.readBarrier(signal),
       openTunnel: (nodeId, endpoint) => tunnels.open(nodeId, endpoint, selfId()),
+      history: new SegmentStore({
+        disk: this.#io.disk(),
+        dir: `${this.options.dir}/history`,
+        key: () => raft.derivedKey('history'),
+        clock,
+        logger: this.#logger.child({ component: 'history' }),
+      }),
+      tailOf: (task, lines, signal) => broker.tailOf(task, lines, signal),
       lookUpImage: nodeProxy.queryImage,
       // restic encrypts it, and the target's key has to be enough for a rebuild.
       swarmState: () => this.#writeBackup({ isLocked: false }),
     })
-    const broker = new LogBroker({ store, clock, dispatcher, managerOf, identity, dial })
+    const broker: LogBroker = new LogBroker({
+      ...shared,
+      keptLogs: (ids, sinceMs) => features.apis.timeline.keptLogs(ids, sinceMs),
+    })
     const external = new ExternalCaClient({ identity, logger: this.modules.logger.child({ component: 'ca' }) })
     const local = new LeaderControl({
       store,

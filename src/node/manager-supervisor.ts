@@ -1,6 +1,7 @@
 import { join } from 'node:path'
 import { type Clock, isOutOfSpace, type Rng, ShoalError } from '../common/index.js'
 import type { Logger } from '../common/log.js'
+import { removeTree } from '../common/state-files.js'
 import type { Manager, ManagerModules, ManagerOptions, NodeIdentity } from '../manager/index.js'
 import { forgetRaftState } from '../raft/index.js'
 import { type ClusterEvent, watchClusterEvents } from './cluster-events.js'
@@ -230,12 +231,13 @@ export class ManagerSupervisor {
     await this.#stopManager()
   }
 
-  /** Stops the manager for good, and removes its log and keys. */
+  /** Stops the manager for good, and removes its log, keys and history. */
   async remove({ isDemoted = false } = {}): Promise<void> {
     await this.stop()
     if (isDemoted) this.#onDemoted?.()
     this.#onDemoted = null
     await forgetRaftState(join(this.options.dir, 'raft'))
+    await removeTree(this.options.dir, 'history')
   }
 
   #clear(): void {

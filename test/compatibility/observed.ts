@@ -78,7 +78,7 @@ async function requests({ manager }: Cluster, image: string): Promise<string[]> 
     ...['/shoal/status', '/shoal/node/raft', '/shoal/stats?stream=0', '/shoal/usage?service=web', '/shoal/rebalance'],
     ...['/shoal/services/{web}/explain', '/shoal/networks/{front}/usage', '/shoal/compose/{tools}/state'],
     ...['/shoal/volumes', '/shoal/volumes/{data}', '/shoal/backups', '/shoal/backups/targets', '/shoal/backups/runs'],
-    ...['/shoal/gateway', '/shoal/domains', '/shoal/alerts', '/shoal/registries'],
+    ...['/shoal/gateway', '/shoal/domains', '/shoal/alerts', '/shoal/registries', '/shoal/timeline'],
     ...['/shoal/stacks/{shop}/revisions', '/shoal/stacks/{shop}/volumes'],
   ]
 }

@@ -15,7 +15,7 @@ function synced(): ClusterState {
   return state
 }
 
-test('the first list seeds the timeline with the times that it has, oldest first', (t) => {
+test('the first list seeds the event buffer with the times that it has, oldest first', (t) => {
   const state = new ClusterState()
   const UpdateStatus = { State: 'completed', StartedAt: at(5), CompletedAt: at(6) }
   const Problems = [problem('tasks_missing', '1 of 2 tasks run')]
@@ -60,7 +60,7 @@ test('a problem has one entry when it begins and one when it ends, also across a
   t.deepEqual(report(), ['web resolved: 1 of 2'])
 })
 
-test('the timeline is bounded, and starts of tasks do not push other events out of it', (t) => {
+test('the event buffer is bounded, and starts of tasks do not push other events out of it', (t) => {
   const state = synced()
   t.deepEqual(texts(state.apply({ Nodes: updated(node('w1', 'down')) }, NOW)), ['w1 is down'])
   t.deepEqual(texts(state.apply({ Tasks: updated(...[3, 4, 5, 6].map((n) => task(n))) }, NOW)), ['web 4 tasks started'])

@@ -1,4 +1,5 @@
 // Clusters for the mock server. The ID of a node or a service is its name, and that of a task is its name with a prefix.
+import type { TimelineEntryJson } from '../../src/common/timeline.js'
 import type {
   ChangeMessage,
   Delta,
@@ -159,7 +160,21 @@ const placement = (filter: { Filter: string; Fits: boolean; Numbers: string }): 
   Tasks: [{ Nodes: HOSTS.map((NodeID) => ({ NodeID, Fits: NodeID === 'w1' || filter.Fits, Filters: [filter] })) }],
 })
 
+export const timelineEntry = (fields: Partial<TimelineEntryJson> = {}): TimelineEntryJson => ({
+  ...{ ID: '1', Time: timestamp(20), LastTime: timestamp(10), Count: 3, Stack: 'shop', Author: '', TaskID: 'gone' },
+  Kind: 'task',
+  Severity: 'warning',
+  Subject: { Type: 'service', Name: 'shop_mailer' },
+  Message: 'a task failed: non-zero exit (1)',
+  Nodes: [{ ID: 'w1', Name: 'w1' }],
+  ...fields,
+})
+
 const shopEngine = (): Record<string, unknown> => ({
+  '/shoal/timeline': {
+    Entries: [timelineEntry({ Kind: 'deploy', Message: 'was updated: env', Author: 'ann' })],
+    Truncated: false,
+  },
   '/shoal/usage': {
     IntervalSeconds: 60,
     Samples: Array.from({ length: 60 }, (_, i) => ({

@@ -6,14 +6,14 @@ import type { Action, UserView } from '../../src/dashboard/protocol.js'
 import { until } from '../support/until.js'
 import { BrowserTab, NARROW, WIDE } from './browser-tab.js'
 import { launchChromium } from './chromium.js'
-import { largeCluster, logLine, node, service, shop, task, upserts } from './fixtures.js'
+import { largeCluster, logLine, node, service, shop, task, timelineEntry, upserts } from './fixtures.js'
 import { MockServer, type Script } from './mock-server.js'
 
 /** Each view, with something that only it shows. */
 const VIEWS = {
   services: 'h1 :text-is("Services")',
   'stacks/shop': '[aria-label="Revisions"]',
-  'services/shop_web': '.plot canvas',
+  'services/shop_web': 'main:has(.deploys) .plot canvas',
   'services/shop_web/logs': '.line .source',
   'services/search/explain': '.check',
   'tasks/task-shop_mailer.1': '.line',
@@ -23,7 +23,8 @@ const VIEWS = {
   domains: '[aria-label="Domains"]',
   volumes: '[aria-label="Volumes"]',
   backups: '[aria-label="Stored backups"]',
-  events: '.timeline',
+  timeline: '.entry :text("by ann")',
+  events: '.timeline:not(:has(.entry))',
   audit: 'table[aria-label="Audit log"]',
   lab: '[aria-label="Hosts"]',
   'services/unknown': '.empty',
@@ -339,6 +340,13 @@ pageTest('HTML, escapes and right-to-left marks stay text', shop, async (t, { se
     t.notRegex(await page.content(), /\u202e/, path)
     t.true(await page.evaluate('document.documentElement.scrollWidth <= innerWidth'), path)
   }
+  const Log = [{ Time: '', Stream: 'stdout' as const, Text: text }]
+  server.script.engine!['/shoal/timeline'] = { Entries: [timelineEntry({ Message: text, Log })], Truncated: false }
+  await tab.show('timeline', '.entry')
+  await page.getByText('Last log lines').click()
+  t.is(await page.locator('.entry pre').innerText(), shown)
+  t.true((await page.locator('.entry > p').innerText()).includes(shown))
+  t.is(await page.locator('#injected').count(), 0)
 })
 
 pageTest(

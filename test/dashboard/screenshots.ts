@@ -106,7 +106,7 @@ async function saveOthers(tab: BrowserTab, save: (name: string) => Promise<void>
   await tab.show('services/shop_web/logs', '.line')
   await save('logs')
   const others = ['services', 'stacks/shop', 'services/shop_web/explain', 'nodes', 'nodes/m1', 'domains', 'volumes']
-  for (const path of [...others, 'backups', 'events', 'lab']) {
+  for (const path of [...others, 'domains/shop.test', 'backups', 'timeline', 'events', 'lab']) {
     await tab.show(path, 'h1')
     if (path.endsWith('explain')) {
       await tab.button('Compare nodes').first().click()

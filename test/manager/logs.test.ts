@@ -73,6 +73,8 @@ test('a followed service brings lines of tasks that come later, and closes its s
     const closed: number[] = []
     agent.onLog = (request) => {
       if (request.close) closed.push(request.subscription)
+      // The leader asks for the last lines of the task that fails.
+      else if (!request.follow) agent.send({ log: LogChunk.create({ subscription: request.subscription, end: true }) })
       else {
         asked.push(request.taskIds)
         const lines = request.taskIds.map((id) => line(id, 'hello'))

@@ -28,7 +28,8 @@ const faults = new Set<Fault>()
 
 function beforeWrite(call: string, path: string): void {
   const fault = [...faults].find(({ dir }) => `${path}/`.startsWith(`${dir}/`))
-  if (!fault) return
+  // The history is written in the background, and would change the sample from run to run.
+  if (!fault || path.includes('/swarm/history')) return
   const kind = `${call} ${relative(fault.dir, path).replace(/[0-9a-f-]{16,}/g, '*')} #`
   const name = kind + (fault.writes.filter((write) => write.startsWith(kind)).length + 1)
   fault.writes.push(name)

@@ -155,7 +155,7 @@ interface ProblemJson {
 
 const PUBLIC_PROBLEMS = new Set<string>(PROBLEM_KINDS.filter((kind) => PROBLEMS[kind].isPublic))
 
-function problems(list: readonly ProblemJson[], scope: Scope): ProblemJson[] {
+export function problems(list: readonly ProblemJson[], scope: Scope): ProblemJson[] {
   let isVisibleVolume: ((name: string) => boolean) | undefined
   return list.filter(({ Kind, Subject: { Type, Name } }) => {
     switch (Type) {

@@ -44,6 +44,7 @@ const FOR_VIEWERS: Rules = {
   // Their handlers filter by `request.scope`, before the objects are converted.
   'GET /events': {},
   'GET /tasks': {},
+  'GET /shoal/timeline': {},
 
   'GET /services': { filter: filters.specObjects },
   'GET /services/:id': { target: service, filter: filters.specObject },

@@ -116,6 +116,8 @@ export const serviceInQuery: Target = ({ request, scope, role }) => {
 export const usageInQuery: Target = (context) => {
   if (text(context.request.query as Query, 'node') !== '' && !context.scope.sees(undefined))
     throw context.scope.refusal('the usage of a whole node')
+  const domain = text(context.request.query as Query, 'domain').toLowerCase()
+  if (domain !== '' && !context.scope.seesDomain(domain)) throw context.scope.refusal(`domain ${domain}`)
   serviceInQuery(context)
 }
 

@@ -72,6 +72,7 @@ export async function sendLogs(
         stderr: query.stderr,
         tail: query.tail ?? -1,
         since,
+        withDeletedTasks: bool(q, 'deleted'),
       }),
     },
     gone,

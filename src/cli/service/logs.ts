@@ -2,6 +2,7 @@ import { pipeline } from 'node:stream/promises'
 import { demux } from '../../common/engine-client.js'
 import { logLines } from '../../common/log-lines.js'
 import { printable } from '../../common/printable.js'
+import { NODE_NAME_ATTRIBUTE, TASK_NAME_ATTRIBUTE } from '../../common/timeline.js'
 import type { Api } from '../api.js'
 import type { Cli, Command } from '../command.js'
 import { timestamp } from '../container/session.js'
@@ -56,6 +57,7 @@ export function registerServiceLogs(parent: Command, cli: Cli): void {
             follow: f.follow ?? false,
             since: timestamp(f.since),
             tail: f.tail,
+            deleted: true,
             timestamps: f.timestamps ?? false,
             details: !f.raw || (f.details ?? false),
           },
@@ -75,12 +77,13 @@ export function registerServiceLogs(parent: Command, cli: Cli): void {
           if (!tasks.has(id)) {
             const t = await api.get<TaskJson>(`/tasks/${id}`).catch(() => null)
             const service = found?.Spec.Name ?? (t ? await serviceName(api, t.ServiceID) : '')
-            tasks.set(id, t && f.resolve ? `${service}.${t.Slot ? t.Slot : t.NodeID}` : id)
+            const name = t ? `${service}.${t.Slot ? t.Slot : t.NodeID}` : attributes[TASK_NAME_ATTRIBUTE]
+            tasks.set(id, (f.resolve && name) || id)
           }
           const node = attributes[NODE] ?? ''
           if (f.resolve && !nodes.has(node)) {
             const n = await api.get<{ Description: { Hostname: string } }>(`/nodes/${node}`).catch(() => null)
-            nodes.set(node, n?.Description?.Hostname ?? node)
+            nodes.set(node, n?.Description?.Hostname ?? attributes[NODE_NAME_ATTRIBUTE] ?? node)
           }
           const name = tasks.get(id)!
           width = Math.max(width, name.length)

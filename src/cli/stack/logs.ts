@@ -1,5 +1,6 @@
 import { logLines } from '../../common/log-lines.js'
 import { printable } from '../../common/printable.js'
+import { NODE_NAME_ATTRIBUTE, TASK_NAME_ATTRIBUTE } from '../../common/timeline.js'
 import type { Service, Task } from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
@@ -25,7 +26,7 @@ export async function printStackLogs(cli: Cli, stack: string, f: LogFlags): Prom
   const query = { stdout: true, stderr: true, details: true, timestamps: true, follow: f.follow, tail: f.tail }
   const services = await api.get<Service[]>('/services', { filters: stackFilter(stack) })
   const stream = await api
-    .stream('GET', `${stackPath(stack)}/logs`, { query: { ...query, since: timestamp(f.since) } })
+    .stream('GET', `${stackPath(stack)}/logs`, { query: { ...query, deleted: true, since: timestamp(f.since) } })
     .catch((e: unknown) => {
       throw e instanceof ApiError && e.status === 404 ? stackNotFound(stack, e) : e
     })
@@ -64,12 +65,17 @@ class TaskPrefixes {
     )
     if (!this.#prefixes.has(taskId)) {
       if (this.#prefixes.size >= PREFIXES_MAX) this.#prefixes.clear()
-      const slot = (await this.#get<Task>(`/tasks/${taskId}`))?.Slot
+      const slot =
+        (await this.#get<Task>(`/tasks/${taskId}`))?.Slot ??
+        /\.(\d+)$/.exec(attributes.get(TASK_NAME_ATTRIBUTE) ?? '')?.[1]
       if (!this.#services.has(serviceId))
         this.#services.set(serviceId, (await this.#get<Service>(`/services/${serviceId}`))?.Spec.Name ?? serviceId)
       if (!this.#hostnames.has(nodeId)) {
         const node = await this.#get<{ Description?: { Hostname: string } }>(`/nodes/${nodeId}`)
-        this.#hostnames.set(nodeId, printable(node?.Description?.Hostname ?? nodeId))
+        this.#hostnames.set(
+          nodeId,
+          printable(node?.Description?.Hostname ?? attributes.get(NODE_NAME_ATTRIBUTE) ?? nodeId),
+        )
       }
       const hostname = this.#hostnames.get(nodeId)!
       const name = `${this.#services.get(serviceId)}${slot ? `.${slot}` : ''}`

@@ -15,7 +15,7 @@ import { useLastingProblems } from './state/use-lasting-problems.js'
 import { AccessPage, RefusedPage } from './views/access.js'
 import { AuditPage } from './views/audit.js'
 import { BackupsPage } from './views/backups.js'
-import { DomainsPage } from './views/domains.js'
+import { DomainPage, DomainsPage } from './views/domains.js'
 import { EventsPage } from './views/events.js'
 import { LabPage } from './views/lab.js'
 import { NodePage, NodesPage } from './views/nodes.js'
@@ -24,6 +24,7 @@ import { ServicePage } from './views/service.js'
 import { ServicesPage } from './views/services.js'
 import { StackPage } from './views/stack.js'
 import { TaskPage } from './views/task.js'
+import { TimelinePage } from './views/timeline.js'
 import { VolumesPage } from './views/volumes.js'
 
 export function App(): VNode {
@@ -92,6 +93,10 @@ function View({ cluster, route }: { cluster: Cluster; route: readonly string[] }
       return <NodePage cluster={cluster} reference={name!} />
     case 'domains':
       return <DomainsPage cluster={cluster} />
+    case 'domains/NAME':
+      return <DomainPage cluster={cluster} name={name!} />
+    case 'timeline':
+      return <TimelinePage cluster={cluster} />
     case 'volumes':
       return <VolumesPage cluster={cluster} />
     case 'backups':

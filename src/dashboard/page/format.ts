@@ -33,6 +33,14 @@ const CLOCK = new Intl.DateTimeFormat('en-GB', { timeStyle: 'medium' })
 /** "14:03:59", in the browser's time zone. */
 export const clockTime = (timeMs: number): string => CLOCK.format(timeMs)
 
+const DAY = new Intl.DateTimeFormat('en-GB', { dateStyle: 'full' })
+const SHORT_DAY = new Intl.DateTimeFormat('en-GB', { weekday: 'short', day: 'numeric' })
+
+export const dayText = (timeMs: number): string => DAY.format(timeMs)
+
+/** "Tue 29". */
+export const shortDayText = (timeMs: number): string => SHORT_DAY.format(timeMs)
+
 /** Whether each word of the filter is in one of the texts, in any case. */
 export function matcher(filter: string): (...texts: readonly string[]) => boolean {
   const words = filter.toLowerCase().split(/\s+/).filter(Boolean)

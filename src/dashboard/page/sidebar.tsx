@@ -15,6 +15,7 @@ import { chooseTheme, themeStore } from './state/theme.js'
 
 const SECTIONS: readonly (readonly [path: string, icon: IconName])[] = [
   ['', 'overview'],
+  ['timeline', 'clock'],
   ['services', 'service'],
   ['nodes', 'node'],
   ['domains', 'domain'],

@@ -87,7 +87,7 @@ export class ChangeFeed {
     this.#discardState()
   }
 
-  /** The timeline has events of stacks that the user may no longer see, and would report their services as removed. */
+  /** The event buffer has events of stacks that the user may no longer see, and would report their services as removed. */
   #discardState(): void {
     this.#state = new ClusterState()
     this.#broadcast(this.#snapshot())

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { ChangeMessage, Delta, NodeView, ProblemView, ServiceView, TaskView } from '../protocol.js'
 import type { ChangeLine, ChangesJson } from './engine-json.js'
+import { EventBuffer } from './event-buffer.js'
 import {
   type Names,
   type NewEvent,
@@ -11,7 +12,6 @@ import {
   updateEvents,
 } from './events.js'
 import { deltaOf, ObjectTable } from './object-table.js'
-import { Timeline } from './timeline.js'
 import { nodeView, problemView, serviceView, taskView, timeMs } from './views.js'
 
 const viewsOf = <J, T>(changes: ChangesJson<J> | undefined, view: (json: J) => T): Delta<T> => ({
@@ -24,9 +24,9 @@ export class ClusterState {
   readonly nodes = new ObjectTable<NodeView>()
   readonly services = new ObjectTable<ServiceView>()
   readonly tasks = new ObjectTable<TaskView>()
-  readonly #timeline = new Timeline()
+  readonly #eventBuffer = new EventBuffer()
   #problems: readonly ProblemView[] = []
-  /** The problems that the timeline reports as open. */
+  /** The problems that the event buffer reports as open. */
   #reported: readonly ProblemView[] = []
   /** What the first list shows of the past; null after its end. */
   #history: NewEvent[] | null = []
@@ -42,7 +42,7 @@ export class ClusterState {
       services: { upserts: this.services.all(), removed: [] },
       tasks: { upserts: this.tasks.all(), removed: [] },
       problems: this.#problems,
-      events: this.#timeline.since(0),
+      events: this.#eventBuffer.since(0),
     }
   }
 
@@ -56,7 +56,7 @@ export class ClusterState {
     const problems = line.Problems ? this.#withLastKnown(line.Problems.map(problemView)) : this.#problems
     const hasNewProblems = !isDeepStrictEqual(problems, this.#problems)
     this.#problems = problems
-    const events = this.#timeline.add(
+    const events = this.#eventBuffer.add(
       this.#history
         ? this.#collectHistory(this.#history, line)
         : [

@@ -6,7 +6,10 @@ import { HttpError, statusOf } from './engine-calls.js'
 import type { ServiceSpecJson } from './engine-json.js'
 import { specChanges } from './spec-changes.js'
 
-const PARAMETERS: readonly string[] = ['service', 'node', 'task', 'volume', 'target', 'size']
+const PARAMETERS: readonly string[] = [
+  ...['service', 'node', 'task', 'volume', 'target', 'size', 'domain'],
+  ...['since', 'until', 'kind', 'severity', 'search', 'limit', 'id', 'logs'],
+]
 /** No escapes and no dot segments, so that the engine sees the path that was checked. */
 const PLAIN_PATH = /^(?:\/\w[\w.-]*)+$/
 
@@ -18,6 +21,8 @@ export async function readEngine(engine: EngineClient, path: string, query: URLS
   if (unknown !== undefined)
     throw new HttpError(400, `unknown parameter ${JSON.stringify(unknown)}: use ${PARAMETERS.join(', ')}`)
   const answer = await engine.get<unknown>(path, Object.fromEntries(query)).catch((e: unknown) => {
+    if (path === '/shoal/timeline' && statusOf(e) === 404)
+      throw new HttpError(501, `this daemon has no timeline: upgrade it to ${versionNeededFor('timeline')}`)
     if (path !== '/shoal/audit' || statusOf(e) !== 404) throw e
     throw new HttpError(501, `this daemon has no audit log: upgrade it to ${versionNeededFor('audit')}`)
   })

@@ -1,10 +1,10 @@
-// The entries of the timeline that changes lead to; pure.
+// The entries of the event buffer that changes lead to; pure.
 import type { EventView, NodeView, ProblemView, ServiceView, TaskView } from '../protocol.js'
 import type { Transition } from './object-table.js'
 
 /** An entry before it gets its number. */
 export interface NewEvent extends Omit<EventView, 'sequence'> {
-  /** The start of a task. Many of them must not push the other entries out of the timeline. */
+  /** The start of a task. Many of them must not push the other entries out of the event buffer. */
   readonly isRoutine?: boolean
 }
 
@@ -77,7 +77,9 @@ export function taskEvents(transitions: readonly Transition<TaskView>[], names: 
   const groups = new Map<string, TaskView[]>()
   for (const { before, after } of transitions) {
     if (!after || before?.state === after.state || !['running', 'failed', 'rejected'].includes(after.state)) continue
-    const key = `${after.serviceId} ${after.state}`
+    // The first list has failures of any age.
+    const minute = timeMs === undefined && after.state !== 'running' ? Math.floor(after.sinceMs / 60_000) : 0
+    const key = `${after.serviceId} ${after.state} ${minute}`
     if (!groups.get(key)?.push(after)) groups.set(key, [after])
   }
   const entry = (task: TaskView, count: number): NewEvent => {

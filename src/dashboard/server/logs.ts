@@ -67,7 +67,7 @@ async function openLog(engine: EngineClient, source: LogSource): Promise<{ strea
       ? (await engine.get<ServiceJson>(path)).Spec.TaskTemplate
       : (await engine.get<{ Spec: ServiceSpecJson['TaskTemplate'] }>(path)).Spec
   const tail = Math.min(LIMITS.taskLogLines, Math.ceil(LIMITS.serviceLogLines / source.tasks))
-  const query = { stdout: true, stderr: true, follow: true, timestamps: true, details: true, tail }
+  const query = { stdout: true, stderr: true, follow: true, timestamps: true, details: true, deleted: true, tail }
   return { stream: await engine.stream('GET', `${path}/logs`, { query }), isTty: template?.ContainerSpec?.TTY === true }
 }
 

@@ -10,7 +10,7 @@ export const LIMITS = {
   engineCalls: 32,
   /** What may wait to be sent to a page, in bytes. A page that is further behind gets the whole state later. */
   backlogBytes: 4 * 1024 * 1024,
-  /** Entries of the timeline. */
+  /** Entries of the event buffer. */
   events: 500,
   /** Past log lines of one task, and of all tasks of a service. */
   taskLogLines: 200,

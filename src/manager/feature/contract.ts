@@ -2,9 +2,21 @@
 import type { Duplex } from 'node:stream'
 import type * as grpc from '@grpc/grpc-js'
 import type { Dispatcher } from 'undici'
-import type { AnySpec, Caller, Config, FindImageResponse, Node, Secret, Service, TunnelEndpoint } from '#proto'
+import type {
+  AnySpec,
+  Caller,
+  Config,
+  FindImageResponse,
+  Node,
+  Secret,
+  Service,
+  ServiceLogsResponse,
+  Task,
+  TunnelEndpoint,
+} from '#proto'
 import type { Clock, Rng } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import type { SegmentStore } from '../history/index.js'
 import type { LeaderCallModules } from '../leader/index.js'
 import type { Probe } from '../objects/index.js'
 import type { ProblemRule } from '../problems/contract.js'
@@ -67,6 +79,10 @@ export interface ApiModules extends LeaderCallModules {
   readonly selfId: () => string
   /** Resolves when this replica has everything that was committed before the call. */
   readonly readBarrier: (signal?: AbortSignal) => Promise<void>
+  /** This manager's copy of the last week. */
+  readonly history: SegmentStore
+  /** On the leader: the last lines of a task, from its node. @throws unavailable if that has no session */
+  readonly tailOf: (task: Task, lines: number, signal: AbortSignal) => AsyncIterable<ServiceLogsResponse>
   /** Opens a tunnel to a node's agent. */
   readonly openTunnel: (nodeId: string, endpoint: TunnelEndpoint) => Promise<Duplex>
   /** The image that nodes have under a name; `digest` is empty if none has one. */

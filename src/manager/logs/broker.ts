@@ -1,6 +1,14 @@
 import { setMaxListeners } from 'node:events'
 import { type Client, Metadata } from '@grpc/grpc-js'
-import { Control, LogRequest, ServiceLogsRequest, ServiceLogsResponse, type Task, TaskState } from '#proto'
+import {
+  Control,
+  type KeptLog,
+  LogRequest,
+  ServiceLogsRequest,
+  ServiceLogsResponse,
+  type Task,
+  TaskState,
+} from '#proto'
 import { type DialGrpc, dialGrpc, openServerStream, type TlsIdentity } from '../../common/grpc/index.js'
 import {
   type Clock,
@@ -12,10 +20,11 @@ import {
   unavailable,
 } from '../../common/index.js'
 import type { Dispatcher } from '../dispatcher/index.js'
-import { stateOf, timestamp } from '../objects/index.js'
+import { millis, stateOf, timestamp } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { Channel } from './channel.js'
 import { LogCursor } from './cursor.js'
+import { keptLines } from './kept-lines.js'
 import { readStream } from './read-stream.js'
 import { inTimeOrder } from './time-order.js'
 
@@ -43,6 +52,8 @@ export interface LogModules {
   readonly managerOf: (nodeId: string) => string | null
   readonly identity: () => TlsIdentity
   readonly dial?: DialGrpc
+  /** By task id: the last lines of these services' failed tasks. */
+  readonly keptLogs: (serviceIds: readonly string[], sinceMs: number) => Promise<ReadonlyMap<string, KeptLog>>
 }
 
 /**
@@ -64,6 +75,11 @@ export class LogBroker {
       return
     }
     const wanted = wantedTasks(request)
+    const serviceIds = [
+      ...request.serviceIds,
+      ...request.taskIds.flatMap((id) => store.view().get('task', id)?.serviceId ?? []),
+    ]
+    const kept = await this.modules.keptLogs(serviceIds, millis(options.since))
     const end = new AbortController()
     setMaxListeners(0, end.signal) // each subscription listens
     const stopped = (): void => end.abort(signal.reason)
@@ -77,19 +93,17 @@ export class LogBroker {
     }
     const subscribe = async (tasks: Iterable<Task>, from: LogRequest): Promise<void> => {
       open++
-      const groups = await runInSlices(groupByNode(tasks, request, subscribed), { clock })
+      const groups = await runInSlices(groupByNode(tasks, request, subscribed, kept), { clock })
       for (const [i, { nodeId, isPast, ids }] of groups.entries()) {
         if (i > 0 && i % SUBSCRIPTIONS_PER_SLICE === 0) await clock.sleep(0)
         if (end.signal.aborted) break
         open++
-        // Containers and nodes of replaced tasks may be gone. What is left of their logs is shown, without a warning
-        // about the rest.
-        const to = isPast ? { push: async (r: ServiceLogsResponse) => r.warning !== '' || channel.push(r) } : channel
         const subscription = { ...from, taskIds: ids }
-        const reading =
-          options.follow && !isPast
-            ? this.#follow(nodeId, subscription, to, end.signal)
-            : this.#pump(nodeId, subscription, to, end.signal)
+        const reading = isPast
+          ? this.#pumpPast(nodeId, subscription, kept, channel, end.signal)
+          : options.follow
+            ? this.#follow(nodeId, subscription, channel, end.signal)
+            : this.#pump(nodeId, subscription, channel, end.signal)
         void reading.finally(ended)
       }
       ended()
@@ -98,6 +112,13 @@ export class LogBroker {
     for (const id of request.serviceIds)
       if (!view.get('service', id)) throw notFound('serviceNotFound', `service ${id} not found`)
     for (const id of request.taskIds) if (!view.get('task', id)) throw notFound('taskNotFound', `task ${id} not found`)
+    if (options.withDeletedTasks) {
+      const deleted = [...kept.values()].filter(
+        (log) => request.serviceIds.includes(log.serviceId) && !view.get('task', log.taskId),
+      )
+      open++
+      void pushKept(deleted.reverse(), options, channel).finally(ended)
+    }
     const first = subscribe(requestedTasks(view, request), options)
     // Tasks that start later are followed from their first line.
     const later = { ...options, tail: -1, since: null }
@@ -116,6 +137,11 @@ export class LogBroker {
       signal.removeEventListener('abort', stopped)
       end.abort()
     }
+  }
+
+  /** The last lines of one task, from its node. @throws unavailable if that has no session */
+  tailOf({ id, nodeId }: Task, tail: number, signal: AbortSignal): AsyncIterable<ServiceLogsResponse> {
+    return this.#ofNode(nodeId, LogRequest.create({ taskIds: [id], stdout: true, stderr: true, tail }), signal)
   }
 
   /** Runs `shoal network doctor` on each node. Each yields one line: its findings, or why it failed. */
@@ -173,6 +199,27 @@ export class LogBroker {
       } while (!(await read({ ...(cursor.resume(options) ?? fromStart), taskIds: [taskId] })))
     }
     if (!(await read(options))) await Promise.all([...cursors].map(([id, cursor]) => resume(id, cursor)))
+  }
+
+  /** Containers and nodes of ended tasks may be gone. Their kept lines are shown then, without a warning about the rest. */
+  async #pumpPast(
+    nodeId: string,
+    options: LogRequest,
+    kept: ReadonlyMap<string, KeptLog>,
+    sink: Sink,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const missing = new Set(options.taskIds)
+    const push = async (response: ServiceLogsResponse): Promise<boolean> => {
+      for (const { taskId } of response.lines) missing.delete(taskId)
+      return response.warning !== '' || sink.push(response)
+    }
+    await this.#pump(nodeId, options, { push }, signal)
+    await pushKept(
+      [...missing].flatMap((id) => kept.get(id) ?? []),
+      options,
+      sink,
+    )
   }
 
   async #pump(nodeId: string, options: LogRequest, channel: Sink, signal: AbortSignal): Promise<void> {
@@ -234,6 +281,10 @@ export class LogBroker {
   }
 }
 
+async function pushKept(logs: readonly KeptLog[], options: LogRequest, sink: Sink): Promise<void> {
+  for (const log of logs) if (!(await sink.push(keptLines(log, options)))) return
+}
+
 function* requestedTasks(view: ReadView, request: ServiceLogsRequest): Iterable<Task> {
   for (const id of request.serviceIds) yield* view.iterateTasksOfService(id)
   yield* request.taskIds.flatMap((id) => view.get('task', id) ?? [])
@@ -247,7 +298,12 @@ interface Group {
 }
 
 /** Groups the tasks that can be asked for and are not in `subscribed`, and adds them to it. */
-function* groupByNode(tasks: Iterable<Task>, request: ServiceLogsRequest, subscribed: Set<string>): Steps<Group[]> {
+function* groupByNode(
+  tasks: Iterable<Task>,
+  request: ServiceLogsRequest,
+  subscribed: Set<string>,
+  kept: ReadonlyMap<string, KeptLog>,
+): Steps<Group[]> {
   const groups = new Map<string, Group>()
   for (const t of tasks) {
     yield
@@ -255,7 +311,7 @@ function* groupByNode(tasks: Iterable<Task>, request: ServiceLogsRequest, subscr
     // A follower asks once the task has started. Others ask now, since the node may be ahead of its last report.
     if (request.options?.follow && !hasStarted(t)) continue
     subscribed.add(t.id)
-    const isPast = isReplaced(t) && !request.taskIds.includes(t.id)
+    const isPast = kept.has(t.id) || (isReplaced(t) && !request.taskIds.includes(t.id))
     const key = `${t.nodeId} ${isPast}`
     const group = groups.get(key) ?? { nodeId: t.nodeId, isPast, ids: [] }
     group.ids.push(t.id)

@@ -1,17 +1,20 @@
-import type { Node, Task, TaskUsage, UsageBatch, UsageReport, UsageSample } from '#proto'
+import type { DomainUsage, Node, Task, TaskUsage, UsageBatch, UsageReport } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { USAGE_INTERVAL_MS } from '../../common/usage.js'
 import type { CpuSample } from '../autoscale/recommendation.js'
+import { isGatewayNode } from '../gateway/index.js'
 import { clusterMs } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
-import { type Figures, History } from './history.js'
-import { CPU_MARGIN, FORWARD_MS, REPORT_MAX_AGE_MS, RUN_MIN_MS, TRAFFIC_MAX } from './options.js'
+import { CPU_MARGIN, DOMAIN_FIGURE_MAX, FORWARD_MS, REPORT_MAX_AGE_MS, RUN_MIN_MS, TRAFFIC_MAX } from './options.js'
+import { type Figures, Sums } from './series.js'
 
 export interface CollectorModules {
   readonly store: Pick<Store, 'now' | 'view'>
   readonly clock: Clock
   readonly logger: Logger
+  /** Called once in each interval. */
+  readonly onSample?: (sums: Sums) => void
 }
 
 type TaskFigures = Figures & { readonly serviceId: string; readonly cpusWhileRunning: number }
@@ -22,12 +25,13 @@ interface AcceptedReport {
   readonly beganMs: number
   /** By task id. */
   readonly tasks: ReadonlyMap<string, TaskFigures>
+  readonly domains: readonly DomainUsage[]
+  readonly diskUsedPercent: number | null
 }
 
-/** Keeps each node's latest report and the last hour of each service and node, in the leader's memory. */
+/** Keeps each node's latest report in the leader's memory, and sums them for each service, node and domain. */
 export class UsageCollector {
   readonly #reports = new Map<string, AcceptedReport>()
-  readonly #history = { service: new History(), node: new History() }
   /** The nodes whose latest report had invalid figures. Only the first of a series is logged. */
   readonly #invalid = new Set<string>()
   readonly #timer: Timer
@@ -57,11 +61,6 @@ export class UsageCollector {
     return { cpus: figures.cpus, cpusWhileRunning: figures.cpusWhileRunning, beganMs: report.beganMs }
   }
 
-  /** The last hour, oldest first. */
-  samples(kind: 'service' | 'node', id: string): UsageSample[] {
-    return this.#history[kind].samples(id)
-  }
-
   #acceptReport(view: ReadView, node: Node, report: UsageReport): void {
     const { clock, logger } = this.modules
     const error = validate(node, report)
@@ -81,7 +80,17 @@ export class UsageCollector {
       tasks.set(task.id, { ...figures, serviceId: task.serviceId, cpusWhileRunning: figures.cpus / share })
     }
     const beganMs = clusterMs(this.modules.store.now()) - FORWARD_MS - report.intervalMs
-    this.#reports.set(node.id, { receivedMs: clock.monotonic(), beganMs, tasks })
+    const domains =
+      report.domains.length > 0 && isGatewayNode(view, node)
+        ? report.domains.filter(({ domain }) => view.get('domain', domain))
+        : []
+    this.#reports.set(node.id, {
+      receivedMs: clock.monotonic(),
+      beganMs,
+      tasks,
+      domains,
+      diskUsedPercent: report.diskUsedPercent,
+    })
   }
 
   #isCurrent(report: AcceptedReport): boolean {
@@ -94,27 +103,27 @@ export class UsageCollector {
       this.#isFirstInterval = false
       return
     }
-    const sums = { service: new Map<string, Figures>(), node: new Map<string, Figures>() }
+    const sums = new Sums()
     for (const [nodeId, report] of this.#reports) {
       if (!this.#isCurrent(report)) {
         this.#reports.delete(nodeId)
         continue
       }
-      const ofNode = sumFor(sums.node, nodeId)
+      sums.add('node', nodeId, { diskUsedPercent: report.diskUsedPercent })
       for (const task of report.tasks.values()) {
-        add(ofNode, task)
-        add(sumFor(sums.service, task.serviceId), task)
+        sums.add('node', nodeId, task)
+        sums.add('service', task.serviceId, task)
       }
+      for (const usage of report.domains) sums.add('domain', usage.domain, usage)
     }
+    this.modules.onSample?.(sums)
     const view = this.modules.store.view()
-    for (const kind of ['service', 'node'] as const)
-      this.#history[kind].append(this.modules.clock.now(), sums[kind], (id) => view.get(kind, id) !== null)
     for (const nodeId of this.#invalid) if (!view.get('node', nodeId)) this.#invalid.delete(nodeId)
   }
 }
 
 /** Why the report cannot be true; null if it is plausible. */
-function validate(node: Node, { intervalMs, tasks }: UsageReport): string | null {
+function validate(node: Node, { intervalMs, tasks, domains, diskUsedPercent }: UsageReport): string | null {
   const { nanoCpus = 0, memoryBytes = 0 } = node.description?.resources ?? {}
   const cpus = nanoCpus / 1e9
   const limits: readonly (readonly [keyof Figures, number])[] = [
@@ -124,25 +133,14 @@ function validate(node: Node, { intervalMs, tasks }: UsageReport): string | null
     ['sentBytesPerSecond', TRAFFIC_MAX],
   ]
   if (!(intervalMs > 0)) return 'the report has no interval'
+  if (diskUsedPercent !== null && !(diskUsedPercent >= 0 && diskUsedPercent <= 100))
+    return `the disk is ${diskUsedPercent}% full`
+  for (const { requestsPerSecond, errorsPerSecond, latencyMs } of domains)
+    if (![requestsPerSecond, errorsPerSecond, latencyMs].every((value) => value >= 0 && value <= DOMAIN_FIGURE_MAX))
+      return `a domain has a figure outside of 0 to ${DOMAIN_FIGURE_MAX}`
   for (const task of tasks)
     for (const [field, max] of limits)
       if (!(task[field] >= 0 && task[field] <= max)) return `a task has ${field} ${task[field]}, outside of 0 to ${max}`
   const total = tasks.reduce((sum: number, task: TaskUsage) => sum + task.cpus, 0)
   return total > cpus * CPU_MARGIN ? `the tasks use ${total.toFixed(1)} CPUs, and the node has ${cpus}` : null
-}
-
-function sumFor(sums: Map<string, Figures>, id: string): Figures {
-  let sum = sums.get(id)
-  if (!sum) {
-    sum = { cpus: 0, memoryBytes: 0, receivedBytesPerSecond: 0, sentBytesPerSecond: 0 }
-    sums.set(id, sum)
-  }
-  return sum
-}
-
-function add(sum: Figures, figures: Figures): void {
-  sum.cpus += figures.cpus
-  sum.memoryBytes += figures.memoryBytes
-  sum.receivedBytesPerSecond += figures.receivedBytesPerSecond
-  sum.sentBytesPerSecond += figures.sentBytesPerSecond
 }

@@ -1,8 +1,8 @@
 import type { UsageBatch, UsageReport } from '#proto'
 import { type Clock, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { USAGE_REPORT_TASKS_MAX } from '../../common/usage.js'
-import { BATCH_ENTRIES_MAX, FORWARD_MS, TASK_ID_MAX } from './options.js'
+import { USAGE_REPORT_DOMAINS_MAX, USAGE_REPORT_TASKS_MAX } from '../../common/usage.js'
+import { BATCH_ENTRIES_MAX, DOMAIN_LENGTH_MAX, FORWARD_MS, TASK_ID_MAX } from './options.js'
 
 export interface ForwarderModules {
   readonly clock: Clock
@@ -26,6 +26,11 @@ export class UsageForwarder {
   /** `nodeId` is that of the session's certificate. */
   add(nodeId: string, report: UsageReport): void {
     if (report.tasks.length > USAGE_REPORT_TASKS_MAX || report.tasks.some((t) => t.taskId.length > TASK_ID_MAX)) return
+    if (
+      report.domains.length > USAGE_REPORT_DOMAINS_MAX ||
+      report.domains.some((d) => d.domain.length > DOMAIN_LENGTH_MAX)
+    )
+      return
     this.#pending.set(nodeId, { ...report, nodeId })
     this.#schedule()
   }
@@ -57,7 +62,7 @@ function batchesOf(reports: Iterable<UsageReport>): UsageBatch[] {
   const batches: UsageBatch[] = []
   let room = 0
   for (const report of reports) {
-    const entries = 1 + report.tasks.length
+    const entries = 1 + report.tasks.length + report.domains.length
     if (entries > room) {
       batches.push({ reports: [] })
       room = BATCH_ENTRIES_MAX

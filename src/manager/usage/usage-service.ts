@@ -7,21 +7,31 @@ import {
   type UsageHistoryRequest,
   type UsageReport,
 } from '#proto'
-import { type Clock, invalid, unavailable } from '../../common/index.js'
+import { type Clock, invalid, notFound, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { USAGE_INTERVAL_MS } from '../../common/usage.js'
 import { Autoscaler } from '../autoscale/index.js'
 import type { Loop } from '../feature/index.js'
+import { SampleStore, type SegmentStore } from '../history/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { lookUp } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { UsageCollector } from './collector.js'
 import { UsageForwarder } from './forwarder.js'
+import { DEFAULT_HISTORY_MS } from './options.js'
+import { seriesKey, usageHistory } from './series.js'
 
 export interface UsageModules extends LeaderCallModules {
   readonly store: Store
+  readonly history: SegmentStore
   readonly clock: Clock
   readonly logger: Logger
+}
+
+/** One of service, node and domain is set. */
+export interface UsageQuery extends UsageHistoryRequest {
+  readonly domain: string
+  /** Null for the last hour. */
+  readonly sinceMs: number | null
 }
 
 interface LeaderComponents {
@@ -33,15 +43,17 @@ interface LeaderComponents {
 export class UsageService {
   readonly #calls: LeaderCalls<typeof Usage>
   readonly #forwarder: UsageForwarder
+  readonly #samples: SampleStore
   #components: LeaderComponents | null = null
 
   constructor(private readonly modules: UsageModules) {
+    this.#samples = new SampleStore(modules.history, modules.clock)
     this.#calls = new LeaderCalls(modules, Usage, {
       Report: async (batch) => {
         this.#onLeader().collector.accept(batch)
         return Empty.create()
       },
-      History: async (request) => this.#history(request),
+      History: (request) => this.#history({ ...request, domain: '', sinceMs: null }),
       LastEvaluation: async ({ serviceId }) => ({ decision: this.#onLeader().autoscaler.lastEvaluation(serviceId) }),
     })
     this.#forwarder = new UsageForwarder({ ...modules, send: (batch) => this.#calls.call('Report', batch) })
@@ -52,9 +64,10 @@ export class UsageService {
     this.#forwarder.add(nodeId, report)
   }
 
-  /** The last hour of a service or node, as far as this leader has seen it. @throws notFound; invalid `badParameter` */
-  history(request: UsageHistoryRequest): Promise<UsageHistory> {
-    return this.#calls.read('History', request)
+  /** With a time it reads this manager's copy, and needs no quorum. @throws notFound; invalid `badParameter` */
+  history(query: UsageQuery): Promise<UsageHistory> {
+    // An older leader has the last hour, and does not replicate it.
+    return query.sinceMs === null && query.domain === '' ? this.#calls.read('History', query) : this.#history(query)
   }
 
   /** The autoscaler's latest evaluation of the service; null if there is none yet. */
@@ -68,7 +81,7 @@ export class UsageService {
 
   /** Starts the collector and the autoscaler, on the leader. */
   startAutoscaler(): Loop {
-    const collector = new UsageCollector(this.modules)
+    const collector = new UsageCollector({ ...this.modules, onSample: (sums) => void this.#samples.append(sums) })
     const autoscaler = new Autoscaler({ ...this.modules, cpuOf: (task) => collector.cpuOf(task) })
     this.#components = { collector, autoscaler }
     return {
@@ -89,12 +102,13 @@ export class UsageService {
     return this.#components
   }
 
-  #history(request: UsageHistoryRequest): UsageHistory {
-    if ((request.service === '') === (request.node === ''))
-      throw invalid('badParameter', 'give exactly one of the parameters service and node')
-    const kind = request.service === '' ? 'node' : 'service'
-    const { collector } = this.#onLeader()
-    const { id } = lookUp(this.modules.store.view(), kind, request[kind])
-    return { intervalSeconds: USAGE_INTERVAL_MS / 1000, samples: collector.samples(kind, id) }
+  async #history(query: UsageQuery): Promise<UsageHistory> {
+    const [kind, other] = (['service', 'node', 'domain'] as const).filter((name) => query[name] !== '')
+    if (!kind || other) throw invalid('badParameter', 'give exactly one of the parameters service, node and domain')
+    const view = this.modules.store.view()
+    const object = kind === 'domain' ? view.get(kind, query.domain.toLowerCase()) : lookUp(view, kind, query[kind])
+    if (!object) throw notFound('domainNotFound', `domain ${query.domain} not found`)
+    const sinceMs = query.sinceMs ?? this.modules.clock.now() - DEFAULT_HISTORY_MS
+    return usageHistory(kind, await this.#samples.read(seriesKey(kind, object.id), sinceMs))
   }
 }

@@ -1,4 +1,5 @@
 import type { DiskStatus } from '#proto'
+import { usedPercent as percentOf } from '../../common/disk-usage.js'
 import { type Clock, Emitter, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { Executor } from '../contract.js'
@@ -93,5 +94,10 @@ export class DiskMonitor {
 export const withDiskStatus = (executor: Executor, disk: DiskMonitor): Executor => ({
   ...executor,
   describe: async () => ({ ...(await executor.describe()), disk: disk.status }),
+  async sampleUsage() {
+    const report = (await executor.sampleUsage?.()) ?? null
+    const percentages = disk.fileSystems.map(percentOf)
+    return report && percentages.length > 0 ? { ...report, diskUsedPercent: Math.max(...percentages) } : report
+  },
   onDescriptionChange: (listener) => disk.onChange(listener),
 })

@@ -15,7 +15,7 @@ import type { StoppedContainers } from '../backups/suspensions.js'
 import type { Dependencies, Executor, TaskController } from '../contract.js'
 import type { FetchSecret } from '../dependencies/index.js'
 import { type MountCalls, TaskFiles } from '../dependencies/task-files.js'
-import type { GatewaySupervisor } from '../gateway/index.js'
+import { type GatewaySupervisor, TrafficMeter } from '../gateway/index.js'
 import type { ImageDistribution } from '../images/index.js'
 import { TASK_LABEL } from '../task-label.js'
 import { UsageSampler } from '../usage/index.js'
@@ -65,6 +65,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
   const pulls = new SingleFlight<void>()
   const cleaner = new Pruner(m)
   const usage = new UsageSampler(m.engine.containers, m.clock)
+  const traffic = new TrafficMeter()
   const taskIds = (): string[] => m.engine.containers.list().flatMap((c) => c.config.Labels?.[TASK_LABEL] ?? [])
   const describe = async (): Promise<NodeDescription> => {
     const membership = m.membership()
@@ -110,7 +111,13 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
   }
   return {
     describe,
-    sampleUsage: () => usage.sample(),
+    async sampleUsage() {
+      const report = await usage.sample()
+      // A proxy that does not answer is reported in the gateway's status.
+      const routes = (await m.gateway?.stats().catch(() => null)) ?? []
+      const domains = traffic.measure(routes, m.clock.monotonic())
+      return report && { ...report, domains }
+    },
     controller(task: Task, dependencies: Dependencies): TaskController {
       return new ContainerController(task, {
         clock: m.clock,

@@ -9,6 +9,7 @@ import { ProxyFiles } from './proxy-files.js'
 import { GatewaySupervisor } from './supervisor.js'
 
 export type { RouteStats } from './contract.js'
+export { TrafficMeter } from './traffic.js'
 export type { GatewaySupervisor }
 
 /** Creates this node's gateway. `dir`: <exec-root>/gateway. `path`: the daemon's PATH. */

@@ -12,7 +12,16 @@ import { type Client, ManagerApi } from './kit.js'
 
 const CONFIG_DATA = Buffer.from('config of hush').toString('base64')
 const HIDDEN = new RegExp(`hush|${CONFIG_DATA}`)
-const LISTS = ['/services', '/tasks', '/networks', '/secrets', '/configs', '/shoal/status', '/v1.24/services']
+const LISTS = [
+  '/services',
+  '/tasks',
+  '/networks',
+  '/secrets',
+  '/configs',
+  '/shoal/status',
+  '/v1.24/services',
+  '/shoal/timeline?logs=1',
+]
 
 let lab: ManagerLab
 let api: ManagerApi
@@ -79,6 +88,17 @@ test("lists have the user's stack and no other", async (t) => {
   }
 })
 
+test('the timeline has no environment values, and names a wrong filter', async (t) => {
+  const { text } = await viewer.call('GET', '/shoal/timeline?kind=Deploy,task&service=shop_web')
+  t.regex(text, /was updated: env/)
+  t.notRegex(text, HIDDEN)
+  for (const query of ['kind=deploys', 'severity=high', 'limit=0', 'since=soon', 'since=1h&until=2h']) {
+    const { status, text: message } = await viewer.call('GET', `/shoal/timeline?${query}`)
+    t.is(status, 400, query)
+    t.true(message.includes(query.split('=')[0]!), message)
+  }
+})
+
 test('a viewer gets no environment values or config data, and a deployer does', async (t) => {
   const paths = ['/services', '/services/shop_web', '/services/shop_web?insertDefaults=1', '/tasks', '/configs']
   paths.push(`/tasks/${ids.shop.task}`, '/configs/shop_config', '/shoal/status', '/shoal/stacks/shop/revisions')
@@ -118,6 +138,7 @@ test("another stack's objects are refused by name, id and id prefix", async (t) 
     'POST /shoal/stacks/bank/deployments',
     'POST /shoal/stacks/bank/deployments/cancel',
     'GET /shoal/usage?node=any',
+    'GET /shoal/usage?domain=bank.test',
   ]
   for (const line of requests) {
     const { status, text } = await deployer.call(...(line.split(' ') as [string, string]))

@@ -115,6 +115,8 @@ class Scenario {
     const share = (this.load / 100 / running.length) * RESERVED_CPUS
     const reports = ['n1', 'n2'].map((nodeId) => ({
       nodeId,
+      domains: [],
+      diskUsedPercent: null,
       intervalMs: 15_000,
       tasks: running.flatMap((task) => {
         const cpus = task.nodeId === nodeId ? this.override(task, share) : null

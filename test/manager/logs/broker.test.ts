@@ -1,6 +1,7 @@
 import test from 'ava'
 import {
   ContainerStatus,
+  KeptLog,
   LogChunk,
   LogLine,
   LogRequest,
@@ -19,7 +20,7 @@ const line = (taskId: string, seconds: number, text: string): LogLine =>
   LogLine.create({ taskId, timestamp: { seconds, nanos: 0, clockOffsetMs: 0 }, stream: 1, data: Buffer.from(text) })
 
 /** A service whose nodes answer as the test says. An error in place of a chunk ends the node's session. */
-async function cluster() {
+async function cluster(kept: readonly KeptLog[] = []) {
   const clock = new FakeClock()
   const { store } = leadingStore(clock)
   await store.update((tx) => tx.create('service', Service.create({ id: 'web' })))
@@ -34,7 +35,12 @@ async function cluster() {
       if (answer.end) return
     }
   }
-  const broker = new LogBroker({ store, clock, dispatcher: { holds: () => true, logs } } as unknown as LogModules)
+  const broker = new LogBroker({
+    store,
+    clock,
+    dispatcher: { holds: () => true, logs },
+    keptLogs: async () => new Map(kept.map((log) => [log.taskId, log])),
+  } as unknown as LogModules)
   const end = new AbortController()
   const seen: string[] = []
   return {
@@ -118,3 +124,24 @@ test('existing lines are sorted by time, and a node that does not answer holds t
   await reading
   t.is(c.seen.at(-1), 'late')
 })
+
+for (const withDeletedTasks of [false, true])
+  test(`kept lines stand in for a lost node${withDeletedTasks ? ', and on request for a deleted task' : ''}`, async (t) => {
+    const c = await cluster(
+      ['deleted', 'lost', 'present'].map((taskId, i) =>
+        KeptLog.create({
+          taskId,
+          serviceId: 'web',
+          node: { id: 'n', name: 'n' },
+          lines: [line('', i, 'early'), line('', i, `kept ${taskId}`)],
+        }),
+      ),
+    )
+    for (const id of ['lost', 'present']) await c.setTask(id, TaskState.TASK_FAILED)
+    const reading = c.read({ stdout: true, tail: 1, withDeletedTasks })
+    await c.clock.advance(1)
+    await c.answer(0, new Error('the session is lost'))
+    await c.answer(1, { lines: [line('present', 2, 'from the node')], end: true })
+    await reading
+    t.deepEqual(c.seen, [...(withDeletedTasks ? ['kept deleted'] : []), 'kept lost', 'from the node'])
+  })

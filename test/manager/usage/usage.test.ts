@@ -1,10 +1,14 @@
 import test from 'ava'
-import { TaskUsage, UsageBatch, type UsageReport } from '#proto'
+import { Domain, DomainUsage, TaskUsage, UsageBatch, UsageReport } from '#proto'
 import { nullLogger, unavailable } from '../../../src/common/index.js'
 import type { StatsSample } from '../../../src/engine/index.js'
+import { SampleStore } from '../../../src/manager/history/index.js'
 import { UsageCollector } from '../../../src/manager/usage/collector.js'
 import { UsageForwarder } from '../../../src/manager/usage/forwarder.js'
+import { type SeriesKind, Sums, seriesKey, usageHistory } from '../../../src/manager/usage/series.js'
+import { TrafficMeter } from '../../../src/worker/gateway/traffic.js'
 import { type ContainerSource, UsageSampler } from '../../../src/worker/usage/index.js'
+import { MemoryDisk } from '../history/managers.js'
 import { startCluster } from '../support/cluster.js'
 import { FakeClock } from '../support/fake-clock.js'
 
@@ -17,21 +21,30 @@ const usage = (taskId: string, figures: Partial<TaskUsage> = {}): TaskUsage =>
     sentBytesPerSecond: 2,
     ...figures,
   })
-const report = (nodeId: string, tasks: TaskUsage[]): UsageReport => ({ nodeId, intervalMs: 15_000, tasks })
+const report = (nodeId: string, tasks: TaskUsage[]): UsageReport =>
+  UsageReport.create({ nodeId, intervalMs: 15_000, tasks })
 
 /** Two nodes of eight CPUs, each with two tasks of one service. */
 async function start() {
   const c = await startCluster(2)
   const service = await c.createService('web', { replicas: 4 })
   await c.clock.advance(1000)
-  const collector = new UsageCollector({ store: c.store, clock: c.clock, logger: nullLogger })
+  const stored = new SampleStore(new MemoryDisk().open(c.clock), c.clock)
+  const collector = new UsageCollector({
+    store: c.store,
+    clock: c.clock,
+    logger: nullLogger,
+    onSample: (sums) => void stored.append(sums),
+  })
+  const lastHour = async (kind: SeriesKind, id: string) =>
+    usageHistory(kind, await stored.read(seriesKey(kind, id), c.clock.now() - 3_600_000)).samples
   const tasksOn = (nodeId: string) => c.running(service).filter((task) => task.nodeId === nodeId)
   const reportOf = (nodeId: string, figures: Partial<TaskUsage> = {}): UsageReport =>
     report(
       nodeId,
       tasksOn(nodeId).map((task) => usage(task.id, figures)),
     )
-  return { c, service, collector, tasksOn, reportOf }
+  return { c, service, collector, lastHour, tasksOn, reportOf }
 }
 
 test('a node reports rates since its previous sample, and none after a long pause', async (t) => {
@@ -91,8 +104,8 @@ test('reports reach the leader in bounded batches, with one for each node howeve
   for (const batch of sent) t.true(UsageBatch.encode(batch).length < 600_000)
 })
 
-test('the leader keeps one hour of sums, with gaps where a node was silent, and writes nothing', async (t) => {
-  const { c, service, collector, reportOf } = await start()
+test('the leader stores sums, with gaps where a node was silent, and writes nothing to Raft', async (t) => {
+  const { c, service, collector, lastHour, reportOf } = await start()
   // The tasks are written once more when they become stable.
   await c.clock.advance(15_000)
   const { entries } = c.log
@@ -101,19 +114,15 @@ test('the leader keeps one hour of sums, with gaps where a node was silent, and 
     collector.accept({ reports: [reportOf('n1', { memoryBytes: i }), ...n2] })
     await c.clock.advance(15_000)
   }
-  const samples = collector.samples('service', service)
+  const samples = await lastHour('service', service)
   t.is(samples.length, 240)
   t.is(samples.at(-1)!.time!.seconds - samples[0]!.time!.seconds, 3600 - 15)
   t.like(samples[0], { cpus: 2, memoryBytes: 2048 + 2 * 61, receivedBytesPerSecond: 32, sentBytesPerSecond: 8 })
   t.like(samples.at(-20), { cpus: 1, memoryBytes: 2 * 281 })
-  t.is(collector.samples('node', 'n1').length, 240)
+  t.is((await lastHour('node', 'n1')).length, 240)
   // A report counts for two samples.
-  t.is(collector.samples('node', 'n2').length, 240 - 89)
+  t.is((await lastHour('node', 'n2')).length, 240 - 89)
   t.is(c.log.entries, entries)
-
-  await c.store.update((tx) => tx.remove('node', 'n2'))
-  await c.clock.advance(15_000)
-  t.deepEqual(collector.samples('node', 'n2'), [])
 })
 
 test('a report with an impossible figure is discarded', async (t) => {
@@ -138,7 +147,7 @@ test('a report with an impossible figure is discarded', async (t) => {
 })
 
 test("figures for another node's task, an unknown task or the same task twice do not count", async (t) => {
-  const { c, service, collector, tasksOn } = await start()
+  const { c, service, collector, lastHour, tasksOn } = await start()
   const [own, foreign] = [tasksOn('n1')[0]!, tasksOn('n2')[0]!]
   const reports = [
     report('n1', [usage(own.id), usage(own.id), usage(foreign.id), usage('unknown')]),
@@ -147,5 +156,32 @@ test("figures for another node's task, an unknown task or the same task twice do
   collector.accept({ reports })
   await c.clock.advance(30_000)
   t.is(collector.cpuOf(foreign), null)
-  t.like(collector.samples('service', service), [{ cpus: 0.5 }])
+  t.like(await lastHour('service', service), [{ cpus: 0.5 }])
+})
+
+test("a node's disk is stored, and a domain's traffic only from gateways", async (t) => {
+  const { c, collector, lastHour } = await start()
+  await c.store.update((tx) => tx.create('domain', Domain.create({ id: 'shop.test' })))
+  const domains = [DomainUsage.create({ domain: 'shop.test', requestsPerSecond: 1 })]
+  collector.accept({ reports: [{ ...report('n1', []), diskUsedPercent: 40, domains }, report('n2', [])] })
+  await c.clock.advance(30_000)
+  t.like(await lastHour('node', 'n1'), [{ diskUsedPercent: 40 }])
+  t.like(await lastHour('node', 'n2'), [{ diskUsedPercent: null }])
+  t.deepEqual(await lastHour('domain', 'shop.test'), [])
+})
+
+test("a domain's rates continue after a reload, and its latency is weighted by requests", (t) => {
+  const route = (path: string, ok: number, errors: number, responseMs: number) => ({
+    ...{ domain: 'a', path, responseMs, connectErrors: 0, responseErrors: 0, readyServers: 1 },
+    responses: { '2xx': ok, '5xx': errors },
+  })
+  const meter = new TrafficMeter()
+  t.deepEqual(meter.measure([route('', 1000, 50, 10)], 0), [])
+  const [first] = meter.measure([route('', 1020, 60, 10), route('/api', 10, 0, 50)], 10_000)
+  t.deepEqual(first, { domain: 'a', requestsPerSecond: 4, errorsPerSecond: 1, latencyMs: 20 })
+  const [reloaded] = meter.measure([route('', 10, 0, 70)], 20_000)
+  const sums = new Sums()
+  for (const usage of [first!, reloaded!]) sums.add('domain', 'a', usage)
+  const { samples } = usageHistory('domain', { intervalMs: 1, samples: [{ timeMs: 0, values: sums.get('domain/a')! }] })
+  t.like(samples, [{ requestsPerSecond: 5, errorsPerSecond: 1, latencyMs: 30 }])
 })

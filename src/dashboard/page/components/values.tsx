@@ -76,8 +76,8 @@ export const Statement = ({ subject, text }: { subject: ProblemView['subject']; 
 
 /** With a link if the subject has a view. */
 function SubjectName({ type, name }: ProblemView['subject']): VNode {
-  if (type === 'service' || type === 'node') return <Link to={[`${type}s`, name]}>{name}</Link>
-  if (type === 'volume' || type === 'domain') return <Link to={[`${type}s`]}>{name}</Link>
+  if (['service', 'node', 'stack', 'domain'].includes(type)) return <Link to={[`${type}s`, name]}>{name}</Link>
+  if (type === 'volume') return <Link to={['volumes']}>{name}</Link>
   return (
     <strong>
       <bdi>{name}</bdi>

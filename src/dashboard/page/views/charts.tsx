@@ -1,9 +1,11 @@
 import type { VNode } from 'preact'
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import UPlot from 'uplot'
-import { bytesText, clockTime } from '../format.js'
+import type { TimelineEntryJson } from '../../../common/timeline.js'
+import { clockTime, shortDayText } from '../format.js'
 import { useStore } from '../state/store.js'
 import { themeStore } from '../state/theme.js'
+import { type ChartSubject, METRICS, type Metric, type Sample } from './metrics.js'
 import type { UsageJson } from './usage.js'
 
 const HEIGHT_PX = 130
@@ -12,44 +14,47 @@ const COLORS = ['#3b7ff0', '#14a39a']
 const GRID_COLOR = '#8892a326'
 /** Samples that are further apart than this many intervals are not joined by a line. */
 const GAP_INTERVALS = 3
-const BYTE_STEPS = Array.from({ length: 50 }, (_, power) => 2 ** power)
+const DEPLOY_COLOR = '#a065e0'
+/** How many of the marked deploys are listed below the charts. */
+const LISTED_DEPLOYS = 5
 
-type Sample = UsageJson['Samples'][number]
-
-interface Metric {
-  readonly title: string
-  readonly series: readonly (readonly [name: string, field: Exclude<keyof Sample, 'Time'>])[]
-  readonly format: (value: number) => string
-  readonly unit?: string
-  /** The axis reaches at least this value, so that an idle service has a flat line. */
-  readonly topMin: number
-  readonly steps?: number[]
+export function UsageCharts({
+  of,
+  usage,
+  deploys,
+}: {
+  of: ChartSubject
+  usage: UsageJson
+  deploys: readonly TimelineEntryJson[]
+}): VNode {
+  const marked = deploys.filter(({ Time }) => Date.parse(Time) >= Date.parse(usage.Samples[0]!.Time))
+  const marks = marked.map(({ Time }) => Date.parse(Time) / 1000)
+  return (
+    <>
+      <div class="charts">
+        {METRICS[of].map((metric) => (
+          <Chart key={metric.title} metric={metric} usage={usage} marks={marks} />
+        ))}
+      </div>
+      {marked.length > 0 && (
+        <ul class="deploys muted small" aria-label="The last deploys in the charts">
+          {marked.slice(-LISTED_DEPLOYS).map(({ ID, Time, Subject, Message, Author }) => (
+            <li key={ID}>
+              {timeText(Date.parse(Time))} <bdi>{`${Subject.Name} ${Message}${Author && `, by ${Author}`}`}</bdi>
+            </li>
+          ))}
+        </ul>
+      )}
+    </>
+  )
 }
 
-const METRICS: readonly Metric[] = [
-  { title: 'CPU', series: [['', 'CPUs']], format: (v) => String(Number(v.toFixed(3))), unit: 'cores', topMin: 0.01 },
-  { title: 'Memory', series: [['', 'MemoryBytes']], format: bytesText, topMin: 2 ** 20, steps: BYTE_STEPS },
-  {
-    title: 'Network',
-    series: [
-      ['in', 'ReceivedBytesPerSecond'],
-      ['out', 'SentBytesPerSecond'],
-    ],
-    format: (v) => `${bytesText(v)}/s`,
-    topMin: 1024,
-    steps: BYTE_STEPS,
-  },
-]
+const timeText = (timeMs: number): string => `${shortDayText(timeMs)}, ${clockTime(timeMs)}`
 
-export const UsageCharts = ({ usage }: { usage: UsageJson }): VNode => (
-  <div class="charts">
-    {METRICS.map((metric) => (
-      <Chart key={metric.title} metric={metric} usage={usage} />
-    ))}
-  </div>
-)
-
-function Chart({ metric, usage }: { metric: Metric; usage: UsageJson }): VNode {
+/** @param props.marks the times of deploys, in seconds */
+function Chart({ metric, usage, marks }: { metric: Metric; usage: UsageJson; marks: readonly number[] }): VNode {
+  const currentMarks = useRef(marks)
+  currentMarks.current = marks
   const element = useRef<HTMLDivElement>(null)
   const plot = useRef<UPlot | null>(null)
   const theme = useStore(themeStore)
@@ -58,7 +63,11 @@ function Chart({ metric, usage }: { metric: Metric; usage: UsageJson }): VNode {
 
   useLayoutEffect(() => {
     const parent = element.current!
-    const created = new UPlot(optionsOf(metric, parent, setCursor), columns, parent)
+    const created = new UPlot(
+      optionsOf(metric, parent, setCursor, () => currentMarks.current),
+      columns,
+      parent,
+    )
     plot.current = created
     const observer = new ResizeObserver(() => created.setSize({ width: parent.clientWidth, height: HEIGHT_PX }))
     observer.observe(parent)
@@ -67,20 +76,21 @@ function Chart({ metric, usage }: { metric: Metric; usage: UsageJson }): VNode {
       created.destroy()
     }
   }, [metric, theme])
-  useLayoutEffect(() => plot.current?.setData(columns), [columns])
+  useLayoutEffect(() => plot.current?.setData(columns), [columns, marks.join()])
 
   const index = Math.min(cursor ?? Number.POSITIVE_INFINITY, columns[0].length - 1)
-  const peak = Math.max(...usage.Samples.flatMap((sample) => metric.series.map(([, field]) => sample[field])))
+  const valueText = (value: number | null): string => (value === null ? '–' : metric.format(value))
+  const peak = Math.max(...usage.Samples.flatMap((sample) => metric.series.map(([, field]) => sample[field] ?? 0)))
   return (
     <div class="card chart">
       <h3>
         {metric.title}
-        {cursor !== null && <span>{clockTime(columns[0][index]! * 1000)}</span>}
+        {cursor !== null && <span>{timeText(columns[0][index]! * 1000)}</span>}
       </h3>
       <p class="legend">
         {metric.series.map(([name], i) => (
           <span key={name} class={name && `series series-${i}`}>
-            <strong>{metric.format(columns[i + 1]![index] ?? 0)}</strong> {name || metric.unit}
+            <strong>{valueText(columns[i + 1]![index] ?? null)}</strong> {name || metric.unit}
           </span>
         ))}
       </p>
@@ -109,19 +119,30 @@ function columnsOf({ Samples, IntervalSeconds }: UsageJson, metric: Metric): [nu
   ]
 }
 
-function optionsOf(metric: Metric, parent: HTMLElement, onCursor: (index: number | null) => void): UPlot.Options {
+function optionsOf(
+  metric: Metric,
+  parent: HTMLElement,
+  onCursor: (index: number | null) => void,
+  marks: () => readonly number[],
+): UPlot.Options {
   const { color, fontFamily } = getComputedStyle(parent)
   const axis = { stroke: color, font: `11px ${fontFamily}`, ticks: { show: false } }
   const timeLabels = (_: UPlot, times: number[], _axis: number, _space: number, stepSeconds: number): string[] =>
-    times.map((seconds) => clockTime(seconds * 1000).slice(0, stepSeconds < 60 ? 8 : 5))
+    times.map((seconds) => {
+      const time = clockTime(seconds * 1000)
+      return time === '00:00:00' ? shortDayText(seconds * 1000) : time.slice(0, stepSeconds < 60 ? 8 : 5)
+    })
   return {
     width: parent.clientWidth,
     height: HEIGHT_PX,
     padding: [8, 16, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false }, sync: { key: 'usage' } },
-    hooks: { setCursor: [(plot) => onCursor(plot.cursor.idx ?? null)] },
-    scales: { y: { range: (_, _min, max) => [0, Math.max(metric.topMin, max * 1.15)] } },
+    hooks: { setCursor: [(plot) => onCursor(plot.cursor.idx ?? null)], draw: [(plot) => drawMarks(plot, marks())] },
+    scales: {
+      x: { range: (_, min, max) => [min, Math.max(max, ...marks())] },
+      y: { range: (_, _min, max) => [0, Math.max(metric.topMin, max * 1.15)] },
+    },
     axes: [
       { ...axis, size: 24, space: 70, grid: { show: false }, values: timeLabels },
       {
@@ -143,4 +164,20 @@ function optionsOf(metric: Metric, parent: HTMLElement, onCursor: (index: number
       })),
     ],
   }
+}
+
+function drawMarks(plot: UPlot, marks: readonly number[]): void {
+  const { ctx, bbox } = plot
+  ctx.save()
+  ctx.strokeStyle = DEPLOY_COLOR
+  ctx.lineWidth = devicePixelRatio
+  ctx.setLineDash([4 * devicePixelRatio, 3 * devicePixelRatio])
+  ctx.beginPath()
+  for (const seconds of marks) {
+    const x = plot.valToPos(seconds, 'x', true)
+    ctx.moveTo(x, bbox.top)
+    ctx.lineTo(x, bbox.top + bbox.height)
+  }
+  ctx.stroke()
+  ctx.restore()
 }

@@ -1,15 +1,20 @@
 import type { VNode } from 'preact'
 import { type DomainJson, domainStatus } from '../../../common/domain-status.js'
-import { Empty, Page, Result } from '../components/layout.js'
+import { Empty, Facts, NotFound, Page, Result } from '../components/layout.js'
 import { Table } from '../components/table.js'
 import { Badge, Link, Time } from '../components/values.js'
 import type { Cluster } from '../state/cluster.js'
+import { href } from '../state/route.js'
 import { useEngine } from '../state/use-engine.js'
+import { Usage } from './usage.js'
 
 export function DomainsPage({ cluster }: { cluster: Cluster }): VNode {
   const domains = useEngine<DomainJson[]>('/shoal/domains', cluster.versions.domains)
   return (
-    <Page title="Domains" summary="What the gateway serves, and with which certificate">
+    <Page
+      title="Domains"
+      summary="What the gateway serves, and with which certificate. Each domain has charts of its traffic"
+    >
       <Result of={domains}>
         {(rows) =>
           rows.length === 0 ? (
@@ -22,13 +27,37 @@ export function DomainsPage({ cluster }: { cluster: Cluster }): VNode {
               rows={rows}
               keyOf={(domain) => domain.Name}
               columns={{
-                Domain: (domain) => <strong>{domain.Name}</strong>,
+                Domain: (domain) => <Link to={['domains', domain.Name]}>{domain.Name}</Link>,
                 Status: statusCell,
                 Routes: routesCell,
                 Certificate: certificateCell,
                 Gateways: (domain) => `${domain.ServedBy.length}/${domain.Gateways}`,
               }}
             />
+          )
+        }
+      </Result>
+    </Page>
+  )
+}
+
+export function DomainPage({ cluster, name }: { cluster: Cluster; name: string }): VNode {
+  const domains = useEngine<DomainJson[]>('/shoal/domains', cluster.versions.domains)
+  const domain = domains.value?.find(({ Name }) => Name === name)
+  if (domains.value && !domain) return <NotFound what="domain" />
+  return (
+    <Page title={name} parents={[['Domains', href('domains')]]}>
+      <Result of={domains}>
+        {() =>
+          domain && (
+            <>
+              <Facts
+                facts={{ Status: statusCell(domain), Routes: routesCell(domain), Certificate: certificateCell(domain) }}
+              />
+              {domain.Routes.length > 0 && (
+                <Usage cluster={cluster} of="domain" id={name} services={domain.Routes.map((route) => route.Service)} />
+              )}
+            </>
           )
         }
       </Result>

@@ -6,14 +6,13 @@ import { Icon } from '../components/icon.js'
 import { Empty, Page, Section } from '../components/layout.js'
 import { ShowMore } from '../components/table.js'
 import { Statement } from '../components/values.js'
-import { clockTime, matcher } from '../format.js'
+import { clockTime, dayText, matcher } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import { href } from '../state/route.js'
 import { groupBy } from '../state/status.js'
 
 const PAGE_EVENTS = 100
 const LEVELS = ['All', 'Warnings and errors'] as const
-const DAY = new Intl.DateTimeFormat('en-GB', { dateStyle: 'full' })
 
 export function EventsPage({ cluster }: { cluster: Cluster }): VNode {
   const [filter, setFilter] = useState('')
@@ -30,7 +29,11 @@ export function EventsPage({ cluster }: { cluster: Cluster }): VNode {
     </>
   )
   return (
-    <Page title="Events" summary="Recent changes of nodes, services and tasks, newest first" actions={tools}>
+    <Page
+      title="Events"
+      summary="Live changes of nodes, services and tasks. The timeline has the last week"
+      actions={tools}
+    >
       {cluster.events.length === 0 ? (
         <Empty icon="events" title="No events yet">
           Changes of nodes, services and tasks appear here as they happen.
@@ -38,7 +41,7 @@ export function EventsPage({ cluster }: { cluster: Cluster }): VNode {
       ) : (
         events.length === 0 && <Empty icon="search" title="No event matches the filter" />
       )}
-      {[...groupBy(events.slice(0, limit), (event) => DAY.format(event.timeMs))].map(([day, ofDay]) => (
+      {[...groupBy(events.slice(0, limit), (event) => dayText(event.timeMs))].map(([day, ofDay]) => (
         <Section key={day} title={day}>
           <ol class="card timeline">
             {ofDay.map((event) => (

@@ -79,7 +79,7 @@ function Summary({ cluster, service, status, tasks }: SummaryProps): VNode {
           {status.tone === 'error' && <p class="muted">{capitalized(update?.message ?? '')}</p>}
         </div>
       )}
-      <Usage cluster={cluster} of="service" id={service.id} />
+      <Usage cluster={cluster} of="service" id={service.id} services={[service.id]} />
       <TaskTable cluster={cluster} tasks={tasks} />
       <Section title="Configuration">
         <Facts

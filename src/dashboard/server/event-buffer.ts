@@ -3,7 +3,7 @@ import type { NewEvent } from './events.js'
 import { LIMITS } from './options.js'
 
 /** The latest events. The starts of tasks have half of the entries, and all other events the other half. */
-export class Timeline {
+export class EventBuffer {
   readonly #routine: EventView[] = []
   readonly #others: EventView[] = []
   #sequence = 0

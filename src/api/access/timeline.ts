@@ -1,0 +1,28 @@
+// What a viewer or deployer gets of the timeline.
+import type { TimelineEntry } from '#proto'
+import { problems } from './filters.js'
+import type { Scope } from './scope.js'
+
+/** Returns the test of an entry. Its kept log lines are visible with it, so a service's entries follow the rule for logs. */
+export function timelineEntryFilter(scope: Scope): (entry: TimelineEntry) => boolean {
+  const known = new Map<string, boolean>()
+  const seesProblem = (Kind: string, Type: string, Name: string): boolean => {
+    const key = `${Kind}/${Type}/${Name}`
+    if (!known.has(key)) known.set(key, problems([{ Kind, Subject: { Type, Name } }], scope).length > 0)
+    return known.get(key)!
+  }
+  return ({ kind, subjectType, subjectName, stack, serviceId, problem }) => {
+    if (kind === 'node' || kind === 'election') return true
+    // By id, since another stack can have taken the name.
+    if (subjectType === 'service') return scope.sees(scope.stackOfService(serviceId) ?? stack)
+    return stack ? scope.sees(stack) : seesProblem(problem?.kind ?? '', subjectType, subjectName)
+  }
+}
+
+/** The root cause of a problem can be in another stack. */
+export function withVisibleCause(entry: TimelineEntry, scope: Scope): TimelineEntry {
+  if (!entry.problem?.causedBy) return entry
+  const [Kind = '', Type = '', Name = ''] = entry.problem.incident.split('/')
+  if (problems([{ Kind, Subject: { Type, Name } }], scope).length > 0) return entry
+  return { ...entry, problem: { ...entry.problem, incident: entry.problem.key, causedBy: '' } }
+}

@@ -1,0 +1,92 @@
+import type { FastifyInstance } from 'fastify'
+import type { KeptLog, TimelineEntry } from '#proto'
+import { invalid, rfc3339 } from '../../common/index.js'
+import {
+  TIMELINE_KINDS,
+  TIMELINE_LIMIT,
+  TIMELINE_LIMIT_MAX,
+  TIMELINE_SEVERITIES,
+  type TimelineEntryJson,
+  type TimelineJson,
+  type TimelineKind,
+  type TimelineSeverity,
+} from '../../common/timeline.js'
+import type { TimelineFilter } from '../../manager/index.js'
+import { timelineEntryFilter, withVisibleCause } from '../access/index.js'
+import type { ApiModules } from '../contract.js'
+import { timeJson } from '../convert/proto.js'
+import { bool, int, list, type Query, text, timestamp } from '../query.js'
+
+/** What has happened in the last week (docs/reference/timeline.md). */
+export function registerTimeline(app: FastifyInstance, m: ApiModules): void {
+  app.get('/shoal/timeline', async ({ query, scope }): Promise<TimelineJson> => {
+    const withLines = bool(query as Query, 'logs')
+    const filter = {
+      ...parseFilter(query as Query, m.clock.now()),
+      ...(scope && { isVisible: timelineEntryFilter(scope) }),
+    }
+    const { entries, isTruncated, logs } = await m.cluster.features().timeline.list(filter, { withLines })
+    return {
+      Entries: entries.map((entry) => entryJson(scope ? withVisibleCause(entry, scope) : entry, logs.get(entry.id))),
+      Truncated: isTruncated,
+    }
+  })
+}
+
+function parseFilter(q: Query, nowMs: number): TimelineFilter {
+  const [sinceMs, untilMs] = ['since', 'until'].map((name) => timestamp(q, name, nowMs) ?? undefined)
+  if (sinceMs !== undefined && untilMs !== undefined && sinceMs > untilMs)
+    throw invalid('badParameter', `since (${rfc3339(sinceMs)}) is after until (${rfc3339(untilMs)}): swap them`)
+  const limit = int(q, 'limit', TIMELINE_LIMIT)
+  if (limit < 1 || limit > TIMELINE_LIMIT_MAX)
+    throw invalid('badParameter', `invalid limit ${limit}: use 1 to ${TIMELINE_LIMIT_MAX}`)
+  const values = (name: string): string[] =>
+    list(q, name).flatMap((value) => value.split(',').map((part) => part.trim()))
+  const oneOf = <T extends string>(name: string, known: readonly T[]): T[] =>
+    values(name).map((value) => {
+      const found = known.find((other) => other === value.toLowerCase())
+      if (!found) throw invalid('badParameter', `invalid ${name} ${JSON.stringify(value)}: use ${known.join(', ')}`)
+      return found
+    })
+  const severities = oneOf('severity', TIMELINE_SEVERITIES)
+  return {
+    ...{ sinceMs, untilMs, limit, id: text(q, 'id'), search: text(q, 'search') },
+    ...{ stacks: values('stack'), services: values('service'), nodes: values('node') },
+    kinds: oneOf('kind', TIMELINE_KINDS),
+    severity: TIMELINE_SEVERITIES.find((severity) => severities.includes(severity)),
+  }
+}
+
+const entryJson = (e: TimelineEntry, log: KeptLog | undefined): TimelineEntryJson => ({
+  ID: e.id,
+  Time: rfc3339(e.timeMs),
+  LastTime: rfc3339(e.lastTimeMs),
+  Count: e.count,
+  Kind: e.kind as TimelineKind,
+  Severity: e.severity as TimelineSeverity,
+  Subject: { Type: e.subjectType, Name: e.subjectName },
+  Stack: e.stack,
+  Message: e.message,
+  Author: e.author,
+  Nodes: e.nodes.map(({ id, name }) => ({ ID: id, Name: name })),
+  TaskID: log?.taskId ?? '',
+  ...(e.problem && {
+    Problem: {
+      Kind: e.problem.kind,
+      Resolved: e.problem.isResolved,
+      Since: rfc3339(e.problem.sinceMs),
+      Incident: e.problem.incident,
+      CausedBy: e.problem.causedBy,
+    },
+  }),
+  ...(log &&
+    log.lines.length > 0 && {
+      Log: log.lines.map(({ timestamp: time, stream, data }) => ({
+        Time: timeJson(time),
+        Stream: stream === 2 ? 'stderr' : 'stdout',
+        Text: Buffer.from(data)
+          .toString()
+          .replace(/\r?\n$/, ''),
+      })),
+    }),
+})

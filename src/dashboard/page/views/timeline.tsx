@@ -1,0 +1,125 @@
+import type { VNode } from 'preact'
+import { useState } from 'preact/hooks'
+import {
+  entryDetails,
+  TIMELINE_KINDS,
+  TIMELINE_LIMIT_MAX,
+  type TimelineEntryJson,
+  type TimelineJson,
+} from '../../../common/timeline.js'
+import { Button, Filter, Select, ToggleGroup } from '../components/controls.js'
+import { Icon } from '../components/icon.js'
+import { Empty, Page, Result, Section } from '../components/layout.js'
+import { Statement } from '../components/values.js'
+import { clockTime, dayText } from '../format.js'
+import type { Cluster } from '../state/cluster.js'
+import { groupBy } from '../state/status.js'
+import { SINCE, TIME_RANGES, type TimeRange } from '../state/time-range.js'
+import { useEngine } from '../state/use-engine.js'
+
+const PAGE_ENTRIES = 200
+const SEVERITIES = { All: 'info', Warnings: 'warning', Critical: 'critical' } as const
+type Level = keyof typeof SEVERITIES
+const TONES = { info: 'neutral', warning: 'warning', critical: 'error' } as const
+
+export function TimelinePage({ cluster }: { cluster: Cluster }): VNode {
+  const [search, setSearch] = useState('')
+  const [kind, setKind] = useState('')
+  const [level, setLevel] = useState<Level>('All')
+  const [range, setRange] = useState<TimeRange>('7 days')
+  const query = new URLSearchParams({
+    since: SINCE[range],
+    severity: SEVERITIES[level],
+    search,
+    ...(kind && { kind }),
+  }).toString()
+  const tools = (
+    <>
+      <Filter label="Search the timeline" value={search} onChange={setSearch} />
+      <Select label="Kind" all="All kinds" options={TIMELINE_KINDS} value={kind} onChange={setKind} />
+      <ToggleGroup label="Severity" options={Object.keys(SEVERITIES) as Level[]} value={level} onChange={setLevel} />
+      <ToggleGroup label="Time range" options={TIME_RANGES} value={range} onChange={setRange} />
+    </>
+  )
+  return (
+    <Page title="Timeline" summary="What has happened in the swarm, newest first" actions={tools}>
+      <Entries key={query} query={query} version={cluster.versions.usage} />
+    </Page>
+  )
+}
+
+function Entries({ query, version }: { query: string; version: number }): VNode {
+  // The entries that are shown stay while more are read, so that the page does not scroll.
+  const [{ limit, shown }, setPage] = useState({ limit: PAGE_ENTRIES, shown: null as TimelineJson | null })
+  const timeline = useEngine<TimelineJson>(`/shoal/timeline?${query}&limit=${limit}`, version)
+  return (
+    <Result of={{ ...timeline, value: timeline.value ?? shown }}>
+      {(value) => (
+        <>
+          {value.Entries.length === 0 && <Empty icon="search" title="No entry matches the filters" />}
+          {[...groupBy(value.Entries.toReversed(), (entry) => dayText(Date.parse(entry.Time)))].map(
+            ([day, entries]) => (
+              <Section key={day} title={day}>
+                <ol class="card timeline">
+                  {entries.map((entry) => (
+                    <Entry key={entry.ID} entry={entry} />
+                  ))}
+                </ol>
+              </Section>
+            ),
+          )}
+          {value.Truncated && (
+            <p>
+              {limit < TIMELINE_LIMIT_MAX ? (
+                <Button onClick={() => setPage({ limit: Math.min(TIMELINE_LIMIT_MAX, 2 * limit), shown: value })}>
+                  Show earlier entries
+                </Button>
+              ) : (
+                'Use a filter to see earlier entries.'
+              )}
+            </p>
+          )}
+        </>
+      )}
+    </Result>
+  )
+}
+
+function Entry({ entry }: { entry: TimelineEntryJson }): VNode {
+  const [isOpen, setOpen] = useState(false)
+  const { Time, Severity, Subject, Message, Problem, TaskID } = entry
+  const details = entryDetails(entry, clockTime).join(' · ')
+  const label = Problem?.Resolved ? 'resolved' : Severity
+  return (
+    <li class={Problem?.Resolved ? 'ok' : TONES[Severity]}>
+      <time class="muted small" dateTime={Time}>
+        {clockTime(Date.parse(Time))}
+      </time>
+      <span class="marker">{label !== 'info' && <Icon name={label === 'resolved' ? 'check' : 'alert'} />}</span>
+      <div class="entry">
+        <p>
+          <Statement subject={{ type: Subject.Type, name: Subject.Name }} text={Message} />
+          {details && <bdi class="detail muted">{details}</bdi>}
+        </p>
+        {TaskID && (
+          <details onToggle={(event) => setOpen(event.currentTarget.open)}>
+            <summary class="small">Last log lines</summary>
+            {isOpen && <KeptLog entry={entry} />}
+          </details>
+        )}
+      </div>
+      <span class="muted small">{Problem ? label : entry.Kind}</span>
+    </li>
+  )
+}
+
+function KeptLog({ entry: { ID, Time, TaskID } }: { entry: TimelineEntryJson }): VNode {
+  const query = new URLSearchParams({ id: ID, since: Time, until: Time, logs: '1' })
+  return (
+    <Result of={useEngine<TimelineJson>(`/shoal/timeline?${query}`, TaskID)}>
+      {({ Entries: [found] }) => (
+        <pre class="mono">{found?.Log?.map(({ Text }) => Text).join('\n') ?? 'The lines are no longer kept.'}</pre>
+      )}
+    </Result>
+  )
+}

@@ -1,0 +1,5 @@
+export { Replicator } from './replicator.js'
+export { SampleStore, type Series } from './sample-store.js'
+export type { HistoryDisk } from './segment-files.js'
+export { SegmentStore } from './segment-store.js'
+export { LOGS, segmentName, startOf, TIMELINE, tableOf } from './tables.js'

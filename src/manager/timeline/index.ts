@@ -1,0 +1,2 @@
+export { timeline } from './feature.js'
+export type { TimelineFilter } from './query.js'

@@ -1,0 +1,168 @@
+import { setMaxListeners } from 'node:events'
+import { type HistoryRecord, KeptLog, LogLine, type Task, type TimelineEntry } from '#proto'
+import { KeyedMutex, Mutex, ShoalError } from '../../common/index.js'
+import { TokenBuckets } from '../../common/token-bucket.js'
+import type { ApiModules } from '../feature/index.js'
+import { LOGS, segmentName } from '../history/index.js'
+import { stackOf } from '../objects/index.js'
+import { namedNode } from './occurrence.js'
+import {
+  DELETED_TASKS_MAX,
+  FLUSH_MS,
+  LOG_ATTEMPTS,
+  LOG_BYTES_MAX,
+  LOG_LINE_BYTES_MAX,
+  LOG_LINES_MAX,
+  LOG_RATE,
+  LOG_READS_MAX,
+  LOG_RETRY_MS,
+  LOG_TIMEOUT_MS,
+} from './options.js'
+
+type Modules = Pick<ApiModules, 'store' | 'history' | 'clock' | 'logger' | 'tailOf'>
+
+/** The last lines of failed tasks. A record's key is "TIME TASK ENTRY", and its owners are the stack and the service. */
+export class KeptLogs {
+  readonly #rate: TokenBuckets
+  /** One read at a time on each node, so that a node that does not answer delays no other. */
+  readonly #reads = new KeyedMutex()
+  readonly #waitingByNode = new Map<string, number>()
+  readonly #unwritten: (readonly [segment: string, record: HistoryRecord])[] = []
+  readonly #writes = new Mutex()
+  readonly #stopped = new AbortController()
+
+  constructor(private readonly modules: Modules) {
+    this.#rate = new TokenBuckets(LOG_RATE, modules.clock)
+    setMaxListeners(0, this.#stopped.signal)
+  }
+
+  /** On the leader: reads the lines from the task's node, and stores them. Never rejects. */
+  async keep(task: Task, entryId: string, timeMs: number): Promise<void> {
+    const { store } = this.modules
+    const { id: taskId, nodeId, serviceId, serviceAnnotations: annotations } = task
+    const waiting = this.#waitingByNode.get(nodeId) ?? 0
+    if (waiting >= LOG_READS_MAX || !this.#rate.take(serviceId)) return
+    this.#waitingByNode.set(nodeId, waiting + 1)
+    const node = namedNode(store.view(), nodeId)
+    const lines = await this.#reads.run(nodeId, () => this.#read(task))
+    if (this.#reads.isHeld(nodeId)) this.#waitingByNode.set(nodeId, this.#waitingByNode.get(nodeId)! - 1)
+    else this.#waitingByNode.delete(nodeId)
+    if (lines.length === 0) return
+    const data = KeptLog.encode({
+      taskId,
+      serviceId,
+      taskName: `${annotations?.name}.${task.slot || nodeId}`,
+      node,
+      lines,
+    })
+    const key = `${Math.round(timeMs)} ${taskId} ${entryId}`
+    this.#unwritten.push([
+      segmentName(LOGS, timeMs),
+      { key, version: 0, owners: [stackOf({ annotations }), serviceId], data },
+    ])
+    if (this.#unwritten.length === 1) await this.#writes.run(() => this.#write())
+  }
+
+  stop(): void {
+    this.#stopped.abort()
+  }
+
+  /** By entry id: the log of the entry's last task that has one. */
+  async ofEntries(entries: readonly TimelineEntry[], withLines: boolean): Promise<Map<string, KeptLog>> {
+    const ofTasks = entries.filter(({ kind }) => kind === 'task')
+    const ids = new Set(ofTasks.map(({ id }) => id))
+    const logs = new Map<string, KeptLog>()
+    for (const name of new Set(ofTasks.map(({ timeMs }) => segmentName(LOGS, timeMs))))
+      for (const { key, data } of await this.modules.history.read(name)) {
+        const [, taskId = '', entryId = ''] = key.split(' ')
+        if (ids.has(entryId)) logs.set(entryId, withLines ? decoded(data) : KeptLog.create({ taskId }))
+      }
+    return logs
+  }
+
+  /** By task id: the logs of these services' tasks that exist, and of the last ones that were deleted. */
+  async ofServices(serviceIds: readonly string[], sinceMs: number): Promise<Map<string, KeptLog>> {
+    const { history, store } = this.modules
+    const deletedByService = new Map(serviceIds.map((id) => [id, 0]))
+    const logs = new Map<string, KeptLog>()
+    for (const name of (await history.names(LOGS, sinceMs)).reverse())
+      for (const { key, owners, data } of (await history.read(name)).reverse()) {
+        const [serviceId, taskId] = [owners[1]!, key.split(' ')[1]!]
+        const deleted = deletedByService.get(serviceId)
+        if (deleted === undefined) continue
+        if (!store.view().get('task', taskId)) {
+          if (deleted >= DELETED_TASKS_MAX) continue
+          deletedByService.set(serviceId, deleted + 1)
+        }
+        logs.set(taskId, decoded(data))
+      }
+    return logs
+  }
+
+  /** The pause after a write collects the logs of many tasks for the next one. */
+  async #write(): Promise<void> {
+    const { history, clock } = this.modules
+    const batch = this.#unwritten.splice(0)
+    for (const name of new Set(batch.map(([segment]) => segment)))
+      await history.merge(
+        name,
+        batch.flatMap(([segment, record]) => (segment === name ? record : [])),
+      )
+    await clock.sleep(FLUSH_MS, this.#stopped.signal).catch(() => {}) // the manager stops
+  }
+
+  async #read(task: Task): Promise<LogLine[]> {
+    const { clock, logger, tailOf } = this.modules
+    const stopped = this.#stopped.signal
+    for (let attempt = 0; attempt < LOG_ATTEMPTS && !stopped.aborted; attempt++) {
+      const request = new AbortController()
+      const abort = (): void => request.abort()
+      const timer = clock.after(LOG_TIMEOUT_MS, abort)
+      stopped.addEventListener('abort', abort)
+      try {
+        const lines: LogLine[] = []
+        for await (const response of tailOf(task, LOG_LINES_MAX, request.signal))
+          if (lines.push(...response.lines.slice(-LOG_LINES_MAX)) >= LOG_LINES_MAX) break
+        if (!request.signal.aborted) return bounded(lines)
+      } catch (e) {
+        logger.debug('failed to read the log of a failed task', { taskId: task.id, error: ShoalError.from(e).message })
+      } finally {
+        timer.cancel()
+        stopped.removeEventListener('abort', abort)
+        abort()
+      }
+      await clock.sleep(LOG_RETRY_MS, stopped).catch(() => {}) // the manager stops
+    }
+    return []
+  }
+}
+
+/** From a copy, since the lines would keep their whole segment in memory. */
+const decoded = (data: Uint8Array): KeptLog => KeptLog.decode(Buffer.from(data))
+
+const NEWLINE = 10
+/** The last second of the year 9999. Later times cannot be formatted. */
+const SECONDS_MAX = 253_402_300_799
+
+/** The last lines that fit, each with a line end, and with nothing else that the node has sent. */
+function bounded(lines: readonly LogLine[]): LogLine[] {
+  const kept: LogLine[] = []
+  let bytes = 0
+  for (const { timestamp, stream, data: whole } of lines.slice(-LOG_LINES_MAX).reverse()) {
+    const text = whole.at(-1) === NEWLINE ? whole.subarray(0, -1) : whole
+    const data = Buffer.concat([
+      text.subarray(0, LOG_LINE_BYTES_MAX),
+      Buffer.from(text.length > LOG_LINE_BYTES_MAX ? '…\n' : '\n'),
+    ])
+    bytes += data.length
+    if (bytes > LOG_BYTES_MAX) break
+    const isValid =
+      timestamp &&
+      timestamp.seconds >= 0 &&
+      timestamp.seconds < SECONDS_MAX &&
+      timestamp.nanos >= 0 &&
+      timestamp.nanos < 1e9
+    kept.unshift(LogLine.create({ timestamp: isValid ? timestamp : null, stream, data }))
+  }
+  return kept
+}

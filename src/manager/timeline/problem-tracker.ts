@@ -1,0 +1,132 @@
+import { NodeState, type TimelineEntry, TimelineProblem } from '#proto'
+import type { Clock } from '../../common/index.js'
+import { truncated } from '../../common/printable.js'
+import type { TimelineSeverity } from '../../common/timeline.js'
+import { clusterMs, stackOf } from '../objects/index.js'
+import type { ActiveProblem } from '../problems/index.js'
+import type { ReadView, Store } from '../store/index.js'
+import { type Change, durationText, namedNode, nodeSubject, type Subject, serviceSubject } from './occurrence.js'
+import { MESSAGE_LENGTH_MAX, PROBLEM_DELAY_MS, PROGRESS_DELAY_MS, REPEAT_MS, RESOLVE_DELAY_MS } from './options.js'
+import { volumeSubject } from './volume-changes.js'
+
+export interface ProblemTrackerModules {
+  readonly store: Pick<Store, 'now' | 'view'>
+  readonly clock: Clock
+  readonly record: (change: Change, timeMs: number) => void
+}
+
+interface Tracked {
+  readonly sinceMs: number
+  /** In ms of the monotonic clock. */
+  readonly observedMs: number
+  /** Null until it has lasted long enough. */
+  recorded: Change | null
+  absentSince: { readonly wallMs: number; readonly monotonicMs: number } | null
+}
+
+/** Records when problems begin, become critical, and end. */
+export class ProblemTracker {
+  readonly #tracked = new Map<string, Tracked>()
+
+  constructor(private readonly modules: ProblemTrackerModules) {}
+
+  /** Takes over a problem whose beginning another leader has recorded. */
+  adopt({ subjectType, subjectName, stack, serviceId, nodes, message, severity, problem }: TimelineEntry): void {
+    const subject = { subjectType, subjectName, stack, serviceId, nodes }
+    const recorded: Change = { ...subject, kind: 'problem', message, severity: severity as TimelineSeverity, problem }
+    const { key, sinceMs } = problem!
+    if (!this.#tracked.get(key)?.recorded)
+      this.#tracked.set(key, { sinceMs, observedMs: 0, recorded, absentSince: null })
+  }
+
+  observe(problems: readonly ActiveProblem[]): void {
+    const { clock } = this.modules
+    const now = { wallMs: clock.now(), monotonicMs: clock.monotonic() }
+    const present = new Map(problems.map((problem) => [truncated(problem.key, MESSAGE_LENGTH_MAX), problem]))
+    for (const [key, problem] of present) {
+      const tracked = this.#tracked.get(key) ?? {
+        sinceMs: Math.round(Math.min(problem.sinceMs, now.wallMs)),
+        observedMs: problem.observedMs,
+        recorded: null,
+        absentSince: null,
+      }
+      this.#tracked.set(key, tracked)
+      tracked.absentSince = null
+      const isDue = tracked.recorded
+        ? problem.severity === 'critical' && tracked.recorded.severity !== 'critical'
+        : this.#hasLasted(problem, tracked)
+      if (isDue) this.#begin(key, problem, tracked)
+    }
+    for (const [key, tracked] of this.#tracked) {
+      if (present.has(key)) continue
+      tracked.absentSince ??= now
+      if (now.monotonicMs - tracked.absentSince.monotonicMs < RESOLVE_DELAY_MS) continue
+      this.#tracked.delete(key)
+      if (tracked.recorded) this.#end(tracked.recorded, tracked.absentSince.wallMs)
+    }
+  }
+
+  #hasLasted(problem: ActiveProblem, tracked: Tracked): boolean {
+    const { store, clock } = this.modules
+    const { kind, subject, progressMs, severity, shortage } = problem
+    // The heartbeat timeout has been its delay.
+    if (kind === 'node_down' && store.view().get('node', subject.id ?? '')?.status?.state === NodeState.NODE_DOWN)
+      return true
+    // A rolling update lacks a task all the time.
+    if (
+      shortage &&
+      severity !== 'critical' &&
+      progressMs !== undefined &&
+      clusterMs(store.now()) - progressMs < PROGRESS_DELAY_MS
+    )
+      return false
+    return clock.monotonic() - (shortage === 'starting' ? problem : tracked).observedMs >= PROBLEM_DELAY_MS
+  }
+
+  #begin(key: string, active: ActiveProblem, tracked: Tracked): void {
+    const { store, clock, record } = this.modules
+    const { kind, severity, cause, incidentKey } = active
+    const { sinceMs } = tracked
+    const view = store.view()
+    const timeMs = tracked.recorded || clock.now() - sinceMs > REPEAT_MS ? clock.now() : sinceMs
+    const incident = truncated(incidentKey, MESSAGE_LENGTH_MAX)
+    const [, type, name = ''] = incident.split('/')
+    const causedBy = incident === key ? '' : `${type} ${type === 'node' ? namedNode(view, name).name : name}`.trim()
+    const problem = TimelineProblem.create({
+      key,
+      kind,
+      sinceMs,
+      incident,
+      causedBy,
+      recordedClusterMs: this.#clusterMs(),
+    })
+    tracked.recorded = {
+      ...subjectOf(view, active),
+      kind: 'problem',
+      severity,
+      message: cause,
+      problem,
+      repeatKey: `${key} ${severity}`,
+    }
+    record(tracked.recorded, timeMs)
+  }
+
+  #end(beginning: Change, timeMs: number): void {
+    const problem = { ...beginning.problem!, isResolved: true, recordedClusterMs: this.#clusterMs() }
+    const message = `resolved after ${durationText(timeMs - problem.sinceMs)} (${truncated(beginning.message, 100)})`
+    this.modules.record({ ...beginning, message, problem, repeatKey: problem.key }, timeMs)
+  }
+
+  #clusterMs(): number {
+    return Math.round(clusterMs(this.modules.store.now()))
+  }
+}
+
+function subjectOf(view: ReadView, { subject: { type, name, id } }: ActiveProblem): Subject {
+  const service = type === 'service' && view.byName('service', name)
+  if (service) return serviceSubject(service)
+  if (type === 'node' && id) return nodeSubject(namedNode(view, id, name))
+  if (type === 'volume') return volumeSubject(view, name)
+  const routedTo = type === 'domain' ? view.get('domain', name)?.serviceIds[0] : undefined
+  return { subjectType: type, subjectName: name, stack: routedTo ? stackOf(view.get('service', routedTo)?.spec) : '' }
+}

@@ -1,0 +1,51 @@
+// What a change of a volume or of its backups means for the timeline. Pure.
+import { type BackupJob, JobResult, type Volume } from '#proto'
+import { timeText } from '../../common/clock.js'
+import { stackOf, VOLUME_JOB } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import { type Change, durationText, namedNode, type Subject, SWARM } from './occurrence.js'
+
+export const volumeSubject = (view: ReadView, name: string): Subject => ({
+  subjectType: 'volume',
+  subjectName: name,
+  stack: stackOf(view.byName('volume', name)?.spec),
+})
+
+export function* volumeChanges(view: ReadView, old: Volume, volume: Volume): Iterable<Change> {
+  const from = namedNode(view, old.home, old.homeHostname)
+  const to = namedNode(view, (volume.move ?? old.move)?.target ?? volume.home)
+  const subject = volumeSubject(view, volume.spec?.annotations?.name ?? volume.id)
+  const moved = (message: string): Change => ({
+    ...subject,
+    kind: 'move',
+    message,
+    nodes: [from, to].filter(({ id }) => id),
+  })
+  // A staged copy comes from a restore, which has its own entries.
+  if (volume.move && !volume.move.isStaged && volume.move.id !== old.move?.id)
+    yield moved(`is being moved from ${from.name} to ${to.name}`)
+  if (old.move && !old.move.isStaged && !volume.move && volume.lastMove?.error)
+    yield { ...moved(`was not moved to ${to.name}: ${volume.lastMove.error}`), severity: 'warning' }
+  if (old.home && old.home !== volume.home)
+    yield moved(volume.home ? `was moved from ${from.name} to ${to.name}` : `was abandoned on ${from.name}`)
+}
+
+export function* backupChanges(view: ReadView, old: BackupJob | null, job: BackupJob): Iterable<Change> {
+  const subject = job.id.startsWith(VOLUME_JOB) ? volumeSubject(view, job.id.slice(VOLUME_JOB.length)) : SWARM
+  for (const run of job.runs) {
+    const { restore, result, snapshot } = run
+    if (old?.runs.some((known) => known.id === run.id && known.result === result)) continue
+    const nodes = run.nodeId ? [namedNode(view, run.nodeId, run.hostname)] : []
+    const common = { ...subject, kind: restore ? 'restore' : 'backup', nodes } as const
+    const what = restore ? `restore from a backup of ${restore.volume}` : `backup to ${run.target}`
+    if (result === JobResult.RUN_FAILED)
+      yield { ...common, severity: 'warning', message: `${what} failed: ${run.error}` }
+    else if (result === JobResult.RUN_UNDER_WAY && restore) yield { ...common, message: `${what} started` }
+    else if (result === JobResult.RUN_COMPLETE) {
+      const data = restore && snapshot ? `, with the data of ${timeText(snapshot.timeMs)}` : ''
+      const suspension =
+        run.suspendedMs > 0 ? `; its containers were suspended for ${durationText(run.suspendedMs)}` : ''
+      yield { ...common, message: `${what} completed${data}${suspension}` }
+    }
+  }
+}
