@@ -18,10 +18,11 @@ import { services } from './services.js'
 import { stacks } from './stacks.js'
 import { tasks } from './tasks.js'
 import { teams } from './teams.js'
+import { timeline } from './timeline.js'
 import { falseReports, volumes } from './volumes.js'
 
 /** These take part in every scenario. */
-export const ALWAYS: readonly Workload[] = [tasks, recovery, alerts, application]
+export const ALWAYS: readonly Workload[] = [tasks, recovery, alerts, application, timeline]
 
 /** The workloads with actions or faults. */
 export const WORKLOADS: readonly Workload[] = [

@@ -1,0 +1,82 @@
+import { QUORUM_LOST } from '../../../../src/manager/problems/index.js'
+import type { Workload } from '../contract.js'
+import type { Host } from '../model/host.js'
+import type { Simulation } from '../simulation.js'
+
+const POLL_MS = 3000
+/** A problem that leaders have shown for this long has to be recorded, in ms. */
+const LASTING_MS = 21_000
+/** After this long without it, it has to be recorded again. */
+const ABSENT_MS = 45_000
+
+/** How often each problem has occurred, according to `shoal status` on the leader of the moment. */
+class Episodes {
+  readonly counts = new Map<string, number>()
+  readonly #current = new Map<string, { presentMs: number; absentMs: number; isCounted: boolean }>()
+
+  constructor(sim: Simulation) {
+    sim.clock.every(POLL_MS, () => {
+      const status = sim.leader()?.daemon?.manager?.monitoring.status.current()
+      if (!status?.isCurrent) return
+      const problems = new Map(status.problems.map((problem) => [problem.key, problem]))
+      for (const key of new Set([...problems.keys(), ...this.#current.keys()])) {
+        const problem = problems.get(key)
+        const episode = this.#current.get(key) ?? { presentMs: 0, absentMs: 0, isCounted: false }
+        const isRollingUpdate = problem?.shortage && problem.progressMs !== undefined && problem.severity !== 'critical'
+        episode.presentMs = problem && !isRollingUpdate ? episode.presentMs + POLL_MS : 0
+        episode.absentMs = problem ? 0 : episode.absentMs + POLL_MS
+        if (episode.presentMs >= LASTING_MS && !episode.isCounted) {
+          episode.isCounted = true
+          this.counts.set(key, (this.counts.get(key) ?? 0) + 1)
+        }
+        if (episode.absentMs < ABSENT_MS) this.#current.set(key, episode)
+        else this.#current.delete(key)
+      }
+    })
+  }
+
+  hasEnded(key: string): boolean {
+    return !this.#current.has(key)
+  }
+}
+
+async function violationsOn(sim: Simulation, host: Host): Promise<string[]> {
+  const { entries } = await sim.call(
+    ({ features }) => features.timeline.list({ kinds: ['problem'], limit: 10_000 }),
+    host,
+  )
+  const episodes = sim.state(Episodes)
+  const violations: string[] = []
+  for (const [key, count] of episodes.counts) {
+    const own = entries
+      .filter((e) => e.problem!.key === key)
+      .sort((a, b) => a.problem!.recordedClusterMs - b.problem!.recordedClusterMs)
+    const begun = own.reduce((sum, e) => sum + (e.problem!.isResolved ? 0 : e.count), 0)
+    if (begun < count) violations.push(`${host.name} has ${begun} of ${count} beginnings of ${key}`)
+    else if (episodes.hasEnded(key) && !own.at(-1)!.problem!.isResolved)
+      violations.push(`${host.name} lacks the end of ${key}`)
+  }
+  if (
+    sim.receiver.notifications.some(({ kind }) => kind === QUORUM_LOST) &&
+    !entries.some((e) => e.problem!.kind === QUORUM_LOST)
+  )
+    violations.push(`${host.name} lacks the loss of the quorum`)
+  return violations
+}
+
+/** Every manager's timeline has each problem of each incident, whichever manager led at the time. */
+export const timeline: Workload = {
+  features: ['timeline'],
+  actions: [],
+  checks: [
+    {
+      name: 'incident-in-timeline',
+      start: (sim) => void sim.state(Episodes),
+      async end(sim, fail) {
+        for (const host of sim.hosts)
+          if (host.daemon?.manager && sim.view().get('node', host.nodeId)?.managerStatus)
+            (await violationsOn(sim, host)).forEach(fail)
+      },
+    },
+  ],
+}
