@@ -1,4 +1,4 @@
-import { type Readable } from 'node:stream'
+import type { Readable } from 'node:stream'
 import type { BackupImage, BackupRepository, BackupSnapshot, DiskStatus } from '#proto'
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'

@@ -76,6 +76,7 @@ export function planRebuild(
   if (!options.restoresVolumes) return { state, plan: { restores: [], withoutBackup: [], unused: [], warnings: [] } }
 
   const index = new VolumeIndex({
+    cluster: () => state.clusters[0] ?? null,
     get: ((kind: string, id: string) =>
       (kind === 'backupJob' && state.backupJobs.find((job) => job.id === id)) || null) as VolumeIndex['view']['get'],
     list: ((kind: string) => (kind === 'service' ? state.services : [])) as VolumeIndex['view']['list'],

@@ -50,7 +50,7 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
   })
 }
 
-function whyMoveWaits(view: ReadView, volume: Volume): string {
+function whyMoveWaits(view: VolumeIndex['view'], volume: Volume): string {
   const stop = volume.move?.blockedStop
   if (stop) return `${stop.cause}: ${stop.remedy}`
   const blocker = moveBlocker(view, volume)

@@ -45,7 +45,7 @@ export class VolumeIndex {
   #tasks: Map<string, TaskUse[]> | null = null
   readonly #nodesOfTasks = new Map<string, Set<string>>()
 
-  constructor(readonly view: Pick<ReadView, 'get' | 'list' | 'tasksOfService'>) {}
+  constructor(readonly view: Pick<ReadView, 'cluster' | 'get' | 'list' | 'tasksOfService'>) {}
 
   /** Builds the tables that grow with the cluster, for a caller that must not block the event loop. */
   *load(): Steps {

@@ -87,7 +87,7 @@ test('an hourly job is a problem at its first skipped run', async (t) => {
 test('an invalid, misplaced or misspelt limit is not ignored', async (t) => {
   const validate = async (options: ServiceOptions) => {
     const { c, id } = await job(t, options)
-    const change = { old: null, next: c.service(id), isRollback: false, nowMs: 0 }
+    const change = { old: null, next: c.service(id), isRollback: false, caller: null, nowMs: 0 }
     await c.store.update((tx) => jobs.admission!.validateService!(tx, change))
   }
   await validate({ spec: limit('1H30m') })
