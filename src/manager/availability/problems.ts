@@ -10,7 +10,7 @@ import {
   STOP_BLOCKED_MS,
 } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
-import { serviceFailure } from '../problems/problem-key.js'
+import { dependencyOutage, serviceFailure, serviceOutage } from '../problems/problem-key.js'
 import { volumeName } from '../volumes/volume-index.js'
 
 const subjectOf = ({ spec }: Service): Subject => ({ type: 'service', name: spec?.annotations?.name ?? '' })
@@ -63,6 +63,8 @@ export const readinessProblems: ProblemRule = (view) =>
         cause: `${ready} of ${running.length} running tasks get requests: ${name} is ${task.status?.err}`,
         remedy: `see shoal service logs ${subject.name}; to replace the task: shoal service restart ${name}`,
         isCritical: ready === 0,
+        aliases: ready === 0 ? [serviceOutage(subject.name)] : [],
+        likelyCausedBy: dependencyOutage(service),
         taskId: task.id,
       },
     ]

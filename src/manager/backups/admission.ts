@@ -3,6 +3,7 @@ import type { BackupRun, Task } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { hasMinAvailable, hostnameOf, managersSupport, millis, stopRefusal, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
+import { serviceFailure } from '../problems/problem-key.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { findVolume } from '../volumes/homes.js'
 import { activeRun, endRun, isRestoreSource, updateRun, volumeOfJob } from './jobs.js'
@@ -108,6 +109,9 @@ export const blockedBackupProblems: ProblemRule = (view, nowMs) => {
     return [
       {
         kind: 'backup_blocked',
+        causedBy: catalog.index
+          .services(volume)
+          .flatMap(({ service }) => serviceFailure(service.spec?.annotations?.name ?? '')),
         subject: { type: 'volume', name: volume },
         cause: `is not backed up: during the pause, ${refusal.cause}`,
         remedy: `repair the other replicas, or use shoal.backup.command; ${override(volume)}`,
