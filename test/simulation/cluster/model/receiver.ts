@@ -14,11 +14,15 @@ export class Receiver {
   /** The alerts in the requests to WEBHOOK_URL. */
   readonly notifications: (Notification & Pick<Problem, 'kind' | 'subject' | 'cause'>)[] = []
   readonly heartbeatsMs: number[] = []
+  /** Messages to the URL that contain the text get that status. */
+  readonly refusals: { readonly url: string; readonly text: string; readonly status: number }[] = []
 
   async receive({ host, process }: Daemon, request: WebhookRequest, signal: AbortSignal): Promise<void> {
     const { sim } = host
     await process.sleep(50, signal)
     if (!sim.reaches(host, 'receiver')) throw unavailable('webhookFailed', 'connection refused')
+    const { status } = this.refusals.find(({ url, text }) => url === request.url && request.body?.includes(text)) ?? {}
+    if (status) throw unavailable('webhookFailed', `HTTP status ${status}`, { status })
     const atMs = sim.clock.now()
     this.requests.push({ ...request, atMs })
     if (request.url === HEARTBEAT_URL) this.heartbeatsMs.push(atMs)

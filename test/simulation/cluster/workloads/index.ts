@@ -6,6 +6,7 @@ import { backups } from './backups.js'
 import { faults } from './faults.js'
 import { gateway } from './gateway.js'
 import { hungJobs } from './hung-jobs.js'
+import { incidents } from './incidents.js'
 import { maintenance } from './maintenance.js'
 import { members } from './members.js'
 import { networks } from './networks.js'
@@ -34,6 +35,7 @@ export const WORKLOADS: readonly Workload[] = [
   gateway,
   hungJobs,
   replicaBackups,
+  incidents,
   maintenance,
   members,
   networks,
