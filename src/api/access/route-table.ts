@@ -94,6 +94,7 @@ const FOR_DEPLOYERS: Rules = {
   'GET /distribution/*': { target: imageInPath },
   // load-stack-images.ts checks the names in the archive.
   'POST /images/load': {},
+  'GET /shoal/backups/archive': { target: backupInQuery('read the backups of') },
   'POST /shoal/backups/run': { target: backupInQuery('back up') },
   'POST /shoal/backups/restore': { target: backupInQuery('restore') },
   'POST /shoal/backups/cancel': { target: backupInQuery('cancel the backup or restore of') },
@@ -201,7 +202,6 @@ const FOR_ADMINS: readonly string[] = [
   'DELETE /shoal/silences/:id',
   'GET /shoal/audit',
   'POST /shoal/backups/pin',
-  'GET /shoal/backups/archive',
   'POST /shoal/backups/rebuild',
   'GET /shoal/backups/targets',
   'POST /shoal/backups/targets',

@@ -141,6 +141,8 @@ test.serial("backups and restores need the grant, and the user's own volumes", a
     'restore?volume=shop_shared': /another stack mounts/,
   }))
     t.regex(await backup(query), message, query)
+  t.is(await refusal('GET', '/shoal/backups/archive?volume=shop_db&path=/a'), '')
+  t.regex(await refusal('GET', '/shoal/backups/archive?volume=bank_db&path=/a'), /does not belong/)
   t.regex(await refusal('DELETE', '/shoal/stacks/bank/volumes'), /does not belong/)
 })
 

@@ -36,7 +36,7 @@ const FOR_VIEWERS = [
 ]
 const FOR_DEPLOYERS = [
   ...FOR_VIEWERS,
-  ...withMethod('GET', '/distribution/* /shoal/stacks/:name/image /exec/:id/json'),
+  ...withMethod('GET', '/distribution/* /shoal/stacks/:name/image /shoal/backups/archive /exec/:id/json'),
   ...withMethod('DELETE', '/services/:id /networks/:id /secrets/:id /configs/:id /shoal/stacks/:name/volumes'),
   ...withMethod('POST', '/auth /images/load /shoal/backups/run /shoal/backups/restore /shoal/backups/cancel'),
   ...withMethod(
