@@ -6,7 +6,14 @@ import type { UserRole } from '#proto'
 import { forbidden, isKind, notFound } from '../../common/index.js'
 import { stackOfImage } from '../../common/stack-image.js'
 import type { ContainerView } from '../../engine/index.js'
-import { authorizeBackup, type BackupAccess, lookUp, requireAdmin, stackOf } from '../../manager/index.js'
+import {
+  authorizeBackup,
+  authorizeVolumeRemoval,
+  type BackupAccess,
+  lookUp,
+  requireAdmin,
+  stackOf,
+} from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { list, type Query, text } from '../query.js'
 import type { Scope, SharedKind } from './scope.js'
@@ -69,6 +76,9 @@ export const imageInPath: Target = ({ request, scope, role }) => {
   if (stack !== null) scope.require(role, stack, `an image of stack ${stack}`)
 }
 
+export const ownVolumeInPath: Target = ({ request, scope }) =>
+  authorizeVolumeRemoval(scope.view(), scope.caller, paramsOf(request).name)
+
 /** The parameters of backup routes that deployers may give. Others concern nodes or the whole target. */
 const BACKUP_PARAMETERS = [
   'as',
@@ -77,6 +87,7 @@ const BACKUP_PARAMETERS = [
   'dryRun',
   'force',
   'replace',
+  'name',
   'path',
   'resume',
   'snapshot',

@@ -37,7 +37,10 @@ const FOR_VIEWERS = [
 const FOR_DEPLOYERS = [
   ...FOR_VIEWERS,
   ...withMethod('GET', '/distribution/* /shoal/stacks/:name/image /shoal/backups/archive /exec/:id/json'),
-  ...withMethod('DELETE', '/services/:id /networks/:id /secrets/:id /configs/:id /shoal/stacks/:name/volumes'),
+  ...withMethod(
+    'DELETE',
+    '/services/:id /networks/:id /secrets/:id /configs/:id /shoal/volumes/:name /shoal/stacks/:name/volumes',
+  ),
   ...withMethod('POST', '/auth /images/load /shoal/backups/run /shoal/backups/restore /shoal/backups/cancel'),
   ...withMethod(
     'POST',
