@@ -1,9 +1,12 @@
+import { Readable } from 'node:stream'
 import type { FastifyRequest } from 'fastify'
-import { NodeRole } from '#proto'
+import { NodeRole, NodeState } from '#proto'
+import { diskUsageAt } from '../common/disk-usage.js'
 import { forbidden, invalid, isStackPattern } from '../common/index.js'
 import { STACK_IMAGE_DOMAIN, stackOfImage } from '../common/stack-image.js'
 import type { OnProgress } from '../runtime/index.js'
 import type { Scope } from './access/index.js'
+import { limitArchive, type ManagerDisk } from './archive-limit.js'
 import { setAuditedObject } from './audit/subject.js'
 import type { ApiModules } from './contract.js'
 import { copyImage } from './copy-image.js'
@@ -31,7 +34,8 @@ export async function loadStackImages(
     setAuditedObject(request, { name: seen.join(','), stack: stackOfImage(seen[0] ?? '') ?? '' })
     requireOwnNames(scope, names)
   }
-  const loaded = await m.engine.images.load(bodyOf(request), { onProgress, authorize })
+  const archive = Readable.from(limitArchive(bodyOf(request), await managerDisks(m, scope)), { objectMode: false })
+  const loaded = await m.engine.images.load(archive, { onProgress, authorize })
   const proxy = m.cluster.nodeProxy()!
   const isOtherManager = (id: string): boolean =>
     id !== m.cluster.state().nodeId && scope.view().get('node', id)?.role === NodeRole.MANAGER
@@ -41,6 +45,21 @@ export async function loadStackImages(
     const failed = await copyImage(proxy, { reference, digest, nodes, onProgress, signal })
     if (failed.length > 0) onProgress({ stream: `WARNING: failed to copy ${reference} to ${failed.join(', ')}\n` })
   }
+}
+
+/** Other managers report their usage only in steps. */
+async function managerDisks(m: ApiModules, scope: Scope): Promise<ManagerDisk[]> {
+  const own = await diskUsageAt(m.facts.dataRoot)
+  return scope
+    .view()
+    .list('node')
+    .flatMap(({ id, role, status, description }) => {
+      if (role !== NodeRole.MANAGER || status?.state === NodeState.NODE_DOWN || !description?.disk) return []
+      const { totalBytes, usedPercent } = description.disk
+      const reportedBytes = totalBytes * (1 - usedPercent / 100)
+      const freeBytes = id === m.cluster.state().nodeId ? Math.min(own.availableBytes, reportedBytes) : reportedBytes
+      return { hostname: description.hostname, totalBytes, freeBytes }
+    })
 }
 
 function requireOwnNames(scope: Scope, names: readonly string[]): void {

@@ -1,9 +1,11 @@
 // Chooses a manager for each new connection of a context. It sends only its own probes, and never repeats a request.
+
 import { request } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { json } from 'node:stream/consumers'
 import type { Clock } from '../common/clock.js'
+import { ApiError } from '../common/engine-client.js'
 
 /** How long a manager may be silent before the next one is probed too, in ms. */
 export const NEXT_HOST_DELAY_MS = 3000
@@ -66,7 +68,10 @@ export class Failover {
     try {
       return await Promise.any(attempts)
     } catch (e) {
-      const lines = ((e as AggregateError).errors as Error[]).map(({ message }, i) => `\n  ${hosts[i]}: ${message}`)
+      const errors = (e as AggregateError).errors as Error[]
+      // The context's own manager is up, and decides what it serves without a quorum.
+      if (errors[hosts.indexOf(this.hosts[0]!)] instanceof ApiError) return this.hosts[0]!
+      const lines = errors.map(({ message }, i) => `\n  ${hosts[i]}: ${message}`)
       throw new Error(`no manager is available:${lines.join('')}`)
     } finally {
       chosen.abort()
@@ -76,7 +81,7 @@ export class Failover {
   /** A manager that refuses the user counts as available: the request then gets the reason. */
   async #check(host: string, signal: AbortSignal): Promise<string> {
     const { status, Role, message } = await this.#probe(host, signal)
-    if (status >= 500) throw new Error(message ?? `status ${status}`)
+    if (status >= 500) throw new ApiError(message ?? `status ${status}`, status)
     // An admin's `volume prune` or `swarm leave` must not reach another host than the one that was meant.
     if (host !== this.hosts[0] && Role === 'admin' && !CLUSTER_COMMAND.test(this.command))
       throw new Error(`not used, since "shoal ${this.command}" may act on one host`)

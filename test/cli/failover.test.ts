@@ -73,3 +73,9 @@ test('a user who is refused gets the reason, and no other manager is tried', asy
   await t.throwsAsync(change(), { message: 'Error response from daemon: revokes' })
   t.deepEqual(changes, [0])
 })
+
+test("if no manager has a quorum, the context's own gets the request", async (t) => {
+  const { change, changes } = await cluster(t, ['no quorum', 'no quorum', 'down'])
+  await t.throwsAsync(change(), { message: 'Error response from daemon: no quorum' })
+  t.deepEqual(changes, [0])
+})

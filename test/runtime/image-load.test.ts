@@ -1,5 +1,7 @@
 // Archives that other tools write: configs without a platform, and layouts with artifacts beside the image.
+import { Readable } from 'node:stream'
 import test from 'ava'
+import { limitArchive } from '../../src/api/archive-limit.js'
 import { digestOf } from '../../src/runtime/content/blob-store.js'
 import { hostPlatform, MEDIA } from '../../src/runtime/registry/media-types.js'
 import { newHost, startRegistry, streamOf, type TarEntry, tarOf } from './image-kit.js'
@@ -98,4 +100,16 @@ test('an untrusted archive sets only authorized tags, and changes no other image
   t.deepEqual(await load('own/app:1'), ['own/app:1'])
   const after = await images.get('other/app:1')
   t.deepEqual([after.manifest, after.repoTags.toSorted()], [before.manifest, ['other/app:1', 'own/app:1']])
+})
+
+test('an archive that one manager has no space for is refused, and loads nothing', async (t) => {
+  const { images } = await newHost(t)
+  const { image, archive } = layout()
+  const load = (...free: number[]) => {
+    const disks = free.map((freeBytes, i) => ({ hostname: `m${i + 1}`, totalBytes: 1e6, freeBytes }))
+    return images.load(Readable.from(limitArchive(archive(image('own/app:1')), disks), { objectMode: false }), {})
+  }
+  await t.throwsAsync(load(9e5, 105_000), { message: /manager m2 has space for one of 1kB/ })
+  t.deepEqual(await images.list(), [])
+  t.deepEqual(await load(9e5, 5e5), ['own/app:1'])
 })
