@@ -36,6 +36,8 @@ export async function loadStackImages(
   }
   const archive = Readable.from(limitArchive(bodyOf(request), await managerDisks(m, scope)), { objectMode: false })
   const loaded = await m.engine.images.load(archive, { onProgress, authorize })
+  // A load does not set the time of the last tag, by which garbage collection spares new images until their deploy.
+  for (const name of loaded) await m.engine.images.tag(name, name)
   const proxy = m.cluster.nodeProxy()!
   const isOtherManager = (id: string): boolean =>
     id !== m.cluster.state().nodeId && scope.view().get('node', id)?.role === NodeRole.MANAGER
