@@ -283,6 +283,9 @@ int command_inherit(const struct overlayfs *spec, const char *root, const char *
 int command_mountpoints(const struct overlayfs *spec, const char *root, char **wanted, int count);
 int command_mount(const char *source, const char *target, const char *type, const char *options);
 int command_umount(const char *target);
+int command_loop_mount(const char *source, const char *target);
+int command_loop_grow(const char *source);
+int command_loop_remove(const char *device);
 int command_list(const char *root);
 int command_sync(const char *root);
 /* fsyncs files and directories. Those that do not exist are skipped. */

@@ -202,6 +202,12 @@ static int run(int argc, char **argv)
 		return command_mount(source, need(apply.root, "root"), type, options);
 	if (strcmp(command, "umount") == 0)
 		return command_umount(need(apply.root, "root"));
+	if (strcmp(command, "loop-mount") == 0)
+		return command_loop_mount(source, need(apply.root, "root"));
+	if (strcmp(command, "loop-grow") == 0)
+		return command_loop_grow(source);
+	if (strcmp(command, "loop-remove") == 0)
+		return command_loop_remove(source);
 	if (strcmp(command, "sync") == 0)
 		return command_sync(need(apply.root, "root"));
 	if (strcmp(command, "flush") == 0)

@@ -5,6 +5,7 @@ import {
   type ActiveProblem,
   type ClusterStatus,
   diskProblems,
+  fileSystemProblems,
   missingAddressProblem,
   type Problem,
   problemKey,
@@ -47,7 +48,7 @@ export function hostReport(m: ApiModules, since: (cause: string) => number): obj
     const all = m.engine.containers.list()
     const Containers = { Running: all.filter((c) => c.state.status === 'running').length, Total: all.length }
     const containers = all.flatMap((c) => containerProblem(c, m.clock.now()) ?? [])
-    const Problems = [...hostDiskProblems(m, since), ...containers].map(problemJson)
+    const Problems = [...hostDiskProblems(m, since), ...hostVolumeProblems(m), ...containers].map(problemJson)
     return { Name, Swarm: 'inactive', Problems, ...EMPTY, Containers }
   }
   const addressProblems = hostAddressProblems(m)
@@ -83,6 +84,11 @@ function hostDiskProblems(m: ApiModules, since: (cause: string) => number): Prob
   const sinceMs = since(problems[0]?.kind ?? '')
   return problems.map((problem) => ({ ...problem, sinceMs }))
 }
+
+const hostVolumeProblems = ({ engine, facts }: ApiModules): Problem[] =>
+  [...(engine.volumes.copies.sizes?.statuses() ?? [])].flatMap(([name, size]) =>
+    fileSystemProblems(name, size, facts.name),
+  )
 
 function containerProblem(c: ContainerView, nowMs: number): Problem | null {
   const { status, health, error, startedAtMs, finishedAtMs } = c.state

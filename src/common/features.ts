@@ -36,6 +36,7 @@ const SINCE_0_3_0: readonly string[] = [
   'restore-into',
   'name-ownership',
   'quotas',
+  'volume-size',
   'deployments',
   'stack-patterns',
   'container-grants',

@@ -279,6 +279,13 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     role: 'admin',
     meaning: "The engine label of a lab's simulated workers",
   },
+  'shoal.size': {
+    places: ['volume'],
+    role: 'deployer',
+    meaning:
+      'Its [size](volumes.md#sized-volumes), which is reserved on the host, or `none`. The volume also gets a home',
+    usage: { default: 'no limit', example: '40G' },
+  },
 }
 
 /** The definition of a label, by its name or its alias. */

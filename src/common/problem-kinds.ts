@@ -387,6 +387,25 @@ const DEFINITIONS = {
     meaning: 'It lacks the home that its label asks for',
     remedy: 'Correct the cause that the message names. If several nodes have it, run `shoal volume adopt VOLUME NODE`',
   },
+  volume_nearly_full: {
+    subjects: ['volume'],
+    severity: 'warning',
+    criticalIf: '95 % are used',
+    meaning: '80 % of its `shoal.size` are used',
+    remedy: 'Raise the label, or delete files',
+  },
+  volume_mount_failed: {
+    subjects: ['volume'],
+    severity: 'critical',
+    meaning: 'The file system of a volume with `shoal.size` does not mount, or has become read-only',
+    remedy: 'See `dmesg` on its host. If it is damaged, run `shoal volume restore VOLUME`',
+  },
+  volume_size_mismatch: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning: 'It does not have the size in its `shoal.size`: it has to be converted, or could not grow',
+    remedy: 'Convert it with `shoal volume move VOLUME NODE`, also to its own node, or free space on the host',
+  },
   volume_newer_copy: {
     subjects: ['volume'],
     severity: 'warning',

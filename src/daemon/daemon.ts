@@ -389,7 +389,13 @@ export class Daemon {
             engine,
             facts,
             isManager: () => cluster.state().controlAvailable,
-            node: { hostname: facts.name, containers: engine.containers, cluster, disk },
+            node: {
+              hostname: facts.name,
+              containers: engine.containers,
+              cluster,
+              volumeSizes: volumes.copies.sizes,
+              disk,
+            },
           })
     if (metrics) logger.info('metrics API listening', { address: metrics.address })
     await listenDiscovery(api, o, logger)

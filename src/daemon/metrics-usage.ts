@@ -2,6 +2,7 @@ import { readFile } from 'node:fs/promises'
 import { cpus, freemem, networkInterfaces, totalmem } from 'node:os'
 import { Counter, Gauge, type Registry } from 'prom-client'
 import { cpuTimes } from '../api/index.js'
+import type { SizeStatus } from '../runtime/index.js'
 import { type ContainerSource, type Counters, type FileSystem, TaskCounters, ZERO_COUNTERS } from '../worker/index.js'
 
 export type { ContainerSource }
@@ -86,6 +87,21 @@ export function collectDiskUsage(node: string, fileSystems: readonly FileSystem[
   add('capacity_bytes', 'Its used and available space', (fs) => fs.usedBytes + fs.availableBytes)
   add('inodes_used', 'Its used inodes', (fs) => fs.usedInodes)
   add('inodes_capacity', 'Its used and free inodes; 0 if it has no limit', (fs) => fs.usedInodes + fs.availableInodes)
+}
+
+/** Adds the usage of the volumes that have a size. */
+export function collectVolumeUsage(node: string, volumes: ReadonlyMap<string, SizeStatus>, registry: Registry): void {
+  const add = (name: string, help: string, value: (status: SizeStatus) => number): void => {
+    const gauge = new Gauge({
+      name: `shoal_volume_${name}`,
+      help,
+      labelNames: ['node', 'volume'],
+      registers: [registry],
+    })
+    for (const [volume, status] of volumes) gauge.set({ node, volume }, value(status))
+  }
+  add('usage_bytes', 'Used space of a volume with a size', (s) => s.usedBytes)
+  add('capacity_bytes', 'Its used and available space', (s) => s.usedBytes + s.availableBytes)
 }
 
 /** The interfaces with a default route or the node's address. Those of containers would be unbounded. */

@@ -6,10 +6,17 @@ import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client'
 import type { ClusterBackend, SystemInfo } from '../api/index.js'
 import type { Engine } from '../engine/index.js'
 import { type HostPort, joinHostPort } from '../node/index.js'
+import type { VolumeSizes } from '../runtime/index.js'
 import type { FileSystem } from '../worker/index.js'
 import { collectCertificates, collectCluster } from './metrics-cluster.js'
 import { type GatewayStats, registerGatewayMetrics } from './metrics-gateway.js'
-import { type ContainerSource, collectDiskUsage, collectNodeUsage, ServiceUsage } from './metrics-usage.js'
+import {
+  type ContainerSource,
+  collectDiskUsage,
+  collectNodeUsage,
+  collectVolumeUsage,
+  ServiceUsage,
+} from './metrics-usage.js'
 
 /** What the metrics are read from, at each request. */
 export interface MetricSources {
@@ -28,6 +35,7 @@ export interface MetricSources {
 export interface NodeSources {
   readonly hostname: string
   readonly containers: ContainerSource
+  readonly volumeSizes?: VolumeSizes | undefined
   readonly disk?: { readonly fileSystems: readonly FileSystem[] }
   readonly cluster: Pick<ClusterBackend, 'state' | 'monitoring'> & {
     membership(): { readonly cert: string; readonly ca: string } | null
@@ -78,13 +86,14 @@ export class Metrics {
 }
 
 /** Returns the function that collects the metrics of node and cluster for one scrape. */
-function nodeCollector({ hostname, containers, cluster, disk }: NodeSources): () => Promise<Registry[]> {
+function nodeCollector({ hostname, containers, cluster, disk, volumeSizes }: NodeSources): () => Promise<Registry[]> {
   const usage = new ServiceUsage(containers)
   return async () => {
     const registry = new Registry()
     await usage.collect(hostname, registry)
     await collectNodeUsage({ node: hostname, address: cluster.state().nodeAddress }, registry)
     collectDiskUsage(hostname, disk?.fileSystems ?? [], registry)
+    if (volumeSizes) collectVolumeUsage(hostname, await volumeSizes.refresh(), registry)
     const membership = cluster.membership()
     if (membership) collectCertificates(membership, registry)
     const monitoring = cluster.monitoring()

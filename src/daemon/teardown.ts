@@ -1,8 +1,17 @@
-import { existsSync, readdirSync, readFileSync, realpathSync, rmSync } from 'node:fs'
+import { existsSync, readdirSync, realpathSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { type Clock, type Logger, systemClock } from '../common/index.js'
+import { mountTable, volumeLoopDevices } from '../common/mount-table.js'
 import { removeNetworks } from '../overlay/index.js'
-import { destroyCgroup, isSlice, native, stopShims, systemdRoot } from '../runtime/index.js'
+import {
+  defaultLayerTool,
+  destroyCgroup,
+  isSlice,
+  LayerTool,
+  native,
+  stopShims,
+  systemdRoot,
+} from '../runtime/index.js'
 import { chosenCgroupParent } from './cgroup-parent.js'
 import { planCgroups } from './cgroups.js'
 import type { DaemonOptions } from './options.js'
@@ -39,7 +48,13 @@ export async function tearDown(o: DaemonOptions, logger: Logger, clock: Clock = 
       },
       logger,
     )
-  for (const target of mountsBelow([o.execRoot, o.dataRoot])) await native().umount(target, MNT_DETACH)
+  const mounts = mountsBelow([o.execRoot, o.dataRoot])
+  const devices = volumeLoopDevices(mounts)
+  for (const target of mounts) await native().umount(target, MNT_DETACH)
+  // One that is still in use detaches itself after its last user.
+  await Promise.allSettled(
+    devices.map((device) => new LayerTool(defaultLayerTool()).run('loop-remove', ['--source', device])),
+  )
   // The directory itself stays: it may be a mount of the operator's, and it has the lock.
   for (const name of readdirSync(o.execRoot)) rmSync(join(o.execRoot, name), { recursive: true, force: true })
   rmSync(o.pidfile, { force: true })
@@ -48,13 +63,8 @@ export async function tearDown(o: DaemonOptions, logger: Logger, clock: Clock = 
 /** The mounts below these directories, the deepest first. */
 function mountsBelow(dirs: readonly string[]): string[] {
   const real = dirs.filter((dir) => existsSync(dir)).map((dir) => realpathSync(dir))
-  return readFileSync('/proc/self/mountinfo', 'utf8')
-    .split('\n')
-    .map(
-      (line) =>
-        line.split(' ')[4]?.replace(/\\(\d{3})/g, (_, code: string) => String.fromCharCode(Number.parseInt(code, 8))) ??
-        '',
-    )
+  return mountTable()
+    .map(({ target }) => target)
     .filter((target) => real.some((dir) => target.startsWith(`${dir}/`)))
     .reverse()
 }

@@ -1,6 +1,7 @@
 import { type Finding, findings } from './finding.js'
 import { createHostReader, type HostReader } from './host-reader.js'
 import { checkAppArmor, readAppArmor } from './rules/apparmor.js'
+import { checkBtrfs } from './rules/btrfs.js'
 import { checkCgroups, readCgroups } from './rules/cgroups.js'
 import { type ClockFacts, checkClock, isSynchronised } from './rules/clock.js'
 import { checkDisk, readDisk } from './rules/disk.js'
@@ -54,6 +55,7 @@ export async function checkHost(o: CheckOptions, reader: HostReader = createHost
     apparmor: async () => checkAppArmor(await readAppArmor(reader)),
     haproxy: async () => checkHaproxy(await readHaproxy(reader)),
     restic: async () => checkRestic(await readRestic(reader)),
+    btrfs: () => checkBtrfs(reader),
     'other engines': async () => checkEngines(readEngines(reader)),
   }
   const all = await Promise.all(

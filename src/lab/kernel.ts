@@ -1,10 +1,12 @@
 import { execFile } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmdirSync, statfsSync, writeFileSync } from 'node:fs'
-import { mkdir, readdir, rm } from 'node:fs/promises'
+import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Clock } from '../common/clock.js'
 import { ShoalError } from '../common/errors.js'
+import { mountTable, volumeLoopDevices } from '../common/mount-table.js'
+import { nativeProgram } from '../overlay/native.js'
 import { native } from './native.js'
 
 const execFileP = promisify(execFile)
@@ -36,11 +38,7 @@ export const isWithin = (path: string, dir: string): boolean =>
   dir === '/' || path === dir || path.startsWith(`${dir}/`)
 
 /** All mount points of this process's mount namespace. */
-export const mountPoints = (): string[] =>
-  readFileSync('/proc/self/mountinfo', 'utf8')
-    .split('\n')
-    .flatMap((l) => l.split(' ')[4] ?? [])
-    .map((path) => path.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))))
+export const mountPoints = (): string[] => mountTable().map(({ target }) => target)
 
 /** The mounts whose target is at or below `prefix`, the deepest first. */
 export function mountsBelow(prefix: string): string[] {
@@ -90,8 +88,24 @@ export async function bindShared(source: string, target: string): Promise<void> 
 /** Unmounts everything at or below `prefix`, also if it is in use. @throws if a mount remains */
 export const unmountBelow = (prefix: string): Promise<void> => unmountAll(() => mountsBelow(prefix))
 
-/** Unmounts until `list` is empty. */
+/** Unmounts until `list` is empty, and removes the loop devices that daemons have created for those mounts. */
 export async function unmountAll(list: () => string[]): Promise<void> {
+  const targets = list()
+  const devices = volumeLoopDevices(targets)
+  const volumes = mountTable().filter(
+    ({ source, target }) => devices.includes(source) && targets.includes(target) && target.endsWith('/fs'),
+  )
+  if (volumes.length > 0) await detachAll(() => list().filter((path) => volumes.some(({ target }) => target === path)))
+  // Removing a mount point detaches the copies that other mount namespaces have. It fails on a disk that has lost power.
+  await Promise.allSettled(volumes.map(({ target }) => rmdir(target)))
+  await detachAll(list)
+  // One that is still in use detaches itself after its last user.
+  await Promise.allSettled(
+    devices.map((device) => run(nativeProgram('shoal-layer'), 'loop-remove', '--source', device)),
+  )
+}
+
+async function detachAll(list: () => string[]): Promise<void> {
   for (let pass = 0; pass < UNMOUNT_PASSES; pass++) {
     const mounts = list()
     if (mounts.length === 0) return

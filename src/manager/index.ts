@@ -47,3 +47,4 @@ export {
 export * from './store/index.js'
 export type { TimelineFilter } from './timeline/index.js'
 export { type ClusterVolume, listVolumes } from './volumes/index.js'
+export { fileSystemProblems } from './volumes/size-checks.js'

@@ -7,7 +7,7 @@ test('a host without a cluster reports a disk that is nearly full', (t) => {
   const modules = {
     facts: { name: 'h1' },
     cluster: { state: () => ({ localNodeState: 'inactive' }) },
-    engine: { containers: { list: () => [] } },
+    engine: { volumes: { copies: {} }, containers: { list: () => [] } },
     diskStatus: () => DiskStatus.create({ path: '/data', usedPercent: 100, isNearlyFull: true, isFull: true }),
   } as unknown as ApiModules
   const { Problems } = hostReport(modules, () => 0) as { Problems: { Kind: string; Cause: string }[] }

@@ -53,7 +53,7 @@ export async function listen(
       ...parts.networks,
     },
     images: { list: async () => [], lineageOf: () => [], isCalled: () => false, ...parts.images },
-    volumes: { list: async () => [], drivers: async () => ['local'] },
+    volumes: { copies: {}, list: async () => [], drivers: async () => ['local'] },
     events: { readers: 0, ...parts.events },
     logDrivers: async () => LOG_DRIVERS,
     devices: async () => ({ specDirs: [], devices: [], gpus: [], hasGpuDriver: false, warnings: [] }),

@@ -146,7 +146,7 @@ export class Team {
         getArchive: async () => ({ stat: {}, tar: Buffer.from('archive') }),
       },
       networks: { networks: () => [], endpoints: () => [], requireDriver: async () => {} },
-      volumes: {},
+      volumes: { copies: {} },
       images: { get: async () => Promise.reject(notFound('noSuchImage', 'No such image')) },
     }
     const cluster = {

@@ -269,6 +269,7 @@ test('a rule that fails is a warning, and the others go on', async (t) => {
       'apparmor',
       'haproxy',
       'restic',
+      'btrfs',
       'other engines',
     ],
   )

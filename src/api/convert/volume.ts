@@ -1,5 +1,5 @@
 import { rfc3339 } from '../../common/index.js'
-import type { VolumeRecord } from '../../runtime/index.js'
+import type { SizeStatus, VolumeRecord } from '../../runtime/index.js'
 
 /** A volume as docker writes it. */
 export const volumeJson = (v: VolumeRecord): Record<string, unknown> => ({
@@ -19,3 +19,16 @@ export const volumeJson = (v: VolumeRecord): Record<string, unknown> => ({
  */
 export const takesSpace = (v: VolumeRecord): boolean =>
   v.driver === 'local' && Object.keys(v.options ?? {}).length === 0
+
+/** The file system of a volume with a size. */
+export const sizeJson = ({
+  sizeBytes,
+  usedBytes,
+  availableBytes,
+  mountError,
+}: SizeStatus): Record<string, unknown> => ({
+  Size: sizeBytes,
+  Used: usedBytes,
+  Available: availableBytes,
+  Error: mountError || undefined,
+})

@@ -3,6 +3,7 @@ import { CopyState, MovePhase, MoveVolumeRequest, NodeState, VolumeRequest } fro
 import { notFound, rfc3339, ShoalError, unavailable } from '../../common/index.js'
 import type { ClusterVolume, FeatureApis, NodeProxy } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
+import { sizeJson } from '../convert/volume.js'
 import { requestJsonLines } from '../node-proxy/json-lines.js'
 import { bool, list, type Query, text } from '../query.js'
 import type { NodeCopiesJson } from './volume-copies.js'
@@ -183,6 +184,7 @@ function clusterVolumeJson(
       Hostname: hostname(node.id),
       State: COPY_STATES[copy.state],
       Generation: copy.generation,
+      ...(copy.size && { FileSystem: sizeJson(copy.size) }),
       Size: answers.get(node.id)?.Copies.find((c) => c.Name === name && c.ID === copy.id)?.Size ?? -1,
     })),
     Move: move

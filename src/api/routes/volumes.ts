@@ -1,8 +1,9 @@
 import type { FastifyInstance } from 'fastify'
-import { notFound, unimplemented } from '../../common/index.js'
+import { binarySize, conflict, notFound, SIZE_LABEL, unimplemented, volumeSizeBytes } from '../../common/index.js'
+import type { VolumeRecord } from '../../runtime/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
-import { takesSpace, volumeJson } from '../convert/volume.js'
+import { sizeJson, takesSpace, volumeJson } from '../convert/volume.js'
 import { volumeEvent } from '../object-events.js'
 import { pruneEvent, unlessGoneOrInUse } from '../prune.js'
 import { bool, Filters, type Query } from '../query.js'
@@ -11,6 +12,13 @@ import { isSet } from '../unknown-fields.js'
 /** The calls about volumes. */
 export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
   const { volumes, events } = m.engine
+  const withUsage = async (records: readonly VolumeRecord[]): Promise<object[]> => {
+    const sizes = await volumes.copies.sizes?.refresh()
+    return records.map((v) => {
+      const size = sizes?.get(v.name)
+      return volumeJson(size ? { ...v, status: { ...v.status, FileSystem: sizeJson(size) } } : v)
+    })
+  }
 
   app.get('/volumes', async (request) => {
     const f = Filters.parse(request.query as Query, ['dangling', 'driver', 'label', 'name'])
@@ -23,7 +31,7 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
         f.labels('label', v.labels) &&
         (dangling === null || dangling === (volumes.users(v.name).length === 0)),
     )
-    return { Volumes: all.map(volumeJson), Warnings: warnings.length > 0 ? warnings : null }
+    return { Volumes: await withUsage(all), Warnings: warnings.length > 0 ? warnings : null }
   })
 
   app.post('/volumes/create', async (request, reply) => {
@@ -43,6 +51,7 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
         'clusterVolume',
         'ClusterVolumeSpec is not supported: this engine has no CSI plugins; create the volume without it',
       )
+    if (b.Name && b.Labels?.[SIZE_LABEL] !== undefined) await growExisting(m, b.Name, volumeSizeBytes(b.Labels))
     const v = await volumes.create({
       name: b.Name || undefined,
       driver: b.Driver || undefined,
@@ -53,8 +62,9 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
     return volumeJson(v)
   })
 
-  app.get<{ Params: { name: string } }>('/volumes/:name', async (request) =>
-    volumeJson(await volumes.get(request.params.name)),
+  app.get<{ Params: { name: string } }>(
+    '/volumes/:name',
+    async (request) => (await withUsage([await volumes.get(request.params.name)]))[0],
   )
 
   app.put<{ Params: { name: string } }>('/volumes/:name', async (request) => {
@@ -86,6 +96,18 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
     events.publish(pruneEvent('volume', reclaimed))
     return { VolumesDeleted: deleted, SpaceReclaimed: reclaimed }
   })
+}
+
+/** Creating a volume again changes nothing, except that a larger size makes it grow. */
+async function growExisting({ engine }: ApiModules, name: string, sizeBytes: number): Promise<void> {
+  const { copies } = engine.volumes
+  const presentBytes = copies.sizes?.statuses().get(name)?.sizeBytes ?? 0
+  if (copies.get(name) === null || presentBytes === sizeBytes) return
+  if (presentBytes > 0 && presentBytes < sizeBytes) return copies.sizes?.grow(name, sizeBytes)
+  throw conflict(
+    'needsConversion',
+    `volume ${name} exists with ${presentBytes ? `a size of ${binarySize(presentBytes)}` : 'no size'}: to convert it, put ${SIZE_LABEL} on its service's mount and run "shoal volume move ${name} NODE"`,
+  )
 }
 
 /** Removes a volume of this node. For one that has a home, the managers have to agree first. */

@@ -2,6 +2,7 @@ import { printable } from '../../common/printable.js'
 import { type Cli, confirm, Exit, filters, type ListFlags, labels, printList } from '../command.js'
 import { ago, humanSize } from '../format/units.js'
 import { getNode } from '../node-reference.js'
+import { type FileSystemJson, usageColumn, usageText } from './usage.js'
 
 export interface NodeName {
   readonly NodeID: string
@@ -21,6 +22,7 @@ export interface ClusterVolumeJson {
     readonly State: 'active' | 'staged' | 'retired'
     readonly Generation: number
     readonly Size: number
+    readonly FileSystem?: FileSystemJson
   })[]
   readonly Move: {
     readonly ID: string
@@ -38,6 +40,7 @@ const COLUMNS = {
   Name: 'VOLUME NAME',
   Home: 'HOME',
   Size: 'SIZE',
+  Usage: 'USAGE',
   Services: 'USED BY',
   LastBackup: 'LAST BACKUP',
   Status: 'STATUS',
@@ -76,6 +79,7 @@ export async function listClusterVolumes(cli: Cli, flags: ListFlags): Promise<vo
     Name: printable(v.Name),
     Home: printable(v.Home?.Hostname ?? '-'),
     Size: sizeOf(v) < 0 ? 'N/A' : humanSize(sizeOf(v)),
+    Usage: usageText(v.Copies.find((c) => c.FileSystem && (v.Home === null || c.NodeID === v.Home.NodeID))?.FileSystem),
     Services: v.Services.join(', ') || '-',
     LastBackup: v.LastBackup ? ago(Date.now() - Date.parse(v.LastBackup)) : '-',
     Status: printable(statusOf(v)),
@@ -85,7 +89,11 @@ export async function listClusterVolumes(cli: Cli, flags: ListFlags): Promise<vo
   printList(
     cli,
     rows,
-    { columns: COLUMNS, shown: ['Name', 'Home', 'Size', 'Services', 'LastBackup', 'Status'], id: 'Name' },
+    {
+      columns: COLUMNS,
+      shown: ['Name', 'Home', 'Size', ...usageColumn(rows), 'Services', 'LastBackup', 'Status'],
+      id: 'Name',
+    },
     flags,
   )
 }

@@ -18,12 +18,14 @@ import { humanSize } from '../format/units.js'
 import { abandonVolume, adoptVolume, listClusterVolumes, pruneRetired, volumePath } from './cluster.js'
 import { type MoveFlags, moveVolume } from './move.js'
 import { registerRestore } from './restore.js'
+import { type FileSystemJson, usageColumn, usageText } from './usage.js'
 
 interface VolumeJson {
   Name: string
   Driver: string
   Mountpoint: string
   Scope: string
+  Status?: { FileSystem?: FileSystemJson }
   Labels: Record<string, string> | null
 }
 
@@ -37,6 +39,7 @@ const COLUMNS = {
   Group: 'GROUP',
   Links: 'LINKS',
   Size: 'SIZE',
+  Usage: 'USAGE',
   Status: 'STATUS',
 }
 
@@ -48,6 +51,9 @@ export function registerVolume(parent: Command, cli: Cli): void {
     const { Volumes } = await (await cli.api()).get<{ Volumes: VolumeJson[] | null }>('/volumes', {
       filters: filters(f.filter),
     })
+    const sizeOf = (v: VolumeJson): FileSystemJson | undefined =>
+      v.Driver === 'local' ? v.Status?.FileSystem : undefined
+    const hasSizes = Volumes?.some(sizeOf)
     const rows = (Volumes ?? [])
       .sort((a, b) => (a.Name < b.Name ? -1 : 1))
       .map((v) => ({
@@ -60,6 +66,7 @@ export function registerVolume(parent: Command, cli: Cli): void {
         Links: 'N/A',
         Size: 'N/A',
         Status: 'N/A',
+        ...(hasSizes && { Usage: usageText(sizeOf(v)) }),
         ...labels(v.Labels),
       }))
     printList(
@@ -67,7 +74,7 @@ export function registerVolume(parent: Command, cli: Cli): void {
       rows,
       {
         columns: COLUMNS,
-        shown: ['Driver', 'Name'],
+        shown: ['Driver', 'Name', ...usageColumn(rows)],
         id: 'Name',
       },
       f,

@@ -1,4 +1,5 @@
 import { printable } from '../../common/printable.js'
+import { labelledSizeBytes } from '../../common/volume-size.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { humanSize } from '../format/units.js'
@@ -50,7 +51,7 @@ export async function moveVolume(
   const move = await api.post<MoveJson>(`${volumePath(name)}/move`, { query })
   if (flags.dryRun) return showDryRun(api, cli, move)
   const print = (line: string): void => (flags.quiet ? undefined : cli.out(`${printable(line)}\n`))
-  print(`moving ${describe(move)}`)
+  print(isConversion(move) ? `converting ${name} on ${move.Source.Hostname}` : `moving ${describe(move)}`)
   if (flags.detach) return
   await waitForMove(poller, move, print)
   await waitForMovedReplicas(poller, replicas, move, print)
@@ -80,6 +81,8 @@ export async function volumesAt(api: Api, nodeId: string): Promise<ClusterVolume
   return Volumes.filter((v) => v.Home?.NodeID === nodeId)
 }
 
+const isConversion = ({ Source, Target }: MoveJson): boolean => Source.NodeID === Target.NodeID
+
 const describe = ({ Volumes, Source, Target }: MoveJson): string =>
   `${Volumes.join(', ')} from ${Source.Hostname} to ${Target.Hostname}`
 
@@ -94,7 +97,9 @@ async function showDryRun(api: Api, cli: Cli, move: MoveJson): Promise<void> {
   const services = [...new Set(volumes.flatMap((v) => v.Services))]
   cli.out(`${printable(`would move ${describe(move)}`)}: ${humanSize(bytes)}, with ${humanSize(free)} free there\n`)
   if (services.length > 0) cli.out(`would restart ${services.join(', ')}\n`)
-  if (bytes > free) throw new Exit(1, `not enough space on ${move.Target.Hostname}: free some, or choose another node`)
+  const neededBytes = volumes.reduce((sum, v, i) => sum + (labelledSizeBytes(v.Labels) || sizes[i]!), 0)
+  if (neededBytes > free)
+    throw new Exit(1, `not enough space on ${move.Target.Hostname}: free some, or choose another node`)
 }
 
 /** Waits for those of the replicas that ran on the move's source. */
@@ -132,7 +137,7 @@ export async function waitForMove(poller: Poller, move: MoveJson, print: (line: 
       const inactive = volumes.find((v) => !isActiveAtHome(v))
       if (inactive === undefined)
         return print(
-          `moved and verified; the old copy stays on ${move.Source.Hostname} until \`shoal volume prune --retired\``,
+          `${isConversion(move) ? 'converted' : 'moved'} and verified; the old copy stays on ${move.Source.Hostname} until \`shoal volume prune --retired\``,
         )
       switchedMs ??= answeredMs
       if (answeredMs - switchedMs < ACTIVATION_TIMEOUT_MS) continue

@@ -11,6 +11,7 @@ import {
   replaceFile,
   stringifyWithChecksum,
 } from '../../common/index.js'
+import { hasVolumeImage } from '../../runtime/index.js'
 import { recoverNodeState } from './swarm.js'
 
 /** Damage, and whether the daemon would remove or overwrite something because of it. */
@@ -39,7 +40,7 @@ const KINDS: readonly RecordKind[] = [
     pattern: 'volumes/*/volume.json',
     atStart: 'warn',
     fields: ['name', 'driver'],
-    isRequired: (file) => existsSync(join(dirname(file), '_data')),
+    isRequired: (file) => ['_data', 'volume.img'].some((name) => existsSync(join(dirname(file), name))),
     onLoss: rebuildVolume,
   },
   { pattern: 'volumes/*/users.json', atStart: 'warn', fields: [] },
@@ -137,7 +138,8 @@ function inspect(file: string, kind: RecordKind): { problem: string | null; byte
 async function rebuildVolume(file: string, { quarantine }: RepairContext): Promise<string> {
   const dir = dirname(file)
   const data = join(dir, '_data')
-  if ((await listIfPresent(data)).length === 0 || existsSync(join(dir, 'users.json')))
+  const hasData = (await hasVolumeImage(dir)) || (await listIfPresent(data)).length > 0
+  if (!hasData || existsSync(join(dir, 'users.json')))
     return `moved the volume to ${await quarantine.move(dir)}; create it again`
   if (existsSync(file)) await quarantine.move(file)
   const createdMs = Math.round(statSync(dir).birthtimeMs)

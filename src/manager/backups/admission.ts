@@ -78,7 +78,12 @@ function disruptedTasks(view: ReadView, catalog: VolumeCatalog, { volume, run }:
     .runningTasks(volume, run.nodeId)
     .filter((task) => hasMinAvailable(view.get('service', task.serviceId)))
   try {
-    return tasks.length > 0 && ['pause', 'stop'].includes(catalog.policy(volume, nowMs).mode) ? tasks : []
+    if (tasks.length === 0) return []
+    const { mode } = catalog.policy(volume, nowMs)
+    const hasSnapshots = catalog.index
+      .copies(volume)
+      .some(({ node, copy }) => node.id === run.nodeId && copy.size?.mountError === '')
+    return mode === 'stop' || (mode === 'pause' && !hasSnapshots) ? tasks : []
   } catch {
     // The run fails with the label's error.
     return []

@@ -23,6 +23,7 @@ import {
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { findVolume, listOf, requireHomeAllowed, requireNoMove, requireVolumeNode } from '../volumes/homes.js'
+import { requireSizeSupport } from '../volumes/sizes.js'
 import { commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
 import { confirmLabels } from './confirmation.js'
 import { isShrunken, withRepairedCopy } from './failed-restores.js'
@@ -199,6 +200,7 @@ export function startRestore(
   requireUnclaimed(tx, 'restore', [`node/${node.id}`])
   requireVolumeNode(node)
   requireBackupNode(node)
+  requireSizeSupport(node, catalog.sizeBytes(name))
   const warnings = [...checkRestorePlacement(tx, catalog, name, node), ...misdatedWarnings(snapshot, ctx.nowMs)]
   const source = jobOf(tx, volumeJobId(volume))
   if (isShrunken(source, snapshot))

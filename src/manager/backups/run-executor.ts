@@ -17,7 +17,7 @@ import {
 } from '#proto'
 import { imageKey } from '../../common/backup-images.js'
 import { SHOAL_0_2_0 } from '../../common/features.js'
-import { conflict, newObjectId, ShoalError, unavailable } from '../../common/index.js'
+import { conflict, newObjectId, ShoalError, unavailable, withSizeLabel } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { findPipelines } from '../../common/shell-pipeline.js'
 import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
@@ -238,7 +238,7 @@ export class RunExecutor {
     // In a new volume, the output of a command is restored as a file.
     const isLoaded = snapshot.mode === 'command' && (name === source || this.run.restore!.mayReplace)
     const command = isLoaded ? requireRestoreCommand(catalog, name, clock.now(), source) : []
-    const labels = catalog.labels(name)
+    const labels = withSizeLabel(catalog.labels(name), catalog.sizeBytes(name))
 
     const volume = findVolume(store.view(), name)
     const isStaged = catalog.index.copies(name, CopyState.COPY_STAGED).some(({ copy }) => copy.id === copyId)

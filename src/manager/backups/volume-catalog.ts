@@ -9,7 +9,7 @@ import {
   VolumeState,
 } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
-import { conflict, notFound, STACK_LABEL } from '../../common/index.js'
+import { conflict, labelledSizeBytes, notFound, STACK_LABEL } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import {
   desiredReplicas,
@@ -26,6 +26,7 @@ import {
 import type { ReadView } from '../store/index.js'
 import { BACKUP_LABEL, backupLabels } from '../volumes/contract.js'
 import { findVolume, labelsOf, listOf, mountLabels } from '../volumes/homes.js'
+import { sizeObstacle } from '../volumes/sizes.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { type ServiceUse, VolumeIndex, volumeName } from '../volumes/volume-index.js'
 import { activeRun, jobOf } from './jobs.js'
@@ -74,6 +75,12 @@ export class VolumeCatalog {
   labels(name: string): Record<string, string> {
     const stored = findVolume(this.view, name)?.spec?.annotations?.labels
     return mountLabels(this.index, name) ?? (stored ? { ...stored } : labelsOf(this.index, name))
+  }
+
+  /** The size of a restored copy; 0 for a plain directory. */
+  sizeBytes(name: string): number {
+    const labels = { ...this.labels(name), ...findVolume(this.view, name)?.spec?.annotations?.labels }
+    return labelledSizeBytes(labels) ?? this.index.localCopies(name)[0]?.copy.size?.sizeBytes ?? 0
   }
 
   hasBackupLabels(name: string): boolean {
@@ -206,7 +213,7 @@ export class VolumeCatalog {
     const nodes = this.view
       .list('node')
       .filter((n) => isReady(n) && n.spec?.availability === NodeAvailability.ACTIVE && hasFeature(n, BACKUPS))
-      .filter((n) => uses.every((use) => this.canRun(use, n)))
+      .filter((n) => uses.every((use) => this.canRun(use, n)) && !sizeObstacle(n, this.sizeBytes(name)))
     const siblings = uses.flatMap(({ task }) => volumeUses(task).filter((use) => use.name !== name))
     const shared = new Set(siblings.map((use) => this.placeOf(use.name)))
     return (

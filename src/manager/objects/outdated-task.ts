@@ -1,4 +1,5 @@
-import { type Node, type Service, type Task, type TaskSpec, TaskState } from '#proto'
+import { type Mount, type Node, type Service, type Task, type TaskSpec, TaskState } from '#proto'
+import { labelledSizeBytes, SIZE_LABEL } from '../../common/index.js'
 import { usesReadiness } from '../../common/readiness.js'
 import { isEquivalent } from '../../common/spec-normal-form.js'
 import { matchesConstraints, matchesPlatforms } from './constraints.js'
@@ -18,13 +19,19 @@ function isSameSpec(want: TaskSpec, have: TaskSpec): boolean {
   if (known?.to === want) return known.isSame
   const comparedPart = ({ container, placement, ...rest }: TaskSpec): object => ({
     ...rest,
-    container: { ...container, pullOptions: null },
+    container: { ...container, pullOptions: null, mounts: container?.mounts.map(withoutSize) },
     placement: { ...placement, constraints: [], platforms: [] },
   })
   const isSame = isSamePart(comparedPart(want), comparedPart(have))
   compared.set(have, { to: want, isSame })
   return isSame
 }
+
+/** A volume grows while its task runs, so all sizes count as the same. */
+const withoutSize = (mount: Mount): Mount =>
+  labelledSizeBytes(mount.volumeLabels)
+    ? { ...mount, volumeLabels: { ...mount.volumeLabels, [SIZE_LABEL]: 'any' } }
+    : mount
 
 const isSamePart = (a: object | null = null, b: object | null = null): boolean => equal(a, b) || isEquivalent(a, b)
 

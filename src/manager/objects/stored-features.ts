@@ -2,7 +2,7 @@
 // exists, and this refuses such a manager once the feature is in use.
 
 import { versionNeededFor } from '../../common/features.js'
-import { conflict } from '../../common/index.js'
+import { conflict, labelledSizeBytes } from '../../common/index.js'
 import { usesReadiness } from '../../common/readiness.js'
 import type { ReadView } from '../store/index.js'
 import { activeBackupRun, hasReplicasLabel } from './backup-jobs.js'
@@ -56,6 +56,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: 'replica-backups',
     what: 'the backup schedules with shoal.backup.replicas',
     isInUse: (view) => view.list('service').some((service) => hasReplicasLabel(service.spec)),
+  },
+  {
+    feature: 'volume-size',
+    what: 'the sizes of volumes',
+    isInUse: (view) => view.list('volume').some((volume) => labelledSizeBytes(volume.spec?.annotations?.labels)),
   },
   {
     feature: 'restore-into',

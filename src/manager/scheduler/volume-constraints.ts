@@ -7,6 +7,7 @@ import { placeGroup } from '../placement/placement.js'
 import type { ReadView } from '../store/contract.js'
 import { VOLUME_HOMES } from '../volumes/contract.js'
 import type { VolumeConstraint } from '../volumes/placement.js'
+import { sizeObstacle } from '../volumes/sizes.js'
 
 /** The nodes as the scheduler sees them at one moment. */
 export interface SchedulingState {
@@ -44,13 +45,18 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
     case 'newHome': {
       const excluded = new Set(constraint.excluded.map((node) => node.id))
       const choice = bestOf(
-        all.filter((n) => hasFeature(n.node, VOLUME_HOMES) && !excluded.has(n.node.id)),
+        all.filter(
+          (n) =>
+            hasFeature(n.node, VOLUME_HOMES) && !excluded.has(n.node.id) && !sizeObstacle(n.node, constraint.sizeBytes),
+        ),
         task,
         state,
       )
       if (choice.node !== null) return choice
       const any = bestOf(all, task, state)
       if (any.node === null) return any
+      const obstacle = sizeObstacle(any.node.node, constraint.sizeBytes)
+      if (obstacle !== null) return { node: null, reason: `volume ${constraint.name}: ${obstacle}` }
       if (excluded.has(any.node.node.id))
         return {
           node: null,

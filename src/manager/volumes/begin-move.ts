@@ -37,6 +37,7 @@ import {
   withNewCopy,
 } from './homes.js'
 import { HomePolicy } from './policy.js'
+import { currentCopy, needsConversion, requireSizeSupport, sizeObstacle, wantedSizeBytes } from './sizes.js'
 import { isSoleUser, volumeUses } from './uses.js'
 import { isPerNode, VolumeIndex, volumeName } from './volume-index.js'
 
@@ -59,16 +60,19 @@ export function beginMove(tx: Transaction, request: MoveVolumeRequest, newId: ()
   }
   requireUnclaimed(tx, 'move', [`volume/${name}`])
   const source = requireSource(index, first)
-  const volumes = mountedTogether(tx, index, first, source, newId)
+  const isConversion = wanted?.id === source.id && needsConversion(currentCopy(index, first), wantedSizeBytes(first))
+  const volumes = isConversion ? [first] : mountedTogether(tx, index, first, source, newId)
   for (const volume of volumes.slice(1)) {
     requireUnclaimed(tx, 'move', [`volume/${volumeName(volume)}`])
     requireSource(index, volume)
   }
-  if (wanted?.id === source.id) throw conflict('volumeAtTarget', `volume ${name} is already on ${hostnameOf(source)}`)
+  if (wanted?.id === source.id && !isConversion)
+    throw conflict('volumeAtTarget', `volume ${name} is already on ${hostnameOf(source)}`)
   const target = wanted ?? chooseTarget(tx, index, volumes, source)
   requireVolumeNode(target)
   for (const volume of volumes) requireNoExternalVolume(index, volumeName(volume), target)
-  const objection = request.force ? null : objectionTo(tx, index, volumes, target)
+  for (const volume of volumes) requireSizeSupport(target, wantedSizeBytes(volume))
+  const objection = request.force || isConversion ? null : objectionTo(tx, index, volumes, target)
   if (objection !== null)
     throw conflict('unsuitableTarget', `cannot move volume ${name} to ${hostnameOf(target)}: ${objection}`)
   const id = newId()
@@ -145,6 +149,8 @@ function objectionTo(view: ReadView, index: VolumeIndex, volumes: readonly Volum
   const host = hostnameOf(node)
   for (const volume of volumes) {
     const name = volumeName(volume)
+    const obstacle = sizeObstacle(node, wantedSizeBytes(volume))
+    if (obstacle !== null) return obstacle
     // An earlier generation is retired anyway.
     if (index.copies(name).some((c) => c.node.id === node.id && c.copy.volumeId !== volume.id))
       return `${host} has another volume named ${name}: remove it there, or use --force to keep it as a retired copy`

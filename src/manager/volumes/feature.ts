@@ -4,20 +4,27 @@ import { requireHomesFeature, requireNoHomesOn } from './commands.js'
 import { volumeProblems } from './problems.js'
 import { VolumeReconciler } from './reconciler.js'
 import { checkVolumeMounts, missingVolumeWarnings, requireManagersFor, volumeWarnings } from './service-checks.js'
+import { checkSizeLabels, sizeProblems, sizeWarnings } from './size-checks.js'
 import { VolumeControl } from './volume-control.js'
 
 /** The homes of volumes, and their moves. */
 export const volumes: Feature<VolumeControl> = {
   admission: {
     requireManagers: requireManagersFor,
-    validateService(tx, { next, isRollback }) {
-      if (!isRollback) checkVolumeMounts(tx, next.spec!)
+    validateService(tx, { old, next, isRollback }) {
+      if (isRollback) return
+      checkVolumeMounts(tx, next.spec!)
+      checkSizeLabels(tx, next, old)
     },
-    serviceWarnings: (view, service) => [...missingVolumeWarnings(view, service), ...volumeWarnings(view, service)],
+    serviceWarnings: (view, service) => [
+      ...missingVolumeWarnings(view, service),
+      ...volumeWarnings(view, service),
+      ...sizeWarnings(view, service),
+    ],
     validatePromotion: requireHomesFeature,
     validateNodeRemoval: requireNoHomesOn,
   },
-  problems: [volumeProblems],
+  problems: [volumeProblems, sizeProblems],
   api: { service: VolumeHomes, create: (modules) => new VolumeControl(modules) },
   startLoops: (modules) => started(new VolumeReconciler(forComponent(modules, 'volumes'))),
 }

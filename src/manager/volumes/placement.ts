@@ -1,4 +1,5 @@
 import { MovePhase, type Node, type Service, type Task, TaskState, type Volume, VolumeOrigin } from '#proto'
+import { labelledSizeBytes } from '../../common/index.js'
 import { hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isOutdated, nodeUnavailability, type Unavailability, unavailability } from './availability.js'
@@ -15,7 +16,7 @@ export type VolumeConstraint =
   /** Only on this node, because of the volume `name`. */
   | { readonly kind: 'home'; readonly node: Node; readonly name: string }
   /** On any node that can be a home. The `excluded` ones have a volume of that name with a plugin or driver options. */
-  | { readonly kind: 'newHome'; readonly name: string; readonly excluded: readonly Node[] }
+  | { readonly kind: 'newHome'; readonly name: string; readonly excluded: readonly Node[]; readonly sizeBytes: number }
   /** On one of these nodes, which have the volume `name`, if any of them can take it. */
   | { readonly kind: 'prefer'; readonly nodes: readonly Node[]; readonly name: string }
 
@@ -49,7 +50,12 @@ export class VolumePlacement {
       if (next.kind === 'wait') return next
       if (found.kind === 'newHome' && next.kind === 'newHome') {
         const name: string = found.excluded.length > 0 ? found.name : next.name
-        found = { kind: 'newHome', name, excluded: [...found.excluded, ...next.excluded] }
+        found = {
+          kind: 'newHome',
+          name,
+          excluded: [...found.excluded, ...next.excluded],
+          sizeBytes: found.sizeBytes + next.sizeBytes,
+        }
       } else if (found.kind !== 'home') found = next
       else if (next.kind === 'home' && next.node.id !== found.node.id)
         return wait(found.name, {
@@ -109,17 +115,18 @@ export class VolumePlacement {
     const { name } = use
     const volume = this.#find(name)
     const excluded = this.#index.externalNodes(name)
+    const sizeBytes = labelledSizeBytes(volume?.spec?.annotations?.labels ?? use.labels) ?? 0
     if (volume !== null) {
       const unavailable = unavailability(this.#index, volume) ?? this.#previousUser(task, use, volume)
       if (unavailable !== null) return wait(name, unavailable)
       if (volume.home !== '') return { kind: 'home', node: this.view.get('node', volume.home)!, name }
-      if (volume.origin === VolumeOrigin.ORIGIN_EMPTY) return { kind: 'newHome', name, excluded }
+      if (volume.origin === VolumeOrigin.ORIGIN_EMPTY) return { kind: 'newHome', name, excluded, sizeBytes }
     }
     const last = this.view.get('node', task.lastNodeId)
     const nodes = last && this.#index.mayHave(last, name) ? [last] : this.#dataNodes(name)
     if (nodes.length > 1) return { kind: 'wait', reason: ambiguousMessage(name, nodes) }
     const [node] = nodes
-    if (node === undefined) return { kind: 'newHome', name, excluded }
+    if (node === undefined) return { kind: 'newHome', name, excluded, sizeBytes }
     const unavailable = nodeUnavailability(this.#index, name, node)
     return unavailable ? wait(name, unavailable) : { kind: 'home', node, name }
   }

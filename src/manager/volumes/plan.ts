@@ -7,6 +7,7 @@ import { findVolume, labelsOf, mountLabels, newVolume, replaceTask, withNewCopy 
 import { planMove } from './move-plan.js'
 import { HomePolicy } from './policy.js'
 import { rejoinedHome } from './reported-copies.js'
+import { withKeptSize } from './sizes.js'
 import { sampleTask, volumeUses } from './uses.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
 
@@ -74,7 +75,7 @@ function withReportedState(index: VolumeIndex, volume: Volume): Volume {
   let home = index.view.get('node', volume.home)
   // A host that joins again has another node id, but the same copy.
   if (volume.home !== '' && isLostNode(home) && volume.move === null) home = rejoinedHome(index, volume) ?? home
-  const labels = mountLabels(index, name) ?? remainingLabels(index, volume)
+  const labels = withKeptSize(index, volume, mountLabels(index, name) ?? remainingLabels(index, volume))
   const next: Volume = {
     ...volume,
     spec: volume.spec && { ...volume.spec, annotations: { name, labels } },

@@ -1,4 +1,5 @@
 import { NodeRole, type Service, type Task, TaskState } from '#proto'
+import { labelledSizeBytes, SIZE_LABEL } from '../../common/index.js'
 import { autoscalePolicy, hasFeature, stateOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { Unavailability } from './availability.js'
@@ -31,7 +32,9 @@ export class HomePolicy {
   requestingLabel(use: VolumeUse): string | null {
     const label = this.index.label(use, HOME_LABEL)
     if (label === 'one') return `${HOME_LABEL}=one`
-    return label !== 'none' && this.index.label(use, BACKUP_LABEL) !== '' ? BACKUP_LABEL : null
+    if (label === 'none') return null
+    if (this.index.label(use, BACKUP_LABEL) !== '') return BACKUP_LABEL
+    return labelledSizeBytes({ [SIZE_LABEL]: this.index.label(use, SIZE_LABEL) }) ? SIZE_LABEL : null
   }
 
   /** Why a volume without a home does not get the one that its label asks for; null if nothing prevents it. */
@@ -45,7 +48,7 @@ export class HomePolicy {
         cause: `${start}: it has a plugin or driver options on ${hostnames(this.index.externalNodes(name))}`,
         remedy: 'remove the label, or give the service a volume with another name',
       }
-    if (label === BACKUP_LABEL && hasAutoscaledWriters(service, use))
+    if ([BACKUP_LABEL, SIZE_LABEL].includes(label) && hasAutoscaledWriters(service, use))
       return {
         cause: `${start}: autoscaled replicas would all write to it at once`,
         remedy: 'use a fixed number of replicas, or put {{.Task.Slot}} in its name for a volume for each replica',

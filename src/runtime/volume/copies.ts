@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto'
+import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import {
@@ -11,10 +12,13 @@ import {
   replaceFile,
   stringifyWithChecksum,
   syncDirectory,
+  withSizeLabel,
 } from '../../common/index.js'
 import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
+import { LocalVolumeSizes, type VolumeSizes } from './sizes.js'
+import { hasVolumeImage, VolumeImage } from './volume-image.js'
 
 /** Which generation of which of the swarm's volumes a copy is. */
 export interface CopyIdentity {
@@ -33,6 +37,8 @@ export interface InactiveCopy {
 
 /** The copies of this host's local volumes, for volumes that have a home in a swarm. Each change is atomic and durable. */
 export interface VolumeCopies {
+  /** Absent on a simulated disk. */
+  readonly sizes?: VolumeSizes
   /** The volumes that containers can name. No plugin is asked. */
   active(): Iterable<VolumeRecord>
   get(name: string): VolumeRecord | null
@@ -51,11 +57,11 @@ export interface VolumeCopies {
   /** Makes an inactive copy the volume of its name, of which there must be none. */
   activate(id: string, identity: CopyIdentity): Promise<void>
   /** Creates the empty directory of a staged copy. Until `complete`, it is not listed, and a restart removes it. */
-  stage(id: string): Promise<string>
+  stage(id: string, sizeBytes?: number): Promise<string>
   /** The keys of the partial copies. Unlike an incomplete staged copy, these outlast a restart. */
   partial(): Iterable<string>
   /** Returns the directory of a partial copy, which is created if it does not exist. */
-  openPartial(key: string): Promise<string>
+  openPartial(key: string, sizeBytes?: number): Promise<string>
   /** Makes a partial copy what `stage` would have created. */
   stagePartial(key: string, id: string): Promise<void>
   removePartial(key: string): Promise<void>
@@ -66,7 +72,7 @@ export interface VolumeCopies {
   remove(id: string): Promise<void>
   /** Flushes the file system that has the volumes. */
   flush(): Promise<void>
-  /** The space that a copy takes on disk, in bytes. */
+  /** The space that a copy's files take, in bytes. Of an image that is not mounted, its whole size. */
   allocatedBytes(record: Pick<VolumeRecord, 'mountpoint'>): Promise<number>
   freeBytes(): Promise<number>
 }
@@ -95,7 +101,15 @@ export class LocalVolumeCopies implements VolumeCopies {
   readonly #partial = new Set<string>()
   readonly changed = new Emitter<void>()
 
-  constructor(private readonly table: VolumeTable) {}
+  readonly sizes: LocalVolumeSizes
+
+  constructor(private readonly table: VolumeTable) {
+    const onGrown = (name: string, sizeBytes: number): Promise<void> => {
+      const record = this.#plain(name)
+      return this.#save({ ...record, labels: withSizeLabel(record.labels ?? {}, sizeBytes) })
+    }
+    this.sizes = new LocalVolumeSizes({ ...table, onGrown })
+  }
 
   async start(): Promise<void> {
     for (const state of ['staged', 'retired'] as const)
@@ -109,7 +123,7 @@ export class LocalVolumeCopies implements VolumeCopies {
           this.#add(state, id, parseWithChecksum<VolumeRecord>(await readFile(join(directory, 'volume.json'))))
         } catch (caught) {
           const isIncomplete = state === 'staged' && (caught as NodeJS.ErrnoException).code === 'ENOENT'
-          if (isIncomplete) await this.table.tool.run('remove', ['--root', directory])
+          if (isIncomplete) await this.remove(id)
           else this.table.logger.error('ignoring invalid volume copy', { directory, reason: (caught as Error).message })
         }
       }
@@ -142,7 +156,12 @@ export class LocalVolumeCopies implements VolumeCopies {
   }
 
   retire(name: string): Promise<boolean> {
-    return this.#unlessMounted(name, (record) => this.#retire(record, () => this.table.records.delete(name)))
+    return this.#unlessMounted(name, (record) =>
+      this.#retire(record, () => {
+        this.table.records.delete(name)
+        this.sizes.delete(name)
+      }),
+    )
   }
 
   async retireStaged(id: string): Promise<void> {
@@ -157,27 +176,38 @@ export class LocalVolumeCopies implements VolumeCopies {
       const [from, to] = [dirname(stored.mountpoint), join(this.table.root, name)]
       const record = { ...stored, cluster, mountpoint: join(to, '_data') }
       await replaceFile(join(from, 'volume.json'), stringifyWithChecksum(record))
-      await this.#rename(from, to, () => {
+      await this.#rename(from, to, async () => {
+        await this.sizes.add(name)
         this.#inactive.delete(id)
         this.table.records.set(name, record)
       })
     })
   }
 
-  async stage(id: string): Promise<string> {
+  async stage(id: string, sizeBytes = 0): Promise<string> {
     const data = join(this.#directory('staged', id), '_data')
     await this.#makeDirectory('staged')
     await mkdir(dirname(data), { mode: 0o755 })
-    await mkdir(data, { mode: 0o755 })
-    return data
+    if (sizeBytes === 0) {
+      await mkdir(data, { mode: 0o755 })
+      return data
+    }
+    const image = new VolumeImage(dirname(data), this.table.tool)
+    await image.create(sizeBytes).catch(async (caught: unknown) => {
+      await this.remove(id)
+      throw caught
+    })
+    return image.data
   }
 
-  async openPartial(key: string): Promise<string> {
+  async openPartial(key: string, sizeBytes = 0): Promise<string> {
     const data = join(this.#directory('staged', PARTIAL + key), '_data')
-    await this.#makeDirectory('staged')
     this.#partial.add(key)
-    await mkdir(data, { recursive: true, mode: 0o755 })
-    return data
+    const image = await this.#imageIn(dirname(data))
+    await image?.mount()
+    if (existsSync(data)) return image?.data ?? data
+    await this.remove(PARTIAL + key)
+    return this.stage(PARTIAL + key, sizeBytes)
   }
 
   async stagePartial(key: string, id: string): Promise<void> {
@@ -194,7 +224,10 @@ export class LocalVolumeCopies implements VolumeCopies {
     if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/.test(given.name))
       throw invalid('badVolumeName', `"${given.name}" is not a valid name for a local volume`, { name: given.name })
     const directory = this.#directory('staged', id)
-    const record: VolumeRecord = { ...given, driver: 'local', mountpoint: '', options: null, anonymous: false }
+    const image = await this.#imageIn(directory)
+    await image?.flush()
+    const labels = image || given.labels ? withSizeLabel(given.labels ?? {}, (await image?.fileBytes()) ?? 0) : null
+    const record: VolumeRecord = { ...given, labels, driver: 'local', mountpoint: '', options: null, anonymous: false }
     await replaceFile(join(directory, 'volume.json'), stringifyWithChecksum(record))
     await syncDirectory(dirname(directory))
     this.#add('staged', id, record)
@@ -212,6 +245,7 @@ export class LocalVolumeCopies implements VolumeCopies {
       if (this.#inactive.delete(id)) this.changed.emit()
       return
     }
+    await this.sizes.unmount(doomed)
     await this.table.tool.run('remove', ['--root', doomed])
   }
 
@@ -220,13 +254,21 @@ export class LocalVolumeCopies implements VolumeCopies {
   }
 
   async allocatedBytes({ mountpoint }: Pick<VolumeRecord, 'mountpoint'>): Promise<number> {
-    const { bytes } = (await this.table.tool.run('allocated', [mountpoint])) as { bytes: (number | null)[] }
+    const image = await this.#imageIn(dirname(mountpoint))
+    if (image && !existsSync(image.data)) return image.fileBytes().catch(() => 0)
+    const { bytes } = (await this.table.tool.run('allocated', [image?.data ?? mountpoint])) as {
+      bytes: (number | null)[]
+    }
     return bytes[0] ?? 0
   }
 
   async freeBytes(): Promise<number> {
     const { bavail, bsize } = await statfs(this.table.root)
     return bavail * bsize
+  }
+
+  async #imageIn(directory: string): Promise<VolumeImage | null> {
+    return (await hasVolumeImage(directory)) ? new VolumeImage(directory, this.table.tool) : null
   }
 
   #directory(state: InactiveCopy['state'], id: string): string {
@@ -276,18 +318,19 @@ export class LocalVolumeCopies implements VolumeCopies {
   async #retire(record: VolumeRecord, forget: () => void): Promise<void> {
     const id = `${Math.floor(this.table.clock.now())}-${randomBytes(6).toString('hex')}`
     await this.#makeDirectory('retired')
+    await this.sizes.unmount(dirname(record.mountpoint))
     await this.#rename(dirname(record.mountpoint), this.#directory('retired', id), () => {
       forget()
       this.#add('retired', id, record)
     })
   }
 
-  async #rename(from: string, to: string, updateTables: () => void): Promise<void> {
+  async #rename(from: string, to: string, updateTables: () => unknown): Promise<void> {
     await rename(from, to)
     try {
       await Promise.all([syncDirectory(dirname(from)), syncDirectory(dirname(to))])
     } finally {
-      updateTables()
+      await updateTables()
       this.changed.emit()
     }
   }

@@ -15,10 +15,13 @@ import {
   parseWithChecksum,
   replaceFile,
   ShoalError,
+  SIZE_LABEL,
   stringifyWithChecksum,
   syncDirectory,
+  volumeSizeBytes,
   writeSynced,
 } from '../../common/index.js'
+import { mountTable } from '../../common/mount-table.js'
 import type { VolumeRecord, VolumeService } from '../contract.js'
 import { copyTree } from '../copy-tree.js'
 import { defaultLayerTool, type RuntimeModules } from '../options.js'
@@ -26,6 +29,7 @@ import type { Plugins } from '../plugin/registry.js'
 import { LayerTool } from '../snapshot/layer-tool.js'
 import { isCopyDirectory, LocalVolumeCopies } from './copies.js'
 import { PluginDriver, type PluginVolume, VOLUME_DRIVER } from './plugin-driver.js'
+import { VolumeImage } from './volume-image.js'
 
 /** Where volumes are kept. */
 export interface VolumeOptions {
@@ -57,13 +61,7 @@ export function checkVolumeOptions(options: Readonly<Record<string, string>>): v
 const writeDurable = (path: string, text: string): Promise<void> =>
   replaceFile(path, text, { temporary: `${path}.${randomBytes(6).toString('hex')}` })
 
-/** The mount points of this namespace. The table has octal escapes (proc(5)). */
-async function mountPoints(): Promise<Set<string>> {
-  const decode = (s: string): string =>
-    s.replace(/\\([0-7]{3})/g, (_, o: string) => String.fromCharCode(Number.parseInt(o, 8)))
-  const text = await readFile('/proc/self/mountinfo', 'utf8')
-  return new Set(text.split('\n').flatMap((line) => (line ? [decode(line.split(' ')[4]!)] : [])))
-}
+const isMountPoint = (path: string): boolean => mountTable().some(({ target }) => target === path)
 
 /** A file beside volume.json. It exists as long as the container that the volume was made for has no record. */
 const UNCLAIMED = 'unclaimed'
@@ -126,6 +124,7 @@ class Volumes implements VolumeService {
       const found = parseWithChecksum<VolumeRecord>(await readFile(join(this.#root, entry, 'volume.json')))
       const name = found.driver === 'local' ? entry : found.name
       this.#records.set(name, found.driver === 'local' ? { ...found, mountpoint: this.#data(name) } : found)
+      if (found.driver === 'local') await this.copies.sizes.add(name)
       const users = await readFile(join(this.#root, entry, 'users.json'), 'utf8').catch(() => '{}')
       this.#users.set(name, new Map(Object.entries(JSON.parse(users) as Record<string, string>)))
       if (found.anonymous && (await readdir(join(this.#root, entry))).includes(UNCLAIMED)) this.#unclaimed.add(name)
@@ -193,6 +192,9 @@ class Volumes implements VolumeService {
       if (existing && spec.inherited)
         throw conflict('volumeExists', `create ${name}: a volume with this name already exists`, { name })
       if (existing) return existing
+      const sizeBytes = spec.inherited ? 0 : volumeSizeBytes(spec.labels)
+      if (sizeBytes > 0 && (driver !== 'local' || Object.keys(spec.options ?? {}).length > 0))
+        throw invalid('badVolumeSize', `create ${name}: ${SIZE_LABEL} needs a local volume without driver options`)
       const record: VolumeRecord = {
         name,
         driver,
@@ -207,8 +209,12 @@ class Volumes implements VolumeService {
       // still lists the volume.
       const created = driver === 'local' ? record : await this.#createInPlugin(record)
       const temporary = join(this.#root, `.tmp-${randomBytes(12).toString('hex')}`)
-      await mkdir(driver === 'local' ? join(temporary, '_data') : temporary, { recursive: true, mode: 0o755 })
+      await mkdir(driver === 'local' && sizeBytes === 0 ? join(temporary, '_data') : temporary, {
+        recursive: true,
+        mode: 0o755,
+      })
       try {
+        if (sizeBytes > 0) await new VolumeImage(temporary, this.#tool).create(sizeBytes)
         const { inherited } = spec
         if (inherited?.data && inherited.isStaged) await rename(inherited.data, join(temporary, '_data'))
         else if (inherited?.data)
@@ -222,6 +228,7 @@ class Volumes implements VolumeService {
         await this.#discard(temporary)
         throw e
       }
+      if (sizeBytes > 0) await this.copies.sizes.add(name)
       this.#records.set(name, record)
       if (spec.isUnclaimed) this.#unclaimed.add(name)
       this.#created.emit(created)
@@ -412,6 +419,7 @@ class Volumes implements VolumeService {
     await Promise.all([syncDirectory(this.#root), this.#discard(doomed)])
     this.#records.delete(name)
     this.#users.delete(name)
+    this.copies.sizes.delete(name)
     this.#unclaimed.delete(name)
     this.copies.changed.emit()
   }
@@ -428,9 +436,9 @@ class Volumes implements VolumeService {
   async #staysMounted(path: string): Promise<boolean> {
     // The table has no links in its paths, and the data root may be one.
     const real = await realpath(path).catch(() => path)
-    if (!(await mountPoints()).has(real)) return false
+    if (!isMountPoint(real)) return false
     await this.#tool.run('umount', ['--root', real])
-    return (await mountPoints()).has(real)
+    return isMountPoint(real)
   }
 
   async #discard(path: string): Promise<void> {
@@ -442,6 +450,7 @@ class Volumes implements VolumeService {
     } catch {
       // Something is in the directory, or mounted on it.
     }
+    await this.copies.sizes.unmount(path)
     await this.#staysMounted(join(path, '_data'))
     await this.#tool.run('remove', ['--root', path])
   }
@@ -458,13 +467,15 @@ class Volumes implements VolumeService {
       const users = this.#users.get(name) ?? new Map<string, string>()
       this.#users.set(name, users)
       if (!isMounted(record)) {
-        users.set(containerId, record.mountpoint)
+        const { sizes } = this.copies
+        const path = sizes.statuses().has(name) ? await sizes.mount(name) : record.mountpoint
+        users.set(containerId, path)
         if (record.cluster) this.copies.changed.emit()
-        return record.mountpoint
+        return path
       }
       const known = users.get(containerId)
       // It is mounted for this user already, by this daemon or one that died.
-      if (known && (record.driver !== 'local' || (await mountPoints()).has(known))) return known
+      if (known && (record.driver !== 'local' || isMountPoint(known))) return known
       users.set(containerId, '')
       await this.#saveUsers(name)
       try {
@@ -502,7 +513,7 @@ class Volumes implements VolumeService {
 
   async #mountDevice(record: VolumeRecord): Promise<void> {
     // Another container has mounted it, or a daemon that died has left it. Containers may be using it.
-    if ((await mountPoints()).has(record.mountpoint)) return
+    if (isMountPoint(record.mountpoint)) return
     const { type = '', device = '', o = '' } = record.options ?? {}
     await this.#tool.run('mount', [
       '--root',
@@ -558,7 +569,7 @@ class Volumes implements VolumeService {
   async usage(name: string): Promise<number> {
     const record = this.#records.get(name)
     if (record?.driver !== 'local') return -1
-    return this.#tool.usage(record.mountpoint)
+    return this.copies.sizes.statuses().get(name)?.sizeBytes ?? this.#tool.usage(record.mountpoint)
   }
 
   async drivers(): Promise<readonly string[]> {

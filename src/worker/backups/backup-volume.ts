@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { lstat, realpath, stat } from 'node:fs/promises'
 import { basename, dirname } from 'node:path'
 import type { BackupResult, BackupSnapshot, BackupVolumeOperation } from '#proto'
@@ -14,6 +15,7 @@ import {
   unlessAborted,
 } from '../../common/index.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
+import type { VolumeSizes } from '../../runtime/index.js'
 import { TASK_LABEL } from '../task-label.js'
 import { commitBackup, retentionOf } from './commit-backup.js'
 import { hiddenPaths, hiddenPathText } from './hidden-paths.js'
@@ -22,6 +24,7 @@ import { MappedFiles } from './mapped-files.js'
 import { SLOW_COMMAND_BYTES, SLOW_COMMAND_MS, STALL_TIMEOUT_MS } from './options.js'
 import { withPipefail } from './pipefail.js'
 import type { Repository, SavedSnapshot } from './repository.js'
+import { whileSpaceLasts } from './snapshot-space.js'
 import type { Suspensions } from './suspensions.js'
 import { runInTask } from './task-command.js'
 
@@ -30,6 +33,7 @@ export interface OperationContext {
   readonly engine: Pick<Engine, 'containers' | 'volumes'>
   readonly clock: Clock
   readonly suspensions: Suspensions
+  readonly sizes?: VolumeSizes | undefined
   readonly repository: Repository
   readonly signal: AbortSignal
   readonly onProgress: (step: string, doneBytes?: number, totalBytes?: number) => void
@@ -47,6 +51,8 @@ interface Saved {
   /** The first of two passes. */
   readonly firstPass?: SavedSnapshot
   readonly suspendedMs?: number
+  /** If it is not that of the operation. */
+  readonly mode?: string
   readonly warnings?: string[]
 }
 
@@ -61,13 +67,14 @@ export async function backUpVolume(ctx: OperationContext, operation: BackupVolum
     snapshot,
     firstPass,
     suspendedMs = 0,
+    mode = operation.mode,
     warnings = [],
   } = await save(ctx, operation, dir, latest).catch(async (e: unknown) => {
     // What was written so far would leave no space for any other backup.
     if (ShoalError.from(e).code === 'targetFull') await repository.removeUnusedData()
     throw e
   })
-  const result = await commitBackup(ctx, { saved: snapshot, mode: operation.mode, retention: retentionOf(operation) })
+  const result = await commitBackup(ctx, { saved: snapshot, mode, retention: retentionOf(operation) })
   return {
     ...result,
     addedBytes: snapshot.addedBytes + (firstPass?.addedBytes ?? 0),
@@ -83,6 +90,8 @@ async function save(
   latest: BackupSnapshot | null,
 ): Promise<Saved> {
   if (operation.mode === 'command') return saveOutput(ctx, operation)
+  const mountError = ctx.sizes?.statuses().get(operation.volume)?.mountError
+  if (mountError && !existsSync(dir)) throw conflict('mountFailed', mountError)
   return new FileBackup(ctx, operation, await followLink(dir)).save(latest?.mode === 'command' ? null : latest)
 }
 
@@ -150,10 +159,11 @@ class FileBackup {
   ) {}
 
   async save(latest: BackupSnapshot | null): Promise<Saved> {
-    const { ino } = await stat(this.dir)
+    const { ino, dev } = await stat(this.dir)
     try {
       const saved = await this.#saveByMode(latest?.id ?? null)
-      if ((await stat(this.dir).catch(() => null))?.ino !== ino)
+      const after = await stat(this.dir).catch(() => null)
+      if (after?.ino !== ino || after.dev !== dev)
         throw conflict('volumeReplaced', 'the volume was moved or removed during the backup: run it again')
       // Without this, the next backup would miss further writes to pages that are dirty now.
       await this.#mapped.touch()
@@ -165,6 +175,9 @@ class FileBackup {
   }
 
   async #saveByMode(parent: string | null): Promise<Saved> {
+    // A file system that has become read-only takes no snapshot.
+    if (this.ctx.sizes?.statuses().get(this.operation.volume)?.mountError === '')
+      return this.#saveSnapshot(this.ctx.sizes, parent)
     await this.#findMappedFiles()
     await this.#mapped.touch()
     if (this.operation.mode === 'live') return { snapshot: await this.#pass('Copying', parent) }
@@ -176,15 +189,43 @@ class FileBackup {
     return this.#secondPass(await this.#pass('Copying', parent, { isFirst: true }))
   }
 
+  /** Pauses nothing. The mode `stop` stops the tasks only until the snapshot is taken. */
+  async #saveSnapshot(sizes: VolumeSizes, parent: string | null): Promise<Saved> {
+    const { clock, suspensions } = this.ctx
+    const { volume, mode, stopTimeoutSeconds } = this.operation
+    const toStop = this.#toStop()
+    const restart = (): Promise<unknown> => Promise.all(toStop.splice(0).map((c) => suspensions.start(c.id)))
+    const beganMs = toStop.length > 0 ? clock.monotonic() : null
+    try {
+      this.ctx.onProgress('Taking a snapshot')
+      await allSettled(toStop.map((c) => suspensions.stop(c.id, stopTimeoutSeconds)))
+      return await sizes.withSnapshot(volume, async (dir) => {
+        await restart()
+        const suspendedMs = beganMs === null ? 0 : clock.monotonic() - beganMs
+        const snapshot = await whileSpaceLasts({ ...this.ctx, sizes }, volume, (signal) =>
+          this.#pass('Copying', parent, { dir, signal }),
+        )
+        return { snapshot, suspendedMs, mode: mode === 'stop' ? mode : 'snapshot' }
+      })
+    } finally {
+      await restart()
+    }
+  }
+
+  /** Only a task's container can be relied on to start again. */
+  #toStop(): ContainerView[] {
+    const { mode, taskIds } = this.operation
+    return this.#writers().filter((c) => mode === 'stop' && taskIds.includes(c.config.Labels?.[TASK_LABEL] ?? ''))
+  }
+
   /** Suspends the writers, and saves what has changed since the first pass. */
   async #secondPass(firstPass: SavedSnapshot): Promise<Saved> {
     const { clock, suspensions, signal } = this.ctx
-    const { mode, taskIds, suspendMaxMs, stopTimeoutSeconds } = this.operation
+    const { suspendMaxMs, stopTimeoutSeconds } = this.operation
     await this.#findMappedFiles()
     const writers = this.#writers()
-    // Only a task's container can be relied on to start again. Others are paused in both modes.
-    const toStop = writers.filter((c) => mode === 'stop' && taskIds.includes(c.config.Labels?.[TASK_LABEL] ?? ''))
-    const toPause = writers.filter((c) => !toStop.includes(c))
+    const toStop = this.#toStop()
+    const toPause = writers.filter((c) => !toStop.some(({ id }) => id === c.id))
     const step = toStop.length > 0 ? 'Copying changes (stopped)' : 'Copying changes (paused)'
 
     const beganMs = clock.monotonic()
@@ -222,10 +263,10 @@ class FileBackup {
   #pass(
     step: string,
     parent: string | null,
-    options: { isFirst?: boolean; signal?: AbortSignal } = {},
+    options: { dir?: string; isFirst?: boolean; signal?: AbortSignal } = {},
   ): Promise<SavedSnapshot> {
     const source = {
-      parentDir: dirname(this.dir),
+      parentDir: dirname(options.dir ?? this.dir),
       name: basename(this.dir),
       parent: this.#mapped.hasOverflowed ? null : parent,
       // Files come and go while the containers run. The second pass has to be complete.

@@ -203,7 +203,8 @@ export class NodeBackups {
       ctx.onProgress('Waiting for other backups on the node')
       return this.#volumeBackups.run(
         backupVolume,
-        (onSlowCommand) => backUpVolume({ ...ctx, onSlowCommand }, backupVolume),
+        (onSlowCommand) =>
+          backUpVolume({ ...ctx, sizes: ctx.engine.volumes.copies.sizes, onSlowCommand }, backupVolume),
         ctx.signal,
       )
     }

@@ -29,7 +29,7 @@ export const REGISTRY_RETRY_MS = 60_000
 /** How much of the data root's file system a backup or verification leaves free: the smaller of these two. */
 export const RESERVED_BYTES = 1024 * 1024 * 1024
 export const RESERVED_FRACTION = 0.05
-/** How often the free space is checked while an image is fetched, in ms. */
+/** How often the free space is checked while an image is fetched or a snapshot is read, in ms. */
 export const FREE_SPACE_POLL_MS = 250
 /** How long a verify command may run, in ms. */
 export const VERIFY_COMMAND_TIMEOUT_MS = 6 * 3_600_000

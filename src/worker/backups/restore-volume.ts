@@ -3,7 +3,16 @@ import { join } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { BackupResult, type BackupSnapshot, type LoadDumpOperation, type StageVolumeOperation } from '#proto'
-import { conflict, humanSize, isOutOfSpace, unavailable } from '../../common/index.js'
+import {
+  binarySize,
+  conflict,
+  humanSize,
+  isOutOfSpace,
+  labelledSizeBytes,
+  requireSizeForData,
+  ShoalError,
+  unavailable,
+} from '../../common/index.js'
 import { TASK_LABEL } from '../task-label.js'
 import type { NodeVolumes } from '../volumes/index.js'
 import { DATA_DIR, DUMP_FILE, type OperationContext } from './backup-volume.js'
@@ -22,7 +31,9 @@ export async function stageVolume(
   requireNoStandaloneUser(ctx, volume)
   // The restore command runs only after the volume has been emptied, which is too late to find damage.
   if (dump) await readAll(ctx, ctx.repository, dump, { name: DUMP_FILE, shown: 'the backup' })
-  const copy = await volumes.stage(volume, copyId)
+  const sizeBytes = labelledSizeBytes(labels) ?? 0
+  requireSizeForData(volume, { sizeBytes, dataBytes: snapshot?.sizeBytes ?? 0 })
+  const copy = await volumes.stage(volume, copyId, sizeBytes)
   try {
     if (snapshot) await fill(ctx, copy.path, snapshot)
     const dataWarnings = await checkRestoredLinks(copy.path, ctx.signal)
@@ -33,6 +44,11 @@ export async function stageVolume(
     return BackupResult.create({ dataWarnings })
   } catch (e) {
     await copy.discard()
+    if (sizeBytes > 0 && (isOutOfSpace(e) || ['diskFull', 'notEnoughSpace'].includes(ShoalError.from(e).code)))
+      throw conflict(
+        'sizeBelowData',
+        `the backup does not fit into ${binarySize(sizeBytes)}: raise the label shoal.size`,
+      )
     throw isOutOfSpace(e)
       ? unavailable('diskFull', "no space left in this node's data root: free some, or use another node")
       : e

@@ -104,6 +104,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       gateway: m.gateway?.status ?? null,
       volumes: [],
       volumeTransfers: [],
+      volumeSizeObstacle: '',
       disk: null,
       failingContainers: [],
       networkStatus: m.networkStatus?.() ?? null,

@@ -33,8 +33,9 @@ export interface NodeVolumes {
    * switch fails, and removed by `volume prune --retired`.
    *
    * @param copyId unique; letters, digits and "-"
+   * @param sizeBytes 0 for a plain directory
    */
-  stage(name: string, copyId: string): Promise<StagedCopy>
+  stage(name: string, copyId: string, sizeBytes?: number): Promise<StagedCopy>
 }
 
 /** A copy that is being filled. */

@@ -16,3 +16,5 @@ export const LIVE_PASSES_MAX = 4
 export const PASS_INTERVAL_MS = 10_000
 /** What has to stay free on the target after a move, in bytes. */
 export const FREE_BYTES_MIN = 64 * 1024 * 1024
+/** How often the volumes that have a size are measured, in ms. */
+export const MEASURE_INTERVAL_MS = 10_000

@@ -1,8 +1,17 @@
+import { realpath } from 'node:fs/promises'
 import { type IncomingMessage, request } from 'node:http'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
 import type { Volume } from '#proto'
-import { type Clock, conflict, humanSize, isKind, ShoalError, unavailable } from '../../common/index.js'
+import {
+  type Clock,
+  conflict,
+  humanSize,
+  isKind,
+  requireSizeForData,
+  ShoalError,
+  unavailable,
+} from '../../common/index.js'
 import type { LayerProcess, LayerTool, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import { dialPeer, type ImageDistribution, type SwarmContext } from '../images/index.js'
 import {
@@ -14,6 +23,7 @@ import {
   SHORT_PASS_MS,
 } from './options.js'
 import type { ReceiveJob, SendJob, VolumeTransport } from './transport.js'
+import { wantedSizeBytes } from './volume-state.js'
 
 export interface PeerVolumeTransportModules {
   readonly clock: Clock
@@ -58,12 +68,14 @@ export class PeerVolumeTransport implements VolumeTransport {
     const { copies, tool, server } = this.modules
     const { labels, createdMs, mountpoint } = job.record
     const header: Header = { labels, createdMs, bytes: await copies.allocatedBytes(job.record), canResume: true }
+    requireSizeForData(job.record.name, { sizeBytes: wantedSizeBytes(job.volume), dataBytes: header.bytes })
+    const root = await realpath(mountpoint)
     const port = await server.listen(this.#swarm())
     const connection = await this.#accept(job, port, signal)
     connection.write(
       `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${PROTOCOL}\r\n\r\n${JSON.stringify(header)}\n`,
     )
-    const sender = tool.start('send', ['--root', mountpoint])
+    const sender = tool.start('send', ['--root', root])
     // The target closes the connection when it has verified the copy, or when the move has failed.
     sender.stdout.pipe(connection, { end: false })
     signal.addEventListener('abort', () => connection.destroy(), { once: true })
@@ -136,7 +148,8 @@ export class PeerVolumeTransport implements VolumeTransport {
       const path = await job.directory(canResume)
       const presentBytes = await copies.allocatedBytes({ mountpoint: path })
       const free = presentBytes + (await copies.freeBytes())
-      if (bytes + FREE_BYTES_MIN > free)
+      // A volume with a size has its space by now.
+      if (wantedSizeBytes(job.volume) === 0 && bytes + FREE_BYTES_MIN > free)
         throw conflict(
           'noSpace',
           `not enough space: the volume needs ${humanSize(bytes + FREE_BYTES_MIN)}, and ${humanSize(free)} are free; free some, or choose another node`,

@@ -3,7 +3,7 @@ import { conflict, isKind, ShoalError, unavailable } from '../../common/index.js
 import type { Logger } from '../../common/log.js'
 import type { VolumeCopies } from '../../runtime/index.js'
 import type { TransferProgress, VolumeTransport } from './transport.js'
-import { identityOf, nameOf, type VolumeState } from './volume-state.js'
+import { identityOf, nameOf, type VolumeState, wantedSizeBytes } from './volume-state.js'
 
 export interface TransferModules {
   readonly logger: Logger
@@ -22,6 +22,7 @@ interface Transfer {
   /** Null until there is something to report. */
   status: VolumeTransfer | null
   progress: TransferProgress | null
+  errorCode?: string
   done: Promise<void>
   /** A seal may still be written after the transfer has failed. */
   sealing: Promise<void>
@@ -29,25 +30,32 @@ interface Transfer {
 
 /** This node's part in moves, as source or target. A transfer lasts as long as its attempt is in the Volume object. */
 export class Transfers {
-  /** By the id of the staged copy. */
-  readonly #transfers = new Map<string, Transfer>()
+  /** By the id of the staged copy. A conversion on this node has both. */
+  readonly #sends = new Map<string, Transfer>()
+  readonly #receives = new Map<string, Transfer>()
 
   constructor(private readonly modules: TransferModules) {}
 
   statuses(): VolumeTransfer[] {
-    return [...this.#transfers.values()].flatMap(({ status }) => status ?? [])
+    return [...new Set([...this.#sends.keys(), ...this.#receives.keys()])].flatMap((id) => {
+      const [send, receive] = [this.#sends.get(id), this.#receives.get(id)]
+      // A receiver that fails breaks the sender's connection, and knows why.
+      const isFromSender = !receive || (send?.errorCode ?? 'connectionLost') !== 'connectionLost'
+      return (isFromSender ? send?.status : receive.status) ?? []
+    })
   }
 
   /** What this node has received of the volumes that are being moved to it. */
   progress(): (TransferProgress & { readonly name: string })[] {
-    return [...this.#transfers.values()].flatMap(({ name, progress }) => (progress ? [{ name, ...progress }] : []))
+    return [...this.#receives.values()].flatMap(({ name, progress }) => (progress ? [{ name, ...progress }] : []))
   }
 
   /** Ends the transfers that are not among these, and waits for them: none may seal a volume afterwards. */
   async retain(copyIds: ReadonlySet<string>): Promise<void> {
-    const ended = [...this.#transfers].filter(([id]) => !copyIds.has(id))
+    const ended = [...this.#sends, ...this.#receives].filter(([id]) => !copyIds.has(id))
     for (const [id, { abort }] of ended) {
-      this.#transfers.delete(id)
+      this.#sends.delete(id)
+      this.#receives.delete(id)
       abort.abort(unavailable('moveEnded', 'the move has ended'))
     }
     await Promise.allSettled(ended.flatMap(([, { done, sealing }]) => [done, sealing]))
@@ -58,15 +66,16 @@ export class Transfers {
   ensure(volume: Volume): void {
     const { copies, state } = this.modules
     const { move } = volume
-    if (move === null || this.#transfers.has(move.copyId)) return
+    if (move === null) return
     const isStaged = [...copies.inactive()].some(({ id }) => id === move.copyId)
     if (move.target === state.nodeId() && !isStaged && (move.isStaged || move.sourcePort !== null))
-      this.#start(volume, (transfer) => this.#receive(volume, transfer))
-    else if (volume.home === state.nodeId() && !move.isStaged)
-      this.#start(volume, (transfer) => this.#send(volume, transfer))
+      this.#start(this.#receives, volume, (transfer) => this.#receive(volume, transfer))
+    if (volume.home === state.nodeId() && !move.isStaged)
+      this.#start(this.#sends, volume, (transfer) => this.#send(volume, transfer))
   }
 
-  #start(volume: Volume, run: (transfer: Transfer) => Promise<void>): void {
+  #start(transfers: Map<string, Transfer>, volume: Volume, run: (transfer: Transfer) => Promise<void>): void {
+    if (transfers.has(volume.move!.copyId)) return
     const name = nameOf(volume)
     const transfer: Transfer = {
       name,
@@ -76,10 +85,11 @@ export class Transfers {
       done: Promise.resolve(),
       sealing: Promise.resolve(),
     }
-    this.#transfers.set(volume.move!.copyId, transfer)
+    transfers.set(volume.move!.copyId, transfer)
     transfer.done = run(transfer).catch((caught: unknown) => {
       if (transfer.abort.signal.aborted) return
-      const error = ShoalError.from(caught).message
+      const { code, message: error } = ShoalError.from(caught)
+      transfer.errorCode = code
       this.modules.logger.warn('volume transfer failed', { volume: name, error })
       this.#setStatus(volume, transfer, { error, isRetryable: isKind(caught, 'unavailable') })
     })
@@ -99,6 +109,8 @@ export class Transfers {
     // The target may have all of the data already. If not, it reports the broken connection.
     if (record.sealedBy === move.copyId) return
     if (move.sourcePort !== null) throw restarted()
+    const size = copies.sizes?.statuses().get(name)
+    if (size?.mountError && size.usedBytes === 0) throw conflict('mountFailed', `volume ${name}: ${size.mountError}`)
     this.#requireOnlyTasks(name)
     const seal = async (): Promise<void> => {
       await this.#switching(volume, abort.signal)
@@ -134,7 +146,7 @@ export class Transfers {
           volume,
           directory: async (resumes) => {
             if (!resumes) await copies.removePartial(key)
-            return copies.openPartial(key)
+            return copies.openPartial(key, wantedSizeBytes(volume))
           },
           onProgress: (progress) => {
             transfer.progress = progress
@@ -150,7 +162,6 @@ export class Transfers {
     } catch (caught) {
       // An incomplete copy: the source still has all of the data.
       await copies.remove(copyId)
-      if (!abort.signal.aborted && !isKind(caught, 'unavailable')) await copies.removePartial(key)
       throw caught
     }
   }

@@ -3,12 +3,13 @@ import { type Clock, Emitter, ShoalError, type Timer } from '../../common/index.
 import type { Logger } from '../../common/log.js'
 import type { InactiveCopy, VolumeCopies } from '../../runtime/index.js'
 import type { NodeVolumes, StagedCopy } from './contract.js'
-import { REPORT_INTERVAL_MS, RETRY_MS } from './options.js'
+import { MEASURE_INTERVAL_MS, REPORT_INTERVAL_MS, RETRY_MS } from './options.js'
 import { reportCopies } from './report.js'
+import { SizeReporter } from './size-reporter.js'
 import { TaskGate } from './task-gate.js'
 import { partialKey, Transfers } from './transfers.js'
 import type { TransferProgress, VolumeTransport } from './transport.js'
-import { identityOf, nameOf, VolumeState } from './volume-state.js'
+import { identityOf, nameOf, VolumeState, wantedSizeBytes } from './volume-state.js'
 
 /** A container that has a volume mounted. */
 export interface VolumeUser {
@@ -38,6 +39,8 @@ export class VolumeAgent implements NodeVolumes {
   readonly #errors = new Map<string, string>()
   readonly #reportChanged = new Emitter<void>()
   readonly #unsubscribe: () => void
+  readonly #sizeReporter = new SizeReporter()
+  readonly #measuring: Timer | undefined
   #reconciling: Promise<void> | null = null
   #isDirty = false
   #isStopped = false
@@ -68,6 +71,9 @@ export class VolumeAgent implements NodeVolumes {
       },
       errorOf: (name) => this.#errors.get(name) ?? null,
     })
+    const { sizes } = copies
+    this.#measuring =
+      sizes && modules.clock.every(MEASURE_INTERVAL_MS, () => void sizes.refresh().then(() => this.#reportNow()))
     this.#unsubscribe = copies.onChange(() => {
       state.changed.emit()
       this.#kick()
@@ -80,6 +86,7 @@ export class VolumeAgent implements NodeVolumes {
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#unsubscribe()
+    this.#measuring?.cancel()
     this.#retry?.cancel()
     this.#reportTimer?.cancel()
     await this.#reconciling
@@ -99,8 +106,17 @@ export class VolumeAgent implements NodeVolumes {
     this.#state.isSynced = false
   }
 
-  report(): Pick<NodeDescription, 'volumes' | 'volumeTransfers'> {
-    return { volumes: reportCopies(this.modules.copies), volumeTransfers: this.#transfers.statuses() }
+  report(): Pick<NodeDescription, 'volumes' | 'volumeTransfers' | 'volumeSizeObstacle'> {
+    const { sizes } = this.modules.copies
+    return {
+      volumes: this.#sizeReporter.withSizes(
+        reportCopies(this.modules.copies),
+        sizes?.statuses() ?? new Map(),
+        this.#errors,
+      ),
+      volumeSizeObstacle: sizes?.obstacle() ?? '',
+      volumeTransfers: this.#transfers.statuses(),
+    }
   }
 
   onReportChange(listener: () => void): () => void {
@@ -151,10 +167,10 @@ export class VolumeAgent implements NodeVolumes {
     return this.#state.until(() => this.modules.copies.mounts(name).length === 0, signal)
   }
 
-  async stage(name: string, copyId: string): Promise<StagedCopy> {
+  async stage(name: string, copyId: string, sizeBytes = 0): Promise<StagedCopy> {
     const { copies, clock } = this.modules
     return {
-      path: await copies.stage(copyId),
+      path: await copies.stage(copyId, sizeBytes),
       complete: async (labels) => {
         await copies.flush()
         await copies.complete(copyId, { name, labels, createdMs: clock.now() })
@@ -206,7 +222,8 @@ export class VolumeAgent implements NodeVolumes {
     const name = nameOf(volume)
     const record = copies.get(name)
     const identity = record?.cluster
-    if (identity?.copyId === volume.copyId || volume.generation === 0) return
+    if (identity?.copyId === volume.copyId) return copies.sizes?.grow(name, wantedSizeBytes(volume))
+    if (volume.generation === 0) return
     const isOwn = identity?.volumeId === volume.id
     // The managers' state is older than this copy. The operator decides.
     if (isOwn && identity.generation > volume.generation) return

@@ -1,5 +1,5 @@
 import { type Assignments, type Task, TaskState, type Volume } from '#proto'
-import { Emitter } from '../../common/index.js'
+import { Emitter, labelledSizeBytes } from '../../common/index.js'
 import type { CopyIdentity } from '../../runtime/index.js'
 
 /** What the managers have told this node about volumes, and about the tasks that may mount them. */
@@ -63,3 +63,6 @@ export class VolumeState {
 export const nameOf = (volume: Volume): string => volume.spec?.annotations?.name ?? ''
 
 export const identityOf = ({ id, generation, copyId }: Volume): CopyIdentity => ({ volumeId: id, generation, copyId })
+
+/** 0 for a plain directory. */
+export const wantedSizeBytes = (volume: Volume): number => labelledSizeBytes(volume.spec?.annotations?.labels) ?? 0

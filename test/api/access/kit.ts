@@ -113,7 +113,7 @@ export class ManagerApi {
       },
       networks: { networks: () => [], endpoints: () => [], requireDriver: async () => {} },
       images: { get: async () => null },
-      volumes: {},
+      volumes: { copies: {} },
       events: { subscribe: () => events },
     }
     const cluster = {

@@ -71,7 +71,7 @@ function setUp(t: ExecutionContext) {
       BackupVolumeOperation.create({ volume: 'db', mode, taskIds: ['task-writer'], suspendMaxMs: 60_000 }),
     )
   const states = (): string => all.map((c) => c.state.status).join(' ')
-  return { dir, clock, all, calls, set, pass, begin, states, suspensions, newSuspensions }
+  return { ctx, dir, clock, all, calls, set, pass, begin, states, suspensions, newSuspensions }
 }
 
 const ALL_RUN = 'running running running'
@@ -187,3 +187,20 @@ test('a command that hangs delays only the backups that would stop its container
   await others[0]
   t.deepEqual(begun, ['pause', 'stop'])
 })
+
+for (const [mode, atSnapshot] of Object.entries({ pause: ALL_RUN, stop: 'exited running running' }))
+  test(`${mode}: a sized volume is read once, from a snapshot, while all containers run`, async (t) => {
+    const { ctx, begin, pass, states, calls, dir } = setUp(t)
+    const statuses = () => new Map([['db', { mountError: '' }]])
+    const withSnapshot = (_: string, read: (dir: string) => Promise<unknown>) => {
+      calls.push(states())
+      return read(dir)
+    }
+    Object.assign(ctx, { sizes: { statuses, refresh: async () => statuses(), withSnapshot } })
+    const done = begin(mode)
+    const only = await pass(1)
+    t.is(states(), ALL_RUN)
+    only.succeed()
+    await done
+    t.deepEqual(calls, [atSnapshot, 'commit pass1', 'forget'])
+  })

@@ -1,0 +1,188 @@
+/* loop-mount, loop-grow, loop-remove: the loop device of a volume with a size (docs/internals/volumes.md, "Sized volumes"). */
+#include "layer.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/loop.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/ioctl.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+/* Far above the devices that losetup hands out. No others are ever opened or removed. */
+enum { NUMBER_MIN = 20000, NUMBER_MAX = 30000 };
+enum { SECTOR_BYTES = 4096, PATH_BYTES = 80, BUSY_ATTEMPTS = 100, BUSY_PAUSE_US = 50000 };
+
+struct path {
+	char text[PATH_BYTES];
+};
+
+static struct path path_of(const char *directory, int number, const char *rest)
+{
+	struct path path;
+	(void)snprintf(path.text, sizeof path.text, "%s/loop%d%s", directory, number, rest);
+	return path;
+}
+
+/* The number in "loopN"; -1 if it is not one of ours. */
+static int number_of(const char *name)
+{
+	if (strncmp(name, "loop", 4) != 0)
+		return -1;
+	char *end = NULL;
+	long number = strtol(name + 4, &end, 10);
+	return !*end && number >= NUMBER_MIN && number < NUMBER_MAX ? (int)number : -1;
+}
+
+static int control(unsigned long request, int number)
+{
+	int fd = open("/dev/loop-control", O_RDWR | O_CLOEXEC);
+	if (fd < 0)
+		report_fail(errno, "/dev/loop-control", "no loop devices");
+	int result = ioctl(fd, request, number), saved = errno;
+	close(fd);
+	errno = saved;
+	return result;
+}
+
+/* The /dev of a container gets no nodes for new devices. */
+static int open_device(int number)
+{
+	struct path node = path_of("/dev", number, ""), numbers = path_of("/sys/block", number, "/dev");
+	int fd = access(node.text, F_OK) == 0 ? -1 : open(numbers.text, O_RDONLY | O_CLOEXEC);
+	if (fd >= 0) {
+		char text[PATH_BYTES] = "", *colon = NULL;
+		if (read(fd, text, sizeof text - 2) > 0) {
+			unsigned long high = strtoul(text, &colon, 10);
+			(void)mknod(node.text, S_IFBLK | 0600, makedev(high, strtoul(colon + 1, NULL, 10)));
+		}
+		close(fd);
+	}
+	return open(node.text, O_RDWR | O_CLOEXEC);
+}
+
+/* The kernel refuses this while the device is open or attached, which lasts a moment after an unmount. */
+static int remove_device(int number)
+{
+	for (int attempt = 0; control(LOOP_CTL_REMOVE, number) < 0 && errno != ENODEV; attempt++) {
+		if (errno != EBUSY || attempt == BUSY_ATTEMPTS)
+			return -1;
+		usleep(BUSY_PAUSE_US);
+	}
+	return 0;
+}
+
+/* Opens the device that the image is attached to; -1 if there is none. */
+static int find_device(int image, int *number)
+{
+	struct stat st;
+	DIR *devices = opendir("/sys/block");
+	if (!devices || fstat(image, &st) != 0)
+		report_fail(errno, "/sys/block", "cannot list the loop devices");
+	int found = -1;
+	for (const struct dirent *entry = readdir(devices); entry && found < 0; entry = readdir(devices)) {
+		*number = number_of(entry->d_name);
+		int fd = *number < 0 ? -1 : open_device(*number);
+		if (fd < 0)
+			continue;
+		struct loop_info64 info = { 0 };
+		if (ioctl(fd, LOOP_GET_STATUS64, &info) == 0 && info.lo_device == st.st_dev && info.lo_inode == st.st_ino)
+			found = fd;
+		else
+			close(fd);
+	}
+	closedir(devices);
+	return found;
+}
+
+/* A discard, as by fstrim, would release the image's reserved space. The setting outlasts the attachment. */
+static int disable_discard(int number)
+{
+	struct path limit = path_of("/sys/block", number, "/queue/discard_max_bytes");
+	int fd = open(limit.text, O_WRONLY | O_CLOEXEC);
+	return fd >= 0 && write(fd, "0", 1) == 1 ? close(fd) : -1;
+}
+
+/* Attaches the image to a new device, which detaches itself after its last user. */
+static int attach(int image, int *number)
+{
+	struct loop_config config = { .fd = (__u32)image, .block_size = SECTOR_BYTES, .info.lo_flags = LO_FLAGS_AUTOCLEAR };
+	for (*number = NUMBER_MIN; *number < NUMBER_MAX; ++*number) {
+		if (control(LOOP_CTL_ADD, *number) < 0) {
+			if (errno == EEXIST)
+				continue;
+			break;
+		}
+		int fd = open_device(*number);
+		if (fd >= 0 && ioctl(fd, LOOP_CONFIGURE, &config) == 0) {
+			/* Where the host's file system lacks direct I/O, data is cached twice. Flushes reach the disk either way. */
+			(void)ioctl(fd, LOOP_SET_DIRECT_IO, 1UL);
+			return fd;
+		}
+		int saved = errno;
+		if (fd >= 0)
+			close(fd);
+		/* Another program has taken or removed the free device. */
+		if (saved == EBUSY || saved == ENXIO)
+			continue;
+		(void)remove_device(*number);
+		errno = saved;
+		break;
+	}
+	report_fail(errno, NULL, "cannot create a loop device");
+}
+
+static int open_image(const char *path)
+{
+	int fd = open(path, O_RDWR | O_CLOEXEC);
+	if (fd < 0)
+		report_fail(errno, path, "cannot open the image");
+	return fd;
+}
+
+static int report_success(void)
+{
+	return fputs("{}\n", stderr) < 0;
+}
+
+int command_loop_mount(const char *source, const char *target)
+{
+	int image = open_image(source), number = -1, device = -1;
+	/* Two devices for one image would destroy it. The lock lasts as long as the attachment, which another mount namespace can keep. */
+	for (int attempt = 0; device < 0; attempt++) {
+		if (attempt == BUSY_ATTEMPTS)
+			report_fail(EBUSY, source, "another program has locked the image");
+		if (attempt > 0)
+			usleep(BUSY_PAUSE_US);
+		device = flock(image, LOCK_EX | LOCK_NB) == 0 ? attach(image, &number) : find_device(image, &number);
+	}
+	struct path node = path_of("/dev", number, "");
+	bool is_prepared = disable_discard(number) == 0;
+	if (is_prepared && mount(node.text, target, "btrfs", MS_NOATIME, "nodiscard") == 0)
+		return report_success();
+	int saved = errno;
+	close(device);
+	(void)remove_device(number);
+	report_fail(saved, source, "%s", is_prepared ? "cannot mount btrfs" : "cannot turn off discards in /sys/block");
+}
+
+int command_loop_grow(const char *source)
+{
+	int number = -1, device = find_device(open_image(source), &number);
+	if (device < 0 || ioctl(device, LOOP_SET_CAPACITY, 0) != 0)
+		report_fail(device < 0 ? ENXIO : errno, source, "cannot resize the loop device");
+	return report_success();
+}
+
+int command_loop_remove(const char *device)
+{
+	int number = strncmp(device, "/dev/", 5) == 0 ? number_of(device + 5) : -1;
+	if (number >= 0 && remove_device(number) != 0)
+		report_fail(errno, device, "cannot remove the loop device");
+	return report_success();
+}

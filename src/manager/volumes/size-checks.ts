@@ -1,0 +1,154 @@
+// What a deploy and `shoal status` say about the label shoal.size.
+import type { Service, VolumeCopy, VolumeSize } from '#proto'
+import {
+  binarySize,
+  labelledSizeBytes,
+  requireSizeForData,
+  ShoalError,
+  SIZE_LABEL,
+  volumeSizeBytes,
+} from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import {
+  badSpec,
+  desiredReplicas,
+  hostnameOf,
+  isLostNode,
+  matchesConstraints,
+  serviceConstraints,
+} from '../objects/index.js'
+import type { Problem, ProblemRule } from '../problems/contract.js'
+import type { ReadView } from '../store/contract.js'
+import { HOME_LABEL, type VolumeUse } from './contract.js'
+import { findVolume } from './homes.js'
+import { currentCopy, needsConversion, requireSizeSupport, sizeObstacle, wantedSizeBytes } from './sizes.js'
+import { sampleTask, volumeUses } from './uses.js'
+import { isPerNode, type NodeCopy, VolumeIndex, volumeName } from './volume-index.js'
+
+const WARNING_PERCENT = 80
+const CRITICAL_PERCENT = 95
+/** How many slots' volumes a deploy checks. Problems cover the others. */
+const SLOTS_MAX = 100
+
+/** @throws invalid `badSpec`; conflict `sizeUnsupported`, `sizeBelowData` */
+export function checkSizeLabels(view: ReadView, service: Service, old: Service | null): void {
+  const task = sampleTask(service)
+  const container = task.spec?.container
+  for (const mount of container?.mounts ?? []) {
+    const refuse = (why: string): Error => badSpec(`volume ${printable(mount.source || `at ${mount.target}`)}: ${why}`)
+    try {
+      if (volumeSizeBytes(mount.volumeLabels) === 0) continue
+    } catch (e) {
+      throw refuse(ShoalError.from(e).message)
+    }
+    const [use] = volumeUses({ ...task, spec: { ...task.spec!, container: { ...container!, mounts: [mount] } } })
+    if (!use || isPerNode(service, use) || use.labels[HOME_LABEL] === 'none')
+      throw refuse(
+        `${SIZE_LABEL} needs a volume that can have a home: a named local one of a replicated service, without driver options or ${HOME_LABEL}=none`,
+      )
+  }
+  const index = new VolumeIndex(view)
+  const before = new Map(sizedUses(old).map(({ name, labels }) => [name, labelledSizeBytes(labels)]))
+  for (const { name, labels } of sizedUses(service)) {
+    const sizeBytes = labelledSizeBytes(labels) ?? 0
+    if (before.get(name) === sizeBytes) continue
+    const size = dataCopy(view, index, name)?.copy.size
+    if (size && sizeBytes < size.sizeBytes) requireSizeForData(name, { sizeBytes, dataBytes: size.usedBytes })
+    const nodes = view
+      .list('node')
+      .filter((node) => node.description && matchesConstraints(serviceConstraints(service), node))
+    if (nodes[0] && nodes.every((node) => sizeObstacle(node, sizeBytes))) requireSizeSupport(nodes[0], sizeBytes)
+  }
+}
+
+/** The service's volumes that have the label, in all slots. */
+function sizedUses(service: Service | null): VolumeUse[] {
+  const inSlot = (slot: number): VolumeUse[] =>
+    service
+      ? volumeUses(sampleTask(service, slot)).filter((use) => SIZE_LABEL in use.labels && (slot === 1 || use.isPerSlot))
+      : []
+  const slots = service && inSlot(2).length > 0 ? Math.min(SLOTS_MAX, desiredReplicas(service)) : 1
+  return Array.from({ length: Math.max(1, slots) }, (_, i) => inSlot(i + 1)).flat()
+}
+
+function dataCopy(view: ReadView, index: VolumeIndex, name: string): NodeCopy | undefined {
+  const nodeId = findVolume(view, name)?.home ?? index.dataNodes(name)[0]
+  return index.localCopies(name).find(({ node }) => node.id === nodeId)
+}
+
+/** Says which volumes a deploy leaves as they are. */
+export function sizeWarnings(view: ReadView, service: Service): string[] {
+  const index = new VolumeIndex(view)
+  const uses = sizedUses(service)
+  const unlabelled = sizedUses({ ...service, spec: service.previousSpec }).filter(
+    ({ name }) => !uses.some((use) => use.name === name) && dataCopy(view, index, name)?.copy.size,
+  )
+  return [
+    ...unlabelled.map(
+      ({ name }) => `volume ${name} keeps its size: to remove that, give it the label ${SIZE_LABEL}=none`,
+    ),
+    ...uses.flatMap(({ name, labels }) => {
+      const found = dataCopy(view, index, name)
+      const mismatch = found && sizeMismatch(found.copy, labelledSizeBytes(labels) ?? 0, hostnameOf(found.node))
+      return mismatch ? [`volume ${name} ${mismatch.cause}: ${mismatch.remedy}`] : []
+    }),
+  ]
+}
+
+function sizeMismatch(copy: VolumeCopy, sizeBytes: number, host: string): Pick<Problem, 'cause' | 'remedy'> | null {
+  if (!needsConversion(copy, sizeBytes)) return null
+  return {
+    cause: `has ${copy.size ? `a size of ${binarySize(copy.size.sizeBytes)}` : 'no size limit'}, but its ${SIZE_LABEL} is ${sizeBytes ? binarySize(sizeBytes) : 'none'}`,
+    remedy: `convert it with \`shoal volume move ${copy.name} ${host}\`, which restarts its tasks`,
+  }
+}
+
+/** Sized volumes that are nearly full or not mounted, and volumes that lack the size in their label. */
+export const sizeProblems: ProblemRule = (view) => {
+  const index = new VolumeIndex(view)
+  const ofCopies = [...index.allCopies].flatMap(([name, copies]) =>
+    copies
+      .flatMap(({ node, copy }) =>
+        copy.size && !isLostNode(node) ? fileSystemProblems(name, copy.size, hostnameOf(node)) : [],
+      )
+      .slice(0, 1),
+  )
+  const ofLabels = view.list('volume').flatMap((volume): Problem[] => {
+    const [name, copy, sizeBytes] = [volumeName(volume), currentCopy(index, volume), wantedSizeBytes(volume)]
+    if (!copy || copy.size?.mountError || volume.move) return []
+    const mismatch =
+      copy.size?.growError && copy.size.sizeBytes < sizeBytes
+        ? {
+            cause: `cannot grow on ${volume.homeHostname}: ${copy.size.growError}`,
+            remedy: `fix the cause, or run \`shoal volume move ${name} NODE\``,
+          }
+        : sizeMismatch(copy, sizeBytes, volume.homeHostname)
+    return mismatch ? [{ kind: 'volume_size_mismatch', subject: { type: 'volume', name }, ...mismatch }] : []
+  })
+  return [...ofCopies, ...ofLabels]
+}
+
+/** Also for a host without a cluster. */
+export function fileSystemProblems(name: string, size: Omit<VolumeSize, 'growError'>, host: string): Problem[] {
+  const subject = { type: 'volume', name } as const
+  if (size.mountError)
+    return [
+      {
+        kind: 'volume_mount_failed',
+        subject,
+        cause: `cannot be used on ${host}: ${size.mountError}`,
+        remedy: `see dmesg on ${host}; if the file system is damaged, restore a backup`,
+      },
+    ]
+  const percent = Math.floor((100 * size.usedBytes) / Math.max(1, size.usedBytes + size.availableBytes))
+  if (percent < WARNING_PERCENT) return []
+  return [
+    {
+      kind: 'volume_nearly_full',
+      subject,
+      isCritical: percent >= CRITICAL_PERCENT,
+      cause: `is ${percent} % full on ${host}: ${binarySize(size.availableBytes)} of ${binarySize(size.sizeBytes)} are available`,
+      remedy: `raise its label ${SIZE_LABEL}, or delete files`,
+    },
+  ]
+}

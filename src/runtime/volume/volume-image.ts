@@ -1,0 +1,157 @@
+// A copy of a volume that has a size: btrfs in a file (docs/internals/volumes.md, "Sized volumes").
+import { execFile } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { mkdir, open, readlink, realpath, rmdir, stat, statfs, symlink, truncate } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { binarySize, conflict, ShoalError, SIZE_LABEL, sizedVolumeObstacle, syncDirectory } from '../../common/index.js'
+import { volumeLoopDevices } from '../../common/mount-table.js'
+import type { LayerTool } from '../snapshot/layer-tool.js'
+
+const PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin']
+/** What the link `_data` points to. While the image is not mounted, the link dangles, so nobody gets an empty directory. */
+const DATA = 'fs/live/_data'
+/** What has to stay free on the host. */
+const FREE_BYTES_MIN = 256 * 1024 * 1024
+
+/** Why this host cannot have such volumes; "" if it can. A module that is loaded on demand has its device node already. */
+export const hostObstacle = (): string =>
+  sizedVolumeObstacle({
+    hasPrograms: ['btrfs', 'mkfs.btrfs'].every((name) => PATH.some((dir) => existsSync(join(dir, name)))),
+    hasBtrfs: existsSync('/dev/btrfs-control') || /\bbtrfs$/m.test(readFileSync('/proc/filesystems', 'utf8')),
+    hasLoopDevices: existsSync('/dev/loop-control'),
+  })
+
+/** Whether a copy's directory has a complete image. */
+export const hasVolumeImage = async (directory: string): Promise<boolean> =>
+  (await readlink(join(directory, '_data')).catch(() => '')) === DATA
+
+/** The image in one copy's directory. The directory can be renamed while the image is mounted. */
+export class VolumeImage {
+  readonly data: string
+  readonly #file: string
+  readonly #top: string
+
+  constructor(
+    private readonly directory: string,
+    private readonly tool: LayerTool,
+  ) {
+    this.data = join(directory, DATA)
+    this.#file = join(directory, 'volume.img')
+    this.#top = join(directory, 'fs')
+  }
+
+  /** Leaves it mounted. The directory must have no `_data`. @throws conflict `sizeUnsupported`, `noSpace` */
+  async create(sizeBytes: number): Promise<void> {
+    const obstacle = hostObstacle()
+    if (obstacle) throw conflict('sizeUnsupported', `${SIZE_LABEL} cannot be used on this host: ${obstacle}`)
+    await this.#allocate(sizeBytes)
+    // Without --nodiscard, mkfs would release the space again.
+    await run('mkfs.btrfs', '--quiet', '--nodiscard', '--metadata', 'single', this.#file)
+    await this.mount()
+    await run('btrfs', 'subvolume', 'create', dirname(this.data))
+    await mkdir(this.data, { mode: 0o755 })
+    await mkdir(join(this.#top, 'snapshots'), { mode: 0o700 })
+    await this.flush()
+    await symlink(DATA, join(this.directory, '_data'))
+    await syncDirectory(this.directory)
+  }
+
+  /** Does nothing if it is mounted. */
+  async mount(): Promise<void> {
+    await mkdir(this.#top, { recursive: true })
+    if ((await stat(this.#top)).dev !== (await stat(this.directory)).dev) return
+    await this.tool.run('loop-mount', ['--source', this.#file, '--root', this.#top]).catch((cause: unknown) => {
+      throw conflict(
+        'mountFailed',
+        `its file system does not mount: ${hostObstacle() || ShoalError.from(cause).message}`,
+      )
+    })
+  }
+
+  /** Returns the loop devices that have to be removed. */
+  async unmount(): Promise<string[]> {
+    const top = await realpath(this.#top).catch(() => null)
+    const devices = top === null ? [] : volumeLoopDevices([top])
+    if (devices.length === 0) return []
+    await this.tool.run('umount', ['--root', this.#top])
+    // This detaches the copies that other mount namespaces have.
+    await rmdir(this.#top)
+    return devices
+  }
+
+  async flush(): Promise<void> {
+    await this.tool.run('sync', ['--root', this.#top])
+  }
+
+  /** The space that it takes on the host. */
+  async fileBytes(): Promise<number> {
+    return (await stat(this.#file)).size
+  }
+
+  /** Each step can be repeated after a crash. @throws conflict `noSpace` */
+  async grow(sizeBytes: number): Promise<void> {
+    await this.#allocate(sizeBytes)
+    await this.tool.run('loop-grow', ['--source', this.#file])
+    await run('btrfs', 'filesystem', 'resize', String(sizeBytes), this.#top)
+  }
+
+  async #allocate(sizeBytes: number): Promise<void> {
+    const file = await open(this.#file, 'a', 0o600)
+    try {
+      const [{ size }, { bavail, bsize }] = [await file.stat(), await statfs(this.directory)]
+      const neededBytes = sizeBytes - size + FREE_BYTES_MIN
+      if (sizeBytes > size && neededBytes > bavail * bsize)
+        throw conflict(
+          'noSpace',
+          `a ${SIZE_LABEL} of ${binarySize(sizeBytes)} needs ${binarySize(neededBytes)} of free space, and the data root has ${binarySize(bavail * bsize)}: free some, or give a smaller size`,
+        )
+      await run('fallocate', '--length', String(sizeBytes), this.#file).catch(async (cause: unknown) => {
+        await truncate(this.#file, size)
+        throw cause
+      })
+      await file.sync()
+    } finally {
+      await file.close()
+    }
+  }
+
+  /** Takes the snapshot for a backup, and returns its directory `_data`. @throws conflict `nestedSubvolume` */
+  async snapshot(nowMs: number): Promise<string> {
+    const live = dirname(this.data)
+    await this.removeSnapshot()
+    await run('btrfs', 'subvolume', 'snapshot', live, this.#snapshot)
+    const [, nested] = / path (?:.*?_data\/)?(.*)/.exec(await run('btrfs', 'subvolume', 'list', '-o', live)) ?? []
+    if (nested)
+      throw conflict(
+        'nestedSubvolume',
+        `${nested} is a btrfs subvolume, which a snapshot leaves out: make it a directory`,
+      )
+    // Of a write during the snapshot, it may have the time without the data. The next backup would take that file for
+    // unchanged, so the file gets another ctime here.
+    const since = `@${Math.floor(nowMs / 1000) - 1}`
+    await run('find', this.#snapshot, '-type', 'f', '-newerct', since, '-exec', 'touch', '-a', '-c', '{}', '+')
+    return join(this.#snapshot, '_data')
+  }
+
+  async removeSnapshot(): Promise<void> {
+    if (existsSync(this.#snapshot)) await run('btrfs', 'subvolume', 'delete', '--commit-after', this.#snapshot)
+  }
+
+  get #snapshot(): string {
+    return join(this.#top, 'snapshots/backup')
+  }
+}
+
+function run(program: string, ...args: string[]): Promise<string> {
+  return new Promise((resolve, reject) => {
+    execFile(program, args, { env: { PATH: PATH.join(':'), LC_ALL: 'C' } }, (error, stdout, stderr) => {
+      if (!error) return resolve(stdout)
+      reject(
+        conflict(
+          'programFailed',
+          `${program} failed: ${stderr.trim().split('\n')[0] || hostObstacle() || error.message}`,
+        ),
+      )
+    })
+  })
+}

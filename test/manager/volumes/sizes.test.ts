@@ -1,0 +1,107 @@
+import test, { type ExecutionContext } from 'ava'
+import { ContainerSpec, Mount, MountType, MoveVolumeRequest, VolumeCopy, VolumeSize } from '#proto'
+import { FEATURES } from '../../../src/common/features.js'
+import { beginMove } from '../../../src/manager/volumes/begin-move.js'
+import { findVolume } from '../../../src/manager/volumes/index.js'
+import { checkSizeLabels, sizeProblems, sizeWarnings } from '../../../src/manager/volumes/size-checks.js'
+import { wantedSizeBytes } from '../../../src/manager/volumes/sizes.js'
+import { startCluster } from '../support/cluster.js'
+
+const GIB = 1024 ** 3
+const container = (size: string | null, source = 'db'): ContainerSpec => {
+  const volumeLabels: Record<string, string> = size === null ? { other: 'label' } : { 'shoal.size': size }
+  return ContainerSpec.create({
+    image: 'nginx',
+    mounts: [Mount.create({ type: MountType.VOLUME, source, target: '/d', volumeLabels })],
+  })
+}
+const used = (fraction: number): VolumeSize =>
+  VolumeSize.create({ sizeBytes: 2 * GIB, usedBytes: 2 * GIB * fraction, availableBytes: 2 * GIB * (1 - fraction) })
+
+/** Only n3 can have sized volumes. */
+async function setUp(t: ExecutionContext) {
+  const c = await startCluster(0)
+  t.teardown(() => c.stop())
+  await c.addNode('n1', { features: FEATURES.filter((name) => name !== 'volume-size') })
+  await c.addNode('n2', { features: [...FEATURES], volumeSizeObstacle: 'no btrfs' })
+  const id = await c.createService('db', { task: { container: container('2G') } })
+  await c.clock.advance(1000)
+  t.regex(c.tasks(id)[0]!.status!.err, /^volume db: shoal.size cannot be used on/)
+  t.throws(() => checkSizeLabels(c.store.view(), c.service(id), null), { code: 'sizeUnsupported' })
+  await c.addNode('n3', { features: [...FEATURES] })
+  await c.clock.advance(10_000)
+  const volume = () => findVolume(c.store.view(), 'db')!
+  const report = async (size: VolumeSize | null) => {
+    const volumes = [VolumeCopy.create({ name: 'db', id: volume().copyId, size })]
+    await c.store.update((tx) => {
+      const node = tx.get('node', 'n3')!
+      tx.update('node', { ...node, description: { ...node.description!, volumes } })
+    })
+    await c.clock.advance(200)
+  }
+  await report(used(0.5))
+  const label = async (size: string | null) => {
+    await c.updateService(id, (spec) => ({ ...spec, task: { ...spec.task!, container: container(size) } }))
+    await c.clock.advance(20_000)
+  }
+  const move = (nodeId: string) =>
+    c.store.update((tx) => beginMove(tx, MoveVolumeRequest.create({ name: 'db', nodeId, dryRun: true }), () => 'id'))
+  const problems = () =>
+    sizeProblems(c.store.view(), 0)
+      .map((p) => `${p.kind}${p.isCritical ? '!' : ''}`)
+      .join()
+  return { c, id, volume, report, label, move, problems }
+}
+
+test('a sized volume goes only to nodes that support it, and grows without a new task', async (t) => {
+  const { c, id, volume, label, move } = await setUp(t)
+  const [task] = c.running(id)
+  await label('3G')
+  t.like(c.running(id), [{ id: task!.id, nodeId: 'n3' }])
+  t.is(wantedSizeBytes(volume()), 3 * GIB)
+  await t.throwsAsync(move('n1'), { message: /upgrade it to Shoal 0.3.0/ })
+  await t.throwsAsync(move('n2'), { message: /no btrfs/ })
+  await t.throwsAsync(move('n3'), { code: 'volumeAtTarget' })
+})
+
+test('a volume keeps its size without the label, and needs a conversion to shrink or lose it', async (t) => {
+  const { c, id, volume, label, move, problems } = await setUp(t)
+  await label(null)
+  t.deepEqual([wantedSizeBytes(volume()), problems()], [2 * GIB, ''])
+  for (const size of ['1.5G', 'none']) {
+    await label(size)
+    t.is(problems(), 'volume_size_mismatch')
+    t.regex(sizeWarnings(c.store.view(), c.service(id)).join(), /convert it with `shoal volume move db /)
+    t.like(await move('n3'), { sourceId: 'n3', targetId: 'n3' })
+  }
+})
+
+test('usage, a failed mount and a failed growth are problems', async (t) => {
+  const { report, problems } = await setUp(t)
+  for (const [size, expected] of [
+    [used(0.75), ''],
+    [used(0.8125), 'volume_nearly_full'],
+    [used(1), 'volume_nearly_full!'],
+    [{ ...used(0), mountError: 'damaged' }, 'volume_mount_failed'],
+    [{ ...used(0), sizeBytes: GIB, growError: 'no space' }, 'volume_size_mismatch'],
+    [null, 'volume_size_mismatch'],
+  ] as const) {
+    await report(size)
+    t.is(problems(), expected)
+  }
+})
+
+test('a size that is invalid, below the data or on a volume of each node is refused', async (t) => {
+  const { c, id } = await setUp(t)
+  const old = c.service(id)
+  const check = (size: string, source?: string) => () =>
+    checkSizeLabels(
+      c.store.view(),
+      { ...old, spec: c.serviceSpec('db', { task: { container: container(size, source) } }) },
+      old,
+    )
+  t.throws(check('40'), { message: /^volume db: label shoal.size=40: give a size/ })
+  t.throws(check('512M'), { message: /has 1GiB of data, too much for a shoal.size of 512MiB/ })
+  t.throws(check('1G', 'db-{{.Node.ID}}'), { message: /needs a volume that can have a home/ })
+  t.notThrows(check('1.5G'))
+})
