@@ -73,3 +73,7 @@ export function entryDetails(entry: TimelineEntryJson, formatTime: (ms: number) 
     Count > 1 ? `${Count} times${first === last ? '' : ` until ${last}`}` : '',
   ].filter(Boolean)
 }
+
+/** The severity as lists show it. The end of a problem that another has superseded is only "info". */
+export const entryLabel = ({ Problem, Severity }: TimelineEntryJson): TimelineSeverity | 'resolved' =>
+  Problem?.Resolved && Severity !== 'info' ? 'resolved' : Severity

@@ -190,6 +190,8 @@ async function soak(): Promise<string[]> {
   await deploy(image)
   await running(m2, 'shop_client', 1, WAIT_SECONDS)
   await waitUntilHealthy()
+  // The charts begin with normal traffic.
+  await sleep(30_000)
   const caused: [Fault, fromMs: number, toMs: number][] = []
   // The election follows at least one fault, whose record has to outlive it.
   const electionAt = 1 + Math.floor(rng.random() * 3)

@@ -3,6 +3,7 @@ import { versionNeededFor } from '../../common/features.js'
 import { printable } from '../../common/printable.js'
 import {
   entryDetails,
+  entryLabel,
   TIMELINE_KINDS,
   TIMELINE_LIMIT,
   type TimelineEntryJson,
@@ -75,7 +76,7 @@ export function timelineText(entries: readonly TimelineEntryJson[]): string {
     ['TIME', 'SEVERITY', 'KIND', 'SUBJECT', 'MESSAGE'],
     ...entries.map((e) => {
       const details = entryDetails(e, (ms) => timeText(ms).slice(11)).join('; ')
-      const severity = e.Problem?.Resolved ? 'resolved' : e.Severity
+      const severity = entryLabel(e)
       const cells = [
         timeText(Date.parse(e.Time)),
         severity,

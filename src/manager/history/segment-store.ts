@@ -68,11 +68,12 @@ export class SegmentStore {
 
   /** Removes expired segments, repeats failed writes, and follows a change of the key. */
   maintain(): Promise<void> {
-    return this.#run(undefined, async (files) => {
+    const work = async (files: SegmentFiles): Promise<void> => {
       const nowMs = this.modules.clock.now()
       for (const name of this.#digests.keys()) if (!isRetained(name, nowMs)) await this.#remove(files, name)
       for (const [name, content] of [...this.#unwritten]) if (!(await this.#write(files, name, content))) break
-    })
+    }
+    return this.#run(undefined, work, { checksKey: true })
   }
 
   async stop(): Promise<void> {
@@ -82,10 +83,10 @@ export class SegmentStore {
   }
 
   /** `unopened` is the result if there has never been a key. */
-  #run<T>(unopened: T, work: (files: SegmentFiles) => Promise<T>): Promise<T> {
+  #run<T>(unopened: T, work: (files: SegmentFiles) => Promise<T>, { checksKey = false } = {}): Promise<T> {
     return this.#mutex.run(async () => {
       const { disk, dir } = this.modules
-      const [old, key] = [this.#files, this.#currentKey()]
+      const [old, key] = [this.#files, (checksKey ? null : this.#files?.key) ?? this.#currentKey()]
       if (!key) return unopened
       if (old && Buffer.compare(old.key, key) === 0) return work(old)
       const files = new SegmentFiles(disk, dir, key)

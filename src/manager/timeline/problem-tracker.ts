@@ -21,7 +21,7 @@ interface Tracked {
   readonly observedMs: number
   /** Null until it has lasted long enough. */
   recorded: Change | null
-  absentSince: { readonly wallMs: number; readonly monotonicMs: number } | null
+  absentSince: { readonly wallMs: number; readonly monotonicMs: number; readonly isSuperseded: boolean } | null
 }
 
 /** Records when problems begin, become critical, and end. */
@@ -43,7 +43,10 @@ export class ProblemTracker {
     const { clock } = this.modules
     const now = { wallMs: clock.now(), monotonicMs: clock.monotonic() }
     const present = new Map(problems.map((problem) => [truncated(problem.key, MESSAGE_LENGTH_MAX), problem]))
+    // It is no recovery if one problem replaces another, as when a service that lacks a task enters a crash loop.
+    const withNewProblem = new Set<string>()
     for (const [key, problem] of present) {
+      if (!this.#tracked.has(key)) withNewProblem.add(subjectIn(key))
       const tracked = this.#tracked.get(key) ?? {
         sinceMs: Math.round(Math.min(problem.sinceMs, now.wallMs)),
         observedMs: problem.observedMs,
@@ -59,10 +62,10 @@ export class ProblemTracker {
     }
     for (const [key, tracked] of this.#tracked) {
       if (present.has(key)) continue
-      tracked.absentSince ??= now
+      tracked.absentSince ??= { ...now, isSuperseded: withNewProblem.has(subjectIn(key)) }
       if (now.monotonicMs - tracked.absentSince.monotonicMs < RESOLVE_DELAY_MS) continue
       this.#tracked.delete(key)
-      if (tracked.recorded) this.#end(tracked.recorded, tracked.absentSince.wallMs)
+      if (tracked.recorded) this.#end(tracked.recorded, tracked.absentSince)
     }
   }
 
@@ -111,16 +114,21 @@ export class ProblemTracker {
     record(tracked.recorded, timeMs)
   }
 
-  #end(beginning: Change, timeMs: number): void {
+  #end(beginning: Change, { wallMs: timeMs, isSuperseded }: NonNullable<Tracked['absentSince']>): void {
     const problem = { ...beginning.problem!, isResolved: true, recordedClusterMs: this.#clusterMs() }
-    const message = `resolved after ${durationText(timeMs - problem.sinceMs)} (${truncated(beginning.message, 100)})`
-    this.modules.record({ ...beginning, message, problem, repeatKey: problem.key }, timeMs)
+    const message = `${isSuperseded ? 'superseded by another problem' : 'resolved'} after ${durationText(timeMs - problem.sinceMs)} (${truncated(beginning.message, 100)})`
+    this.modules.record(
+      { ...beginning, ...(isSuperseded && { severity: 'info' }), message, problem, repeatKey: problem.key },
+      timeMs,
+    )
   }
 
   #clusterMs(): number {
     return Math.round(clusterMs(this.modules.store.now()))
   }
 }
+
+const subjectIn = (key: string): string => key.slice(key.indexOf('/'))
 
 function subjectOf(view: ReadView, { subject: { type, name, id } }: ActiveProblem): Subject {
   const service = type === 'service' && view.byName('service', name)

@@ -56,11 +56,10 @@ export function* deploymentChanges(old: Deployment | null, deployment: Deploymen
   }
 }
 
-const UPDATE_STATES: Readonly<Partial<Record<UpdateState, readonly [string, TimelineSeverity]>>> = {
-  [UpdateState.UPDATE_PAUSED]: ['update paused', 'warning'],
-  [UpdateState.UPDATE_COMPLETED]: ['update completed', 'info'],
-  [UpdateState.ROLLBACK_PAUSED]: ['rollback paused', 'warning'],
-  [UpdateState.ROLLBACK_COMPLETED]: ['rollback completed', 'info'],
+/** An update that is paused is a problem, and is recorded as one. */
+const UPDATE_STATES: Readonly<Partial<Record<UpdateState, string>>> = {
+  [UpdateState.UPDATE_COMPLETED]: 'update completed',
+  [UpdateState.ROLLBACK_COMPLETED]: 'rollback completed',
 }
 
 const RUN_RESULTS: Readonly<Partial<Record<JobResult, string>>> = {
@@ -101,7 +100,7 @@ export function* serviceChanges(old: Service | null, service: Service): Iterable
     yield deployed(`was updated: ${differences(old, service)}`)
   else if (old.spec?.task?.forceUpdate !== service.spec?.task?.forceUpdate) yield changed('was restarted')
   const update = isNewState && UPDATE_STATES[state]
-  if (update) yield changed(message || update[0], update[1])
+  if (update) yield changed(update)
 
   const [from, to] = [desiredReplicas(old), desiredReplicas(service)]
   if (from !== to) yield changed(`was scaled from ${from} to ${to}${isSameSpec ? ' by the autoscaler' : ''}`)
@@ -121,9 +120,18 @@ const imageOf = ({ spec }: Service): string => (spec?.task?.container?.image ?? 
 function differences(old: Service, service: Service): string {
   const [before, after] = [fieldsOf(old), fieldsOf(service)]
   const names = Object.keys(after).filter((name) => !equal(before[name], after[name]))
-  const text = (name: string): string =>
-    name === 'image' ? `image ${imageOf(service)}` : name.replace(/[A-Z]/g, (c) => ` ${c.toLowerCase()}`)
+  const details: Readonly<Record<string, string>> = {
+    image: ` ${imageOf(service)}`,
+    env: ` (${changedVariables(old, service).join(', ') || 'order'})`,
+  }
+  const text = (name: string): string => name.replace(/[A-Z]/g, (c) => ` ${c.toLowerCase()}`) + (details[name] ?? '')
   return names.map(text).join(', ') || 'specification'
+}
+
+function changedVariables(old: Service, service: Service): string[] {
+  const [before, after] = [new Set(old.spec?.task?.container?.env), new Set(service.spec?.task?.container?.env)]
+  const changed = [...before, ...after].filter((variable) => before.has(variable) !== after.has(variable))
+  return [...new Set(changed.map((variable) => variable.split('=')[0]!))]
 }
 
 function fieldsOf({ spec }: Service): Readonly<Record<string, unknown>> {
@@ -181,6 +189,7 @@ function failureOf(view: ReadView, old: Task, task: Task): string | null {
     return isRunning(old) && !isWanted(task) && isLostNode(view.get('node', task.nodeId))
       ? 'a task was lost with its node'
       : null
+  if (hasTimedOut(view, task)) return 'a task was stopped: its run took longer than shoal.job.timeout'
   const reason = endReason(task)
   if (!isWanted(old) || reason === TaskEndReason.END_STOPPED) return null
   if (stateOf(task) === TaskState.TASK_COMPLETE) return task.jobIteration ? null : 'a task exited with status 0'
@@ -191,4 +200,11 @@ function failureOf(view: ReadView, old: Task, task: Task): string | null {
         ? 'was evicted'
         : 'failed'
   return `a task ${verb}: ${errorOf(task).replace(/^task: /, '') || task.status!.message}`
+}
+
+function hasTimedOut(view: ReadView, task: Task): boolean {
+  const status = task.jobIteration && view.get('service', task.serviceId)?.jobStatus
+  if (!status || stateOf(task) === TaskState.TASK_COMPLETE) return false
+  const runs = [...status.runs, { iteration: status.jobIteration, timedOut: status.timedOut }]
+  return runs.some(({ iteration, timedOut }) => timedOut && iteration === task.jobIteration!.index)
 }

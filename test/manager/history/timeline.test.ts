@@ -67,7 +67,7 @@ test('deploys have their authors, and the names of changed fields without their 
   t.like(await m.entries({ kinds: ['deploy'] }), [
     { message: 'was created with the image nginx' },
     { message: 'deploy started', author: 'ann', stack: 'shop' },
-    { message: 'was updated: env', serviceId: id },
+    { message: 'was updated: env (KEY)', serviceId: id },
     { message: 'deploy failed: web crashes', author: 'ann', severity: 'warning' },
   ])
   for (const filter of [
@@ -241,4 +241,25 @@ test("a job's failed runs stay within the history limit, and are no problem afte
   t.deepEqual(monitor.current().problems, [])
   await c.operate(id, ServiceAction.SERVICE_RESTART)
   t.deepEqual(await states(), expected)
+})
+
+test('a service that enters a crash loop is not called resolved', async (t) => {
+  const { c, m } = await start()
+  c.behaviours.set('crash', { ...CRASHES, runMs: 1 })
+  await c.createService('web', { image: 'crash' })
+  await c.clock.advance(40_000)
+  const text = (await m.lines({ kinds: ['problem'] })).join('\n')
+  t.regex(text, /superseded by another problem/)
+  t.notRegex(text, /resolved/)
+})
+
+test('the last lines of a job that exceeds its time limit are kept', async (t) => {
+  const { c, m } = await start()
+  const spec = { annotations: { name: 'job', labels: { 'shoal.job.timeout': '1m' } } }
+  const id = await c.createService('job', { spec, mode: { replicatedJob: { maxConcurrent: 1, totalCompletions: 1 } } })
+  await c.clock.advance(65_000)
+  t.deepEqual(await m.lines({ kinds: ['task'] }), [
+    'job a task was stopped: its run took longer than shoal.job.timeout',
+  ])
+  t.is((await m.running.get('n1')!.keptLogs([id], 0)).size, 1)
 })

@@ -2,6 +2,7 @@ import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
 import {
   entryDetails,
+  entryLabel,
   TIMELINE_KINDS,
   TIMELINE_LIMIT_MAX,
   type TimelineEntryJson,
@@ -20,7 +21,7 @@ import { useEngine } from '../state/use-engine.js'
 const PAGE_ENTRIES = 200
 const SEVERITIES = { All: 'info', Warnings: 'warning', Critical: 'critical' } as const
 type Level = keyof typeof SEVERITIES
-const TONES = { info: 'neutral', warning: 'warning', critical: 'error' } as const
+const TONES = { info: 'neutral', warning: 'warning', critical: 'error', resolved: 'ok' } as const
 
 export function TimelinePage({ cluster }: { cluster: Cluster }): VNode {
   const [search, setSearch] = useState('')
@@ -87,11 +88,11 @@ function Entries({ query, version }: { query: string; version: number }): VNode 
 
 function Entry({ entry }: { entry: TimelineEntryJson }): VNode {
   const [isOpen, setOpen] = useState(false)
-  const { Time, Severity, Subject, Message, Problem, TaskID } = entry
+  const { Time, Subject, Message, Problem, TaskID } = entry
   const details = entryDetails(entry, clockTime).join(' · ')
-  const label = Problem?.Resolved ? 'resolved' : Severity
+  const label = entryLabel(entry)
   return (
-    <li class={Problem?.Resolved ? 'ok' : TONES[Severity]}>
+    <li class={TONES[label]}>
       <time class="muted small" dateTime={Time}>
         {clockTime(Date.parse(Time))}
       </time>
