@@ -97,11 +97,12 @@ export class Daemon {
   }
 
   /** Also resolves if the process is killed meanwhile. */
-  stop(): Promise<void> {
+  stop({ isRestart = false } = {}): Promise<void> {
     const stop = async (): Promise<void> => {
       if (this.#isStopping) return
       this.#isStopping = true
       await this.process.sleep(0)
+      if (isRestart) await this.agent.announceRestart()
       await this.#maintenance.stop()
       await this.agent.stop()
       await this.manager?.stop()

@@ -96,13 +96,13 @@ export class Host implements MaintenanceHost {
     network.changed.emit()
   }
 
-  async restartDaemon(): Promise<void> {
-    await this.#stopDaemon()
-    await this.killDaemon(1000)
+  async restartDaemon(ms = 1000): Promise<void> {
+    await this.#stopDaemon({ isRestart: true })
+    await this.killDaemon(ms)
   }
 
-  async #stopDaemon(): Promise<void> {
-    await Promise.race([this.daemon?.stop(), this.sim.clock.sleep(STOP_TIMEOUT_MS)])
+  async #stopDaemon(options?: { isRestart: boolean }): Promise<void> {
+    await Promise.race([this.daemon?.stop(options), this.sim.clock.sleep(STOP_TIMEOUT_MS)])
   }
 
   detect = async () => ({ bootId: `boot${this.boots}`, upgradeUnsupported: '', rebootUnsupported: '' })

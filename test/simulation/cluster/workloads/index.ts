@@ -14,6 +14,7 @@ import { nodes } from './nodes.js'
 import { operations } from './operations.js'
 import { recovery } from './recovery.js'
 import { replicaBackups } from './replica-backups.js'
+import { restarts } from './restarts.js'
 import { autoscaling, schedules } from './schedules.js'
 import { services } from './services.js'
 import { stacks } from './stacks.js'
@@ -41,6 +42,7 @@ export const WORKLOADS: readonly Workload[] = [
   networks,
   nodes,
   operations,
+  restarts,
   schedules,
   services,
   stacks,
