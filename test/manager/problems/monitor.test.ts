@@ -304,3 +304,26 @@ test('a global service is down with its only node, and all slots of a large serv
     ),
   )
 })
+
+test('a service that cron starts is a problem only after a run that has failed', async (t) => {
+  const c = await startCluster(1)
+  const monitor = startMonitor(c)
+  const restart = RestartPolicy.create({ condition: RestartCondition.RESTART_NONE })
+  const id = await c.createService('nightly', { image: 'dump', replicas: 0, task: { restart } })
+  const run = async (end: TaskState, runMs: number): Promise<string[]> => {
+    c.behaviours.set('dump', { ...RUNS, runMs, end })
+    await c.updateService(id, (spec) => ({
+      ...spec,
+      mode: { ...spec.mode!, replicated: { replicas: 1 } },
+      task: { ...spec.task!, forceUpdate: spec.task!.forceUpdate + 1 },
+    }))
+    await c.clock.advance(20_000)
+    const early = lines(monitor)
+    await c.clock.advance(40_000)
+    t.is(c.tasks(id).at(-1)!.status!.state, end)
+    return [...early, ...lines(monitor)]
+  }
+  for (const runMs of [500, 500, 500, 500, 40_000]) t.deepEqual(await run(TaskState.TASK_COMPLETE, runMs), [])
+  t.regex((await run(TaskState.TASK_FAILED, 500)).join(), /a task failed on n1/)
+  t.deepEqual(await run(TaskState.TASK_COMPLETE, 500), [])
+})
