@@ -63,6 +63,8 @@ interface Liveness {
   /** The highest `reconnectGraceMs` since then. It stays while the other nodes return. */
   graceMs: number
   health: Health
+  /** As last reported to this leader, since a slow disk can delay the write beyond the heartbeat timeout. */
+  isRestarting?: boolean | undefined
 }
 
 const unregistered = (lastHeartbeatMs: number, health: Health): Liveness => ({
@@ -181,6 +183,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     if (isRegistered && old.sessionId !== sessionId && heartbeatMs + toleranceMs <= old.lastHeartbeatMs) return
     const lastHeartbeatMs = Math.max(old?.lastHeartbeatMs ?? heartbeatMs, heartbeatMs)
     const p: Liveness = { ...unregistered(lastHeartbeatMs, old?.health ?? 'down'), sessionId, manager }
+    p.isRestarting = description ? isDaemonRestarting({ description }) : old?.isRestarting
     // A delayed report does not shorten the node's time.
     if (old) p.ignoredMs = Math.max(0, old.lastHeartbeatMs + old.ignoredMs - lastHeartbeatMs)
     if (old && silentMs >= MISSED_HEARTBEAT_MS) p.graceMs = old.graceMs
@@ -353,7 +356,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     const node = this.store.view().get('node', nodeId)
     if (node === null || isDrained(node)) return 0
     if (maintenanceDeadlineMs(node) !== undefined) return MAINTENANCE_GRACE_MS
-    return isDaemonRestarting(node) ? RESTART_GRACE_MS : 0
+    return (p.isRestarting ?? isDaemonRestarting(node)) ? RESTART_GRACE_MS : 0
   }
 
   /** Whether the node's heartbeats may be missing only because another node, its manager, has failed. */

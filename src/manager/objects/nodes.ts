@@ -48,7 +48,7 @@ export function maintenanceDeadlineMs({ maintenanceRequest: request }: Node): nu
 }
 
 /** Whether the node's daemon has announced a restart, during which its tasks keep running. */
-export const isDaemonRestarting = (node: Node): boolean => !!node.description?.restartingInstanceId
+export const isDaemonRestarting = (node: Pick<Node, 'description'>): boolean => !!node.description?.restartingInstanceId
 
 /** Whether the node has the manager role. A manager has all of the cluster's keys, so its reports are trusted. */
 export const isManager = (node: Node): boolean => node.role === NodeRole.MANAGER

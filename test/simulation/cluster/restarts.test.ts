@@ -1,7 +1,7 @@
 import test from 'ava'
 import { isLostNode, isWanted } from '../../../src/manager/objects/index.js'
 import { createService } from './commands.js'
-import { simulate } from './run.js'
+import { runStep, simulate } from './run.js'
 import { restarts } from './workloads/restarts.js'
 
 test.serial('a restart of 90 s replaces no task, on a worker or on the leader', (t) =>
@@ -37,5 +37,18 @@ test.serial('the extra time ends after two minutes, and does not apply to a late
     t.deepEqual(areDown(), [false, true])
     await sim.clock.sleep(120_000)
     t.deepEqual(areDown(), [true, true])
+  }),
+)
+
+test.serial('a restart counts although a stalled disk delays its commit', (t) =>
+  simulate({ hosts: ['m1', 'w1'] }, async (sim) => {
+    const w1 = sim.host('w1')!
+    await sim.clock.sleep(5000)
+    void w1.restartDaemon(90_000)
+    await runStep(sim, { name: 'stalled disk', victim: 'leader', durationS: 30 })
+    await sim.clock.sleep(10_000)
+    const node = sim.view().get('node', w1.nodeId)
+    t.true(node?.status?.unresponsive)
+    t.false(isLostNode(node))
   }),
 )

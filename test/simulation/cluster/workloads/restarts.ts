@@ -2,7 +2,8 @@ import { isDaemonRestarting, isDrained, isLostNode } from '../../../../src/manag
 import { victimOf } from '../commands.js'
 import type { Workload } from '../contract.js'
 
-const GRACE_MS = 120_000
+/** Half of the grace period, since it is counted from a commit here, which a fault may have delayed. */
+const GRACE_MS = 60_000
 
 /** Orderly restarts of daemons that outlast the heartbeat timeout. */
 export const restarts: Workload = {
@@ -26,7 +27,7 @@ export const restarts: Workload = {
             if (!isDaemonRestarting(node) || isDrained(node)) announcedMs.delete(node.id)
             else if (!isDaemonRestarting(old) && !isLostNode(node)) announcedMs.set(node.id, sim.clock.now())
             else if (isLostNode(node) && sim.clock.now() - (announcedMs.get(node.id) ?? 0) < GRACE_MS)
-              fail(`${node.description?.hostname} is down within two minutes of announcing its restart`)
+              fail(`${node.description?.hostname} is down within a minute of announcing its restart`)
           }
         })
       },
