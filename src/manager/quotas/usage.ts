@@ -84,6 +84,9 @@ function existingVolumes(view: ReadView, stacks: string): Map<string, number> {
     for (const { name, state, labels } of node.description?.volumes ?? [])
       if (state === CopyState.COPY_ACTIVE && sizeOf(labels) > 0 && isOwn(name))
         sizes.set(name, (sizes.get(name) ?? 0) + sizeOf(labels))
+  // A volume may have grown since its copy was created.
+  for (const { name, labels } of view.list('volume').flatMap(({ spec }) => spec?.annotations ?? []))
+    if (isOwn(name)) raise(sizes, name, sizeOf(labels))
   return sizes
 }
 
