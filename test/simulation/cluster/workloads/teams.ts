@@ -20,6 +20,7 @@ import {
   desiredReplicas,
   hasFullDisk,
   isManager,
+  isRunning,
   isUnschedulable,
   isWanted,
   stackOf,
@@ -117,14 +118,32 @@ function ignoreRefusal(e: unknown): void {
 async function crashOtherTeam(sim: Simulation): Promise<void> {
   const wanted = () => sim.view().tasksOfService(sim.service(CACHE)!.id).filter(isWanted)
   const [task, other] = wanted()
-  const container = task && !other && task.status?.isStable && sim.host(task.nodeId)?.containers.get(task.id)
-  if (!container || !container.isRunning) return
+  if (!task?.status?.isStable || other !== undefined) return
+  const container = sim.host(task.nodeId)?.containers.get(task.id)
+  if (!container?.isRunning) return
   const node = sim.view().get('node', task.nodeId)
+  const stop = sim.onCommit(() => {
+    if (wanted().some(isRunning)) return
+    stop()
+    delayCommits(sim)
+  })
   container.end(1)
   await sim.clock.sleep(15_000)
+  stop()
   const waiting = wanted().find(isUnschedulable)
   if (waiting && node && node === sim.view().get('node', node.id) && takesTasks(node))
     sim.fail('team-tasks', `the replacement of ${CACHE} waits: ${waiting.status!.err}`)
+}
+
+/** The scheduler then tries the waiting tasks before the replacement exists. */
+function delayCommits(sim: Simulation): void {
+  const disk = sim.leader()?.raftDisk
+  if (!disk) return
+  disk.stalled++
+  sim.clock.after(200, () => {
+    disk.stalled--
+    sim.raft.changed()
+  })
 }
 
 const takesTasks = (node: Node): boolean =>
