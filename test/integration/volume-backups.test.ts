@@ -1,6 +1,6 @@
 // A volume is backed up and restored in a cluster without volume homes, and then on a new host from the target alone.
 // Failures are in backups.soak.ts.
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { requireProgram } from '../support/skip.js'
@@ -49,7 +49,7 @@ test('a backup is restored by restic alone, in place, and with the swarm on a ne
   t.regex((await shoal(m1, deploy('7'))).stderr, /volume app_data: label shoal.backup.keep=7: give counts/)
   await succeeds(m1, deploy('last=3'))
   const [before] = await running(m1, 'app_db', 1, 120)
-  await inTask(m1, 'app_db', 'cd /data; echo saved >file; ln -f file link; chown 70 .; chmod 750 .')
+  await inTask(m1, 'app_db', 'cd /data; echo saved >file; ln -f file link; chown 3000000 file; chown 70 .; chmod 750 .')
 
   await fails(m1, ['backup', 'run'], /there is no backup target: add one/)
   const key = await succeeds(m1, ['backup', 'target', 'add', 'main', target()])
@@ -82,8 +82,9 @@ test('a backup is restored by restic alone, in place, and with the swarm on a ne
   await inTask(m1, 'app_db', 'rm -f /data/file')
   await succeeds(m1, ['backup', 'cp', 'app_data:file', 'app_db.1:/data'])
   t.is(await inTask(m1, 'app_db', 'cat /data/file'), 'saved')
-  await succeeds(m1, ['backup', 'cp', 'app_data:/', join(dir, 'copy')])
+  await succeeds(m1, ['backup', 'cp', '--archive', 'app_data:/', join(dir, 'copy')])
   t.is(readFileSync(join(dir, 'copy/link'), 'utf8'), 'saved\n')
+  t.is(statSync(join(dir, 'copy/file')).uid, 3_000_000)
   await fails(m1, ['backup', 'cp', 'app_data:absent', dir], /has no "absent"/)
 
   // A restore replaces the data, and restarts the task on it.

@@ -168,7 +168,7 @@ async function unpack(from: Readable, o: Unpack): Promise<number> {
       await rm(where, { force: true })
       if (h.type === 'symlink') {
         await symlink(h.linkname ?? '', where)
-        if (o.owner && process.getuid?.() === 0) await lchown(where, h.uid ?? 0, h.gid ?? 0)
+        if (o.owner && process.getuid?.() === 0) await lchown(where, ...ownerOf(h))
         if (h.mtime) await lutimes(where, h.mtime, h.mtime)
       } else await link(await target(base, h.linkname ?? '', o.rename), where)
       entry.resume()
@@ -194,8 +194,14 @@ async function unpack(from: Readable, o: Unpack): Promise<number> {
   return bytes
 }
 
+/** Large IDs are in PAX records, which tar-stream does not apply. */
+function ownerOf(h: Header): [uid: number, gid: number] {
+  const { uid, gid } = (h.pax ?? {}) as { uid?: string; gid?: string }
+  return [Number(uid ?? h.uid ?? 0), Number(gid ?? h.gid ?? 0)]
+}
+
 async function attributes(path: string, h: Header, owner: boolean): Promise<void> {
-  if (owner && process.getuid?.() === 0) await chown(path, h.uid ?? 0, h.gid ?? 0)
+  if (owner && process.getuid?.() === 0) await chown(path, ...ownerOf(h))
   if (h.mode !== undefined) await chmod(path, h.mode & 0o7777)
   if (h.mtime) await utimes(path, h.mtime, h.mtime)
 }

@@ -72,12 +72,12 @@ export function envFileConflicts(p: Project, deployed: readonly Service[]): stri
 }
 
 /**
- * Backup labels can change, since the managers read them from the services. So can `shoal.home`, but if the file lacks it,
+ * Backup labels and the size can change, since the managers read them from the services. So can `shoal.home`, but if the file lacks it,
  * the volume's own label still counts.
  */
 function fixedLabelChanges(wanted: Project['volumes'][string], actual: ExistingVolume): string[] {
   const canChange = (name: string): boolean =>
-    /^shoal\.backup(\.|$)/.test(name) || (name === 'shoal.home' && name in (wanted.labels ?? {}))
+    /^shoal\.(backup(\.|$)|size$)/.test(name) || (name === 'shoal.home' && name in (wanted.labels ?? {}))
   const fixed = <T>(labels: Readonly<Record<string, T>> | null | undefined): Record<string, T> =>
     Object.fromEntries(Object.entries(labels ?? {}).filter(([name]) => !canChange(name)))
   return labelChanges({ ...wanted, labels: fixed(wanted.labels) }, { ...actual, Labels: fixed(actual.Labels) })

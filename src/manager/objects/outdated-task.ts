@@ -33,6 +33,9 @@ const withoutSize = (mount: Mount): Mount =>
     ? { ...mount, volumeLabels: { ...mount.volumeLabels, [SIZE_LABEL]: 'any' } }
     : mount
 
+const sizesOf = (spec: TaskSpec): number[] =>
+  (spec.container?.mounts ?? []).flatMap((mount) => labelledSizeBytes(mount.volumeLabels) ?? []).sort((a, b) => a - b)
+
 const isSamePart = (a: object | null = null, b: object | null = null): boolean => equal(a, b) || isEquivalent(a, b)
 
 /**
@@ -51,6 +54,9 @@ export function isDirty(task: Task, service: Service, node: Node | null): boolea
   if (usesReadiness(service.spec?.annotations) !== usesReadiness(task.serviceAnnotations)) return true
   if (!isSameSpec(want, have)) return true
   const state = stateOf(task)
+  // One that does not run may have failed because of its volume's former size.
+  const hasStarted = state === TaskState.TASK_STARTING || state === TaskState.TASK_RUNNING
+  if (!hasStarted && !equal(sizesOf(want), sizesOf(have))) return true
   const hasImage = state >= TaskState.TASK_READY && state <= TaskState.TASK_RUNNING
   if (!hasImage && !isSamePart(want.container?.pullOptions, have.container?.pullOptions)) return true
   if (isSamePart(want.placement, have.placement)) return false

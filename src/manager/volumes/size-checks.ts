@@ -18,6 +18,7 @@ import {
   serviceConstraints,
 } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
+import { volumeOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from './contract.js'
 import { findVolume } from './homes.js'
@@ -125,7 +126,16 @@ export const sizeProblems: ProblemRule = (view) => {
         : sizeMismatch(copy, sizeBytes, volume.homeHostname)
     return mismatch ? [{ kind: 'volume_size_mismatch', subject: { type: 'volume', name }, ...mismatch }] : []
   })
-  return [...ofCopies, ...ofLabels]
+  const withOutages = (problem: Problem): Problem =>
+    problem.kind === 'volume_mount_failed'
+      ? {
+          ...problem,
+          aliases: index
+            .services(problem.subject.name)
+            .map(({ service }) => volumeOutage(service.spec?.annotations?.name ?? '')),
+        }
+      : problem
+  return [...ofCopies.map(withOutages), ...ofLabels]
 }
 
 /** Also for a host without a cluster. */

@@ -94,6 +94,8 @@ export class VolumeAgent implements NodeVolumes {
   }
 
   apply(assignments: Assignments): void {
+    // A changed volume is tried again, so its last error must not reject a new task.
+    for (const { volume } of assignments.upserts) if (volume) this.#errors.delete(nameOf(volume))
     if (this.#state.apply(assignments)) this.#kick()
   }
 

@@ -1,6 +1,7 @@
 import test, { type ExecutionContext } from 'ava'
-import { ContainerSpec, Mount, MountType, MoveVolumeRequest, VolumeCopy, VolumeSize } from '#proto'
+import { ContainerSpec, Mount, MountType, MoveVolumeRequest, TaskState, VolumeCopy, VolumeSize } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
+import { isDirty } from '../../../src/manager/objects/index.js'
 import { beginMove } from '../../../src/manager/volumes/begin-move.js'
 import { findVolume } from '../../../src/manager/volumes/index.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from '../../../src/manager/volumes/size-checks.js'
@@ -59,6 +60,7 @@ test('a sized volume goes only to nodes that support it, and grows without a new
   await label('3G')
   t.like(c.running(id), [{ id: task!.id, nodeId: 'n3' }])
   t.is(wantedSizeBytes(volume()), 3 * GIB)
+  t.true(isDirty({ ...task!, status: { ...task!.status!, state: TaskState.TASK_REJECTED } }, c.service(id), null))
   await t.throwsAsync(move('n1'), { message: /upgrade it to Shoal 0.3.0/ })
   await t.throwsAsync(move('n2'), { message: /no btrfs/ })
   await t.throwsAsync(move('n3'), { code: 'volumeAtTarget' })
