@@ -3,7 +3,15 @@ import { execFile } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, open, readlink, realpath, rmdir, stat, statfs, symlink, truncate } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { binarySize, conflict, ShoalError, SIZE_LABEL, sizedVolumeObstacle, syncDirectory } from '../../common/index.js'
+import {
+  binarySize,
+  conflict,
+  isOutOfSpace,
+  ShoalError,
+  SIZE_LABEL,
+  sizedVolumeObstacle,
+  syncDirectory,
+} from '../../common/index.js'
 import { volumeLoopDevices } from '../../common/mount-table.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 
@@ -119,7 +127,14 @@ export class VolumeImage {
   async snapshot(nowMs: number): Promise<string> {
     const live = dirname(this.data)
     await this.removeSnapshot()
-    await run('btrfs', 'subvolume', 'snapshot', live, this.#snapshot)
+    await run('btrfs', 'subvolume', 'snapshot', live, this.#snapshot).catch((e: unknown) => {
+      throw isOutOfSpace(e)
+        ? conflict(
+            'volumeFull',
+            `the volume is too full for a snapshot: raise its label ${SIZE_LABEL}, or delete files`,
+          )
+        : e
+    })
     const [, nested] = / path (?:.*?_data\/)?(.*)/.exec(await run('btrfs', 'subvolume', 'list', '-o', live)) ?? []
     if (nested)
       throw conflict(
