@@ -18,6 +18,11 @@ const FORM = /^(@[a-z]+|\S+(\s+\S+){4})$/i
 /** As in cron, a clock that is set back by less than this repeats no job, in ms. */
 export const CLOCK_CORRECTION_MS = 3 * HOUR_MS
 
+/** Of `nextDue`. Reconcilers ask for every schedule in each pass, and time zones make that slow. */
+const lastResults = new Map<string, { readonly afterMs: number; readonly dueMs: number }>()
+const LAST_RESULTS_MAX = 1000
+const keyOf = ({ timeZone, cron }: Schedule): string => JSON.stringify([timeZone, cron])
+
 const badSchedule = (message: string): ShoalError => invalid('badSchedule', message)
 
 /** The last minute, hour, day of month, month and day of week. */
@@ -60,7 +65,7 @@ export function parseScheduleText(text: string): Schedule {
 export function checkSchedule(schedule: Schedule, nowMs: number): void {
   const { cron, timeZone, catchUp } = schedule
   try {
-    new Intl.DateTimeFormat('en', { timeZone: timeZone || 'UTC' })
+    if (!lastResults.has(keyOf(schedule))) new Intl.DateTimeFormat('en', { timeZone: timeZone || 'UTC' })
   } catch {
     throw badSchedule(`time zone "${timeZone}" is not known: use a name such as Europe/Berlin or UTC`)
   }
@@ -69,8 +74,15 @@ export function checkSchedule(schedule: Schedule, nowMs: number): void {
 }
 
 /** The first due time after `afterMs`, in ms of the wall clock; null if there is none any more. */
-export const nextDue = (schedule: Schedule, afterMs: number): number | null =>
-  parseCron(schedule).nextRun(new Date(afterMs))?.getTime() ?? null
+export function nextDue(schedule: Schedule, afterMs: number): number | null {
+  const key = keyOf(schedule)
+  const last = lastResults.get(key)
+  if (last && last.afterMs <= afterMs && afterMs < last.dueMs) return last.dueMs
+  const dueMs = parseCron(schedule).nextRun(new Date(afterMs))?.getTime() ?? null
+  if (lastResults.size >= LAST_RESULTS_MAX) lastResults.clear()
+  if (dueMs !== null) lastResults.set(key, { afterMs, dueMs })
+  return dueMs
+}
 
 /**
  * A stored due time, or an earlier one if the stored one comes from a clock that was ahead. The schedule would otherwise

@@ -40,7 +40,10 @@ export class StatusMonitor implements StatusSource {
   readonly #incidents = new IncidentTracker()
   readonly #evaluated = new Emitter<ClusterStatus>()
   /** The last result of each component rule, which stands while the rule fails. */
-  readonly #ruleResults = new Map<ProblemRule, { readonly problems: readonly Problem[]; readonly hasFailed: boolean }>()
+  readonly #ruleResults = new Map<
+    ProblemRule,
+    { readonly problems: readonly Problem[]; readonly hasFailed: boolean; readonly view?: ReadView }
+  >()
   readonly #stops: (() => void)[] = []
   #active = new Map<string, ActiveProblem>()
   /** When the leader was lost, by both clocks; null while there is one. */
@@ -196,8 +199,10 @@ export class StatusMonitor implements StatusSource {
   /** A rule that throws must not hide the other problems, nor end its own. */
   #runRule(rule: ProblemRule, view: ReadView, now: Timestamp): readonly Problem[] {
     const last = this.#ruleResults.get(rule)
+    // Rules are pure, and most take no time as an argument.
+    if (last?.view === view && rule.length === 1) return last.problems
     try {
-      this.#ruleResults.set(rule, { problems: rule(view, millis(now), clusterMs(now)), hasFailed: false })
+      this.#ruleResults.set(rule, { problems: rule(view, millis(now), clusterMs(now)), hasFailed: false, view })
     } catch (e) {
       if (!last?.hasFailed) this.modules.logger.error('failed to evaluate rule', { rule: rule.name, error: String(e) })
       this.#ruleResults.set(rule, { problems: last?.problems ?? [], hasFailed: true })

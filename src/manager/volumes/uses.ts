@@ -7,6 +7,7 @@ import type { VolumeUse } from './contract.js'
 const NONE: readonly VolumeUse[] = []
 /** Objects of the store never change. */
 const usesByTask = new WeakMap<Task, readonly VolumeUse[]>()
+const samplesByService = new WeakMap<object, Task[]>()
 
 /** The named local volumes that the task mounts, each once. */
 export function volumeUses(task: Task): readonly VolumeUse[] {
@@ -31,8 +32,10 @@ export function volumeUses(task: Task): readonly VolumeUse[] {
 }
 
 /** The task that the service would create in a slot, as far as volumes and placement depend on it. */
-export const sampleTask = (service: Pick<Service, 'id' | 'spec'> & Partial<Service>, slot = 1): Task =>
-  Task.create({
+export function sampleTask(service: Pick<Service, 'id' | 'spec'> & Partial<Service>, slot = 1): Task {
+  const samples = samplesByService.get(service) ?? []
+  samplesByService.set(service, samples)
+  samples[slot] ??= Task.create({
     serviceId: service.id,
     quotaConstraints: service.quotaConstraints ?? [],
     slot: service.spec?.mode?.global || service.spec?.mode?.globalJob ? 0 : slot,
@@ -40,6 +43,8 @@ export const sampleTask = (service: Pick<Service, 'id' | 'spec'> & Partial<Servi
     serviceAnnotations: service.spec?.annotations ?? null,
     endpoint: { spec: service.spec?.endpoint ?? null, ports: [], virtualIps: [] },
   })
+  return samples[slot]
+}
 
 /** Whether the service's current spec has a mount that `volumeUses` may return. */
 export const mountsNamedVolume = (spec: ServiceSpec | null): boolean =>
