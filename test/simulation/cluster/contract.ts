@@ -9,7 +9,7 @@ export type Step = SoakStep<string>
 
 /** Everything that determines a run. */
 export interface Scenario {
-  /** For ids, delays and the choices of the set-up. */
+  /** For the number of hosts, ids, delays and the choices of the set-up. */
   readonly seed: number
   readonly steps: readonly Step[]
 }
@@ -20,6 +20,8 @@ export interface Workload {
   readonly features?: readonly string[]
   /** These take part too, and are set up first. */
   readonly needs?: readonly Workload[]
+  /** Runs before the set-up of any workload. */
+  prepare?(sim: Simulation): Promise<void>
   /** Runs before the first fault. */
   setUp?(sim: Simulation): Promise<void>
   readonly actions: readonly Action[]

@@ -22,26 +22,31 @@ export interface Result {
 
 /** A scenario that has not ended by then, in ms after its last step began, never will. */
 const HANG_MS = 2 * 3_600_000
+const TOPOLOGIES = ['m1 m2 m3 w1 w2', 'm1 m2 m3', 'm1 w1 w2']
 const root = await createRoot(START_MS - 86_400_000)
 
 /** Sets up the workloads of the steps, runs the steps, waits for the recovery, and judges the cluster. */
 export async function runScenario({ seed, steps }: Scenario, options: RunOptions = {}): Promise<Result> {
   const used = WORKLOADS.filter((w) => w.actions.some((action) => steps.some((step) => step.name === action.name)))
+  const hosts = TOPOLOGIES[seed % TOPOLOGIES.length]!.split(' ')
   const succeeded: string[] = []
-  const result = await execute({ ...options, seed, workloads: [...ALWAYS, ...used] }, async (sim) => {
-    const lastMs = 1000 * Math.max(0, ...steps.map((step) => step.atS))
-    sim.clock.after(lastMs + HANG_MS, () => {
-      const open = sim.observations.commands.filter((command) => command.endedMs === Infinity)
-      sim.fail('command-end', `these steps do not end: ${open.map((command) => command.line).join(', ')}`)
-    })
-    await Promise.all(
-      steps.map(async (step) => {
-        await sim.clock.sleep(step.atS * 1000)
-        if (await runStep(sim, step)) succeeded.push(step.name)
-      }),
-    )
-    await awaitRecovery(sim)
-  })
+  const result = await execute(
+    { hosts, hasStacks: !!options.trace, ...options, seed, workloads: [...ALWAYS, ...used] },
+    async (sim) => {
+      const lastMs = 1000 * Math.max(0, ...steps.map((step) => step.atS))
+      sim.clock.after(lastMs + HANG_MS, () => {
+        const open = sim.observations.commands.filter((command) => command.endedMs === Infinity)
+        sim.fail('command-end', `these steps do not end: ${open.map((command) => command.line).join(', ')}`)
+      })
+      await Promise.all(
+        steps.map(async (step) => {
+          await sim.clock.sleep(step.atS * 1000)
+          if (await runStep(sim, step)) succeeded.push(step.name)
+        }),
+      )
+      await awaitRecovery(sim)
+    },
+  )
   return { ...result, succeeded }
 }
 
@@ -84,7 +89,7 @@ function actionNamed(name: string): Action {
 const withNeeds = (workload: Workload): Workload[] => [...(workload.needs ?? []).flatMap(withNeeds), workload]
 
 async function execute(
-  options: RunOptions,
+  { hasStacks = true, ...options }: RunOptions & { readonly hasStacks?: boolean },
   script: (sim: Simulation) => Promise<void>,
 ): Promise<Omit<Result, 'succeeded'>> {
   const workloads = [...new Set(options.workloads?.flatMap(withNeeds))]
@@ -99,6 +104,7 @@ async function execute(
   const main = async (): Promise<void> => {
     await sim.start()
     for (const check of checks) check.start?.(sim, (message) => sim.fail(check.name, message))
+    for (const workload of workloads) await workload.prepare?.(sim)
     for (const workload of workloads) await workload.setUp?.(sim)
     await script(sim)
     for (const check of checks) await check.end?.(sim, (message) => sim.fail(check.name, message))
@@ -108,6 +114,10 @@ async function execute(
   sim.clock.after(0, () => void main().catch(onCrash))
   const { time, clock, violations } = sim
   const rng = seededRng(~sim.options.seed)
+  // Most errors are refusals, whose stack traces would take much of the time.
+  const { stackTraceLimit } = Error
+  if (!hasStacks) Error.stackTraceLimit = 0
   await runEventLoop({ time, clock, rng, onCrash, isDone: () => isDone || violations.length > 0 })
+  Error.stackTraceLimit = stackTraceLimit
   return { violations, digest: digest.digest('hex'), simulatedMs: time.now }
 }

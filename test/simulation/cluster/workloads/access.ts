@@ -16,7 +16,7 @@ async function changeUsers(context: StepContext): Promise<void> {
   const user = `user${sim.next('user')}`
   const isListed = async () =>
     JSON.stringify(await sim.call(({ features }) => features.access.status())).includes(`"${user}"`)
-  await createUser(sim, { ...deployer(user), role: UserRole.VIEWER })
+  await createUser(sim, { ...deployer(user, '*'), role: UserRole.VIEWER })
   expectEffect(context, await isListed(), `${user} is not listed`)
   await sim.call(({ features }) => features.access.remove(user))
   expectEffect(context, !(await isListed()), `${user} is still listed`)

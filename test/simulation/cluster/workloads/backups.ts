@@ -14,10 +14,10 @@ import { millis, VOLUME_JOB, volumeJobId } from '../../../../src/manager/objects
 import { checkBackups, checkNewestBackup } from '../../../integration/operations/data-checks.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { type Restore, VOLUMES } from '../../../integration/operations/observations.js'
-import { deployStack, expectEffect } from '../commands.js'
+import { expectEffect } from '../commands.js'
 import type { StepContext, Workload } from '../contract.js'
 import type { Simulation } from '../simulation.js'
-import { application, STACK, StackFile } from './application.js'
+import { application, StackFile } from './application.js'
 
 const INTERVAL_MS = 180_000
 const savedAs = (sim: Simulation, id: string | undefined) => sim.observations.backups.find((backup) => backup.id === id)
@@ -93,13 +93,14 @@ function observeRestores(sim: Simulation): void {
 export const backups: Workload = {
   features: ['backups'],
   needs: [application],
-  async setUp(sim) {
-    observeRestores(sim)
+  async prepare(sim) {
+    sim.state(StackFile).hasBackups = true
     await sim.call(({ features }) =>
       features.backups.addTarget(BackupTarget.create({ id: 'main', url: '/mnt/backups' })),
     )
-    const file = Object.assign(sim.state(StackFile), { hasBackups: true })
-    await deployStack(sim, STACK, file.specs())
+  },
+  async setUp(sim) {
+    observeRestores(sim)
     await finishRun(
       sim,
       await sim.call(({ features }) =>

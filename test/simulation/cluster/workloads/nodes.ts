@@ -32,12 +32,15 @@ async function swapRoles({ sim, rng }: StepContext): Promise<void> {
     sim.hosts.filter((host) => sim.view().get('node', host.nodeId)?.spec?.desiredRole === role),
   )
   const [manager, worker] = [pick(rng, managers!), pick(rng, workers!)]
-  if (managers!.length <= 3) {
+  if (worker && managers!.length <= 3) {
     await sim.retry(() => updateNode(sim, worker, { desiredRole: NodeRole.MANAGER }))
     await sim.until(`${worker.name} is a manager`, () => worker.raftId !== 0)
   }
   sim.log(`demoting ${manager.name}`)
   await sim.retry(() => updateNode(sim, manager, { desiredRole: NodeRole.WORKER }))
+  if (worker) return
+  await sim.until(`${manager.name} is a worker`, () => manager.raftId === 0)
+  await sim.retry(() => updateNode(sim, manager, { desiredRole: NodeRole.MANAGER }))
 }
 
 /** A worker without volumes is switched off for good, and a new one joins. */
@@ -70,6 +73,7 @@ async function replaceHost({ sim, rng }: StepContext): Promise<void> {
 
 export const nodes: Workload = {
   features: ['rebalance'],
+  explains: (_, { kind }) => kind === 'two_managers',
   actions: [
     { name: 'drain', run: drain },
     { name: 'swap roles', run: (context) => context.sim.state(Members).change(() => swapRoles(context)) },

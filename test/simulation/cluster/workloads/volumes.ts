@@ -86,7 +86,8 @@ export const volumes: Workload = {
 /** A paused worker without data claims copies and transfers of all volumes. It knows their ids. */
 export const falseReports: Workload = {
   features: ['nodeReports'],
-  async setUp(sim) {
+  // A node that joins after a volume's last change would rightly be taken for its home under a new id.
+  async prepare(sim) {
     const host = await sim.join('reporter')
     await sim.retry(() => updateNode(sim, host, { availability: NodeAvailability.PAUSE }))
     // Other steps must not make it a node that may rightly get a volume.
