@@ -22,11 +22,15 @@ export function serveReports(call: grpc.ServerDuplexStream<ReportBatch, ReportAc
     return
   }
   let failed = false
+  // Nodes are registered once for each stream. After a re-election, the new tracker would ignore their heartbeats.
+  let first: ReportReceiver | null = null
   call.on('data', (batch: ReportBatch) => {
     const tracker = modules.tracker()
-    const taken = tracker
-      ? tracker.accept(manager.nodeId, batch)
-      : Promise.reject(unavailable('notLeader', 'this manager is not the leader'))
+    first ??= tracker
+    const taken =
+      tracker && tracker === first
+        ? tracker.accept(manager.nodeId, batch)
+        : Promise.reject(unavailable('notLeader', 'this manager is not the leader'))
     taken.then(
       () => {
         if (!failed && !call.cancelled) call.write({ sequence: batch.sequence })
