@@ -55,6 +55,7 @@ export function groupByProcess(files: readonly string[]): string[][] {
 /** The files that take longest, by the end of build/test.log. A missing or outdated entry only costs time. */
 const LONGEST = [
   'simulation/simulation',
+  'simulation/cluster/cluster',
   'api/deployer-fields',
   'api/deployer',
   'buildkit/many-files',

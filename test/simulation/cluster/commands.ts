@@ -167,7 +167,8 @@ export const untilAvailable = (sim: Simulation, name: string): Promise<void> =>
 export function victimOf({ sim, step, rng }: StepContext): Host {
   const volume = sim.view().byName('volume', step.victim)
   const [any, nodeId] = [pick(rng, sim.hosts), pick(rng, [volume?.home, volume?.move?.target ?? volume?.home])]
-  const host = (step.victim === 'leader' ? sim.leader() : sim.host(nodeId)) ?? any
+  const user = sim.containers().find(({ mounts }) => mounts.has(step.victim))
+  const host = (step.victim === 'leader' ? sim.leader() : (sim.host(nodeId) ?? user?.host)) ?? any
   sim.log(`${step.name}: ${host.name}, ${step.durationS} s`)
   return host
 }

@@ -35,8 +35,11 @@ export async function runScenario({ seed, steps }: Scenario, options: RunOptions
     async (sim) => {
       const lastMs = 1000 * Math.max(0, ...steps.map((step) => step.atS))
       sim.clock.after(lastMs + HANG_MS, () => {
-        const open = sim.observations.commands.filter((command) => command.endedMs === Infinity)
-        sim.fail('command-end', `these steps do not end: ${open.map((command) => command.line).join(', ')}`)
+        const open = [...sim.observations.commands, ...sim.observations.faults].filter((s) => s.endedMs === Infinity)
+        sim.fail(
+          'command-end',
+          `these steps do not end: ${open.map((s) => ('name' in s ? s.name : s.line)).join(', ')}`,
+        )
       })
       await Promise.all(
         steps.map(async (step) => {

@@ -1,6 +1,6 @@
 import { intBetween, seededRng } from '../../../src/common/index.js'
 import { pick, ROUND_S, roundsOf, shuffled } from '../../integration/operations/generator.js'
-import type { Scenario, Step } from './contract.js'
+import type { Action, Scenario, Step } from './contract.js'
 import { WORKLOADS } from './workloads/index.js'
 
 const ROUNDS = 6
@@ -14,6 +14,8 @@ export const STEPS_S = ROUNDS * ROUND_S
 export function generate(seed: number, required: readonly string[] = []): Scenario {
   const rng = seededRng(seed)
   const all = WORKLOADS.flatMap((workload) => workload.actions)
+  const unknown = required.find((name) => !all.some((action) => action.name === name))
+  if (unknown) throw new Error(`no workload has the action "${unknown}"`)
   const some = <T>(items: readonly T[], max: number): T[] => shuffled(rng, items).slice(0, intBetween(rng, 1, max))
   const groups = WORKLOADS.map((w) => w.actions.filter((a) => !a.isFault)).filter((group) => group.length > 0)
   const chosen = [
@@ -24,10 +26,16 @@ export function generate(seed: number, required: readonly string[] = []): Scenar
     ),
     ...all.filter((a) => required.includes(a.name)),
   ]
-  const names = (isFault: boolean): string[] => chosen.filter((a) => !!a.isFault === isFault).map((a) => a.name)
+  return scenarioOf(seed, chosen)
+}
+
+/** @param actions with at least one fault, and one that is none */
+export function scenarioOf(seed: number, actions: readonly Action[], roundCount = ROUNDS): Scenario {
+  const rng = seededRng(~seed)
+  const names = (isFault: boolean): string[] => actions.filter((a) => !!a.isFault === isFault).map((a) => a.name)
   const rounds = roundsOf(rng, names(false), names(true))
   const steps: Step[] = []
-  for (let round = 0; round < ROUNDS; round++)
+  for (let round = 0; round < roundCount; round++)
     for (const step of rounds.next().value) {
       // Races take milliseconds, so some steps follow the one before them closely.
       const closeS = (steps.at(-1)?.atS ?? 0) + intBetween(rng, 0, pick(rng, [20, 2000])) / 1000

@@ -1,6 +1,6 @@
 // What Raft guarantees, without its messages: one log, which a leader extends while it reaches a majority. The protocol
 // itself has its own simulation.
-import { RaftMember, RaftMembership, type StoreAction } from '#proto'
+import { RaftMember, RaftMembership, StoreAction } from '#proto'
 import {
   type Clock,
   conflict,
@@ -241,10 +241,11 @@ export class Member implements RaftNode {
     for (const { settle } of this.#proposals) settle({ result: 'unknown', reason: 'leadershipLost' })
   }
 
-  propose(actions: readonly StoreAction[]): Promise<ProposalOutcome> {
+  propose(given: readonly StoreAction[]): Promise<ProposalOutcome> {
     const { group } = this
     if (!this.#status.leading) return Promise.resolve({ result: 'refused', reason: 'notLeader' })
     if (this.disk.full > 0) return Promise.resolve({ result: 'refused', reason: 'diskFull' })
+    const actions = given.map((action) => StoreAction.decode(StoreAction.encode(action)))
     return new Promise((resolve) => {
       const settle = (outcome: ProposalOutcome): void => {
         proposal.waiter = null

@@ -63,7 +63,7 @@ const FAULTS: Record<FaultName | 'stalled disk' | 'election' | 'container exit',
   'dead CA': ({ sim }, ms) => sim.takeDown('CA', ms),
   'dead receiver': ({ sim }, ms) => sim.takeDown('receiver', ms),
   'killed command': async ({ sim }) => sim.commandsKilled.emit(),
-  election: async ({ sim }) => sim.raft.leader?.transferLeadership(),
+  election: ({ sim }) => sim.call(async () => sim.raft.leader?.transferLeadership(), sim.leader()),
   'container exit': async ({ sim, rng }) => pick(rng, sim.containers())?.end(pick(rng, [0, 1, 137])),
 }
 

@@ -24,7 +24,7 @@ import { timeline } from './timeline.js'
 import { falseReports, volumes } from './volumes.js'
 
 /** These take part in every scenario. */
-export const ALWAYS: readonly Workload[] = [tasks, recovery, alerts, application, timeline]
+export const ALWAYS: readonly Workload[] = [tasks, networks, recovery, alerts, application, timeline]
 
 /** The workloads with actions or faults. */
 export const WORKLOADS: readonly Workload[] = [

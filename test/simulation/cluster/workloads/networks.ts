@@ -27,7 +27,18 @@ function freeSubnet(sim: Simulation): string {
 export const networks: Workload = {
   actions: [
     { name: 'create network', run: (context) => useNetwork(context) },
-    { name: 'create network with subnet', run: (context) => useNetwork(context, freeSubnet(context.sim)) },
+    {
+      // The second asks for the subnet that the first would get.
+      name: 'create two networks',
+      async run(context) {
+        const { sim, rng } = context
+        const subnet = freeSubnet(sim)
+        await Promise.all([
+          useNetwork(context),
+          sim.clock.sleep(rng.random() * 30).then(() => useNetwork(context, subnet)),
+        ])
+      },
+    },
   ],
   checks: [
     eventCheck('subnets', function* ({ kind }, sim) {

@@ -31,7 +31,9 @@ async function swapRoles({ sim, rng }: StepContext): Promise<void> {
   const [managers, workers] = [NodeRole.MANAGER, NodeRole.WORKER].map((role) =>
     sim.hosts.filter((host) => sim.view().get('node', host.nodeId)?.spec?.desiredRole === role),
   )
-  const [manager, worker] = [pick(rng, managers!), pick(rng, workers!)]
+  // An operator would rather replace a manager that is unreachable.
+  const lost = managers!.find((host) => sim.view().get('node', host.nodeId)?.status?.unresponsive)
+  const [manager, worker] = [lost ?? pick(rng, managers!), pick(rng, workers!)]
   if (worker && managers!.length <= 3) {
     await sim.retry(() => updateNode(sim, worker, { desiredRole: NodeRole.MANAGER }))
     await sim.until(`${worker.name} is a manager`, () => worker.raftId !== 0)

@@ -36,6 +36,8 @@ export const schedules: Workload = {
           if (service === 'report') sim.state(LastRun).atMs = sim.clock.now()
         }),
       async end(sim, fail) {
+        // As with cron, the runs that a wrong clock has passed are not repeated.
+        if (sim.hadFault(0, ['clock jump'])) return
         const sinceMs = sim.clock.now() - 120_000
         await sim
           .until('the job runs', () => sim.state(LastRun).atMs > sinceMs, 600_000)

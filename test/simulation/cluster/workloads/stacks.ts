@@ -1,5 +1,5 @@
 // Deploys of the application's stack. None waits for another, and a bad one is not followed by a good one.
-import { type Deployment, DeploymentOptions, DeploymentState, type ServiceSpec } from '#proto'
+import { type Deployment, DeploymentOptions, DeploymentState, RevisionOutcome, type ServiceSpec } from '#proto'
 import { intBetween, notFound } from '../../../../src/common/index.js'
 import { isRunning, rollbackRevision } from '../../../../src/manager/objects/index.js'
 import { pick } from '../../../integration/operations/generator.js'
@@ -33,10 +33,13 @@ function expectResult(context: StepContext, { state }: Deployment, specs: readon
 
 async function rollBack(context: StepContext): Promise<void> {
   const { sim } = context
-  const revision = rollbackRevision(await sim.call(({ features }) => features.stacks.revisions(STACK)))
+  const revisions = await sim.call(({ features }) => features.stacks.revisions(STACK))
+  const revision = rollbackRevision(revisions)
   if (!revision) throw notFound('noRevision', 'there is no revision to roll back to')
   const bad = revision.services.map(imageOf).find(isBadImage)
-  if (bad) sim.fail('releases', `a rollback goes to revision ${revision.number}, which has ${bad}`)
+  // A second rollback undoes the first, if nobody knows yet that the release is bad.
+  const isUndo = revisions.at(-1)!.isRollback && revision.outcome === RevisionOutcome.OUTCOME_PENDING
+  if (bad && !isUndo) sim.fail('releases', `a rollback goes to revision ${revision.number}, which has ${bad}`)
   const options = DeploymentOptions.create({ rollbackTo: revision.number })
   expectResult(context, await deployStack(sim, STACK, revision.services, { options }), revision.services)
 }

@@ -77,7 +77,7 @@ const REACTION_MS = 180_000
 
 function* stopDefects({ kind, object, old }: StoreEvent, sim: Simulation): Iterable<string> {
   const [causes, nowMs] = [sim.state(Causes).latestMs, sim.clock.now()]
-  if (kind === 'node' && old && isInvalidNode(old)) causes.set(old.id, nowMs)
+  if (kind === 'node' && old && (isInvalidNode(old) || isInvalidNode(object))) causes.set(old.id, nowMs)
   if (
     kind === 'service' &&
     old &&

@@ -1,0 +1,73 @@
+// Bugs that the operations soak has found, to show that the simulation finds them too. This module is also the loader
+// hook that puts them into the built code. Each is active while its name is in `globalThis.plantedBugs`.
+import type { LoadHook } from 'node:module'
+
+export interface Plant {
+  readonly bug: string
+  /** Below build/src. */
+  readonly file: string
+  /** Code, and its replacement. In that, BUG says whether the bug is active, and $& is the code. */
+  readonly replace: readonly [string, string]
+}
+
+export const PLANTS: Readonly<Record<string, Plant>> = {
+  schedule: {
+    bug: 'schedules stop after a clock was ahead',
+    file: 'manager/objects/schedule.js',
+    replace: ['storedMs <= limitMs ||', 'BUG || $&'],
+  },
+  demotion: {
+    bug: 'a demoted manager does not resolve its alerts',
+    file: 'manager/manager.js',
+    replace: ['monitoring.resolveOwnAlerts()', 'BUG || $&'],
+  },
+  restore: {
+    bug: 'a restore on another node goes on when the home is cut off',
+    file: 'manager/volumes/move-plan.js',
+    replace: ['move.needsHome &&', '!BUG && $&'],
+  },
+  addresses: {
+    bug: 'a new leader reuses the addresses that were just released',
+    file: 'manager/allocator/allocation-state.js',
+    replace: ['pool.seek(address, 1)', 'BUG || $&'],
+  },
+  subnets: {
+    bug: 'networks that are created together get the same subnet',
+    file: 'manager/allocator/allocator.js',
+    replace: ['!overlapsNewerNetwork(result.value, view, tx)', '(BUG || $&)'],
+  },
+  reboots: {
+    bug: "a host's reboots count as a crash loop",
+    file: 'common/crash-loop.js',
+    replace: ['!a.isInterrupted', 'BUG || $&'],
+  },
+  secret: {
+    bug: 'an update of a secret skips the services that were rolled back',
+    file: 'manager/control/secret-config-versions.js',
+    replace: [
+      'otherIds.has(r.id)',
+      '(BUG ? r.id === others.toSorted((a, b) => a.meta.version.index - b.meta.version.index).at(-1)?.id : $&)',
+    ],
+  },
+  clock: {
+    bug: "updates and restarts follow the leader's wall clock",
+    file: 'manager/store/cluster-clock.js',
+    replace: ['this.#originMs === null ?', 'BUG || $&'],
+  },
+}
+
+/** @throws if the code has changed, so that the plant does not fit */
+export function planted(name: string, source: string): string {
+  const {
+    file,
+    replace: [code, faulty],
+  } = PLANTS[name]!
+  if (!source.includes(code)) throw new Error(`${file} does not have "${code}"`)
+  return source.replaceAll(code, faulty.replace('BUG', `globalThis.plantedBugs.includes('${name}')`))
+}
+
+export const load: LoadHook = async (url, context, next) => {
+  const loaded = await next(url, context)
+  const name = Object.keys(PLANTS).find((key) => url.endsWith(`/src/${PLANTS[key]!.file}`))
+  return name ? { ...loaded, source: planted(name, String(loaded.source)) } : loaded
+}
