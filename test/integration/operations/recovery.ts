@@ -19,6 +19,8 @@ const POLL_INTERVAL_MS = 4000
 /** These stay until a backup has succeeded, which may be a day later. */
 const BACKUP_PROBLEMS = ['backup_failed', 'backup_retention_failed', 'image_backup_failed', 'restore_failed']
 
+const needsCommand = ({ Kind }: ProblemJson): boolean => BACKUP_PROBLEMS.includes(Kind) || Kind === 'certificate_failed'
+
 /** What the hosts have without an application: lines of "HOST: THING", and the addresses in use. */
 export type Baseline = readonly string[]
 
@@ -32,11 +34,17 @@ export async function checkRecovery(modules: RunModules): Promise<Violation[]> {
   const { site, declared, observations } = modules
   const found = await poll(modules, CONVERGENCE_MS, async () => {
     const state = await observe(modules)
-    await followRemedies(modules, state)
-    const unmet = violations('convergence', differences(declared, state))
+    const hosts = state.hosts.map((host) => ({ ...host, problems: host.problems.filter((p) => !needsCommand(p)) }))
+    const unmet = violations('convergence', differences(declared, { ...state, hosts }))
     return unmet.length > 0 ? unmet : violations('leaks', [...leakedContainers(state), ...hostLeaks(site, state)])
   })
   if (found.length > 0) return found
+  const left = await poll(modules, CONVERGENCE_MS, async () => {
+    const state = await observe(modules)
+    await followRemedies(modules, state)
+    return violations('convergence', differences(declared, state))
+  })
+  if (left.length > 0) return left
   const firing = await poll(modules, RESOLUTION_MS, async () =>
     checkResolved(site.received().notifications, Date.now()),
   )
@@ -117,7 +125,7 @@ async function observeHost(host: LabHost): Promise<HostState> {
   }
 }
 
-/** Runs the commands that `status` names for a failed backup or order. Nothing else gets an operator's help. */
+/** Runs the commands that `status` names for a failed backup or order. Everything else has been judged by then. */
 async function followRemedies({ operator }: RunModules, { hosts, backupJobs }: ClusterState): Promise<void> {
   const problems = hosts.flatMap((host) => host.problems)
   const failed = problems.filter((problem) => BACKUP_PROBLEMS.includes(problem.Kind))

@@ -1,6 +1,8 @@
 // The actions on the stack, its secrets and its domains.
+import type { DeploymentJson } from '../../../src/common/deployment.js'
 import { intBetween } from '../../../src/common/index.js'
 import type { DomainJson } from '../gateway-lab.js'
+import { clock } from '../support.js'
 import type { NodeJson, Release, ServiceJson, TaskJson } from './cluster-state.js'
 import { pick } from './generator.js'
 import { VERSIONS } from './image.js'
@@ -11,8 +13,18 @@ import { expectEffect, type StepContext, tasksPath, withLocks } from './step-con
 const APP = inStack('app')
 const DEPLOY = ['stack', 'deploy', '--compose-file', '-', STACK]
 
+/** Some begin while the deploy of a bad release still runs. The rollback of that one must not undo them. */
 export const deploy = (ctx: StepContext): Promise<void> =>
-  withLocks(ctx, ['stack'], () => deployRelease(ctx, nextRelease(ctx, { restartsVolumes: ctx.rng.random() < 0.5 })))
+  withLocks(ctx, ['stack'], async () => {
+    const { site, operator, rng, signal } = ctx
+    const release = nextRelease(ctx, { restartsVolumes: rng.random() < 0.5 })
+    if (rng.random() < 0.4) {
+      const input = site.stackFile({ ...release, defect: 'never healthy' })
+      await operator.run([...DEPLOY, '--detach', '--rollback-on-failure'], { input })
+      await clock.sleep(rng.random() * 8000, signal)
+    }
+    await deployRelease(ctx, release)
+  })
 
 export const deployBadRelease = (ctx: StepContext): Promise<void> =>
   withLocks(ctx, ['stack'], async () => {
@@ -23,7 +35,9 @@ export const deployBadRelease = (ctx: StepContext): Promise<void> =>
     const input = site.stackFile({ ...nextRelease(ctx), defect, failureAction })
     const flags = pick(rng, [[], ['--rollback-on-failure']])
     expectEffect(ctx, !(await operator.succeeds([...DEPLOY, ...flags], { input })), `the release cannot run: ${defect}`)
-    await deployRelease(ctx, declared.release)
+    // What the cluster says that it has rolled back is judged as it is. Any other failure needs a command.
+    const { State } = await operator.get<DeploymentJson>(`/shoal/stacks/${STACK}/deployments/current`)
+    await (State === 'rolled_back' ? expectRelease : deployRelease)(ctx, declared.release)
   })
 
 /** Deploys a release, and goes back. After a second attempt to deploy, the previous version would be unknown. */

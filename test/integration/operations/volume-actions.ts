@@ -17,24 +17,33 @@ export const move = (ctx: StepContext): Promise<void> =>
     expectEffect(ctx, home === target, `the home of ${volume} is ${home}, not ${target}`)
   })
 
-export const backUp = (ctx: StepContext): Promise<void> =>
-  onVolume(ctx, async (volume) => {
-    const { operator, auditor } = ctx
-    // Backups are listed with whole seconds.
-    const beganMs = Math.floor(Date.now() / 1000) * 1000
-    if (!(await operator.succeeds(['backup', 'run', inStack(volume)]))) return
-    await operator.until(async () => {
-      const listed = await auditor.list(volume)
-      const isListed = listed?.some((backup) => backup.createdMs >= beganMs) ?? true
-      expectEffect(ctx, isListed, `no backup of ${volume} since ${timeOfDay(beganMs)} is listed`)
-      return listed !== null
-    })
+/** It overlaps with any other action on the volume. */
+export async function backUp(ctx: StepContext): Promise<void> {
+  const volume = pick(ctx.rng, VOLUMES)
+  const { operator, auditor } = ctx
+  // Backups are listed with whole seconds.
+  const beganMs = Math.floor(Date.now() / 1000) * 1000
+  if (!(await operator.succeeds(['backup', 'run', inStack(volume)]))) return
+  await operator.until(async () => {
+    const listed = await auditor.list(volume)
+    const isListed = listed?.some((backup) => backup.createdMs >= beganMs) ?? true
+    expectEffect(ctx, isListed, `no backup of ${volume} since ${timeOfDay(beganMs)} is listed`)
+    return listed !== null
   })
+}
 
 export const restore = (ctx: StepContext): Promise<void> =>
   onVolume(ctx, async (volume) => {
     const node = ctx.rng.random() < 0.3 ? ['--node', await otherHost(ctx, volume)] : []
-    await whileRestoring(ctx, volume, (command) => ctx.operator.succeeds([...command, ...node]))
+    // One of the two may be refused, but neither may lose data.
+    const move = ctx.rng.random() < 0.3 && ['volume', 'move', inStack(volume), await otherHost(ctx, volume)]
+    await whileRestoring(ctx, volume, async (command) => {
+      const [hasSucceeded] = await Promise.all([
+        ctx.operator.succeeds([...command, ...node]),
+        move && ctx.operator.run(move),
+      ])
+      return hasSucceeded
+    })
   })
 
 /** Begins a move, a backup or a restore, and cancels it a moment later. */
