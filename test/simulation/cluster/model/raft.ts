@@ -214,7 +214,10 @@ export class Member implements RaftNode {
     const { group, raftId } = this
     if (!group.running.has(this)) return
     const peers = group.peersOf(this)
-    if (group.removed.includes(raftId) && peers.length > 0) return this.#removed.emit()
+    if (group.removed.includes(raftId) && peers.length > 0) {
+      this.#removed.emit()
+      return
+    }
     const leader = peers.find((m) => m === group.leader)
     const leading = leader === this
     if (!leading || this.#status.term !== group.term) this.#stepDown()
