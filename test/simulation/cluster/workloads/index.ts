@@ -47,5 +47,6 @@ export const WORKLOADS: readonly Workload[] = [
   services,
   stacks,
   teams,
+  timeline,
   volumes,
 ]

@@ -1,4 +1,5 @@
 import { QUORUM_LOST } from '../../../../src/manager/problems/index.js'
+import { expectEffect } from '../commands.js'
 import type { Workload } from '../contract.js'
 import type { Host } from '../model/host.js'
 import type { Simulation } from '../simulation.js'
@@ -67,7 +68,17 @@ async function violationsOn(sim: Simulation, host: Host): Promise<string[]> {
 /** Every manager's timeline has each problem of each incident, whichever manager led at the time. */
 export const timeline: Workload = {
   features: ['timeline'],
-  actions: [],
+  actions: [
+    {
+      name: 'read timeline',
+      async run(context) {
+        const { entries } = await context.sim.call(({ features }) =>
+          features.timeline.list({ kinds: ['problem'], limit: 5 }),
+        )
+        expectEffect(context, entries.length <= 5 && entries.every((entry) => entry.problem), 'the filter is ignored')
+      },
+    },
+  ],
   checks: [
     {
       name: 'incident-in-timeline',
