@@ -159,14 +159,21 @@ function objectionTo(view: ReadView, index: VolumeIndex, volumes: readonly Volum
     return `${host} takes no tasks: run \`shoal node update --availability active ${host}\`, or use --force`
   const info = new NodeInfo(node, new ServiceCounts())
   for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
-  const tasks = new Map(
-    volumes.flatMap((v) => tasksOf(index, volumeName(v))).map((t) => [`${t.serviceId}.${t.slot}`, t]),
-  )
+  const bySlot = (all: readonly Volume[]): Map<string, Task> =>
+    new Map(all.flatMap((v) => tasksOf(index, volumeName(v))).map((t) => [`${t.serviceId}.${t.slot}`, t]))
+  const assign = (id: string, task: Task): unknown =>
+    info.updateTask({ ...task, id, nodeId: node.id, status: TaskStatus.create({ state: TaskState.TASK_ASSIGNED }) })
+  const tasks = bySlot(volumes)
+  // A task whose volume is on the node, or moves there, needs its place even while it is not assigned to it.
+  for (const [id, task] of bySlot(view.list('volume').filter((v) => (v.move?.target ?? v.home) === node.id))) {
+    const wanted = view.tasksOfSlot(task.serviceId, task.slot).filter(isWanted)
+    if (!tasks.has(id) && wanted.length > 0 && wanted.every((t) => t.nodeId !== node.id)) assign(id, task)
+  }
   for (const [id, task] of tasks) {
     const filter = FILTERS.find((f) => f.name !== 'ready' && !f.fits(task, info))
     if (filter)
       return `service ${task.serviceAnnotations?.name} cannot run there (${filter.compare(task, info)}): change the service first, or use --force`
-    info.updateTask({ ...task, id, nodeId: node.id, status: TaskStatus.create({ state: TaskState.TASK_ASSIGNED }) })
+    assign(id, task)
   }
   return null
 }
