@@ -1,41 +1,68 @@
-// npm run soak -- cluster-plants [SEEDS] [FIRST]: how long the simulation takes to find each planted bug.
-// One search serves all bugs that are left. A bug is found when a seed fails with it alone, and passes without it.
+// npm run soak -- cluster-plants [SEEDS] [FIRST] [BUG...]: how long the simulation takes to find each planted bug.
+// A bug is found when a scenario fails with it alone, and passes without it. One search of the usual scenarios serves all
+// bugs. Each that is left then gets scenarios with only the steps that lead to it.
 import { register } from 'node:module'
 import { soakSeed } from '../../support/seed.js'
+import type { Scenario } from './contract.js'
 import { PLANTS } from './plants.js'
 
 register('./plants.js', import.meta.url)
 const { runScenario } = await import('./run.js')
-const { generate } = await import('./scenario.js')
+const { generate, scenarioOf } = await import('./scenario.js')
+const { WORKLOADS } = await import('./workloads/index.js')
 
-const [count = 1000, first = soakSeed()] = process.argv.slice(2).map(Number)
-const left = new Set(Object.keys(PLANTS))
-const search = { simulatedMs: 0, cpuS: 0 }
-let hasOtherFailure = false
+const DIRECTED_SEEDS = 20
+const [count = 300, first = soakSeed()] = process.argv.slice(2, 4).map(Number)
+const left = new Set(process.argv.length > 4 ? process.argv.slice(4) : Object.keys(PLANTS))
+for (const name of left) if (!PLANTS[name]) throw new Error(`no bug "${name}": ${Object.keys(PLANTS).join(', ')}`)
 
-function run(seed: number, plantedBugs: readonly string[]): ReturnType<typeof runScenario> {
+function run(scenario: Scenario, plantedBugs: readonly string[]): ReturnType<typeof runScenario> {
   Object.assign(globalThis, { plantedBugs })
-  return runScenario(generate(seed))
+  return runScenario(scenario)
 }
 
-for (let seed = first; seed < first + count && left.size > 0; seed++) {
-  const before = process.cpuUsage()
-  const { violations, simulatedMs } = await run(seed, [...left])
-  const { user, system } = process.cpuUsage(before)
-  search.simulatedMs += simulatedMs
-  search.cpuS += (user + system) / 1e6
-  if (violations.length === 0) continue
-  const [other] = (await run(seed, [])).violations
-  if (other) console.log(`seed ${seed} violates ${other.check} without a planted bug: ${other.message}`)
-  hasOtherFailure ||= !!other
-  for (const name of other ? [] : left) {
-    const [found] = (await run(seed, [name])).violations
-    if (!found) continue
-    left.delete(name)
-    const effort = `${seed - first + 1} seeds, ${(search.simulatedMs / 3_600_000).toFixed(1)} simulated hours, ${search.cpuS.toFixed(0)} CPU seconds`
-    console.log(`${PLANTS[name]!.bug}: ${effort}\n  seed ${seed} violates ${found.check}: ${found.message}`)
-    if (found.message === violations[0]!.message) break
+async function search(bugs: readonly string[], seeds: number, scenarioFor: (seed: number) => Scenario): Promise<void> {
+  let [hours, cpuS] = [0, 0]
+  for (let i = 0; i < seeds; i++) {
+    const active = bugs.filter((name) => left.has(name))
+    if (active.length === 0) return
+    const [scenario, before] = [scenarioFor(first + i), process.cpuUsage()]
+    const {
+      violations: [violation],
+      simulatedMs,
+    } = await run(scenario, active)
+    const { user, system } = process.cpuUsage(before)
+    hours += simulatedMs / 3_600_000
+    cpuS += (user + system) / 1e6
+    if (!violation) continue
+    const [other] = (await run(scenario, [])).violations
+    if (other) {
+      console.log(`seed ${scenario.seed} violates ${other.check} without a planted bug: ${other.message}`)
+      process.exitCode = 1
+      continue
+    }
+    const isLikely = (name: string): number => Number(PLANTS[name]!.check === violation.check)
+    for (const name of active.sort((a, b) => isLikely(b) - isLikely(a))) {
+      const found = active.length === 1 ? violation : (await run(scenario, [name])).violations[0]
+      if (!found) continue
+      left.delete(name)
+      console.log(
+        `${PLANTS[name]!.bug}: ${i + 1} seeds, ${hours.toFixed(1)} simulated hours, ${cpuS.toFixed(0)} CPU seconds`,
+      )
+      console.log(`  seed ${scenario.seed} violates ${found.check}: ${found.message}`)
+      break
+    }
   }
+  console.log(
+    `not found in ${hours.toFixed(1)} simulated hours, ${cpuS.toFixed(0)} CPU seconds: ${bugs.filter((name) => left.has(name))}`,
+  )
 }
-for (const name of left) console.log(`${PLANTS[name]!.bug}: not found in ${count} seeds`)
-process.exitCode = left.size > 0 || hasOtherFailure ? 1 : 0
+
+await search([...left], count, generate)
+for (const name of left) {
+  const { steps } = PLANTS[name]!
+  const actions = WORKLOADS.flatMap((workload) => workload.actions).filter((action) => steps.includes(action.name))
+  console.log(`with only ${steps.join(', ')}:`)
+  await search([name], DIRECTED_SEEDS, (seed) => scenarioOf(seed, actions))
+}
+if (left.size > 0) process.exitCode = 1

@@ -29,9 +29,10 @@ const root = await createRoot(START_MS - 86_400_000)
 export async function runScenario({ seed, steps }: Scenario, options: RunOptions = {}): Promise<Result> {
   const used = WORKLOADS.filter((w) => w.actions.some((action) => steps.some((step) => step.name === action.name)))
   const hosts = TOPOLOGIES[seed % TOPOLOGIES.length]!.split(' ')
+  const cluster = { taskHistoryRetentionLimit: seed % 5 === 0 ? 1 : 5 }
   const succeeded: string[] = []
   const result = await execute(
-    { hosts, hasStacks: !!options.trace, ...options, seed, workloads: [...ALWAYS, ...used] },
+    { hosts, cluster, hasStacks: !!options.trace, ...options, seed, workloads: [...ALWAYS, ...used] },
     async (sim) => {
       const lastMs = 1000 * Math.max(0, ...steps.map((step) => step.atS))
       sim.clock.after(lastMs + HANG_MS, () => {

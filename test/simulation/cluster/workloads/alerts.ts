@@ -18,6 +18,20 @@ function unresolved(sim: Simulation): string[] {
   return checkResolved(ended, sim.clock.now()).map((violation) => violation.message)
 }
 
+const secondOf = (ms: number): number => Math.floor(ms / 1000)
+
+/** When no manager has run. Only the heartbeat shows that, and only if it lasts long enough. */
+class Unmanaged {
+  readonly seconds = new Set<number>()
+
+  constructor(sim: Simulation) {
+    sim.clock.every(1000, () => {
+      const second = secondOf(sim.clock.now())
+      if ([...sim.raft.running].every(({ process }) => process.isFrozen)) this.seconds.add(second).add(second + 1)
+    })
+  }
+}
+
 /** A receiver with a webhook and a heartbeat. */
 export const alerts: Workload = {
   setUp: (sim) =>
@@ -37,8 +51,15 @@ export const alerts: Workload = {
     },
     {
       name: 'outage-alert',
+      start: (sim) => void sim.state(Unmanaged),
       end(sim, fail) {
-        for (const { message } of checkOutages(sim.observations, sim.receiver, sim.clock.now())) fail(message)
+        // An outage counts from when a manager runs again.
+        const { seconds } = sim.state(Unmanaged)
+        const writes = sim.observations.writes.map((w) =>
+          seconds.has(secondOf(w.beganMs)) ? { ...w, isAcknowledged: true } : w,
+        )
+        for (const { message } of checkOutages({ ...sim.observations, writes }, sim.receiver, sim.clock.now()))
+          fail(message)
       },
     },
     {

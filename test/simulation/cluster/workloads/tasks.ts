@@ -8,6 +8,8 @@ import {
   isJob,
   isRunning,
   isWanted,
+  matchesConstraints,
+  serviceConstraints,
   stateOf,
 } from '../../../../src/manager/objects/index.js'
 import type { StoreEvent } from '../../../../src/manager/store/index.js'
@@ -95,6 +97,7 @@ function* stopDefects({ kind, object, old }: StoreEvent, sim: Simulation): Itera
     !equal(old.spec, service.spec!.task) ||
     isHalted(service, place) ||
     isInvalidNode(view.get('node', old.nodeId)) ||
+    !matchesConstraints(serviceConstraints(service), view.get('node', old.nodeId)!) ||
     object.replace !== null ||
     object.move ||
     object.createdByMove ||

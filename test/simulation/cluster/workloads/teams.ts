@@ -19,6 +19,7 @@ import { NetworkState } from '../../../../src/manager/dispatcher/network-state.j
 import {
   desiredReplicas,
   hasFullDisk,
+  isLostNode,
   isManager,
   isRunning,
   isUnschedulable,
@@ -56,6 +57,10 @@ const LARGE = ResourceRequirements.create({ reservations: Resources.create({ mem
 const attached = (...aliases: string[]) => [NetworkAttachmentConfig.create({ target: NETWORK, aliases })]
 
 async function setUp(sim: Simulation): Promise<void> {
+  if (sim.view().list('node').every(isManager)) {
+    const { nodeId } = await sim.join('w1')
+    await sim.until('the worker has registered', () => sim.view().get('node', nodeId)?.description)
+  }
   const ipam = IPAMOptions.create({ configs: [IPAMConfig.create({ subnet: '172.29.0.0/28' })] })
   await create(sim, { network: NetworkSpec.create({ annotations: annotations(NETWORK), ipam }) }, BANK)
   const grants = {
@@ -122,6 +127,10 @@ async function crashOtherTeam(sim: Simulation): Promise<void> {
   const container = sim.host(task.nodeId)?.containers.get(task.id)
   if (!container?.isRunning) return
   const node = sim.view().get('node', task.nodeId)
+  const others = sim
+    .view()
+    .list('node')
+    .filter((n) => !isLostNode(n))
   const stop = sim.onCommit(() => {
     if (wanted().some(isRunning)) return
     stop()
@@ -130,6 +139,8 @@ async function crashOtherTeam(sim: Simulation): Promise<void> {
   container.end(1)
   await sim.clock.sleep(15_000)
   stop()
+  // A replacement on a node that is lost then keeps its address.
+  if (others.some(({ id }) => isLostNode(sim.view().get('node', id)))) return
   const waiting = wanted().find(isUnschedulable)
   if (waiting && node && node === sim.view().get('node', node.id) && takesTasks(node))
     sim.fail('team-tasks', `the replacement of ${CACHE} waits: ${waiting.status!.err}`)

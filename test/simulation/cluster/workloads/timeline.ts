@@ -26,6 +26,8 @@ class Episodes {
         const isRollingUpdate = problem?.shortage && problem.progressMs !== undefined && problem.severity !== 'critical'
         episode.presentMs = problem && !isRollingUpdate ? episode.presentMs + POLL_MS : 0
         episode.absentMs = problem ? 0 : episode.absentMs + POLL_MS
+        // With a full disk, an entry may be only in the memory of a daemon that then crashes.
+        if (sim.leader()!.raftDisk.full > 0) episode.presentMs = 0
         if (episode.presentMs >= LASTING_MS && !episode.isCounted) {
           episode.isCounted = true
           this.counts.set(key, (this.counts.get(key) ?? 0) + 1)
