@@ -72,13 +72,13 @@ export class Database extends Example {
 
   /** Makes sure that the primary is not on m1, and returns its host. */
   primaryHost(): Promise<LabHost> {
-    return until('the primary is on another host than m1', 300, async () => {
+    return until('the primary is on another host than m1', 90, async () => {
       const roles: { Member: string; Role: string }[] = JSON.parse(await this.exec('patronictl', 'list', '-f', 'json'))
       const [leader, standby] = ['Leader', 'Sync Standby'].map((role) => roles.find((m) => m.Role === role)!.Member)
       const { host } = (await this.members('db_pg')).find((task) => `pg-${task.Slot}` === leader)!
       if (host.name !== this.admin.name) return host
-      await this.exec('patronictl', 'switchover', '--force', '--candidate', standby!)
-      return null
+      // It exits with 0 also if it has failed.
+      throw new Error(await this.exec('patronictl', 'switchover', '--force', '--candidate', standby!))
     })
   }
 
