@@ -91,7 +91,7 @@ test.serial('a writer loses no number through updates, drains and moves', async 
   // A drain stops the task, which waits; the volume is not pruned or removed meanwhile.
   t.regex(
     await succeeds('node', 'update', '--availability', 'drain', '--wait', 'w2'),
-    /volume data is on w2: service db is stopped/,
+    /volume data is on w2: its task of service db is stopped/,
   )
   const waiting = 'volume data is on w2, which is drained'
   await until('the task waits', 60, async () =>

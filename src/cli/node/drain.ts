@@ -47,7 +47,7 @@ export async function finishDrain(
   for (const { Name, Home, Services } of volumes) {
     const effect = keepsRunning ? 'keeps running there' : 'is stopped until the node is active again'
     cli.err(
-      `${printable(`volume ${Name} is on ${Home?.Hostname}: service ${Services.join(', ')} ${effect}; move it with \`shoal volume move ${Name} NODE\`, or drain with --move-volumes`)}\n`,
+      `${printable(`volume ${Name} is on ${Home?.Hostname}: its task of service ${Services.join(', ')} ${effect}; move it with \`shoal volume move ${Name} NODE\`, or drain with --move-volumes`)}\n`,
     )
   }
   if (!flags.wait) return

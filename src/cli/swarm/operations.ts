@@ -30,7 +30,8 @@ export function registerOperations(parent: Command, cli: Cli): void {
     })
 }
 
-async function waitUntilEnded(poller: Poller, cli: Cli, id: string): Promise<void> {
+/** Prints each change. @throws Exit unless the operation completes */
+export async function waitUntilEnded(poller: Poller, cli: Pick<Cli, 'out'>, id: string): Promise<void> {
   for (let shown = ''; ; await poller.clock.sleep(POLL_MS)) {
     const { Kind, State, Message } = await poller.get<OperationJson>(pathOf(id))
     const line = printable(`${Kind} ${State}${Message && Message !== State ? `: ${Message}` : ''}`)
