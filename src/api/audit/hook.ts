@@ -13,11 +13,13 @@ import { clientOf, isUnchanged, lateObjectOf, objectOf } from './subject.js'
 
 const NAME_LENGTH_MAX = 255
 const DETAILS_LENGTH_MAX = 8192
+/** The errors for what the grants or the quota of the user's own stack do not allow. */
+const STACK_DENIALS: ReadonlySet<string> = new Set(['forbiddenSetting', 'quotaExceeded'])
 /** The errors of a route that mean a lack of rights. Docker's API also has status 403 for others, such as a subnet in use. */
 const DENIALS: ReadonlySet<string> = new Set([
+  ...STACK_DENIALS,
   'adminRequired',
   'authorizationDenied',
-  'forbiddenSetting',
   'noStack',
   'notForManagers',
   'otherExec',
@@ -55,6 +57,8 @@ export function registerAudit(
 
   /** Those that have begun, and have failed for another reason than their rights. */
   const failed = new WeakSet<FastifyRequest>()
+  /** Those that have failed with one of `STACK_DENIALS`. */
+  const deniedInStack = new WeakSet<FastifyRequest>()
 
   const begin = (request: FastifyRequest, action: Action): Pending => {
     const log = auditLogOf(m)
@@ -136,7 +140,9 @@ export function registerAudit(
   })
 
   app.addHook('onError', async (request, _, error) => {
-    if (requests.get(request) && !DENIALS.has(ShoalError.from(error).code)) failed.add(request)
+    const { code } = ShoalError.from(error)
+    if (requests.get(request) && !DENIALS.has(code)) failed.add(request)
+    if (STACK_DENIALS.has(code)) deniedInStack.add(request)
   })
 
   app.addHook('onResponse', async (request, reply) => {
@@ -145,9 +151,9 @@ export function registerAudit(
     if (pending) return end(request, pending, status)
     if (status < 400 && isPolledRead(request)) return recordPolledRead(request, status)
     if (pending === null || status < 400 || !(isRefusal(status) || auditedAction(request))) return
-    // It was refused before it began. Anybody can cause that, so it must not push entries out of the store.
+    // It was refused before it began. Only those who may change the stack can push entries out of the store that way.
     const refused = begin(request, { ...actionOf(request), isStream: false })
-    end(request, { ...refused, store: null }, status)
+    end(request, { ...refused, store: deniedInStack.has(request) ? refused.store : null }, status)
   })
 }
 

@@ -204,3 +204,19 @@ test.serial('the audit log tells denials from failures and comparisons from upda
     'service create shop_x5 denied',
   ])
 })
+
+test.serial('the audit log has the deploys that grants or a quota have refused', async (t) => {
+  const check = (stack: string, parts = {}) =>
+    refusal('POST', `/shoal/stacks/${stack}/check`, { Services: [serviceBody(`${stack}_web`, parts)], Removes: [] })
+  await api.root.ok('POST', '/shoal/stacks/pr-y4/quota', { MemoryBytes: 2 ** 30 })
+  t.is(await check('pr-y1'), '')
+  t.not(await check('bank-y2'), '')
+  t.not(await check('pr-y3', { container: { CapabilityAdd: ['ALL'] } }), '')
+  t.regex(await check('pr-y4'), /quota/)
+  await create('pr-y4_web')
+  t.deepEqual((await audit()).filter((entry) => /(check|create) \w+-y\d/.test(entry)).sort(), [
+    'service create pr-y4_web denied',
+    'stack check pr-y3 denied',
+    'stack check pr-y4 denied',
+  ])
+})
