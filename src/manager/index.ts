@@ -40,6 +40,7 @@ export {
   type BackupAccess,
   isGrantedTo,
   isRestricted,
+  ownVolumeFilter,
   type PlannedStack,
   requireAdmin,
   requireStack,

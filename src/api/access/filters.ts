@@ -110,8 +110,9 @@ export function volume(json: VolumeJson, scope: Scope): object {
 
 /** Backups, or their runs. Those of the swarm's state have no volume. */
 export function ofVolumes(list: readonly { readonly Volume: string }[], scope: Scope): object[] {
-  const isVisible = scope.volumeFilter()
-  return list.filter((entry) => isVisible(entry.Volume))
+  const isVisible = scope.backupFilter()
+  const visible = new Set([...new Set(list.map((entry) => entry.Volume))].filter(isVisible))
+  return list.filter((entry) => visible.has(entry.Volume))
 }
 
 /** The errors name targets' locations and other stacks' volumes. */

@@ -1,7 +1,7 @@
 import { type Annotations, type Caller, type Service, type Task, UserRole } from '#proto'
 import { DOMAIN_LABEL, labelEntries, REDIRECT_LABEL } from '../../common/domain-labels.js'
 import { forbidden, matchesAnyStack, STACK_LABEL } from '../../common/index.js'
-import { isGrantedTo, listVolumes, type ReadView, stackOf } from '../../manager/index.js'
+import { isGrantedTo, listVolumes, ownVolumeFilter, type ReadView, stackOf } from '../../manager/index.js'
 
 /** A service, network, secret or config. */
 interface Labelled {
@@ -91,13 +91,25 @@ export class Scope {
       .some((service) => this.sees(stackOf(service.spec)) && domainNames(service).includes(name))
   }
 
-  /** Returns the test of a volume's name. A stack has the volumes with its label, and those that its services mount. */
+  /**
+   * Returns the test of a volume's name. A stack has the volumes with its label, and those that its services mount. Its
+   * deployers also see those that they may remove, such as one of `volume restore --as`.
+   */
   volumeFilter(): (name: string) => boolean {
+    const isOwn = ownVolumeFilter(this.view(), this.caller)
     const visible = listVolumes(this.view()).filter(
-      ({ labels, services }) => this.sees(labels[STACK_LABEL]) || services.some((s) => this.seesServiceNamed(s)),
+      ({ name, labels, services }) =>
+        this.sees(labels[STACK_LABEL]) || services.some((s) => this.seesServiceNamed(s)) || isOwn(name),
     )
     const names = new Set(visible.map((volume) => volume.name))
     return (name) => name !== '' && (names.has(name) || this.sees(undefined))
+  }
+
+  /** Backups outlive their volume, and its deployers can still restore them. */
+  backupFilter(): (volume: string) => boolean {
+    const isVisible = this.volumeFilter()
+    const isOwn = ownVolumeFilter(this.view(), this.caller)
+    return (volume) => isVisible(volume) || isOwn(volume)
   }
 }
 

@@ -73,8 +73,7 @@ const usersOf = (index: VolumeIndex, volume: string): ServiceSpec[] =>
   index.services(volume).flatMap(({ service }) => service.spec ?? [])
 
 /** Returns the stack that the volume is named after, unless its labels or its services show that it is another's. It need not exist. */
-function requireOwnVolume(view: ReadView, caller: Caller, name: string): string {
-  const index = new VolumeIndex(view)
+function ownStackOf(view: ReadView, index: VolumeIndex, caller: Caller, name: string): string | undefined {
   const labelled = [
     findVolume(view, name)?.spec?.annotations?.labels[STACK_LABEL],
     ...index.services(name).map(({ use }) => use.labels[STACK_LABEL]),
@@ -87,7 +86,17 @@ function requireOwnVolume(view: ReadView, caller: Caller, name: string): string 
     return !isShared && new StackScope(view, stack).checkName(name).length === 0
   }
   const prefixes = [...name.slice(0, STACK_LENGTH_MAX + 1).matchAll(/_/g)].map((match) => name.slice(0, match.index))
-  const stack = prefixes.find((prefix) => mayDeploy(caller, prefix) && isOwner(prefix))
+  return prefixes.find((prefix) => mayDeploy(caller, prefix) && isOwner(prefix))
+}
+
+/** Returns the test of whether a volume is one of the deployer's own. */
+export function ownVolumeFilter(view: ReadView, caller: Caller): (name: string) => boolean {
+  const index = new VolumeIndex(view)
+  return (name) => ownStackOf(view, index, caller, name) !== undefined
+}
+
+function requireOwnVolume(view: ReadView, caller: Caller, name: string): string {
+  const stack = ownStackOf(view, new VolumeIndex(view), caller, name)
   if (stack !== undefined) return stack
   throw forbidden(
     'otherStack',

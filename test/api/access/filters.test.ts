@@ -1,13 +1,16 @@
 // What users of the stack "shop" see of it, and of the stack "bank".
 import { createInterface } from 'node:readline'
 import test from 'ava'
+import { Annotations, UserRole, Volume, VolumeSpec } from '#proto'
 import * as filters from '../../../src/api/access/filters.js'
 import { redact } from '../../../src/api/access/redact.js'
 import { ROUTE_TABLE } from '../../../src/api/access/route-table.js'
 import { Scope } from '../../../src/api/access/scope.js'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { ManagerLab } from '../../manager/lab.js'
+import { leadingStore } from '../../manager/support/cluster.js'
 import { until } from '../../support/until.js'
+import { FakeClock } from '../../manager/support/fake-clock.js'
 import { type Client, ManagerApi } from './kit.js'
 
 const CONFIG_DATA = Buffer.from('config of hush').toString('base64')
@@ -291,4 +294,21 @@ test('the discovery socket shows all stacks, without environment, arguments or o
     t.regex(text, ofBank(), path)
     t.notRegex(text, /hush|PASSWORD|--flag|PreviousSpec/, path)
   }
+})
+
+test('a deployer sees its volumes without a label, and the backups of its removed volumes', async (t) => {
+  const { store } = leadingStore(new FakeClock())
+  await store.update((tx) => {
+    for (const name of ['shop_copy', 'bank_copy'])
+      tx.create(
+        'volume',
+        Volume.create({ id: name, spec: VolumeSpec.create({ annotations: Annotations.create({ name }) }) }),
+      )
+  })
+  const ofViewer = scopeOfShop()
+  const scope = new Scope({ ...ofViewer.caller, role: UserRole.DEPLOYER }, () => store.view())
+  t.deepEqual(['shop_copy', 'bank_copy'].filter(scope.volumeFilter()), ['shop_copy'])
+  const backups = ['shop_removed', 'bank_removed', ''].map((name) => ({ Volume: name }))
+  t.deepEqual(filters.ofVolumes(backups, scope), [backups[0]])
+  t.deepEqual(filters.ofVolumes(backups, ofViewer), [])
 })
