@@ -90,10 +90,24 @@ export function sizeWarnings(view: ReadView, service: Service): string[] {
     ),
     ...uses.flatMap(({ name, labels }) => {
       const found = dataCopy(view, index, name)
-      const mismatch = found && sizeMismatch(found.copy, labelledSizeBytes(labels) ?? 0, hostnameOf(found.node))
+      const sizeBytes = labelledSizeBytes(labels) ?? 0
+      const mismatch =
+        found && (sizeMismatch(found.copy, sizeBytes, hostnameOf(found.node)) ?? lackOfSpace(found, sizeBytes))
       return mismatch ? [`volume ${name} ${mismatch.cause}: ${mismatch.remedy}`] : []
     }),
   ]
+}
+
+/** Not a reason to refuse: a node reports only its fullest file system, and in steps. */
+function lackOfSpace({ node, copy }: NodeCopy, sizeBytes: number): Pick<Problem, 'cause' | 'remedy'> | null {
+  const disk = node.description?.disk
+  if (!disk || !copy.size) return null
+  const freeBytes = disk.totalBytes * (1 - disk.usedPercent / 100)
+  if (sizeBytes - copy.size.sizeBytes <= freeBytes) return null
+  return {
+    cause: `may not grow from ${binarySize(copy.size.sizeBytes)} to ${binarySize(sizeBytes)}, since ${hostnameOf(node)} has about ${binarySize(freeBytes)} of free space`,
+    remedy: `free some, lower ${SIZE_LABEL}, or run \`shoal volume move ${copy.name} NODE\``,
+  }
 }
 
 function sizeMismatch(copy: VolumeCopy, sizeBytes: number, host: string): Pick<Problem, 'cause' | 'remedy'> | null {

@@ -1,5 +1,14 @@
 import test, { type ExecutionContext } from 'ava'
-import { ContainerSpec, Mount, MountType, MoveVolumeRequest, TaskState, VolumeCopy, VolumeSize } from '#proto'
+import {
+  ContainerSpec,
+  DiskStatus,
+  Mount,
+  MountType,
+  MoveVolumeRequest,
+  TaskState,
+  VolumeCopy,
+  VolumeSize,
+} from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { isDirty } from '../../../src/manager/objects/index.js'
 import { beginMove } from '../../../src/manager/volumes/begin-move.js'
@@ -76,6 +85,19 @@ test('a volume keeps its size without the label, and needs a conversion to shrin
     t.regex(sizeWarnings(c.store.view(), c.service(id)).join(), /convert it with `shoal volume move db /)
     t.like(await move('n3'), { sourceId: 'n3', targetId: 'n3' })
   }
+})
+
+test('a deploy warns of a size for which the home has no space', async (t) => {
+  const { c, id, label } = await setUp(t)
+  await c.store.update((tx) => {
+    const node = tx.get('node', 'n3')!
+    const disk = DiskStatus.create({ totalBytes: 10 * GIB, usedPercent: 50 })
+    tx.update('node', { ...node, description: { ...node.description!, disk } })
+  })
+  await label('6G')
+  t.deepEqual(sizeWarnings(c.store.view(), c.service(id)), [])
+  await label('8G')
+  t.regex(sizeWarnings(c.store.view(), c.service(id)).join(), /may not grow from 2GiB to 8GiB, .* about 5GiB/)
 })
 
 test('usage, a failed mount and a failed growth are problems', async (t) => {
