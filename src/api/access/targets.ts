@@ -93,6 +93,7 @@ const BACKUP_PARAMETERS = [
   'snapshot',
   'target',
   'volume',
+  'wholeStack',
 ]
 
 /** The volumes of a backup or restore. */

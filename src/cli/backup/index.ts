@@ -58,7 +58,8 @@ export function registerBackups(parent: Command, cli: Cli): void {
         const api = await cli.api()
         const volume = stack === undefined ? named : [...named, ...(await stackVolumes(api, stack))]
         if (stack !== undefined && volume.length === 0) return cli.err(`Stack ${stack} has no volumes to back up\n`)
-        const stream = await api.stream('POST', '/shoal/backups/run', { query: { ...f, volume } })
+        const wholeStack = (stack !== undefined && named.length === 0 && !f.node && !f.resume) || undefined
+        const stream = await api.stream('POST', '/shoal/backups/run', { query: { ...f, volume, wholeStack } })
         await showProgress(cli, stream, { quiet: false })
       },
     )

@@ -84,16 +84,18 @@ export function startBackup(tx: Transaction, ctx: PlanContext, request: StartBac
     const [nodeId, ...others] = node ? [node.id] : catalog.dataNodes(volume)
     if (nodeId && others.length === 0) confirmLabels(tx, volume, nodeId)
   }
-  const replicasOf = (name: string): string[] => (isNamed ? [] : replicaVolumes(catalog.index, name))
+  const replicasOf = (name: string): string[] => {
+    if (isNamed && !request.isWholeStack) return []
+    const replicas = replicaVolumes(catalog.index, name)
+    // The caller's rights were checked only for the volumes in the request.
+    return isNamed && replicas.some((v) => catalog.exists(v) && !request.volumes.includes(v)) ? [] : replicas
+  }
   const isFirstReplica = (name: string): boolean => (replicasOf(name).find((v) => catalog.exists(v)) ?? name) === name
   const isForced = request.force && managersSupport(tx, REPLICA_BACKUPS)
   const volumes = isNamed
     ? [...new Set(request.volumes)]
-    : catalog
-        .names()
-        .filter((name) => catalog.hasBackupLabels(name) || findVolume(tx, name))
-        .filter(isFirstReplica)
-  const runs: StartedRun[] = volumes.map((volume) => {
+    : catalog.names().filter((name) => catalog.hasBackupLabels(name) || findVolume(tx, name))
+  const runs: StartedRun[] = volumes.filter(isFirstReplica).map((volume) => {
     checkVolumeName(volume)
     const jobId = volumeJobId(volume)
     const target = writableTarget(tx, request.target || policyOf(catalog, volume, ctx.nowMs).target)
@@ -115,11 +117,12 @@ export function startBackup(tx: Transaction, ctx: PlanContext, request: StartBac
     for (const name of group) if (isBusy(tx, name)) throw inProgress(name)
     if (request.resume) saveJob(tx, withRepairedCopy(tx, volume, jobOf(tx, jobId)))
     // Among all volumes, its run fails and the others go on.
-    if (isNamed) requireComplete(tx, volume)
+    const isChosen = isNamed && group.length === 1
+    if (isChosen) requireComplete(tx, volume)
     return beginBackup(tx, catalog, ctx, {
       volume,
       node,
-      isNamed,
+      isNamed: isChosen,
       target: target.id,
       removeLocks,
       includesAllImages,

@@ -9,7 +9,7 @@ import {
   VolumeOrigin,
   VolumeState,
 } from '#proto'
-import { hasFeature, hostnameOf, isLostNode, isManager, volumeJobId } from '../objects/index.js'
+import { hasFeature, hasMinAvailable, hostnameOf, isLostNode, isManager, volumeJobId } from '../objects/index.js'
 import { VOLUME_HOMES } from './contract.js'
 import { claimants, nodesWithLaterCopy } from './reported-copies.js'
 import { copyIdFor, type VolumeIndex, volumeName } from './volume-index.js'
@@ -82,10 +82,14 @@ export function nodeUnavailability(index: VolumeIndex, name: string, node: Node)
   return null
 }
 
-function lostRemedy({ view }: VolumeIndex, name: string, flags = ''): string {
+function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
+  const { view } = index
   const job = view.get('backupJob', volumeJobId(name))
   const hasBackup =
     job?.lastBackup || job?.rebuiltMs || job?.runs.some((run) => run.restore?.volume === name && run.snapshot)
+  // A member of a cluster that returns with old data can harm the others.
+  if (hasBackup && index.services(name).some(({ service, use }) => use.isPerSlot && hasMinAvailable(service)))
+    return `if the data is lost, start empty with \`shoal volume abandon ${name}\` to copy it from the other replicas; only if they do not have it, run \`shoal volume restore ${flags}${name}\``
   const restore = hasBackup ? `restore a backup with \`shoal volume restore ${flags}${name}\`, or ` : ''
   return `if the data is lost, ${restore}start empty with \`shoal volume abandon ${name}\``
 }

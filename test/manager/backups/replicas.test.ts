@@ -1,9 +1,11 @@
 // Backups of a service with a volume for each of three replicas.
 import test, { type ExecutionContext } from 'ava'
-import { JobResult, ServiceMode, Task, TaskState, TaskStatus } from '#proto'
+import { JobResult, NodeState, ServiceMode, Task, TaskState, TaskStatus } from '#proto'
 import { blockedBackupProblems } from '../../../src/manager/backups/admission.js'
 import { checkBackupLabels } from '../../../src/manager/backups/policy.js'
 import { stopRefusal } from '../../../src/manager/objects/index.js'
+import { nodeUnavailability } from '../../../src/manager/volumes/availability.js'
+import { VolumeIndex } from '../../../src/manager/volumes/volume-index.js'
 import { Cluster, HOURLY, MINUTE } from './cluster.js'
 
 const MAJORITY = { 'shoal.min-available': 'majority' }
@@ -98,6 +100,24 @@ test('replicas=one backs up a healthy replica, and keeps to it', async (t) => {
   t.regex((await c.restore({ volume: 'db-1', dryRun: true })).warnings.join(), /--into db-1 db-2/)
   await c.backUp({ volumes: ['db-3'] })
   t.is(sent(), 'db-2 db-2 db-2 db-3')
+})
+
+test('replicas=one applies to the backup of a stack, but adds no volume to it', async (t) => {
+  const { c, sent, setRunning } = await setUp(t, ONE)
+  await setRunning(1, false)
+  await c.backUp({ volumes: ['db-1', 'db-2', 'db-3'], isWholeStack: true })
+  t.is(sent(), 'db-2')
+  await c.backUp({ volumes: ['db-3'], isWholeStack: true })
+  t.is(sent(), 'db-2 db-3')
+})
+
+test('the remedy for the lost volume of a member prefers the other members to a backup', async (t) => {
+  const { c } = await setUp(t, HOURLY, MAJORITY)
+  await c.backUp({ volumes: ['db-1'] })
+  const node = c.store.view().get('node', 'n1')!
+  const down = { ...node, status: { ...node.status!, state: NodeState.NODE_DOWN } }
+  const { remedy } = nodeUnavailability(new VolumeIndex(c.store.view()), 'db-1', down)!
+  t.regex(remedy, /abandon db-1.* only if they do not have it, .*restore --force db-1/)
 })
 
 test('replicas=one fails without a healthy replica, until the retry finds one', async (t) => {
