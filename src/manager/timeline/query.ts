@@ -60,7 +60,7 @@ function matcher(filter: TimelineFilter): (entry: TimelineEntry) => boolean {
       services,
       (service) => e.subjectType === 'service' && (e.subjectName === service || isIdOf(e.serviceId, service)),
     ) &&
-    any(nodes, (node) => e.nodes.some(({ id, name }) => name === node || isIdOf(id, node))) &&
+    any(nodes, (node) => isCausedBy(e, node) || e.nodes.some(({ id, name }) => name === node || isIdOf(id, node))) &&
     words.every((word) => textOf(e).includes(word)) &&
     (filter.isVisible?.(e) ?? true)
 }
@@ -68,6 +68,9 @@ function matcher(filter: TimelineFilter): (entry: TimelineEntry) => boolean {
 /** Lists show the first 12 characters of an id. */
 const isIdOf = (id: string, reference: string): boolean =>
   id === reference || (reference.length >= 12 && id.startsWith(reference))
+
+const isCausedBy = ({ problem }: TimelineEntry, node: string): boolean =>
+  problem?.causedBy === `node ${node}` || isIdOf(problem?.incident.split('/node/')[1] ?? '', node)
 
 const textOf = (e: TimelineEntry): string =>
   [e.subjectType, e.subjectName, e.message, e.author, ...e.nodes.map(({ name }) => name)].join(' ').toLowerCase()

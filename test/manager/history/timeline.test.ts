@@ -6,6 +6,7 @@ import {
   DeploymentState,
   JobResult,
   NodeAvailability,
+  Placement,
   RestartCondition,
   RestartPolicy,
   RestoreSource,
@@ -44,6 +45,18 @@ test('a lost node is recorded with its tasks, and keeps its name after its remov
     'db-host was removed',
     'web a task was lost with its node',
   ])
+})
+
+test('the filter for a node includes the problems that it has caused', async (t) => {
+  const { c, m } = await start()
+  await c.addNode('n5', { hostname: 'db-host' })
+  await c.createService('db', { task: { placement: Placement.create({ constraints: ['node.id==n5'] }) } })
+  await c.clock.advance(1000)
+  await c.lose('n5')
+  await c.clock.advance(30_000)
+  const count = async (node: string) =>
+    (await m.entries({ nodes: [node], services: ['db'], kinds: ['problem'] })).length
+  t.deepEqual([await count('db-host'), await count('n5'), await count('n4')], [1, 1, 0])
 })
 
 test('deploys have their authors, and the names of changed fields without their values', async (t) => {
