@@ -58,10 +58,15 @@ function rank({ key, incidentKey, severity, subject }: IncidentMember): number {
   return SUBJECT_ORDER.includes(subject.type) ? SUBJECT_ORDER.indexOf(subject.type) : SUBJECT_ORDER.length
 }
 
+/** Whether the problem's subject is down. */
+export function isOutage({ kind, severity }: IncidentMember): boolean {
+  const definitions: Readonly<Record<string, ProblemDefinition | undefined>> = PROBLEMS
+  return severity === 'critical' && definitions[kind]?.isOutage === true
+}
+
 /** "service db and service queue are down"; "" if the root cause has taken nothing else down. */
 export function outageText({ root, problems }: Pick<IncidentOf<IncidentMember>, 'root' | 'problems'>): string {
-  const definitions: Readonly<Record<string, ProblemDefinition | undefined>> = PROBLEMS
-  const outages = problems.filter((p) => p !== root && p.severity === 'critical' && definitions[p.kind]?.isOutage)
+  const outages = problems.filter((p) => p !== root && isOutage(p))
   const down = [...new Set(outages.map(subjectText))]
   if (down.length <= 1) return down.map((name) => `${name} is down`).join('')
   const last = down.length > NAMES_MAX ? `${down.splice(NAMES_MAX).length} more` : down.pop()

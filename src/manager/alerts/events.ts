@@ -1,6 +1,12 @@
 // The events that follow from a change of the firing alerts: one for each problem in JSON, one for each incident in chat. Pure.
 import { type Alert, AlertAudience, AlertEvent, type AlertState, type Timestamp } from '#proto'
-import { groupIntoIncidents, type IncidentMember, type IncidentOf, subjectText } from '../../common/incidents.js'
+import {
+  groupIntoIncidents,
+  type IncidentMember,
+  type IncidentOf,
+  isOutage,
+  subjectText,
+} from '../../common/incidents.js'
 import { truncated } from '../../common/printable.js'
 import { INCIDENT_BYTES_MAX, ROOT_CAUSE_LENGTH_MAX } from './options.js'
 
@@ -54,7 +60,7 @@ function problemEvents(before: readonly Alert[], after: readonly Alert[], timeOf
   ]
 }
 
-/** An incident is announced when it begins, when it or one of its problems becomes critical, and when it ends. */
+/** An incident is announced when it begins, when it or one of its problems becomes critical, when more is down, and when it ends. */
 function incidentEvents(
   before: Announced,
   firing: readonly Alert[],
@@ -64,7 +70,10 @@ function incidentEvents(
   const current = byKey(incidentsOf(firing))
   const announced = new Map<string, { readonly old: Incident; readonly root: Alert }>()
   const events: AlertEvent[] = []
+  const knownOutages = new Set<string>()
+  const isNewOutage = (p: IncidentMember): boolean => isOutage(p) && !knownOutages.has(subjectText(p))
   for (const old of incidentsOf(before.firing)) {
+    for (const p of old.problems.filter(isOutage)) knownOutages.add(subjectText(p))
     const root = before.rootCauses.find((alert) => alert.incidentKey === old.key) ?? old.root.alert
     // If its cause was too short to be announced, it goes on under the key of the problem that was.
     const next = current.get(old.key) ?? current.get(root.key)
@@ -80,7 +89,7 @@ function incidentEvents(
   const rootCauses = [...current.values()].map((incident): Alert => {
     const { old, root = incident.root.alert } = announced.get(incident.key) ?? {}
     const isWorse = incident.problems.some(
-      (p) => isCritical(p) && (!isCritical(old) || oldAlerts.get(p.key)?.severity === 'warning'),
+      (p) => isCritical(p) && (!isCritical(old) || oldAlerts.get(p.key)?.severity === 'warning' || isNewOutage(p)),
     )
     if (!old || isWorse) events.push(beginning(incident))
     return { ...root, incidentKey: incident.key, cause: truncated(root.cause, ROOT_CAUSE_LENGTH_MAX), remedy: '' }

@@ -77,8 +77,9 @@ export function serviceProblems(state: ServiceState, context: HistoryContext): P
   ]
   const subject = { type: 'service', name: nameOf(service) } as const
   const causedBy = [...lostNodeIds.flatMap(nodeFailure), volumeOutage(subject.name)]
-  const likelyCausedBy = dependencyOutage(service)
-  const aliases = [serviceOutage(subject.name), ...(lostNodeIds.length > 0 ? likelyCausedBy : [])]
+  // Its own update is a more likely cause than another service's outage.
+  const likelyCausedBy = isUpdating(service) || isPaused(service) ? [] : dependencyOutage(service)
+  const aliases = [serviceOutage(subject.name), ...(lostNodeIds.length > 0 ? dependencyOutage(service) : [])]
   // Only a task with a container has a log, and each log is shown once.
   return findings.map(({ task, ...finding }, i) => {
     const hasLog = task?.status?.container?.containerId && findings.findIndex((f) => f.task === task) === i

@@ -1,6 +1,6 @@
 import { RestartCondition, type Task, TaskState } from '#proto'
 import { type Attempt, crashLoop, exitsInRow, timesSince } from '../../common/crash-loop.js'
-import { isRunning, isStable, isUnschedulable, isWanted, stateOf } from '../objects/index.js'
+import { hasEndedByItself, isRunning, isStable, isUnschedulable, isWanted, stateOf } from '../objects/index.js'
 import { attemptOf } from '../placement/crash-loop.js'
 
 /** Why tasks of a service do not run, with the task whose log may say more. */
@@ -71,7 +71,8 @@ export class TaskHistory {
     for (const slot of this.#slots) {
       if (slot.some(({ task }) => isRunning(task) && !isLost(task.nodeId))) continue
       const last = slot.findLast(({ task }) => isLost(task.nodeId) || isStable(task))?.task
-      if (last && isLost(last.nodeId)) ids.add(last.nodeId)
+      const hasEndedBefore = last && last === slot.at(-1)!.task && hasEndedByItself(last)
+      if (last && isLost(last.nodeId) && !hasEndedBefore) ids.add(last.nodeId)
       else if (isUnschedulable(slot.at(-1)!.task)) lacksNode = true
       else if (exitsInRow(slot).length > 0) return []
     }

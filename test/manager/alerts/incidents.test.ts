@@ -1,5 +1,14 @@
 import test, { type ExecutionContext } from 'ava'
-import { AlertFormat, AlertSilenceRequest, NodeRole, NodeState, Placement, TaskState } from '#proto'
+import {
+  AlertFormat,
+  AlertSilenceRequest,
+  NodeRole,
+  NodeState,
+  Placement,
+  RestartCondition,
+  RestartPolicy,
+  TaskState,
+} from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { newSilence, withoutSilence, withSilence } from '../../../src/manager/alerts/silences.js'
 import { alertState, changeState } from '../../../src/manager/alerts/state.js'
@@ -134,6 +143,49 @@ test('a service that crashes without its database belongs to the incident, and o
         .join(),
     ),
     ['api,db,n2,web', 'broken', 'other'],
+  )
+})
+
+test('a service that goes down after its incident was announced is announced too, once', async (t) => {
+  const { a, wait, headlines } = await start(t, 'db')
+  await a.c.lose('n2')
+  await wait(2 * MINUTE)
+  await a.c.createService('api', { image: 'crash', task: on('n1'), spec: inStack('api') })
+  await wait(5 * MINUTE)
+  for (const name of ['chat', 'phone'])
+    t.deepEqual(
+      headlines(name).map((line) => line.includes('service api')),
+      [false, true],
+    )
+})
+
+test("a failed update during a node's outage is neither part of its incident nor of its silence", async (t) => {
+  const { a, wait, headlines, silence } = await start(t, 'db')
+  const api = await a.c.createService('api', { task: on('n1'), spec: inStack('api') })
+  await silence({ nodes: ['n2'] })
+  await a.c.lose('n2')
+  await wait(MINUTE)
+  await a.c.updateService(api, (spec) => ({
+    ...spec,
+    task: { ...spec.task!, container: { ...spec.task!.container!, image: 'crash' } },
+  }))
+  await wait(90_000)
+  t.regex(headlines('phone').join(), /^service api/)
+})
+
+test('a task that has failed for good before its node was lost is an incident of its own', async (t) => {
+  const { a, wait, incidents } = await start(t)
+  const restart = RestartPolicy.create({ condition: RestartCondition.RESTART_NONE })
+  await a.c.createService('failed', { image: 'crash', task: { ...on('n2'), restart } })
+  await a.c.createService('lost', { task: { ...on('n2'), restart } })
+  await wait(MINUTE)
+  await a.c.lose('n2')
+  await wait(MINUTE)
+  t.deepEqual(
+    incidents()
+      .map((i) => i.root.subject.name)
+      .sort(),
+    ['failed', 'n2'],
   )
 })
 
