@@ -51,7 +51,10 @@ export class TransitionTracker {
     }
     this.#shortages.observe(problems, { nowMs, monotonicMs })
     const ageMsOf = (problem: ActiveProblem): number => {
-      const observedAgeMs = Math.max(monotonicMs - problem.observedMs, this.#shortages.durationMs(problem))
+      // The task that ends an announced crash loop gets the usual time to start.
+      const followsCrashLoop = announced.has(problemKey({ kind: 'crash_loop', subject: problem.subject }))
+      const shortageMs = followsCrashLoop ? 0 : this.#shortages.durationMs(problem)
+      const observedAgeMs = Math.max(monotonicMs - problem.observedMs, shortageMs)
       return Math.min(observedAgeMs, nowMs - (problem.progressMs ?? 0))
     }
     const open = new Set(firing.map((alert) => alert.incidentKey))

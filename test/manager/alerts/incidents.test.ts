@@ -189,6 +189,18 @@ test('a task that has failed for good before its node was lost is an incident of
   )
 })
 
+test('the task that ends a crash loop is a new alert only if it is slow to start', async (t) => {
+  const { a, wait } = await start(t)
+  const down = { subject: { type: 'service', name: 'api' }, cause: 'down', remedy: '', isCritical: true } as const
+  a.problems = [{ ...down, kind: 'crash_loop', shortage: 'restarting' }]
+  await wait(MINUTE)
+  a.problems = [{ ...down, kind: 'tasks_missing', shortage: 'starting' }]
+  await wait(10_000)
+  t.deepEqual(a.received.pager, [['firing crash_loop api']])
+  await wait(MINUTE)
+  t.deepEqual(a.received.pager!.at(-1), ['firing tasks_missing api'])
+})
+
 test('a problem that outlasts its cause is announced by itself', async (t) => {
   const { a, wait } = await start(t)
   await a.c.lose('n2')
