@@ -20,7 +20,12 @@ const WEEK = 7 * 24 * 60 * MINUTE
 const many = (length, make) => Array.from({ length }, (_, i) => make(String(i).padStart(25, 'x'), i))
 const nodes = many(100, (id) => Node.create({ id }))
 const services = many(Number(process.argv[2] ?? 1000), (id, i) =>
-  Service.create({ id, spec: ServiceSpec.create({ annotations: { name: `app${i % 50}_web${i}`, labels: { [STACK_LABEL]: `app${i % 50}` } } }) }),
+  Service.create({
+    id,
+    spec: ServiceSpec.create({
+      annotations: { name: `app${i % 50}_web${i}`, labels: { [STACK_LABEL]: `app${i % 50}` } },
+    }),
+  }),
 )
 const tasks = many(1000, (id, i) => {
   const { id: serviceId, spec } = services[i % services.length]
@@ -62,7 +67,9 @@ async function time(what, work) {
   const [startMs, cpu] = [performance.now(), process.cpuUsage()]
   await work()
   const { user, system } = process.cpuUsage(cpu)
-  console.log(`${what}: ${Math.round(performance.now() - startMs)} ms (${Math.round((user + system) / 1000)} ms of CPU)`)
+  console.log(
+    `${what}: ${Math.round(performance.now() - startMs)} ms (${Math.round((user + system) / 1000)} ms of CPU)`,
+  )
 }
 
 const sums = new Sums()
@@ -78,13 +85,17 @@ try {
   for (let version = 1; nowMs < endMs; nowMs += (endMs - nowMs > 180 * MINUTE ? 20 : 5) * MINUTE) {
     await samples.append(sums)
     if ((endMs - nowMs) % (60 * MINUTE) !== 0) continue
-    commit({ version: version++, events: tasks.map((old) => ({ action: 'update', kind: 'task', old, object: { ...old, status } })) })
+    commit({
+      version: version++,
+      events: tasks.map((old) => ({ action: 'update', kind: 'task', old, object: { ...old, status } })),
+    })
     await timeline.list({ limit: 1 })
     await history.maintain()
   }
   const bytesByTable = { all: 0 }
   for (const name of readdirSync(dir))
-    for (const table of ['all', name.split('-')[0]]) bytesByTable[table] = (bytesByTable[table] ?? 0) + statSync(join(dir, name)).blocks * 512
+    for (const table of ['all', name.split('-')[0]])
+      bytesByTable[table] = (bytesByTable[table] ?? 0) + statSync(join(dir, name)).blocks * 512
   for (const [table, bytes] of Object.entries(bytesByTable)) console.log(`disk, ${table}: ${megabytes(bytes)}`)
   await time('the first sample of five minutes', () => samples.append(sums))
   nowMs += 15_000

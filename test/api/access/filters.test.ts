@@ -9,8 +9,8 @@ import { Scope } from '../../../src/api/access/scope.js'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { ManagerLab } from '../../manager/lab.js'
 import { leadingStore } from '../../manager/support/cluster.js'
-import { until } from '../../support/until.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
+import { until } from '../../support/until.js'
 import { type Client, ManagerApi } from './kit.js'
 
 const CONFIG_DATA = Buffer.from('config of hush').toString('base64')
