@@ -9,4 +9,10 @@ export PATRONI_SUPERUSER_USERNAME=postgres PATRONI_SUPERUSER_PASSWORD="$password
 export PATRONI_REPLICATION_USERNAME=replicator PATRONI_REPLICATION_PASSWORD="$password"
 # After a power failure, its process id may belong to another process of the new container.
 rm -f /data/pg/postmaster.pid
+# A new etcd cluster reports version 3.0 for a few seconds. Patroni would then keep using an API that does not exist.
+version="import json, urllib.request as r; print(json.load(r.urlopen('http://etcd:2379/version', timeout=5))['etcdcluster'])"
+until python3 -c "$version" 2>/dev/null | grep -q '^3\.[1-9]'; do
+  echo 'waiting for etcd'
+  sleep 2
+done
 exec patroni /etc/patroni.yaml
