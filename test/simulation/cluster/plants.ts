@@ -51,10 +51,10 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
   },
   reboots: {
     bug: "a host's reboots count as a crash loop",
-    check: 'convergence',
+    check: 'alert-cause',
     steps: ['scale', 'power-off'],
-    file: 'common/crash-loop.js',
-    replace: ['!a.isInterrupted', 'BUG || $&'],
+    file: 'manager/objects/task-health.js',
+    replace: ['? task.earlierFailures :', '? task.earlierFailures + Number(BUG) :'],
   },
   secret: {
     bug: 'an update of a secret skips the services that were rolled back',

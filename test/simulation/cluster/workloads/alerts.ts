@@ -3,7 +3,10 @@ import { checkOutages, checkResolved } from '../../../integration/operations/ale
 import type { Workload } from '../contract.js'
 import { HEARTBEAT_URL, WEBHOOK_URL } from '../model/receiver.js'
 import type { Simulation } from '../simulation.js'
+import { STACK } from './application.js'
+import { TASK_FAULTS } from './faults.js'
 import { isExplained } from './recovery.js'
+import { isBadImage } from './releases.js'
 
 /** How long after its cause an alert may begin or end, in ms. Failed deliveries are repeated after a minute. */
 const DELAY_MS = 180_000
@@ -68,7 +71,10 @@ export const alerts: Workload = {
         const { faults, commands } = sim.observations
         for (const alert of sim.receiver.notifications) {
           if (alert.status !== 'firing' || isExplained(sim, alert)) continue
-          const { type } = alert.subject
+          const { type, name: subject } = alert.subject
+          const mayCrash = sim.hadFault(0, TASK_FAULTS) || [...sim.images.keys()].some(isBadImage)
+          if (alert.kind === 'crash_loop' && subject.startsWith(STACK) && !mayCrash)
+            fail(`no task of ${subject} has crashed: ${alert.cause}`)
           const harmful = faults.filter(
             ({ name }) => !HARMLESS.includes(name) || (type !== 'node' && type !== 'service'),
           )
