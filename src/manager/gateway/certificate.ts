@@ -71,16 +71,22 @@ export function parseKeyPair(text: string): KeyPair {
   return pair
 }
 
+const WEAK_DIGEST = 'a certificate in it is signed with SHA-1 or another weak digest: get one with SHA-256'
+
+/** The OpenSSL of the bundled Node.js accepts SHA-1 at level 2. Older versions of Node.js lack this property. */
+const hasWeakDigest = (c: X509Certificate & { readonly signatureAlgorithm?: string | undefined }): boolean =>
+  c.subject !== c.issuer && /sha1|md5/i.test(c.signatureAlgorithm ?? '')
+
 /** Has OpenSSL load the pair as HAProxy will, at the security level that Debian, Ubuntu and Fedora set. */
 function checkSecurityLevel({ chain, key }: KeyPair): void {
+  if (chain.some(hasWeakDigest)) throw badCertificate(WEAK_DIGEST)
   try {
     const pem = key.export({ type: 'pkcs8', format: 'pem' })
     // The empty list saves loading Node's roots.
     createSecureContext({ cert: chain.join(''), key: pem, ca: [], ciphers: 'DEFAULT:@SECLEVEL=2' })
   } catch (caught) {
     const { code, message } = caught as NodeJS.ErrnoException
-    if (code?.endsWith('_MD_TOO_WEAK'))
-      throw badCertificate('a certificate in it is signed with SHA-1 or another weak digest: get one with SHA-256')
+    if (code?.endsWith('_MD_TOO_WEAK')) throw badCertificate(WEAK_DIGEST)
     if (code?.endsWith('_KEY_TOO_SMALL'))
       throw badCertificate(`a CA certificate in it has a key of less than ${RSA_BITS_MIN} bits: remove or replace that`)
     throw badCertificate(`OpenSSL refuses it: ${printable(message, 200)}`)
