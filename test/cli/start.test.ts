@@ -8,10 +8,10 @@ import test from 'ava'
 const dir = mkdtempSync(join(tmpdir(), 'shoal-start-'))
 test.after.always(() => rmSync(dir, { recursive: true, force: true }))
 
-test('this Node takes the code that the build kept', (t) => {
+test('the Node.js of the PATH takes the code that the build kept', (t) => {
   const ask = `const { BUNDLE, OWN_CODE, compile } = require('./build/src/cli/start.cjs')
     console.log(['', ...OWN_CODE].map((word) => compile(BUNDLE, word).cachedDataRejected).join())`
-  const { stdout } = spawnSync(process.execPath, ['-e', ask], { encoding: 'utf8' })
+  const { stdout } = spawnSync('node', ['-e', ask], { encoding: 'utf8' })
   t.regex(stdout, /^false(,false)+\n$/)
 })
 

@@ -7,6 +7,7 @@ import {
   type ContainerSource,
   collectDiskUsage,
   collectNodeUsage,
+  collectVolumeUsage,
   ServiceUsage,
 } from '../../src/daemon/metrics-usage.js'
 import type { StatsSample } from '../../src/engine/index.js'
@@ -141,7 +142,13 @@ test('promtool accepts the metrics and the rules; rules, dashboard and manual na
   await new ServiceUsage(containers(new Map([['a', 1]]))).collect('m1', registry)
   await collectNodeUsage({ node: 'm1', address: '127.0.0.1' }, registry)
   collectDiskUsage('m1', await readFileSystems('/'), registry)
+  collectVolumeUsage(
+    'm1',
+    new Map([['db', { sizeBytes: 9, usedBytes: 3, availableBytes: 5, mountError: '' }]]),
+    registry,
+  )
   const input = await registry.metrics()
+  t.regex(input, /\nshoal_volume_capacity_bytes\{node="m1",volume="db"\} 8\n/)
   t.regex(input, /\nshoal_node_disk_capacity_bytes\{node="m1",path="\/"\} [1-9]\d*\n/)
   t.regex(input, /\nshoal_node_network_receive_bytes_total\{node="m1",device="lo"\} \d+\n/)
   for (const args of [

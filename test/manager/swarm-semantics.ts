@@ -186,7 +186,7 @@ export const PARTS: readonly { readonly name: string; readonly rows: readonly Ro
   {
     name: 'tasks and orchestrators',
     rows: [
-      ['observed states never go back', [[`${orchestrator}/property.test.ts`, 'through a bad hour states only rise']]],
+      ['observed states never go back', [['simulation/cluster/cluster.test.ts', 'under faults, the checks hold']]],
       ['each state has one writer', [[tracker, 'statuses move tasks forward only, of their own node only']]],
       ['a task runs once; its slot stays', [[replicated, 'a task that ends is replaced in its slot']]],
       ['names and labels of containers', [[plan, 'a container is named and labelled for its task']]],
