@@ -109,7 +109,7 @@ test('the Debian package: root owns all, settings are a conffile, and the purge 
   t.is(file, join(dir, 'shoal_1.2.3_amd64.deb'))
   const field = (name: string): string => execFileSync('dpkg-deb', ['-f', file, name], { encoding: 'utf8' }).trim()
   t.is(field('Version'), '1.2.3')
-  t.is(field('Recommends'), '')
+  t.is(field('Recommends'), 'btrfs-progs')
   const control = join(dir, 'control')
   execFileSync('dpkg-deb', ['-e', file, control])
   t.is(readFileSync(join(control, 'conffiles'), 'utf8'), '/etc/shoal/daemon.json\n')

@@ -11,9 +11,9 @@ export const ROOT = `as_root=; [ "$(id -u)" = 0 ] || as_root='sudo -n'`
 /** The script that installs the package, which follows it on standard input. */
 const RECEIVE = `${ROOT}
 dir=$(mktemp -d) && trap 'rm -rf "$dir"' EXIT && cat >"$dir/PACKAGE" || exit 1`
-/** Waits for dpkg's lock, keeps an existing daemon.json, and restarts no other service. */
+/** Waits for dpkg's lock, keeps an existing daemon.json, restarts no other service, and needs no network. */
 const APT_GET = `env DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -o DPkg::Lock::Timeout=300 \
--o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold`
+-o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold -o APT::Install-Recommends=false`
 const DEB = `${RECEIVE.replace('PACKAGE', 'shoal.deb')}
 chmod 755 "$dir"; $as_root ${APT_GET} install -y "$dir/shoal.deb" >&2`
 const TAR = `${RECEIVE.replace('PACKAGE', 'shoal.tar.gz')}
