@@ -60,6 +60,8 @@ export async function* readLog(
     ? new LogWatcher(path, writer, signal, query.untilMs === null ? null : { clock, ms: query.untilMs })
     : null
   let files: LogFile[] = []
+  // The process may write more lines while the last ones are read.
+  let remaining = query.follow ? Infinity : (query.tail ?? Infinity)
   try {
     files = (await openNewer(path, maxFiles, null)).files
     // Files that are older than wanted are not read. That matters most for compressed ones.
@@ -90,6 +92,7 @@ export async function* readLog(
           if (!entry) continue
           if (isPast(entry)) return
           yield entry
+          if (--remaining === 0) return
         }
         if (file.damage !== null)
           logger.warn('compressed log file is corrupt; skipping the rest of it', {

@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { systemClock } from '../../../src/common/index.js'
+import { nullLogger, systemClock } from '../../../src/common/index.js'
 import type { LogQuery } from '../../../src/engine/contract.js'
 import { LogFile } from '../../../src/engine/logs/files.js'
 import { readLog } from '../../../src/engine/logs/reader.js'
@@ -414,4 +414,15 @@ test('with since and tail, the search for the tail ends at the first line that i
     t.deepEqual(await tail(2), ['2', '3'])
     log.compress()
   }
+})
+
+test('a tail has no more lines than asked for, although the log grows while it is read', async (t) => {
+  const log = new StepLog(t, 1)
+  log.write('a', 'b')
+  const writer = { isWriting: () => true, onEnd: () => () => {} }
+  const modules = { clock: systemClock, signal: new AbortController().signal, logger: nullLogger }
+  const lines = readLog(log, { ...ALL, tail: 1 }, writer, modules)
+  t.is(Buffer.from((await lines.next()).value.data).toString(), 'b\n')
+  log.write('c')
+  t.true((await lines.next()).done)
 })
