@@ -18,6 +18,8 @@ import type { LayerTool } from '../snapshot/layer-tool.js'
 const PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin']
 /** What the link `_data` points to. While the image is not mounted, the link dangles, so nobody gets an empty directory. */
 const DATA = 'fs/live/_data'
+/** Each fsync writes several nodes of the metadata, so small ones in one copy raise a database's throughput. */
+const LAYOUT = ['--metadata', 'single', '--sectorsize', '4096', '--nodesize', '4096']
 /** What has to stay free on the host. */
 const FREE_BYTES_MIN = 256 * 1024 * 1024
 
@@ -54,7 +56,7 @@ export class VolumeImage {
     if (obstacle) throw conflict('sizeUnsupported', `${SIZE_LABEL} cannot be used on this host: ${obstacle}`)
     await this.#allocate(sizeBytes)
     // Without --nodiscard, mkfs would release the space again.
-    await run('mkfs.btrfs', '--quiet', '--nodiscard', '--metadata', 'single', this.#file)
+    await run('mkfs.btrfs', '--quiet', '--nodiscard', ...LAYOUT, this.#file)
     await this.mount()
     await run('btrfs', 'subvolume', 'create', dirname(this.data))
     await mkdir(this.data, { mode: 0o755 })
