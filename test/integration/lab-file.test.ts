@@ -118,7 +118,7 @@ test.serial(
     await command.ok('up', '--file', 'lab.yaml', '--force')
     t.deepEqual(await hostnames(), ['m1', 'w1'])
     t.deepEqual(
-      command.kernelObjects().filter((name) => name.includes('w2')),
+      command.kernelObjects().filter((name) => /\bw2\b/.test(name)),
       [],
     )
   },
