@@ -7,7 +7,7 @@ suite=${1:?usage: debian.sh SUITE}
 make_once "debian-$suite.img" "debian-$suite.img"
 need mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs
 find_mirror
-packages=systemd,systemd-sysv,udev,dbus,kmod,iproute2,iptables,nftables,procps,busybox-static,ca-certificates,curl,apparmor,iputils-ping,firewalld,ufw
+packages=systemd,systemd-sysv,udev,dbus,kmod,iproute2,iptables,nftables,procps,busybox-static,ca-certificates,curl,apparmor,iputils-ping,firewalld,ufw,btrfs-progs,util-linux
 image=$cache/debian-$suite.img dir=$cache/debian-$suite.new
 rm -rf --one-file-system "$dir"
 
