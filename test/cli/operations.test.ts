@@ -1,6 +1,6 @@
 import test from 'ava'
+import { waitUntilEnded } from '../../src/cli/operation-wait.js'
 import { Poller } from '../../src/cli/polling.js'
-import { waitUntilEnded } from '../../src/cli/swarm/operations.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 
 async function printed(...states: string[]): Promise<string> {

@@ -1,17 +1,17 @@
 // Shows the progress of a deployment, and turns its result into an exit status.
+
 import { BLOCKED_TIMEOUT_MS, type DeploymentJson, type StepJson } from '../../common/deployment.js'
 import { versionNeededFor } from '../../common/features.js'
 import { printable } from '../../common/printable.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import type { Progress } from '../compose/progress.js'
+import { failed, followOperation, type OperationStatus } from '../operation-wait.js'
 import { NOTICE_DELAY_MS, Poller, Stopwatch } from '../polling.js'
 import { isInProgress, listDeployments } from './deployment.js'
 import { stackNotFound, stackPath } from './history.js'
 
 const POLL_MS = 100
-/** A poll that takes long is followed by a pause of the same length, up to this many ms. */
-const PAUSE_MAX_MS = 2000
 const APPLYING = { keep: '', create: 'Creating', update: 'Updating', replace: 'Replacing', remove: 'Removing' }
 
 export interface FollowOptions {
@@ -51,12 +51,11 @@ export async function followDeployment(
   const { clock } = poller
   const deadlineMs = clock.monotonic() + timeoutSeconds * 1000
   const rows = new Map<string, ServiceRow>()
-  for (let shownPhase = ''; ; ) {
-    const startMs = clock.monotonic()
-    const deployment = await poller.get<DeploymentJson>(`${stackPath(stack)}/deployments/${id}`)
-    const nowMs = clock.monotonic()
+  let shownPhase = ''
+  const read = (): Promise<DeploymentJson> => poller.get(`${stackPath(stack)}/deployments/${id}`)
+  const statusOf = (deployment: DeploymentJson, nowMs: number): OperationStatus => {
     const { ID, State, Services = [] } = deployment
-    if (State === 'superseded' || State === 'cancelled') throw new Exit(1, failureText(stack, deployment))
+    if (State === 'superseded' || State === 'cancelled') return failed(failureText(stack, deployment))
     const isRollback = State === 'rolling_back' || State === 'rolled_back' || State === 'rollback_failed'
     if (shownPhase !== `${ID} ${isRollback}`) {
       if (isRollback) progress.warn(`${printableLines(deployment.Error)}\nRolling back the stack.`)
@@ -72,16 +71,23 @@ export async function followDeployment(
       if (!rows.has(step.Name)) rows.set(step.Name, new ServiceRow(progress, style))
       rows.get(step.Name)!.show(step, nowMs)
     }
-    if (State === 'succeeded' || (detach && !isRollback && Services.every(isWritten))) return
-    if (!isInProgress(deployment)) throw new Exit(1, failureText(stack, deployment))
+    if (State === 'succeeded' || (detach && !isRollback && Services.every(isWritten))) return { state: 'completed' }
+    if (!isInProgress(deployment)) return failed(failureText(stack, deployment))
     const open = Services.filter((step) => step.State === 'applied')
     // The leader times only the deployments that it runs.
     const blocked = ID === '' ? open.filter((step) => rows.get(step.Name)!.blockedMs > BLOCKED_TIMEOUT_MS) : []
-    if (blocked.length > 0) throw new Exit(1, blocked.map(waitText).join('\n'))
+    if (blocked.length > 0) return failed(blocked.map(waitText).join('\n'))
     if (nowMs >= deadlineMs)
-      throw new Exit(1, [...open.map(waitText), `timeout: stack ${stack} is still being deployed`].join('\n'))
-    await clock.sleep(Math.min(Math.max(POLL_MS, Services.length, nowMs - startMs), PAUSE_MAX_MS))
+      return failed([...open.map(waitText), `timeout: stack ${stack} is still being deployed`].join('\n'))
+    return { state: 'running' }
   }
+  await followOperation(poller, {
+    read,
+    statusOf,
+    get intervalMs() {
+      return Math.max(POLL_MS, rows.size)
+    },
+  })
 }
 
 const isWritten = ({ State }: StepJson): boolean => State === 'applied' || State === 'converged' || State === 'failed'

@@ -1,7 +1,9 @@
 // Shows the plan and the progress of an upgrade or a reboot.
+
 import { printable } from '../../common/printable.js'
-import { type Cli, Exit } from '../command.js'
+import type { Cli } from '../command.js'
 import { align } from '../format/table.js'
+import { failed, followOperation, type OperationStatus } from '../operation-wait.js'
 import type { Poller } from '../polling.js'
 
 const POLL_MS = 1000
@@ -86,13 +88,10 @@ export async function waitForOperation(
   const phases = new Map(
     started.Steps.filter((s) => ['skipped', 'done'].includes(s.Phase)).map((s) => [s.NodeID, s.Phase]),
   )
-  let message = ''
-  for (;;) {
-    const status = await poller.get<MaintenanceStatus>('/shoal/swarm/maintenance')
-    const operation = status.Operation
+  const read = (): Promise<MaintenanceStatus> => poller.get('/shoal/swarm/maintenance')
+  const statusOf = ({ Operation: operation }: MaintenanceStatus): OperationStatus => {
     if (operation?.ID !== started.ID)
-      throw new Exit(
-        1,
+      return failed(
         `the result of the ${started.Kind} is unknown, since another operation has followed it: see shoal status`,
       )
     const changed = operation.Steps.filter((step) => phases.get(step.NodeID) !== step.Phase)
@@ -103,12 +102,12 @@ export async function waitForOperation(
       if (text !== null) cli.out(`${printable(`${step.Hostname}: ${text}`)}\n`)
     }
     const { State, Kind, Message, Command } = operation
-    if (State === 'completed') return { ...status, Operation: operation }
-    if (State === 'cancelled') throw new Exit(1, `the ${Kind} was cancelled`)
+    if (State === 'completed') return { state: 'completed' }
+    if (State === 'cancelled') return failed(`the ${Kind} was cancelled`)
     if (State === 'paused')
-      throw new Exit(1, `${printable(`the ${Kind} is paused: ${Message}`)}\nTo resume it, run: ${printable(Command)}`)
-    if (Message !== message && Message !== '') cli.out(`waiting: ${printable(Message)}\n`)
-    message = Message
-    await poller.clock.sleep(POLL_MS)
+      return failed(`${printable(`the ${Kind} is paused: ${Message}`)}\nTo resume it, run: ${printable(Command)}`)
+    return { state: 'running', message: Message && `waiting: ${Message}` }
   }
+  const status = await followOperation(poller, { read, statusOf, intervalMs: POLL_MS }, (line) => cli.out(`${line}\n`))
+  return { ...status, Operation: status.Operation! }
 }

@@ -1,13 +1,8 @@
 import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { align } from '../format/table.js'
-import { type Poller, pollerFor } from '../polling.js'
-
-const POLL_MS = 500
-
-type OperationJson = Readonly<Record<'ID' | 'Kind' | 'State' | 'Message', string>>
-
-const pathOf = (id: string): string => `/shoal/operations/${encodeURIComponent(id)}`
+import { type OperationJson, operationPath, waitUntilEnded } from '../operation-wait.js'
+import { pollerFor } from '../polling.js'
 
 export function registerOperations(parent: Command, cli: Cli): void {
   parent
@@ -21,23 +16,11 @@ export function registerOperations(parent: Command, cli: Cli): void {
       const api = await cli.api()
       if (wait) return waitUntilEnded(pollerFor(api, cli), cli, wait)
       if (cancel) {
-        await api.post(`${pathOf(cancel)}/cancel`)
+        await api.post(`${operationPath(cancel)}/cancel`)
         return cli.out(`${cancel}\n`)
       }
       const operations = await api.get<OperationJson[]>('/shoal/operations')
       const rows = operations.map((o) => [o.ID, o.Kind, o.State, printable(o.Message)].join('\t'))
       cli.out(align(['ID\tKIND\tSTATE\tMESSAGE', ...rows]))
     })
-}
-
-/** Prints each change. @throws Exit unless the operation completes */
-export async function waitUntilEnded(poller: Poller, cli: Pick<Cli, 'out'>, id: string): Promise<void> {
-  for (let shown = ''; ; await poller.clock.sleep(POLL_MS)) {
-    const { Kind, State, Message } = await poller.get<OperationJson>(pathOf(id))
-    const line = printable(`${Kind} ${State}${Message && Message !== State ? `: ${Message}` : ''}`)
-    if (State !== 'running' && State !== 'completed') throw new Exit(1, line)
-    if (line !== shown) cli.out(`${line}\n`)
-    if (State === 'completed') return
-    shown = line
-  }
 }

@@ -1,10 +1,8 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit, unsigned } from '../command.js'
 import { align } from '../format/table.js'
+import { failed, followOperation, type OperationStatus } from '../operation-wait.js'
 import { type Poller, pollerFor } from '../polling.js'
-
-const POLL_MS = 500
 
 interface Move {
   Service: string
@@ -75,9 +73,10 @@ async function waitForMoves(poller: Poller, cli: Cli, plan: Plan): Promise<void>
   const unfinished = new Map(plan.Moves.map((move) => [move.TaskID, move]))
   const started = new Set<string>()
   let completed = 0
-  for (;;) {
-    const { Moves } = await poller.get<{ Moves: MoveStatus[] }>('/shoal/rebalance', { id: plan.ID })
-    const statuses = new Map(Moves.map((status) => [status.TaskID, status]))
+  const read = async (): Promise<MoveStatus[]> =>
+    (await poller.get<{ Moves: MoveStatus[] }>('/shoal/rebalance', { id: plan.ID })).Moves
+  const statusOf = (moves: MoveStatus[]): OperationStatus => {
+    const statuses = new Map(moves.map((status) => [status.TaskID, status]))
     for (const [id, move] of unfinished) {
       const { State, Error: error } = statuses.get(id) ?? { State: 'cancelled', Error: 'the task was removed' }
       const show = (text: string): void => cli.out(`${printable(`${move.Service}.${move.Slot}: ${text}`)}\n`)
@@ -91,9 +90,9 @@ async function waitForMoves(poller: Poller, cli: Cli, plan: Plan): Promise<void>
       if (State === 'completed') show(`moved to ${move.To} (${++completed}/${plan.Moves.length})`)
       else show(`move to ${move.To} ${State}: ${error}`)
     }
-    if (unfinished.size === 0) break
-    await sleep(POLL_MS)
+    if (unfinished.size > 0) return { state: 'running' }
+    if (completed < plan.Moves.length) return failed(`moved ${completed} of ${count(plan.Moves.length, 'task')}`)
+    return { state: 'completed', message: `Moved ${count(completed, 'task')}.` }
   }
-  if (completed < plan.Moves.length) throw new Exit(1, `moved ${completed} of ${count(plan.Moves.length, 'task')}`)
-  cli.out(`Moved ${count(completed, 'task')}.\n`)
+  await followOperation(poller, { read, statusOf }, (line) => cli.out(`${line}\n`))
 }

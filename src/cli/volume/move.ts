@@ -4,6 +4,7 @@ import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { humanSize } from '../format/units.js'
 import { getNode } from '../node-reference.js'
+import { failed, followOperation, type OperationStatus } from '../operation-wait.js'
 import { type Poller, pollerFor } from '../polling.js'
 import { type ClusterVolumeJson, type NodeName, sizeOf, volumePath } from './cluster.js'
 import { type Replica, runningReplicas, waitForReplicas } from './stopped-tasks.js'
@@ -121,28 +122,26 @@ export async function waitForMove(poller: Poller, move: MoveJson, print: (line: 
   const [name] = move.Volumes as [string]
   let shown = { line: '', step: '', atMs: 0 }
   let switchedMs: number | undefined
-  for (; ; await poller.clock.sleep(POLL_MS)) {
-    const volumes = await Promise.all(move.Volumes.map((n) => poller.get<ClusterVolumeJson>(volumePath(n)))).catch(
-      (caught: Error) => {
-        throw new Exit(1, `${caught.message}\nthe move may go on: see \`shoal volume ls --cluster\``)
-      },
-    )
-    const answeredMs = poller.clock.monotonic()
+  const read = (): Promise<ClusterVolumeJson[]> =>
+    Promise.all(move.Volumes.map((n) => poller.get<ClusterVolumeJson>(volumePath(n)))).catch((caught: Error) => {
+      throw new Exit(1, `${caught.message}\nthe move may go on: see \`shoal volume ls --cluster\``)
+    })
+  const statusOf = (volumes: ClusterVolumeJson[], answeredMs: number): OperationStatus => {
     const { Move, LastMove } = volumes[0]!
     if (Move?.ID !== move.ID) {
       if (LastMove?.ID !== move.ID)
-        throw new Exit(1, `another move of ${name} has followed this one: see \`shoal volume ls --cluster\``)
+        return failed(`another move of ${name} has followed this one: see \`shoal volume ls --cluster\``)
       if (LastMove.Error !== '')
-        throw new Exit(1, printable(`failed to move ${name}: ${LastMove.Error}; it stays on ${move.Source.Hostname}`))
+        return failed(printable(`failed to move ${name}: ${LastMove.Error}; it stays on ${move.Source.Hostname}`))
       const inactive = volumes.find((v) => !isActiveAtHome(v))
       if (inactive === undefined)
-        return print(
-          `${isConversion(move) ? 'converted' : 'moved'} and verified; the old copy stays on ${move.Source.Hostname} until \`shoal volume prune --retired\``,
-        )
+        return {
+          state: 'completed',
+          message: `${isConversion(move) ? 'converted' : 'moved'} and verified; the old copy stays on ${move.Source.Hostname} until \`shoal volume prune --retired\``,
+        }
       switchedMs ??= answeredMs
-      if (answeredMs - switchedMs < ACTIVATION_TIMEOUT_MS) continue
-      throw new Exit(
-        1,
+      if (answeredMs - switchedMs < ACTIVATION_TIMEOUT_MS) return { state: 'running' }
+      return failed(
         printable(
           `${inactive.Name} was copied to ${move.Target.Hostname}, its new home, but that node has not put it to use: see \`shoal volume ls --cluster\` and the node's log`,
         ),
@@ -160,8 +159,9 @@ export async function waitForMove(poller: Poller, move: MoveJson, print: (line: 
         ? (Move.Blocked ?? `copying while the tasks run${attempt}${copied}`)
         : 'stopping the tasks and copying the last changes'
     const step = Move.Phase + attempt
-    if (line === shown.line || (step === shown.step && answeredMs - shown.atMs < PROGRESS_MS)) continue
-    print(line)
-    shown = { line, step, atMs: answeredMs }
+    if (line !== shown.line && (step !== shown.step || answeredMs - shown.atMs >= PROGRESS_MS))
+      shown = { line, step, atMs: answeredMs }
+    return { state: 'running', message: shown.line }
   }
+  await followOperation(poller, { read, statusOf, intervalMs: POLL_MS }, print)
 }
