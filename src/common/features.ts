@@ -37,6 +37,7 @@ const SINCE_0_3_0: readonly string[] = [
   'name-ownership',
   'quotas',
   'volume-size',
+  'volume-standby',
   'deployments',
   'stack-patterns',
   'container-grants',

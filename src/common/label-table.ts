@@ -169,6 +169,12 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'A path that each gateway requests every 10 s. Three failures in a row are a problem',
     usage: { default: 'no check', example: '/health' },
   },
+  'shoal.failover.max-loss': {
+    places: ['volume'],
+    role: 'deployer',
+    meaning: 'Its standby takes over unattended if the writes of at most this long are lost: at least `1m`, or `none`',
+    usage: { default: 'only `shoal volume failover`', example: '2m' },
+  },
   'shoal.gateway': {
     places: ['network'],
     role: 'admin',
@@ -285,6 +291,12 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning:
       'Its [size](volumes.md#sized-volumes), which is reserved on the host, or `none`. The volume also gets a home',
     usage: { default: 'no limit', example: '40G' },
+  },
+  'shoal.standby': {
+    places: ['volume'],
+    role: 'deployer',
+    meaning: 'How often a second node receives a snapshot of it: `1s` to `1h`, or `none`. It needs `shoal.size`',
+    usage: { default: '`none`', example: '10s' },
   },
 }
 

@@ -17,6 +17,7 @@ const COPY_STATES = {
   [CopyState.COPY_ACTIVE]: 'active',
   [CopyState.COPY_STAGED]: 'staged',
   [CopyState.COPY_RETIRED]: 'retired',
+  [CopyState.COPY_STANDBY]: 'standby',
 } as const
 
 /** Shoal's own calls for the volumes of all nodes (docs/api.md). */

@@ -1,4 +1,5 @@
 import { printable } from '../../common/printable.js'
+import { type FailoverJson, type StandbyJson, standbyIntervalMs, standbyText } from '../../common/volume-standby.js'
 import { type Cli, confirm, Exit, filters, type ListFlags, labels, printList } from '../command.js'
 import { ago, humanSize } from '../format/units.js'
 import { getNode } from '../node-reference.js'
@@ -19,7 +20,7 @@ export interface ClusterVolumeJson {
   readonly Services: readonly string[]
   readonly LastBackup: string | null
   readonly Copies: readonly (NodeName & {
-    readonly State: 'active' | 'staged' | 'retired'
+    readonly State: 'active' | 'staged' | 'retired' | 'standby'
     readonly Generation: number
     readonly Size: number
     readonly FileSystem?: FileSystemJson
@@ -31,6 +32,9 @@ export interface ClusterVolumeJson {
     readonly Blocked?: string
     readonly Progress: { readonly ReceivedBytes: number; readonly TotalBytes: number } | null
   } | null
+  /** Both are absent before 0.3.0. */
+  readonly Standby?: StandbyJson | null
+  readonly LastFailover?: FailoverJson | null
   readonly LastMove: { readonly ID: string; readonly Error: string } | null
 }
 
@@ -41,6 +45,7 @@ const COLUMNS = {
   Home: 'HOME',
   Size: 'SIZE',
   Usage: 'USAGE',
+  Standby: 'STANDBY',
   Services: 'USED BY',
   LastBackup: 'LAST BACKUP',
   Status: 'STATUS',
@@ -80,18 +85,20 @@ export async function listClusterVolumes(cli: Cli, flags: ListFlags): Promise<vo
     Home: printable(v.Home?.Hostname ?? '-'),
     Size: sizeOf(v) < 0 ? 'N/A' : humanSize(sizeOf(v)),
     Usage: usageText(v.Copies.find((c) => c.FileSystem && (v.Home === null || c.NodeID === v.Home.NodeID))?.FileSystem),
+    Standby: v.Standby ? printable(standbyText(v.Standby)) : standbyIntervalMs(v.Labels) ? 'missing' : '-',
     Services: v.Services.join(', ') || '-',
     LastBackup: v.LastBackup ? ago(Date.now() - Date.parse(v.LastBackup)) : '-',
     Status: printable(statusOf(v)),
     Generation: String(v.Generation),
     ...labels(v.Labels),
   }))
+  const standbyColumn = rows.some((row) => row.Standby !== '-') ? (['Standby'] as const) : []
   printList(
     cli,
     rows,
     {
       columns: COLUMNS,
-      shown: ['Name', 'Home', 'Size', ...usageColumn(rows), 'Services', 'LastBackup', 'Status'],
+      shown: ['Name', 'Home', 'Size', ...usageColumn(rows), ...standbyColumn, 'Services', 'LastBackup', 'Status'],
       id: 'Name',
     },
     flags,
@@ -110,13 +117,13 @@ function filterOf(key: string, values: readonly string[]): (volume: ClusterVolum
 }
 
 /** Declining is a failure here, so that a script does not go on as if the home had changed. */
-async function confirmChange(cli: Cli, force: boolean | undefined, warning: string): Promise<void> {
+export async function confirmChange(cli: Cli, force: boolean | undefined, warning: string): Promise<void> {
   await confirm(cli, force, warning).catch((caught: unknown) => {
     throw caught instanceof Exit ? new Exit(1, 'nothing was changed; use --force to skip the question') : caught
   })
 }
 
-const CUT_OFF = 'If that host is only cut off, its task may still be taking writes; stop the host first.'
+export const CUT_OFF = 'If that host is only cut off, its task may still be taking writes; stop the host first.'
 
 export async function adoptVolume(
   cli: Cli,

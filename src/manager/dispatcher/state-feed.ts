@@ -172,8 +172,10 @@ export class StateFeed {
         }
         return network
       case 'volume': {
-        const { id, home, move } = event.object
-        const named = [home, move?.target ?? ''].flatMap((nodeId) => this.#sessions.get(nodeId) ?? [])
+        const { id, home, move, standby } = event.object
+        const named = [home, move?.target ?? '', standby?.nodeId ?? ''].flatMap(
+          (nodeId) => this.#sessions.get(nodeId) ?? [],
+        )
         for (const s of [...named, ...this.index.subscribersOf(subscriptionKey('volume', id))])
           if (s.assignments.volumes.update(event.object)) this.#changed.add(s)
         return network

@@ -3,7 +3,7 @@ import type { ReadView } from '../store/index.js'
 import { NO_SUBSCRIPTIONS, type Subscriptions, subscriptionKey } from './subscriptions.js'
 
 /**
- * The Volume objects that one node gets: those of which it is the home or a move's target, and those of which it had a
+ * The Volume objects that one node gets: those of which it is the home, the standby or a move's target, and those of which it had a
  * copy when its session began. A node keeps getting a volume for the rest of the session, since it may have a copy.
  */
 export class VolumeAssignments {
@@ -25,8 +25,8 @@ export class VolumeAssignments {
   }
 
   /** Notes a volume that was created, changed or removed. Returns whether it concerns the node. */
-  update({ id, home, move }: Volume): boolean {
-    if (home === this.nodeId || move?.target === this.nodeId) this.#add(id)
+  update({ id, home, move, standby }: Volume): boolean {
+    if ([home, move?.target, standby?.nodeId].includes(this.nodeId)) this.#add(id)
     if (!this.#ids.has(id)) return false
     this.#changed.add(id)
     return true

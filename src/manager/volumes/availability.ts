@@ -12,6 +12,7 @@ import {
 import { hasFeature, hasMinAvailable, hostnameOf, isLostNode, isManager, volumeJobId } from '../objects/index.js'
 import { VOLUME_HOMES } from './contract.js'
 import { claimants, nodesWithLaterCopy } from './reported-copies.js'
+import { standbyStatus } from './standby-state.js'
 import { copyIdFor, type VolumeIndex, volumeName } from './volume-index.js'
 
 /** Why no task can start on a volume. */
@@ -84,6 +85,8 @@ export function nodeUnavailability(index: VolumeIndex, name: string, node: Node)
 
 function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
   const { view } = index
+  if (view.list('volume').some((volume) => volumeName(volume) === name && standbyStatus(view, volume)?.hasSnapshot))
+    return `or use its standby, without the last writes: \`shoal volume failover ${name}\``
   const job = view.get('backupJob', volumeJobId(name))
   const hasBackup =
     job?.lastBackup || job?.rebuiltMs || job?.runs.some((run) => run.restore?.volume === name && run.snapshot)
@@ -97,6 +100,13 @@ function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
 /** Whether the node reports the volume's current copy. */
 export const hasCurrentCopy = (node: Node, volume: Volume, state: CopyState = CopyState.COPY_ACTIVE): boolean =>
   node.description?.volumes.some((c) => c.state === state && c.id === volume.copyId) ?? false
+
+/** Whether the home is up, and has not lost the volume or its file system. */
+export function isHomeWorking(index: VolumeIndex, volume: Volume): boolean {
+  const home = index.view.get('node', volume.home)
+  if (home === null || isLostNode(home) || isMissing(volume, home)) return false
+  return !home.description?.volumes.some((copy) => copy.id === volume.copyId && copy.size?.mountError)
+}
 
 /** Whether the home has neither the current copy nor what it is to be made from. */
 export function isMissing(volume: Volume, home: Node): boolean {

@@ -21,6 +21,7 @@
 /** The name in `common/features.ts`. */
 export const VOLUME_HOMES = 'volume-homes'
 export const VOLUME_SIZE = 'volume-size'
+export const VOLUME_STANDBY = 'volume-standby'
 
 /** The volume label that overrides the cluster's setting: `one` (always a home) or `none` (never). */
 export const HOME_LABEL = 'shoal.home'

@@ -16,6 +16,7 @@ import { hasFeature, hostnameOf, isWanted, requireManagers, requireUnclaimed } f
 import type { ReadView, Transaction } from '../store/contract.js'
 import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.js'
 import { laterCopies } from './reported-copies.js'
+import { withoutStandby } from './standby-state.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
 
 /** The volume with exactly this name; null if it has no home. */
@@ -37,7 +38,7 @@ export function withNewCopy(
 ): Volume {
   const reported = laterCopies(index, volume)
   return {
-    ...volume,
+    ...withoutStandby(volume),
     home: next.node?.id ?? '',
     homeHostname: next.node ? hostnameOf(next.node) : '',
     generation: Math.max(volume.generation, ...reported.map(({ copy }) => copy.generation)) + 1,

@@ -1,5 +1,12 @@
 import type * as grpc from '@grpc/grpc-js'
-import { Empty, type MoveVolumeRequest, type MoveVolumeResponse, VolumeHomes, type VolumeRequest } from '#proto'
+import {
+  Empty,
+  type FailoverVolumeRequest,
+  type MoveVolumeRequest,
+  type MoveVolumeResponse,
+  VolumeHomes,
+  type VolumeRequest,
+} from '#proto'
 import { peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, forbidden, newObjectId } from '../../common/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
@@ -7,8 +14,9 @@ import { requireManagers } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import { beginMove } from './begin-move.js'
 import { abandonVolume, adoptVolume, cancelMove, removeVolume } from './commands.js'
-import { VOLUME_HOMES } from './contract.js'
+import { VOLUME_HOMES, VOLUME_STANDBY } from './contract.js'
 import { type ClusterVolume, listVolumes } from './listing.js'
+import { failOver } from './promote-standby.js'
 
 export interface VolumeControlModules extends LeaderCallModules {
   readonly store: Store
@@ -31,6 +39,7 @@ export class VolumeControl {
       CancelMove: ({ name }) => change((tx) => cancelMove(tx, name, Math.floor(clock.now()))),
       Adopt: (request) => change((tx) => adoptVolume(tx, request, newObjectId)),
       Abandon: ({ name }) => change((tx) => abandonVolume(tx, name, newObjectId)),
+      Failover: (request) => change((tx) => failOver(tx, request)),
       Remove: (request) => change((tx) => removeVolume(tx, request)),
     })
   }
@@ -44,6 +53,8 @@ export class VolumeControl {
   cancelMove = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('CancelMove', request)
   adopt = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('Adopt', request)
   abandon = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('Abandon', request)
+  failover = async (request: FailoverVolumeRequest): Promise<Empty> =>
+    this.#leader(VOLUME_STANDBY).call('Failover', request)
   remove = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('Remove', request)
 
   handlers(): grpc.UntypedServiceImplementation {
@@ -59,10 +70,9 @@ export class VolumeControl {
     } as grpc.UntypedServiceImplementation
   }
 
-  #leader(): LeaderCalls<typeof VolumeHomes> {
+  #leader(feature = VOLUME_HOMES): LeaderCalls<typeof VolumeHomes> {
     // The leader may be the one that does not have the call.
-    if (!this.modules.link.leading)
-      requireManagers(this.modules.store.view(), VOLUME_HOMES, 'changing the home of a volume')
+    if (!this.modules.link.leading) requireManagers(this.modules.store.view(), feature, 'changing the home of a volume')
     return this.#calls
   }
 }

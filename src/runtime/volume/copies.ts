@@ -18,6 +18,7 @@ import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 import { LocalVolumeSizes, type VolumeSizes } from './sizes.js'
+import type { VolumeSnapshots } from './standby-contract.js'
 import { hasVolumeImage, VolumeImage } from './volume-image.js'
 
 /** Which generation of which of the swarm's volumes a copy is. */
@@ -39,6 +40,7 @@ export interface InactiveCopy {
 export interface VolumeCopies {
   /** Absent on a simulated disk. */
   readonly sizes?: VolumeSizes
+  readonly snapshots?: VolumeSnapshots
   /** The volumes that containers can name. No plugin is asked. */
   active(): Iterable<VolumeRecord>
   get(name: string): VolumeRecord | null

@@ -105,6 +105,8 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       volumes: [],
       volumeTransfers: [],
       volumeSizeObstacle: '',
+      volumeFreeBytes: null,
+      volumeStandbys: [],
       disk: null,
       failingContainers: [],
       networkStatus: m.networkStatus?.() ?? null,

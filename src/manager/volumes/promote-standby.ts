@@ -1,0 +1,65 @@
+import { type FailoverVolumeRequest, type Node, type Volume, VolumeFailover, VolumeOrigin } from '#proto'
+import { conflict, STANDBY_LABEL } from '../../common/index.js'
+import { hostnameOf, isLostNode, millis } from '../objects/index.js'
+import type { ReadView, Transaction } from '../store/contract.js'
+import { isHomeWorking } from './availability.js'
+import { findVolume, noSuchVolume, restartUsers, saveVolume, withNewCopy } from './homes.js'
+import { withMoveEnded } from './move-plan.js'
+import { standbyStatus } from './standby-state.js'
+import { VolumeIndex, volumeName } from './volume-index.js'
+
+/**
+ * Makes the standby the home, with its newest snapshot, and replaces the tasks. The volume is then unarmed, in a later
+ * epoch, and gets a new standby. The caller decides whether the old home has stopped.
+ *
+ * @throws conflict `noStandby`
+ */
+export function promoteStandby(
+  tx: Transaction,
+  volume: Volume,
+  { maxLossMs, isAutomatic }: Pick<VolumeFailover, 'maxLossMs' | 'isAutomatic'>,
+): Volume {
+  const node = requireStandby(tx, volume)
+  for (const other of tx.list('volume'))
+    if (other.move && other.move.id === volume.move?.id)
+      saveVolume(tx, withMoveEnded(other, `volume ${volumeName(volume)} has failed over`, millis(tx.now)))
+  const lastFailover = VolumeFailover.create({
+    time: tx.now,
+    fromHostname: volume.homeHostname,
+    toHostname: hostnameOf(node),
+    maxLossMs: maxLossMs === null ? null : Math.ceil(maxLossMs),
+    isAutomatic,
+  })
+  restartUsers(tx, volume)
+  const next = { node, origin: VolumeOrigin.ORIGIN_COPY, copyId: volume.standby!.copyId }
+  return saveVolume(tx, { ...withNewCopy(new VolumeIndex(tx), tx.get('volume', volume.id)!, next), lastFailover })
+}
+
+/** `shoal volume failover`. @throws notFound `volumeNotFound`; conflict `noStandby`, `volumeAvailable` */
+export function failOver(tx: Transaction, { name, ageMs, copyId, dryRun }: FailoverVolumeRequest): void {
+  const index = new VolumeIndex(tx)
+  const volume = findVolume(tx, name)
+  if (volume === null) throw index.copies(name).length > 0 ? noStandby(name) : noSuchVolume(name)
+  const node = requireStandby(tx, volume)
+  if (isHomeWorking(index, volume))
+    throw conflict(
+      'volumeAvailable',
+      `volume ${name} is on ${volume.homeHostname}, which is up: run \`shoal volume move ${name} ${hostnameOf(node)}\`, which loses nothing`,
+    )
+  if (dryRun) return
+  promoteStandby(tx, volume, { maxLossMs: copyId === volume.standby!.copyId ? ageMs : null, isAutomatic: false })
+}
+
+function requireStandby(view: ReadView, volume: Volume): Node {
+  const name = volumeName(volume)
+  const node = view.get('node', volume.standby?.nodeId ?? '')
+  if (node === null) throw noStandby(name)
+  const standby = `the standby of volume ${name} on ${hostnameOf(node)}`
+  if (isLostNode(node)) throw conflict('noStandby', `${standby} is down: start that host`)
+  if (!standbyStatus(view, volume)?.hasSnapshot)
+    throw conflict('noStandby', `${standby} has no complete snapshot: see \`shoal status\``)
+  return node
+}
+
+const noStandby = (name: string): Error =>
+  conflict('noStandby', `volume ${name} has no standby (label ${STANDBY_LABEL}): see \`shoal status\``)

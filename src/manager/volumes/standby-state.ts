@@ -1,0 +1,32 @@
+// What the store says about a volume's standby. Pure.
+import type { StandbyStatus, Volume, VolumeFailover } from '#proto'
+import { type StandbyState, secondsText, standbyIntervalMs } from '../../common/index.js'
+import { isLostNode } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
+
+type View = Pick<ReadView, 'get'>
+
+export const wantsStandby = (volume: Volume): boolean => standbyIntervalMs(volume.spec?.annotations?.labels) > 0
+
+/** What the chosen node has last reported. No other node's report counts. */
+export const standbyStatus = (view: View, { standby }: Volume): StandbyStatus | undefined =>
+  view.get('node', standby?.nodeId ?? '')?.description?.volumeStandbys.find((s) => s.copyId === standby?.copyId)
+
+/** Null if the volume has no standby. */
+export function standbyState(view: View, volume: Volume): StandbyState | null {
+  if (volume.standby === null) return null
+  if (isLostNode(view.get('node', volume.standby.nodeId))) return 'down'
+  const status = standbyStatus(view, volume)
+  if (!status?.hasSnapshot) return 'copying'
+  return status.isBehind ? 'behind' : 'ready'
+}
+
+/** This also disarms the volume, so that no request of the former pair is accepted any more. */
+export const withoutStandby = (volume: Volume): Volume =>
+  volume.standby ? { ...volume, standby: null, isArmed: false, failoverEpoch: volume.failoverEpoch + 1 } : volume
+
+/** Follows "volume NAME". */
+export function failoverText({ fromHostname, toHostname, maxLossMs, isAutomatic }: VolumeFailover): string {
+  const lost = maxLossMs === null ? "after the standby's last snapshot" : `of at most ${secondsText(maxLossMs)}`
+  return `has failed over ${isAutomatic ? 'automatically ' : ''}from ${fromHostname} to ${toHostname}: the writes ${lost} are lost`
+}

@@ -1,0 +1,42 @@
+import type { VolumeRecord } from '../contract.js'
+
+/** A snapshot that a standby has completely on its disk. */
+export interface StandbySnapshot {
+  readonly id: string
+  /**
+   * When this host requested it, as `clock.monotonic()`: it has all writes that were acknowledged by then. Negative if
+   * that was before the daemon started; null if it was before the host booted.
+   */
+  readonly requestedMs: number | null
+  /** The same in ms since 1970. */
+  readonly requestedWallMs: number
+  /** The move for which the volume was sealed; otherwise "". */
+  readonly sealedBy: string
+}
+
+export interface IncomingSnapshot {
+  readonly snapshot: StandbySnapshot
+  /** Whether the stream has only the changes since the copy's newest snapshot. */
+  readonly isIncremental: boolean
+  readonly sizeBytes: number
+  readonly record: Pick<VolumeRecord, 'name' | 'labels' | 'createdMs' | 'cluster'>
+  /** It throws unless it is complete. */
+  readonly stream: AsyncIterable<Uint8Array>
+}
+
+/** The snapshots that a home sends, by volume name, and those that a standby receives, by copy id. */
+export interface VolumeSnapshots {
+  list(name: string): Promise<readonly string[]>
+  /** Returns the move for which the volume is sealed, or "". @throws conflict `nestedSubvolume`, `volumeFull` */
+  take(name: string, id: string): Promise<string>
+  /** Everything in the snapshot, or its changes since `parentId` unless that is "". */
+  send(name: string, ids: { id: string; parentId: string }, signal: AbortSignal): AsyncIterable<Uint8Array>
+  /** Deletes all others. None may be being sent. */
+  prune(name: string, keptId?: string): Promise<void>
+
+  newest(copyId: string): StandbySnapshot | null
+  /** Resolves when the snapshot is on disk, and the newest. The first one creates the copy. @throws conflict `receiveFailed` */
+  receive(copyId: string, incoming: IncomingSnapshot): Promise<void>
+  /** Makes a sealed volume a standby copy, whose newest snapshot is the last that it has sent. */
+  demote(name: string, copyId: string): Promise<void>
+}
