@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { CopyState, MovePhase, MoveVolumeRequest, NodeState, VolumeRequest } from '#proto'
+import { CopyState, MovePhase, MoveVolumeRequest, NodeState, VolumeMove, VolumeRequest } from '#proto'
 import { notFound, rfc3339, ShoalError, unavailable } from '../../common/index.js'
 import type { ClusterVolume, FeatureApis, NodeProxy } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
@@ -171,7 +171,8 @@ function clusterVolumeJson(
   answers: ReadonlyMap<string, NodeCopiesJson | null>,
   hostname: (id: string) => string,
 ): object {
-  const { move, lastMove } = volume ?? {}
+  const { queuedMove: queued, lastMove } = volume ?? {}
+  const move = queued ? VolumeMove.create({ id: queued.id, target: queued.target, attempt: 1 }) : volume?.move
   return {
     Name: name,
     Labels: labels,

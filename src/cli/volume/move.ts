@@ -127,12 +127,14 @@ export async function waitForMove(poller: Poller, move: MoveJson, print: (line: 
       throw new Exit(1, `${caught.message}\nthe move may go on: see \`shoal volume ls --cluster\``)
     })
   const statusOf = (volumes: ClusterVolumeJson[], answeredMs: number): OperationStatus => {
-    const { Move, LastMove } = volumes[0]!
+    const { Home, Move, LastMove } = volumes[0]!
     if (Move?.ID !== move.ID) {
       if (LastMove?.ID !== move.ID)
         return failed(`another move of ${name} has followed this one: see \`shoal volume ls --cluster\``)
       if (LastMove.Error !== '')
-        return failed(printable(`failed to move ${name}: ${LastMove.Error}; it stays on ${move.Source.Hostname}`))
+        return failed(
+          printable(`failed to move ${name}: ${LastMove.Error}; it stays on ${(Home ?? move.Source).Hostname}`),
+        )
       const inactive = volumes.find((v) => !isActiveAtHome(v))
       if (inactive === undefined)
         return {

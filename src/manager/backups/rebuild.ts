@@ -82,7 +82,9 @@ export function planRebuild(
     list: ((kind: string) => (kind === 'service' ? state.services : [])) as VolumeIndex['view']['list'],
     tasksOfService: (id) => state.tasks.filter((task) => task.serviceId === id),
   })
-  const volumes = new Map(state.volumes.map((v): [string, Volume] => [volumeName(v), { ...v, move: null }]))
+  const volumes = new Map(
+    state.volumes.map((v): [string, Volume] => [volumeName(v), { ...v, move: null, queuedMove: null }]),
+  )
   const withoutBackup = new Set(volumes.keys())
   const restores: { jobId: string; run: BackupRun }[] = []
   const unused: string[] = []

@@ -13,12 +13,12 @@ import {
 import { conflict, invalid, notFound, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import {
+  afterMaintenance,
   hostnameOf,
   lastBackupOf,
   lookUp,
   managersSupport,
   requireManagers,
-  requireUnclaimed,
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -192,15 +192,16 @@ export function startRestore(
       'volumeAmbiguous',
       `volume ${name} exists on ${listOf(current.map(hostnameOf).sort())}: choose its home with --node, or use --as`,
     )
-  const down = current.find((n) => n.status?.state === NodeState.NODE_DOWN)
+  const down = current.find((n) => isDown(tx, n, request.force))
   if (down && !request.force && !request.dryRun)
     throw conflict(
       'homeDown',
       `volume ${name} is on ${hostnameOf(down)}, which is down and may have newer data: use --force to restore it elsewhere`,
     )
   const destination = mayReplace ? { ...request, volume: name, newName: '' } : request
-  const node = request.node === '' ? defaultNode(tx, catalog, destination, snapshot) : lookUp(tx, 'node', request.node)
-  requireUnclaimed(tx, 'restore', [`node/${node.id}`])
+  const chosen =
+    request.node === '' ? defaultNode(tx, catalog, destination, snapshot) : lookUp(tx, 'node', request.node)
+  const node = afterMaintenance(tx, chosen)
   requireVolumeNode(node)
   requireBackupNode(node)
   requireSizeSupport(node, catalog.sizeBytes(name))
@@ -238,10 +239,14 @@ export function requireRestoreCommand(
   )
 }
 
+/** Unless it is forced, a restore waits for a home that is down for a reboot or an upgrade. */
+const isDown = (view: ReadView, node: Node, isForced: boolean): boolean =>
+  (isForced ? node : afterMaintenance(view, node)).status?.state === NodeState.NODE_DOWN
+
 function defaultNode(
   view: ReadView,
   catalog: VolumeCatalog,
-  { volume, newName }: StartRestoreRequest,
+  { volume, newName, force }: StartRestoreRequest,
   snapshot: BackupSnapshot,
 ): Node {
   const name = newName || volume
@@ -251,7 +256,7 @@ function defaultNode(
   const ownId = catalog.authorizedNodes(volume)[0] ?? catalog.dataNodes(volume).find(hasMadeIt)
   if (!isNamed && ownId === undefined) catalog.refuseUnauthorized(volume, `shoal volume restore --node NODE ${volume}`)
   const own = isNamed ? null : view.get('node', ownId ?? '')
-  const node = own && own.status?.state !== NodeState.NODE_DOWN ? own : catalog.chooseNode(name, '')
+  const node = own && !isDown(view, own, force) ? own : catalog.chooseNode(name, '')
   if (!node) throw conflict('noSuitableNode', `no node can run the services of volume ${name}: choose one with --node`)
   return node
 }

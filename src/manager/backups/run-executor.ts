@@ -21,7 +21,7 @@ import { conflict, newObjectId, ShoalError, unavailable, withSizeLabel } from '.
 import { printable } from '../../common/printable.js'
 import { findPipelines } from '../../common/shell-pipeline.js'
 import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
-import { hostnameOf, isLostNode, isWanted } from '../objects/index.js'
+import { type Claim, claimHolders, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { findVolume, switchToStagedCopy } from '../volumes/homes.js'
 import { copyIdFor } from '../volumes/volume-index.js'
@@ -233,6 +233,7 @@ export class RunExecutor {
     const { store, clock } = this.modules
     const { id: copyId, nodeId } = this.run
     const repository = (): BackupRepository => volumeRepository(this.#access(), source)
+    await this.#until((view) => this.#isUnclaimed(view, name))
     const snapshot = this.run.snapshot ?? (await this.#chooseSnapshot(repository, source))
     const catalog = new VolumeCatalog(store.view())
     // In a new volume, the output of a command is restored as a file.
@@ -253,6 +254,7 @@ export class RunExecutor {
       if (dataWarnings.length > 0) await this.#save({ dataWarnings })
     }
 
+    await this.#until((view) => this.#isUnclaimed(view, name))
     this.#step('Replacing the data')
     await store.update((tx) => {
       if (activeRun(tx.get('backupJob', this.jobId))?.id !== copyId) throw conflict('cancelled', 'cancelled')
@@ -286,6 +288,17 @@ export class RunExecutor {
     const snapshot = chooseSnapshot(hasOwn ? own : snapshots, { atMs }, what)
     await this.#save({ snapshot })
     return snapshot
+  }
+
+  /** Null while one of its nodes is rebooted or upgraded, or during a move that older managers could not queue. */
+  #isUnclaimed(view: ReadView, name: string): true | null {
+    const { id, nodeId, restore } = this.run
+    const volume = findVolume(view, name)
+    if (volume?.copyId === id || volume?.move?.copyId === id) return true
+    const home: Claim[] = volume && restore?.needsHome ? [`node/${volume.home}`] : []
+    const [holder] = claimHolders(view, 'restore', [`volume/${name}`, `node/${nodeId}`, ...home])
+    if (holder) this.#step(`Waiting: ${holder.message}`)
+    return holder ? null : true
   }
 
   #hasSwitched(view: ReadView, name: string): true | null {

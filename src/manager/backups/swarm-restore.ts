@@ -61,7 +61,7 @@ export async function restoreManager(
     meta: Meta.create({ version: Version.create({ index }), createdAt: now, updatedAt: now }),
   }
   const backupJobs = state.backupJobs.map(withoutStaleRun).map(withoutPendingVerification)
-  const volumes = state.volumes.map((volume) => ({ ...volume, isFromBackup: true }))
+  const volumes = state.volumes.map((volume) => ({ ...volume, queuedMove: null, isFromBackup: true }))
   const clusters = state.clusters.map(withUsersDisabled)
   const encoded = StoreSnapshot.encode({ ...state, clusters, backupJobs, volumes, nodes: [...state.nodes, node] })
   const unlockKey = cluster.unlockKey.length > 0 ? cluster.unlockKey : null

@@ -1,6 +1,17 @@
 // Long operations, and what they claim (docs/reference/maintenance.md, "Concurrent operations"). Both are derived from the
 // operations' own records, so a claim cannot outlive its operation. Pure.
-import { DeploymentState, JobResult, MaintenanceKind, OperationState, StepPhase, type Volume } from '#proto'
+import {
+  DeploymentState,
+  JobResult,
+  MaintenanceKind,
+  type Node,
+  type NodeAvailability,
+  NodeState,
+  OperationState,
+  type QueuedMove,
+  StepPhase,
+  type Volume,
+} from '#proto'
 import { conflict } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
 import { VOLUME_JOB } from './backup-jobs.js'
@@ -67,11 +78,40 @@ export function requireUnclaimed(view: View, kind: OperationKind, wanted: readon
   if (holder) throw conflict(holder.kind === 'move' ? 'volumeMoving' : 'operationInProgress', claimText(holder))
 }
 
+const volumeClaim = ({ spec }: Volume): Claim => `volume/${spec?.annotations?.name}`
+
+/** The restore that a move of the volumes has to wait for. */
+export const restoreOf = (view: View, volumes: readonly Volume[]): Operation | undefined =>
+  claimHolders(view, 'move', volumes.map(volumeClaim)).find(({ kind }) => kind === 'restore')
+
 /** What the volume's move waits for before it copies anything. */
-export const moveBlocker = (view: View, { home, move }: Volume): Operation | undefined =>
-  move && !move.isStaged && move.sourcePort === null
-    ? claimHolders(view, 'move', [`node/${home}`, `node/${move.target}`])[0]
-    : undefined
+export function moveBlocker(view: View, volume: Volume): Operation | undefined {
+  const { home, move, queuedMove, copyId } = volume
+  if (queuedMove) return queuedMoveBlocker(view, queuedMove)
+  if (!move || move.isStaged || move.sourcePort !== null) return undefined
+  // Older managers have no queued moves. There, a restore that has not replaced the data yet waits for the move.
+  const restore = restoreOf(view, [volume])
+  return restore?.id === copyId ? restore : claimHolders(view, 'move', [`node/${home}`, `node/${move.target}`])[0]
+}
+
+export function queuedMoveBlocker(view: View, { id, target }: QueuedMove): Operation | undefined {
+  const volumes = view.list('volume').filter((volume) => volume.queuedMove?.id === id)
+  const nodes = [target, ...volumes.map(({ home }) => home)].map((nodeId): Claim => `node/${nodeId}`)
+  return claimHolders(view, 'move', [...volumes.map(volumeClaim), ...nodes])[0]
+}
+
+/** The node as it is expected to be after its reboot or upgrade, for the checks of an operation that waits for that. */
+export function afterMaintenance(view: View, node: Node): Node {
+  if (claimHolders(view, 'restore', [`node/${node.id}`]).length === 0) return node
+  const step = view.cluster()?.maintenance?.operation?.steps.find(({ nodeId }) => nodeId === node.id)
+  const { spec, status } = node
+  const isRestored = spec && step?.setAvailability === spec.availability
+  return {
+    ...node,
+    spec: isRestored ? { ...spec, availability: step.previousAvailability as NodeAvailability } : spec,
+    status: status && { ...status, state: NodeState.NODE_READY },
+  }
+}
 
 /**
  * All that the store has a record of, with one entry for each volume of a move. Rebalances are left out: they claim
@@ -122,7 +162,7 @@ function* restores(view: View): Iterable<Operation> {
 }
 
 function* moves(view: View): Iterable<Operation> {
-  for (const { spec, home, move, lastMove } of view.list('volume')) {
+  for (const { spec, home, move, queuedMove, lastMove } of view.list('volume')) {
     const subject = spec?.annotations?.name ?? ''
     if (lastMove)
       yield {
@@ -133,6 +173,10 @@ function* moves(view: View): Iterable<Operation> {
         message: lastMove.error,
         claims: [],
       }
+    if (queuedMove) {
+      const message = `the move of volume ${subject} is queued`
+      yield { id: queuedMove.id, kind: 'move', subject, state: 'running', message, claims: [] }
+    }
     if (!move) continue
     const target = view.get('node', move.target)
     const message = `volume ${subject} is being moved to ${target ? hostnameOf(target) : 'another node'}`

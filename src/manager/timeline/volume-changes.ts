@@ -26,6 +26,10 @@ export function* volumeChanges(view: ReadView, old: Volume, volume: Volume): Ite
     yield moved(`is being moved from ${from.name} to ${to.name}`)
   if (old.move && !old.move.isStaged && !volume.move && volume.lastMove?.error)
     yield { ...moved(`was not moved to ${to.name}: ${volume.lastMove.error}`), severity: 'warning' }
+  if (old.queuedMove && old.queuedMove.id === volume.lastMove?.id && volume.lastMove.error) {
+    const target = namedNode(view, old.queuedMove.target)
+    yield { ...moved(`was not moved to ${target.name}: ${volume.lastMove.error}`), severity: 'warning' }
+  }
   if (old.home && old.home !== volume.home)
     yield moved(volume.home ? `was moved from ${from.name} to ${to.name}` : `was abandoned on ${from.name}`)
 }

@@ -13,13 +13,15 @@ import {
 } from '#proto'
 import { conflict } from '../../common/index.js'
 import {
+  afterMaintenance,
   hasFeature,
   hostnameOf,
   isLostNode,
   isWanted,
   lookUp,
+  managersSupport,
   requireManagers,
-  requireUnclaimed,
+  restoreOf,
 } from '../objects/index.js'
 import { FILTERS, NodeInfo, ServiceCounts } from '../placement/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
@@ -31,6 +33,7 @@ import {
   listOf,
   newVolume,
   requireNoExternalVolume,
+  requireNoMove,
   requireVolumeNode,
   saveVolume,
   volumeWithHome,
@@ -43,27 +46,33 @@ import { isPerNode, VolumeIndex, volumeName } from './volume-index.js'
 
 /**
  * Checks a move, and writes it unless it is a dry run. A volume without a home gets one. Asking again for a move that
- * is in progress returns that move.
+ * is in progress returns that move. During a restore, the move is queued.
  *
+ * @param queuedId of the queued move that begins
  * @throws notFound `volumeNotFound`, `nodeNotFound`; conflict with the reason
  */
-export function beginMove(tx: Transaction, request: MoveVolumeRequest, newId: () => string): MoveVolumeResponse {
+export function beginMove(
+  tx: Transaction,
+  request: MoveVolumeRequest,
+  newId: () => string,
+  queuedId?: string,
+): MoveVolumeResponse {
   const { name } = request
   requireManagers(tx, VOLUME_HOMES, 'moving a volume')
   const index = new VolumeIndex(tx)
-  const wanted = request.nodeId === '' ? null : lookUp(tx, 'node', request.nodeId)
+  const wanted = request.nodeId === '' ? null : afterMaintenance(tx, lookUp(tx, 'node', request.nodeId))
   const first = volumeWithHome(tx, name, newId)
-  const { move } = first
-  if (move !== null && !move.isStaged && (wanted === null || wanted.id === move.target)) {
-    const names = tx.list('volume').flatMap((v) => (v.move?.id === move.id ? [volumeName(v)] : []))
+  const move = requestedMove(first)
+  if (move !== null && queuedId === undefined && (wanted === null || wanted.id === move.target)) {
+    const names = tx.list('volume').flatMap((v) => (requestedMove(v)?.id === move.id ? [volumeName(v)] : []))
     return MoveVolumeResponse.create({ id: move.id, names, sourceId: first.home, targetId: move.target })
   }
-  requireUnclaimed(tx, 'move', [`volume/${name}`])
+  requireNoOtherMove(tx, first, queuedId)
   const source = requireSource(index, first)
   const isConversion = wanted?.id === source.id && needsConversion(currentCopy(index, first), wantedSizeBytes(first))
   const volumes = isConversion ? [first] : mountedTogether(tx, index, first, source, newId)
   for (const volume of volumes.slice(1)) {
-    requireUnclaimed(tx, 'move', [`volume/${volumeName(volume)}`])
+    requireNoOtherMove(tx, volume, queuedId)
     requireSource(index, volume)
   }
   if (wanted?.id === source.id && !isConversion)
@@ -75,11 +84,33 @@ export function beginMove(tx: Transaction, request: MoveVolumeRequest, newId: ()
   const objection = request.force || isConversion ? null : objectionTo(tx, index, volumes, target)
   if (objection !== null)
     throw conflict('unsuitableTarget', `cannot move volume ${name} to ${hostnameOf(target)}: ${objection}`)
-  const id = newId()
+  const id = queuedId ?? newId()
+  const isQueued = canQueue(tx) && restoreOf(tx, volumes) !== undefined
+  const queuedMove = isQueued ? { id, name, target: target.id, force: request.force } : null
   if (!request.dryRun)
     for (const volume of volumes)
-      saveVolume(tx, { ...volume, move: VolumeMove.create({ id, copyId: newId(), target: target.id, attempt: 1 }) })
+      saveVolume(tx, {
+        ...volume,
+        queuedMove,
+        move: isQueued ? volume.move : VolumeMove.create({ id, copyId: newId(), target: target.id, attempt: 1 }),
+      })
   return MoveVolumeResponse.create({ id, names: volumes.map(volumeName), sourceId: source.id, targetId: target.id })
+}
+
+const canQueue = (view: ReadView): boolean => managersSupport(view, 'operations')
+
+/** Not the switch to a restored copy. */
+const requestedMove = ({ move, queuedMove }: Volume): Pick<VolumeMove, 'id' | 'target'> | null =>
+  queuedMove ?? (move?.isStaged ? null : move)
+
+function requireNoOtherMove(view: ReadView, volume: Volume, queuedId: string | undefined): void {
+  const name = volumeName(volume)
+  if (volume.queuedMove && volume.queuedMove.id !== queuedId)
+    throw conflict(
+      'volumeMoving',
+      `another move of volume ${name} is queued: wait, or run \`shoal volume move --cancel ${name}\``,
+    )
+  if (!canQueue(view) || volume.move?.id !== restoreOf(view, [volume])?.id) requireNoMove(view, volume)
 }
 
 /** The volume's home, which may be drained or paused. */

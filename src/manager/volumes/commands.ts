@@ -19,16 +19,19 @@ import {
   withNewCopy,
 } from './homes.js'
 import { withMoveEnded } from './move-plan.js'
+import { endQueuedMove } from './queued-moves.js'
 import { nodesWithLaterCopy } from './reported-copies.js'
 import { isPerNode, VolumeIndex, volumeName } from './volume-index.js'
 
 /** Ends the move of the volume and of those that move with it. The home stays. @throws conflict `notMoving` */
 export function cancelMove(tx: Transaction, name: string, nowMs: number): void {
-  const id = findVolume(tx, name)?.move?.id
+  const { move, queuedMove } = findVolume(tx, name) ?? {}
+  const id = (queuedMove ?? move)?.id
   if (id === undefined)
     throw conflict('notMoving', `volume ${name} is not being moved: see \`shoal volume ls --cluster\``)
   for (const volume of tx.list('volume'))
     if (volume.move?.id === id) saveVolume(tx, withMoveEnded(volume, 'cancelled', nowMs))
+  endQueuedMove(tx, id, 'cancelled', nowMs)
 }
 
 /** Makes a node's copy the volume's data. The reconciler replaces the tasks on other copies. */

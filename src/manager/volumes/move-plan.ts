@@ -42,7 +42,7 @@ export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: 
   const fail = (error: string): Write[] => [update((volume) => withMoveEnded(volume, error, nowMs))]
 
   if (target === null) return fail('the target was removed from the swarm')
-  if (moveBlocker(index.view, volumes[0]!)) return []
+  if (!move.isStaged && volumes.some((volume) => moveBlocker(index.view, volume))) return []
   if (isLostNode(target)) return fail(`node ${hostnameOf(target)} went down`)
   const { home, homeHostname } = volumes[0]!
   if (move.needsHome && home !== '' && isLostNode(index.view.get('node', home)))

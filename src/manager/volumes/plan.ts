@@ -6,6 +6,7 @@ import { BACKUP_LABEL, backupLabels, HOME_LABEL } from './contract.js'
 import { findVolume, labelsOf, mountLabels, newVolume, replaceTask, withNewCopy } from './homes.js'
 import { planMove } from './move-plan.js'
 import { HomePolicy } from './policy.js'
+import { planQueuedMoves } from './queued-moves.js'
 import { rejoinedHome } from './reported-copies.js'
 import { withKeptSize } from './sizes.js'
 import { sampleTask, volumeUses } from './uses.js'
@@ -41,6 +42,7 @@ export function planVolumes(
   for (const volumes of moves.values())
     if (volumes.every((volume) => withReportedState(index, volume) === volume))
       writes.push(...planMove(index, volumes, nowMs, newId))
+  writes.push(...planQueuedMoves(view, nowMs, newId))
   return writes
 }
 

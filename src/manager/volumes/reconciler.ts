@@ -37,7 +37,7 @@ export class VolumeReconciler {
 
   #onCommit({ events }: Commit): void {
     for (const event of events) if (event.kind === 'volume' && event.action !== 'remove') this.#log(event)
-    if (events.some(concernsVolumes) || (this.#hasMoves && events.some(changesAvailability))) this.#loop.kick()
+    if (events.some(concernsVolumes) || (this.#hasMoves && events.some(mayUnblockMove))) this.#loop.kick()
   }
 
   #log({ old, object: volume }: StoreEvent & { kind: 'volume' }): void {
@@ -52,7 +52,7 @@ export class VolumeReconciler {
   async #pass(): Promise<void> {
     const { store, clock, logger, newId } = this.modules
     const view = store.view()
-    this.#hasMoves = view.list('volume').some((volume) => volume.move !== null)
+    this.#hasMoves = view.list('volume').some((volume) => volume.move !== null || volume.queuedMove !== null)
     const index = new VolumeIndex(view)
     if (view.list('volume').length > 0) await runInSlices(index.load(), { clock })
     const writes = planVolumes(view, Math.floor(clock.now()), newId, index)
@@ -66,6 +66,8 @@ export class VolumeReconciler {
     if (errors.length > 0) this.#loop.requeue()
   }
 }
+
+const mayUnblockMove = (event: StoreEvent): boolean => event.kind === 'backupJob' || changesAvailability(event)
 
 function concernsVolumes(event: StoreEvent): boolean {
   switch (event.kind) {

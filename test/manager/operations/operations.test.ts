@@ -1,20 +1,7 @@
 import test from 'ava'
-import {
-  BackupJob,
-  BackupRun,
-  Deployment,
-  JobResult,
-  MoveVolumeRequest,
-  OperationState,
-  RestoreSource,
-  Volume,
-  VolumeMove,
-  VolumeSpec,
-} from '#proto'
+import { Deployment, OperationState, Volume, VolumeMove, VolumeSpec } from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
-import { requireUnclaimed } from '../../../src/manager/objects/index.js'
 import { OperationControl } from '../../../src/manager/operations/operation-control.js'
-import { beginMove } from '../../../src/manager/volumes/begin-move.js'
 import { listVolumes } from '../../../src/manager/volumes/listing.js'
 import { MaintenanceCluster, MINUTE_MS, reboot } from '../maintenance/cluster.js'
 import { startCluster, type TestCluster } from '../support/cluster.js'
@@ -39,14 +26,12 @@ async function beginDeploy(c: TestCluster): Promise<void> {
   await c.store.update((tx) => tx.create('deployment', Deployment.create({ id: 'd', stack: 'shop', isCurrent: true })))
 }
 
-test('while a node is rebooted, a move to it waits, and a restore on it is refused', async (t) => {
+test('while a node is rebooted, a move to it waits', async (t) => {
   const c = await MaintenanceCluster.of('m1', 'w1')
   const api = operationsOf(c)
   const { id } = await c.api.start(reboot({ nodes: ['w1'] }))
   await addVolume(c, VolumeMove.create({ id: 'm', target: 'w1' }))
   t.is(listVolumes(c.store.view())[0]!.status, 'the move waits: node w1 is being rebooted')
-  t.throws(() => requireUnclaimed(c.store.view(), 'restore', ['node/w1']), { message: /node w1 is being rebooted/ })
-  t.notThrows(() => requireUnclaimed(c.store.view(), 'restore', ['node/m1']))
   await c.finish()
   t.is((await api.get(id)).state, 'completed')
   t.is(listVolumes(c.store.view())[0]!.status, 'being copied to w1')
@@ -54,23 +39,6 @@ test('while a node is rebooted, a move to it waits, and a restore on it is refus
   t.deepEqual(await api.list(), [])
   await t.throwsAsync(api.cancel('m'), { message: /has already ended: cancelled/ })
   await t.throwsAsync(api.cancel('x'), { message: /operation x not found/ })
-})
-
-test('a volume that is being restored is moved only after that is cancelled', async (t) => {
-  const c = await MaintenanceCluster.of('m1', 'w1')
-  await addVolume(c, null)
-  const run = BackupRun.create({
-    id: 'r',
-    nodeId: 'm1',
-    result: JobResult.RUN_UNDER_WAY,
-    restore: RestoreSource.create(),
-  })
-  await c.store.update((tx) => tx.create('backupJob', BackupJob.create({ id: 'volume/data', runs: [run] })))
-  const move = () =>
-    c.store.update((tx) => beginMove(tx, MoveVolumeRequest.create({ name: 'data', nodeId: 'w1' }), () => c.id('m')))
-  await t.throwsAsync(move, { message: /volume data is being restored: wait, or run `shoal backup cancel data`/ })
-  await operationsOf(c).cancel('r')
-  await t.notThrowsAsync(move)
 })
 
 test('a reboot waits for a deploy on its node, and can be cancelled meanwhile', async (t) => {

@@ -1,4 +1,5 @@
 import { MaintenanceAction } from '#proto'
+import { managersSupport, volumeJobId } from '../../../../src/manager/objects/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { expectEffect } from '../commands.js'
 import type { Workload } from '../contract.js'
@@ -31,9 +32,20 @@ export const operations: Workload = {
         const request = sim.view().get('node', id)?.maintenanceRequest
         return !!request && request.action !== MaintenanceAction.MAINTENANCE_DOWNLOAD
       }
-      for (const { spec, home, move } of sim.view().list('volume'))
-        if (move && move.sourcePort !== null && [home, move.target].some(isInterrupted))
-          yield `${spec?.annotations?.name} is copied while one of its nodes is rebooted or upgraded`
+      for (const { spec, home, move } of sim.view().list('volume')) {
+        if (!move) continue
+        const { name } = spec!.annotations!
+        const restore = sim
+          .view()
+          .get('backupJob', volumeJobId(name))
+          ?.runs.find((run) => run.restore && !run.ended)
+        if (restore?.id === move.id && isInterrupted(move.target))
+          yield `${name} is restored on a node that is rebooted or upgraded`
+        if (move.sourcePort === null) continue
+        if (restore && managersSupport(sim.view(), 'operations')) yield `${name} is moved during its restore`
+        if ([home, move.target].some(isInterrupted))
+          yield `${name} is copied while one of its nodes is rebooted or upgraded`
+      }
     }),
   ],
 }

@@ -40,7 +40,7 @@ function operations(sim: Simulation): string[] {
       .list('deployment')
       .filter(isDeploying)
       .map((d) => `the deployment of ${d.stack}`),
-    ...view.list('volume').flatMap((v) => (v.move ? `the move of ${v.spec?.annotations?.name}` : [])),
+    ...view.list('volume').flatMap((v) => (v.move || v.queuedMove ? `the move of ${v.spec?.annotations?.name}` : [])),
     ...view
       .list('task')
       .filter(hasUnfinishedMove)

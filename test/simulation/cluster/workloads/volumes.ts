@@ -36,7 +36,7 @@ async function move(context: StepContext): Promise<void> {
   })
   const { id, targetId } = await sim.call(({ features }) => features.volumes.move(request))
   const volume = () => sim.view().byName('volume', request.name)!
-  await sim.until(`the move of ${request.name} has ended`, () => volume().move?.id !== id)
+  await sim.until(`the move of ${request.name} has ended`, () => (volume().queuedMove ?? volume().move)?.id !== id)
   const { lastMove, home } = volume()
   if (lastMove?.id !== id || lastMove.error) throw conflict('moveFailed', lastMove?.error ?? 'unknown result')
   expectEffect(context, home === targetId, `${request.name} is not on its target`)

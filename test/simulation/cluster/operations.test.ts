@@ -1,0 +1,162 @@
+import test from 'ava'
+import {
+  MaintenanceKind,
+  MoveVolumeRequest,
+  NodeAvailability,
+  StartMaintenanceRequest,
+  StartRestoreRequest,
+  StepPhase,
+  VolumeRequest,
+} from '#proto'
+import { FEATURES } from '../../../src/common/features.js'
+import { listOperations, managersSupport, type Operation } from '../../../src/manager/objects/index.js'
+import { listVolumes } from '../../../src/manager/volumes/listing.js'
+import { untilAvailable, updateNode } from './commands.js'
+import type { Host } from './model/host.js'
+import { simulate } from './run.js'
+import type { Simulation } from './simulation.js'
+import { backups } from './workloads/backups.js'
+import { operations } from './workloads/operations.js'
+
+const volumeOf = (sim: Simulation) => sim.view().byName('volume', 'files')!
+const stepOf = (sim: Simulation) => sim.view().cluster()!.maintenance!.operation!.steps[0]!
+
+/** The script gets the hosts without volumes, the workers first. */
+const withBackups = (script: (sim: Simulation, free: Host[]) => Promise<void>): Promise<void> =>
+  simulate({ workloads: [backups, { actions: [], checks: operations.checks! }] }, async (sim) => {
+    await sim.until('the backups have ended', () =>
+      sim
+        .view()
+        .list('backupJob')
+        .every((job) => job.runs.every((run) => run.ended)),
+    )
+    await script(sim, sim.hosts.filter((host) => host.disk.active.size === 0).reverse())
+    await untilAvailable(sim, 'shop_files')
+  })
+
+async function restore(sim: Simulation, host?: Host): Promise<string> {
+  const request = StartRestoreRequest.create({ volume: 'files', node: host?.name ?? '' })
+  return (await sim.call(({ features }) => features.backups.startRestore(request))).runs[0]!.run!.id
+}
+
+async function move(sim: Simulation, { nodeId }: Host): Promise<string> {
+  return (await sim.call(({ features }) => features.volumes.move(MoveVolumeRequest.create({ name: 'files', nodeId }))))
+    .id
+}
+
+async function reboot(sim: Simulation, { name }: Host): Promise<string> {
+  const request = StartMaintenanceRequest.create({
+    kind: MaintenanceKind.KIND_REBOOT,
+    nodes: [name],
+    allowDowntime: true,
+  })
+  return (await sim.call(({ features }) => features.maintenance.start(request))).id
+}
+
+/** How each of the operations ends: "completed", or its error. */
+async function results(sim: Simulation, ...ids: string[]): Promise<string[]> {
+  const ended = new Map<string, Operation>()
+  const observe = (): void => {
+    const all = listOperations(sim.view())
+    for (const id of ids) {
+      const operation = all.find((o) => o.id === id)
+      if (operation && operation.state !== 'running') ended.set(id, operation)
+    }
+  }
+  observe()
+  await sim.until('the operations have ended', () => ended.size === ids.length, 600_000).finally(sim.onCommit(observe))
+  return ids.map((id) => ended.get(id)!).map(({ state, message }) => (state === 'completed' ? state : message))
+}
+
+const BOTH = ['completed', 'completed']
+
+test.serial('a move waits for a restore, and the next leader carries out both', (t) =>
+  withBackups(async (sim, [a, b, c]) => {
+    const ids = [await restore(sim, a), await move(sim, b!)]
+    t.is(
+      listVolumes(sim.view()).find((v) => v.name === 'files')!.moveBlocked,
+      'the move waits: volume files is being restored',
+    )
+    t.is(await move(sim, b!), ids[1]!)
+    await t.throwsAsync(move(sim, c!), { message: /another move of volume files is queued/ })
+    void sim.leader()!.killDaemon(3000)
+    t.deepEqual(await results(sim, ...ids), BOTH)
+    t.like(volumeOf(sim), { home: b!.nodeId, generation: 3, queuedMove: null })
+  }),
+)
+
+test.serial('a move is queued while the data is replaced, and has nothing to do if that was on its target', (t) =>
+  withBackups(async (sim, [a]) => {
+    const id = await restore(sim, a)
+    await new Promise<void>((resolve) => sim.onCommit(() => volumeOf(sim).move && resolve()))
+    t.deepEqual(await results(sim, id, await move(sim, a!)), BOTH)
+    t.like(volumeOf(sim), { home: a!.nodeId, generation: 2 })
+  }),
+)
+
+test.serial('a queued move and its restore are cancelled separately, and the move is checked again', (t) =>
+  withBackups(async (sim, [a, b]) => {
+    let ids = [await restore(sim), await move(sim, a!)]
+    await sim.call(({ features }) => features.volumes.cancelMove(VolumeRequest.create({ name: 'files' })))
+    t.deepEqual(await results(sim, ...ids), ['completed', 'cancelled'])
+
+    ids = [await restore(sim), await move(sim, a!)]
+    await sim.call(({ features }) => features.operations.cancel(ids[0]!))
+    t.deepEqual(await results(sim, ...ids), ['cancelled', 'completed'])
+
+    ids = [await restore(sim), await move(sim, b!)]
+    await updateNode(sim, b!, { availability: NodeAvailability.PAUSE })
+    t.regex((await results(sim, ...ids)).join(), /^completed,cannot move volume files to \w+: \w+ takes no tasks/)
+  }),
+)
+
+test.serial('with an older manager nothing is queued, and the next leader runs the restore after the move', (t) =>
+  withBackups(async (sim, [a, b]) => {
+    const leader = sim.leader()!
+    leader.describe({ features: FEATURES.filter((name) => name !== 'operations') })
+    await sim.until('it counts as older', () => !managersSupport(sim.view(), 'operations'))
+    const ids = [await restore(sim, a), await move(sim, b!)]
+    t.is(volumeOf(sim).queuedMove, null)
+    void leader.killDaemon(3000)
+    t.deepEqual(await results(sim, ...ids), BOTH)
+    t.like(volumeOf(sim), { copyId: ids[0], generation: 3 })
+  }),
+)
+
+test.serial('a restore waits for a node that is drained for its reboot, also under the next leader', (t) =>
+  withBackups(async (sim, free) => {
+    const host = free.find((h) => h.running().length > 0 && h !== sim.leader())!
+    sim.images.set('web:1', { startMs: 30_000 })
+    const ids = [await reboot(sim, host), await restore(sim, host)]
+    t.is(stepOf(sim).phase, StepPhase.STEP_DRAINING)
+    await sim.leader()!.killDaemon(3000)
+    t.deepEqual(await results(sim, ...ids), BOTH)
+    t.deepEqual([volumeOf(sim).home, host.boots], [host.nodeId, 1])
+  }),
+)
+
+for (const isReturning of [true, false])
+  test.serial(
+    `a restore waits for a home that reboots, and ${isReturning ? 'stays there' : 'fails if that does not return'}`,
+    (t) =>
+      withBackups(async (sim) => {
+        const home = sim.host(volumeOf(sim).home)!
+        const rebootId = await reboot(sim, home)
+        await sim.until('the host is off', () => home.boots > 0)
+        const off = home.powerOff(isReturning ? 90_000 : 20 * 60_000)
+        await sim.clock.sleep(30_000)
+        const id = await restore(sim)
+        await sim.clock.sleep(1000)
+        const { jobs } = await sim.call(({ features }) => features.backups.status())
+        t.is(
+          jobs.flatMap((job) => job.runs).find((run) => run.id === id)!.progress?.step,
+          `Waiting: node ${home.name} is being rebooted`,
+        )
+        await off
+        t.regex(
+          (await results(sim, rebootId, id)).join(),
+          isReturning ? /^completed,completed$/ : /has not returned.*,the node has not answered/,
+        )
+        t.like(volumeOf(sim), { home: home.nodeId, generation: isReturning ? 2 : 1 })
+      }),
+  )
