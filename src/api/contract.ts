@@ -223,6 +223,7 @@ export interface ApiModules {
     /** Has the managers forget the volume. @throws conflict if a service names it */
     removeHome(name: string): Promise<void>
     unusedCopies(): readonly InactiveCopy[]
+    standbyAges(): readonly { readonly copyId: string; readonly ageMs: number }[]
     transfers(): readonly { readonly name: string; readonly receivedBytes: number; readonly totalBytes: number }[]
   }
   /** The fullest file system of the data root. */

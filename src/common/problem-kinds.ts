@@ -406,6 +406,24 @@ const DEFINITIONS = {
     meaning: 'It does not have the size in its `shoal.size`: it has to be converted, or could not grow',
     remedy: 'Convert it with `shoal volume move VOLUME NODE`, also to its own node, or free space on the host',
   },
+  standby_behind: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning: 'Its [standby](standby.md) is down, cannot get its first snapshot, or has none from the last minute and the last three intervals',
+    remedy: 'Correct the cause that the message names. Until then, a failover loses more',
+  },
+  standby_missing: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning: 'No node can be its standby, or the standby could not run its tasks',
+    remedy: 'Correct the cause that the message names, add a node, or remove the label `shoal.standby`',
+  },
+  volume_failed_over: {
+    subjects: ['volume'],
+    severity: 'critical',
+    meaning: 'Its standby has taken over in the last 15 minutes. The message has the bound on the lost writes',
+    remedy: "Check the application's data. The old home keeps its copy until `shoal volume prune --retired`",
+  },
   volume_newer_copy: {
     subjects: ['volume'],
     severity: 'warning',

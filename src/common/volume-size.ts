@@ -14,6 +14,8 @@ const SIZE_BYTES_MIN = 256 * MIB
 const SIZE_BYTES_MAX = 15 * 1024 ** 4
 /** What an empty btrfs sets aside. */
 const METADATA_BYTES_MIN = 48 * MIB
+/** What has to stay free on the host beside such volumes. */
+export const HOST_FREE_BYTES_MIN = 256 * MIB
 
 /**
  * The size that a volume's labels ask for, in bytes, rounded up to whole MiB. 0 without the label, or with `none`.
@@ -71,3 +73,7 @@ export function sizedVolumeObstacle(host: {
   if (!host.hasBtrfs) return 'the kernel has no btrfs: run "modprobe btrfs"'
   return host.hasLoopDevices ? '' : 'there are no loop devices: run "modprobe loop"'
 }
+
+/** As `df` counts it, but rounded down. */
+export const volumeUsedPercent = ({ usedBytes, availableBytes }: { usedBytes: number; availableBytes: number }): number =>
+  Math.floor((100 * usedBytes) / Math.max(1, usedBytes + availableBytes))

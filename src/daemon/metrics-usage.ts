@@ -104,6 +104,17 @@ export function collectVolumeUsage(node: string, volumes: ReadonlyMap<string, Si
   add('capacity_bytes', 'Its used and available space', (s) => s.usedBytes + s.availableBytes)
 }
 
+/** Adds the ages of the standbys on this node. */
+export function collectStandbyAges(node: string, ages: readonly { name: string; ageMs: number }[], registry: Registry): void {
+  const gauge = new Gauge({
+    name: 'shoal_volume_standby_age_seconds',
+    help: 'Time since the standby on this node requested its newest snapshot',
+    labelNames: ['node', 'volume'],
+    registers: [registry],
+  })
+  for (const { name, ageMs } of ages) gauge.set({ node, volume: name }, ageMs / 1000)
+}
+
 /** The interfaces with a default route or the node's address. Those of containers would be unbounded. */
 async function uplinks(address: string): Promise<Set<string>> {
   const routes = (await readFile('/proc/net/route', 'utf8')).split('\n').map((line) => line.split('\t'))

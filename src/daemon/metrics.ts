@@ -14,6 +14,7 @@ import {
   type ContainerSource,
   collectDiskUsage,
   collectNodeUsage,
+  collectStandbyAges,
   collectVolumeUsage,
   ServiceUsage,
 } from './metrics-usage.js'
@@ -35,6 +36,7 @@ export interface MetricSources {
 export interface NodeSources {
   readonly hostname: string
   readonly containers: ContainerSource
+  readonly standbyAges?: () => Parameters<typeof collectStandbyAges>[1]
   readonly volumeSizes?: VolumeSizes | undefined
   readonly disk?: { readonly fileSystems: readonly FileSystem[] }
   readonly cluster: Pick<ClusterBackend, 'state' | 'monitoring'> & {
@@ -86,13 +88,14 @@ export class Metrics {
 }
 
 /** Returns the function that collects the metrics of node and cluster for one scrape. */
-function nodeCollector({ hostname, containers, cluster, disk, volumeSizes }: NodeSources): () => Promise<Registry[]> {
+function nodeCollector({ hostname, containers, cluster, disk, volumeSizes, standbyAges }: NodeSources): () => Promise<Registry[]> {
   const usage = new ServiceUsage(containers)
   return async () => {
     const registry = new Registry()
     await usage.collect(hostname, registry)
     await collectNodeUsage({ node: hostname, address: cluster.state().nodeAddress }, registry)
     collectDiskUsage(hostname, disk?.fileSystems ?? [], registry)
+    collectStandbyAges(hostname, standbyAges?.() ?? [], registry)
     if (volumeSizes) collectVolumeUsage(hostname, await volumeSizes.refresh(), registry)
     const membership = cluster.membership()
     if (membership) collectCertificates(membership, registry)

@@ -17,6 +17,7 @@ export interface VolumeJson {
   Generation: number
   Copies: { Hostname: string; State: string }[]
   Move: { Phase: string; Attempt: number } | null
+  Standby: { AgeSeconds: number | null } | null
   LastMove: { Error: string } | null
 }
 

@@ -259,6 +259,7 @@ const FOR_ADMINS: readonly string[] = [
   'POST /shoal/volumes/:name/abandon',
   'POST /shoal/volumes/:name/adopt',
   'POST /shoal/volumes/:name/cancel-move',
+  'POST /shoal/volumes/:name/failover',
   'POST /shoal/volumes/:name/move',
   'POST /shoal/volumes/create',
   'POST /shoal/volumes/prune-retired',

@@ -78,6 +78,7 @@ const DRY_RUNS: ReadonlyMap<string, (request: FastifyRequest) => boolean> = new 
   ['POST /shoal/rebalance', hasDryRunField],
   ['POST /shoal/swarm/reboot', hasDryRunField],
   ['POST /shoal/swarm/upgrade', hasDryRunField],
+  ['POST /shoal/volumes/:name/failover', hasDryRunParameter],
   ['POST /shoal/volumes/:name/move', hasDryRunParameter],
 ])
 

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
-import { CopyState, MovePhase, MoveVolumeRequest, NodeState, VolumeMove, VolumeRequest } from '#proto'
-import { notFound, rfc3339, ShoalError, unavailable } from '../../common/index.js'
+import { CopyState, FailoverVolumeRequest, type VolumeFailover, MovePhase, MoveVolumeRequest, NodeState, VolumeMove, VolumeRequest } from '#proto'
+import { type FailoverJson, type StandbyJson, notFound, rfc3339, ShoalError, unavailable } from '../../common/index.js'
 import type { ClusterVolume, FeatureApis, NodeProxy } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { sizeJson } from '../convert/volume.js'
@@ -13,6 +13,8 @@ type P = { Params: { name: string } }
 /** How long a node may take to measure its volumes, and to remove some, in ms. */
 const MEASURE_TIMEOUT_MS = 20_000
 const REMOVE_TIMEOUT_MS = 600_000
+/** The same for the age of a standby, which every listing asks for. */
+const AGE_TIMEOUT_MS = 3000
 const COPY_STATES = {
   [CopyState.COPY_ACTIVE]: 'active',
   [CopyState.COPY_STAGED]: 'staged',
@@ -51,18 +53,20 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
       throw notFound('volumeNotFound', `no node has a volume named ${name}: see \`shoal volume ls --cluster\``)
     return found
   }
-  /** Sizes and progress are not stored, but asked of the nodes. One that does not answer has none. */
+  /** Sizes, progress and ages are not stored, but asked of the nodes. One that does not answer has none. */
   const toJson = async (volumes: readonly ClusterVolume[], size: boolean, only = ''): Promise<object[]> => {
     const targets = volumes.flatMap((v) => v.volume?.move?.target ?? [])
     const holders = size ? volumes.flatMap((v) => v.copies.map((c) => c.node.id)) : []
+    const standbys = volumes.flatMap((v) => v.volume?.standby?.nodeId ?? [])
+    const timeoutMs = (id: string): number => ([...targets, ...holders].includes(id) ? MEASURE_TIMEOUT_MS : AGE_TIMEOUT_MS)
     const asked = proxy()
       .nodes()
-      .filter((n) => n.isReady && [...targets, ...holders].includes(n.nodeId))
+      .filter((n) => n.isReady && [...targets, ...holders, ...standbys].includes(n.nodeId))
     const path = `?${new URLSearchParams({ size: String(size), name: only })}`
     const answers = await Promise.all(
       asked.map(
         async ({ nodeId }) =>
-          [nodeId, await ask<NodeCopiesJson>(nodeId, 'GET', path, MEASURE_TIMEOUT_MS).catch(() => null)] as const,
+          [nodeId, await ask<NodeCopiesJson>(nodeId, 'GET', path, timeoutMs(nodeId)).catch(() => null)] as const,
       ),
     )
     return volumes.map((v) => clusterVolumeJson(v, new Map(answers), hostname))
@@ -87,6 +91,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     return {
       ID: moved.id,
       Volumes: moved.names,
+      ToStandby: moved.isToStandby,
       Source: { NodeID: moved.sourceId, Hostname: hostname(moved.sourceId) },
       Target: {
         NodeID: moved.targetId,
@@ -94,6 +99,20 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
         ...(target && { FreeBytes: target.FreeBytes }),
       },
     }
+  })
+
+  app.post<P>('/shoal/volumes/:name/failover', async (request) => {
+    const { name } = request.params
+    await volumes().failover(FailoverVolumeRequest.create({ name, dryRun: true }))
+    const { volume, replicas } = await find(name)
+    const response = { Replicas: replicas.map(({ service, slot }) => ({ Service: service, Slot: slot })) }
+    if (bool(request.query as Query, 'dryRun')) return response
+    const { nodeId = '', copyId = '' } = volume?.standby ?? {}
+    // A standby that does not answer must not become the home.
+    const { Standbys } = await ask<NodeCopiesJson>(nodeId, 'GET', '', MEASURE_TIMEOUT_MS)
+    const ageMs = Standbys?.find(({ ID }) => ID === copyId)?.AgeMs ?? null
+    await volumes().failover(FailoverVolumeRequest.create({ name, copyId, ageMs }))
+    return response
   })
 
   for (const [path, command] of [
@@ -133,7 +152,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     const names = list(request.query as Query, 'name')
     const result = { Deleted: [] as object[], SpaceReclaimed: 0, Warnings: [] as string[] }
     for (const { name, status, volume, copies } of await volumes().list()) {
-      const inactive = copies.filter(({ copy }) => copy.state !== CopyState.COPY_ACTIVE)
+      const inactive = copies.filter(({ copy }) => copy.state !== CopyState.COPY_ACTIVE && copy.state !== CopyState.COPY_STANDBY)
       if (inactive.length === 0 || (names.length > 0 && !names.includes(name))) continue
       const isAvailable = copies.some(
         ({ node, copy }) =>
@@ -167,12 +186,22 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
 }
 
 function clusterVolumeJson(
-  { name, labels, volume, services, copies, status, moveBlocked, lastBackupMs }: ClusterVolume,
+  { name, labels, volume, services, copies, status, moveBlocked, lastBackupMs, standby }: ClusterVolume,
   answers: ReadonlyMap<string, NodeCopiesJson | null>,
   hostname: (id: string) => string,
 ): object {
   const { queuedMove: queued, lastMove } = volume ?? {}
   const move = queued ? VolumeMove.create({ id: queued.id, target: queued.target, attempt: 1 }) : volume?.move
+  const { nodeId = '', copyId } = volume?.standby ?? {}
+  const ageMs = answers.get(nodeId)?.Standbys?.find(({ ID }) => ID === copyId)?.AgeMs
+  const Standby: StandbyJson | null = standby && {
+    NodeID: nodeId,
+    Hostname: hostname(nodeId),
+    State: standby.state,
+    AgeSeconds: ageMs === undefined ? null : ageMs / 1000,
+    Armed: volume!.isArmed,
+    Error: standby.error,
+  }
   return {
     Name: name,
     Labels: labels,
@@ -199,8 +228,18 @@ function clusterVolumeJson(
           Progress: answers.get(move.target)?.Transfers.find((t) => t.Name === name) ?? null,
         }
       : null,
+    Standby,
+    LastFailover: volume?.lastFailover ? failoverJson(volume.lastFailover) : null,
     LastMove: lastMove
       ? { ID: lastMove.id, Error: lastMove.error, EndedAt: rfc3339((lastMove.ended?.seconds ?? 0) * 1000) }
       : null,
   }
 }
+
+const failoverJson = ({ time, fromHostname, toHostname, maxLossMs, isAutomatic }: VolumeFailover): FailoverJson => ({
+  Time: rfc3339((time?.seconds ?? 0) * 1000),
+  From: fromHostname,
+  To: toHostname,
+  MaxLossSeconds: maxLossMs === null ? null : maxLossMs / 1000,
+  Automatic: isAutomatic,
+})

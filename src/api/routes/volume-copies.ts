@@ -10,6 +10,8 @@ import { removeVolume } from './volumes.js'
 export interface NodeCopiesJson {
   readonly Copies: readonly { readonly Name: string; readonly ID: string; readonly Size: number }[]
   readonly Transfers: readonly { readonly Name: string; readonly ReceivedBytes: number; readonly TotalBytes: number }[]
+  /** Absent before 0.3.0. */
+  readonly Standbys?: readonly { readonly ID: string; readonly AgeMs: number }[]
   readonly FreeBytes: number
 }
 
@@ -34,7 +36,8 @@ export function registerVolumeCopies(app: FastifyInstance, m: ApiModules): void 
       ReceivedBytes: t.receivedBytes,
       TotalBytes: t.totalBytes,
     }))
-    return { Copies, Transfers, FreeBytes: await copies.freeBytes() }
+    const Standbys = (m.volumeHomes?.standbyAges() ?? []).map((s) => ({ ID: s.copyId, AgeMs: s.ageMs }))
+    return { Copies, Transfers, Standbys, FreeBytes: await copies.freeBytes() }
   })
 
   // With `name`, a volume that has a home; with `id`, an inactive copy. The node's other volumes are not the managers'.

@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { binarySize, conflict, notFound, SIZE_LABEL, unimplemented, volumeSizeBytes } from '../../common/index.js'
+import { binarySize, conflict, notFound, checkStandbyLabels, SIZE_LABEL, unimplemented, volumeSizeBytes } from '../../common/index.js'
 import type { VolumeRecord } from '../../runtime/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
@@ -51,6 +51,7 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
         'clusterVolume',
         'ClusterVolumeSpec is not supported: this engine has no CSI plugins; create the volume without it',
       )
+    checkStandbyLabels(b.Labels)
     if (b.Name && b.Labels?.[SIZE_LABEL] !== undefined) await growExisting(m, b.Name, volumeSizeBytes(b.Labels))
     const v = await volumes.create({
       name: b.Name || undefined,

@@ -3,7 +3,7 @@ import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { getNode } from '../node-reference.js'
 import { DOWN_NODE_TIMEOUT_MS, downText, nameList, type Poller, pollerFor, Stopwatch } from '../polling.js'
-import { moveVolumesOff, volumesAt } from '../volume/move.js'
+import { moveVolumesOff, waitForStandbyMove, volumesAt } from '../volume/move.js'
 
 const POLL_MS = 200
 
@@ -40,7 +40,13 @@ export async function finishDrain(
 ): Promise<void> {
   // A volume may have got its home here during the other moves.
   if (flags.moveVolumes) await moveVolumesOff(api, cli, nodeId)
-  const volumes = (await volumesAt(api, nodeId)).filter((v) => v.Services.length > 0)
+  const used = (await volumesAt(api, nodeId)).filter((v) => v.Services.length > 0)
+  // The leader moves these by itself.
+  const moving = used.filter(({ Standby }) => Standby?.Error === '' && Standby.State !== 'copying')
+  for (const { Name, Standby } of moving)
+    if (flags.wait) await waitForStandbyMove(api, cli, Name, nodeId)
+    else cli.err(`${printable(`volume ${Name} moves to its standby on ${Standby!.Hostname}`)}\n`)
+  const volumes = used.filter((v) => !moving.includes(v))
   const { Spec } =
     volumes.length > 0 ? await api.get<{ Spec: { DrainOrder?: string } }>(`/nodes/${nodeId}`) : { Spec: {} }
   const keepsRunning = Spec.DrainOrder === 'start-first'

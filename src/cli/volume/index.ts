@@ -1,3 +1,4 @@
+import { type FailoverFlags, failOverVolume } from './failover.js'
 import { ignoredLabels, labelWarning } from '../../common/known-labels.js'
 import {
   type Cli,
@@ -130,6 +131,13 @@ export function registerVolume(parent: Command, cli: Cli): void {
     .option('-f, --force', 'move even if services cannot run on the node, and retire its volume of the same name')
     .option('-q, --quiet', 'suppress progress output')
     .action((name: string, node: string | undefined, f: MoveFlags) => moveVolume(cli, name, node, f))
+  parent
+    .command('failover')
+    .description('Make the standby of a volume its home, without the last writes')
+    .argument('<volume>')
+    .option('-d, --detach', 'exit immediately instead of waiting for the tasks to run')
+    .option('-f, --force', 'do not prompt for confirmation')
+    .action((name: string, f: FailoverFlags) => failOverVolume(cli, name, f))
   parent
     .command('adopt')
     .description("Make a node's copy of a volume the one that tasks use")

@@ -26,6 +26,7 @@ export interface MoveFlags {
 export interface MoveJson {
   readonly ID: string
   readonly Volumes: readonly string[]
+  readonly ToStandby?: boolean
   readonly Source: NodeName
   readonly Target: NodeName & { readonly FreeBytes?: number }
 }
@@ -73,6 +74,22 @@ export async function moveVolumesOff(api: Api, cli: Cli, nodeId: string): Promis
   }
 }
 
+/** Follows the move that a drain of the node has begun, or begins it, unless the volume has left already. */
+export async function waitForStandbyMove(api: Api, cli: Cli, name: string, nodeId: string): Promise<void> {
+  const poller = pollerFor(api, cli)
+  const read = (): Promise<ClusterVolumeJson> => poller.get(volumePath(name))
+  const { Home, Standby } = await read()
+  if (Home?.NodeID !== nodeId) return
+  const move = await api.post<MoveJson>(`${volumePath(name)}/move`, { query: { node: Standby?.NodeID } }).catch(async (caught: unknown) => {
+    if ((await read()).Home?.NodeID === nodeId) throw caught
+    return null
+  })
+  if (move === null) return
+  const print = (line: string): void => cli.out(`${printable(line)}\n`)
+  print(`moving ${describe(move)}`)
+  await waitForMove(poller, move, print)
+}
+
 /** The volumes whose home is the node. None if the daemon has no volume homes. */
 export async function volumesAt(api: Api, nodeId: string): Promise<ClusterVolumeJson[]> {
   const { Volumes } = await api.get<{ Volumes: ClusterVolumeJson[] }>('/shoal/volumes').catch((caught: unknown) => {
@@ -98,7 +115,8 @@ async function showDryRun(api: Api, cli: Cli, move: MoveJson): Promise<void> {
   const services = [...new Set(volumes.flatMap((v) => v.Services))]
   cli.out(`${printable(`would move ${describe(move)}`)}: ${humanSize(bytes)}, with ${humanSize(free)} free there\n`)
   if (services.length > 0) cli.out(`would restart ${services.join(', ')}\n`)
-  const neededBytes = volumes.reduce((sum, v, i) => sum + (labelledSizeBytes(v.Labels) || sizes[i]!), 0)
+  const hasCopy = (v: ClusterVolumeJson): boolean => !!move.ToStandby && v.Standby?.NodeID === move.Target.NodeID
+  const neededBytes = volumes.reduce((sum, v, i) => sum + (hasCopy(v) ? 0 : labelledSizeBytes(v.Labels) || sizes[i]!), 0)
   if (neededBytes > free)
     throw new Exit(1, `not enough space on ${move.Target.Hostname}: free some, or choose another node`)
 }
@@ -114,7 +132,7 @@ export function waitForMovedReplicas(
   return waitForReplicas(poller, moved, { node: Target, undo: `move the volume back to ${Source.Hostname}` }, print)
 }
 
-const isActiveAtHome = ({ Home, Copies, Generation }: ClusterVolumeJson): boolean =>
+export const isActiveAtHome = ({ Home, Copies, Generation }: ClusterVolumeJson): boolean =>
   Copies.some((c) => c.NodeID === Home?.NodeID && c.State === 'active' && c.Generation === Generation)
 
 /** Prints the move's progress until the target has the volumes. The move does not depend on this command. */
@@ -139,7 +157,7 @@ export async function waitForMove(poller: Poller, move: MoveJson, print: (line: 
       if (inactive === undefined)
         return {
           state: 'completed',
-          message: `${isConversion(move) ? 'converted' : 'moved'} and verified; the old copy stays on ${move.Source.Hostname} until \`shoal volume prune --retired\``,
+          message: move.ToStandby ? `moved; ${move.Source.Hostname} is the standby now` : `${isConversion(move) ? 'converted' : 'moved'} and verified; the old copy stays on ${move.Source.Hostname} until \`shoal volume prune --retired\``,
         }
       switchedMs ??= answeredMs
       if (answeredMs - switchedMs < ACTIVATION_TIMEOUT_MS) return { state: 'running' }

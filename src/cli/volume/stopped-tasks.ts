@@ -12,7 +12,7 @@ import { type ClusterVolumeJson, type NodeName, volumePath } from './cluster.js'
 /** A running task, and the name of its service. */
 export interface Replica {
   readonly service: string
-  readonly task: Task
+  readonly task: Pick<Task, 'Slot' | 'NodeID' | 'CreatedAt'>
 }
 
 /** Where the data is now, and the words for how to go back to the former. */

@@ -61,6 +61,6 @@ export function followPartialLoad(view: ReadView, name: string, job: BackupJob):
   const copyId = partlyLoadedCopyId(job)
   if (copyId === '') return job
   const volume = findVolume(view, name)
-  const isSameData = volume && [copyId, volume.lastMove?.copyId].includes(volume.copyId)
+  const isSameData = volume && [copyId, volume.lastMove?.copyId, volume.lastFailover?.copyId].includes(volume.copyId)
   return isSameData ? { ...job, partlyLoadedCopyId: volume.copyId } : withoutPartialLoad(job)
 }

@@ -278,6 +278,7 @@ function recordAnswer(entry: Entry, nodeId: string, { isWhole, isPublished, from
 
 const digestIn = (reference: string): string => /@(sha256:[0-9a-f]{64})$/.exec(reference)?.[1] ?? ''
 
-/** Whether a task that is assigned to the node, and is not being shut down, uses the image. */
+/** Whether a task that is assigned to the node, and is not being shut down, uses the image, or would after a failover. */
 export const needsImage = (view: ReadView, nodeId: string, reference: string): boolean =>
-  view.tasksOfNode(nodeId).some((t) => isWanted(t) && t.spec?.container?.image === reference)
+  view.tasksOfNode(nodeId).some((t) => isWanted(t) && t.spec?.container?.image === reference) ||
+  view.list('volume').some(({ standby }) => standby?.nodeId === nodeId && standby.images.includes(reference))

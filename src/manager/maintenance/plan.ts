@@ -1,4 +1,5 @@
 // Which nodes an operation includes, in which order, and what prevents it. Pure.
+import { volumeName } from '../volumes/index.js'
 import {
   MaintenanceKind,
   MaintenanceOperation,
@@ -158,15 +159,16 @@ function planReboot(view: ReadView, request: StartMaintenanceRequest): Steps {
 export function assessReboot(
   view: ReadView,
   node: Node,
-  { downtime }: RebootImpact,
+  { downtime, moves }: RebootImpact,
   { allowDowntime }: { readonly allowDowntime: boolean },
 ): { readonly isSkipped: boolean; readonly note: string } {
   const unsupported = whyUnsupported(node, 'rebootUnsupported')
   if (unsupported !== '') return { isSkipped: true, note: `${unsupported}: drain it and reboot it by hand` }
   if (isLockedAtStart(view, node))
     return { isSkipped: true, note: 'autolock would keep it locked: reboot it by hand, then run shoal swarm unlock' }
-  if (downtime.length === 0) return { isSkipped: false, note: '' }
-  if (allowDowntime) return { isSkipped: false, note: `stops ${downtime.join(', ')}` }
+  const notes = moves.map((volume) => `moves volume ${volumeName(volume)} to its standby, which restarts its tasks`)
+  if (downtime.length === 0) return { isSkipped: false, note: summary(notes) }
+  if (allowDowntime) return { isSkipped: false, note: summary([`stops ${downtime.join(', ')}`, ...notes]) }
   return { isSkipped: true, note: `would stop ${summary(downtime, ', ')}: use --allow-downtime to include it` }
 }
 

@@ -1,4 +1,5 @@
-import { MountType, type Node, NodeState, Reachability, type Service, type Task, UpdateOrder } from '#proto'
+import { HOME_LABEL, volumeUseOf, isStandbyReady, VolumeIndex, volumeName } from '../volumes/index.js'
+import { MountType, type Node, NodeState, Reachability, type Service, type Task, UpdateOrder, type Volume } from '#proto'
 import { isGatewayNode, isServing } from '../gateway/gateway-nodes.js'
 import {
   desiredReplicas,
@@ -24,6 +25,8 @@ export interface RebootImpact {
   readonly downtime: readonly string[]
   /** How each task leaves the node, by its id. */
   readonly evictions: ReadonlyMap<string, UpdateOrder>
+  /** The volumes that move to their standbys, with their tasks. */
+  readonly moves: readonly Volume[]
   /** Whether tasks stay on the node, and stop with it. */
   readonly keepsTasks: boolean
   /** Set while the reboot would take a service below its minimum. */
@@ -33,8 +36,10 @@ export interface RebootImpact {
 /** Predicts the impact of reboots, with the scheduler's filters. Pure. */
 export class RebootImpacts {
   readonly #nodes: readonly NodeInfo[]
+  readonly #volumes: VolumeIndex
 
   constructor(private readonly view: ReadView) {
+    this.#volumes = new VolumeIndex(view)
     const counts = new ServiceCounts(new PlacementPolicies(() => view))
     this.#nodes = view.list('node').map((node) => {
       const info = new NodeInfo(node, counts)
@@ -47,6 +52,8 @@ export class RebootImpacts {
     const { view } = this
     const stopped = new Set<string>()
     const evictions = new Map<string, UpdateOrder>()
+    const moves = view.list('volume').filter((volume) => volume.home === node.id && this.#canMove(volume))
+    const moving = new Set(moves.flatMap((volume) => this.#volumes.users(volume).map((task) => task.id)))
     let keepsMembers = false
     const placed: [NodeInfo, Task][] = []
     for (const task of view.tasksOfNode(node.id)) {
@@ -61,6 +68,7 @@ export class RebootImpacts {
         if (isRunning(task) && !runsElsewhere()) stop('it runs on no other node')
         continue
       }
+      if (moving.has(task.id)) continue
       // Also of a task that is starting or restarting: a drain would separate it from its data.
       const data = localDataOf(task)
       if (data !== null) {
@@ -84,9 +92,17 @@ export class RebootImpacts {
     return {
       downtime: [...stopped, ...this.#clusterDowntime(node)],
       evictions,
+      moves,
       keepsTasks: keepsMembers || stopped.size > 0,
       refusal: stopRefusal(view, interrupted),
     }
+  }
+
+  /** Not if one of its tasks would leave other data behind. */
+  #canMove(volume: Volume): boolean {
+    if (!isStandbyReady(this.view, this.#volumes, volume)) return false
+    const users = this.#volumes.tasks(volumeName(volume)).filter(({ isPerNode }) => !isPerNode)
+    return users.length > 0 && users.every(({ task }) => localDataOf(task, volumeName(volume)) === null)
   }
 
   #findTarget(task: Task): NodeInfo | undefined {
@@ -116,8 +132,11 @@ export class RebootImpacts {
 const REMOTE_TYPES = /^(nfs4?|cifs|smb3|ceph|glusterfs)$/
 
 /** The data that the task would leave behind; null if it has none. Read-only bind mounts and sockets are no data. */
-function localDataOf(task: Task): string | null {
-  for (const { type, source, target, readonly, volumeDriver } of task.spec?.container?.mounts ?? []) {
+function localDataOf(task: Task, movedVolume?: string): string | null {
+  for (const mount of task.spec?.container?.mounts ?? []) {
+    const { type, source, target, readonly, volumeDriver } = mount
+    const use = movedVolume ? volumeUseOf(mount, task) : null
+    if (use && (use.name === movedVolume || use.labels[HOME_LABEL] === 'none')) continue
     if (type === MountType.BIND && !readonly && !source.endsWith('.sock')) return `it writes to ${source} on this node`
     const isLocal =
       ['', 'local'].includes(volumeDriver?.name ?? '') && !REMOTE_TYPES.test(volumeDriver?.options.type ?? '')

@@ -1,5 +1,6 @@
 // The steps of a reboot. Pure.
 
+import { volumeName } from '../volumes/index.js'
 import { MaintenanceAction, type MaintenanceStep, type Node, NodeAvailability, StepPhase, UpdateOrder } from '#proto'
 import {
   type Claim,
@@ -41,7 +42,7 @@ export function beginDrain(draft: MaintenanceDraft, step: MaintenanceStep, node:
     draft.waitOrPause(`node ${step.hostname} cannot be rebooted: ${impact.refusal.message}`, STOP_BLOCKED_MS)
     return
   }
-  draft.enter(step, StepPhase.STEP_DRAINING, { note, bootId: bootIdOf(node) })
+  draft.enter(step, StepPhase.STEP_DRAINING, { note, bootId: bootIdOf(node), volumeIds: impact.moves.map(({ id }) => id) })
   if (isDrained(node)) return
   // A drain would take the tasks that have to stay away from their data.
   if (impact.keepsTasks) draft.setAvailability(step, NodeAvailability.PAUSE, null)
@@ -62,8 +63,7 @@ export function advanceDrain(draft: MaintenanceDraft, step: MaintenanceStep, nod
   const services = new Set(
     leaving.flatMap((task) => view.get('service', task.serviceId)?.spec?.annotations?.name ?? []),
   )
-  const reason =
-    services.size > 0 ? `tasks of ${summary([...services], ', ')} have not left the node` : whyNoReboot(draft, node)
+  const reason = whyVolumesRemain(draft, step) ?? (services.size > 0 ? `tasks of ${summary([...services], ', ')} have not left the node` : whyNoReboot(draft, node))
   if (reason !== null) {
     waitOrFail(draft, step, reason, `${reason}. It was not rebooted`)
     return
@@ -72,6 +72,14 @@ export function advanceDrain(draft: MaintenanceDraft, step: MaintenanceStep, nod
   if (!isDrained(node)) draft.restoreAvailability(step)
   draft.sendRequest(step, { action: MaintenanceAction.MAINTENANCE_REBOOT, bootId: step.bootId })
   draft.enter(step, StepPhase.STEP_REBOOTING)
+}
+
+/** The volume reconciler moves them. */
+function whyVolumesRemain({ view }: MaintenanceDraft, { nodeId, volumeIds }: MaintenanceStep): string | null {
+  const volume = volumeIds.map((id) => view.get('volume', id)).find((v) => v?.home === nodeId)
+  if (!volume) return null
+  const error = volume.move ? '' : volume.lastMove?.error
+  return `volume ${volumeName(volume)} has not moved to its standby${error ? ` (${error})` : ''}`
 }
 
 /** Another node or gateway may have failed during the drain. */

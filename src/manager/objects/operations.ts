@@ -84,11 +84,17 @@ const volumeClaim = ({ spec }: Volume): Claim => `volume/${spec?.annotations?.na
 export const restoreOf = (view: View, volumes: readonly Volume[]): Operation | undefined =>
   claimHolders(view, 'move', volumes.map(volumeClaim)).find(({ kind }) => kind === 'restore')
 
+/** Whether the reboot of its home waits for the volume to move. */
+export function isMovedByReboot(view: View, { id, home }: Volume): boolean {
+  const step = view.cluster()?.maintenance?.operation?.steps.find(({ phase }) => phase === StepPhase.STEP_DRAINING)
+  return step?.nodeId === home && step.volumeIds.includes(id)
+}
+
 /** What the volume's move waits for before it copies anything. */
 export function moveBlocker(view: View, volume: Volume): Operation | undefined {
   const { home, move, queuedMove, copyId } = volume
   if (queuedMove) return queuedMoveBlocker(view, queuedMove)
-  if (!move || move.isStaged || move.sourcePort !== null) return undefined
+  if (!move || move.isStaged || move.sourcePort !== null || isMovedByReboot(view, volume)) return undefined
   // Older managers have no queued moves. There, a restore that has not replaced the data yet waits for the move.
   const restore = restoreOf(view, [volume])
   return restore?.id === copyId ? restore : claimHolders(view, 'move', [`node/${home}`, `node/${move.target}`])[0]

@@ -63,6 +63,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => view.list('volume').some((volume) => labelledSizeBytes(volume.spec?.annotations?.labels)),
   },
   {
+    feature: 'volume-standby',
+    what: 'the standbys of volumes',
+    isInUse: (view) => view.list('volume').some((volume) => volume.standby !== null),
+  },
+  {
     feature: 'restore-into',
     what: 'a restore in progress',
     isInUse: (view) => view.list('backupJob').some((job) => activeBackupRun(job)?.restore?.mayReplace),

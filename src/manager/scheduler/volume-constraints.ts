@@ -1,3 +1,4 @@
+import { lackOfSpace } from '../volumes/free-space.js'
 import { NodeState, type Task } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { hasFeature, holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
@@ -44,10 +45,12 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
     }
     case 'newHome': {
       const excluded = new Set(constraint.excluded.map((node) => node.id))
+      const obstacleOn = ({ node }: NodeInfo): string | null =>
+        sizeObstacle(node, constraint.sizeBytes) ?? lackOfSpace(node, constraint.sizeBytes, constraint.volumes)
       const choice = bestOf(
         all.filter(
           (n) =>
-            hasFeature(n.node, VOLUME_HOMES) && !excluded.has(n.node.id) && !sizeObstacle(n.node, constraint.sizeBytes),
+            hasFeature(n.node, VOLUME_HOMES) && !excluded.has(n.node.id) && !obstacleOn(n),
         ),
         task,
         state,
@@ -55,7 +58,7 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
       if (choice.node !== null) return choice
       const any = bestOf(all, task, state)
       if (any.node === null) return any
-      const obstacle = sizeObstacle(any.node.node, constraint.sizeBytes)
+      const obstacle = obstacleOn(any.node)
       if (obstacle !== null) return { node: null, reason: `volume ${constraint.name}: ${obstacle}` }
       if (excluded.has(any.node.node.id))
         return {

@@ -1,7 +1,8 @@
 // What a change of a volume or of its backups means for the timeline. Pure.
+import { failoverText } from '../volumes/standby-state.js'
 import { type BackupJob, JobResult, type Volume } from '#proto'
 import { timeText } from '../../common/clock.js'
-import { stackOf, VOLUME_JOB } from '../objects/index.js'
+import { equal, stackOf, VOLUME_JOB } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Change, durationText, namedNode, type Subject, SWARM } from './occurrence.js'
 
@@ -30,7 +31,13 @@ export function* volumeChanges(view: ReadView, old: Volume, volume: Volume): Ite
     const target = namedNode(view, old.queuedMove.target)
     yield { ...moved(`was not moved to ${target.name}: ${volume.lastMove.error}`), severity: 'warning' }
   }
-  if (old.home && old.home !== volume.home)
+  if (volume.standby && volume.standby.copyId !== old.standby?.copyId && volume.home === old.home) {
+    const standby = namedNode(view, volume.standby.nodeId)
+    yield { ...moved(`gets a standby on ${standby.name}`), nodes: [standby] }
+  }
+  if (volume.lastFailover && !equal(volume.lastFailover, old.lastFailover))
+    yield { ...moved(failoverText(volume.lastFailover)), nodes: [from, namedNode(view, volume.home)], severity: 'warning' }
+  else if (old.home && old.home !== volume.home)
     yield moved(volume.home ? `was moved from ${from.name} to ${to.name}` : `was abandoned on ${from.name}`)
 }
 

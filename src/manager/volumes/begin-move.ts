@@ -1,12 +1,11 @@
+import { objectionTo, tasksOf } from './target-checks.js'
+import { lackOfSpace } from './free-space.js'
+import { canTakeMove } from './standby-placement.js'
 import {
   type MoveVolumeRequest,
   MoveVolumeResponse,
   type Node,
-  NodeAvailability,
   NodeState,
-  type Task,
-  TaskState,
-  TaskStatus,
   type Volume,
   VolumeMove,
   VolumeOrigin,
@@ -23,7 +22,6 @@ import {
   requireManagers,
   restoreOf,
 } from '../objects/index.js'
-import { FILTERS, NodeInfo, ServiceCounts } from '../placement/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isMissing, newerCopyNode, unavailability } from './availability.js'
 import { VOLUME_HOMES } from './contract.js'
@@ -40,9 +38,9 @@ import {
   withNewCopy,
 } from './homes.js'
 import { HomePolicy } from './policy.js'
-import { currentCopy, needsConversion, requireSizeSupport, sizeObstacle, wantedSizeBytes } from './sizes.js'
+import { currentCopy, needsConversion, requireSizeSupport, wantedSizeBytes } from './sizes.js'
 import { isSoleUser, volumeUses } from './uses.js'
-import { isPerNode, VolumeIndex, volumeName } from './volume-index.js'
+import { VolumeIndex, volumeName } from './volume-index.js'
 
 /**
  * Checks a move, and writes it unless it is a dry run. A volume without a home gets one. Asking again for a move that
@@ -65,7 +63,7 @@ export function beginMove(
   const move = requestedMove(first)
   if (move !== null && queuedId === undefined && (wanted === null || wanted.id === move.target)) {
     const names = tx.list('volume').flatMap((v) => (requestedMove(v)?.id === move.id ? [volumeName(v)] : []))
-    return MoveVolumeResponse.create({ id: move.id, names, sourceId: first.home, targetId: move.target })
+    return MoveVolumeResponse.create({ id: move.id, names, sourceId: first.home, targetId: move.target, isToStandby: move.isToStandby ?? false })
   }
   requireNoOtherMove(tx, first, queuedId)
   const source = requireSource(index, first)
@@ -81,7 +79,7 @@ export function beginMove(
   requireVolumeNode(target)
   for (const volume of volumes) requireNoExternalVolume(index, volumeName(volume), target)
   for (const volume of volumes) requireSizeSupport(target, wantedSizeBytes(volume))
-  const objection = request.force || isConversion ? null : objectionTo(tx, index, volumes, target)
+  const objection = request.force || isConversion ? null : moveObjection(tx, index, volumes, target)
   if (objection !== null)
     throw conflict('unsuitableTarget', `cannot move volume ${name} to ${hostnameOf(target)}: ${objection}`)
   const id = queuedId ?? newId()
@@ -92,15 +90,15 @@ export function beginMove(
       saveVolume(tx, {
         ...volume,
         queuedMove,
-        move: isQueued ? volume.move : VolumeMove.create({ id, copyId: newId(), target: target.id, attempt: 1 }),
+        move: isQueued ? volume.move : VolumeMove.create({ id, copyId: newId(), target: target.id, attempt: 1, isToStandby: canTakeMove(index, volume, target) }),
       })
-  return MoveVolumeResponse.create({ id, names: volumes.map(volumeName), sourceId: source.id, targetId: target.id })
+  return MoveVolumeResponse.create({ id, names: volumes.map(volumeName), sourceId: source.id, targetId: target.id, isToStandby: canTakeMove(index, first, target) })
 }
 
 const canQueue = (view: ReadView): boolean => managersSupport(view, 'operations')
 
 /** Not the switch to a restored copy. */
-const requestedMove = ({ move, queuedMove }: Volume): Pick<VolumeMove, 'id' | 'target'> | null =>
+const requestedMove = ({ move, queuedMove }: Volume): (Pick<VolumeMove, 'id' | 'target'> & Partial<VolumeMove>) | null =>
   queuedMove ?? (move?.isStaged ? null : move)
 
 function requireNoOtherMove(view: ReadView, volume: Volume, queuedId: string | undefined): void {
@@ -161,55 +159,16 @@ function mountedTogether(
   return [...volumes.values()]
 }
 
-/** One task for each slot that follows the volume, with its service's current spec where that names the volume. */
-function tasksOf(index: VolumeIndex, name: string): readonly Task[] {
-  const slots = new Map<string, Task>()
-  const samples = index.services(name).filter(({ service, use }) => !isPerNode(service, use))
-  for (const { task } of index.tasks(name)) {
-    const sample = samples.find(({ service }) => service.id === task.serviceId)
-    if (sample && isWanted(task)) slots.set(`${task.serviceId}.${task.slot}`, { ...sample.task, slot: task.slot })
-  }
-  for (const { task } of samples)
-    if (![...slots.values()].some((t) => t.serviceId === task.serviceId))
-      slots.set(`${task.serviceId}.${task.slot}`, task)
-  return [...slots.values()]
-}
-
 /** Why the volumes should not go to the node, with the remedy; null if they can. */
-function objectionTo(view: ReadView, index: VolumeIndex, volumes: readonly Volume[], node: Node): string | null {
-  const host = hostnameOf(node)
-  for (const volume of volumes) {
-    const name = volumeName(volume)
-    const obstacle = sizeObstacle(node, wantedSizeBytes(volume))
-    if (obstacle !== null) return obstacle
-    // An earlier generation is retired anyway.
-    if (index.copies(name).some((c) => c.node.id === node.id && c.copy.volumeId !== volume.id))
-      return `${host} has another volume named ${name}: remove it there, or use --force to keep it as a retired copy`
-  }
-  if (node.spec?.availability !== NodeAvailability.ACTIVE)
-    return `${host} takes no tasks: run \`shoal node update --availability active ${host}\`, or use --force`
-  const info = new NodeInfo(node, new ServiceCounts())
-  for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
-  const bySlot = (all: readonly Volume[]): Map<string, Task> =>
-    new Map(all.flatMap((v) => tasksOf(index, volumeName(v))).map((t) => [`${t.serviceId}.${t.slot}`, t]))
-  const assign = (id: string, task: Task): unknown =>
-    info.updateTask({ ...task, id, nodeId: node.id, status: TaskStatus.create({ state: TaskState.TASK_ASSIGNED }) })
-  const tasks = bySlot(volumes)
-  // A task whose volume is on the node, or moves there, needs its place even while it is not assigned to it.
-  for (const [id, task] of bySlot(view.list('volume').filter((v) => (v.move?.target ?? v.home) === node.id))) {
-    const wanted = view.tasksOfSlot(task.serviceId, task.slot).filter(isWanted)
-    if (!tasks.has(id) && wanted.length > 0 && wanted.every((t) => t.nodeId !== node.id)) assign(id, task)
-  }
-  for (const [id, task] of tasks) {
-    const filter = FILTERS.find((f) => f.name !== 'ready' && !f.fits(task, info))
-    if (filter)
-      return `service ${task.serviceAnnotations?.name} cannot run there (${filter.compare(task, info)}): change the service first, or use --force`
-    assign(id, task)
-  }
-  return null
+function moveObjection(view: ReadView, index: VolumeIndex, volumes: readonly Volume[], node: Node): string | null {
+  const objection = objectionTo(view, index, volumes, node)
+  if (objection) return [objection.cause, objection.remedy].filter(Boolean).join(': ')
+  const bytes = volumes.reduce((sum, volume) => sum + (canTakeMove(index, volume, node) ? 0 : wantedSizeBytes(volume)), 0)
+  const lack = lackOfSpace(node, bytes)
+  return lack && `${lack}: free some, or choose another node`
 }
 
-/** The suitable node with the fewest volumes, and then the fewest tasks. */
+/** The standby if it is suitable, or else the suitable node with the fewest volumes, and then the fewest tasks. */
 function chooseTarget(view: ReadView, index: VolumeIndex, volumes: readonly Volume[], source: Node): Node {
   const others = view
     .list('node')
@@ -217,10 +176,10 @@ function chooseTarget(view: ReadView, index: VolumeIndex, volumes: readonly Volu
   const load = (node: Node): number =>
     view.list('volume').filter((v) => (v.move?.target ?? v.home) === node.id).length * 2 ** 20 +
     view.tasksOfNode(node.id).filter(isWanted).length
-  const ranked = others.map((node) => ({ node, load: load(node) })).sort((a, b) => a.load - b.load)
-  const best = ranked.find(({ node }) => objectionTo(view, index, volumes, node) === null)
+  const ranked = others.map((node) => ({ node, load: volumes.some((v) => canTakeMove(index, v, node)) ? -1 : load(node) })).sort((a, b) => a.load - b.load)
+  const best = ranked.find(({ node }) => moveObjection(view, index, volumes, node) === null)
   if (best) return best.node
-  const example = ranked[0] && objectionTo(view, index, volumes, ranked[0].node)
+  const example = ranked[0] && moveObjection(view, index, volumes, ranked[0].node)
   throw conflict(
     'noTarget',
     `no other node can take volume ${listOf(volumes.map(volumeName))}${example ? `; on ${hostnameOf(ranked[0]!.node)}: ${example}` : ': add a node'}`,

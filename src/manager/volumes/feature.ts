@@ -1,3 +1,5 @@
+import { checkStandbyMounts } from './standby-checks.js'
+import { standbyProblems } from './standby-problems.js'
 import { VolumeHomes } from '#proto'
 import { type Feature, forComponent, started } from '../feature/index.js'
 import { requireHomesFeature, requireNoHomesOn } from './commands.js'
@@ -15,6 +17,7 @@ export const volumes: Feature<VolumeControl> = {
       if (isRollback) return
       checkVolumeMounts(tx, next.spec!)
       checkSizeLabels(tx, next, old)
+      checkStandbyMounts(tx, next, old)
     },
     serviceWarnings: (view, service) => [
       ...missingVolumeWarnings(view, service),
@@ -24,7 +27,7 @@ export const volumes: Feature<VolumeControl> = {
     validatePromotion: requireHomesFeature,
     validateNodeRemoval: requireNoHomesOn,
   },
-  problems: [volumeProblems, sizeProblems],
+  problems: [volumeProblems, sizeProblems, standbyProblems],
   api: { service: VolumeHomes, create: (modules) => new VolumeControl(modules) },
   startLoops: (modules) => started(new VolumeReconciler(forComponent(modules, 'volumes'))),
 }

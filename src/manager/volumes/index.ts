@@ -4,6 +4,7 @@ export { ensureHome, findVolume, restartUsers, switchToStagedCopy } from './home
 export { type ClusterVolume, listVolumes } from './listing.js'
 export { promoteStandby } from './promote-standby.js'
 export { standbyState, standbyStatus } from './standby-state.js'
-export { volumeUses } from './uses.js'
+export { volumeUseOf, volumeUses } from './uses.js'
 export { VolumeControl } from './volume-control.js'
 export { VolumeIndex, volumeName } from './volume-index.js'
+export { isStandbyReady, standbyObstacle } from './standby-placement.js'

@@ -1,3 +1,7 @@
+import { tasksOf } from './target-checks.js'
+import type { StandbyState } from '../../common/index.js'
+import { standbyObstacle } from './standby-placement.js'
+import { standbyState, standbyStatus } from './standby-state.js'
 import { CopyState, JobResult, MovePhase, type Volume } from '#proto'
 import { hostnameOf, lastBackupMs, moveBlocker, partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
@@ -13,11 +17,15 @@ export interface ClusterVolume {
   readonly volume: Volume | null
   /** The names of the services that mount it. */
   readonly services: readonly string[]
+  /** With a standby: the slots of replicated services that follow it. */
+  readonly replicas: readonly { readonly service: string; readonly slot: number }[]
   readonly copies: readonly NodeCopy[]
   /** A few words: "ready", "no home", "moving to w3", "on w2, which is down". */
   readonly status: string
   /** Why its move waits, with the remedy; "" if it does not. */
   readonly moveBlocked: string
+  /** `error` is why it receives no snapshots, or could not run the tasks. */
+  readonly standby: { readonly state: StandbyState; readonly error: string } | null
   /** In ms since 1970; null without a backup. */
   readonly lastBackupMs: number | null
 }
@@ -35,11 +43,15 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
       labels: volume?.spec?.annotations?.labels ?? mountLabels(index, name) ?? index.copies(name)[0]?.copy.labels ?? {},
       volume,
       moveBlocked: volume ? whyMoveWaits(view, volume) : '',
+      standby: volume?.standby ? { state: standbyState(view, volume)!, error: standbyObstacle(view, index, volume) ?? standbyStatus(view, volume)?.error ?? '' } : null,
       lastBackupMs: lastBackupMs(view, name),
       services: index
         .services(name)
         .map(({ service }) => service.spec?.annotations?.name ?? service.id)
         .sort(),
+      replicas: (volume?.standby ? tasksOf(index, name) : [])
+        .filter((task) => view.get('service', task.serviceId)?.spec?.mode?.replicated)
+        .map(({ serviceAnnotations, slot }) => ({ service: serviceAnnotations?.name ?? '', slot })),
       copies: (index.allCopies.get(name) ?? []).filter(({ copy }) => !copy.isExternal),
       status: volume
         ? statusOf(index, volume)

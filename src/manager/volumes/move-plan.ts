@@ -1,3 +1,4 @@
+import { standbyStatus } from './standby-state.js'
 import {
   CopyState,
   MovePhase,
@@ -6,6 +7,7 @@ import {
   type Volume,
   type VolumeMove,
   VolumeOrigin,
+  VolumeStandby,
   type VolumeTransfer,
 } from '#proto'
 import {
@@ -59,14 +61,9 @@ export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: 
     )
 
   // A move's copy is staged only after the source was sealed, so the source is not needed any more.
-  if (move.phase === MovePhase.MOVE_SWITCHING && volumes.every((volume) => hasStagedCopy(target, volume))) {
+  if (move.phase === MovePhase.MOVE_SWITCHING && volumes.every((volume) => hasAllData(index, target, volume))) {
     if (users.some((task) => !isLostNode(index.view.get('node', task.nodeId)))) return stopUsers
-    const origin = VolumeOrigin.ORIGIN_COPY
-    return [
-      update((volume, { copyId }) =>
-        withNewCopy(index, withMoveEnded(volume, '', nowMs), { node: target, origin, copyId }),
-      ),
-    ]
+    return [update((volume) => withMoveCompleted(index, volume, { target, nowMs, newId }))]
   }
   if (!move.isStaged && isLostNode(source)) return fail(`node ${homeHostname} went down`)
 
@@ -121,6 +118,20 @@ export const withMoveEnded = (volume: Volume, error: string, nowMs: number): Vol
   move: null,
   lastMove: { id: volume.move!.id, copyId: volume.move!.copyId, error, ended: timestamp(nowMs) },
 })
+
+/** After a move to the standby, the two nodes have exchanged their roles. */
+function withMoveCompleted(index: VolumeIndex, volume: Volume, { target, nowMs, newId }: { target: Node; nowMs: number; newId: () => string }): Volume {
+  const standby = volume.move!.isToStandby ? volume.standby : null
+  const { copyId } = standby ?? volume.move!
+  const ended = withMoveEnded({ ...volume, move: { ...volume.move!, copyId } }, '', nowMs)
+  return {
+    ...withNewCopy(index, ended, { node: target, origin: VolumeOrigin.ORIGIN_COPY, copyId }),
+    standby: standby && VolumeStandby.create({ nodeId: volume.home, copyId: newId(), formerCopyId: volume.copyId, homeAddress: directAddressOf(target), images: standby.images }),
+  }
+}
+
+const hasAllData = (index: VolumeIndex, target: Node, volume: Volume): boolean =>
+  volume.move!.isToStandby ? standbyStatus(index.view, volume)?.sealedBy === volume.move!.copyId : hasStagedCopy(target, volume)
 
 const hasStagedCopy = (node: Node, { move }: Volume): boolean =>
   node.description?.volumes.some((c) => c.state === CopyState.COPY_STAGED && c.id === move?.copyId) ?? false

@@ -16,7 +16,9 @@ export type VolumeConstraint =
   /** Only on this node, because of the volume `name`. */
   | { readonly kind: 'home'; readonly node: Node; readonly name: string }
   /** On any node that can be a home. The `excluded` ones have a volume of that name with a plugin or driver options. */
-  | { readonly kind: 'newHome'; readonly name: string; readonly excluded: readonly Node[]; readonly sizeBytes: number }
+  | { readonly kind: 'newHome'; readonly name: string; readonly excluded: readonly Node[]; readonly sizeBytes: number
+/** All with a home, also those of this pass: they may take space that the nodes have not reported. */
+readonly volumes: readonly Volume[] }
   /** On one of these nodes, which have the volume `name`, if any of them can take it. */
   | { readonly kind: 'prefer'; readonly nodes: readonly Node[]; readonly name: string }
 
@@ -51,7 +53,7 @@ export class VolumePlacement {
       if (found.kind === 'newHome' && next.kind === 'newHome') {
         const name: string = found.excluded.length > 0 ? found.name : next.name
         found = {
-          kind: 'newHome',
+          ...next,
           name,
           excluded: [...found.excluded, ...next.excluded],
           sizeBytes: found.sizeBytes + next.sizeBytes,
@@ -116,17 +118,21 @@ export class VolumePlacement {
     const volume = this.#find(name)
     const excluded = this.#index.externalNodes(name)
     const sizeBytes = labelledSizeBytes(volume?.spec?.annotations?.labels ?? use.labels) ?? 0
+    const newHome = (): VolumeConstraint => {
+      const chosen = [...this.#chosen.values()].map((c) => c.volume)
+      return { kind: 'newHome', name, excluded, sizeBytes, volumes: sizeBytes ? [...this.view.list('volume'), ...chosen] : [] }
+    }
     if (volume !== null) {
       const unavailable = unavailability(this.#index, volume) ?? this.#previousUser(task, use, volume)
       if (unavailable !== null) return wait(name, unavailable)
       if (volume.home !== '') return { kind: 'home', node: this.view.get('node', volume.home)!, name }
-      if (volume.origin === VolumeOrigin.ORIGIN_EMPTY) return { kind: 'newHome', name, excluded, sizeBytes }
+      if (volume.origin === VolumeOrigin.ORIGIN_EMPTY) return newHome()
     }
     const last = this.view.get('node', task.lastNodeId)
     const nodes = last && this.#index.mayHave(last, name) ? [last] : this.#dataNodes(name)
     if (nodes.length > 1) return { kind: 'wait', reason: ambiguousMessage(name, nodes) }
     const [node] = nodes
-    if (node === undefined) return { kind: 'newHome', name, excluded, sizeBytes }
+    if (node === undefined) return newHome()
     const unavailable = nodeUnavailability(this.#index, name, node)
     return unavailable ? wait(name, unavailable) : { kind: 'home', node, name }
   }

@@ -1,8 +1,9 @@
+import { MAX_LOSS_LABEL, STANDBY_LABEL } from '../../common/index.js'
 import { type Volume, VolumeOrigin, VolumeState } from '#proto'
 import { equal, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isOutdated } from './availability.js'
-import { BACKUP_LABEL, backupLabels, HOME_LABEL } from './contract.js'
+import { BACKUP_LABEL, HOME_LABEL, isBackupLabel } from './contract.js'
 import { findVolume, labelsOf, mountLabels, newVolume, replaceTask, withNewCopy } from './homes.js'
 import { planMove } from './move-plan.js'
 import { HomePolicy } from './policy.js'
@@ -87,22 +88,26 @@ function withReportedState(index: VolumeIndex, volume: Volume): Volume {
   return equal(next, volume) ? volume : next
 }
 
-/** For a volume that no mount has labels for. It keeps its own, except backup labels that an update has just removed. */
+/** For a volume that no mount has labels for. It keeps its own, except backup and standby labels that an update has just removed. */
 function remainingLabels(index: VolumeIndex, volume: Volume): Readonly<Record<string, string>> {
   const name = volumeName(volume)
   const labels = volume.spec?.annotations?.labels ?? {}
-  if (Object.keys(backupLabels(labels)).length === 0) return labels
+  if (removableKeys(labels).length === 0) return labels
   const previousUses = index
     .services(name)
     .flatMap(({ service, task }) => volumeUses(sampleTask({ id: service.id, spec: service.previousSpec }, task.slot)))
-  const removed = previousUses.flatMap((use) => (use.name === name ? Object.keys(backupLabels(use.labels)) : []))
+  const removed = previousUses.flatMap((use) => (use.name === name ? removableKeys(use.labels) : []))
   const remaining = Object.fromEntries(Object.entries(labels).filter(([key]) => !removed.includes(key)))
   // The node's copy still has the schedule. The empty label overrides it, or it would count as unconfirmed.
   return removed.includes(BACKUP_LABEL) ? { ...remaining, [BACKUP_LABEL]: '' } : remaining
 }
 
+const removableKeys = (labels: Readonly<Record<string, string>>): string[] =>
+  Object.keys(labels).filter((key) => isBackupLabel(key) || key === STANDBY_LABEL || key === MAX_LOSS_LABEL)
+
 /** The label `shoal.home=none` takes a home away, but not while the data is still on its way there. */
 const isReleased = (volume: Volume): boolean =>
   volume.spec?.annotations?.labels[HOME_LABEL] === 'none' &&
   volume.move === null &&
+  volume.standby === null &&
   (volume.state === VolumeState.VOLUME_CREATED || volume.origin !== VolumeOrigin.ORIGIN_COPY)

@@ -29,6 +29,7 @@ export function promoteStandby(
     toHostname: hostnameOf(node),
     maxLossMs: maxLossMs === null ? null : Math.ceil(maxLossMs),
     isAutomatic,
+    copyId: volume.standby!.copyId,
   })
   restartUsers(tx, volume)
   const next = { node, origin: VolumeOrigin.ORIGIN_COPY, copyId: volume.standby!.copyId }

@@ -1,4 +1,6 @@
-import type { Clock } from '../../common/index.js'
+import { planStandbys } from './standby-plan.js'
+import { wantsStandby } from './standby-state.js'
+import type { Clock, Timer } from '../../common/index.js'
 import { isKind, runInSlices } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { changesAvailability, holdsNode, isWanted, throwUnavailable, WorkLoop } from '../objects/index.js'
@@ -14,10 +16,14 @@ export interface VolumeReconcilerModules {
   readonly newId: () => string
 }
 
+/** Standbys also depend on the time and on other services' tasks, so they are planned at least this often, in ms. */
+const STANDBY_POLL_MS = 15_000
+
 /** Writes the plans for volumes on the leader. */
 export class VolumeReconciler {
   readonly #loop: WorkLoop
   #hasMoves = false
+  #timer: Timer | null = null
 
   constructor(private readonly modules: VolumeReconcilerModules) {
     this.#loop = new WorkLoop(() => this.#pass(), modules)
@@ -31,8 +37,9 @@ export class VolumeReconciler {
     )
   }
 
-  stop(): Promise<void> {
-    return this.#loop.stop()
+  async stop(): Promise<void> {
+    await this.#loop.stop()
+    this.#timer?.cancel()
   }
 
   #onCommit({ events }: Commit): void {
@@ -56,6 +63,11 @@ export class VolumeReconciler {
     const index = new VolumeIndex(view)
     if (view.list('volume').length > 0) await runInSlices(index.load(), { clock })
     const writes = planVolumes(view, Math.floor(clock.now()), newId, index)
+    // Standbys wait for the pass after these writes, which they could conflict with. A blocked move always has one.
+    const isSettled = writes.length === 0 || this.#hasMoves
+    if (isSettled) writes.push(...planStandbys({ view, index, now: store.now(), newId }))
+    this.#timer?.cancel()
+    if (view.list('volume').some(wantsStandby)) this.#timer = clock.after(STANDBY_POLL_MS, () => this.#loop.kick())
     if (writes.length === 0) return
     const results = await store.batch(writes)
     throwUnavailable(results)
@@ -78,6 +90,7 @@ function concernsVolumes(event: StoreEvent): boolean {
       return (
         event.action !== 'update' ||
         event.old.description !== event.object.description ||
+        event.old.spec !== event.object.spec ||
         event.old.role !== event.object.role ||
         event.old.status?.state !== event.object.status?.state
       )

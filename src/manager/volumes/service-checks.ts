@@ -1,8 +1,8 @@
 import { AnySpec, MountType, type Node, NodeAvailability, type Service, type ServiceSpec, UpdateOrder } from '#proto'
-import { labelledSizeBytes, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
+import { labelledSizeBytes, SIZE_LABEL, STACK_LABEL, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
 import { badSpec, equal, matchesConstraints, requireManagers, serviceConstraints } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { HOME_LABEL, VOLUME_HOMES, VOLUME_SIZE, type VolumeUse } from './contract.js'
+import { HOME_LABEL, VOLUME_HOMES, VOLUME_SIZE, VOLUME_STANDBY, type VolumeUse } from './contract.js'
 import { findVolume, hostnames } from './homes.js'
 import { HomePolicy } from './policy.js'
 import { isSoleUser, sampleTask, volumeUses } from './uses.js'
@@ -38,6 +38,8 @@ export function checkVolumeMounts(view: ReadView, spec: ServiceSpec): void {
 export function requireManagersFor(view: ReadView, spec: AnySpec | null): void {
   if (spec?.service?.task?.container?.mounts.some((mount) => labelledSizeBytes(mount.volumeLabels)))
     requireManagers(view, VOLUME_SIZE, `the volume label ${SIZE_LABEL}`)
+  if (spec?.service?.task?.container?.mounts.some((mount) => standbyIntervalMs(mount.volumeLabels)))
+    requireManagers(view, VOLUME_STANDBY, `the volume label ${STANDBY_LABEL}`)
   if (spec?.cluster?.volumeHomes && !view.cluster()?.spec?.volumeHomes)
     requireManagers(view, VOLUME_HOMES, '--volume-homes')
   if (spec?.service?.task?.container?.mounts.some((mount) => mount.volumeLabels[HOME_LABEL] === 'one'))

@@ -1,11 +1,15 @@
 // What a deploy and `shoal status` say about the label shoal.size.
-import type { Service, VolumeCopy, VolumeSize } from '#proto'
+import { lackOfSpace } from './free-space.js'
+import type { Node, Service, VolumeCopy, VolumeSize } from '#proto'
 import {
   binarySize,
+  conflict,
+  volumeUsedPercent,
   labelledSizeBytes,
   requireSizeForData,
   ShoalError,
   SIZE_LABEL,
+  standbyIntervalMs,
   volumeSizeBytes,
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
@@ -31,7 +35,7 @@ const CRITICAL_PERCENT = 95
 /** How many slots' volumes a deploy checks. Problems cover the others. */
 const SLOTS_MAX = 100
 
-/** @throws invalid `badSpec`; conflict `sizeUnsupported`, `sizeBelowData` */
+/** @throws invalid `badSpec`; conflict `sizeUnsupported`, `sizeBelowData`, `noSpace` */
 export function checkSizeLabels(view: ReadView, service: Service, old: Service | null): void {
   const task = sampleTask(service)
   const container = task.spec?.container
@@ -53,12 +57,22 @@ export function checkSizeLabels(view: ReadView, service: Service, old: Service |
   for (const { name, labels } of sizedUses(service)) {
     const sizeBytes = labelledSizeBytes(labels) ?? 0
     if (before.get(name) === sizeBytes) continue
-    const size = dataCopy(view, index, name)?.copy.size
+    const found = dataCopy(view, index, name)
+    const size = found?.copy.size
     if (size && sizeBytes < size.sizeBytes) requireSizeForData(name, { sizeBytes, dataBytes: size.usedBytes })
     const nodes = view
       .list('node')
       .filter((node) => node.description && matchesConstraints(serviceConstraints(service), node))
     if (nodes[0] && nodes.every((node) => sizeObstacle(node, sizeBytes))) requireSizeSupport(nodes[0], sizeBytes)
+    const requireSpace = (anyOf: readonly Node[], bytes: number): void => {
+      const lacks = anyOf.map((node) => lackOfSpace(node, bytes))
+      if (lacks[0] && lacks.every(Boolean))
+        throw conflict('noSpace', `volume ${name} cannot ${size ? 'grow to' : 'have a size of'} ${binarySize(sizeBytes)}: ${lacks[0]}; free some, or lower ${SIZE_LABEL}`)
+    }
+    const standby = view.get('node', findVolume(view, name)?.standby?.nodeId ?? '')
+    if (!found) requireSpace(nodes.filter((node) => !sizeObstacle(node, sizeBytes)), sizeBytes)
+    if (size) requireSpace([found.node], sizeBytes - size.sizeBytes)
+    if (size && standby && !isLostNode(standby) && standbyIntervalMs(labels)) requireSpace([standby], sizeBytes - size.sizeBytes)
   }
 }
 
@@ -92,22 +106,10 @@ export function sizeWarnings(view: ReadView, service: Service): string[] {
       const found = dataCopy(view, index, name)
       const sizeBytes = labelledSizeBytes(labels) ?? 0
       const mismatch =
-        found && (sizeMismatch(found.copy, sizeBytes, hostnameOf(found.node)) ?? lackOfSpace(found, sizeBytes))
+        found && sizeMismatch(found.copy, sizeBytes, hostnameOf(found.node))
       return mismatch ? [`volume ${name} ${mismatch.cause}: ${mismatch.remedy}`] : []
     }),
   ]
-}
-
-/** Not a reason to refuse: a node reports only its fullest file system, and in steps. */
-function lackOfSpace({ node, copy }: NodeCopy, sizeBytes: number): Pick<Problem, 'cause' | 'remedy'> | null {
-  const disk = node.description?.disk
-  if (!disk || !copy.size) return null
-  const freeBytes = disk.totalBytes * (1 - disk.usedPercent / 100)
-  if (sizeBytes - copy.size.sizeBytes <= freeBytes) return null
-  return {
-    cause: `may not grow from ${binarySize(copy.size.sizeBytes)} to ${binarySize(sizeBytes)}, since ${hostnameOf(node)} has about ${binarySize(freeBytes)} of free space`,
-    remedy: `free some, lower ${SIZE_LABEL}, or run \`shoal volume move ${copy.name} NODE\``,
-  }
 }
 
 function sizeMismatch(copy: VolumeCopy, sizeBytes: number, host: string): Pick<Problem, 'cause' | 'remedy'> | null {
@@ -164,7 +166,7 @@ export function fileSystemProblems(name: string, size: Omit<VolumeSize, 'growErr
         remedy: `see dmesg on ${host}; if the file system is damaged, restore a backup`,
       },
     ]
-  const percent = Math.floor((100 * size.usedBytes) / Math.max(1, size.usedBytes + size.availableBytes))
+  const percent = volumeUsedPercent(size)
   if (percent < WARNING_PERCENT) return []
   return [
     {

@@ -1,3 +1,5 @@
+import { ImageSnapshots } from './image-snapshots.js'
+import { LocalVolumeSnapshots } from './snapshots.js'
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, statfs } from 'node:fs/promises'
@@ -31,16 +33,15 @@ export interface CopyIdentity {
 /** A copy of a volume that no container can mount. */
 export interface InactiveCopy {
   readonly id: string
-  readonly state: 'staged' | 'retired'
+  readonly state: 'staged' | 'retired' | 'standby'
   /** Its `mountpoint` is the directory with the data. */
   readonly record: VolumeRecord
 }
 
 /** The copies of this host's local volumes, for volumes that have a home in a swarm. Each change is atomic and durable. */
 export interface VolumeCopies {
-  /** Absent on a simulated disk. */
-  readonly sizes?: VolumeSizes
-  readonly snapshots?: VolumeSnapshots
+  readonly sizes: VolumeSizes
+  readonly snapshots: VolumeSnapshots
   /** The volumes that containers can name. No plugin is asked. */
   active(): Iterable<VolumeRecord>
   get(name: string): VolumeRecord | null
@@ -69,6 +70,7 @@ export interface VolumeCopies {
   removePartial(key: string): Promise<void>
   /** Records a staged copy whose data is on disk. */
   complete(id: string, record: Pick<VolumeRecord, 'name' | 'labels' | 'createdMs' | 'cluster'>): Promise<void>
+  /** Also for a standby copy. */
   retireStaged(id: string): Promise<void>
   /** Deletes an inactive or incomplete copy. */
   remove(id: string): Promise<void>
@@ -89,21 +91,22 @@ export interface VolumeTable extends Pick<RuntimeModules, 'clock' | 'logger'> {
   readonly create: (name: string, labels: Readonly<Record<string, string>>) => Promise<unknown>
 }
 
-const DIRECTORIES = { staged: '.staged', retired: '.retired' } as const
+const DIRECTORIES = { staged: '.staged', retired: '.retired', standby: '.standby' } as const
 /** Partial copies are among the staged ones, under this prefix and their key. */
 const PARTIAL = 'partial-'
 const ID = /^[a-zA-Z0-9-]{1,100}$/
 
 /** Whether an entry of the volume root belongs to the inactive copies. */
-export const isCopyDirectory = (entry: string): boolean => entry === DIRECTORIES.staged || entry === DIRECTORIES.retired
+export const isCopyDirectory = (entry: string): boolean => Object.values<string>(DIRECTORIES).includes(entry)
 
-/** An inactive copy is a volume's directory below `.staged` or `.retired`. It changes its state by one rename. */
+/** An inactive copy is a volume's directory below `.staged`, `.standby` or `.retired`. It changes its state by one rename. */
 export class LocalVolumeCopies implements VolumeCopies {
   readonly #inactive = new Map<string, InactiveCopy>()
   readonly #partial = new Set<string>()
   readonly changed = new Emitter<void>()
 
   readonly sizes: LocalVolumeSizes
+  readonly snapshots: LocalVolumeSnapshots
 
   constructor(private readonly table: VolumeTable) {
     const onGrown = (name: string, sizeBytes: number): Promise<void> => {
@@ -111,10 +114,11 @@ export class LocalVolumeCopies implements VolumeCopies {
       return this.#save({ ...record, labels: withSizeLabel(record.labels ?? {}, sizeBytes) })
     }
     this.sizes = new LocalVolumeSizes({ ...table, onGrown })
+    this.snapshots = new LocalVolumeSnapshots({ ...table, copies: this })
   }
 
   async start(): Promise<void> {
-    for (const state of ['staged', 'retired'] as const)
+    for (const state of ['staged', 'retired', 'standby'] as const)
       for (const id of await readdir(join(this.table.root, DIRECTORIES[state])).catch(() => [])) {
         if (state === 'staged' && id.startsWith(PARTIAL)) {
           this.#partial.add(id.slice(PARTIAL.length))
@@ -123,6 +127,7 @@ export class LocalVolumeCopies implements VolumeCopies {
         const directory = this.#directory(state, id)
         try {
           this.#add(state, id, parseWithChecksum<VolumeRecord>(await readFile(join(directory, 'volume.json'))))
+          if (state === 'standby') await this.snapshots.load(id)
         } catch (caught) {
           const isIncomplete = state === 'staged' && (caught as NodeJS.ErrnoException).code === 'ENOENT'
           if (isIncomplete) await this.remove(id)
@@ -176,7 +181,12 @@ export class LocalVolumeCopies implements VolumeCopies {
     await this.table.locks.run(name, async () => {
       if (this.get(name) !== null) throw conflict('volumeExists', `a volume named ${name} already exists`, { name })
       const [from, to] = [dirname(stored.mountpoint), join(this.table.root, name)]
-      const record = { ...stored, cluster, mountpoint: join(to, '_data') }
+      const image = await this.#imageIn(from)
+      await image?.mount()
+      if (image) await new ImageSnapshots(image).promote()
+      // A standby grows with its home.
+      const labels = image ? withSizeLabel(stored.labels ?? {}, await image.fileBytes()) : stored.labels
+      const record = { ...stored, labels, cluster, mountpoint: join(to, '_data') }
       await replaceFile(join(from, 'volume.json'), stringifyWithChecksum(record))
       await this.#rename(from, to, async () => {
         await this.sizes.add(name)
@@ -223,17 +233,43 @@ export class LocalVolumeCopies implements VolumeCopies {
   }
 
   async complete(id: string, given: Parameters<VolumeCopies['complete']>[1]): Promise<void> {
+    this.#add('staged', id, await this.#writeRecord(this.#directory('staged', id), given))
+    this.changed.emit()
+  }
+
+  standbyDirectory(id: string): string | null {
+    return this.#inactive.get(id)?.state === 'standby' ? this.#directory('standby', id) : null
+  }
+
+  async addStandby(id: string, directory: string, given: Parameters<VolumeCopies['complete']>[1]): Promise<void> {
+    const record = await this.#writeRecord(directory, given)
+    await this.#makeDirectory('standby')
+    await this.#rename(directory, this.#directory('standby', id), () => this.#add('standby', id, record))
+  }
+
+  demote(name: string, id: string): Promise<void> {
+    return this.table.locks.run(name, async () => {
+      const record = this.#plain(name)
+      if (record.sealedBy === undefined) throw conflict('volumeInUse', `volume ${name} is not sealed`, { name })
+      await this.#makeDirectory('standby')
+      await this.#rename(dirname(record.mountpoint), this.#directory('standby', id), () => {
+        this.table.records.delete(name)
+        this.sizes.delete(name)
+        this.#add('standby', id, record)
+      })
+    })
+  }
+
+  async #writeRecord(directory: string, given: Parameters<VolumeCopies['complete']>[1]): Promise<VolumeRecord> {
     if (!/^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/.test(given.name))
       throw invalid('badVolumeName', `"${given.name}" is not a valid name for a local volume`, { name: given.name })
-    const directory = this.#directory('staged', id)
     const image = await this.#imageIn(directory)
     await image?.flush()
     const labels = image || given.labels ? withSizeLabel(given.labels ?? {}, (await image?.fileBytes()) ?? 0) : null
     const record: VolumeRecord = { ...given, labels, driver: 'local', mountpoint: '', options: null, anonymous: false }
     await replaceFile(join(directory, 'volume.json'), stringifyWithChecksum(record))
     await syncDirectory(dirname(directory))
-    this.#add('staged', id, record)
-    this.changed.emit()
+    return record
   }
 
   async remove(id: string): Promise<void> {
@@ -274,7 +310,7 @@ export class LocalVolumeCopies implements VolumeCopies {
   }
 
   #directory(state: InactiveCopy['state'], id: string): string {
-    if (state === 'staged' && !ID.test(id))
+    if (state !== 'retired' && !ID.test(id))
       throw invalid('badCopyId', `"${id}" is not a valid id for a copy of a volume`)
     return join(this.table.root, DIRECTORIES[state], id)
   }

@@ -1,3 +1,4 @@
+import { statfsSync } from 'node:fs'
 import { access, constants, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type KeyedMutex, ShoalError } from '../../common/index.js'
@@ -18,6 +19,8 @@ export interface SizeStatus {
 export interface VolumeSizes {
   /** Why this host cannot have any; "" if it can. */
   obstacle(): string
+  /** The free space of the data root now; null if it cannot be read. */
+  hostFreeBytes(): number | null
   /** As they were last measured. */
   statuses(): ReadonlyMap<string, SizeStatus>
   /** Measures all of them. Never rejects. */
@@ -46,6 +49,16 @@ export class LocalVolumeSizes implements VolumeSizes {
 
   obstacle = hostObstacle
   statuses = (): ReadonlyMap<string, SizeStatus> => this.#statuses
+
+  hostFreeBytes(): number | null {
+    try {
+      const { bavail, bsize } = statfsSync(this.modules.root)
+      return bavail * bsize
+    } catch {
+      // The disk monitor reports a data root that fails.
+      return null
+    }
+  }
 
   /** Mounts a volume that has become active, if it has a size. A failure is logged, and becomes its status. */
   async add(name: string): Promise<void> {

@@ -1,11 +1,12 @@
 // A copy of a volume that has a size: btrfs in a file (docs/internals/volumes.md, "Sized volumes").
-import { execFile } from 'node:child_process'
+import { hasProgram, run } from './programs.js'
 import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, open, readlink, realpath, rmdir, stat, statfs, symlink, truncate } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import {
   binarySize,
   conflict,
+  HOST_FREE_BYTES_MIN,
   isOutOfSpace,
   ShoalError,
   SIZE_LABEL,
@@ -15,18 +16,15 @@ import {
 import { volumeLoopDevices } from '../../common/mount-table.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 
-const PATH = ['/usr/local/sbin', '/usr/local/bin', '/usr/sbin', '/usr/bin', '/sbin', '/bin']
 /** What the link `_data` points to. While the image is not mounted, the link dangles, so nobody gets an empty directory. */
 const DATA = 'fs/live/_data'
 /** Each fsync writes several nodes of the metadata, so small ones in one copy raise a database's throughput. */
 const LAYOUT = ['--metadata', 'single', '--sectorsize', '4096', '--nodesize', '4096']
-/** What has to stay free on the host. */
-const FREE_BYTES_MIN = 256 * 1024 * 1024
 
 /** Why this host cannot have such volumes; "" if it can. A module that is loaded on demand has its device node already. */
 export const hostObstacle = (): string =>
   sizedVolumeObstacle({
-    hasPrograms: ['btrfs', 'mkfs.btrfs'].every((name) => PATH.some((dir) => existsSync(join(dir, name)))),
+    hasPrograms: ['btrfs', 'mkfs.btrfs'].every(hasProgram),
     hasBtrfs: existsSync('/dev/btrfs-control') || /\bbtrfs$/m.test(readFileSync('/proc/filesystems', 'utf8')),
     hasLoopDevices: existsSync('/dev/loop-control'),
   })
@@ -38,17 +36,20 @@ export const hasVolumeImage = async (directory: string): Promise<boolean> =>
 /** The image in one copy's directory. The directory can be renamed while the image is mounted. */
 export class VolumeImage {
   readonly data: string
-  readonly #file: string
-  readonly #top: string
+  readonly file: string
+  readonly top: string
 
   constructor(
     private readonly directory: string,
     private readonly tool: LayerTool,
   ) {
     this.data = join(directory, DATA)
-    this.#file = join(directory, 'volume.img')
-    this.#top = join(directory, 'fs')
+    this.file = join(directory, 'volume.img')
+    this.top = join(directory, 'fs')
   }
+
+  /** The copy's directory, from an image's `data`. */
+  static directoryOf = (data: string): string => data.slice(0, -DATA.length - 1)
 
   /** Leaves it mounted. The directory must have no `_data`. @throws conflict `sizeUnsupported`, `noSpace` */
   async create(sizeBytes: number): Promise<void> {
@@ -56,11 +57,11 @@ export class VolumeImage {
     if (obstacle) throw conflict('sizeUnsupported', `${SIZE_LABEL} cannot be used on this host: ${obstacle}`)
     await this.#allocate(sizeBytes)
     // Without --nodiscard, mkfs would release the space again.
-    await run('mkfs.btrfs', '--quiet', '--nodiscard', ...LAYOUT, this.#file)
+    await run('mkfs.btrfs', '--quiet', '--nodiscard', ...LAYOUT, this.file)
     await this.mount()
     await run('btrfs', 'subvolume', 'create', dirname(this.data))
     await mkdir(this.data, { mode: 0o755 })
-    await mkdir(join(this.#top, 'snapshots'), { mode: 0o700 })
+    await mkdir(join(this.top, 'snapshots'), { mode: 0o700 })
     await this.flush()
     await symlink(DATA, join(this.directory, '_data'))
     await syncDirectory(this.directory)
@@ -68,9 +69,9 @@ export class VolumeImage {
 
   /** Does nothing if it is mounted. */
   async mount(): Promise<void> {
-    await mkdir(this.#top, { recursive: true })
-    if ((await stat(this.#top)).dev !== (await stat(this.directory)).dev) return
-    await this.tool.run('loop-mount', ['--source', this.#file, '--root', this.#top]).catch((cause: unknown) => {
+    await mkdir(this.top, { recursive: true })
+    if ((await stat(this.top)).dev !== (await stat(this.directory)).dev) return
+    await this.tool.run('loop-mount', ['--source', this.file, '--root', this.top]).catch((cause: unknown) => {
       throw conflict(
         'mountFailed',
         `its file system does not mount: ${hostObstacle() || ShoalError.from(cause).message}`,
@@ -80,43 +81,43 @@ export class VolumeImage {
 
   /** Returns the loop devices that have to be removed. */
   async unmount(): Promise<string[]> {
-    const top = await realpath(this.#top).catch(() => null)
+    const top = await realpath(this.top).catch(() => null)
     const devices = top === null ? [] : volumeLoopDevices([top])
     if (devices.length === 0) return []
-    await this.tool.run('umount', ['--root', this.#top])
+    await this.tool.run('umount', ['--root', this.top])
     // This detaches the copies that other mount namespaces have.
-    await rmdir(this.#top)
+    await rmdir(this.top)
     return devices
   }
 
   async flush(): Promise<void> {
-    await this.tool.run('sync', ['--root', this.#top])
+    await this.tool.run('sync', ['--root', this.top])
   }
 
   /** The space that it takes on the host. */
   async fileBytes(): Promise<number> {
-    return (await stat(this.#file)).size
+    return (await stat(this.file)).size
   }
 
   /** Each step can be repeated after a crash. @throws conflict `noSpace` */
   async grow(sizeBytes: number): Promise<void> {
     await this.#allocate(sizeBytes)
-    await this.tool.run('loop-grow', ['--source', this.#file])
-    await run('btrfs', 'filesystem', 'resize', String(sizeBytes), this.#top)
+    await this.tool.run('loop-grow', ['--source', this.file])
+    await run('btrfs', 'filesystem', 'resize', String(sizeBytes), this.top)
   }
 
   async #allocate(sizeBytes: number): Promise<void> {
-    const file = await open(this.#file, 'a', 0o600)
+    const file = await open(this.file, 'a', 0o600)
     try {
       const [{ size }, { bavail, bsize }] = [await file.stat(), await statfs(this.directory)]
-      const neededBytes = sizeBytes - size + FREE_BYTES_MIN
+      const neededBytes = sizeBytes - size + HOST_FREE_BYTES_MIN
       if (sizeBytes > size && neededBytes > bavail * bsize)
         throw conflict(
           'noSpace',
           `a ${SIZE_LABEL} of ${binarySize(sizeBytes)} needs ${binarySize(neededBytes)} of free space, and the data root has ${binarySize(bavail * bsize)}: free some, or give a smaller size`,
         )
-      await run('fallocate', '--length', String(sizeBytes), this.#file).catch(async (cause: unknown) => {
-        await truncate(this.#file, size)
+      await run('fallocate', '--length', String(sizeBytes), this.file).catch(async (cause: unknown) => {
+        await truncate(this.file, size)
         throw cause
       })
       await file.sync()
@@ -127,9 +128,19 @@ export class VolumeImage {
 
   /** Takes the snapshot for a backup, and returns its directory `_data`. @throws conflict `nestedSubvolume` */
   async snapshot(nowMs: number): Promise<string> {
-    const live = dirname(this.data)
     await this.removeSnapshot()
-    await run('btrfs', 'subvolume', 'snapshot', live, this.#snapshot).catch((e: unknown) => {
+    await this.snapshotTo(this.#snapshot)
+    // Of a write during the snapshot, it may have the time without the data. The next backup would take that file for
+    // unchanged, so the file gets another ctime here.
+    const since = `@${Math.floor(nowMs / 1000) - 1}`
+    await run('find', this.#snapshot, '-type', 'f', '-newerct', since, '-exec', 'touch', '-a', '-c', '{}', '+')
+    return join(this.#snapshot, '_data')
+  }
+
+  /** @throws conflict `volumeFull`; conflict `nestedSubvolume`, after which the caller deletes the snapshot */
+  async snapshotTo(path: string, ...flags: string[]): Promise<void> {
+    const live = dirname(this.data)
+    await run('btrfs', 'subvolume', 'snapshot', ...flags, live, path).catch((e: unknown) => {
       throw isOutOfSpace(e)
         ? conflict(
             'volumeFull',
@@ -143,11 +154,6 @@ export class VolumeImage {
         'nestedSubvolume',
         `${nested} is a btrfs subvolume, which a snapshot leaves out: make it a directory`,
       )
-    // Of a write during the snapshot, it may have the time without the data. The next backup would take that file for
-    // unchanged, so the file gets another ctime here.
-    const since = `@${Math.floor(nowMs / 1000) - 1}`
-    await run('find', this.#snapshot, '-type', 'f', '-newerct', since, '-exec', 'touch', '-a', '-c', '{}', '+')
-    return join(this.#snapshot, '_data')
   }
 
   async removeSnapshot(): Promise<void> {
@@ -155,20 +161,6 @@ export class VolumeImage {
   }
 
   get #snapshot(): string {
-    return join(this.#top, 'snapshots/backup')
+    return join(this.top, 'snapshots/backup')
   }
-}
-
-function run(program: string, ...args: string[]): Promise<string> {
-  return new Promise((resolve, reject) => {
-    execFile(program, args, { env: { PATH: PATH.join(':'), LC_ALL: 'C' } }, (error, stdout, stderr) => {
-      if (!error) return resolve(stdout)
-      reject(
-        conflict(
-          'programFailed',
-          `${program} failed: ${stderr.trim().split('\n')[0] || hostObstacle() || error.message}`,
-        ),
-      )
-    })
-  })
 }

@@ -177,7 +177,12 @@ class FileBackup {
   async #saveByMode(parent: string | null): Promise<Saved> {
     // A file system that has become read-only takes no snapshot.
     if (this.ctx.sizes?.statuses().get(this.operation.volume)?.mountError === '')
-      return this.#saveSnapshot(this.ctx.sizes, parent)
+      try {
+        return await this.#saveSnapshot(this.ctx.sizes, parent)
+      } catch (caught) {
+        // Without space for a snapshot, it is backed up like a plain volume.
+        if (ShoalError.from(caught).code !== 'volumeFull') throw caught
+      }
     await this.#findMappedFiles()
     await this.#mapped.touch()
     if (this.operation.mode === 'live') return { snapshot: await this.#pass('Copying', parent) }

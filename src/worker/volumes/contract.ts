@@ -12,7 +12,7 @@ import type { Volume } from '#proto'
 
 /** What other components of a node can do with volumes that have a home. */
 export interface NodeVolumes {
-  /** The Volume objects of which this node is the home or the target of a move, or has a copy. */
+  /** The Volume objects of which this node is the home, the standby or the target of a move, or has a copy. */
   volumes(): readonly Volume[]
   /** Calls the listener when those objects or this node's copies have changed. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void

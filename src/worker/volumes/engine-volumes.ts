@@ -1,3 +1,4 @@
+import { PeerSnapshotTransport } from './standby/peer-transport.js'
 import { VolumeHomes, VolumeRequest } from '#proto'
 import { callUnary, writeError } from '../../common/grpc/index.js'
 import { type Clock, isKind, ShoalError, unavailable } from '../../common/index.js'
@@ -36,7 +37,16 @@ export function createVolumeAgent(modules: EngineVolumesModules): VolumeAgent {
       throw caught
     }
   }
-  return new VolumeAgent({ ...modules, copies, userOf, transport: new PeerVolumeTransport({ ...modules, copies }) })
+  return new VolumeAgent({ ...modules, copies, userOf, transport: new PeerVolumeTransport({ ...modules, copies }), snapshotTransport: new PeerSnapshotTransport(modules), ensureImage: (reference, signal) => ensureImage(modules, reference, signal) })
+}
+
+async function ensureImage({ engine, server }: EngineVolumesModules, image: string, signal: AbortSignal): Promise<void> {
+  try {
+    await engine.images.get(image)
+  } catch (caught) {
+    if (!isKind(caught, 'notFound')) throw caught
+    await server.fetch(image, { signal }, async () => engine.images.pull(image, { auth: await server.credentials(image), signal }))
+  }
 }
 
 /** Asks the managers to forget a volume of which this node is the home. @throws conflict if a service names it */

@@ -18,3 +18,13 @@ export const PASS_INTERVAL_MS = 10_000
 export const FREE_BYTES_MIN = 64 * 1024 * 1024
 /** How often the volumes that have a size are measured, in ms. */
 export const MEASURE_INTERVAL_MS = 10_000
+/** At this usage of a volume, in percent, its home deletes the snapshot that it keeps for the standby. */
+export const SNAPSHOT_DROP_PERCENT = 90
+/** A full copy begins only below this, so that it is not dropped again at once. */
+export const FULL_COPY_PERCENT_MAX = 85
+/** The delay after a failed request for a snapshot, in ms. It doubles, up to RETRY_MS if the home is unreachable. */
+export const SNAPSHOT_RETRY_MS = { min: 500, max: 60_000 }
+/** After this many incremental snapshots in a row that it could not store, a standby asks for a full copy. */
+export const RECEIVE_FAILURES_MAX = 3
+/** How often a standby checks that it has the tasks' images, in ms. */
+export const IMAGE_CHECK_INTERVAL_MS = 60_000

@@ -1,5 +1,5 @@
 import { realpath } from 'node:fs/promises'
-import { type IncomingMessage, request } from 'node:http'
+import { connectionLost, MOVE_PROTOCOL, peerAddress, SNAPSHOT_PROTOCOL, upgrade, upgradeResponse } from './peer-connection.js'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
 import type { Volume } from '#proto'
@@ -41,7 +41,6 @@ type Header = Pick<VolumeRecord, 'labels' | 'createdMs'> & {
   readonly canResume?: boolean
 }
 
-const PROTOCOL = 'shoal-volume/1'
 /** The target's requests, a byte each. Other bytes are its inventory (native/layer/volume-inventory.c). */
 const [PASS, FINAL_PASS, PING] = ['p', 'f', '.']
 const [INVENTORY_LINE, INVENTORY_END] = ['#', '#E']
@@ -58,7 +57,8 @@ export class PeerVolumeTransport implements VolumeTransport {
 
   constructor(private readonly modules: PeerVolumeTransportModules) {
     modules.server.onUpgrade((message, connection, callerId) => {
-      const accept = message.headers.upgrade === PROTOCOL ? this.#waiting.get(`${message.url} ${callerId}`) : undefined
+      if (message.headers.upgrade === SNAPSHOT_PROTOCOL) return
+      const accept = message.headers.upgrade === MOVE_PROTOCOL ? this.#waiting.get(`${message.url} ${callerId}`) : undefined
       if (accept) accept(connection)
       else connection.end('HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n')
     })
@@ -73,7 +73,7 @@ export class PeerVolumeTransport implements VolumeTransport {
     const port = await server.listen(this.#swarm())
     const connection = await this.#accept(job, port, signal)
     connection.write(
-      `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${PROTOCOL}\r\n\r\n${JSON.stringify(header)}\n`,
+      `${upgradeResponse(MOVE_PROTOCOL)}${JSON.stringify(header)}\n`,
     )
     const sender = tool.start('send', ['--root', root])
     // The target closes the connection when it has verified the copy, or when the move has failed.
@@ -126,8 +126,7 @@ export class PeerVolumeTransport implements VolumeTransport {
   async receive(job: ReceiveJob, signal: AbortSignal): Promise<Pick<VolumeRecord, 'labels' | 'createdMs'>> {
     const { clock, copies, tool } = this.modules
     const { home, homeHostname, move } = job.volume
-    const { sourceAddress: host, sourcePort: port } = move!
-    const address = host !== '' && port ? `${host.includes(':') ? `[${host}]` : host}:${port}` : ''
+    const address = peerAddress(move!.sourceAddress, move!.sourcePort)
     const connection = await dialPeer(
       { nodeId: home, address },
       { swarm: this.#swarm(), clock, unreachable: new Map() },
@@ -140,7 +139,7 @@ export class PeerVolumeTransport implements VolumeTransport {
     let receiver: LayerProcess | null = null
     try {
       signal.throwIfAborted()
-      await upgrade(connection, pathOf(job.volume))
+      await upgrade(connection, { path: pathOf(job.volume), protocol: MOVE_PROTOCOL })
       const { bytes, labels, createdMs, canResume = false } = await readHeader(connection)
       timeout.cancel()
       const pings = clock.every(PING_INTERVAL_MS, () => connection.write(PING))
@@ -231,8 +230,6 @@ export class PeerVolumeTransport implements VolumeTransport {
 
 const pathOf = ({ move }: Volume): string => `/volumes/${move!.copyId}`
 
-const connectionLost = (peer: string): ShoalError => unavailable('connectionLost', `lost the connection to ${peer}`)
-
 /** A full disk or an unreadable file would end another attempt too. */
 function toolFailure(caught: unknown): never {
   const { message, fields } = ShoalError.from(caught)
@@ -241,26 +238,6 @@ function toolFailure(caught: unknown): never {
   throw fields.errno === undefined
     ? unavailable('transferFailed', message)
     : conflict('transferFailed', message + remedy)
-}
-
-function upgrade(connection: Duplex, path: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    request({
-      createConnection: () => connection,
-      path,
-      headers: { host: 'node', connection: 'Upgrade', upgrade: PROTOCOL },
-    })
-      .on('upgrade', (_: IncomingMessage, __: Duplex, head: Buffer) => {
-        connection.pause()
-        if (head.length > 0) connection.unshift(head)
-        resolve()
-      })
-      .on('response', ({ statusCode }) =>
-        reject(unavailable('peerRefused', `the source refused the transfer with status ${statusCode}`)),
-      )
-      .on('error', () => reject(connectionLost('the source')))
-      .end()
-  })
 }
 
 /** The source sends nothing after the header until it is asked for a pass. */

@@ -1,9 +1,21 @@
 import { CopyState, type VolumeCopy, type VolumeSize } from '#proto'
 import type { SizeStatus } from '../../runtime/index.js'
 
+const FREE_BYTES_STEP_MIN = 32 * 1024 * 1024
+
 /** Adds the usage of sized volumes to a node's report. Each report is a Raft write, so small changes are left out. */
 export class SizeReporter {
   #reported = new Map<string, SizeStatus>()
+  #free = { bytes: 0, copies: '' }
+
+  /** The host's free space. It is exact whenever the copies that reserve space have changed. */
+  freeBytes(bytes: number | null, reported: readonly VolumeCopy[]): number | null {
+    if (bytes === null) return null
+    const copies = reported.flatMap((c) => (c.id || c.size ? `${c.id} ${c.size?.sizeBytes}` : [])).join()
+    const isSimilar = Math.abs(bytes - this.#free.bytes) < Math.max(bytes / 20, FREE_BYTES_STEP_MIN)
+    if (!isSimilar || copies !== this.#free.copies) this.#free = { bytes, copies }
+    return this.#free.bytes
+  }
 
   withSizes(
     copies: VolumeCopy[],

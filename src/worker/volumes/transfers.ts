@@ -1,12 +1,16 @@
+import { LIVE_PASSES_MAX, SHORT_PASS_MS } from './options.js'
+import type { Standbys } from './standby/standbys.js'
 import { MovePhase, type Volume, VolumeTransfer } from '#proto'
-import { conflict, isKind, ShoalError, unavailable } from '../../common/index.js'
+import { type Clock, conflict, isKind, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { VolumeCopies } from '../../runtime/index.js'
 import type { TransferProgress, VolumeTransport } from './transport.js'
 import { identityOf, nameOf, type VolumeState, wantedSizeBytes } from './volume-state.js'
 
 export interface TransferModules {
+  readonly clock: Clock
   readonly logger: Logger
+  readonly standbys: Pick<Standbys, 'sync'>
   readonly copies: VolumeCopies
   readonly transport: VolumeTransport
   readonly state: VolumeState
@@ -109,7 +113,7 @@ export class Transfers {
     // The target may have all of the data already. If not, it reports the broken connection.
     if (record.sealedBy === move.copyId) return
     if (move.sourcePort !== null) throw restarted()
-    const size = copies.sizes?.statuses().get(name)
+    const size = copies.sizes.statuses().get(name)
     if (size?.mountError && size.usedBytes === 0) throw conflict('mountFailed', `volume ${name}: ${size.mountError}`)
     this.#requireOnlyTasks(name)
     const seal = async (): Promise<void> => {
@@ -130,7 +134,10 @@ export class Transfers {
         return transfer.sealing
       },
     }
-    await transport.send(job, abort.signal)
+    if (!move.isToStandby) return transport.send(job, abort.signal)
+    // The standby requests its snapshots as always.
+    job.onListening(0)
+    await job.seal()
   }
 
   async #receive(volume: Volume, transfer: Transfer): Promise<void> {
@@ -139,6 +146,7 @@ export class Transfers {
     const { copyId, isStaged, phase } = volume.move!
     if (isStaged) throw conflict('noSuchCopy', `the staged copy of volume ${name} was removed`)
     if (phase === MovePhase.MOVE_SWITCHING) throw restarted()
+    if (volume.move!.isToStandby) return this.#receiveAsStandby(volume, transfer)
     const key = partialKey(volume)
     try {
       const received = await transport.receive(
@@ -164,6 +172,19 @@ export class Transfers {
       await copies.remove(copyId)
       throw caught
     }
+  }
+
+  async #receiveAsStandby(volume: Volume, transfer: Transfer): Promise<void> {
+    const { clock, standbys } = this.modules
+    const { signal } = transfer.abort
+    for (let pass = 0; pass < LIVE_PASSES_MAX; pass++) {
+      const beganMs = clock.monotonic()
+      await unlessAborted(standbys.sync(volume), signal)
+      if (clock.monotonic() - beganMs <= SHORT_PASS_MS) break
+    }
+    this.#setStatus(volume, transfer, { isCaughtUp: true })
+    await this.#switching(volume, signal)
+    await unlessAborted(standbys.sync(volume, volume.move!.copyId), signal)
   }
 
   #switching({ id, move }: Volume, signal: AbortSignal): Promise<void> {

@@ -1,3 +1,6 @@
+import type { StandbyImageModules } from './standby/images.js'
+import { type StandbyAge, Standbys } from './standby/standbys.js'
+import type { SnapshotTransport } from './standby/transport.js'
 import { type Assignments, VolumeState as CreationState, type NodeDescription, type Volume, VolumeOrigin } from '#proto'
 import { type Clock, Emitter, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -19,11 +22,12 @@ export interface VolumeUser {
   readonly isWriter: boolean
 }
 
-export interface VolumeAgentModules {
+export interface VolumeAgentModules extends StandbyImageModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly copies: VolumeCopies
   readonly transport: VolumeTransport
+  readonly snapshotTransport: SnapshotTransport
   /** This node's id; "" outside a swarm. */
   readonly nodeId: () => string
   /** Null if the user of the mount is not a container. */
@@ -35,12 +39,15 @@ export class VolumeAgent implements NodeVolumes {
   readonly gate: TaskGate
   readonly #state: VolumeState
   readonly #transfers: Transfers
+  readonly #standbys: Standbys
+  /** The standby copies of volumes that an operator has removed. */
+  readonly #removedStandbys = new Set<string>()
   /** Why the last change of a volume failed, by name. */
   readonly #errors = new Map<string, string>()
   readonly #reportChanged = new Emitter<void>()
   readonly #unsubscribe: () => void
   readonly #sizeReporter = new SizeReporter()
-  readonly #measuring: Timer | undefined
+  readonly #measuring: Timer
   #reconciling: Promise<void> | null = null
   #isDirty = false
   #isStopped = false
@@ -53,8 +60,10 @@ export class VolumeAgent implements NodeVolumes {
     const { copies, userOf } = modules
     const state = new VolumeState(modules.nodeId)
     this.#state = state
+    this.#standbys = new Standbys({ ...modules, state, onStatus: () => this.#reportNow() })
     this.#transfers = new Transfers({
       ...modules,
+      standbys: this.#standbys,
       state,
       standaloneName: (user) => {
         const found = userOf(user, '')
@@ -71,9 +80,7 @@ export class VolumeAgent implements NodeVolumes {
       },
       errorOf: (name) => this.#errors.get(name) ?? null,
     })
-    const { sizes } = copies
-    this.#measuring =
-      sizes && modules.clock.every(MEASURE_INTERVAL_MS, () => void sizes.refresh().then(() => this.#reportNow()))
+    this.#measuring = modules.clock.every(MEASURE_INTERVAL_MS, () => void this.#measure())
     this.#unsubscribe = copies.onChange(() => {
       state.changed.emit()
       this.#kick()
@@ -86,16 +93,21 @@ export class VolumeAgent implements NodeVolumes {
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#unsubscribe()
-    this.#measuring?.cancel()
+    this.#measuring.cancel()
     this.#retry?.cancel()
     this.#reportTimer?.cancel()
     await this.#reconciling
     await this.#transfers.retain(new Set())
+    await this.#standbys.retain([])
   }
 
   apply(assignments: Assignments): void {
     // A changed volume is tried again, so its last error must not reject a new task.
     for (const { volume } of assignments.upserts) if (volume) this.#errors.delete(nameOf(volume))
+    for (const id of assignments.removedVolumes) {
+      const standby = this.#state.volumes.get(id)?.standby
+      if (standby?.nodeId === this.modules.nodeId()) this.#removedStandbys.add(standby.copyId)
+    }
     if (this.#state.apply(assignments)) this.#kick()
   }
 
@@ -105,18 +117,19 @@ export class VolumeAgent implements NodeVolumes {
     this.#state.isSynced = true
     this.#kick()
     await this.#reconciling
+    await this.#standbys.poll()
     this.#state.isSynced = false
   }
 
-  report(): Pick<NodeDescription, 'volumes' | 'volumeTransfers' | 'volumeSizeObstacle'> {
+  report(): Pick<NodeDescription, 'volumes' | 'volumeTransfers' | 'volumeSizeObstacle' | 'volumeFreeBytes' | 'volumeStandbys'> {
     const { sizes } = this.modules.copies
+    const volumes = this.#sizeReporter.withSizes(reportCopies(this.modules.copies), sizes.statuses(), this.#errors)
+    const volumeSizeObstacle = sizes.obstacle()
     return {
-      volumes: this.#sizeReporter.withSizes(
-        reportCopies(this.modules.copies),
-        sizes?.statuses() ?? new Map(),
-        this.#errors,
-      ),
-      volumeSizeObstacle: sizes?.obstacle() ?? '',
+      volumes,
+      volumeSizeObstacle,
+      volumeFreeBytes: volumeSizeObstacle ? null : this.#sizeReporter.freeBytes(sizes.hostFreeBytes(), volumes),
+      volumeStandbys: this.#standbys.statuses(),
       volumeTransfers: this.#transfers.statuses(),
     }
   }
@@ -150,6 +163,7 @@ export class VolumeAgent implements NodeVolumes {
   }
 
   transfers = (): readonly (TransferProgress & { readonly name: string })[] => this.#transfers.progress()
+  standbyAges = (): readonly StandbyAge[] => this.#standbys.ages()
   volumes = (): readonly Volume[] => [...this.#state.volumes.values()]
   onChange = (listener: () => void): (() => void) => this.#state.changed.on(listener)
   blockStarts = (name: string): (() => void) => this.gate.blockStarts(name)
@@ -182,6 +196,12 @@ export class VolumeAgent implements NodeVolumes {
     }
   }
 
+  async #measure(): Promise<void> {
+    await this.modules.copies.sizes.refresh()
+    this.#reportNow()
+    await this.#standbys.poll()
+  }
+
   #kick(): void {
     this.#isDirty = true
     if (this.#reconciling !== null || this.#isStopped || !this.#state.isSynced) return
@@ -199,6 +219,7 @@ export class VolumeAgent implements NodeVolumes {
     const { copies } = this.modules
     const volumes = this.volumes()
     await this.#transfers.retain(new Set(volumes.flatMap((v) => v.move?.copyId ?? [])))
+    await this.#standbys.retain(volumes)
     const resumable = volumes.filter((v) => v.move !== null).map(partialKey)
     for (const key of [...copies.partial()])
       if (!resumable.includes(key)) await this.#attempt(key, () => copies.removePartial(key))
@@ -211,12 +232,18 @@ export class VolumeAgent implements NodeVolumes {
       if (hasFailed) await this.#attempt(name, () => copies.unseal(name))
     }
     for (const { id, state, record } of [...copies.inactive()]) {
-      if (state !== 'staged' || this.#isReferenced(id)) continue
+      // One that has lost its volume during this pass may still receive, until the next.
+      if (state === 'retired' || this.#isReferenced(id) || volumes.some((v) => v.standby?.copyId === id)) continue
       // A restored copy has no identity, and its switch may not have begun yet.
       const isObsolete = record.cluster !== undefined || this.volumes().some((v) => v.lastMove?.copyId === id)
-      if (isObsolete) await this.#attempt(record.name, () => copies.retireStaged(id))
+      if (this.#removedStandbys.delete(id)) await this.#attempt(record.name, () => copies.remove(id))
+      else if (isObsolete) await this.#attempt(record.name, () => copies.retireStaged(id))
     }
-    for (const volume of volumes) if (this.#state.volumes.get(volume.id) === volume) this.#transfers.ensure(volume)
+    for (const volume of volumes) {
+      if (this.#state.volumes.get(volume.id) !== volume) continue
+      this.#standbys.ensure(volume)
+      this.#transfers.ensure(volume)
+    }
   }
 
   async #reconcileCopy(volume: Volume): Promise<void> {
@@ -224,7 +251,7 @@ export class VolumeAgent implements NodeVolumes {
     const name = nameOf(volume)
     const record = copies.get(name)
     const identity = record?.cluster
-    if (identity?.copyId === volume.copyId) return copies.sizes?.grow(name, wantedSizeBytes(volume))
+    if (identity?.copyId === volume.copyId) return copies.sizes.grow(name, wantedSizeBytes(volume))
     if (volume.generation === 0) return
     const isOwn = identity?.volumeId === volume.id
     // The managers' state is older than this copy. The operator decides.
@@ -235,7 +262,11 @@ export class VolumeAgent implements NodeVolumes {
       return true
     }
     if (volume.home !== nodeId()) {
-      if (isOwn) await retire()
+      const { standby } = volume
+      // After a move to the standby, the new home has everything that this copy has.
+      if (standby?.nodeId === nodeId() && standby.formerCopyId === identity?.copyId && record?.sealedBy !== undefined)
+        await copies.snapshots.demote(name, standby.copyId)
+      else if (isOwn) await retire()
       return
     }
     const claim = (): Promise<void> => copies.claim(name, identityOf(volume), volume.spec?.annotations?.labels ?? {})
@@ -269,7 +300,7 @@ export class VolumeAgent implements NodeVolumes {
   }
 
   #isReferenced(copyId: string): boolean {
-    return this.volumes().some((v) => v.copyId === copyId || v.move?.copyId === copyId)
+    return this.volumes().some((v) => [v.copyId, v.move?.copyId, v.standby?.copyId].includes(copyId))
   }
 
   #reportNow(): void {

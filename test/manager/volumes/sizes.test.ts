@@ -1,7 +1,6 @@
 import test, { type ExecutionContext } from 'ava'
 import {
   ContainerSpec,
-  DiskStatus,
   Mount,
   MountType,
   MoveVolumeRequest,
@@ -87,17 +86,20 @@ test('a volume keeps its size without the label, and needs a conversion to shrin
   }
 })
 
-test('a deploy warns of a size for which the home has no space', async (t) => {
-  const { c, id, label } = await setUp(t)
+test('a growth beyond the free space is refused, and new volumes wait for space', async (t) => {
+  const { c, id } = await setUp(t)
   await c.store.update((tx) => {
     const node = tx.get('node', 'n3')!
-    const disk = DiskStatus.create({ totalBytes: 10 * GIB, usedPercent: 50 })
-    tx.update('node', { ...node, description: { ...node.description!, disk } })
+    tx.update('node', { ...node, description: { ...node.description!, volumeFreeBytes: 5 * GIB } })
   })
-  await label('6G')
-  t.deepEqual(sizeWarnings(c.store.view(), c.service(id)), [])
-  await label('8G')
-  t.regex(sizeWarnings(c.store.view(), c.service(id)).join(), /may not grow from 2GiB to 8GiB, .* about 5GiB/)
+  const old = c.service(id)
+  const grow = (size: string) => () =>
+    checkSizeLabels(c.store.view(), { ...old, spec: c.serviceSpec('db', { task: { container: container(size) } }) }, old)
+  t.notThrows(grow('6G'))
+  t.throws(grow('7G'), { message: /cannot grow to 7GiB: it needs 5.25GiB of free space, and .* has 5GiB/ })
+  const kv = await c.createService('kv', { replicas: 3, task: { container: container('2G', 'kv-{{.Task.Slot}}') } })
+  await c.clock.advance(10_000)
+  t.deepEqual(c.tasks(kv).map((task) => task.nodeId).sort(), ['', 'n3', 'n3'])
 })
 
 test('usage, a failed mount and a failed growth are problems', async (t) => {

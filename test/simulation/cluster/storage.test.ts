@@ -32,7 +32,7 @@ test.serial('the backups of replicas wait while the host of one is down', (t) =>
 
 test.serial('a conversion on the home outlasts a crash of its daemon, and keeps the old copy', (t) =>
   simulate({ hosts: ['m1'] }, async (sim) => {
-    // A simulated disk has only plain volumes.
+    // A simulated disk makes this a plain volume.
     await createService(sim, 'db', { volumes: ['db'], volumeLabels: { 'shoal.size': '1G' } })
     await sim.until('it is reported', () => sim.problems().some((p) => p.kind === 'volume_size_mismatch'), 60_000)
     const host = sim.host('m1')!

@@ -204,3 +204,17 @@ for (const [mode, atSnapshot] of Object.entries({ pause: ALL_RUN, stop: 'exited 
     await done
     t.deepEqual(calls, [atSnapshot, 'commit pass1', 'forget'])
   })
+
+test('a volume that is too full for a snapshot is backed up in two passes', async (t) => {
+  const { ctx, begin, pass, states } = setUp(t)
+  const statuses = () => new Map([['db', { mountError: '' }]])
+  Object.assign(ctx, { sizes: { statuses, withSnapshot: () => Promise.reject(unavailable('volumeFull', 'full')) } })
+  const done = begin('pause')
+  const first = await pass(1)
+  first.succeed()
+  const second = await pass(2)
+  t.regex(states(), /paused/)
+  second.succeed()
+  await done
+  t.is(states(), ALL_RUN)
+})

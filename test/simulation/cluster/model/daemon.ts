@@ -1,3 +1,4 @@
+import { sizesOf, snapshotsOf, snapshotTransportOf } from './snapshots.js'
 import {
   type Alert,
   ClusterSpec,
@@ -55,7 +56,9 @@ export class Daemon {
     this.volumes = new VolumeAgent({
       clock,
       logger,
-      copies: host.disk.open(() => clock.sleep(intBetween(sim.rng, 1, 40)), mounts),
+      copies: { ...host.disk.open(() => clock.sleep(intBetween(sim.rng, 1, 40)), mounts), sizes: sizesOf(host), snapshots: snapshotsOf(host, clock) },
+      snapshotTransport: snapshotTransportOf(sim, nodeId, clock),
+      ensureImage: async (image) => void host.images.add(image),
       transport: sim.transfers.transportOf(clock),
       nodeId: () => nodeId,
       userOf: (taskId) => ({ name: taskId, taskId, isWriter: true }),

@@ -1,4 +1,4 @@
-import { Emitter } from '../../../../src/common/index.js'
+import { Emitter, STANDBY_LABEL } from '../../../../src/common/index.js'
 import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../../../src/runtime/index.js'
 
 /** The contents of all directories of all hosts, by path. A copy keeps its path when it changes its state. */
@@ -10,6 +10,8 @@ export class SimulatedDisk {
   readonly inactive = new Map<string, InactiveCopy>()
   readonly partial = new Set<string>()
   changed = new Emitter<void>()
+  /** What the node reports for volumes with a size; null for nothing. */
+  freeBytes: number | null = null
   #ids = 0
 
   constructor(
@@ -23,7 +25,7 @@ export class SimulatedDisk {
   }
 
   /** The disk as one daemon uses it. Each change is atomic, and comes after `io`, which never resolves if the daemon dies. */
-  open(io: () => Promise<void>, mounts: (name: string) => readonly string[]): VolumeCopies {
+  open(io: () => Promise<void>, mounts: (name: string) => readonly string[]): Omit<VolumeCopies, 'sizes' | 'snapshots'> {
     const { active, inactive, partial } = this
     this.changed = new Emitter()
     const change = async <T>(fn: () => T): Promise<T> => {
@@ -49,8 +51,9 @@ export class SimulatedDisk {
       inactive: () => inactive.values(),
       mounts,
       onChange: (listener) => this.changed.on(listener),
-      claim: (name, cluster) =>
-        change(() => void active.set(name, { ...unsealed(active.get(name) ?? this.create(name)), cluster })),
+      // Only a volume that asks for a standby gets its labels, and so its size.
+      claim: (name, cluster, labels) =>
+        change(() => void active.set(name, { ...unsealed(active.get(name) ?? { ...this.create(name), labels: STANDBY_LABEL in labels ? labels : null }), cluster })),
       seal: (name, sealedBy) => unlessMounted(name, (record) => active.set(name, { ...record, sealedBy })),
       unseal: (name) => change(() => void active.set(name, unsealed(active.get(name)!))),
       retire: (name) =>

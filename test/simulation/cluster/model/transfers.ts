@@ -60,7 +60,7 @@ export class Transfers {
         await during(connection.job.seal())
         await pass(3000)
         connection.isDone = true
-        return { labels: null, createdMs: 0 }
+        return { labels: connection.job.record.labels, createdMs: 0 }
       },
     }
   }

@@ -1,3 +1,4 @@
+import { standby } from './standby.js'
 import type { Workload } from '../contract.js'
 import { access } from './access.js'
 import { alerts } from './alerts.js'
@@ -46,6 +47,7 @@ export const WORKLOADS: readonly Workload[] = [
   schedules,
   services,
   stacks,
+  standby,
   teams,
   timeline,
   volumes,

@@ -54,7 +54,7 @@ async function replaceHost({ sim, rng }: StepContext): Promise<void> {
     !sim
       .view()
       .list('volume')
-      .some((volume) => volume.home === nodeId || volume.move?.target === nodeId)
+      .some((volume) => [volume.home, volume.move?.target, volume.standby?.nodeId].includes(nodeId))
   const host = pick(rng, sim.hosts.filter(isFree))
   if (!host) throw conflict('busy', 'all workers have volumes')
   const fault = { name: 'power-off', beganMs: sim.clock.now(), endedMs: Infinity }

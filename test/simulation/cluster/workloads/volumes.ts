@@ -3,6 +3,7 @@ import {
   CopyState,
   MoveVolumeRequest,
   NodeAvailability,
+  StandbyStatus,
   UpdateConfig,
   UpdateOrder,
   VolumeCopy,
@@ -110,6 +111,7 @@ export const falseReports: Workload = {
               generation: generation + pick(rng, [0, 1, 1000]),
             }),
           ),
+          volumeStandbys: all.flatMap(({ standby, move }) => standby ? StandbyStatus.create({ copyId: standby.copyId, hasSnapshot: true, sealedBy: move?.copyId ?? '' }) : []),
           volumeTransfers: all.flatMap(({ move }) =>
             move ? VolumeTransfer.create({ copyId: move.copyId, isCaughtUp: true }) : [],
           ),

@@ -1,0 +1,27 @@
+// Whether a node has the space for a volume with a size. Pure.
+import { type Node, type Volume, VolumeOrigin, VolumeState } from '#proto'
+import { binarySize, HOST_FREE_BYTES_MIN } from '../../common/index.js'
+import { hostnameOf } from '../objects/index.js'
+import { wantedSizeBytes } from './sizes.js'
+import { volumeName } from './volume-index.js'
+
+/**
+ * Why the node cannot reserve that many bytes; null if it can, or has not reported its space. The copies of `volumes`
+ * that it is still to create count as used.
+ */
+export function lackOfSpace(node: Node, bytes: number, volumes: readonly Volume[] = []): string | null {
+  const reported = node.description?.volumeFreeBytes ?? null
+  if (bytes <= 0 || reported === null) return null
+  const reserved = volumes.reduce((sum, volume) => sum + (awaitsCopy(node, volume) ? wantedSizeBytes(volume) : 0), 0)
+  const [needed, free] = [bytes + HOST_FREE_BYTES_MIN, Math.max(0, reported - reserved)]
+  return needed <= free ? null : `it needs ${binarySize(needed)} of free space, and ${hostnameOf(node)} has ${binarySize(free)}`
+}
+
+function awaitsCopy({ id, description }: Node, volume: Volume): boolean {
+  const { move, standby, origin } = volume
+  const lacks = (...ids: string[]): boolean => !description?.volumes.some((c) => c.id !== '' && ids.includes(c.id))
+  if (move?.target === id && !move.isToStandby) return lacks(move.copyId)
+  if (standby?.nodeId === id) return lacks(standby.copyId, standby.formerCopyId)
+  if (volume.home !== id || volume.state !== VolumeState.VOLUME_PENDING || !lacks(volume.copyId)) return false
+  return origin === VolumeOrigin.ORIGIN_EMPTY || !description?.volumes.some((c) => c.name === volumeName(volume))
+}

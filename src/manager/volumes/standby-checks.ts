@@ -1,0 +1,49 @@
+// What a deploy says about the label shoal.standby.
+import type { Service } from '#proto'
+import { checkStandbyLabels, conflict, labelledSizeBytes, ShoalError, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { badSpec, matchesConstraints, serviceConstraints } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
+import { HOME_LABEL, type VolumeUse } from './contract.js'
+import { lackOfSpace } from './free-space.js'
+import { findVolume } from './homes.js'
+import { HomePolicy } from './policy.js'
+import { standbySupportObstacle } from './standby-placement.js'
+import { sampleTask, volumeUses } from './uses.js'
+import { isPerNode, VolumeIndex } from './volume-index.js'
+
+/** @throws invalid `badSpec`; conflict `standbyUnsupported` */
+export function checkStandbyMounts(view: ReadView, service: Service, old: Service | null): void {
+  for (const mount of service.spec?.task?.container?.mounts ?? [])
+    try {
+      checkStandbyLabels(mount.volumeLabels)
+    } catch (e) {
+      throw badSpec(`volume ${printable(mount.source || `at ${mount.target}`)}: ${ShoalError.from(e).message}`)
+    }
+  const use = standbyUse(service)
+  if (!use) return
+  const index = new VolumeIndex(view)
+  const policy = new HomePolicy(view, index)
+  const hasHome = (u: VolumeUse): boolean =>
+    u.labels[HOME_LABEL] !== 'none' && !isPerNode(service, u) && (findVolume(view, u.name) !== null || policy.wantsHome(service, u))
+  const other = volumeUses(sampleTask(service)).find((u) => u !== use && hasHome(u))
+  if (other)
+    throw badSpec(
+      `volume ${use.name} has the label ${STANDBY_LABEL}, but the task also mounts volume ${other.name}, and two volumes cannot fail over to the same moment: keep the data in one volume, or give a cache the label ${HOME_LABEL}=none`,
+    )
+  // Later deploys must work while a node is missing.
+  if (standbyUse(old)?.name === use.name || findVolume(view, use.name)?.standby) return
+  const dataNodes = index.dataNodes(use.name)
+  const obstacles = view
+    .list('node')
+    .filter((node) => node.description && matchesConstraints(serviceConstraints(service), node))
+    .map((node) => standbySupportObstacle(node) ?? (dataNodes.includes(node.id) ? null : lackOfSpace(node, labelledSizeBytes(use.labels) ?? 0)))
+  if (obstacles.filter((obstacle) => obstacle === null).length >= 2) return
+  throw conflict(
+    'standbyUnsupported',
+    `volume ${use.name}: ${STANDBY_LABEL} needs two nodes that can run the service: ${obstacles.find(Boolean) ?? 'add a node, or change the constraints'}`,
+  )
+}
+
+const standbyUse = (service: Service | null): VolumeUse | undefined =>
+  service ? volumeUses(sampleTask(service)).find((use) => standbyIntervalMs(use.labels) > 0) : undefined

@@ -1,0 +1,76 @@
+// Which node can be a volume's standby, and whether it could take over. Pure.
+import { type Node, NodeState, type Volume, VolumeState } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
+import { hasFeature, hostnameOf, isLostNode } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
+import { isHomeWorking } from './availability.js'
+import { VOLUME_STANDBY } from './contract.js'
+import { lackOfSpace } from './free-space.js'
+import { findVolume } from './homes.js'
+import { currentCopy, needsConversion, sizeObstacle, wantedSizeBytes } from './sizes.js'
+import { standbyStatus } from './standby-state.js'
+import { objectionTo, tasksOf } from './target-checks.js'
+import { volumeUses } from './uses.js'
+import { type VolumeIndex, volumeName } from './volume-index.js'
+
+/** A node, or why there is none. */
+export type StandbyChoice = { readonly node: Node } | { readonly node: null; readonly reason: string }
+
+/** Why the node can neither send nor receive snapshots; null if it can. */
+export const standbySupportObstacle = (node: Node): string | null =>
+  hasFeature(node, VOLUME_STANDBY)
+    ? sizeObstacle(node, 1)
+    : `${hostnameOf(node)} runs a Shoal without standbys: upgrade it to ${versionNeededFor(VOLUME_STANDBY)}`
+
+/** The suitable node with the fewest homes and standbys, other than the present standby. The home has to be working. */
+export function chooseStandby(view: ReadView, index: VolumeIndex, volume: Volume): StandbyChoice {
+  const size = currentCopy(index, volume)?.size
+  const unsupported = standbySupportObstacle(view.get('node', volume.home)!)
+  if (unsupported) return { node: null, reason: unsupported }
+  if (!size)
+    return { node: null, reason: `it has no size yet: convert it with \`shoal volume move ${volumeName(volume)} ${volume.homeHostname}\`` }
+  const volumes = view.list('volume')
+  const ranked = view
+    .list('node')
+    .filter(({ id, status }) => id !== volume.home && id !== volume.standby?.nodeId && status?.state === NodeState.NODE_READY)
+    .map((node) => ({ node, load: volumes.filter((v) => v.home === node.id || v.standby?.nodeId === node.id).length }))
+    .sort((a, b) => a.load - b.load)
+  const reasons: string[] = []
+  for (const { node } of ranked) {
+    const reason = nodeObstacle(view, index, volume, node) ?? lackOfSpace(node, size.sizeBytes, volumes)
+    if (reason === null) return { node }
+    reasons.push(`on ${hostnameOf(node)}, ${reason}`)
+  }
+  return { node: null, reason: reasons.slice(0, 3).join('; ') || 'no other node is ready' }
+}
+
+/** Why the node could not run the volume's tasks; null if it could. */
+export const nodeObstacle = (view: ReadView, index: VolumeIndex, volume: Volume, node: Node): string | null =>
+  standbySupportObstacle(node) ?? objectionTo(view, index, [volume], node)?.cause ?? null
+
+/** Why the tasks could not run on the standby after a failover; null if they could. */
+export function standbyObstacle(view: ReadView, index: VolumeIndex, volume: Volume): string | null {
+  const node = view.get('node', volume.standby?.nodeId ?? '')
+  if (node === null || isLostNode(node)) return 'the node is down'
+  const name = volumeName(volume)
+  const other = tasksOf(index, name).flatMap(volumeUses).find((use) => use.name !== name && findVolume(view, use.name))
+  if (other) return `a task also mounts volume ${other.name}, which would stay on its home`
+  return nodeObstacle(view, index, volume, node) ?? (standbyStatus(view, volume)?.imageError || null)
+}
+
+/** Whether a move to the node can use its standby copy. Otherwise all files are copied. */
+export const canTakeMove = (index: VolumeIndex, volume: Volume, node: Node): boolean =>
+  volume.standby?.nodeId === node.id &&
+  !standbyStatus(index.view, volume)?.isHomeError &&
+  !needsConversion(currentCopy(index, volume), wantedSizeBytes(volume))
+
+/** Whether a drain or a reboot of the home can count on a short move to the standby. */
+export function isStandbyReady(view: ReadView, index: VolumeIndex, volume: Volume): boolean {
+  const status = standbyStatus(view, volume)
+  if (!status?.hasSnapshot || status.error !== '' || volume.state !== VolumeState.VOLUME_CREATED) return false
+  return (
+    isHomeWorking(index, volume) &&
+    canTakeMove(index, volume, view.get('node', volume.standby!.nodeId)!) &&
+    standbyObstacle(view, index, volume) === null
+  )
+}

@@ -1,0 +1,84 @@
+// The leader's decisions about standbys (docs/internals/standby.md). Pure.
+import { type Timestamp, type Volume, VolumeMove, VolumeStandby, VolumeState } from '#proto'
+import { claimHolders, clusterMs, directAddressOf, equal, isDrained, isLostNode, isMovedByReboot, managersSupport, millis } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
+import { isHomeWorking, newerCopyNode } from './availability.js'
+import { VOLUME_STANDBY } from './contract.js'
+import type { VolumeWrite } from './plan.js'
+import { chooseStandby, isStandbyReady, nodeObstacle } from './standby-placement.js'
+import { standbyStatus, wantsStandby, withoutStandby } from './standby-state.js'
+import { tasksOf } from './target-checks.js'
+import { type VolumeIndex, volumeName } from './volume-index.js'
+
+/** How long a standby may fail before another node gets a full copy, in ms. */
+export const STANDBY_REPLACE_MS = 30 * 60_000
+/** The same for one without a snapshot, in ms. */
+const EMPTY_STANDBY_REPLACE_MS = 60_000
+/** After a move has failed or was cancelled, a drain begins the next only this much later, in ms. */
+const MOVE_RETRY_MS = 5 * 60_000
+
+interface Context {
+  readonly view: ReadView
+  readonly index: VolumeIndex
+  readonly now: Timestamp
+  readonly newId: () => string
+}
+
+/** Chooses, replaces and removes standbys, and moves the volumes of drained nodes to theirs. */
+export function* planStandbys(context: Context): Iterable<VolumeWrite> {
+  for (const volume of context.view.list('volume')) {
+    if (volume.move || volume.queuedMove || (volume.standby === null && !wantsStandby(volume))) continue
+    const next = nextState(context, volume)
+    if (equal(next, volume)) continue
+    yield (tx) => tx.update('volume', next)
+    // The next decision has to count the space and the resources that this one takes.
+    if (next.move !== null || next.standby?.copyId !== volume.standby?.copyId) return
+  }
+}
+
+function nextState(context: Context, stored: Volume): Volume {
+  const { view, index, now, newId } = context
+  if (stored.standby && (!view.get('node', stored.standby.nodeId) || stored.standby.nodeId === stored.home))
+    return withoutStandby(stored)
+  // Without the home, the standby may have the last copy. It stays, whatever the label says.
+  const hasSource = stored.state === VolumeState.VOLUME_CREATED && isHomeWorking(index, stored) && !newerCopyNode(index, stored)
+  const volume = withDetails(context, stored, hasSource)
+  if (!hasSource) return volume
+  if (!wantsStandby(volume)) return withoutStandby(volume)
+  const { standby } = volume
+  if (standby && isMoveDue(context, volume))
+    return { ...volume, move: VolumeMove.create({ id: newId(), copyId: newId(), target: standby.nodeId, attempt: 1, isToStandby: true }) }
+  const limitMs = standbyStatus(view, volume)?.hasSnapshot || standby?.formerCopyId ? STANDBY_REPLACE_MS : EMPTY_STANDBY_REPLACE_MS
+  if (standby && clusterMs(now) - clusterMs(standby.failingSince ?? now) < limitMs) return volume
+  const node = managersSupport(view, VOLUME_STANDBY) ? chooseStandby(view, index, volume).node : null
+  if (node === null) return volume
+  return withDetails(context, { ...withoutStandby(volume), standby: VolumeStandby.create({ nodeId: node.id, copyId: newId() }) }, true)
+}
+
+function withDetails({ view, index, now }: Context, volume: Volume, hasSource: boolean): Volume {
+  const { standby } = volume
+  if (standby === null) return volume
+  const [node, status] = [view.get('node', standby.nodeId)!, standbyStatus(view, volume)]
+  const isFailing = isLostNode(node) || (status?.error && !status.isHomeError) || nodeObstacle(view, index, volume, node)
+  const images = tasksOf(index, volumeName(volume)).flatMap((task) => task.spec?.container?.image || [])
+  return {
+    ...volume,
+    standby: {
+      ...standby,
+      homeAddress: directAddressOf(view.get('node', volume.home)),
+      images: [...new Set(images)].sort(),
+      failingSince: hasSource && isFailing ? (standby.failingSince ?? now) : null,
+    },
+  }
+}
+
+function isMoveDue({ view, index, now }: Context, volume: Volume): boolean {
+  const { home, lastMove } = volume
+  const name = volumeName(volume)
+  if (!isMovedByReboot(view, volume)) {
+    if (!isDrained(view.get('node', home)) || tasksOf(index, name).length === 0) return false
+    if (claimHolders(view, 'move', [`node/${home}`]).length > 0) return false
+  }
+  if (lastMove?.error && Math.abs(millis(now) - millis(lastMove.ended)) < MOVE_RETRY_MS) return false
+  return isStandbyReady(view, index, volume) && claimHolders(view, 'move', [`volume/${name}`]).length === 0
+}

@@ -1,0 +1,87 @@
+import { type Volume, VolumeState } from '#proto'
+import { STANDBY_LABEL, secondsText, standbyAgeMaxMs } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { claimHolders, clusterMs, hostnameOf, isLostNode, managersSupport, millis } from '../objects/index.js'
+import type { Problem, ProblemRule } from '../problems/contract.js'
+import { nodeFailure } from '../problems/problem-key.js'
+import type { ReadView } from '../store/contract.js'
+import { isHomeWorking } from './availability.js'
+import { VOLUME_STANDBY } from './contract.js'
+import { chooseStandby, standbyObstacle } from './standby-placement.js'
+import { STANDBY_REPLACE_MS } from './standby-plan.js'
+import { failoverText, standbyStatus, wantsStandby } from './standby-state.js'
+import { VolumeIndex, volumeName } from './volume-index.js'
+
+/** How long a failover is a problem, so that it is alerted also after a receiver's outage, in ms. */
+const FAILOVER_NOTICE_MS = 15 * 60_000
+const CAUSE_CHARS_MAX = 1000
+const REPLACED = `another node takes its place after ${STANDBY_REPLACE_MS / 60_000} minutes, if one can`
+
+type Finding = Omit<Problem, 'subject'>
+
+/** Standbys that are missing or behind, and recent failovers. */
+export const standbyProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) => {
+  const index = new VolumeIndex(view)
+  return view.list('volume').flatMap((volume): Problem[] => {
+    const found = wantsStandby(volume) && (volume.standby ? ofStandby : withoutNode)(view, index, volume)
+    const subject = { type: 'volume', name: volumeName(volume) } as const
+    return [
+      ...(found ? [{ ...found, subject, cause: printable(found.cause, CAUSE_CHARS_MAX) }] : []),
+      ...recentFailover(volume, clusterNowMs),
+    ]
+  })
+}
+
+function withoutNode(view: ReadView, index: VolumeIndex, volume: Volume): Finding | null {
+  if (volume.move || volume.state !== VolumeState.VOLUME_CREATED || !isHomeWorking(index, volume)) return null
+  const choice = managersSupport(view, VOLUME_STANDBY)
+    ? chooseStandby(view, index, volume)
+    : { node: null, reason: 'not all managers are upgraded, or the upgrade is not finalized' }
+  if (choice.node !== null) return null
+  return {
+    kind: 'standby_missing',
+    cause: `has no standby: ${choice.reason}`,
+    remedy: `correct that, add a node, or remove the label ${STANDBY_LABEL}; \`shoal volume prune --retired\` may free space`,
+    likelyCausedBy: view.list('node').flatMap((node) => (isLostNode(node) ? nodeFailure(node.id) : [])),
+  }
+}
+
+function ofStandby(view: ReadView, index: VolumeIndex, volume: Volume): Finding | null {
+  const node = view.get('node', volume.standby!.nodeId)
+  // A reboot or an upgrade reports a node that does not return.
+  if (node === null || claimHolders(view, 'move', [`node/${node.id}`, `node/${volume.home}`]).length > 0) return null
+  const [host, status] = [hostnameOf(node), standbyStatus(view, volume)]
+  const behind = { kind: 'standby_behind', causedBy: [...nodeFailure(node.id), ...nodeFailure(volume.home)] } as const
+  if (isLostNode(node)) return { ...behind, cause: `has its standby on ${host}, which is down`, remedy: `bring ${host} back; ${REPLACED}` }
+  if (status?.isBehind || (status?.error && !status.hasSnapshot)) {
+    const limit = secondsText(standbyAgeMaxMs(volume.spec?.annotations?.labels))
+    return {
+      ...behind,
+      cause: `has a standby on ${host} that ${status.hasSnapshot ? `is more than ${limit} behind` : 'has no snapshot'}: ${status.error || 'the transfer takes too long'}`,
+      remedy: `${status.error ? 'correct that' : 'check the write rate, the disks and the network'}; \`shoal volume ls --cluster\` shows its age`,
+    }
+  }
+  const obstacle = volume.move ? null : standbyObstacle(view, index, volume)
+  if (obstacle === null) return null
+  return {
+    kind: 'standby_missing',
+    cause: `has a standby on ${host} that could not take over: ${obstacle}`,
+    remedy: volume.standby!.failingSince ? `correct that; ${REPLACED}` : 'correct that',
+  }
+}
+
+function recentFailover(volume: Volume, clusterNowMs: number): Problem[] {
+  const { lastFailover } = volume
+  if (!lastFailover || clusterNowMs - clusterMs(lastFailover.time) >= FAILOVER_NOTICE_MS) return []
+  const [name, sinceMs] = [volumeName(volume), millis(lastFailover.time)]
+  return [
+    {
+      kind: 'volume_failed_over',
+      // Each failover has its own alert.
+      subject: { type: 'volume', name, id: `${name}/${Math.floor(sinceMs)}` },
+      cause: failoverText(lastFailover),
+      remedy: `check the application's data; when ${lastFailover.fromHostname} is back, its retired copy has those writes`,
+      sinceMs,
+    },
+  ]
+}

@@ -1,0 +1,57 @@
+// Whether a node could take volumes and their tasks, in a move or as a standby. Pure.
+import { type Node, NodeAvailability, type Task, TaskState, TaskStatus, type Volume } from '#proto'
+import { hostnameOf, isWanted } from '../objects/index.js'
+import { FILTERS, NodeInfo, ServiceCounts } from '../placement/index.js'
+import type { ReadView } from '../store/contract.js'
+import type { Unavailability } from './availability.js'
+import { sizeObstacle, wantedSizeBytes } from './sizes.js'
+import { isPerNode, type VolumeIndex, volumeName } from './volume-index.js'
+
+/** One task for each slot that follows the volume, with its service's current spec where that names the volume. */
+export function tasksOf(index: VolumeIndex, name: string): readonly Task[] {
+  const slots = new Map<string, Task>()
+  const samples = index.services(name).filter(({ service, use }) => !isPerNode(service, use))
+  for (const { task } of index.tasks(name)) {
+    const sample = samples.find(({ service }) => service.id === task.serviceId)
+    if (sample && isWanted(task)) slots.set(`${task.serviceId}.${task.slot}`, { ...sample.task, slot: task.slot })
+  }
+  for (const { task } of samples)
+    if (![...slots.values()].some((t) => t.serviceId === task.serviceId))
+      slots.set(`${task.serviceId}.${task.slot}`, task)
+  return [...slots.values()]
+}
+
+/** Why the volumes should not go to the node; null if they can. */
+export function objectionTo(view: ReadView, index: VolumeIndex, volumes: readonly Volume[], node: Node): Unavailability | null {
+  const host = hostnameOf(node)
+  for (const volume of volumes) {
+    const name = volumeName(volume)
+    const obstacle = sizeObstacle(node, wantedSizeBytes(volume))
+    if (obstacle !== null) return { cause: obstacle, remedy: '' }
+    // An earlier generation is retired anyway.
+    if (index.copies(name).some((c) => c.node.id === node.id && c.copy.volumeId !== volume.id))
+      return { cause: `${host} has another volume named ${name}`, remedy: 'remove it there, or use --force to keep it as a retired copy' }
+  }
+  if (node.spec?.availability !== NodeAvailability.ACTIVE)
+    return { cause: `${host} takes no tasks`, remedy: `run \`shoal node update --availability active ${host}\`, or use --force` }
+  const info = new NodeInfo(node, new ServiceCounts())
+  for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
+  const bySlot = (all: readonly Volume[]): Map<string, Task> =>
+    new Map(all.flatMap((v) => tasksOf(index, volumeName(v))).map((t) => [`${t.serviceId}.${t.slot}`, t]))
+  const assign = (id: string, task: Task): unknown =>
+    info.updateTask({ ...task, id, nodeId: node.id, status: TaskStatus.create({ state: TaskState.TASK_ASSIGNED }) })
+  const tasks = bySlot(volumes)
+  // A task whose volume is on the node, or moves there, needs its place even while it is not assigned to it.
+  for (const [id, task] of bySlot(view.list('volume').filter((v) => (v.move?.target ?? v.home) === node.id))) {
+    const wanted = view.tasksOfSlot(task.serviceId, task.slot).filter(isWanted)
+    if (!tasks.has(id) && wanted.length > 0 && wanted.every((t) => t.nodeId !== node.id)) assign(id, task)
+  }
+  for (const [id, task] of tasks) {
+    const filter = FILTERS.find((f) => f.name !== 'ready' && !f.fits(task, info))
+    if (filter)
+      return { cause: `service ${task.serviceAnnotations?.name} cannot run there (${filter.compare(task, info)})`, remedy: 'change the service first, or use --force' }
+    assign(id, task)
+  }
+  return null
+}
+

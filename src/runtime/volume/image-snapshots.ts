@@ -1,0 +1,128 @@
+// The snapshots in one image that are sent to a standby, or were received (docs/internals/standby.md, "On disk").
+import { existsSync } from 'node:fs'
+import { lstat, mkdir, readdir, readFile, rm } from 'node:fs/promises'
+import { dirname, join } from 'node:path'
+import { conflict, invalid, isObjectId, replaceFile, ShoalError } from '../../common/index.js'
+import { run, startProgram } from './programs.js'
+import type { VolumeImage } from './volume-image.js'
+
+/** Names the newest complete snapshot. A failed receive leaves a subvolume too, so nothing else counts. */
+export interface Mark {
+  readonly id: string
+  readonly sealedBy: string
+  readonly requestedWallMs: number
+  /** The host's uptime at the request, and the boot in which that was. */
+  readonly requestedUptimeMs: number
+  readonly bootId: string
+}
+
+/** The image has to be mounted. */
+export class ImageSnapshots {
+  readonly #directory: string
+  readonly #markFile: string
+  readonly #live: string
+
+  constructor(readonly image: VolumeImage) {
+    this.#directory = join(image.top, 'snapshots/standby')
+    this.#markFile = join(image.top, 'snapshots/standby.json')
+    this.#live = dirname(image.data)
+  }
+
+  async list(): Promise<string[]> {
+    return existsSync(this.#directory) ? readdir(this.#directory) : []
+  }
+
+  async take(id: string): Promise<void> {
+    const path = this.#path(id)
+    await mkdir(this.#directory, { recursive: true })
+    await this.image.snapshotTo(path, '-r').catch(async (caught: unknown) => {
+      await removeSubvolume(path)
+      throw caught
+    })
+  }
+
+  async *send({ id, parentId }: { id: string; parentId: string }, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    const parent = parentId === '' ? [] : ['-p', this.#path(parentId)]
+    const sender = startProgram('btrfs', ['send', ...parent, this.#path(id)], signal)
+    try {
+      yield* sender.stdout
+      await sender.done
+    } finally {
+      await sender.kill()
+    }
+  }
+
+  /** Resolves when the snapshot is on disk and marked. @throws conflict `receiveFailed`, or the stream's error */
+  async receive(mark: Mark, stream: AsyncIterable<Uint8Array>): Promise<void> {
+    // A former home's would be promoted in place of this snapshot.
+    await removeSubvolume(this.#live)
+    await mkdir(this.#directory, { recursive: true })
+    // The stream could otherwise create a node for one of this host's disks, and write to it.
+    await this.#remount('nodev')
+    const receiver = startProgram('btrfs', ['receive', '--chroot', this.#directory])
+    receiver.stdout.resume()
+    try {
+      for await (const chunk of stream) {
+        const error = await new Promise((written) => receiver.stdin.write(chunk, written))
+        if (error) break
+      }
+      receiver.stdin.end()
+      await receiver.done.catch((caught: unknown) => {
+        throw conflict('receiveFailed', ShoalError.from(caught).message)
+      })
+    } finally {
+      await receiver.kill()
+    }
+    await this.#requireData(mark.id)
+    await this.image.flush()
+    await this.mark(mark)
+  }
+
+  mark(mark: Mark): Promise<void> {
+    return replaceFile(this.#markFile, JSON.stringify(mark))
+  }
+
+  /** Null if there is no complete snapshot. */
+  async readMark(): Promise<Mark | null> {
+    if (!existsSync(this.#markFile)) return null
+    const mark = JSON.parse(await readFile(this.#markFile, 'utf8')) as Mark
+    return existsSync(this.#path(mark.id)) ? mark : null
+  }
+
+  async prune(keptId = ''): Promise<void> {
+    for (const id of await this.list()) if (id !== keptId) await removeSubvolume(join(this.#directory, id))
+  }
+
+  /** Gives a standby's image the subvolume that containers mount. Any other image has it already. */
+  async promote(): Promise<void> {
+    if (existsSync(this.#live)) return
+    const mark = await this.readMark()
+    if (mark === null) throw conflict('noSnapshot', 'the copy has no complete snapshot')
+    await this.#requireData(mark.id)
+    await this.#remount('dev')
+    await run('btrfs', 'subvolume', 'snapshot', this.#path(mark.id), this.#live)
+  }
+
+  /** With a symbolic link, another node could make a container mount any directory of this host. */
+  async #requireData(id: string): Promise<void> {
+    for (const path of [this.#path(id), join(this.#path(id), '_data')])
+      if (!(await lstat(path).catch(() => null))?.isDirectory())
+        throw conflict('receiveFailed', 'the snapshot has no directory _data')
+  }
+
+  async #remount(option: 'dev' | 'nodev'): Promise<void> {
+    await run('mount', '--no-mtab', '-o', `remount,bind,noatime,${option}`, this.image.top)
+  }
+
+  #path(id: string): string {
+    if (!isObjectId(id)) throw invalid('badSnapshotId', 'invalid id of a snapshot')
+    return join(this.#directory, id)
+  }
+}
+
+async function removeSubvolume(path: string): Promise<void> {
+  const found = await lstat(path).catch(() => null)
+  // btrfs would follow a symbolic link.
+  if (found?.isDirectory()) await run('btrfs', 'subvolume', 'delete', path)
+  else if (found) await rm(path)
+}

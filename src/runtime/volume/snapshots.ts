@@ -1,0 +1,136 @@
+import { rename, statfs } from 'node:fs/promises'
+import { uptime } from 'node:os'
+import { dirname, join } from 'node:path'
+import { type KeyedMutex, ShoalError, syncDirectory } from '../../common/index.js'
+import type { VolumeRecord } from '../contract.js'
+import type { RuntimeModules } from '../options.js'
+import { bootId } from '../snapshot/boot-id.js'
+import type { LayerTool } from '../snapshot/layer-tool.js'
+import { ImageSnapshots, type Mark } from './image-snapshots.js'
+import type { IncomingSnapshot, StandbySnapshot, VolumeSnapshots } from './standby-contract.js'
+import { VolumeImage } from './volume-image.js'
+
+export interface SnapshotModules extends Pick<RuntimeModules, 'clock' | 'logger'> {
+  readonly root: string
+  readonly tool: LayerTool
+  readonly locks: KeyedMutex
+  readonly records: ReadonlyMap<string, VolumeRecord>
+  readonly copies: {
+    stage(id: string, sizeBytes: number): Promise<string>
+    remove(id: string): Promise<void>
+    /** Of a standby copy; null if there is none with this id. */
+    standbyDirectory(id: string): string | null
+    /** Makes the directory a standby copy. */
+    addStandby(id: string, directory: string, record: IncomingSnapshot['record']): Promise<void>
+    demote(name: string, id: string): Promise<void>
+    readonly sizes: { unmount(directory: string): Promise<void> }
+  }
+}
+
+/** A standby copy exists only once it has a complete snapshot, and keeps one from then on. */
+export class LocalVolumeSnapshots implements VolumeSnapshots {
+  readonly #newest = new Map<string, StandbySnapshot>()
+
+  constructor(private readonly modules: SnapshotModules) {}
+
+  list = (name: string): Promise<readonly string[]> => this.#ofVolume(name).list()
+  send: VolumeSnapshots['send'] = (name, ids, signal) => this.#ofVolume(name).send(ids, signal)
+
+  take(name: string, id: string): Promise<string> {
+    const { clock, locks, records } = this.modules
+    return locks.run(name, async () => {
+      const snapshots = this.#ofVolume(name)
+      const sealedBy = records.get(name)?.sealedBy ?? ''
+      const mark = this.#markOf({ id, sealedBy, requestedMs: clock.monotonic(), requestedWallMs: clock.now() })
+      if (sealedBy !== '') await snapshots.image.flush()
+      await snapshots.take(id)
+      // If the move succeeds, this copy goes on as the standby.
+      if (sealedBy !== '') await snapshots.mark(mark)
+      return sealedBy
+    })
+  }
+
+  prune(name: string, keptId?: string): Promise<void> {
+    return this.modules.locks.run(name, () => this.#ofVolume(name).prune(keptId))
+  }
+
+  newest(copyId: string): StandbySnapshot | null {
+    if (this.modules.copies.standbyDirectory(copyId) === null) this.#newest.delete(copyId)
+    return this.#newest.get(copyId) ?? null
+  }
+
+  /** Mounts a standby copy, and reads its mark. If that fails, it has no snapshot, and the next one replaces its file. */
+  async load(copyId: string): Promise<void> {
+    const { copies, logger } = this.modules
+    const snapshots = this.#in(copies.standbyDirectory(copyId)!)
+    try {
+      await snapshots.image.mount()
+      const mark = await snapshots.readMark()
+      if (mark) return void this.#newest.set(copyId, this.#snapshotOf(mark))
+    } catch (caught) {
+      logger.error('failed to open the standby of a volume', { copyId, error: ShoalError.from(caught).message })
+    }
+    this.#newest.delete(copyId)
+  }
+
+  async receive(copyId: string, incoming: IncomingSnapshot): Promise<void> {
+    if (!incoming.isIncremental) return this.#receiveIntoNewFile(copyId, incoming)
+    const { snapshot, sizeBytes, stream } = incoming
+    const snapshots = this.#in(this.modules.copies.standbyDirectory(copyId)!)
+    try {
+      await snapshots.image.mount()
+      const { blocks, bsize } = await statfs(snapshots.image.top)
+      if (sizeBytes > blocks * bsize) await snapshots.image.grow(sizeBytes)
+      await snapshots.receive(this.#markOf(snapshot), stream)
+    } finally {
+      // Also after a failure, only the disk knows which snapshot is marked.
+      await this.load(copyId)
+      const newest = this.newest(copyId)
+      if (newest) await snapshots.prune(newest.id)
+    }
+  }
+
+  /** The present file may have no space for all data a second time. It stays until the new one is complete. */
+  async #receiveIntoNewFile(copyId: string, { snapshot, sizeBytes, stream, record }: IncomingSnapshot): Promise<void> {
+    const { copies } = this.modules
+    const stagedId = `${copyId}-incoming`
+    try {
+      const directory = VolumeImage.directoryOf(await copies.stage(stagedId, sizeBytes))
+      await this.#in(directory).receive(this.#markOf(snapshot), stream)
+      const present = copies.standbyDirectory(copyId)
+      if (present === null) return await copies.addStandby(copyId, directory, record)
+      for (const mounted of [directory, present]) await copies.sizes.unmount(mounted)
+      const { file } = this.#in(present).image
+      await rename(this.#in(directory).image.file, file)
+      await syncDirectory(dirname(file))
+    } finally {
+      if (copies.standbyDirectory(copyId) !== null) await this.load(copyId)
+      await copies.remove(stagedId)
+    }
+  }
+
+  async demote(name: string, copyId: string): Promise<void> {
+    await this.modules.copies.demote(name, copyId)
+    await this.load(copyId)
+  }
+
+  #markOf({ requestedMs, ...snapshot }: StandbySnapshot): Mark {
+    return { ...snapshot, requestedUptimeMs: requestedMs! + this.#uptimeOffsetMs(), bootId: bootId() }
+  }
+
+  #snapshotOf({ requestedUptimeMs, bootId: markedBootId, ...mark }: Mark): StandbySnapshot {
+    return { ...mark, requestedMs: markedBootId === bootId() ? requestedUptimeMs - this.#uptimeOffsetMs() : null }
+  }
+
+  #uptimeOffsetMs(): number {
+    return uptime() * 1000 - this.modules.clock.monotonic()
+  }
+
+  #ofVolume(name: string): ImageSnapshots {
+    return this.#in(join(this.modules.root, name))
+  }
+
+  #in(directory: string): ImageSnapshots {
+    return new ImageSnapshots(new VolumeImage(directory, this.modules.tool))
+  }
+}

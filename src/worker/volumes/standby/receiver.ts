@@ -1,0 +1,109 @@
+import type { Volume } from '#proto'
+import { type Clock, isKind, Mutex, ShoalError, standbyIntervalMs, type Timer } from '../../../common/index.js'
+import type { Logger } from '../../../common/log.js'
+import type { VolumeCopies } from '../../../runtime/index.js'
+import { RECEIVE_FAILURES_MAX, RETRY_MS, SNAPSHOT_RETRY_MS } from '../options.js'
+import { identityOf, nameOf } from '../volume-state.js'
+import type { SnapshotSink, SnapshotTransport } from './transport.js'
+
+export interface ReceiverModules {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly copies: VolumeCopies
+  readonly snapshotTransport: SnapshotTransport
+  /** Called when what the node reports may have changed. */
+  readonly onStatus: () => void
+}
+
+/** The standby's part for one volume: it requests one snapshot after the other. */
+export class SnapshotReceiver {
+  /** Of the last request. */
+  error: ShoalError | null = null
+  readonly #abort = new AbortController()
+  readonly #mutex = new Mutex()
+  #timer: Timer | null = null
+  #failures = 0
+  #storeFailures = 0
+
+  constructor(
+    private volume: Volume,
+    private readonly modules: ReceiverModules,
+  ) {
+    this.#schedule(0)
+  }
+
+  update(volume: Volume): void {
+    const hasNewInterval = intervalOf(volume) !== intervalOf(this.volume)
+    this.volume = volume
+    if (hasNewInterval) this.#schedule(0)
+  }
+
+  /** Resolves when nothing writes to the copy any more. */
+  async stop(): Promise<void> {
+    this.#abort.abort()
+    this.#timer?.cancel()
+    await this.#mutex.idle()
+  }
+
+  /** Gets a snapshot that is taken after this call. `sealedBy` is as in the request. */
+  sync(sealedBy = ''): Promise<void> {
+    const { clock, logger, onStatus } = this.modules
+    return this.#mutex.run(async () => {
+      this.#abort.signal.throwIfAborted()
+      this.#timer?.cancel()
+      const beganMs = clock.monotonic()
+      try {
+        await this.#request(sealedBy)
+        if (this.error) logger.info('standby receives snapshots again', { volume: nameOf(this.volume) })
+        this.error = null
+        this.#failures = this.#storeFailures = 0
+        this.#schedule(beganMs + intervalOf(this.volume) - clock.monotonic())
+      } catch (caught) {
+        if (!this.#abort.signal.aborted) this.#retryAfter(ShoalError.from(caught))
+        throw caught
+      } finally {
+        onStatus()
+      }
+    })
+  }
+
+  async #request(sealedBy: string): Promise<void> {
+    const { clock, copies, snapshotTransport } = this.modules
+    const { volume } = this
+    const { copyId } = volume.standby!
+    const newest = copies.snapshots.newest(copyId)
+    // A sealed volume does not change, and both copies go on from this snapshot after the move.
+    if (newest && newest.sealedBy === volume.move?.copyId) return
+    const parentId = this.#storeFailures < RECEIVE_FAILURES_MAX ? (newest?.id ?? '') : ''
+    const times = { requestedMs: clock.monotonic(), requestedWallMs: clock.now() }
+    const store: SnapshotSink = ({ id, labels, createdMs, ...header }, stream) =>
+      copies.snapshots
+        .receive(copyId, {
+          snapshot: { id, sealedBy: String(header.sealedBy), ...times },
+          isIncremental: header.isIncremental && parentId !== '',
+          sizeBytes: Number(header.sizeBytes),
+          record: { name: nameOf(volume), labels, createdMs, cluster: { ...identityOf(volume), copyId } },
+          stream,
+        })
+    await snapshotTransport.request(volume, { copyId, parentId, sealedBy }, store, this.#abort.signal)
+  }
+
+  #retryAfter(error: ShoalError): void {
+    if (error.code !== this.error?.code)
+      this.modules.logger.warn('failed to receive a snapshot, retrying', { volume: nameOf(this.volume), error: error.message })
+    this.error = error
+    if (error.code === 'receiveFailed' || error.code === 'programFailed') this.#storeFailures++
+    const maxMs = isKind(error, 'unavailable') ? RETRY_MS : SNAPSHOT_RETRY_MS.max
+    this.#schedule(Math.min(maxMs, SNAPSHOT_RETRY_MS.min * 2 ** this.#failures++))
+  }
+
+  #schedule(delayMs: number): void {
+    this.#timer?.cancel()
+    if (this.#abort.signal.aborted) return
+    // A failure is in `error`.
+    this.#timer = this.modules.clock.after(Math.max(0, delayMs), () => void this.sync().catch(() => {}))
+  }
+}
+
+/** A standby outlasts its label while the home is down. */
+const intervalOf = (volume: Volume): number => standbyIntervalMs(volume.spec?.annotations?.labels) || SNAPSHOT_RETRY_MS.max

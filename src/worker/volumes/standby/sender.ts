@@ -1,0 +1,96 @@
+import type { Volume } from '#proto'
+import { conflict, KeyedMutex, newObjectId, ShoalError, SIZE_LABEL, unavailable, volumeUsedPercent, withAnySignal } from '../../../common/index.js'
+import type { Logger } from '../../../common/log.js'
+import type { VolumeCopies } from '../../../runtime/index.js'
+import { FULL_COPY_PERCENT_MAX, SNAPSHOT_DROP_PERCENT } from '../options.js'
+import { nameOf, type VolumeState } from '../volume-state.js'
+import type { SnapshotCall } from './transport.js'
+
+export interface SenderModules {
+  readonly logger: Logger
+  readonly copies: VolumeCopies
+  readonly state: VolumeState
+}
+
+/** The home's part. It keeps the snapshot that the standby has acknowledged, as the parent of the next. */
+export class SnapshotSender {
+  /** The latest call for each volume, by its name. */
+  readonly #calls = new Map<string, { readonly copyId: string; readonly abort: AbortController }>()
+  readonly #locks = new KeyedMutex()
+
+  constructor(private readonly modules: SenderModules) {}
+
+  async serve(call: SnapshotCall, signal: AbortSignal): Promise<void> {
+    const { state } = this.modules
+    const volume = [...state.volumes.values()].find(({ standby }) => standby?.copyId === call.copyId)
+    if (volume?.home !== state.nodeId() || volume.standby?.nodeId !== call.callerId) throw unknownStandby()
+    const name = nameOf(volume)
+    const own = { copyId: call.copyId, abort: new AbortController() }
+    // The standby has given up on its earlier connection.
+    this.#calls.get(name)?.abort.abort(unavailable('superseded', 'the standby has sent another request'))
+    this.#calls.set(name, own)
+    try {
+      await withAnySignal([signal, own.abort.signal], (any) => this.#locks.run(name, () => this.#send(volume, call, any)))
+    } catch (caught) {
+      throw own.abort.signal.reason ?? caught
+    } finally {
+      if (this.#calls.get(name) === own) this.#calls.delete(name)
+    }
+  }
+
+  async #send(volume: Volume, call: SnapshotCall, signal: AbortSignal): Promise<void> {
+    const { copies, state } = this.modules
+    const { snapshots, sizes } = copies
+    const name = nameOf(volume)
+    const isMoving = (): boolean => state.volumes.get(volume.id)?.move?.copyId === call.sealedBy
+    await state.until(() => !isMoving() || copies.get(name)?.sealedBy === call.sealedBy, signal)
+    const [size, record] = [(await sizes.refresh()).get(name), copies.get(name)]
+    if (record?.cluster?.copyId !== volume.copyId || !size) throw conflict('volumeMissing', 'the volume is missing on its home')
+    if (size.mountError) throw conflict('mountFailed', size.mountError)
+    const parentId = (await snapshots.list(name)).includes(call.parentId) ? call.parentId : ''
+    await snapshots.prune(name, parentId)
+    if (volumeUsedPercent(size) >= (parentId ? SNAPSHOT_DROP_PERCENT : FULL_COPY_PERCENT_MAX)) throw tooFull()
+    const id = newObjectId()
+    const sealedBy = await snapshots.take(name, id)
+    const { labels, createdMs } = record
+    const header = { id, isIncremental: parentId !== '', sealedBy, sizeBytes: size.sizeBytes, labels, createdMs }
+    await call.send(header, snapshots.send(name, { id, parentId }, signal))
+    await snapshots.prune(name, id)
+  }
+
+  /** Ends the calls of all other standbys, and waits for them. */
+  async retain(copyIds: ReadonlySet<string>): Promise<void> {
+    for (const [name, { copyId, abort }] of [...this.#calls]) {
+      if (copyIds.has(copyId)) continue
+      abort.abort(unknownStandby())
+      await this.#locks.run(name, async () => {})
+    }
+  }
+
+  /** Deletes the snapshots that no standby needs, or that are about to fill their volume. Never rejects. */
+  async dropSnapshots(): Promise<void> {
+    const { copies, state, logger } = this.modules
+    for (const [name, size] of [...copies.sizes.statuses()]) {
+      const isFull = volumeUsedPercent(size) >= SNAPSHOT_DROP_PERCENT
+      const isUnneeded = (): boolean => state.isSynced && !state.byName(name)?.standby
+      if (size.mountError || !(isFull || isUnneeded())) continue
+      try {
+        if ((await copies.snapshots.list(name)).length === 0) continue
+        if (isFull) {
+          logger.warn('volume is nearly full, deleting the snapshot for its standby', { volume: name })
+          this.#calls.get(name)?.abort.abort(tooFull())
+        }
+        await this.#locks.run(name, async () => {
+          if (isFull || isUnneeded()) await copies.snapshots.prune(name)
+        })
+      } catch (caught) {
+        logger.error('failed to delete snapshots, retrying', { volume: name, error: ShoalError.from(caught).message })
+      }
+    }
+  }
+}
+
+const unknownStandby = (): ShoalError => unavailable('unknownStandby', 'the home does not know this node as its standby')
+
+const tooFull = (): ShoalError =>
+  conflict('volumeFull', `the volume is too full for snapshots: raise ${SIZE_LABEL} or delete files, until less than ${FULL_COPY_PERCENT_MAX} % are used`)

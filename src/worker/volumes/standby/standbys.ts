@@ -1,0 +1,99 @@
+import { VolumeState as CreationState, StandbyStatus, type Volume } from '#proto'
+import { standbyAgeMaxMs, standbyIntervalMs, unavailable } from '../../../common/index.js'
+import { nameOf } from '../volume-state.js'
+import { type StandbyImageModules, StandbyImages } from './images.js'
+import { type ReceiverModules, SnapshotReceiver } from './receiver.js'
+import { type SenderModules, SnapshotSender } from './sender.js'
+
+/** How long ago a standby on this node requested its newest snapshot. */
+export interface StandbyAge {
+  readonly name: string
+  readonly copyId: string
+  readonly ageMs: number
+}
+
+/** This node's part in standbys, as the home or as the standby (docs/internals/standby.md). */
+export class Standbys {
+  readonly #sender: SnapshotSender
+  readonly #images: StandbyImages
+  /** By copy id. */
+  readonly #receivers = new Map<string, SnapshotReceiver>()
+
+  constructor(private readonly modules: SenderModules & ReceiverModules & StandbyImageModules) {
+    this.#sender = new SnapshotSender(modules)
+    this.#images = new StandbyImages(modules)
+    modules.snapshotTransport.serve((call, signal) => this.#sender.serve(call, signal))
+  }
+
+  /** Ends the transfers of all other standbys than those of these volumes. Their copies can then change their state. */
+  async retain(volumes: readonly Volume[]): Promise<void> {
+    const copyIds = new Set(volumes.flatMap(({ standby }) => standby?.copyId ?? []))
+    const nodeId = this.modules.state.nodeId()
+    this.#images.keep(volumes.flatMap(({ standby }) => (standby?.nodeId === nodeId ? standby.images : [])))
+    for (const [copyId, receiver] of [...this.#receivers])
+      if (!copyIds.has(copyId) && this.#receivers.delete(copyId)) await receiver.stop()
+    await this.#sender.retain(copyIds)
+  }
+
+  /** Starts to receive, if this node is the volume's standby and that is due. */
+  ensure(volume: Volume): void {
+    const { copies, state } = this.modules
+    const { standby } = volume
+    this.#listenFor(volume)
+    if (standby?.nodeId !== state.nodeId() || volume.state !== CreationState.VOLUME_CREATED) return
+    const known = this.#receivers.get(standby.copyId)
+    known?.update(volume)
+    // A former home's copy is first retired, or becomes the standby copy.
+    if (!known && copies.get(nameOf(volume))?.cluster?.volumeId !== volume.id)
+      this.#receivers.set(standby.copyId, new SnapshotReceiver(volume, this.modules))
+  }
+
+  /** Call it whenever the volumes were measured. Never rejects. */
+  poll(): Promise<void> {
+    for (const volume of this.modules.state.volumes.values()) this.#listenFor(volume)
+    return this.#sender.dropSnapshots()
+  }
+
+  /** Gets a snapshot now, for a move. With `sealedBy`, the home first seals the volume. */
+  async sync({ standby }: Volume, sealedBy = ''): Promise<void> {
+    const receiver = this.#receivers.get(standby?.copyId ?? '')
+    await receiver?.sync(sealedBy)
+    if (!receiver || (sealedBy !== '' && this.modules.copies.snapshots.newest(standby!.copyId)?.sealedBy !== sealedBy))
+      throw unavailable('standbyUnavailable', 'the standby has not received the last changes')
+  }
+
+  ages(): StandbyAge[] {
+    const { clock, copies } = this.modules
+    return [...copies.inactive()].flatMap(({ id, record }) => {
+      const newest = copies.snapshots.newest(id)
+      if (newest === null) return []
+      const { requestedMs, requestedWallMs } = newest
+      const sinceStartMs = clock.monotonic()
+      const ageMs = requestedMs === null ? Math.max(sinceStartMs, clock.now() - requestedWallMs) : sinceStartMs - requestedMs
+      return { name: record.name, copyId: id, ageMs: Math.max(0, Math.ceil(ageMs)) }
+    })
+  }
+
+  statuses(): StandbyStatus[] {
+    const { copies, state } = this.modules
+    const ages = new Map(this.ages().map(({ copyId, ageMs }) => [copyId, ageMs]))
+    return [...new Set([...ages.keys(), ...this.#receivers.keys()])].sort().map((copyId) => {
+      const volume = [...state.volumes.values()].find(({ standby }) => standby?.copyId === copyId)
+      const error = this.#receivers.get(copyId)?.error
+      return StandbyStatus.create({
+        copyId,
+        hasSnapshot: ages.has(copyId),
+        isBehind: (ages.get(copyId) ?? 0) > standbyAgeMaxMs(volume?.spec?.annotations?.labels),
+        error: error?.message ?? '',
+        isHomeError: error?.code === 'homeFailed',
+        sealedBy: copies.snapshots.newest(copyId)?.sealedBy ?? '',
+        imageError: this.#images.errorOf(volume?.standby?.images ?? []),
+      })
+    })
+  }
+
+  /** Already before a standby is chosen, or its first copy could go through the managers. */
+  #listenFor({ home, spec }: Volume): void {
+    if (home === this.modules.state.nodeId() && standbyIntervalMs(spec?.annotations?.labels)) this.modules.snapshotTransport.listen()
+  }
+}

@@ -1,0 +1,41 @@
+import type { Volume } from '#proto'
+import type { VolumeRecord } from '../../../runtime/index.js'
+
+/** Carries snapshots from a home to its standby. A simulated cluster has an implementation of its own. */
+export interface SnapshotTransport {
+  /** The handler's error is sent to the standby. Its signal aborts when the connection ends. */
+  serve(handler: (call: SnapshotCall, signal: AbortSignal) => Promise<void>): void
+  /** Keeps the port for other nodes open for some minutes. */
+  listen(): void
+  /**
+   * Asks the volume's home for a snapshot, and acknowledges it when `store` has resolved.
+   *
+   * @throws unavailable if the connection fails; conflict `homeFailed`; the error of `store`
+   */
+  request(volume: Volume, request: SnapshotRequest, store: SnapshotSink, signal: AbortSignal): Promise<void>
+}
+
+export interface SnapshotRequest {
+  /** Of the standby. */
+  readonly copyId: string
+  /** Its newest snapshot; "" for a full copy. */
+  readonly parentId: string
+  /** Unless "", the home first waits until it has sealed the volume for this move, or the move has ended. */
+  readonly sealedBy: string
+}
+
+export interface SnapshotCall extends SnapshotRequest {
+  readonly callerId: string
+  /** Resolves when the standby has acknowledged the snapshot. */
+  readonly send: SnapshotSink
+}
+
+export interface SnapshotHeader extends Pick<VolumeRecord, 'labels' | 'createdMs'> {
+  readonly id: string
+  readonly isIncremental: boolean
+  readonly sealedBy: string
+  readonly sizeBytes: number
+}
+
+/** The stream throws unless it is complete. */
+export type SnapshotSink = (header: SnapshotHeader, stream: AsyncIterable<Uint8Array>) => Promise<void>

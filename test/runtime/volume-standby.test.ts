@@ -1,0 +1,119 @@
+// Snapshots between two data roots on real btrfs. The standby's is on a lab host's disk, which can lose unflushed writes.
+import { execFileSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
+import { mkdtempSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import test, { type ExecutionContext } from 'ava'
+import { systemClock as clock, newObjectId, nullLogger, systemRng } from '../../src/common/index.js'
+import { discardUnflushedWrites, mountDisk, unmountDisk } from '../../src/lab/host-disk.js'
+import { unmountBelow } from '../../src/lab/kernel.js'
+import type { LabHost } from '../../src/lab/plan.js'
+import { createVolumeService, type VolumeService } from '../../src/runtime/index.js'
+import { requireBtrfs } from '../support/btrfs.js'
+import { requireRoot } from '../support/root.js'
+import { LAYER_TOOL } from './image-kit.js'
+
+const MIB = 1024 ** 2
+const COPY = 'copy'
+const IDENTITY = { volumeId: 'v', generation: 2, copyId: COPY }
+
+test.serial.before(requireRoot)
+test.serial.before(requireBtrfs)
+
+async function start(root: string): Promise<VolumeService> {
+  const volumes = createVolumeService({ root, layerTool: LAYER_TOOL }, { clock, rng: systemRng, logger: nullLogger })
+  await volumes.start()
+  return volumes
+}
+
+async function setUp(t: ExecutionContext) {
+  t.timeout(300_000)
+  const dir = mkdtempSync('/var/tmp/volume-standby-')
+  const host = { name: 'standby', socket: join(dir, 'socket'), dataRoot: join(dir, 'standby') } as LabHost
+  t.teardown(async () => {
+    await unmountDisk(host)
+    await unmountBelow(dir)
+    rmSync(dir, { recursive: true })
+  })
+  const root = join(host.dataRoot, 'volumes')
+  const boot = (): Promise<VolumeService> => mountDisk(host, 1024 * MIB, clock).then(() => start(root))
+  const losePower = async (): Promise<VolumeService> => {
+    await discardUnflushedWrites(host)
+    await unmountDisk(host)
+    return boot()
+  }
+  const home = await start(join(dir, 'home'))
+  await home.create({ name: 'db', labels: { 'shoal.size': '256M' } })
+  return { home, standby: await boot(), losePower, root }
+}
+
+const fileOn = ({ copies }: VolumeService, name = 'file'): string => join(copies.get('db')!.mountpoint, name)
+
+/** Returns the bytes that were sent. */
+async function sync({ copies: from }: VolumeService, { copies: to }: VolumeService, { isFull = false, breaks = false } = {}): Promise<number> {
+  const [id, parentId] = [newObjectId(), isFull ? '' : (to.snapshots.newest(COPY)?.id ?? '')]
+  const times = { requestedMs: clock.monotonic(), requestedWallMs: clock.now() }
+  const snapshot = { id, ...times, sealedBy: await from.snapshots.take('db', id) }
+  let bytes = 0
+  async function* stream(): AsyncIterable<Uint8Array> {
+    for await (const chunk of from.snapshots.send('db', { id, parentId }, new AbortController().signal)) {
+      bytes += chunk.length
+      if (breaks && bytes > MIB) throw new Error('broken')
+      yield chunk
+    }
+  }
+  const { sizeBytes } = from.sizes.statuses().get('db')!
+  await to.snapshots.receive(COPY, { snapshot, sizeBytes, isIncremental: parentId !== '', record: from.get('db')!, stream: stream() })
+  await from.snapshots.prune('db', id)
+  return bytes
+}
+
+test.serial('an acknowledged snapshot survives a power failure of the standby', async (t) => {
+  const { home, standby, losePower } = await setUp(t)
+  await sync(home, standby)
+  const data = randomBytes(2 * MIB)
+  writeFileSync(fileOn(home), data)
+  await sync(home, standby)
+  const { id } = standby.copies.snapshots.newest(COPY)!
+  const rebooted = await losePower()
+  t.is(rebooted.copies.snapshots.newest(COPY)?.id, id)
+  await rebooted.copies.activate(COPY, IDENTITY)
+  t.true(readFileSync(fileOn(rebooted)).equals(data))
+})
+
+test.serial('a standby keeps its last snapshot when the next is broken or would lack data', async (t) => {
+  const { home, standby, root } = await setUp(t)
+  await sync(home, standby)
+  writeFileSync(fileOn(home), 'saved')
+  await sync(home, standby, { isFull: true })
+  writeFileSync(fileOn(home), randomBytes(2 * MIB))
+  for (const isFull of [false, true]) await t.throwsAsync(sync(home, standby, { isFull, breaks: true }), { message: 'broken' })
+  const data = await home.mount('db', 'c1')
+  renameSync(data, `${data}2`)
+  symlinkSync('_data2', data)
+  await t.throwsAsync(sync(home, standby), { message: /no directory _data/ })
+  execFileSync('btrfs', ['subvolume', 'create', fileOn(home, 'inner')])
+  await t.throwsAsync(sync(home, standby), { code: 'nestedSubvolume' })
+  await standby.copies.retireStaged(COPY)
+  await standby.copies.activate([...standby.copies.inactive()][0]!.id, IDENTITY)
+  t.is(readFileSync(fileOn(standby), 'utf8'), 'saved')
+  t.deepEqual([(await standby.copies.snapshots.list('db')).length, readdirSync(join(root, '.staged'))], [1, []])
+})
+
+test.serial('after a move, the old home receives only changes, also with clones and a larger size', async (t) => {
+  const { home, standby } = await setUp(t)
+  const data = randomBytes(2 * MIB)
+  const clone = (on: VolumeService, name: string) => execFileSync('cp', ['--reflink', fileOn(on), fileOn(on, name)])
+  writeFileSync(fileOn(home), data)
+  clone(home, 'first')
+  await home.copies.seal('db', 'move')
+  await sync(home, standby)
+  await standby.copies.activate(COPY, IDENTITY)
+  await home.copies.snapshots.demote('db', COPY)
+  await standby.copies.sizes.grow('db', 320 * MIB)
+  clone(standby, 'second')
+  t.true((await sync(standby, home)) < MIB)
+  await home.copies.activate(COPY, IDENTITY)
+  t.true(readFileSync(fileOn(home, 'second')).equals(data))
+  t.deepEqual(home.copies.get('db')!.labels, { 'shoal.size': '320M' })
+})

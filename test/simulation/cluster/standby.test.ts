@@ -1,0 +1,147 @@
+import test from 'ava'
+import { MaintenanceKind, NodeAvailability, OperationState, StartMaintenanceRequest, StepPhase, UpdateOrder, VolumeRequest } from '#proto'
+import { FEATURES } from '../../../src/common/features.js'
+import { createService, removeService, type ServiceOptions, untilAvailable, updateNode } from './commands.js'
+import type { Host } from './model/host.js'
+import { Snapshots } from './model/snapshots.js'
+import { runStep, simulate } from './run.js'
+import type { Simulation } from './simulation.js'
+import { alerts } from './workloads/alerts.js'
+import { failOver, lossBound, ORDERS, orders, setStandbyInterval, standby, untilStandbyReady } from './workloads/standby.js'
+
+const GIB = 1024 ** 3
+/** The manager runs no tasks. */
+const onWorkers = (script: (sim: Simulation) => Promise<void>, workers = ['w1', 'w2']) => {
+  const prepare = async (sim: Simulation) => void (await updateNode(sim, sim.host('m1')!, { availability: NodeAvailability.DRAIN }))
+  return simulate({ hosts: ['m1', ...workers], workloads: [{ ...alerts, checks: [] }, { ...standby, prepare, checks: [lossBound] }] }, script)
+}
+const pair = (sim: Simulation): [Host, Host] => [sim.host(orders(sim).home)!, sim.host(orders(sim).standby!.nodeId)!]
+const contents = (sim: Simulation): number[] => sim.containers(ORDERS)[0]!.mounts.get(ORDERS)!
+const inactive = ({ disk }: Host): string => [...disk.inactive.values()].map((copy) => copy.state).join()
+const runsOn = (sim: Simulation, host: Host) => sim.until(`it runs on ${host.name}`, () => sim.containers(ORDERS)[0]?.host === host, 120_000)
+async function causeOf(sim: Simulation, kind: string): Promise<string> {
+  const find = () => sim.problems().find((problem) => problem.kind === kind)
+  await sim.until(kind, find, 180_000)
+  return find()!.cause
+}
+
+test.serial('moves, drains and reboots exchange the roles, with the last write and without a full copy', (t) =>
+  onWorkers(async (sim) => {
+    const drain = (drainOrder: UpdateOrder) => (host: Host) => updateNode(sim, host, { availability: NodeAvailability.DRAIN, drainOrder })
+    const reboot = async ({ name }: Host) => {
+      const request = StartMaintenanceRequest.create({ kind: MaintenanceKind.KIND_REBOOT, nodes: [name] })
+      await sim.call(({ features }) => features.maintenance.start(request))
+      const operation = () => sim.view().cluster()!.maintenance!.operation!
+      await sim.until('it has ended', () => operation().state !== OperationState.OPERATION_RUNNING)
+      t.like(operation().steps, [{ phase: StepPhase.STEP_DONE }])
+    }
+    const move = () => runStep(sim, { name: 'move to standby' })
+    t.true(pair(sim)[1].images.has('orders:1'))
+    for (const [i, leave] of [move, drain(UpdateOrder.STOP_FIRST), drain(UpdateOrder.START_FIRST), reboot].entries()) {
+      const [[home, second], data] = [pair(sim), contents(sim)]
+      sim.containers(ORDERS)[0]!.exited.on(() => data.push(i))
+      await leave(home)
+      await runsOn(sim, second)
+      await sim.retry(() => updateNode(sim, home, { availability: NodeAvailability.ACTIVE, drainOrder: null }))
+      await sim.clock.sleep(15_000)
+      t.deepEqual([inactive(home), inactive(second)], ['standby', ''])
+    }
+    t.deepEqual([contents(sim), sim.state(Snapshots).fullCopies], [[0, 1, 2, 3], 1])
+    t.deepEqual(sim.receiver.notifications, [])
+  }),
+)
+
+test.serial('a failover is alerted with its bound, and the old home keeps its data and becomes the standby', (t) =>
+  onWorkers(async (sim) => {
+    const [home, second] = pair(sim)
+    await t.throwsAsync(failOver(sim), { code: 'volumeAvailable' })
+    contents(sim).push(1)
+    await sim.clock.sleep(12_000)
+    contents(sim).push(2)
+    const off = home.powerOff(180_000)
+    await causeOf(sim, 'volume_unavailable')
+    // The last copy that is left outlasts its label.
+    await setStandbyInterval(sim, 'none')
+    await sim.clock.sleep(2000)
+    await failOver(sim)
+    await setStandbyInterval(sim, '10s')
+    await runsOn(sim, second)
+    t.deepEqual(contents(sim), [1])
+    t.regex(await causeOf(sim, 'standby_missing'), /m1 takes no tasks/)
+    await off
+    await untilStandbyReady(sim)
+    t.is(inactive(home), 'retired,standby')
+    t.deepEqual(sim.directories.get([...home.disk.inactive.values()][0]!.record.mountpoint), [1, 2])
+    t.regex(sim.receiver.notifications.find((n) => n.kind === 'volume_failed_over')!.cause, /writes of at most \d+s are lost/)
+  }),
+)
+
+test.serial('a lost standby is replaced after 30 minutes, and labels and removals clean up', (t) =>
+  onWorkers(async (sim) => {
+    const [[home, lost], [container]] = [pair(sim), sim.containers(ORDERS)]
+    const off = lost.powerOff(32 * 60_000)
+    t.regex(await causeOf(sim, 'standby_behind'), /which is down/)
+    await sim.clock.sleep(29 * 60_000)
+    t.is(pair(sim)[1].name, lost.name)
+    await off
+    const [, third] = pair(sim)
+    t.is(inactive(third), 'standby')
+    await setStandbyInterval(sim, 'none')
+    await sim.clock.sleep(20_000)
+    t.deepEqual([inactive(lost), inactive(third), container!.isRunning], ['retired', 'retired', true])
+    t.is(sim.state(Snapshots).at(home.disk.active.get(ORDERS)!.mountpoint).snapshots.size, 0)
+    await setStandbyInterval(sim, '10s')
+    await untilStandbyReady(sim)
+    await removeService(sim, ORDERS)
+    await sim.call(({ features }) => features.volumes.remove(VolumeRequest.create({ name: ORDERS })))
+    await sim.clock.sleep(5000)
+    t.deepEqual([inactive(lost), inactive(third)], ['retired', 'retired'])
+  }, ['w1', 'w2', 'w3']),
+)
+
+test.serial('at 90 % the home drops its snapshot, also without the standby, and later sends everything', (t) =>
+  onWorkers(async (sim) => {
+    const [[home, second], state] = [pair(sim), sim.state(Snapshots)]
+    const { snapshots } = state.at(home.disk.active.get(ORDERS)!.mountpoint)
+    void second.killDaemon(30_000)
+    for (const percent of [89, 90]) {
+      state.usage.set(ORDERS, percent)
+      await sim.clock.sleep(12_000)
+      t.is(snapshots.size > 0, percent === 89)
+    }
+    state.usage.set(ORDERS, 86)
+    await sim.clock.sleep(60_000)
+    t.regex(await causeOf(sim, 'standby_behind'), /more than 1m0s behind: the volume is too full/)
+    t.is(inactive(second), 'standby')
+    state.usage.clear()
+    await untilStandbyReady(sim)
+    t.is(state.fullCopies, 2)
+  }),
+)
+
+test.serial('a deploy is refused with the cause, and only nodes with space get copies', (t) =>
+  simulate({ hosts: ['m1', 'w1', 'w2'] }, async (sim) => {
+    const [m1, w1, w2] = sim.hosts as [Host, Host, Host]
+    const create = (labels: Record<string, string>, options: ServiceOptions = {}) =>
+      createService(sim, ORDERS, { volumes: [ORDERS], volumeLabels: { 'shoal.size': '2G', 'shoal.standby': '10s', ...labels }, ...options })
+    await t.throwsAsync(create({ 'shoal.standby': '10' }), { message: /shoal.standby=10: give an interval such as 10s/ })
+    await t.throwsAsync(create({ 'shoal.size': 'none' }), { message: /add a size/ })
+    await t.throwsAsync(create({ 'shoal.standby': 'None', 'shoal.failover.max-loss': '2m' }), { message: /add a standby/ })
+    await t.throwsAsync(create({ 'shoal.standby': '5m', 'shoal.failover.max-loss': '2m' }), { message: /at least 5m30s/ })
+    await t.throwsAsync(create({}, { volumes: [ORDERS, 'wal'] }), { message: /also mounts volume wal/ })
+    for (const host of [w1, w2]) host.describe({ features: FEATURES.filter((name) => name !== 'volume-standby') })
+    await sim.clock.sleep(2000)
+    await t.throwsAsync(create({}), { message: /needs two nodes .* upgrade it to Shoal 0.3.0/ })
+    for (const [i, host] of sim.hosts.entries()) {
+      host.disk.freeBytes = (1 + 2 * i) * GIB
+      host.describe({})
+    }
+    await sim.clock.sleep(2000)
+    await t.throwsAsync(create({ 'shoal.size': '6G' }), { code: 'noSpace' })
+    await t.throwsAsync(create({ 'shoal.size': '4G' }), { message: /needs two nodes .* 4.25GiB of free space/ })
+    await create({})
+    await untilAvailable(sim, ORDERS)
+    await untilStandbyReady(sim)
+    t.false(pair(sim).includes(m1))
+  }),
+)
