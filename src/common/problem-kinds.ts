@@ -409,7 +409,8 @@ const DEFINITIONS = {
   standby_behind: {
     subjects: ['volume'],
     severity: 'warning',
-    meaning: 'Its [standby](standby.md) is down, cannot get its first snapshot, or has none from the last minute and the last three intervals',
+    meaning:
+      'Its [standby](standby.md) is down, cannot get its first snapshot, or has none from the last minute and the last three intervals',
     remedy: 'Correct the cause that the message names. Until then, a failover loses more',
   },
   standby_missing: {

@@ -75,5 +75,10 @@ export function sizedVolumeObstacle(host: {
 }
 
 /** As `df` counts it, but rounded down. */
-export const volumeUsedPercent = ({ usedBytes, availableBytes }: { usedBytes: number; availableBytes: number }): number =>
-  Math.floor((100 * usedBytes) / Math.max(1, usedBytes + availableBytes))
+export const volumeUsedPercent = ({
+  usedBytes,
+  availableBytes,
+}: {
+  usedBytes: number
+  availableBytes: number
+}): number => Math.floor((100 * usedBytes) / Math.max(1, usedBytes + availableBytes))

@@ -105,7 +105,11 @@ export function collectVolumeUsage(node: string, volumes: ReadonlyMap<string, Si
 }
 
 /** Adds the ages of the standbys on this node. */
-export function collectStandbyAges(node: string, ages: readonly { name: string; ageMs: number }[], registry: Registry): void {
+export function collectStandbyAges(
+  node: string,
+  ages: readonly { name: string; ageMs: number }[],
+  registry: Registry,
+): void {
   const gauge = new Gauge({
     name: 'shoal_volume_standby_age_seconds',
     help: 'Time since the standby on this node requested its newest snapshot',

@@ -88,7 +88,14 @@ export class Metrics {
 }
 
 /** Returns the function that collects the metrics of node and cluster for one scrape. */
-function nodeCollector({ hostname, containers, cluster, disk, volumeSizes, standbyAges }: NodeSources): () => Promise<Registry[]> {
+function nodeCollector({
+  hostname,
+  containers,
+  cluster,
+  disk,
+  volumeSizes,
+  standbyAges,
+}: NodeSources): () => Promise<Registry[]> {
   const usage = new ServiceUsage(containers)
   return async () => {
     const registry = new Registry()

@@ -19,7 +19,8 @@ test('a writer moves to its standby with all numbers, and fails over when that h
   })
   const [m1, w1] = l.plan.hosts as [LabHost, LabHost]
   const run = (line: string): Promise<string> => succeeds(m1, line.split(' '))
-  const listed = (pattern: RegExp) => until(`volume ls shows ${pattern}`, 120, async () => pattern.test(await run('volume ls --cluster')))
+  const listed = (pattern: RegExp) =>
+    until(`volume ls shows ${pattern}`, 120, async () => pattern.test(await run('volume ls --cluster')))
   await swarm(l)
   const image = await webImage(l, m1)
   await run('volume create --label shoal.size=256M --label shoal.standby=2s data')

@@ -50,7 +50,11 @@ async function setUp(t: ExecutionContext) {
 const fileOn = ({ copies }: VolumeService, name = 'file'): string => join(copies.get('db')!.mountpoint, name)
 
 /** Returns the bytes that were sent. */
-async function sync({ copies: from }: VolumeService, { copies: to }: VolumeService, { isFull = false, breaks = false } = {}): Promise<number> {
+async function sync(
+  { copies: from }: VolumeService,
+  { copies: to }: VolumeService,
+  { isFull = false, breaks = false } = {},
+): Promise<number> {
   const [id, parentId] = [newObjectId(), isFull ? '' : (to.snapshots.newest(COPY)?.id ?? '')]
   const times = { requestedMs: clock.monotonic(), requestedWallMs: clock.now() }
   const snapshot = { id, ...times, sealedBy: await from.snapshots.take('db', id) }
@@ -63,7 +67,13 @@ async function sync({ copies: from }: VolumeService, { copies: to }: VolumeServi
     }
   }
   const { sizeBytes } = from.sizes.statuses().get('db')!
-  await to.snapshots.receive(COPY, { snapshot, sizeBytes, isIncremental: parentId !== '', record: from.get('db')!, stream: stream() })
+  await to.snapshots.receive(COPY, {
+    snapshot,
+    sizeBytes,
+    isIncremental: parentId !== '',
+    record: from.get('db')!,
+    stream: stream(),
+  })
   await from.snapshots.prune('db', id)
   return bytes
 }
@@ -87,7 +97,8 @@ test.serial('a standby keeps its last snapshot when the next is broken or would 
   writeFileSync(fileOn(home), 'saved')
   await sync(home, standby, { isFull: true })
   writeFileSync(fileOn(home), randomBytes(2 * MIB))
-  for (const isFull of [false, true]) await t.throwsAsync(sync(home, standby, { isFull, breaks: true }), { message: 'broken' })
+  for (const isFull of [false, true])
+    await t.throwsAsync(sync(home, standby, { isFull, breaks: true }), { message: 'broken' })
   const data = await home.mount('db', 'c1')
   renameSync(data, `${data}2`)
   symlinkSync('_data2', data)

@@ -1,5 +1,14 @@
 import type { FastifyInstance } from 'fastify'
-import { CopyState, FailoverVolumeRequest, type VolumeFailover, MovePhase, MoveVolumeRequest, NodeState, VolumeMove, VolumeRequest } from '#proto'
+import {
+  CopyState,
+  FailoverVolumeRequest,
+  type VolumeFailover,
+  MovePhase,
+  MoveVolumeRequest,
+  NodeState,
+  VolumeMove,
+  VolumeRequest,
+} from '#proto'
 import { type FailoverJson, type StandbyJson, notFound, rfc3339, ShoalError, unavailable } from '../../common/index.js'
 import type { ClusterVolume, FeatureApis, NodeProxy } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
@@ -58,7 +67,8 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     const targets = volumes.flatMap((v) => v.volume?.move?.target ?? [])
     const holders = size ? volumes.flatMap((v) => v.copies.map((c) => c.node.id)) : []
     const standbys = volumes.flatMap((v) => v.volume?.standby?.nodeId ?? [])
-    const timeoutMs = (id: string): number => ([...targets, ...holders].includes(id) ? MEASURE_TIMEOUT_MS : AGE_TIMEOUT_MS)
+    const timeoutMs = (id: string): number =>
+      [...targets, ...holders].includes(id) ? MEASURE_TIMEOUT_MS : AGE_TIMEOUT_MS
     const asked = proxy()
       .nodes()
       .filter((n) => n.isReady && [...targets, ...holders, ...standbys].includes(n.nodeId))
@@ -152,7 +162,9 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     const names = list(request.query as Query, 'name')
     const result = { Deleted: [] as object[], SpaceReclaimed: 0, Warnings: [] as string[] }
     for (const { name, status, volume, copies } of await volumes().list()) {
-      const inactive = copies.filter(({ copy }) => copy.state !== CopyState.COPY_ACTIVE && copy.state !== CopyState.COPY_STANDBY)
+      const inactive = copies.filter(
+        ({ copy }) => copy.state !== CopyState.COPY_ACTIVE && copy.state !== CopyState.COPY_STANDBY,
+      )
       if (inactive.length === 0 || (names.length > 0 && !names.includes(name))) continue
       const isAvailable = copies.some(
         ({ node, copy }) =>

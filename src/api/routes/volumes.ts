@@ -1,5 +1,13 @@
 import type { FastifyInstance } from 'fastify'
-import { binarySize, conflict, notFound, checkStandbyLabels, SIZE_LABEL, unimplemented, volumeSizeBytes } from '../../common/index.js'
+import {
+  binarySize,
+  conflict,
+  notFound,
+  checkStandbyLabels,
+  SIZE_LABEL,
+  unimplemented,
+  volumeSizeBytes,
+} from '../../common/index.js'
 import type { VolumeRecord } from '../../runtime/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'

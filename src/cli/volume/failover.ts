@@ -35,11 +35,18 @@ export async function failOverVolume(cli: Cli, name: string, flags: FailoverFlag
   if (flags.detach) return
   const poller = pollerFor(api, cli)
   const after = await waitForTakeover(poller, before, print)
-  const replicas = Replicas.map(({ Service, Slot }) => ({ service: Service, task: { Slot, CreatedAt: after.LastFailover!.Time } }))
+  const replicas = Replicas.map(({ Service, Slot }) => ({
+    service: Service,
+    task: { Slot, CreatedAt: after.LastFailover!.Time },
+  }))
   await waitForReplicas(poller, replicas, { node: after.Home!, undo: 'restore a backup' }, print)
 }
 
-function waitForTakeover(poller: Poller, { Name, LastFailover }: ClusterVolumeJson, print: (line: string) => void): Promise<ClusterVolumeJson> {
+function waitForTakeover(
+  poller: Poller,
+  { Name, LastFailover }: ClusterVolumeJson,
+  print: (line: string) => void,
+): Promise<ClusterVolumeJson> {
   const deadlineMs = poller.clock.monotonic() + TAKEOVER_TIMEOUT_MS
   const statusOf = (volume: ClusterVolumeJson, nowMs: number): OperationStatus => {
     const done = volume.LastFailover

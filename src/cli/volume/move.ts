@@ -80,10 +80,12 @@ export async function waitForStandbyMove(api: Api, cli: Cli, name: string, nodeI
   const read = (): Promise<ClusterVolumeJson> => poller.get(volumePath(name))
   const { Home, Standby } = await read()
   if (Home?.NodeID !== nodeId) return
-  const move = await api.post<MoveJson>(`${volumePath(name)}/move`, { query: { node: Standby?.NodeID } }).catch(async (caught: unknown) => {
-    if ((await read()).Home?.NodeID === nodeId) throw caught
-    return null
-  })
+  const move = await api
+    .post<MoveJson>(`${volumePath(name)}/move`, { query: { node: Standby?.NodeID } })
+    .catch(async (caught: unknown) => {
+      if ((await read()).Home?.NodeID === nodeId) throw caught
+      return null
+    })
   if (move === null) return
   const print = (line: string): void => cli.out(`${printable(line)}\n`)
   print(`moving ${describe(move)}`)
@@ -116,7 +118,10 @@ async function showDryRun(api: Api, cli: Cli, move: MoveJson): Promise<void> {
   cli.out(`${printable(`would move ${describe(move)}`)}: ${humanSize(bytes)}, with ${humanSize(free)} free there\n`)
   if (services.length > 0) cli.out(`would restart ${services.join(', ')}\n`)
   const hasCopy = (v: ClusterVolumeJson): boolean => !!move.ToStandby && v.Standby?.NodeID === move.Target.NodeID
-  const neededBytes = volumes.reduce((sum, v, i) => sum + (hasCopy(v) ? 0 : labelledSizeBytes(v.Labels) || sizes[i]!), 0)
+  const neededBytes = volumes.reduce(
+    (sum, v, i) => sum + (hasCopy(v) ? 0 : labelledSizeBytes(v.Labels) || sizes[i]!),
+    0,
+  )
   if (neededBytes > free)
     throw new Exit(1, `not enough space on ${move.Target.Hostname}: free some, or choose another node`)
 }
@@ -157,7 +162,9 @@ export async function waitForMove(poller: Poller, move: MoveJson, print: (line: 
       if (inactive === undefined)
         return {
           state: 'completed',
-          message: move.ToStandby ? `moved; ${move.Source.Hostname} is the standby now` : `${isConversion(move) ? 'converted' : 'moved'} and verified; the old copy stays on ${move.Source.Hostname} until \`shoal volume prune --retired\``,
+          message: move.ToStandby
+            ? `moved; ${move.Source.Hostname} is the standby now`
+            : `${isConversion(move) ? 'converted' : 'moved'} and verified; the old copy stays on ${move.Source.Hostname} until \`shoal volume prune --retired\``,
         }
       switchedMs ??= answeredMs
       if (answeredMs - switchedMs < ACTIVATION_TIMEOUT_MS) return { state: 'running' }

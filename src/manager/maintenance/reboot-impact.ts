@@ -1,5 +1,14 @@
 import { HOME_LABEL, volumeUseOf, isStandbyReady, VolumeIndex, volumeName } from '../volumes/index.js'
-import { MountType, type Node, NodeState, Reachability, type Service, type Task, UpdateOrder, type Volume } from '#proto'
+import {
+  MountType,
+  type Node,
+  NodeState,
+  Reachability,
+  type Service,
+  type Task,
+  UpdateOrder,
+  type Volume,
+} from '#proto'
 import { isGatewayNode, isServing } from '../gateway/gateway-nodes.js'
 import {
   desiredReplicas,

@@ -42,7 +42,11 @@ export function beginDrain(draft: MaintenanceDraft, step: MaintenanceStep, node:
     draft.waitOrPause(`node ${step.hostname} cannot be rebooted: ${impact.refusal.message}`, STOP_BLOCKED_MS)
     return
   }
-  draft.enter(step, StepPhase.STEP_DRAINING, { note, bootId: bootIdOf(node), volumeIds: impact.moves.map(({ id }) => id) })
+  draft.enter(step, StepPhase.STEP_DRAINING, {
+    note,
+    bootId: bootIdOf(node),
+    volumeIds: impact.moves.map(({ id }) => id),
+  })
   if (isDrained(node)) return
   // A drain would take the tasks that have to stay away from their data.
   if (impact.keepsTasks) draft.setAvailability(step, NodeAvailability.PAUSE, null)
@@ -63,7 +67,9 @@ export function advanceDrain(draft: MaintenanceDraft, step: MaintenanceStep, nod
   const services = new Set(
     leaving.flatMap((task) => view.get('service', task.serviceId)?.spec?.annotations?.name ?? []),
   )
-  const reason = whyVolumesRemain(draft, step) ?? (services.size > 0 ? `tasks of ${summary([...services], ', ')} have not left the node` : whyNoReboot(draft, node))
+  const reason =
+    whyVolumesRemain(draft, step) ??
+    (services.size > 0 ? `tasks of ${summary([...services], ', ')} have not left the node` : whyNoReboot(draft, node))
   if (reason !== null) {
     waitOrFail(draft, step, reason, `${reason}. It was not rebooted`)
     return

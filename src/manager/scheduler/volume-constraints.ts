@@ -48,10 +48,7 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
       const obstacleOn = ({ node }: NodeInfo): string | null =>
         sizeObstacle(node, constraint.sizeBytes) ?? lackOfSpace(node, constraint.sizeBytes, constraint.volumes)
       const choice = bestOf(
-        all.filter(
-          (n) =>
-            hasFeature(n.node, VOLUME_HOMES) && !excluded.has(n.node.id) && !obstacleOn(n),
-        ),
+        all.filter((n) => hasFeature(n.node, VOLUME_HOMES) && !excluded.has(n.node.id) && !obstacleOn(n)),
         task,
         state,
       )

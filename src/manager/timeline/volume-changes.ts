@@ -36,7 +36,11 @@ export function* volumeChanges(view: ReadView, old: Volume, volume: Volume): Ite
     yield { ...moved(`gets a standby on ${standby.name}`), nodes: [standby] }
   }
   if (volume.lastFailover && !equal(volume.lastFailover, old.lastFailover))
-    yield { ...moved(failoverText(volume.lastFailover)), nodes: [from, namedNode(view, volume.home)], severity: 'warning' }
+    yield {
+      ...moved(failoverText(volume.lastFailover)),
+      nodes: [from, namedNode(view, volume.home)],
+      severity: 'warning',
+    }
   else if (old.home && old.home !== volume.home)
     yield moved(volume.home ? `was moved from ${from.name} to ${to.name}` : `was abandoned on ${from.name}`)
 }

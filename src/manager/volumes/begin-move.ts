@@ -63,7 +63,13 @@ export function beginMove(
   const move = requestedMove(first)
   if (move !== null && queuedId === undefined && (wanted === null || wanted.id === move.target)) {
     const names = tx.list('volume').flatMap((v) => (requestedMove(v)?.id === move.id ? [volumeName(v)] : []))
-    return MoveVolumeResponse.create({ id: move.id, names, sourceId: first.home, targetId: move.target, isToStandby: move.isToStandby ?? false })
+    return MoveVolumeResponse.create({
+      id: move.id,
+      names,
+      sourceId: first.home,
+      targetId: move.target,
+      isToStandby: move.isToStandby ?? false,
+    })
   }
   requireNoOtherMove(tx, first, queuedId)
   const source = requireSource(index, first)
@@ -90,15 +96,32 @@ export function beginMove(
       saveVolume(tx, {
         ...volume,
         queuedMove,
-        move: isQueued ? volume.move : VolumeMove.create({ id, copyId: newId(), target: target.id, attempt: 1, isToStandby: canTakeMove(index, volume, target) }),
+        move: isQueued
+          ? volume.move
+          : VolumeMove.create({
+              id,
+              copyId: newId(),
+              target: target.id,
+              attempt: 1,
+              isToStandby: canTakeMove(index, volume, target),
+            }),
       })
-  return MoveVolumeResponse.create({ id, names: volumes.map(volumeName), sourceId: source.id, targetId: target.id, isToStandby: canTakeMove(index, first, target) })
+  return MoveVolumeResponse.create({
+    id,
+    names: volumes.map(volumeName),
+    sourceId: source.id,
+    targetId: target.id,
+    isToStandby: canTakeMove(index, first, target),
+  })
 }
 
 const canQueue = (view: ReadView): boolean => managersSupport(view, 'operations')
 
 /** Not the switch to a restored copy. */
-const requestedMove = ({ move, queuedMove }: Volume): (Pick<VolumeMove, 'id' | 'target'> & Partial<VolumeMove>) | null =>
+const requestedMove = ({
+  move,
+  queuedMove,
+}: Volume): (Pick<VolumeMove, 'id' | 'target'> & Partial<VolumeMove>) | null =>
   queuedMove ?? (move?.isStaged ? null : move)
 
 function requireNoOtherMove(view: ReadView, volume: Volume, queuedId: string | undefined): void {
@@ -163,7 +186,10 @@ function mountedTogether(
 function moveObjection(view: ReadView, index: VolumeIndex, volumes: readonly Volume[], node: Node): string | null {
   const objection = objectionTo(view, index, volumes, node)
   if (objection) return [objection.cause, objection.remedy].filter(Boolean).join(': ')
-  const bytes = volumes.reduce((sum, volume) => sum + (canTakeMove(index, volume, node) ? 0 : wantedSizeBytes(volume)), 0)
+  const bytes = volumes.reduce(
+    (sum, volume) => sum + (canTakeMove(index, volume, node) ? 0 : wantedSizeBytes(volume)),
+    0,
+  )
   const lack = lackOfSpace(node, bytes)
   return lack && `${lack}: free some, or choose another node`
 }
@@ -176,7 +202,9 @@ function chooseTarget(view: ReadView, index: VolumeIndex, volumes: readonly Volu
   const load = (node: Node): number =>
     view.list('volume').filter((v) => (v.move?.target ?? v.home) === node.id).length * 2 ** 20 +
     view.tasksOfNode(node.id).filter(isWanted).length
-  const ranked = others.map((node) => ({ node, load: volumes.some((v) => canTakeMove(index, v, node)) ? -1 : load(node) })).sort((a, b) => a.load - b.load)
+  const ranked = others
+    .map((node) => ({ node, load: volumes.some((v) => canTakeMove(index, v, node)) ? -1 : load(node) }))
+    .sort((a, b) => a.load - b.load)
   const best = ranked.find(({ node }) => moveObjection(view, index, volumes, node) === null)
   if (best) return best.node
   const example = ranked[0] && moveObjection(view, index, volumes, ranked[0].node)

@@ -14,7 +14,9 @@ export function lackOfSpace(node: Node, bytes: number, volumes: readonly Volume[
   if (bytes <= 0 || reported === null) return null
   const reserved = volumes.reduce((sum, volume) => sum + (awaitsCopy(node, volume) ? wantedSizeBytes(volume) : 0), 0)
   const [needed, free] = [bytes + HOST_FREE_BYTES_MIN, Math.max(0, reported - reserved)]
-  return needed <= free ? null : `it needs ${binarySize(needed)} of free space, and ${hostnameOf(node)} has ${binarySize(free)}`
+  return needed <= free
+    ? null
+    : `it needs ${binarySize(needed)} of free space, and ${hostnameOf(node)} has ${binarySize(free)}`
 }
 
 function awaitsCopy({ id, description }: Node, volume: Volume): boolean {

@@ -43,7 +43,12 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
       labels: volume?.spec?.annotations?.labels ?? mountLabels(index, name) ?? index.copies(name)[0]?.copy.labels ?? {},
       volume,
       moveBlocked: volume ? whyMoveWaits(view, volume) : '',
-      standby: volume?.standby ? { state: standbyState(view, volume)!, error: standbyObstacle(view, index, volume) ?? standbyStatus(view, volume)?.error ?? '' } : null,
+      standby: volume?.standby
+        ? {
+            state: standbyState(view, volume)!,
+            error: standbyObstacle(view, index, volume) ?? standbyStatus(view, volume)?.error ?? '',
+          }
+        : null,
       lastBackupMs: lastBackupMs(view, name),
       services: index
         .services(name)

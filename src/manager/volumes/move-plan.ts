@@ -120,18 +120,32 @@ export const withMoveEnded = (volume: Volume, error: string, nowMs: number): Vol
 })
 
 /** After a move to the standby, the two nodes have exchanged their roles. */
-function withMoveCompleted(index: VolumeIndex, volume: Volume, { target, nowMs, newId }: { target: Node; nowMs: number; newId: () => string }): Volume {
+function withMoveCompleted(
+  index: VolumeIndex,
+  volume: Volume,
+  { target, nowMs, newId }: { target: Node; nowMs: number; newId: () => string },
+): Volume {
   const standby = volume.move!.isToStandby ? volume.standby : null
   const { copyId } = standby ?? volume.move!
   const ended = withMoveEnded({ ...volume, move: { ...volume.move!, copyId } }, '', nowMs)
   return {
     ...withNewCopy(index, ended, { node: target, origin: VolumeOrigin.ORIGIN_COPY, copyId }),
-    standby: standby && VolumeStandby.create({ nodeId: volume.home, copyId: newId(), formerCopyId: volume.copyId, homeAddress: directAddressOf(target), images: standby.images }),
+    standby:
+      standby &&
+      VolumeStandby.create({
+        nodeId: volume.home,
+        copyId: newId(),
+        formerCopyId: volume.copyId,
+        homeAddress: directAddressOf(target),
+        images: standby.images,
+      }),
   }
 }
 
 const hasAllData = (index: VolumeIndex, target: Node, volume: Volume): boolean =>
-  volume.move!.isToStandby ? standbyStatus(index.view, volume)?.sealedBy === volume.move!.copyId : hasStagedCopy(target, volume)
+  volume.move!.isToStandby
+    ? standbyStatus(index.view, volume)?.sealedBy === volume.move!.copyId
+    : hasStagedCopy(target, volume)
 
 const hasStagedCopy = (node: Node, { move }: Volume): boolean =>
   node.description?.volumes.some((c) => c.state === CopyState.COPY_STAGED && c.id === move?.copyId) ?? false

@@ -16,9 +16,14 @@ export type VolumeConstraint =
   /** Only on this node, because of the volume `name`. */
   | { readonly kind: 'home'; readonly node: Node; readonly name: string }
   /** On any node that can be a home. The `excluded` ones have a volume of that name with a plugin or driver options. */
-  | { readonly kind: 'newHome'; readonly name: string; readonly excluded: readonly Node[]; readonly sizeBytes: number
-/** All with a home, also those of this pass: they may take space that the nodes have not reported. */
-readonly volumes: readonly Volume[] }
+  | {
+      readonly kind: 'newHome'
+      readonly name: string
+      readonly excluded: readonly Node[]
+      readonly sizeBytes: number
+      /** All with a home, also those of this pass: they may take space that the nodes have not reported. */
+      readonly volumes: readonly Volume[]
+    }
   /** On one of these nodes, which have the volume `name`, if any of them can take it. */
   | { readonly kind: 'prefer'; readonly nodes: readonly Node[]; readonly name: string }
 
@@ -120,7 +125,13 @@ export class VolumePlacement {
     const sizeBytes = labelledSizeBytes(volume?.spec?.annotations?.labels ?? use.labels) ?? 0
     const newHome = (): VolumeConstraint => {
       const chosen = [...this.#chosen.values()].map((c) => c.volume)
-      return { kind: 'newHome', name, excluded, sizeBytes, volumes: sizeBytes ? [...this.view.list('volume'), ...chosen] : [] }
+      return {
+        kind: 'newHome',
+        name,
+        excluded,
+        sizeBytes,
+        volumes: sizeBytes ? [...this.view.list('volume'), ...chosen] : [],
+      }
     }
     if (volume !== null) {
       const unavailable = unavailability(this.#index, volume) ?? this.#previousUser(task, use, volume)

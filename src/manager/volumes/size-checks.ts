@@ -67,12 +67,20 @@ export function checkSizeLabels(view: ReadView, service: Service, old: Service |
     const requireSpace = (anyOf: readonly Node[], bytes: number): void => {
       const lacks = anyOf.map((node) => lackOfSpace(node, bytes))
       if (lacks[0] && lacks.every(Boolean))
-        throw conflict('noSpace', `volume ${name} cannot ${size ? 'grow to' : 'have a size of'} ${binarySize(sizeBytes)}: ${lacks[0]}; free some, or lower ${SIZE_LABEL}`)
+        throw conflict(
+          'noSpace',
+          `volume ${name} cannot ${size ? 'grow to' : 'have a size of'} ${binarySize(sizeBytes)}: ${lacks[0]}; free some, or lower ${SIZE_LABEL}`,
+        )
     }
     const standby = view.get('node', findVolume(view, name)?.standby?.nodeId ?? '')
-    if (!found) requireSpace(nodes.filter((node) => !sizeObstacle(node, sizeBytes)), sizeBytes)
+    if (!found)
+      requireSpace(
+        nodes.filter((node) => !sizeObstacle(node, sizeBytes)),
+        sizeBytes,
+      )
     if (size) requireSpace([found.node], sizeBytes - size.sizeBytes)
-    if (size && standby && !isLostNode(standby) && standbyIntervalMs(labels)) requireSpace([standby], sizeBytes - size.sizeBytes)
+    if (size && standby && !isLostNode(standby) && standbyIntervalMs(labels))
+      requireSpace([standby], sizeBytes - size.sizeBytes)
   }
 }
 
@@ -105,8 +113,7 @@ export function sizeWarnings(view: ReadView, service: Service): string[] {
     ...uses.flatMap(({ name, labels }) => {
       const found = dataCopy(view, index, name)
       const sizeBytes = labelledSizeBytes(labels) ?? 0
-      const mismatch =
-        found && sizeMismatch(found.copy, sizeBytes, hostnameOf(found.node))
+      const mismatch = found && sizeMismatch(found.copy, sizeBytes, hostnameOf(found.node))
       return mismatch ? [`volume ${name} ${mismatch.cause}: ${mismatch.remedy}`] : []
     }),
   ]

@@ -1,6 +1,13 @@
 // What a deploy says about the label shoal.standby.
 import type { Service } from '#proto'
-import { checkStandbyLabels, conflict, labelledSizeBytes, ShoalError, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
+import {
+  checkStandbyLabels,
+  conflict,
+  labelledSizeBytes,
+  ShoalError,
+  STANDBY_LABEL,
+  standbyIntervalMs,
+} from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { badSpec, matchesConstraints, serviceConstraints } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
@@ -25,7 +32,9 @@ export function checkStandbyMounts(view: ReadView, service: Service, old: Servic
   const index = new VolumeIndex(view)
   const policy = new HomePolicy(view, index)
   const hasHome = (u: VolumeUse): boolean =>
-    u.labels[HOME_LABEL] !== 'none' && !isPerNode(service, u) && (findVolume(view, u.name) !== null || policy.wantsHome(service, u))
+    u.labels[HOME_LABEL] !== 'none' &&
+    !isPerNode(service, u) &&
+    (findVolume(view, u.name) !== null || policy.wantsHome(service, u))
   const other = volumeUses(sampleTask(service)).find((u) => u !== use && hasHome(u))
   if (other)
     throw badSpec(
@@ -37,7 +46,11 @@ export function checkStandbyMounts(view: ReadView, service: Service, old: Servic
   const obstacles = view
     .list('node')
     .filter((node) => node.description && matchesConstraints(serviceConstraints(service), node))
-    .map((node) => standbySupportObstacle(node) ?? (dataNodes.includes(node.id) ? null : lackOfSpace(node, labelledSizeBytes(use.labels) ?? 0)))
+    .map(
+      (node) =>
+        standbySupportObstacle(node) ??
+        (dataNodes.includes(node.id) ? null : lackOfSpace(node, labelledSizeBytes(use.labels) ?? 0)),
+    )
   if (obstacles.filter((obstacle) => obstacle === null).length >= 2) return
   throw conflict(
     'standbyUnsupported',

@@ -28,11 +28,16 @@ export function chooseStandby(view: ReadView, index: VolumeIndex, volume: Volume
   const unsupported = standbySupportObstacle(view.get('node', volume.home)!)
   if (unsupported) return { node: null, reason: unsupported }
   if (!size)
-    return { node: null, reason: `it has no size yet: convert it with \`shoal volume move ${volumeName(volume)} ${volume.homeHostname}\`` }
+    return {
+      node: null,
+      reason: `it has no size yet: convert it with \`shoal volume move ${volumeName(volume)} ${volume.homeHostname}\``,
+    }
   const volumes = view.list('volume')
   const ranked = view
     .list('node')
-    .filter(({ id, status }) => id !== volume.home && id !== volume.standby?.nodeId && status?.state === NodeState.NODE_READY)
+    .filter(
+      ({ id, status }) => id !== volume.home && id !== volume.standby?.nodeId && status?.state === NodeState.NODE_READY,
+    )
     .map((node) => ({ node, load: volumes.filter((v) => v.home === node.id || v.standby?.nodeId === node.id).length }))
     .sort((a, b) => a.load - b.load)
   const reasons: string[] = []
@@ -53,7 +58,9 @@ export function standbyObstacle(view: ReadView, index: VolumeIndex, volume: Volu
   const node = view.get('node', volume.standby?.nodeId ?? '')
   if (node === null || isLostNode(node)) return 'the node is down'
   const name = volumeName(volume)
-  const other = tasksOf(index, name).flatMap(volumeUses).find((use) => use.name !== name && findVolume(view, use.name))
+  const other = tasksOf(index, name)
+    .flatMap(volumeUses)
+    .find((use) => use.name !== name && findVolume(view, use.name))
   if (other) return `a task also mounts volume ${other.name}, which would stay on its home`
   return nodeObstacle(view, index, volume, node) ?? (standbyStatus(view, volume)?.imageError || null)
 }

@@ -1,6 +1,16 @@
 // The leader's decisions about standbys (docs/internals/standby.md). Pure.
 import { type Timestamp, type Volume, VolumeMove, VolumeStandby, VolumeState } from '#proto'
-import { claimHolders, clusterMs, directAddressOf, equal, isDrained, isLostNode, isMovedByReboot, managersSupport, millis } from '../objects/index.js'
+import {
+  claimHolders,
+  clusterMs,
+  directAddressOf,
+  equal,
+  isDrained,
+  isLostNode,
+  isMovedByReboot,
+  managersSupport,
+  millis,
+} from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { isHomeWorking, newerCopyNode } from './availability.js'
 import { VOLUME_STANDBY } from './contract.js'
@@ -41,25 +51,35 @@ function nextState(context: Context, stored: Volume): Volume {
   if (stored.standby && (!view.get('node', stored.standby.nodeId) || stored.standby.nodeId === stored.home))
     return withoutStandby(stored)
   // Without the home, the standby may have the last copy. It stays, whatever the label says.
-  const hasSource = stored.state === VolumeState.VOLUME_CREATED && isHomeWorking(index, stored) && !newerCopyNode(index, stored)
+  const hasSource =
+    stored.state === VolumeState.VOLUME_CREATED && isHomeWorking(index, stored) && !newerCopyNode(index, stored)
   const volume = withDetails(context, stored, hasSource)
   if (!hasSource) return volume
   if (!wantsStandby(volume)) return withoutStandby(volume)
   const { standby } = volume
   if (standby && isMoveDue(context, volume))
-    return { ...volume, move: VolumeMove.create({ id: newId(), copyId: newId(), target: standby.nodeId, attempt: 1, isToStandby: true }) }
-  const limitMs = standbyStatus(view, volume)?.hasSnapshot || standby?.formerCopyId ? STANDBY_REPLACE_MS : EMPTY_STANDBY_REPLACE_MS
+    return {
+      ...volume,
+      move: VolumeMove.create({ id: newId(), copyId: newId(), target: standby.nodeId, attempt: 1, isToStandby: true }),
+    }
+  const limitMs =
+    standbyStatus(view, volume)?.hasSnapshot || standby?.formerCopyId ? STANDBY_REPLACE_MS : EMPTY_STANDBY_REPLACE_MS
   if (standby && clusterMs(now) - clusterMs(standby.failingSince ?? now) < limitMs) return volume
   const node = managersSupport(view, VOLUME_STANDBY) ? chooseStandby(view, index, volume).node : null
   if (node === null) return volume
-  return withDetails(context, { ...withoutStandby(volume), standby: VolumeStandby.create({ nodeId: node.id, copyId: newId() }) }, true)
+  return withDetails(
+    context,
+    { ...withoutStandby(volume), standby: VolumeStandby.create({ nodeId: node.id, copyId: newId() }) },
+    true,
+  )
 }
 
 function withDetails({ view, index, now }: Context, volume: Volume, hasSource: boolean): Volume {
   const { standby } = volume
   if (standby === null) return volume
   const [node, status] = [view.get('node', standby.nodeId)!, standbyStatus(view, volume)]
-  const isFailing = isLostNode(node) || (status?.error && !status.isHomeError) || nodeObstacle(view, index, volume, node)
+  const isFailing =
+    isLostNode(node) || (status?.error && !status.isHomeError) || nodeObstacle(view, index, volume, node)
   const images = tasksOf(index, volumeName(volume)).flatMap((task) => task.spec?.container?.image || [])
   return {
     ...volume,

@@ -52,7 +52,8 @@ function ofStandby(view: ReadView, index: VolumeIndex, volume: Volume): Finding 
   if (node === null || claimHolders(view, 'move', [`node/${node.id}`, `node/${volume.home}`]).length > 0) return null
   const [host, status] = [hostnameOf(node), standbyStatus(view, volume)]
   const behind = { kind: 'standby_behind', causedBy: [...nodeFailure(node.id), ...nodeFailure(volume.home)] } as const
-  if (isLostNode(node)) return { ...behind, cause: `has its standby on ${host}, which is down`, remedy: `bring ${host} back; ${REPLACED}` }
+  if (isLostNode(node))
+    return { ...behind, cause: `has its standby on ${host}, which is down`, remedy: `bring ${host} back; ${REPLACED}` }
   if (status?.isBehind || (status?.error && !status.hasSnapshot)) {
     const limit = secondsText(standbyAgeMaxMs(volume.spec?.annotations?.labels))
     return {

@@ -22,7 +22,12 @@ export function tasksOf(index: VolumeIndex, name: string): readonly Task[] {
 }
 
 /** Why the volumes should not go to the node; null if they can. */
-export function objectionTo(view: ReadView, index: VolumeIndex, volumes: readonly Volume[], node: Node): Unavailability | null {
+export function objectionTo(
+  view: ReadView,
+  index: VolumeIndex,
+  volumes: readonly Volume[],
+  node: Node,
+): Unavailability | null {
   const host = hostnameOf(node)
   for (const volume of volumes) {
     const name = volumeName(volume)
@@ -30,10 +35,16 @@ export function objectionTo(view: ReadView, index: VolumeIndex, volumes: readonl
     if (obstacle !== null) return { cause: obstacle, remedy: '' }
     // An earlier generation is retired anyway.
     if (index.copies(name).some((c) => c.node.id === node.id && c.copy.volumeId !== volume.id))
-      return { cause: `${host} has another volume named ${name}`, remedy: 'remove it there, or use --force to keep it as a retired copy' }
+      return {
+        cause: `${host} has another volume named ${name}`,
+        remedy: 'remove it there, or use --force to keep it as a retired copy',
+      }
   }
   if (node.spec?.availability !== NodeAvailability.ACTIVE)
-    return { cause: `${host} takes no tasks`, remedy: `run \`shoal node update --availability active ${host}\`, or use --force` }
+    return {
+      cause: `${host} takes no tasks`,
+      remedy: `run \`shoal node update --availability active ${host}\`, or use --force`,
+    }
   const info = new NodeInfo(node, new ServiceCounts())
   for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
   const bySlot = (all: readonly Volume[]): Map<string, Task> =>
@@ -49,9 +60,11 @@ export function objectionTo(view: ReadView, index: VolumeIndex, volumes: readonl
   for (const [id, task] of tasks) {
     const filter = FILTERS.find((f) => f.name !== 'ready' && !f.fits(task, info))
     if (filter)
-      return { cause: `service ${task.serviceAnnotations?.name} cannot run there (${filter.compare(task, info)})`, remedy: 'change the service first, or use --force' }
+      return {
+        cause: `service ${task.serviceAnnotations?.name} cannot run there (${filter.compare(task, info)})`,
+        remedy: 'change the service first, or use --force',
+      }
     assign(id, task)
   }
   return null
 }
-

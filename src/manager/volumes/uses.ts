@@ -32,7 +32,8 @@ export function volumeUses(task: Task): readonly VolumeUse[] {
 }
 
 /** The same for one mount; null if it has no such volume. */
-export const volumeUseOf = (mount: Mount, task: Task): VolumeUse | null => (isNamedLocal(mount) ? useOf(mount, task) : null)
+export const volumeUseOf = (mount: Mount, task: Task): VolumeUse | null =>
+  isNamedLocal(mount) ? useOf(mount, task) : null
 
 /** The task that the service would create in a slot, as far as volumes and placement depend on it. */
 export function sampleTask(service: Pick<Service, 'id' | 'spec'> & Partial<Service>, slot = 1): Task {

@@ -37,15 +37,28 @@ export function createVolumeAgent(modules: EngineVolumesModules): VolumeAgent {
       throw caught
     }
   }
-  return new VolumeAgent({ ...modules, copies, userOf, transport: new PeerVolumeTransport({ ...modules, copies }), snapshotTransport: new PeerSnapshotTransport(modules), ensureImage: (reference, signal) => ensureImage(modules, reference, signal) })
+  return new VolumeAgent({
+    ...modules,
+    copies,
+    userOf,
+    transport: new PeerVolumeTransport({ ...modules, copies }),
+    snapshotTransport: new PeerSnapshotTransport(modules),
+    ensureImage: (reference, signal) => ensureImage(modules, reference, signal),
+  })
 }
 
-async function ensureImage({ engine, server }: EngineVolumesModules, image: string, signal: AbortSignal): Promise<void> {
+async function ensureImage(
+  { engine, server }: EngineVolumesModules,
+  image: string,
+  signal: AbortSignal,
+): Promise<void> {
   try {
     await engine.images.get(image)
   } catch (caught) {
     if (!isKind(caught, 'notFound')) throw caught
-    await server.fetch(image, { signal }, async () => engine.images.pull(image, { auth: await server.credentials(image), signal }))
+    await server.fetch(image, { signal }, async () =>
+      engine.images.pull(image, { auth: await server.credentials(image), signal }),
+    )
   }
 }
 

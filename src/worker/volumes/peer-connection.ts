@@ -6,7 +6,8 @@ import { type ShoalError, unavailable } from '../../common/index.js'
 export const MOVE_PROTOCOL = 'shoal-volume/1'
 export const SNAPSHOT_PROTOCOL = 'shoal-snapshot/1'
 
-export const connectionLost = (peer: string): ShoalError => unavailable('connectionLost', `lost the connection to ${peer}`)
+export const connectionLost = (peer: string): ShoalError =>
+  unavailable('connectionLost', `lost the connection to ${peer}`)
 
 /** "" if the node can be reached only through the managers. */
 export const peerAddress = (host: string, port: number | null): string =>
@@ -34,4 +35,3 @@ export function upgrade(connection: Duplex, { path, protocol }: { path: string; 
       .end()
   })
 }
-

@@ -1,5 +1,12 @@
 import { realpath } from 'node:fs/promises'
-import { connectionLost, MOVE_PROTOCOL, peerAddress, SNAPSHOT_PROTOCOL, upgrade, upgradeResponse } from './peer-connection.js'
+import {
+  connectionLost,
+  MOVE_PROTOCOL,
+  peerAddress,
+  SNAPSHOT_PROTOCOL,
+  upgrade,
+  upgradeResponse,
+} from './peer-connection.js'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
 import type { Volume } from '#proto'
@@ -58,7 +65,8 @@ export class PeerVolumeTransport implements VolumeTransport {
   constructor(private readonly modules: PeerVolumeTransportModules) {
     modules.server.onUpgrade((message, connection, callerId) => {
       if (message.headers.upgrade === SNAPSHOT_PROTOCOL) return
-      const accept = message.headers.upgrade === MOVE_PROTOCOL ? this.#waiting.get(`${message.url} ${callerId}`) : undefined
+      const accept =
+        message.headers.upgrade === MOVE_PROTOCOL ? this.#waiting.get(`${message.url} ${callerId}`) : undefined
       if (accept) accept(connection)
       else connection.end('HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\nConnection: close\r\n\r\n')
     })
@@ -72,9 +80,7 @@ export class PeerVolumeTransport implements VolumeTransport {
     const root = await realpath(mountpoint)
     const port = await server.listen(this.#swarm())
     const connection = await this.#accept(job, port, signal)
-    connection.write(
-      `${upgradeResponse(MOVE_PROTOCOL)}${JSON.stringify(header)}\n`,
-    )
+    connection.write(`${upgradeResponse(MOVE_PROTOCOL)}${JSON.stringify(header)}\n`)
     const sender = tool.start('send', ['--root', root])
     // The target closes the connection when it has verified the copy, or when the move has failed.
     sender.stdout.pipe(connection, { end: false })

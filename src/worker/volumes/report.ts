@@ -6,7 +6,11 @@ import { REPORTED_VOLUMES_MAX } from './options.js'
 
 /** How much of a volume's labels goes into the node's description, in characters. */
 const LABEL_CHARS_MAX = 2_048
-const STATES = { staged: CopyState.COPY_STAGED, retired: CopyState.COPY_RETIRED, standby: CopyState.COPY_STANDBY } as const
+const STATES = {
+  staged: CopyState.COPY_STAGED,
+  retired: CopyState.COPY_RETIRED,
+  standby: CopyState.COPY_STANDBY,
+} as const
 
 /** The node's named volumes and inactive copies, for its description. */
 export function reportCopies(copies: Pick<VolumeCopies, 'active' | 'inactive'>): VolumeCopy[] {
@@ -14,9 +18,7 @@ export function reportCopies(copies: Pick<VolumeCopies, 'active' | 'inactive'>):
     ...[...copies.active()]
       .filter((r) => !r.anonymous)
       .map((r) => reportOf(r, CopyState.COPY_ACTIVE, r.cluster?.copyId ?? '')),
-    ...[...copies.inactive()].map(({ id, state, record }) =>
-      reportOf(record, STATES[state], id),
-    ),
+    ...[...copies.inactive()].map(({ id, state, record }) => reportOf(record, STATES[state], id)),
   ]
   const rank = (copy: VolumeCopy): number => (copy.id === '' ? 1 : copy.state === CopyState.COPY_RETIRED ? 2 : 0)
   const key = (copy: VolumeCopy): string => `${rank(copy)} ${copy.name} ${copy.id}`

@@ -121,7 +121,10 @@ export class VolumeAgent implements NodeVolumes {
     this.#state.isSynced = false
   }
 
-  report(): Pick<NodeDescription, 'volumes' | 'volumeTransfers' | 'volumeSizeObstacle' | 'volumeFreeBytes' | 'volumeStandbys'> {
+  report(): Pick<
+    NodeDescription,
+    'volumes' | 'volumeTransfers' | 'volumeSizeObstacle' | 'volumeFreeBytes' | 'volumeStandbys'
+  > {
     const { sizes } = this.modules.copies
     const volumes = this.#sizeReporter.withSizes(reportCopies(this.modules.copies), sizes.statuses(), this.#errors)
     const volumeSizeObstacle = sizes.obstacle()

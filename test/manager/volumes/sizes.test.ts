@@ -1,13 +1,5 @@
 import test, { type ExecutionContext } from 'ava'
-import {
-  ContainerSpec,
-  Mount,
-  MountType,
-  MoveVolumeRequest,
-  TaskState,
-  VolumeCopy,
-  VolumeSize,
-} from '#proto'
+import { ContainerSpec, Mount, MountType, MoveVolumeRequest, TaskState, VolumeCopy, VolumeSize } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { isDirty } from '../../../src/manager/objects/index.js'
 import { beginMove } from '../../../src/manager/volumes/begin-move.js'
@@ -94,12 +86,22 @@ test('a growth beyond the free space is refused, and new volumes wait for space'
   })
   const old = c.service(id)
   const grow = (size: string) => () =>
-    checkSizeLabels(c.store.view(), { ...old, spec: c.serviceSpec('db', { task: { container: container(size) } }) }, old)
+    checkSizeLabels(
+      c.store.view(),
+      { ...old, spec: c.serviceSpec('db', { task: { container: container(size) } }) },
+      old,
+    )
   t.notThrows(grow('6G'))
   t.throws(grow('7G'), { message: /cannot grow to 7GiB: it needs 5.25GiB of free space, and .* has 5GiB/ })
   const kv = await c.createService('kv', { replicas: 3, task: { container: container('2G', 'kv-{{.Task.Slot}}') } })
   await c.clock.advance(10_000)
-  t.deepEqual(c.tasks(kv).map((task) => task.nodeId).sort(), ['', 'n3', 'n3'])
+  t.deepEqual(
+    c
+      .tasks(kv)
+      .map((task) => task.nodeId)
+      .sort(),
+    ['', 'n3', 'n3'],
+  )
 })
 
 test('usage, a failed mount and a failed growth are problems', async (t) => {

@@ -1,5 +1,13 @@
 import test from 'ava'
-import { MaintenanceKind, NodeAvailability, OperationState, StartMaintenanceRequest, StepPhase, UpdateOrder, VolumeRequest } from '#proto'
+import {
+  MaintenanceKind,
+  NodeAvailability,
+  OperationState,
+  StartMaintenanceRequest,
+  StepPhase,
+  UpdateOrder,
+  VolumeRequest,
+} from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { createService, removeService, type ServiceOptions, untilAvailable, updateNode } from './commands.js'
 import type { Host } from './model/host.js'
@@ -7,18 +15,37 @@ import { Snapshots } from './model/snapshots.js'
 import { runStep, simulate } from './run.js'
 import type { Simulation } from './simulation.js'
 import { alerts } from './workloads/alerts.js'
-import { failOver, lossBound, ORDERS, orders, setStandbyInterval, standby, untilStandbyReady } from './workloads/standby.js'
+import {
+  failOver,
+  lossBound,
+  ORDERS,
+  orders,
+  setStandbyInterval,
+  standby,
+  untilStandbyReady,
+} from './workloads/standby.js'
 
 const GIB = 1024 ** 3
 /** The manager runs no tasks. */
 const onWorkers = (script: (sim: Simulation) => Promise<void>, workers = ['w1', 'w2']) => {
-  const prepare = async (sim: Simulation) => void (await updateNode(sim, sim.host('m1')!, { availability: NodeAvailability.DRAIN }))
-  return simulate({ hosts: ['m1', ...workers], workloads: [{ ...alerts, checks: [] }, { ...standby, prepare, checks: [lossBound] }] }, script)
+  const prepare = async (sim: Simulation) =>
+    void (await updateNode(sim, sim.host('m1')!, { availability: NodeAvailability.DRAIN }))
+  return simulate(
+    {
+      hosts: ['m1', ...workers],
+      workloads: [
+        { ...alerts, checks: [] },
+        { ...standby, prepare, checks: [lossBound] },
+      ],
+    },
+    script,
+  )
 }
 const pair = (sim: Simulation): [Host, Host] => [sim.host(orders(sim).home)!, sim.host(orders(sim).standby!.nodeId)!]
 const contents = (sim: Simulation): number[] => sim.containers(ORDERS)[0]!.mounts.get(ORDERS)!
 const inactive = ({ disk }: Host): string => [...disk.inactive.values()].map((copy) => copy.state).join()
-const runsOn = (sim: Simulation, host: Host) => sim.until(`it runs on ${host.name}`, () => sim.containers(ORDERS)[0]?.host === host, 120_000)
+const runsOn = (sim: Simulation, host: Host) =>
+  sim.until(`it runs on ${host.name}`, () => sim.containers(ORDERS)[0]?.host === host, 120_000)
 async function causeOf(sim: Simulation, kind: string): Promise<string> {
   const find = () => sim.problems().find((problem) => problem.kind === kind)
   await sim.until(kind, find, 180_000)
@@ -27,7 +54,8 @@ async function causeOf(sim: Simulation, kind: string): Promise<string> {
 
 test.serial('moves, drains and reboots exchange the roles, with the last write and without a full copy', (t) =>
   onWorkers(async (sim) => {
-    const drain = (drainOrder: UpdateOrder) => (host: Host) => updateNode(sim, host, { availability: NodeAvailability.DRAIN, drainOrder })
+    const drain = (drainOrder: UpdateOrder) => (host: Host) =>
+      updateNode(sim, host, { availability: NodeAvailability.DRAIN, drainOrder })
     const reboot = async ({ name }: Host) => {
       const request = StartMaintenanceRequest.create({ kind: MaintenanceKind.KIND_REBOOT, nodes: [name] })
       await sim.call(({ features }) => features.maintenance.start(request))
@@ -72,31 +100,37 @@ test.serial('a failover is alerted with its bound, and the old home keeps its da
     await untilStandbyReady(sim)
     t.is(inactive(home), 'retired,standby')
     t.deepEqual(sim.directories.get([...home.disk.inactive.values()][0]!.record.mountpoint), [1, 2])
-    t.regex(sim.receiver.notifications.find((n) => n.kind === 'volume_failed_over')!.cause, /writes of at most \d+s are lost/)
+    t.regex(
+      sim.receiver.notifications.find((n) => n.kind === 'volume_failed_over')!.cause,
+      /writes of at most \d+s are lost/,
+    )
   }),
 )
 
 test.serial('a lost standby is replaced after 30 minutes, and labels and removals clean up', (t) =>
-  onWorkers(async (sim) => {
-    const [[home, lost], [container]] = [pair(sim), sim.containers(ORDERS)]
-    const off = lost.powerOff(32 * 60_000)
-    t.regex(await causeOf(sim, 'standby_behind'), /which is down/)
-    await sim.clock.sleep(29 * 60_000)
-    t.is(pair(sim)[1].name, lost.name)
-    await off
-    const [, third] = pair(sim)
-    t.is(inactive(third), 'standby')
-    await setStandbyInterval(sim, 'none')
-    await sim.clock.sleep(20_000)
-    t.deepEqual([inactive(lost), inactive(third), container!.isRunning], ['retired', 'retired', true])
-    t.is(sim.state(Snapshots).at(home.disk.active.get(ORDERS)!.mountpoint).snapshots.size, 0)
-    await setStandbyInterval(sim, '10s')
-    await untilStandbyReady(sim)
-    await removeService(sim, ORDERS)
-    await sim.call(({ features }) => features.volumes.remove(VolumeRequest.create({ name: ORDERS })))
-    await sim.clock.sleep(5000)
-    t.deepEqual([inactive(lost), inactive(third)], ['retired', 'retired'])
-  }, ['w1', 'w2', 'w3']),
+  onWorkers(
+    async (sim) => {
+      const [[home, lost], [container]] = [pair(sim), sim.containers(ORDERS)]
+      const off = lost.powerOff(32 * 60_000)
+      t.regex(await causeOf(sim, 'standby_behind'), /which is down/)
+      await sim.clock.sleep(29 * 60_000)
+      t.is(pair(sim)[1].name, lost.name)
+      await off
+      const [, third] = pair(sim)
+      t.is(inactive(third), 'standby')
+      await setStandbyInterval(sim, 'none')
+      await sim.clock.sleep(20_000)
+      t.deepEqual([inactive(lost), inactive(third), container!.isRunning], ['retired', 'retired', true])
+      t.is(sim.state(Snapshots).at(home.disk.active.get(ORDERS)!.mountpoint).snapshots.size, 0)
+      await setStandbyInterval(sim, '10s')
+      await untilStandbyReady(sim)
+      await removeService(sim, ORDERS)
+      await sim.call(({ features }) => features.volumes.remove(VolumeRequest.create({ name: ORDERS })))
+      await sim.clock.sleep(5000)
+      t.deepEqual([inactive(lost), inactive(third)], ['retired', 'retired'])
+    },
+    ['w1', 'w2', 'w3'],
+  ),
 )
 
 test.serial('at 90 % the home drops its snapshot, also without the standby, and later sends everything', (t) =>
@@ -123,11 +157,21 @@ test.serial('a deploy is refused with the cause, and only nodes with space get c
   simulate({ hosts: ['m1', 'w1', 'w2'] }, async (sim) => {
     const [m1, w1, w2] = sim.hosts as [Host, Host, Host]
     const create = (labels: Record<string, string>, options: ServiceOptions = {}) =>
-      createService(sim, ORDERS, { volumes: [ORDERS], volumeLabels: { 'shoal.size': '2G', 'shoal.standby': '10s', ...labels }, ...options })
-    await t.throwsAsync(create({ 'shoal.standby': '10' }), { message: /shoal.standby=10: give an interval such as 10s/ })
+      createService(sim, ORDERS, {
+        volumes: [ORDERS],
+        volumeLabels: { 'shoal.size': '2G', 'shoal.standby': '10s', ...labels },
+        ...options,
+      })
+    await t.throwsAsync(create({ 'shoal.standby': '10' }), {
+      message: /shoal.standby=10: give an interval such as 10s/,
+    })
     await t.throwsAsync(create({ 'shoal.size': 'none' }), { message: /add a size/ })
-    await t.throwsAsync(create({ 'shoal.standby': 'None', 'shoal.failover.max-loss': '2m' }), { message: /add a standby/ })
-    await t.throwsAsync(create({ 'shoal.standby': '5m', 'shoal.failover.max-loss': '2m' }), { message: /at least 5m30s/ })
+    await t.throwsAsync(create({ 'shoal.standby': 'None', 'shoal.failover.max-loss': '2m' }), {
+      message: /add a standby/,
+    })
+    await t.throwsAsync(create({ 'shoal.standby': '5m', 'shoal.failover.max-loss': '2m' }), {
+      message: /at least 5m30s/,
+    })
     await t.throwsAsync(create({}, { volumes: [ORDERS, 'wal'] }), { message: /also mounts volume wal/ })
     for (const host of [w1, w2]) host.describe({ features: FEATURES.filter((name) => name !== 'volume-standby') })
     await sim.clock.sleep(2000)

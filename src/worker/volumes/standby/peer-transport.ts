@@ -1,6 +1,14 @@
 import type { Duplex } from 'node:stream'
 import type { Volume } from '#proto'
-import { type Clock, conflict, isKind, ShoalError, unavailable, unlessAborted, withAnySignal } from '../../../common/index.js'
+import {
+  type Clock,
+  conflict,
+  isKind,
+  ShoalError,
+  unavailable,
+  unlessAborted,
+  withAnySignal,
+} from '../../../common/index.js'
 import { printable } from '../../../common/printable.js'
 import { dialPeer, type ImageDistribution, type SwarmContext } from '../../images/index.js'
 import { PEER_PORT } from '../../images/options.js'
@@ -68,7 +76,10 @@ export class PeerSnapshotTransport implements SnapshotTransport {
       return await withAnySignal([signal, timeout.signal], (any) => unlessAborted(upgrading, any))
     } catch (caught) {
       dialing.then((connection) => connection.destroy()).catch(() => {})
-      throw unavailable('connectionLost', `cannot connect to ${volume.homeHostname}: ${ShoalError.from(caught).message}`)
+      throw unavailable(
+        'connectionLost',
+        `cannot connect to ${volume.homeHostname}: ${ShoalError.from(caught).message}`,
+      )
     } finally {
       timer.cancel()
     }
@@ -76,8 +87,14 @@ export class PeerSnapshotTransport implements SnapshotTransport {
 }
 
 /** The home's side. The connection ends with the standby's reply. Never rejects. */
-export async function sendSnapshot(frames: FrameConnection, handle: (send: SnapshotSink) => Promise<void>): Promise<void> {
-  const reply = frames.read().catch(() => null).finally(() => frames.close())
+export async function sendSnapshot(
+  frames: FrameConnection,
+  handle: (send: SnapshotSink) => Promise<void>,
+): Promise<void> {
+  const reply = frames
+    .read()
+    .catch(() => null)
+    .finally(() => frames.close())
   try {
     await handle(async (header, stream) => {
       await frames.write('header', Buffer.from(JSON.stringify(header)))
@@ -92,7 +109,11 @@ export async function sendSnapshot(frames: FrameConnection, handle: (send: Snaps
 }
 
 /** The standby's side. Only the frame `end` shows that `btrfs send` has succeeded, and that all of its output has arrived. */
-export async function receiveSnapshot(frames: FrameConnection, store: SnapshotSink, signal: AbortSignal): Promise<void> {
+export async function receiveSnapshot(
+  frames: FrameConnection,
+  store: SnapshotSink,
+  signal: AbortSignal,
+): Promise<void> {
   const read = async (...expected: Frame['type'][]): Promise<Frame> => {
     const frame = await frames.read()
     if (expected.includes(frame.type)) return frame
@@ -102,7 +123,8 @@ export async function receiveSnapshot(frames: FrameConnection, store: SnapshotSi
     throw isTransient ? unavailable('homeUnavailable', text) : conflict('homeFailed', text)
   }
   async function* stream(): AsyncIterable<Uint8Array> {
-    for (let frame = await read('data', 'end'); frame.type === 'data'; frame = await read('data', 'end')) yield frame.payload
+    for (let frame = await read('data', 'end'); frame.type === 'data'; frame = await read('data', 'end'))
+      yield frame.payload
   }
   const close = (): void => frames.close()
   signal.addEventListener('abort', close)
@@ -110,7 +132,10 @@ export async function receiveSnapshot(frames: FrameConnection, store: SnapshotSi
     signal.throwIfAborted()
     await store(JSON.parse(String((await read('header')).payload)) as SnapshotHeader, stream())
     // The home answers by closing the connection. If it misses this, the next request names the snapshot too.
-    await frames.write('ack').then(() => frames.read()).catch(() => {})
+    await frames
+      .write('ack')
+      .then(() => frames.read())
+      .catch(() => {})
   } finally {
     signal.removeEventListener('abort', close)
     close()

@@ -77,20 +77,22 @@ export class SnapshotReceiver {
     const parentId = this.#storeFailures < RECEIVE_FAILURES_MAX ? (newest?.id ?? '') : ''
     const times = { requestedMs: clock.monotonic(), requestedWallMs: clock.now() }
     const store: SnapshotSink = ({ id, labels, createdMs, ...header }, stream) =>
-      copies.snapshots
-        .receive(copyId, {
-          snapshot: { id, sealedBy: String(header.sealedBy), ...times },
-          isIncremental: header.isIncremental && parentId !== '',
-          sizeBytes: Number(header.sizeBytes),
-          record: { name: nameOf(volume), labels, createdMs, cluster: { ...identityOf(volume), copyId } },
-          stream,
-        })
+      copies.snapshots.receive(copyId, {
+        snapshot: { id, sealedBy: String(header.sealedBy), ...times },
+        isIncremental: header.isIncremental && parentId !== '',
+        sizeBytes: Number(header.sizeBytes),
+        record: { name: nameOf(volume), labels, createdMs, cluster: { ...identityOf(volume), copyId } },
+        stream,
+      })
     await snapshotTransport.request(volume, { copyId, parentId, sealedBy }, store, this.#abort.signal)
   }
 
   #retryAfter(error: ShoalError): void {
     if (error.code !== this.error?.code)
-      this.modules.logger.warn('failed to receive a snapshot, retrying', { volume: nameOf(this.volume), error: error.message })
+      this.modules.logger.warn('failed to receive a snapshot, retrying', {
+        volume: nameOf(this.volume),
+        error: error.message,
+      })
     this.error = error
     if (error.code === 'receiveFailed' || error.code === 'programFailed') this.#storeFailures++
     const maxMs = isKind(error, 'unavailable') ? RETRY_MS : SNAPSHOT_RETRY_MS.max
@@ -106,4 +108,5 @@ export class SnapshotReceiver {
 }
 
 /** A standby outlasts its label while the home is down. */
-const intervalOf = (volume: Volume): number => standbyIntervalMs(volume.spec?.annotations?.labels) || SNAPSHOT_RETRY_MS.max
+const intervalOf = (volume: Volume): number =>
+  standbyIntervalMs(volume.spec?.annotations?.labels) || SNAPSHOT_RETRY_MS.max

@@ -1,5 +1,14 @@
 import type { Volume } from '#proto'
-import { conflict, KeyedMutex, newObjectId, ShoalError, SIZE_LABEL, unavailable, volumeUsedPercent, withAnySignal } from '../../../common/index.js'
+import {
+  conflict,
+  KeyedMutex,
+  newObjectId,
+  ShoalError,
+  SIZE_LABEL,
+  unavailable,
+  volumeUsedPercent,
+  withAnySignal,
+} from '../../../common/index.js'
 import type { Logger } from '../../../common/log.js'
 import type { VolumeCopies } from '../../../runtime/index.js'
 import { FULL_COPY_PERCENT_MAX, SNAPSHOT_DROP_PERCENT } from '../options.js'
@@ -30,7 +39,9 @@ export class SnapshotSender {
     this.#calls.get(name)?.abort.abort(unavailable('superseded', 'the standby has sent another request'))
     this.#calls.set(name, own)
     try {
-      await withAnySignal([signal, own.abort.signal], (any) => this.#locks.run(name, () => this.#send(volume, call, any)))
+      await withAnySignal([signal, own.abort.signal], (any) =>
+        this.#locks.run(name, () => this.#send(volume, call, any)),
+      )
     } catch (caught) {
       throw own.abort.signal.reason ?? caught
     } finally {
@@ -45,7 +56,8 @@ export class SnapshotSender {
     const isMoving = (): boolean => state.volumes.get(volume.id)?.move?.copyId === call.sealedBy
     await state.until(() => !isMoving() || copies.get(name)?.sealedBy === call.sealedBy, signal)
     const [size, record] = [(await sizes.refresh()).get(name), copies.get(name)]
-    if (record?.cluster?.copyId !== volume.copyId || !size) throw conflict('volumeMissing', 'the volume is missing on its home')
+    if (record?.cluster?.copyId !== volume.copyId || !size)
+      throw conflict('volumeMissing', 'the volume is missing on its home')
     if (size.mountError) throw conflict('mountFailed', size.mountError)
     const parentId = (await snapshots.list(name)).includes(call.parentId) ? call.parentId : ''
     await snapshots.prune(name, parentId)
@@ -90,7 +102,11 @@ export class SnapshotSender {
   }
 }
 
-const unknownStandby = (): ShoalError => unavailable('unknownStandby', 'the home does not know this node as its standby')
+const unknownStandby = (): ShoalError =>
+  unavailable('unknownStandby', 'the home does not know this node as its standby')
 
 const tooFull = (): ShoalError =>
-  conflict('volumeFull', `the volume is too full for snapshots: raise ${SIZE_LABEL} or delete files, until less than ${FULL_COPY_PERCENT_MAX} % are used`)
+  conflict(
+    'volumeFull',
+    `the volume is too full for snapshots: raise ${SIZE_LABEL} or delete files, until less than ${FULL_COPY_PERCENT_MAX} % are used`,
+  )

@@ -69,7 +69,8 @@ export class Standbys {
       if (newest === null) return []
       const { requestedMs, requestedWallMs } = newest
       const sinceStartMs = clock.monotonic()
-      const ageMs = requestedMs === null ? Math.max(sinceStartMs, clock.now() - requestedWallMs) : sinceStartMs - requestedMs
+      const ageMs =
+        requestedMs === null ? Math.max(sinceStartMs, clock.now() - requestedWallMs) : sinceStartMs - requestedMs
       return { name: record.name, copyId: id, ageMs: Math.max(0, Math.ceil(ageMs)) }
     })
   }
@@ -94,6 +95,7 @@ export class Standbys {
 
   /** Already before a standby is chosen, or its first copy could go through the managers. */
   #listenFor({ home, spec }: Volume): void {
-    if (home === this.modules.state.nodeId() && standbyIntervalMs(spec?.annotations?.labels)) this.modules.snapshotTransport.listen()
+    if (home === this.modules.state.nodeId() && standbyIntervalMs(spec?.annotations?.labels))
+      this.modules.snapshotTransport.listen()
   }
 }

@@ -56,7 +56,11 @@ export class Daemon {
     this.volumes = new VolumeAgent({
       clock,
       logger,
-      copies: { ...host.disk.open(() => clock.sleep(intBetween(sim.rng, 1, 40)), mounts), sizes: sizesOf(host), snapshots: snapshotsOf(host, clock) },
+      copies: {
+        ...host.disk.open(() => clock.sleep(intBetween(sim.rng, 1, 40)), mounts),
+        sizes: sizesOf(host),
+        snapshots: snapshotsOf(host, clock),
+      },
       snapshotTransport: snapshotTransportOf(sim, nodeId, clock),
       ensureImage: async (image) => void host.images.add(image),
       transport: sim.transfers.transportOf(clock),

@@ -25,7 +25,10 @@ export class SimulatedDisk {
   }
 
   /** The disk as one daemon uses it. Each change is atomic, and comes after `io`, which never resolves if the daemon dies. */
-  open(io: () => Promise<void>, mounts: (name: string) => readonly string[]): Omit<VolumeCopies, 'sizes' | 'snapshots'> {
+  open(
+    io: () => Promise<void>,
+    mounts: (name: string) => readonly string[],
+  ): Omit<VolumeCopies, 'sizes' | 'snapshots'> {
     const { active, inactive, partial } = this
     this.changed = new Emitter()
     const change = async <T>(fn: () => T): Promise<T> => {
@@ -53,7 +56,15 @@ export class SimulatedDisk {
       onChange: (listener) => this.changed.on(listener),
       // Only a volume that asks for a standby gets its labels, and so its size.
       claim: (name, cluster, labels) =>
-        change(() => void active.set(name, { ...unsealed(active.get(name) ?? { ...this.create(name), labels: STANDBY_LABEL in labels ? labels : null }), cluster })),
+        change(
+          () =>
+            void active.set(name, {
+              ...unsealed(
+                active.get(name) ?? { ...this.create(name), labels: STANDBY_LABEL in labels ? labels : null },
+              ),
+              cluster,
+            }),
+        ),
       seal: (name, sealedBy) => unlessMounted(name, (record) => active.set(name, { ...record, sealedBy })),
       unseal: (name) => change(() => void active.set(name, unsealed(active.get(name)!))),
       retire: (name) =>

@@ -1,5 +1,12 @@
 // btrfs as standbys use it, and their connections.
-import { conflict, intBetween, isKind, labelledSizeBytes, ShoalError, unavailable } from '../../../../src/common/index.js'
+import {
+  conflict,
+  intBetween,
+  isKind,
+  labelledSizeBytes,
+  ShoalError,
+  unavailable,
+} from '../../../../src/common/index.js'
 import type { SizeStatus, StandbySnapshot, VolumeSizes, VolumeSnapshots } from '../../../../src/runtime/index.js'
 import type { SnapshotSink, SnapshotTransport } from '../../../../src/worker/volumes/standby/transport.js'
 import type { Simulation } from '../simulation.js'
@@ -32,7 +39,9 @@ export function sizesOf({ sim, disk }: Host): VolumeSizes {
       [...disk.active.values()].flatMap(({ name, labels }) => {
         const sizeBytes = labelledSizeBytes(labels) ?? 0
         const usedBytes = Math.ceil((sizeBytes * (sim.state(Snapshots).usage.get(name) ?? 0)) / 100)
-        return sizeBytes ? [[name, { sizeBytes, usedBytes, availableBytes: sizeBytes - usedBytes, mountError: '' }]] : []
+        return sizeBytes
+          ? [[name, { sizeBytes, usedBytes, availableBytes: sizeBytes - usedBytes, mountError: '' }]]
+          : []
       }),
     )
   return {
@@ -115,7 +124,8 @@ export function snapshotTransportOf(sim: Simulation, nodeId: string, process: Pr
       const wait = async (maxMs: number): Promise<void> => {
         await process.sleep(intBetween(sim.rng, 20, maxMs), signal)
         if (!server || !sim.network.answers(process, server.process)) throw lost()
-        if (sent.error) throw isKind(sent.error, 'unavailable') ? sent.error : conflict('homeFailed', sent.error.message)
+        if (sent.error)
+          throw isKind(sent.error, 'unavailable') ? sent.error : conflict('homeFailed', sent.error.message)
       }
       const send: SnapshotSink = async (...snapshot) => {
         sent.snapshot = snapshot

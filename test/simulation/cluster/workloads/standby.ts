@@ -12,7 +12,11 @@ import type { Simulation } from '../simulation.js'
 /** The service and its volume. */
 export const ORDERS = 'orders'
 
-const options = (interval: string) => ({ image: 'orders:1', volumes: [ORDERS], volumeLabels: { 'shoal.size': '1G', 'shoal.standby': interval } })
+const options = (interval: string) => ({
+  image: 'orders:1',
+  volumes: [ORDERS],
+  volumeLabels: { 'shoal.size': '1G', 'shoal.standby': interval },
+})
 
 export const orders = (sim: Simulation): Volume => sim.view().byName('volume', ORDERS)!
 
@@ -26,17 +30,28 @@ export const setStandbyInterval = (sim: Simulation, interval: string): Promise<u
   }))
 
 const ageMs = (sim: Simulation, { standby }: Volume): number | null =>
-  sim.host(standby?.nodeId)?.daemon?.volumes.standbyAges().find((s) => s.copyId === standby?.copyId)?.ageMs ?? null
+  sim
+    .host(standby?.nodeId)
+    ?.daemon?.volumes.standbyAges()
+    .find((s) => s.copyId === standby?.copyId)?.ageMs ?? null
 
 /** As the route does. */
 export const failOver = (sim: Simulation, volume = orders(sim)): Promise<unknown> =>
   sim.call(({ features }) =>
-    features.volumes.failover(FailoverVolumeRequest.create({ name: volume.spec!.annotations!.name, copyId: volume.standby?.copyId ?? '', ageMs: ageMs(sim, volume) })),
+    features.volumes.failover(
+      FailoverVolumeRequest.create({
+        name: volume.spec!.annotations!.name,
+        copyId: volume.standby?.copyId ?? '',
+        ageMs: ageMs(sim, volume),
+      }),
+    ),
   )
 
 async function move(context: StepContext, nodeId: string): Promise<void> {
   const { sim } = context
-  const { id, targetId } = await sim.call(({ features }) => features.volumes.move(MoveVolumeRequest.create({ name: ORDERS, nodeId })))
+  const { id, targetId } = await sim.call(({ features }) =>
+    features.volumes.move(MoveVolumeRequest.create({ name: ORDERS, nodeId })),
+  )
   await sim.until('the move has ended', () => orders(sim).move?.id !== id)
   const { lastMove, home } = orders(sim)
   if (lastMove?.id !== id || lastMove.error) throw conflict('moveFailed', lastMove?.error ?? 'unknown result')
@@ -51,8 +66,12 @@ async function loseHome(context: StepContext): Promise<void> {
   sim.observations.faults.push({ name: 'power-off', beganMs, endedMs: beganMs + offMs })
   const off = sim.host(home)!.powerOff(offMs)
   try {
-    await sim.until('the home is down', () => isLostNode(sim.view().get('node', home)) || sim.clock.now() > beganMs + 40_000)
-    if (orders(sim).home !== home || !isLostNode(sim.view().get('node', home))) throw conflict('homeUp', 'the home is not down')
+    await sim.until(
+      'the home is down',
+      () => isLostNode(sim.view().get('node', home)) || sim.clock.now() > beganMs + 40_000,
+    )
+    if (orders(sim).home !== home || !isLostNode(sim.view().get('node', home)))
+      throw conflict('homeUp', 'the home is not down')
     await failOver(sim)
     expectEffect(context, orders(sim).home !== home, 'the volume is on its old home')
   } finally {
@@ -79,7 +98,10 @@ export const lossBound: Check = {
   end(sim, fail) {
     for (const { nodeId, path } of sim.state(FormerHomes).all) {
       const host = sim.host(nodeId)
-      if (host?.daemon && ![...host.disk.inactive.values()].some((c) => c.state === 'retired' && c.record.mountpoint === path))
+      if (
+        host?.daemon &&
+        ![...host.disk.inactive.values()].some((c) => c.state === 'retired' && c.record.mountpoint === path)
+      )
         fail(`${host.name} has not retired the copy that it had before a failover`)
     }
   },
@@ -99,7 +121,10 @@ export const standby: Workload = {
     { name: 'move to standby', run: (context) => move(context, orders(context.sim).standby?.nodeId ?? '') },
     { name: 'move with standby', run: (context) => move(context, pick(context.rng, context.sim.hosts).nodeId) },
     { name: 'manual failover', run: loseHome },
-    { name: 'relabel standby', run: ({ sim, rng }) => setStandbyInterval(sim, pick(rng, ['none', '5s', '10s', '10s'])) },
+    {
+      name: 'relabel standby',
+      run: ({ sim, rng }) => setStandbyInterval(sim, pick(rng, ['none', '5s', '10s', '10s'])),
+    },
     {
       name: 'fill volume',
       async run({ sim, step }) {
@@ -116,7 +141,9 @@ export const standby: Workload = {
       end(sim, fail) {
         const volume = orders(sim)
         const wanted = volume.spec!.annotations!.labels['shoal.standby'] === 'none' ? 0 : 1
-        const copies = sim.hosts.flatMap(({ daemon }) => daemon?.volumes.standbyAges().filter((s) => s.name === ORDERS) ?? [])
+        const copies = sim.hosts.flatMap(
+          ({ daemon }) => daemon?.volumes.standbyAges().filter((s) => s.name === ORDERS) ?? [],
+        )
         if (copies.length !== wanted) fail(`${ORDERS} has ${copies.length} standby copies, not ${wanted}`)
         if (wanted && (ageMs(sim, volume) ?? Infinity) > 30_000) fail(`the standby is ${ageMs(sim, volume)} ms behind`)
       },

@@ -111,7 +111,11 @@ export const falseReports: Workload = {
               generation: generation + pick(rng, [0, 1, 1000]),
             }),
           ),
-          volumeStandbys: all.flatMap(({ standby, move }) => standby ? StandbyStatus.create({ copyId: standby.copyId, hasSnapshot: true, sealedBy: move?.copyId ?? '' }) : []),
+          volumeStandbys: all.flatMap(({ standby, move }) =>
+            standby
+              ? StandbyStatus.create({ copyId: standby.copyId, hasSnapshot: true, sealedBy: move?.copyId ?? '' })
+              : [],
+          ),
           volumeTransfers: all.flatMap(({ move }) =>
             move ? VolumeTransfer.create({ copyId: move.copyId, isCaughtUp: true }) : [],
           ),
