@@ -7,6 +7,7 @@ import { writeSynced } from '../../src/common/index.js'
 import { discardUnflushedWrites } from '../../src/lab/host-disk.js'
 import { mountsBelow } from '../../src/lab/kernel.js'
 import { hostDir } from '../../src/lab/plan.js'
+import { nodeDisk } from '../../src/raft/log/node-disk.js'
 import { LabCommand } from '../lab/support.js'
 import { requireRoot } from '../support/root.js'
 import { requireProgram, Skip } from '../support/skip.js'
@@ -92,6 +93,15 @@ test.serial('a moved volume is whole on its new home', async (t) => {
   await succeeds(m1, ['volume', 'move', 'data', 'w1'])
   await l.kill(w1)
   t.true(read(table(w1)) === rows, 'the table is unchanged')
+})
+
+test.serial('a snapshot of the Raft log is on disk when its commit returns', async (t) => {
+  const path = join(w1.dataRoot, 'snapshot')
+  const file = await nodeDisk().createFile(path)
+  await file.write(Buffer.from('state'))
+  await file.commit()
+  await l.kill(w1)
+  t.is(read(path), 'state')
 })
 
 test.serial('lab kill loses an unflushed write, and keeps a flushed one', async (t) => {
