@@ -1,6 +1,7 @@
 // npm run soak -- operations [MINUTES] [--seed N] [--plant CHECK]
 // An application under load, while operators' actions overlap with faults. Checks docs/manual/guarantees.md from outside;
 // see docs/internals/operations-soak.md. With --plant the daemons have a bug, and the run passes if that check fails.
+
 import { setMaxListeners } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -9,6 +10,7 @@ import { parseArgs } from 'node:util'
 import { soakSeed } from '../support/seed.js'
 import { requireProgram } from '../support/skip.js'
 import { BackupAuditor } from './operations/backup-auditor.js'
+import { Changes } from './operations/changes.js'
 import { DISK_BYTES } from './operations/disk.js'
 import { rounds, type Step } from './operations/generator.js'
 import { postgresBin } from './operations/image.js'
@@ -63,7 +65,17 @@ async function soak(l: Lab, options: Options, outDir: string): Promise<boolean> 
   const { signal } = stopped
   const operator = new Operator({ lab: l, declared, observations, timeline, signal })
   const auditor = new BackupAuditor({ site, operator, observations })
-  const modules = { site, declared, operator, auditor, observations, timeline, signal, locks: new Set<string>() }
+  const modules = {
+    site,
+    declared,
+    operator,
+    auditor,
+    observations,
+    timeline,
+    signal,
+    changes: new Changes(),
+    locks: new Set<string>(),
+  }
   const stopLoad = startLoad(site, observations)
   teardowns.push(stopLoad)
   print(`the application runs; the timeline is in ${timeline.file}`)

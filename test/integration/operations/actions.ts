@@ -1,29 +1,51 @@
-// What operators do. Each action checks the effect of the commands that exit with 0. After a command that has failed or
-// was killed, the result is unknown, so a command that changes the declared state is repeated until it succeeds.
-import type { ActionName } from './generator.js'
-import * as nodes from './node-actions.js'
-import * as services from './service-actions.js'
-import type { StepContext } from './step-context.js'
-import * as volumes from './volume-actions.js'
+// The steps of the soak: those that the simulation has too, and those that need a real host.
 
-export const actions: Readonly<Record<ActionName, (ctx: StepContext) => Promise<void>>> = {
-  deploy: services.deploy,
-  'bad deploy': services.deployBadRelease,
-  rollback: services.rollBack,
-  scale: services.scale,
-  rebalance: services.rebalance,
-  'update secret': services.updateSecret,
-  'update certificate': services.updateCertificate,
-  'renew certificate': services.renewCertificate,
-  move: volumes.move,
-  backup: volumes.backUp,
-  restore: volumes.restore,
-  cancel: volumes.cancel,
-  'prune copies': volumes.pruneCopies,
-  drain: nodes.drain,
-  prune: nodes.prune,
-  'change users': nodes.changeUsers,
-  'swap roles': nodes.swapRoles,
-  'replace host': nodes.replaceHost,
-  'restart daemon': nodes.restartDaemon,
+import { clock } from '../support.js'
+import { faultDriver } from './faults.js'
+import type { Step } from './generator.js'
+import { nodeDriver, prune, userDriver } from './node-actions.js'
+import { COMMAND_FAILED } from './operator.js'
+import { domainDriver, secretDriver, stackDriver, updateCertificate } from './service-actions.js'
+import { SHARED_ACTIONS } from './shared/actions.js'
+import type { Driver } from './shared/driver.js'
+import { SHARED_FAULTS } from './shared/faults.js'
+import { expectEffect, PLACEMENT, type StepContext, victimOf, withLocks } from './step-context.js'
+import { backupDriver, moveDriver, pruneCopies } from './volume-actions.js'
+
+const STEPS: Readonly<Record<Step['name'], (driver: Driver, ctx: StepContext) => Promise<unknown>>> = {
+  ...SHARED_ACTIONS,
+  ...SHARED_FAULTS,
+  prune: (_, ctx) => prune(ctx),
+  'prune copies': (_, ctx) => pruneCopies(ctx),
+  'update certificate': (_, ctx) => updateCertificate(ctx),
 }
+
+/** These could put a volume on a host that is about to be removed by force. They do not wait for each other. */
+const PLACING: readonly Step['name'][] = ['drain', 'move', 'cancel move', 'restore', 'cancel']
+
+export function runStep(ctx: StepContext): Promise<void> {
+  const { name, seed } = ctx.step
+  return withLocks(ctx, PLACING.includes(name) ? [`${PLACEMENT}/${seed}`] : [], async () => {
+    await STEPS[name](labDriver(ctx), ctx).catch((e: unknown) => {
+      // The lab's own errors are no failures of a command.
+      if ((e as { code?: string }).code !== COMMAND_FAILED) throw e
+    })
+  })
+}
+
+const labDriver = (ctx: StepContext): Driver => ({
+  step: ctx.step,
+  rng: ctx.rng,
+  clock: { now: () => Date.now(), sleep: (ms) => clock.sleep(ms, ctx.signal) },
+  hosts: () => ctx.site.lab.plan.hosts.map((host) => host.name),
+  victim: async () => (await victimOf(ctx)).name,
+  expectEffect: (hasEffect, otherwise) => expectEffect(ctx, hasEffect, otherwise),
+  faults: faultDriver(ctx),
+  stack: stackDriver(ctx),
+  secret: secretDriver(ctx),
+  domains: domainDriver(ctx),
+  moves: moveDriver(ctx),
+  backups: backupDriver(ctx),
+  nodes: nodeDriver(ctx),
+  users: userDriver(ctx),
+})

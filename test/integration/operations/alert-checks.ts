@@ -57,9 +57,18 @@ export function checkOutages(
   })
 }
 
-/** Every alert that has fired was resolved. */
-export function checkResolved(notifications: readonly Notification[], nowMs: number): Violation[] {
-  return firingTimes(notifications)
+/** Every alert that has fired was resolved, unless its problem is among those that `status` still has. */
+export function checkResolved(
+  notifications: readonly Notification[],
+  nowMs: number,
+  problems: readonly Pick<Notification, 'kind' | 'subject'>[] = [],
+): Violation[] {
+  // One outage changes between these kinds.
+  const keyOf = ({ kind, subject }: (typeof problems)[number]): string =>
+    `${kind.replace('crash_loop', 'tasks_missing')} ${subject?.name}`
+  const lasting = new Set(problems.map(keyOf))
+  const exempt = new Set(notifications.filter((n) => lasting.has(keyOf(n))).map((n) => n.id))
+  return firingTimes(notifications.filter((n) => !exempt.has(n.id)))
     .filter((alert) => alert.endedMs === Infinity)
     .map(({ id, beganMs }) => ({
       check: 'alert-resolved',

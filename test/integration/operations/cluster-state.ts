@@ -13,14 +13,20 @@ export interface Release {
 }
 
 export interface Declared {
-  release: Release
-  /** The value of the secret `token`. */
-  token: string
+  /** Null after commands that have failed or overlapped. The services' own specifications then count. */
+  release: Release | null
+  /** Where a rollback has to go, if that is known. */
+  previous?: Release | null
+  /** That of the last deploy, whatever its result. */
+  requested: Release
+  /** The value of the secret `token` that the tasks have, if that is known. */
+  token: string | null
   /** The serial number of the certificate in the secret `tls`. */
   serial: string
   /** By host name. */
   readonly roles: Record<string, Role>
-  readonly users: string[]
+  /** Whether each user exists. One is left out if its last command has failed. */
+  readonly users: Record<string, boolean>
 }
 
 export interface NodeJson {
@@ -63,7 +69,7 @@ export interface VolumeJson {
   readonly Name: string
   readonly Status: string
   readonly Home: { readonly Hostname: string } | null
-  readonly Move: object | null
+  readonly Move: { readonly ID: string } | null
   readonly Copies: readonly { readonly Hostname: string; readonly State: string }[]
 }
 
@@ -75,6 +81,7 @@ export interface BackupJobJson {
 
 export interface ProblemJson {
   readonly Kind: string
+  readonly Subject: { readonly Name: string }
   readonly Cause: string
 }
 

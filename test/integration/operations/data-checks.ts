@@ -30,7 +30,9 @@ export function checkRestores({ writes, restores, reads }: History & Pick<Observ
     .filter((restore) => restore.hasSucceeded)
     .flatMap((restore): Violation[] => {
       const { volume, beganMs, endedMs } = restore
-      const nextMs = restores.find((r) => r.volume === volume && r.beganMs > beganMs)?.beganMs ?? Infinity
+      // Of two commands that overlap, either may have had the last effect.
+      const nextMs =
+        restores.find((r) => r !== restore && r.volume === volume && r.endedMs > beganMs)?.beganMs ?? Infinity
       const saved = new Set(restore.ids)
       const discarded = writes.filter((w) => w.isAcknowledged && w.endedMs < beganMs && !saved.has(w.id))
       for (const read of reads.filter((r) => r.volume === volume && r.beganMs > endedMs && r.endedMs < nextMs)) {

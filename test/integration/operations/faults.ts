@@ -1,98 +1,62 @@
 // Each fault begins, lasts for its step's duration, and ends.
-import { intBetween } from '../../../src/common/index.js'
+
 import { addFault, type FaultSpec } from '../../../src/lab/faults.js'
 import { setClock } from '../clock-jump.js'
 import { clock, type LabHost } from '../support.js'
 import { fillDisk, freeDisk } from './disk.js'
-import { type FaultName, pick, shuffled } from './generator.js'
+import { pick } from './generator.js'
 import type { Fault } from './observations.js'
-import { powerLock, type StepContext, startAgain, victimOf, withLocks } from './step-context.js'
+import type { FaultDriver } from './shared/driver.js'
+import { powerLock, type StepContext, startAgain, withLocks } from './step-context.js'
 
 const REFILL_INTERVAL_MS = 2000
 /** How long a step waits for a command that it can kill. */
 const COMMAND_WAIT_S = 30
 
-export const faults: Readonly<Record<FaultName, (ctx: StepContext) => Promise<void>>> = {
-  'power-off': (ctx) =>
-    onHost(ctx, async (host) => {
-      await ctx.site.lab.kill(host)
+const PORTS = { registry: 5000, CA: 14000, receiver: 8080 }
+
+export function faultDriver(ctx: StepContext): FaultDriver {
+  const { lab, targetDir } = ctx.site
+  const linksOf = (name: string) => ({
+    from: [name],
+    to: lab.plan.hosts.map((host) => host.name).filter((other) => other !== name),
+    oneWay: false,
+  })
+  const onHost = (name: string, begin: (host: LabHost) => Promise<unknown>, end: (host: LabHost) => Promise<void>) =>
+    during(ctx, powerLock(lab.host(name)), name, async () => {
+      await begin(lab.host(name))
       await hold(ctx)
-      await startAgain(ctx, () => ctx.site.lab.start(host))
-    }),
-
-  'daemon crash': (ctx) =>
-    onHost(ctx, async (host) => {
-      await ctx.site.lab.killDaemon(host)
-      await hold(ctx)
-      await startAgain(ctx, () => ctx.site.lab.startDaemon(host))
-    }),
-
-  freeze: (ctx) =>
-    onHost(ctx, async (host) => {
-      await ctx.site.lab.freeze(host)
-      await hold(ctx)
-      await ctx.site.lab.thaw(host)
-    }),
-
-  isolation: (ctx) => onNetwork(ctx, (host, others) => ({ from: [host], to: others, oneWay: false, impairment: null })),
-
-  // Either two sides, or one broken link between hosts that reach all others.
-  partition: (ctx) =>
-    onNetwork(ctx, (host, [other, ...rest]) => {
-      const sides = pick(ctx.rng, [
-        { from: [host, other!], to: rest },
-        { from: [host], to: [other!] },
-      ])
-      return { ...sides, oneWay: false, impairment: null }
-    }),
-
-  'one-way partition': (ctx) =>
-    onNetwork(ctx, (host, others) => {
-      const some = others.slice(0, pick(ctx.rng, [1, others.length]))
-      const sides = pick(ctx.rng, [
-        { from: [host], to: some },
-        { from: some, to: [host] },
-      ])
-      return { ...sides, oneWay: true, impairment: null }
-    }),
-
-  'packet loss': (ctx) =>
-    onNetwork(ctx, (host, others) => {
-      const impairment = { lossPercent: pick(ctx.rng, [5, 20, 50]) }
-      return { from: [host], to: others, oneWay: false, impairment }
-    }),
-
-  'full disk': async (ctx) => {
-    const host = await victimOf(ctx)
-    await keepFull(ctx, host.name, host.dataRoot)
-  },
-
-  'full target': (ctx) => keepFull(ctx, 'main', ctx.site.targetDir),
-
-  'clock jump': async (ctx) => {
-    const host = await victimOf(ctx)
-    const offsetS =
-      pick(ctx.rng, [1, -1]) * pick(ctx.rng, [intBetween(ctx.rng, 5, 120), intBetween(ctx.rng, 600, 3600)])
-    await during(ctx, `clock of ${host.name}`, `${host.name} by ${offsetS} s`, async () => {
-      setClock(host, offsetS * 1000)
-      await hold(ctx)
-      setClock(host, 0)
+      await startAgain(ctx, () => end(lab.host(name)))
     })
-  },
+  return {
+    powerOff: (name) => onHost(name, lab.kill.bind(lab), lab.start.bind(lab)),
+    killDaemon: (name) => onHost(name, lab.killDaemon.bind(lab), lab.startDaemon.bind(lab)),
+    freeze: (name) => onHost(name, lab.freeze.bind(lab), lab.thaw.bind(lab)),
+    isolate: (name) => onNetwork(ctx, { ...linksOf(name), impairment: null }),
+    cut: (links) => onNetwork(ctx, { ...links, impairment: null }),
+    dropPackets: (name) =>
+      onNetwork(ctx, { ...linksOf(name), impairment: { lossPercent: pick(ctx.rng, [5, 20, 50]) } }),
+    fillDisk: (name) => keepFull(ctx, name, lab.host(name).dataRoot),
+    fillTarget: () => keepFull(ctx, 'main', targetDir),
+    shiftClock: (name, byMs) =>
+      during(ctx, `clock of ${name}`, `${name} by ${byMs / 1000} s`, async () => {
+        setClock(lab.host(name), byMs)
+        await hold(ctx)
+        setClock(lab.host(name), 0)
+      }),
+    takeDown: (server) => blockPort(ctx, PORTS[server]),
+    killCommand: () => killCommand(ctx),
+  }
+}
 
-  'dead registry': (ctx) => blockPort(ctx, 5000),
-  'dead CA': (ctx) => blockPort(ctx, 14000),
-  'dead receiver': (ctx) => blockPort(ctx, 8080),
-
-  'killed command': async ({ operator, observations, timeline, rng, signal }) => {
-    const kill = pick(rng, ['SIGKILL', 'SIGINT', 'SIGHUP'] as const)
-    for (let i = 0; i < COMMAND_WAIT_S; i++) {
-      await clock.sleep(1000, signal)
-      if (!operator.kill(kill)) continue
-      observations.faults.push({ name: 'killed command', beganMs: Date.now(), endedMs: Date.now() })
-      return timeline.add(`killed command: ${kill}`)
-    }
-  },
+async function killCommand({ operator, observations, timeline, rng, signal }: StepContext): Promise<void> {
+  const kill = pick(rng, ['SIGKILL', 'SIGINT', 'SIGHUP'] as const)
+  for (let i = 0; i < COMMAND_WAIT_S; i++) {
+    await clock.sleep(1000, signal)
+    if (!operator.kill(kill)) continue
+    observations.faults.push({ name: 'killed command', beganMs: Date.now(), endedMs: Date.now() })
+    return timeline.add(`killed command: ${kill}`)
+  }
 }
 
 const hold = ({ step, signal }: StepContext): Promise<void> => clock.sleep(step.durationS * 1000, signal)
@@ -110,17 +74,10 @@ function during(ctx: StepContext, resource: string, what: string, work: () => Pr
   })
 }
 
-async function onHost(ctx: StepContext, work: (host: LabHost) => Promise<void>): Promise<void> {
-  const host = await victimOf(ctx)
-  await during(ctx, powerLock(host), host.name, () => work(host))
-}
-
 /** These faults are between hosts. Clients, registry, CA and receiver still reach all of them. */
-async function onNetwork(ctx: StepContext, choose: (host: string, others: string[]) => FaultSpec): Promise<void> {
+async function onNetwork(ctx: StepContext, spec: FaultSpec): Promise<void> {
   const { lab } = ctx.site
-  const { name } = await victimOf(ctx)
-  const others = lab.plan.hosts.map((host) => host.name).filter((other) => other !== name)
-  const spec = choose(name, shuffled(ctx.rng, others))
+  const [name] = spec.from.length > spec.to.length ? spec.to : spec.from
   const loss = spec.impairment ? `, ${spec.impairment.lossPercent} %` : ''
   await during(ctx, `links of ${name}`, `${spec.from} ${spec.oneWay ? 'to' : 'and'} ${spec.to}${loss}`, async () => {
     let id = 0

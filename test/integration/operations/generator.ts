@@ -9,6 +9,7 @@ export const ACTIONS = [
   'drain',
   'rebalance',
   'move',
+  'cancel move',
   'backup',
   'restore',
   'cancel',

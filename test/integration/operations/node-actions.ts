@@ -1,12 +1,23 @@
-// The actions on nodes and on the swarm as a whole.
-import { clock, type LabHost } from '../support.js'
+// The lab's commands for nodes and for the swarm as a whole.
+
+import type { LabHost } from '../support.js'
 import type { ContainerJson, NodeJson, Role, TaskJson } from './cluster-state.js'
 import { pick } from './generator.js'
 import { type Fault, VOLUMES } from './observations.js'
+import type { NodeDriver, UserDriver } from './shared/driver.js'
 import { REPLACEABLE_HOSTS } from './site.js'
-import { STACK } from './stack.js'
+import { inStack, STACK } from './stack.js'
 import { hasEnded } from './state-checks.js'
-import { expectEffect, powerLock, type StepContext, startAgain, victimOf, withLocks } from './step-context.js'
+import {
+  expectEffect,
+  PLACEMENT,
+  powerLock,
+  type StepContext,
+  startAgain,
+  tasksPath,
+  victimOf,
+  withLocks,
+} from './step-context.js'
 
 const DRAIN = ['node', 'update', '--availability', 'drain', '--wait']
 const GRACEFULLY = ['--order', 'start-first', '--move-volumes']
@@ -14,46 +25,59 @@ const GRACEFULLY = ['--order', 'start-first', '--move-volumes']
 interface SwarmInfo {
   readonly NodeID: string
   readonly LocalNodeState: string
+  readonly ControlAvailable: boolean
 }
 
-/** Without `--move-volumes`, the tasks of the node's volumes stop until it is active again. */
-export async function drain(ctx: StepContext): Promise<void> {
-  const { operator, rng, step, signal } = ctx
-  const { name } = await victimOf(ctx)
-  const flags = pick(rng, [[], GRACEFULLY])
-  await withLocks(ctx, ['membership', ...VOLUMES], async () => {
-    if (await operator.succeeds([...DRAIN, ...flags, name])) await expectDrained(ctx, name)
-    await clock.sleep(Math.min(step.durationS, 20) * 1000, signal)
-    await operator.repeat(['node', 'update', '--availability', 'active', name])
-    const { Spec } = await operator.get<NodeJson>(`/nodes/${name}`)
-    expectEffect(ctx, Spec.Availability === 'active', `the availability of ${name} is ${Spec.Availability}`)
-  })
+export function nodeDriver(ctx: StepContext): NodeDriver {
+  const { site, operator, declared, changes } = ctx
+  return {
+    // Without `--move-volumes`, the tasks of the node's volumes stop until it is active again.
+    drain: (name, order) =>
+      changes.observe([name, ...(order === 'start-first' ? VOLUMES : [])], async () => {
+        await operator.require([...DRAIN, ...(order === 'start-first' ? GRACEFULLY : []), name])
+        return tasksOn(ctx, name)
+      }),
+    activate: (name) =>
+      changes.observe([name], () => operator.repeat(['node', 'update', '--availability', 'active', name])),
+    setRole: (name, role) => setRole(ctx, name, role),
+    withRole: (role) => Object.keys(declared.roles).filter((name) => declared.roles[name] === role),
+    isManager: async (name) => (await swarmInfo(ctx, site.lab.host(name))).ControlAvailable,
+    unreachable: async () =>
+      (await nodes(ctx))
+        .filter((n) => n.ManagerStatus?.Reachability === 'unreachable')
+        .map((n) => n.Description.Hostname),
+    changeMembers: (work) => withLocks(ctx, ['membership'], work),
+    replaceHost: () => replaceHost(ctx),
+    restartDaemon: (name) => restartDaemon(ctx, site.lab.host(name)),
+    rebalance: () => rebalance(ctx),
+  }
 }
 
-/** Promotes a worker and demotes a manager, in either order. */
-export const swapRoles = (ctx: StepContext): Promise<void> =>
-  withLocks(ctx, ['membership'], async () => {
-    const { declared, rng } = ctx
-    const withRole = (role: Role): string[] =>
-      Object.keys(declared.roles).filter((name) => declared.roles[name] === role)
-    const victim = (await victimOf(ctx)).name
-    const manager = declared.roles[victim] === 'manager' ? victim : pick(rng, withRole('manager'))
-    const changes = [
-      [pick(rng, withRole('worker')), 'manager'],
-      [manager, 'worker'],
-    ] as const
-    for (const [name, role] of pick(rng, [changes, changes.toReversed()])) await setRole(ctx, name, role)
+/** Scaling down, or the removal of a node, would remove the tasks that show the effect. */
+async function rebalance(ctx: StepContext): Promise<string[] | null> {
+  const { operator, declared } = ctx
+  const before = await nodes(ctx)
+  const { release } = declared
+  const output = await operator.require(['swarm', 'rebalance'])
+  const tasks = await operator.get<TaskJson[]>(tasksPath(inStack('app')))
+  const kept = (await nodes(ctx)).filter((node) => before.some(({ ID }) => ID === node.ID))
+  if (!release || declared.release !== release) return null
+  return [...output.matchAll(/^shop_app\.(\d+): moved to (\w+)/gm)].flatMap(([line, slot, host]) => {
+    const node = kept.find(({ Description }) => Description.Hostname === host)
+    return !node || tasks.some((task) => task.Slot === Number(slot) && task.NodeID === node.ID) ? [] : line
   })
+}
 
 /** Removes a node as the manual describes, and lets its host join again in the same role. */
-export const replaceHost = (ctx: StepContext): Promise<void> =>
-  withLocks(ctx, ['membership', ...VOLUMES], async () => {
+const replaceHost = (ctx: StepContext): Promise<void> =>
+  withLocks(ctx, [PLACEMENT], async () => {
     const { site, operator, declared, rng } = ctx
     const host = site.lab.host(pick(rng, REPLACEABLE_HOSTS))
     const role = declared.roles[host.name]!
     const { ID } = await operator.get<NodeJson>(`/nodes/${host.name}`)
-    await operator.repeat([...DRAIN, ...GRACEFULLY, host.name])
-    await expectDrained(ctx, host.name)
+    await ctx.changes.observe(VOLUMES, () => operator.repeat([...DRAIN, ...GRACEFULLY, host.name]))
+    const left = await tasksOn(ctx, host.name)
+    expectEffect(ctx, left.length === 0, `tasks run on ${host.name}: ${left}`)
     if (role === 'manager') await setRole(ctx, host.name, 'worker')
     const hasLeft = async (): Promise<boolean> => (await swarmInfo(ctx, host)).LocalNodeState === 'inactive'
     await change(ctx, hasLeft, () => operator.succeeds(['swarm', 'leave'], { host }))
@@ -63,9 +87,8 @@ export const replaceHost = (ctx: StepContext): Promise<void> =>
     declared.roles[host.name] = role
   })
 
-export async function restartDaemon(ctx: StepContext): Promise<void> {
+async function restartDaemon(ctx: StepContext, host: LabHost): Promise<void> {
   const { site, observations, timeline } = ctx
-  const host = await victimOf(ctx)
   await withLocks(ctx, [powerLock(host)], async () => {
     const restart: Fault = { name: 'restart daemon', beganMs: Date.now(), endedMs: Infinity }
     observations.faults.push(restart)
@@ -94,28 +117,18 @@ export const prune = (ctx: StepContext): Promise<void> =>
     expectEffect(ctx, left.length === 0, `${host.name} still has ${left.length} stopped containers`)
   })
 
-/** Creates a user, and removes the one before it. */
-export const changeUsers = (ctx: StepContext): Promise<void> =>
-  withLocks(ctx, ['users'], async () => {
-    const { operator, declared, step } = ctx
-    const exists = async (name: string): Promise<boolean> =>
-      (await operator.get<{ Name: string }[]>('/shoal/users')).some((user) => user.Name === name)
-    const [old, name] = [declared.users[0], `user${step.seed}`]
-    const create = ['user', 'create', name, '--role', 'deployer', '--stack', STACK]
-    await change(
-      ctx,
-      () => exists(name),
-      () => operator.succeeds(create),
-    )
-    declared.users.push(name)
-    if (old === undefined) return
-    await change(
-      ctx,
-      async () => !(await exists(old)),
-      () => operator.succeeds(['user', 'rm', old]),
-    )
-    declared.users.shift()
-  })
+export const userDriver = ({ operator, declared: { users } }: StepContext): UserDriver => ({
+  async create(name) {
+    await operator.require(['user', 'create', name, '--role', 'deployer', '--stack', STACK])
+    users[name] = true
+  },
+  async remove(name) {
+    delete users[name]
+    await operator.require(['user', 'rm', name])
+    users[name] = false
+  },
+  exists: async (name) => (await operator.get<{ Name: string }[]>('/shoal/users')).some((user) => user.Name === name),
+})
 
 /** Repeats a command that is refused once it has had its effect, as it may have although it failed. */
 function change(ctx: StepContext, isDone: () => Promise<boolean>, command: () => Promise<boolean>): Promise<void> {
@@ -132,11 +145,10 @@ const nodes = ({ operator }: StepContext): Promise<NodeJson[]> => operator.get<N
 const swarmInfo = async ({ operator }: StepContext, host: LabHost): Promise<SwarmInfo> =>
   (await operator.get<{ Swarm: SwarmInfo }>('/info', host)).Swarm
 
-async function expectDrained(ctx: StepContext, name: string): Promise<void> {
+async function tasksOn(ctx: StepContext, name: string): Promise<string[]> {
   const { ID } = await ctx.operator.get<NodeJson>(`/nodes/${name}`)
   const tasks = await ctx.operator.get<TaskJson[]>('/tasks')
-  const left = tasks.filter((task) => task.NodeID === ID && task.Status.State === 'running')
-  expectEffect(ctx, left.length === 0, `tasks run on ${name}: ${left.map((task) => task.ID)}`)
+  return tasks.filter((task) => task.NodeID === ID && task.Status.State === 'running').map((task) => task.ID)
 }
 
 async function setRole(ctx: StepContext, name: string, role: Role): Promise<void> {

@@ -100,6 +100,7 @@ export interface Notification {
   readonly atMs: number
   readonly id: string
   readonly kind: string
+  readonly subject?: { readonly name: string }
   readonly status: 'firing' | 'resolved'
 }
 

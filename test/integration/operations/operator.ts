@@ -1,4 +1,5 @@
 import type { ChildProcess } from 'node:child_process'
+import { conflict } from '../../../src/common/index.js'
 import { SHOAL } from '../../../src/lab/index.js'
 import { netnsPath } from '../../../src/lab/kernel.js'
 import { start } from '../../support/run.js'
@@ -7,6 +8,7 @@ import type { Declared } from './cluster-state.js'
 import type { Command, Observations } from './observations.js'
 import type { Timeline } from './timeline.js'
 
+export const COMMAND_FAILED = 'shoalFailed'
 const RETRY_DELAY_MS = 4000
 const QUERY_TIMEOUT_MS = 10_000
 
@@ -58,6 +60,13 @@ export class Operator {
   /** Whether the command has exited with 0. */
   async succeeds(args: readonly string[], options?: CommandOptions): Promise<boolean> {
     return (await this.run(args, options)).status === 0
+  }
+
+  /** Returns the output. @throws conflict COMMAND_FAILED unless the command exits with 0 */
+  async require(args: readonly string[], options?: CommandOptions): Promise<string> {
+    const { status, stdout, stderr } = await this.run(args, options)
+    if (status !== 0) throw conflict(COMMAND_FAILED, stderr)
+    return stdout
   }
 
   /** Repeats a command until it exits with 0. */

@@ -20,7 +20,6 @@ const NO_HOMES = {
   replace: ['wantsHome(service, use) {', 'wantsHome(service, use) { if (process.uptime() >= 0) return false;'],
 } as const
 const REMOVE_USER = 'await access().remove(request.params.name);'
-const TWO_USERS = [step('change users', 0, 1), step('change users', 0, 2)]
 
 export const PLANTS: Readonly<Record<Check, Plant>> = {
   data: { ...NO_HOMES, steps: [step('power-off', 40)] },
@@ -29,13 +28,13 @@ export const PLANTS: Readonly<Record<Check, Plant>> = {
     bug: 'user rm removes nothing',
     file: 'api/routes/users.js',
     replace: [REMOVE_USER, ''],
-    steps: TWO_USERS,
+    steps: [step('change users')],
   },
   'command-end': {
     bug: 'user rm gets no response',
     file: 'api/routes/users.js',
     replace: [REMOVE_USER, 'await new Promise(() => {});'],
-    steps: TWO_USERS,
+    steps: [step('change users')],
   },
   'outage-alert': {
     bug: 'problems are announced after 30 minutes instead of 30 seconds',

@@ -8,7 +8,7 @@ import { checkOutages, checkResolved } from './alert-checks.js'
 import type { ClusterState, ContainerJson, HostState, ProblemJson, VolumeJson } from './cluster-state.js'
 import { type Check, type Violation, VOLUMES } from './observations.js'
 import type { Site } from './site.js'
-import { DOMAINS, inStack, STACK } from './stack.js'
+import { DEPLOY, DOMAINS, inStack, STACK } from './stack.js'
 import { comparableTraces, differences, leakedContainers, leakedTraces } from './state-checks.js'
 import type { RunModules } from './step-context.js'
 
@@ -39,16 +39,30 @@ export async function checkRecovery(modules: RunModules): Promise<Violation[]> {
     return unmet.length > 0 ? unmet : violations('leaks', [...leakedContainers(state), ...hostLeaks(site, state)])
   })
   if (found.length > 0) return found
+  return [...(await checkAlertsEnd(modules)), ...checkOutages(observations, site.received(), Date.now())]
+}
+
+const checkAlertsEnd = (modules: RunModules): Promise<Violation[]> =>
+  poll(modules, RESOLUTION_MS, async () => {
+    const { problems } = await observeHost(anyManager(modules))
+    const lasting = problems.map(({ Kind, Subject }) => ({ kind: Kind, subject: { name: Subject.Name } }))
+    return checkResolved(modules.site.received().notifications, Date.now(), lasting)
+  })
+
+/** After the last round has been judged, a good release and the remedies that `status` names have to end all problems. */
+export async function checkRepair(modules: RunModules): Promise<Violation[]> {
+  const { site, operator, declared } = modules
+  if (!declared.release) {
+    const { status, stderr } = await operator.run(DEPLOY, { input: site.stackFile(declared.requested) })
+    if (status !== 0) return violations('convergence', [`a good release cannot be deployed: ${stderr}`])
+    declared.release = declared.requested
+  }
   const left = await poll(modules, CONVERGENCE_MS, async () => {
     const state = await observe(modules)
     await followRemedies(modules, state)
     return violations('convergence', differences(declared, state))
   })
-  if (left.length > 0) return left
-  const firing = await poll(modules, RESOLUTION_MS, async () =>
-    checkResolved(site.received().notifications, Date.now()),
-  )
-  return [...firing, ...checkOutages(observations, site.received(), Date.now())]
+  return left.length > 0 ? left : checkAlertsEnd(modules)
 }
 
 /** Restores every backup again, since later ones and their retention may have damaged it. */

@@ -1,12 +1,11 @@
 import { seededRng } from '../../../src/common/index.js'
 import { clock } from '../support.js'
-import { actions } from './actions.js'
+import { runStep } from './actions.js'
 import { checkCommandsEnd } from './command-checks.js'
 import { checkBackups, checkNewestBackup, checkReads, checkRestores, checkSingleWriter } from './data-checks.js'
-import { faults } from './faults.js'
 import { ROUND_S, type Step } from './generator.js'
 import { type Check, type Violation, VOLUMES } from './observations.js'
-import { type Baseline, checkRecovery, checkRemoval, verifyBackups } from './recovery.js'
+import { type Baseline, checkRecovery, checkRemoval, checkRepair, verifyBackups } from './recovery.js'
 import { powerLock, type RunModules } from './step-context.js'
 
 const CHECK_INTERVAL_MS = 10_000
@@ -60,6 +59,8 @@ export class Run {
         `round ${number}: ${steps.length} steps in ${seconds(endMs - startMs)} s, checked after ${seconds(Date.now() - endMs)} s; ${observations.writes.length} writes so far`,
       )
     }
+    const unrepaired = await checkRepair(this.modules)
+    if (unrepaired.length > 0) return unrepaired
     const damaged = await verifyBackups(this.modules)
     stopLoad()
     return [...damaged, ...(await checkRemoval(this.modules, baseline))]
@@ -70,7 +71,7 @@ export class Run {
     const ctx = { ...this.modules, step, rng: seededRng(step.seed), startDeadlineMs: startMs + ROUND_S * 1000 }
     this.#active.add(step)
     this.#lastStartMs = Date.now()
-    await { ...actions, ...faults }[step.name](ctx)
+    await runStep(ctx)
     this.#active.delete(step)
   }
 

@@ -93,7 +93,14 @@ export class Site {
     await shoal(['stack', 'deploy', '--compose-file', '-', STACK], this.stackFile(FIRST_RELEASE))
     await until('the CA has issued a certificate', 120, async () => (await ca.domain(DOMAINS.db))?.Certificate)
     const roles = Object.fromEntries(lab.plan.hosts.map((h) => [h.name, h.role === 'manager' ? h.role : 'worker']))
-    return { release: FIRST_RELEASE, token, serial, roles: roles as Declared['roles'], users: [] }
+    return {
+      release: FIRST_RELEASE,
+      requested: FIRST_RELEASE,
+      token,
+      serial,
+      roles: roles as Declared['roles'],
+      users: {},
+    }
   }
 
   stackFile(options: Omit<StackOptions, 'repository' | 'journalDir'>): string {

@@ -3,6 +3,7 @@ import type { Release } from './cluster-state.js'
 import type { Volume } from './observations.js'
 
 export const STACK = 'shop'
+export const DEPLOY = ['stack', 'deploy', '--compose-file', '-', STACK]
 /** The first gets its certificate from the CA, and the second has one in a secret. */
 export const DOMAINS = { db: 'shop.example.com', files: 'files.example.com' } as const
 export const MESH_PORT = 8080
@@ -79,6 +80,7 @@ export function stackFile(options: StackOptions): string {
       image: `${repository}:${defect.image ?? version}`,
       command: defect.command ?? HTTPD,
       healthcheck: defect.healthcheck ?? HTTP_CHECK,
+      environment: options.defect ? { DEFECT: options.defect } : {},
       secrets: ['token'],
       ports: [`${MESH_PORT}:8000`],
       deploy: {

@@ -3,15 +3,19 @@ import type { ClusterState, Declared, TaskJson } from './cluster-state.js'
 import { VOLUMES } from './observations.js'
 import { comparableTraces, differences, leakedContainers, leakedTraces } from './state-checks.js'
 
+const RELEASE = { version: 2, revision: 3, replicas: 1 }
 const DECLARED: Declared = {
-  release: { version: 2, revision: 3, replicas: 1 },
+  release: RELEASE,
+  requested: RELEASE,
   token: 't',
   serial: 'AB',
   roles: { m1: 'manager' },
-  users: ['ann'],
+  users: { ann: true },
 }
 const NAMES = ['app', 'db', 'files', 'agent']
-const Spec = { ContainerSpec: { Image: 'shop:2@sha256:0', Env: ['REVISION=3'] } }
+const specOf = (name: string, Env = name === 'app' ? [] : ['REVISION=3']) => ({
+  ContainerSpec: { Image: 'shop:2@sha256:0', Env },
+})
 const CONVERGED: ClusterState = {
   atMs: 0,
   hosts: [
@@ -34,14 +38,14 @@ const CONVERGED: ClusterState = {
   ],
   services: NAMES.map((ID) => ({
     ID,
-    Spec: { Name: `shop_${ID}`, TaskTemplate: Spec, Mode: { Replicated: { Replicas: 1 } } },
+    Spec: { Name: `shop_${ID}`, TaskTemplate: specOf(ID), Mode: { Replicated: { Replicas: 1 } } },
   })),
   tasks: NAMES.map((ID) => ({
     ID,
     ServiceID: ID,
     NodeID: 'n',
     DesiredState: 'running',
-    Spec,
+    Spec: specOf(ID),
     Status: { State: 'running' },
   })),
   volumes: VOLUMES.map((name) => ({
@@ -80,23 +84,37 @@ test('a cluster that is as declared has no differences and no leaks', (t) => {
 
 test('each part of the declared state is compared', (t) => {
   const found = (fields: Partial<Declared>): string => differences({ ...DECLARED, ...fields }, CONVERGED).join('\n')
-  t.regex(found({ release: { ...DECLARED.release, version: 1 } }), /task app of app is of another release/)
-  t.regex(found({ release: { ...DECLARED.release, revision: 1 } }), /service db is of another release/)
-  t.regex(found({ release: { ...DECLARED.release, replicas: 2 } }), /1 tasks of app run, not 2/)
+  t.regex(found({ release: { ...RELEASE, version: 1 } }), /shop_app has the release 2, not 1/)
+  t.regex(found({ release: { ...RELEASE, revision: 1 } }), /shop_db has the release 3, not 1/)
+  t.regex(found({ release: { ...RELEASE, replicas: 2 } }), /shop_app has 1 containers, not 2/)
   t.regex(found({ token: 'u' }), /db answers "2 t", not "2 u"/)
   t.regex(found({ serial: 'CD' }), /files has an old certificate/)
   t.regex(found({ roles: { m1: 'worker' } }), /node m1 is manager/)
-  t.regex(found({ users: [] }), /the users are \[ann\]/)
+  t.regex(found({ users: { ann: false } }), /user ann still exists/)
 })
 
 test('problems, and what status does not show, are differences', (t) => {
   const found = (state: ClusterState): string => differences(DECLARED, state).join('\n')
-  t.regex(found(changed('hosts', { problems: [{ Kind: 'node_down', Cause: '' }] })), /status has node_down/)
-  t.regex(found(changed('hosts', { containers: [] })), /0 tasks of db run/)
+  t.regex(
+    found(changed('hosts', { problems: [{ Kind: 'node_down', Subject: { Name: 'w1' }, Cause: '' }] })),
+    /status has node_down/,
+  )
+  t.regex(found(changed('hosts', { containers: [] })), /shop_db has 0 containers/)
   t.regex(found(changed('services', { UpdateStatus: { State: 'updating' } })), /the update of app is updating/)
   t.regex(found(changed('volumes', { Copies: [{ Hostname: 'w1', State: 'staged' }] })), /another staged copy on w1/)
   t.regex(found(changed('backupJobs', { Next: '1970-01-01T01:00:00Z' })), /the next backup of db is at/)
   t.regex(found(changed('lastWrites', { isAcknowledged: false, reply: '503' })), /db answers "503"/)
+})
+
+test('after overlapping commands the specifications count, and a bad release explains only its own problems', (t) => {
+  const found = (state: ClusterState): string[] => differences({ ...DECLARED, release: null, token: null }, state)
+  const bad = specOf('app', ['DEFECT=exits'])
+  t.deepEqual(found(CONVERGED), [])
+  t.deepEqual(found(changed('tasks', { Spec: bad })), ['shop_app runs exits, not 2'])
+  const { services } = changed('services', { Spec: { ...CONVERGED.services[0]!.Spec, TaskTemplate: bad } })
+  const problems = ['shop_app', 'shop_db'].map((Name) => ({ Kind: 'crash_loop', Subject: { Name }, Cause: Name }))
+  t.deepEqual(found({ ...changed('hosts', { problems }), services }), ['status has crash_loop: shop_db'])
+  t.regex(differences(DECLARED, { ...CONVERGED, services }).join(), /shop_app has the release exits, not 2/)
 })
 
 test('a container without a task, or that outlives its task, has leaked, and so have the traces of a removed one', (t) => {

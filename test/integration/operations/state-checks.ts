@@ -1,7 +1,10 @@
 // Compares the cluster with what was declared. Pure.
-import type { ClusterState, Declared, Release, ServiceJson, TaskJson } from './cluster-state.js'
+
+import type { ClusterState, Declared, ProblemJson, Release, ServiceJson, TaskJson } from './cluster-state.js'
 import { VOLUMES } from './observations.js'
-import { BACKUP_INTERVAL_MINUTES, inStack } from './stack.js'
+import type { Deployed, ServiceState } from './shared/driver.js'
+import { containerDifferences, needsRepair, releaseDifferences } from './shared/service-checks.js'
+import { BACKUP_INTERVAL_MINUTES, DOMAINS, inStack } from './stack.js'
 
 const TASK_LABEL = 'com.docker.swarm.task.id'
 const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']
@@ -11,42 +14,59 @@ const REQUEST_AGE_MAX_MS = 10_000
 
 export const hasEnded = (task: TaskJson): boolean => ENDED.includes(task.Status.State)
 
+type Services = Pick<ClusterState, 'services' | 'tasks'>
+const APP = inStack('app')
+
 /** The cluster's problems, and its differences from what was declared. None if it has converged. */
 export function differences(declared: Declared, state: ClusterState): string[] {
-  const problems = state.hosts.flatMap((host) => host.problems.map((p) => `status has ${p.Kind}: ${p.Cause}`))
-  const areUsersEqual = state.users.toSorted().join() === declared.users.toSorted().join()
+  const problems = state.hosts.flatMap((host) => host.problems).filter((p) => !isOfBrokenService(state, p))
   return [
-    ...new Set(problems),
+    ...new Set(problems.map((p) => `status has ${p.Kind}: ${p.Cause}`)),
     ...nodeDifferences(declared, state),
-    ...releaseDifferences(declared.release, state),
+    ...(declared.release ? releaseDifferences(deployed(declared.release, state)) : []),
     ...taskDifferences(declared, state),
     ...volumeDifferences(state),
     ...clientDifferences(declared, state),
-    ...(areUsersEqual ? [] : [`the users are [${state.users}], not [${declared.users}]`]),
+    ...Object.entries(declared.users)
+      .filter(([name, exists]) => state.users.includes(name) !== exists)
+      .map(([name, exists]) => `user ${name} ${exists ? 'is missing' : 'still exists'}`),
   ]
 }
 
-/** How the services, and the tasks that are meant to run, differ from a release. A fault may have stopped tasks. */
-export function releaseDifferences(
-  { version, revision, replicas }: Release,
-  { services, tasks }: Pick<ClusterState, 'services' | 'tasks'>,
-): string[] {
-  return (['app', ...VOLUMES] as const).flatMap((name) => {
-    const service = services.find((s) => s.Spec.Name === inStack(name))
-    if (!service) return [`service ${name} is missing`]
-    const wanted = tasks.filter((t) => t.ServiceID === service.ID && t.DesiredState === 'running' && !hasEnded(t))
-    const isCurrent = ({ ContainerSpec: { Image, Env } }: TaskJson['Spec']): boolean =>
-      name === 'app' ? Image.split('@')[0]!.endsWith(`:${version}`) : (Env?.includes(`REVISION=${revision}`) ?? false)
-    const count = service.Spec.Mode.Replicated?.Replicas
-    const slots = new Set(wanted.map((t) => t.Slot)).size
-    return [
-      ...(isCurrent(service.Spec.TaskTemplate) ? [] : [`service ${name} is of another release`]),
-      ...wanted.filter((t) => !isCurrent(t.Spec)).map((t) => `task ${t.ID} of ${name} is of another release`),
-      ...(name !== 'app' || count === replicas ? [] : [`service app has ${count} replicas, not ${replicas}`]),
-      ...(slots > (count ?? 0) ? [`service ${name} has tasks in ${slots} slots, not ${count}`] : []),
-    ]
-  })
+const variable = ({ ContainerSpec }: TaskJson['Spec'], name: string): string | undefined =>
+  ContainerSpec.Env?.find((entry) => entry.startsWith(`${name}=`))?.slice(name.length + 1)
+
+/** Its defect, revision or version. */
+const releaseOf = (spec: TaskJson['Spec']): string =>
+  variable(spec, 'DEFECT') ?? variable(spec, 'REVISION') ?? spec.ContainerSpec.Image.split('@')[0]!.split(':').at(-1)!
+
+const isRunning = (task: TaskJson): boolean => task.DesiredState === 'running' && task.Status.State === 'running'
+
+export const serviceStates = ({ services, tasks }: Services): ServiceState[] =>
+  services.map(({ ID, Spec, UpdateStatus }) => ({
+    name: Spec.Name,
+    release: releaseOf(Spec.TaskTemplate),
+    isBad: variable(Spec.TaskTemplate, 'DEFECT') !== undefined,
+    isPaused: UpdateStatus?.State.endsWith('paused') ?? false,
+    replicas: Spec.Mode.Replicated?.Replicas ?? 0,
+    tasks: tasks
+      .filter((t) => t.ServiceID === ID && isRunning(t))
+      .map((t) => ({ id: t.ID, release: releaseOf(t.Spec) })),
+  }))
+
+/** Without a release, the services' own are wanted. */
+export function deployed(release: Release | null, state: Services): Deployed {
+  const services = serviceStates(state)
+  const wanted = release
+    ? [[APP, `${release.version}`], ...VOLUMES.map((volume) => [inStack(volume), `${release.revision}`])]
+    : services.map((service) => [service.name, service.release])
+  return { wanted: Object.fromEntries(wanted), services }
 }
+
+const DOMAIN_SERVICES: Readonly<Record<string, string>> = { [DOMAINS.db]: APP, [DOMAINS.files]: inStack('files') }
+
+const isOfBrokenService = (state: Services, { Subject: { Name } }: ProblemJson): boolean =>
+  serviceStates(state).some((service) => needsRepair(service) && service.name === (DOMAIN_SERVICES[Name] ?? Name))
 
 /** The containers that belong to no task or gateway, or run although their task has ended. */
 export function leakedContainers({ hosts, tasks }: Pick<ClusterState, 'hosts' | 'tasks'>): string[] {
@@ -96,17 +116,19 @@ function nodeDifferences({ roles }: Declared, { hosts, nodes }: ClusterState): s
 }
 
 function taskDifferences({ release }: Declared, { services, tasks, hosts }: ClusterState): string[] {
-  const isRunning = (task: TaskJson): boolean =>
-    task.DesiredState === 'running' &&
-    task.Status.State === 'running' &&
-    hosts.some((host) => host.containers.some((c) => c.Labels[TASK_LABEL] === task.ID && c.State === 'running'))
-  const counts = { app: release.replicas, db: 1, files: 1, agent: hosts.length }
+  const containers = hosts.flatMap(({ name: host, containers: all }) =>
+    all.filter((c) => c.State === 'running').map((c) => ({ host, taskId: c.Labels[TASK_LABEL] ?? '' })),
+  )
+  const counts = { app: release?.replicas, db: 1, files: 1, agent: hosts.length }
   return (['app', 'db', 'files', 'agent'] as const).flatMap((name) => {
     const service = services.find((s) => s.Spec.Name === inStack(name))
-    const own = tasks.filter((task) => task.ServiceID === service?.ID && !hasEnded(task))
-    const running = own.filter(isRunning).length
+    if (!service) return `service ${name} is missing`
+    const state = serviceStates({ services: [service], tasks })[0]!
+    if (needsRepair(state) && !release) return []
+    const own = tasks.filter((task) => task.ServiceID === service.ID && !hasEnded(task))
+    const running = containers.filter(({ taskId }) => own.some((task) => task.ID === taskId))
     return [
-      ...(running === counts[name] ? [] : [`${running} tasks of ${name} run, not ${counts[name]}`]),
+      ...containerDifferences({ ...state, replicas: counts[name] ?? state.replicas }, running),
       ...own
         .filter((task) => !isRunning(task) && hosts.some((host) => host.nodeId === task.NodeID))
         .map((task) => `task ${task.ID} of ${name} is ${task.Status.State}, and meant to be ${task.DesiredState}`),
@@ -132,13 +154,15 @@ function volumeDifferences({ volumes, backupJobs, atMs }: ClusterState): string[
   })
 }
 
-function clientDifferences({ release, token, serial }: Declared, { lastWrites, atMs }: ClusterState): string[] {
-  const replies: Record<string, string> = { db: `${release.version} ${token}`, files: String(release.revision) }
-  return lastWrites.flatMap((write) => {
+function clientDifferences({ token, serial }: Declared, state: ClusterState): string[] {
+  const services = serviceStates(state)
+  return state.lastWrites.flatMap((write) => {
     const { endpoint, volume, reply } = write
-    if (atMs - write.endedMs > REQUEST_AGE_MAX_MS) return [`${endpoint} does not answer`]
-    if (!write.isAcknowledged || reply !== replies[volume])
-      return [`${endpoint} answers "${reply}", not "${replies[volume]}"`]
+    const service = services.find(({ name }) => name === (volume === 'db' ? APP : inStack('files')))
+    if (!service || needsRepair(service)) return []
+    if (state.atMs - write.endedMs > REQUEST_AGE_MAX_MS) return [`${endpoint} does not answer`]
+    const wanted = volume === 'db' ? `${service.release} ${token ?? reply.split(' ')[1]}` : service.release
+    if (!write.isAcknowledged || reply !== wanted) return [`${endpoint} answers "${reply}", not "${wanted}"`]
     return volume === 'files' && write.serial !== serial ? [`${endpoint} has an old certificate`] : []
   })
 }

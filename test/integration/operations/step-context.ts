@@ -1,6 +1,7 @@
 import type { Rng } from '../../../src/common/index.js'
 import { clock, type LabHost } from '../support.js'
 import type { BackupAuditor } from './backup-auditor.js'
+import type { Changes } from './changes.js'
 import type { Declared, NodeJson, TaskJson } from './cluster-state.js'
 import { pick, type Step } from './generator.js'
 import type { Observations } from './observations.js'
@@ -17,6 +18,7 @@ export interface RunModules {
   readonly auditor: BackupAuditor
   readonly observations: Observations
   readonly timeline: Timeline
+  readonly changes: Changes
   /** The resources that steps have locked. */
   readonly locks: Set<string>
   readonly signal: AbortSignal
@@ -33,17 +35,18 @@ export interface StepContext extends RunModules {
 /** The lock of a step that stops a host or its daemon. */
 export const powerLock = (host: LabHost): string => `power of ${host.name}`
 
-/**
- * Runs `work` while no other step has one of the resources. Two operators who change one object at once could not tell
- * what it should be afterwards.
- */
+/** The lock of a step that removes a host. */
+export const PLACEMENT = 'placement'
+
+/** Runs `work` while no other step has one of the resources. "a" includes "a/1" and "a/2". */
 export async function withLocks(
   ctx: StepContext,
   resources: readonly string[],
   work: () => Promise<void>,
 ): Promise<void> {
   const { locks, timeline, step, signal } = ctx
-  while (resources.some((resource) => locks.has(resource))) {
+  const includes = (a: string, b: string): boolean => `${b}/`.startsWith(`${a}/`)
+  while (resources.some((wanted) => [...locks].some((held) => includes(held, wanted) || includes(wanted, held)))) {
     if (Date.now() > ctx.startDeadlineMs) return timeline.add(`${step.name}: skipped`)
     await clock.sleep(500, signal)
   }

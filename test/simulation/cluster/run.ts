@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
-import { ShoalError, seededRng } from '../../../src/common/index.js'
+import { seededRng } from '../../../src/common/index.js'
 import { createRoot } from '../../../src/manager/ca/index.js'
+import { isCommandFailure } from '../../integration/operations/shared/actions.js'
 import type { Action, Scenario, Step, Violation, Workload } from './contract.js'
 import { runEventLoop } from './model/event-loop.js'
 import { START_MS } from './model/process.js'
@@ -76,7 +77,7 @@ export async function runStep(sim: Simulation, given: Pick<Step, 'name'> & Parti
     sim.log(`${name} has ended`)
     return true
   } catch (error) {
-    if (!(error instanceof ShoalError) || error.kind === 'internal') throw error
+    if (!isCommandFailure(error)) throw error
     sim.log(`${name} has failed: ${error.message}`)
     return false
   } finally {

@@ -1,7 +1,10 @@
 import { AuditEvent, type Caller, EnableAccessRequest, RegistryLogin, UserRequest, UserRole } from '#proto'
 import { isKind, newObjectId } from '../../../../src/common/index.js'
+import { USER_ACTIONS } from '../../../integration/operations/shared/actions.js'
+import type { UserDriver } from '../../../integration/operations/shared/driver.js'
 import { deployer, deployStack, expectEffect, serviceSpec, updateService } from '../commands.js'
 import type { StepContext, Workload } from '../contract.js'
+import { sharedActions } from '../driver.js'
 import type { Simulation } from '../simulation.js'
 import { WEB } from './application.js'
 import { release } from './releases.js'
@@ -11,16 +14,12 @@ const ANN = deployer('ann', 'blog')
 export const createUser = (sim: Simulation, { user: name, role, stacks }: Caller) =>
   sim.call(({ features }) => features.access.create(UserRequest.create({ name, role, stacks })))
 
-async function changeUsers(context: StepContext): Promise<void> {
-  const { sim } = context
-  const user = `user${sim.next('user')}`
-  const isListed = async () =>
-    JSON.stringify(await sim.call(({ features }) => features.access.status())).includes(`"${user}"`)
-  await createUser(sim, { ...deployer(user, '*'), role: UserRole.VIEWER })
-  expectEffect(context, await isListed(), `${user} is not listed`)
-  await sim.call(({ features }) => features.access.remove(user))
-  expectEffect(context, !(await isListed()), `${user} is still listed`)
-}
+const userDriver = ({ sim }: StepContext): UserDriver => ({
+  create: (name) => createUser(sim, { ...deployer(name, '*'), role: UserRole.VIEWER }),
+  remove: (name) => sim.call(({ features }) => features.access.remove(name)),
+  exists: async (name) =>
+    JSON.stringify(await sim.call(({ features }) => features.access.status())).includes(`"${name}"`),
+})
 
 async function deployAsUser({ sim, rng }: StepContext): Promise<void> {
   await updateService(sim, WEB, (spec) => spec, ANN).then(
@@ -64,7 +63,7 @@ export const access: Workload = {
     await createUser(sim, ANN)
   },
   actions: [
-    { name: 'change users', run: changeUsers },
+    ...sharedActions(USER_ACTIONS, (context) => ({ users: userDriver(context) })),
     { name: 'deploy as user', run: deployAsUser },
     { name: 'audit', run: audit },
     { name: 'log in', run: logIn },

@@ -14,11 +14,9 @@ const DELAY_MS = 180_000
 const HARMLESS = ['election', 'killed command', 'clock jump', 'dead CA', 'full target']
 
 function unresolved(sim: Simulation): string[] {
-  // One outage changes between these kinds.
-  const outage = (key: string): string => key.replace(/^crash_loop/, 'tasks_missing')
-  const keys = sim.problems().map((problem) => `${outage(problem.key)}@`)
-  const ended = sim.receiver.notifications.filter(({ id }) => !keys.some((key) => outage(id).startsWith(key)))
-  return checkResolved(ended, sim.clock.now()).map((violation) => violation.message)
+  return checkResolved(sim.receiver.notifications, sim.clock.now(), sim.problems()).map(
+    (violation) => violation.message,
+  )
 }
 
 const secondOf = (ms: number): number => Math.floor(ms / 1000)

@@ -1,4 +1,5 @@
 // Scheduled and manual backups of the application's volumes, and restores without --force.
+
 import {
   type BackupRun,
   BackupTarget,
@@ -13,11 +14,15 @@ import { conflict } from '../../../../src/common/index.js'
 import { millis, VOLUME_JOB, volumeJobId } from '../../../../src/manager/objects/index.js'
 import { checkBackups, checkNewestBackup } from '../../../integration/operations/data-checks.js'
 import { pick } from '../../../integration/operations/generator.js'
-import { type Restore, VOLUMES } from '../../../integration/operations/observations.js'
+import { type ListedBackup, type Restore, VOLUMES } from '../../../integration/operations/observations.js'
+import { BACKUP_ACTIONS } from '../../../integration/operations/shared/actions.js'
+import type { BackupDriver } from '../../../integration/operations/shared/driver.js'
 import { expectEffect } from '../commands.js'
 import type { StepContext, Workload } from '../contract.js'
+import { sharedActions } from '../driver.js'
 import type { Simulation } from '../simulation.js'
 import { application, StackFile } from './application.js'
+import { moveDriver } from './volumes.js'
 
 const INTERVAL_MS = 180_000
 const savedAs = (sim: Simulation, id: string | undefined) => sim.observations.backups.find((backup) => backup.id === id)
@@ -35,29 +40,38 @@ export async function finishRun(sim: Simulation, { runs: [started] }: StartedRun
   return run
 }
 
-async function list(sim: Simulation, volume: string): Promise<void> {
+async function list(sim: Simulation, volume: string): Promise<ListedBackup[] | null> {
   const beganMs = sim.clock.now()
   const [listing] = (await sim.call(({ features }) => features.backups.list(ListBackupsRequest.create({ volume }))))
     .listings
-  if (listing?.error) return
+  if (listing?.error) return null
   const found = listing?.snapshots.map(({ id }) => savedAs(sim, id)!) ?? []
   sim.observations.listings.push({ volume, beganMs, endedMs: sim.clock.now(), backups: found })
+  return found
 }
 
-async function backUp(context: StepContext): Promise<void> {
-  const { sim, rng } = context
-  const [volume, beganMs] = [pick(rng, VOLUMES), sim.clock.now()]
-  const request = StartBackupRequest.create({ volumes: [volume] })
-  const { snapshot } = await finishRun(sim, await sim.call(({ features }) => features.backups.startBackup(request)))
-  expectEffect(context, (savedAs(sim, snapshot?.id)?.createdMs ?? 0) >= beganMs, 'the target has no new backup')
-  await list(sim, volume)
+function backupDriver(context: StepContext): BackupDriver {
+  const { sim } = context
+  return {
+    async backUp(volume) {
+      const request = StartBackupRequest.create({ volumes: [volume] })
+      await finishRun(sim, await sim.call(({ features }) => features.backups.startBackup(request)))
+    },
+    restore: (volume, host = '') => restore(context, volume, host),
+    list: (volume) => list(sim, volume),
+    current: async (volume) =>
+      sim
+        .view()
+        .get('backupJob', volumeJobId(volume))
+        ?.runs.find((run) => !run.ended)?.id,
+    cancel: (name) => sim.call(({ features }) => features.backups.cancelRun({ name })),
+  }
 }
 
-async function restore(context: StepContext): Promise<void> {
-  const { sim, rng } = context
-  const volume = pick(rng, VOLUMES)
+async function restore(context: StepContext, volume: string, node: string): Promise<void> {
+  const { sim } = context
   const newest = savedAs(sim, sim.view().get('backupJob', volumeJobId(volume))?.lastBackup?.snapshot?.id)
-  const request = StartRestoreRequest.create({ volume, node: pick(rng, ['', pick(rng, sim.hosts).name]) })
+  const request = StartRestoreRequest.create({ volume, node })
   const { snapshot } = await finishRun(sim, await sim.call(({ features }) => features.backups.startRestore(request)))
   expectEffect(context, savedAs(sim, snapshot?.id)!.createdMs >= (newest?.createdMs ?? 0), 'not with the newest backup')
 }
@@ -109,12 +123,7 @@ export const backups: Workload = {
     )
   },
   actions: [
-    { name: 'backup', run: backUp },
-    { name: 'restore', run: restore },
-    {
-      name: 'cancel',
-      run: ({ sim, rng }) => sim.call(({ features }) => features.backups.cancelRun({ name: pick(rng, VOLUMES) })),
-    },
+    ...sharedActions(BACKUP_ACTIONS, (context) => ({ backups: backupDriver(context), moves: moveDriver(context) })),
     {
       name: 'verify',
       run: ({ sim, rng }) =>

@@ -1,10 +1,22 @@
 import { pick } from '../../../integration/operations/generator.js'
+import { DOMAIN_ACTIONS } from '../../../integration/operations/shared/actions.js'
+import type { DomainDriver } from '../../../integration/operations/shared/driver.js'
 import { DIRECTORY } from '../../../manager/gateway/fake-ca.js'
 import { annotations, createService, updateService } from '../commands.js'
-import type { Workload } from '../contract.js'
+import type { StepContext, Workload } from '../contract.js'
+import { sharedActions } from '../driver.js'
 
 const DOMAINS = ['www.example.com', 'blog.example.com']
 const labels = (domain: string) => ({ 'shoal.domain': `${domain}:80` })
+
+const domainDriver = ({ sim }: StepContext): DomainDriver => ({
+  names: DOMAINS,
+  renew: (name) => sim.call(({ features }) => features.gateway.renew(name)),
+  async certificate(name) {
+    const domain = sim.view().get('domain', name)
+    return domain?.routes.length && !domain.failure ? JSON.stringify(domain.certificate) : null
+  },
+})
 
 export const gateway: Workload = {
   features: ['gateway'],
@@ -14,10 +26,7 @@ export const gateway: Workload = {
     await sim.until('the domain has a certificate', () => sim.view().get('domain', DOMAINS[0]!)?.certificate, 120_000)
   },
   actions: [
-    {
-      name: 'renew certificate',
-      run: ({ sim, rng }) => sim.call(({ features }) => features.gateway.renew(pick(rng, DOMAINS))),
-    },
+    ...sharedActions(DOMAIN_ACTIONS, (context) => ({ domains: domainDriver(context) })),
     {
       name: 'change domain',
       run: ({ sim, rng }) =>

@@ -1,20 +1,41 @@
-import { NodeAvailability, NodeRole, ObjectKind, RemoveRequest, UpdateOrder } from '#proto'
+import { NodeAvailability, NodeRole, type NodeSpec, ObjectKind, RemoveRequest, UpdateOrder } from '#proto'
 import { conflict, isKind } from '../../../../src/common/index.js'
 import { isLostNode } from '../../../../src/manager/objects/index.js'
 import { pick } from '../../../integration/operations/generator.js'
-import { updateNode, victimOf } from '../commands.js'
+import { NODE_ACTIONS } from '../../../integration/operations/shared/actions.js'
+import type { NodeDriver } from '../../../integration/operations/shared/driver.js'
+import { updateNode } from '../commands.js'
 import type { StepContext, Workload } from '../contract.js'
+import { hostsOf, sharedActions } from '../driver.js'
 
-async function drain(context: StepContext): Promise<void> {
-  const { sim, rng, step } = context
-  const host = victimOf(context)
-  const drainOrder = pick(rng, [UpdateOrder.START_FIRST, UpdateOrder.STOP_FIRST])
-  await sim.retry(() => updateNode(sim, host, { availability: NodeAvailability.DRAIN, drainOrder }))
-  await sim.clock.sleep(step.durationS * 1000)
-  await sim.retry(() => updateNode(sim, host, { availability: NodeAvailability.ACTIVE }))
+const ROLES = { manager: NodeRole.MANAGER, worker: NodeRole.WORKER }
+const ORDERS = { 'start-first': UpdateOrder.START_FIRST, 'stop-first': UpdateOrder.STOP_FIRST }
+
+/** Drains and rebalances are not waited for. The check of convergence has their results. */
+function nodeDriver(context: StepContext): NodeDriver {
+  const { sim } = context
+  const host = hostsOf(sim)
+  const names = (): string[] => sim.hosts.map(({ name }) => name)
+  const node = (name: string) => sim.view().get('node', host(name).nodeId)
+  const update = (name: string, fields: Partial<NodeSpec>): Promise<null> =>
+    sim.retry(() => updateNode(sim, host(name), fields)).then(() => null)
+  return {
+    drain: (name, order) => update(name, { availability: NodeAvailability.DRAIN, drainOrder: ORDERS[order] }),
+    activate: (name) => update(name, { availability: NodeAvailability.ACTIVE }),
+    setRole: (name, role) => update(name, { desiredRole: ROLES[role] }),
+    withRole: (role) => names().filter((name) => node(name)?.spec?.desiredRole === ROLES[role]),
+    isManager: async (name) => host(name).raftId !== 0,
+    unreachable: async () => names().filter((name) => node(name)?.status?.unresponsive),
+    changeMembers: (work) => sim.state(Members).change(work),
+    replaceHost: () => replaceHost(context),
+    restartDaemon: (name) => host(name).restartDaemon(),
+    rebalance: () =>
+      sim
+        .call(({ features }) => features.rebalance.start({ services: [], isDryRun: false, maxMoves: 10 }))
+        .then(() => null),
+  }
 }
 
-/** One change of the members at a time, as an operator would make them. */
 class Members {
   #isChanging = false
 
@@ -25,24 +46,6 @@ class Members {
       this.#isChanging = false
     })
   }
-}
-
-async function swapRoles({ sim, rng }: StepContext): Promise<void> {
-  const [managers, workers] = [NodeRole.MANAGER, NodeRole.WORKER].map((role) =>
-    sim.hosts.filter((host) => sim.view().get('node', host.nodeId)?.spec?.desiredRole === role),
-  )
-  // An operator would rather replace a manager that is unreachable.
-  const lost = managers!.find((host) => sim.view().get('node', host.nodeId)?.status?.unresponsive)
-  const [manager, worker] = [lost ?? pick(rng, managers!), pick(rng, workers!)]
-  if (worker && managers!.length <= 3) {
-    await sim.retry(() => updateNode(sim, worker, { desiredRole: NodeRole.MANAGER }))
-    await sim.until(`${worker.name} is a manager`, () => worker.raftId !== 0)
-  }
-  sim.log(`demoting ${manager.name}`)
-  await sim.retry(() => updateNode(sim, manager, { desiredRole: NodeRole.WORKER }))
-  if (worker) return
-  await sim.until(`${manager.name} is a worker`, () => manager.raftId === 0)
-  await sim.retry(() => updateNode(sim, manager, { desiredRole: NodeRole.MANAGER }))
 }
 
 /** A worker without volumes is switched off for good, and a new one joins. */
@@ -77,15 +80,7 @@ export const nodes: Workload = {
   features: ['rebalance'],
   explains: (_, { kind }) => kind === 'two_managers',
   actions: [
-    { name: 'drain', run: drain },
-    { name: 'swap roles', run: (context) => context.sim.state(Members).change(() => swapRoles(context)) },
-    { name: 'replace host', run: (context) => context.sim.state(Members).change(() => replaceHost(context)) },
-    { name: 'restart daemon', run: (context) => victimOf(context).restartDaemon() },
-    {
-      name: 'rebalance',
-      run: ({ sim }) =>
-        sim.call(({ features }) => features.rebalance.start({ services: [], isDryRun: false, maxMoves: 10 })),
-    },
+    ...sharedActions(NODE_ACTIONS, (context) => ({ nodes: nodeDriver(context) })),
     { name: 'cancel rebalance', run: ({ sim }) => sim.call(({ features }) => features.rebalance.cancel()) },
   ],
 }

@@ -1,4 +1,5 @@
 // After the last step, the cluster has to become what its objects declare, without a further command.
+
 import { NodeAvailability, NodeState, OperationState, type Service, TaskState } from '#proto'
 import {
   desiredReplicas,
@@ -8,13 +9,14 @@ import {
   isHalted,
   isJob,
   isPaused,
-  isRunning,
   isUpdating,
   stateOf,
 } from '../../../../src/manager/objects/index.js'
 import type { Problem } from '../../../../src/manager/problems/contract.js'
+import { containerDifferences, needsRepair } from '../../../integration/operations/shared/service-checks.js'
 import { conditionOf, imageOf } from '../commands.js'
 import type { Workload } from '../contract.js'
+import { serviceState } from '../driver.js'
 import type { Simulation } from '../simulation.js'
 import { TASK_FAULTS } from './faults.js'
 import { isBadImage } from './releases.js'
@@ -27,8 +29,8 @@ const OPERATION_MS = 20 * 60_000
 export const isExplained = (sim: Simulation, problem: Pick<Problem, 'kind' | 'subject'>): boolean =>
   sim.options.workloads.some((workload) => workload.explains?.(sim, problem))
 
-/** Whether it needs a command: its release does not work, or its update has stopped. */
-const isBroken = (service: Service): boolean => isBadImage(imageOf(service.spec)) || isPaused(service)
+const isBroken = (service: Service): boolean =>
+  needsRepair({ isBad: isBadImage(imageOf(service.spec)), isPaused: isPaused(service) })
 
 function operations(sim: Simulation): string[] {
   const view = sim.view()
@@ -74,13 +76,9 @@ function* serviceDifferences(sim: Simulation, service: Service): Iterable<string
     .filter((n) => n.spec?.availability === NodeAvailability.ACTIVE && !isHalted(service, n.id))
   const replicas = isGlobal(service) ? nodes.length : desiredReplicas(service)
   const wanted = service.halt ? conditionOf(sim, name).desired : replicas
-  if (containers.length !== wanted)
-    yield `${name} has ${containers.length} containers, not ${wanted}: ${conditionOf(sim, name).message}`
-  for (const { image, task, host } of containers) {
-    if (image !== imageOf(service.spec)) yield `${name} runs ${image}, not ${imageOf(service.spec)}`
-    const stored = sim.view().get('task', task.id)
-    if (!stored || !isRunning(stored)) yield `a container of ${name} on ${host.name} has no running task`
-  }
+  const found = containers.map(({ task, host }) => ({ taskId: task.id, host: host.name }))
+  for (const text of containerDifferences({ ...serviceState(sim, service), replicas: wanted }, found))
+    yield `${text}: ${conditionOf(sim, name).message}`
   const running = sim
     .view()
     .tasksOfService(service.id)

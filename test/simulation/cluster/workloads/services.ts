@@ -1,4 +1,5 @@
 // Changes of two services that belong to no stack: a replicated one with a secret, and a global one.
+
 import {
   AnySpec,
   ObjectKind,
@@ -13,6 +14,7 @@ import {
 } from '#proto'
 import { intBetween } from '../../../../src/common/index.js'
 import { pick } from '../../../integration/operations/generator.js'
+import { SECRET_ACTIONS } from '../../../integration/operations/shared/actions.js'
 import {
   annotations,
   create,
@@ -25,6 +27,7 @@ import {
   withImage,
 } from '../commands.js'
 import type { StepContext, Workload } from '../contract.js'
+import { sharedActions } from '../driver.js'
 import { release } from './releases.js'
 
 const NAMES = ['api', 'api', 'agent']
@@ -51,9 +54,7 @@ function operate({ sim, rng }: StepContext): (action: ServiceAction) => Promise<
   return (action) => sim.call(({ control }) => control.operate(OperateRequest.create({ serviceId, action, places })))
 }
 
-async function updateSecret(context: StepContext): Promise<void> {
-  const { sim } = context
-  const value = `value${sim.next('secret')}`
+async function updateSecret({ sim }: StepContext, value: string): Promise<string[]> {
   const { id, meta } = sim.view().byName('secret', 'token')!
   let isUsed = false
   const stop = sim.onCommit(({ events }) => {
@@ -71,7 +72,7 @@ async function updateSecret(context: StepContext): Promise<void> {
     newData: true,
   })
   await sim.call(({ control }) => control.update(request)).finally(stop)
-  expectEffect(context, isUsed, 'api keeps an earlier value')
+  return isUsed ? [] : ['api']
 }
 
 export const services: Workload = {
@@ -109,7 +110,9 @@ export const services: Workload = {
         await send(ServiceAction.SERVICE_START)
       },
     },
-    { name: 'update secret', run: updateSecret },
+    ...sharedActions<'secret'>(SECRET_ACTIONS, (context) => ({
+      secret: { update: (value) => updateSecret(context, `${value}.${context.sim.next('secret')}`) },
+    })),
     {
       name: 'change label',
       async run(context) {

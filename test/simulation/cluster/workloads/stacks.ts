@@ -1,38 +1,48 @@
-// Deploys of the application's stack. None waits for another, and a bad one is not followed by a good one.
-import { type Deployment, DeploymentOptions, DeploymentState, RevisionOutcome, type ServiceSpec } from '#proto'
-import { intBetween, notFound } from '../../../../src/common/index.js'
-import { isRunning, rollbackRevision } from '../../../../src/manager/objects/index.js'
+// Deploys of the application's stack.
+
+import { DeploymentOptions, DeploymentState, RevisionOutcome, type ServiceSpec } from '#proto'
+import { conflict, notFound } from '../../../../src/common/index.js'
+import { rollbackRevision } from '../../../../src/manager/objects/index.js'
 import { pick } from '../../../integration/operations/generator.js'
-import { deployStack, expectEffect, imageOf, updateService } from '../commands.js'
+import { STACK_ACTIONS } from '../../../integration/operations/shared/actions.js'
+import type { Deployed, StackDriver } from '../../../integration/operations/shared/driver.js'
+import { deployStack, imageOf, updateService } from '../commands.js'
 import type { StepContext, Workload } from '../contract.js'
+import { serviceState, sharedActions } from '../driver.js'
+import type { Simulation } from '../simulation.js'
 import { STACK, StackFile, WEB } from './application.js'
 import { isBadImage, release } from './releases.js'
 
-async function deploy(context: StepContext, isGood: boolean): Promise<void> {
-  const { sim, rng } = context
-  const image = release(sim, rng, isGood)
-  const specs = sim.state(StackFile).specs(pick(rng, [{ web: image }, { files: image }, { web: image, files: image }]))
-  const options = DeploymentOptions.create({ rollbackOnFailure: rng.random() < 0.6 })
-  expectResult(context, await deployStack(sim, STACK, specs, { options }), specs)
-}
+const stackDriver = ({ sim, rng }: StepContext): StackDriver => ({
+  deploy({ isGood, rollbackOnFailure }) {
+    const image = release(sim, rng, isGood)
+    const images = pick(rng, [{ web: image }, { files: image }, { web: image, files: image }])
+    return deploy(sim, sim.state(StackFile).specs(images), { rollbackOnFailure })
+  },
+  rollBack: () => rollBack(sim),
+  async scale(replicas) {
+    const { object } = await updateService(sim, WEB, (s) => ({ ...s, mode: { ...s.mode!, replicated: { replicas } } }))
+    return serviceState(sim, object!.service!).replicas
+  },
+})
 
-function expectResult(context: StepContext, { state }: Deployment, specs: readonly ServiceSpec[]): void {
-  const { sim } = context
-  if (state !== DeploymentState.DEPLOYMENT_SUCCEEDED) return
-  for (const spec of specs) {
-    const [{ name }, image] = [spec.annotations!, imageOf(spec)]
-    const tasks = sim.view().tasksOfService(sim.service(name)!.id).filter(isRunning)
-    expectEffect(context, !isBadImage(image), `${image} does not work`)
-    expectEffect(
-      context,
-      tasks.every((task) => task.spec?.container?.image === image),
-      `${name} does not run ${image}`,
-    )
+async function deploy(
+  sim: Simulation,
+  specs: readonly ServiceSpec[],
+  options: Partial<DeploymentOptions>,
+): Promise<Deployed> {
+  const { state, error } = await deployStack(sim, STACK, specs, { options: DeploymentOptions.create(options) })
+  if (state !== DeploymentState.DEPLOYMENT_SUCCEEDED) throw conflict('deployFailed', error)
+  return {
+    wanted: Object.fromEntries(specs.map((spec) => [spec.annotations!.name, imageOf(spec)])),
+    services: sim
+      .view()
+      .list('service')
+      .map((service) => serviceState(sim, service)),
   }
 }
 
-async function rollBack(context: StepContext): Promise<void> {
-  const { sim } = context
+async function rollBack(sim: Simulation): Promise<Deployed> {
   const revisions = await sim.call(({ features }) => features.stacks.revisions(STACK))
   const revision = rollbackRevision(revisions)
   if (!revision) throw notFound('noRevision', 'there is no revision to roll back to')
@@ -40,27 +50,16 @@ async function rollBack(context: StepContext): Promise<void> {
   // A second rollback undoes the first, if nobody knows yet that the release is bad.
   const isUndo = revisions.at(-1)!.isRollback && revision.outcome === RevisionOutcome.OUTCOME_PENDING
   if (bad && !isUndo) sim.fail('releases', `a rollback goes to revision ${revision.number}, which has ${bad}`)
-  const options = DeploymentOptions.create({ rollbackTo: revision.number })
-  expectResult(context, await deployStack(sim, STACK, revision.services, { options }), revision.services)
+  return deploy(sim, revision.services, { rollbackTo: revision.number })
 }
 
 export const stacks: Workload = {
   features: ['stacks'],
   actions: [
-    { name: 'deploy', run: (context) => deploy(context, true) },
-    { name: 'bad deploy', run: (context) => deploy(context, false) },
-    { name: 'rollback', run: rollBack },
+    ...sharedActions(STACK_ACTIONS, (context) => ({ stack: stackDriver(context) })),
     {
       name: 'cancel deploy',
       run: ({ sim }) => sim.call(({ features }) => features.stacks.cancelDeployment(STACK, null)),
-    },
-    {
-      name: 'scale',
-      run: ({ sim, rng }) =>
-        updateService(sim, WEB, (s) => ({
-          ...s,
-          mode: { ...s.mode!, replicated: { replicas: intBetween(rng, 1, 4) } },
-        })),
     },
   ],
 }

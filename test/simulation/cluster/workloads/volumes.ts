@@ -1,4 +1,5 @@
 // Moves of the application's volumes, of two volumes that one task mounts, and of a volume for each slot.
+
 import {
   CopyState,
   MoveVolumeRequest,
@@ -12,8 +13,11 @@ import {
 } from '#proto'
 import { conflict } from '../../../../src/common/index.js'
 import { pick } from '../../../integration/operations/generator.js'
-import { createService, expectEffect, removeService, untilAvailable, updateNode, updateService } from '../commands.js'
+import { MOVE_ACTIONS } from '../../../integration/operations/shared/actions.js'
+import type { MoveDriver } from '../../../integration/operations/shared/driver.js'
+import { createService, removeService, untilAvailable, updateNode, updateService } from '../commands.js'
 import type { StepContext, Workload } from '../contract.js'
+import { sharedActions } from '../driver.js'
 import type { Host } from '../model/host.js'
 import type { Simulation } from '../simulation.js'
 import { eventCheck } from './tasks.js'
@@ -29,30 +33,22 @@ function createWriter(sim: Simulation, name: keyof typeof SERVICES): Promise<unk
   return createService(sim, name, { ...SERVICES[name], spec: { update } })
 }
 
-async function move(context: StepContext): Promise<void> {
-  const { sim, rng } = context
-  const request = MoveVolumeRequest.create({
-    name: pick(rng, VOLUMES),
-    nodeId: pick(rng, ['', pick(rng, sim.hosts).nodeId]),
-  })
-  const { id, targetId } = await sim.call(({ features }) => features.volumes.move(request))
-  const volume = () => sim.view().byName('volume', request.name)!
-  await sim.until(`the move of ${request.name} has ended`, () => (volume().queuedMove ?? volume().move)?.id !== id)
-  const { lastMove, home } = volume()
-  if (lastMove?.id !== id || lastMove.error) throw conflict('moveFailed', lastMove?.error ?? 'unknown result')
-  expectEffect(context, home === targetId, `${request.name} is not on its target`)
-}
-
-function cancelMove({ sim, rng }: StepContext): Promise<unknown> {
-  const name =
-    pick(
-      rng,
-      sim
-        .view()
-        .list('volume')
-        .filter((volume) => volume.move),
-    )?.spec?.annotations?.name ?? 'db'
-  return sim.call(({ features }) => features.volumes.cancelMove(VolumeRequest.create({ name })))
+export function moveDriver({ sim }: StepContext): MoveDriver {
+  const volume = (name: string) => sim.view().byName('volume', name)
+  const current = (name: string) => (volume(name)?.queuedMove ?? volume(name)?.move)?.id
+  return {
+    volumes: VOLUMES,
+    async move(name, nodeId = '') {
+      const request = MoveVolumeRequest.create({ name, nodeId })
+      const { id, targetId } = await sim.call(({ features }) => features.volumes.move(request))
+      await sim.until(`the move of ${name} has ended`, () => current(name) !== id)
+      const { lastMove, home } = volume(name)!
+      if (lastMove?.id !== id || lastMove.error) throw conflict('moveFailed', lastMove?.error ?? 'unknown result')
+      return { target: targetId, home }
+    },
+    current: async (name) => current(name),
+    cancel: (name) => sim.call(({ features }) => features.volumes.cancelMove(VolumeRequest.create({ name }))),
+  }
 }
 
 export const volumes: Workload = {
@@ -62,8 +58,7 @@ export const volumes: Workload = {
     for (const name of ['ledger', 'kv']) await untilAvailable(sim, name)
   },
   actions: [
-    { name: 'move', run: move },
-    { name: 'cancel move', run: cancelMove },
+    ...sharedActions(MOVE_ACTIONS, (context) => ({ moves: moveDriver(context) })),
     {
       name: 'update writer',
       run: ({ sim, rng }) =>
