@@ -49,10 +49,19 @@ test('a volume is converted, grown, backed up, restored, moved and converted bac
   t.is(await shoal('backup ls --format {{.Mode}} db'), 'snapshot')
   t.is((await running(m1, 'db', 1, 60))[0]!.ID, task!.ID)
 
+  // Small files fill the metadata too.
+  const fill = 'cat /dev/zero >large; s=$(printf %2000d 0); while echo "$s" >$((n += 1)); do :; done; true'
+  await inTask(m1, 'db', `mkdir /data/fill; cd /data/fill; ${fill}`)
+  t.log(await shoal('backup run db'))
+  await label('384M')
+  await listed(/% of 384MiB/)
+  await inTask(m1, 'db', 'rm -r /data/fill')
+  await shoal('backup run db')
+
   await inTask(m1, 'db', 'echo later >/data/file')
   await shoal('volume restore --force db')
   await shoal('volume move db w1')
-  await listed(/w1 .*% of 320MiB/)
+  await listed(/w1 .*% of 384MiB/)
   t.is(await state(), saved)
 
   await label('none')

@@ -2,14 +2,14 @@ import type { FastifyInstance } from 'fastify'
 import {
   CopyState,
   FailoverVolumeRequest,
-  type VolumeFailover,
   MovePhase,
   MoveVolumeRequest,
   NodeState,
+  type VolumeFailover,
   VolumeMove,
   VolumeRequest,
 } from '#proto'
-import { type FailoverJson, type StandbyJson, notFound, rfc3339, ShoalError, unavailable } from '../../common/index.js'
+import { type FailoverJson, notFound, rfc3339, ShoalError, type StandbyJson, unavailable } from '../../common/index.js'
 import type { ClusterVolume, FeatureApis, NodeProxy } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { sizeJson } from '../convert/volume.js'

@@ -1,9 +1,9 @@
 import type { FastifyInstance } from 'fastify'
 import {
   binarySize,
+  checkStandbyLabels,
   conflict,
   notFound,
-  checkStandbyLabels,
   SIZE_LABEL,
   unimplemented,
   volumeSizeBytes,

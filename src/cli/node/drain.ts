@@ -3,7 +3,7 @@ import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { getNode } from '../node-reference.js'
 import { DOWN_NODE_TIMEOUT_MS, downText, nameList, type Poller, pollerFor, Stopwatch } from '../polling.js'
-import { moveVolumesOff, waitForStandbyMove, volumesAt } from '../volume/move.js'
+import { moveVolumesOff, volumesAt, waitForStandbyMove } from '../volume/move.js'
 
 const POLL_MS = 200
 

@@ -1,4 +1,3 @@
-import { type FailoverFlags, failOverVolume } from './failover.js'
 import { ignoredLabels, labelWarning } from '../../common/known-labels.js'
 import {
   type Cli,
@@ -17,6 +16,7 @@ import {
 } from '../command.js'
 import { humanSize } from '../format/units.js'
 import { abandonVolume, adoptVolume, listClusterVolumes, pruneRetired, volumePath } from './cluster.js'
+import { type FailoverFlags, failOverVolume } from './failover.js'
 import { type MoveFlags, moveVolume } from './move.js'
 import { registerRestore } from './restore.js'
 import { type FileSystemJson, usageColumn, usageText } from './usage.js'

@@ -1,5 +1,5 @@
 // Which nodes an operation includes, in which order, and what prevents it. Pure.
-import { volumeName } from '../volumes/index.js'
+
 import {
   MaintenanceKind,
   MaintenanceOperation,
@@ -16,6 +16,7 @@ import { printable } from '../../common/printable.js'
 import { compareShoalVersions, isShoalVersion } from '../../common/shoal-version.js'
 import { hasFeature, hostnameOf, isLostNode, isManager, lookUp } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
+import { volumeName } from '../volumes/index.js'
 import type { MaintenancePlan } from './contract.js'
 import { MAINTENANCE_FEATURE } from './options.js'
 import { bootIdOf, clusterBlockers, nodeText, summary, versionOf } from './readiness.js'

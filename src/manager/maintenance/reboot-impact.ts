@@ -1,4 +1,3 @@
-import { HOME_LABEL, volumeUseOf, isStandbyReady, VolumeIndex, volumeName } from '../volumes/index.js'
 import {
   MountType,
   type Node,
@@ -27,6 +26,7 @@ import { Explanation } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/index.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import type { ReadView } from '../store/index.js'
+import { HOME_LABEL, isStandbyReady, VolumeIndex, volumeName, volumeUseOf } from '../volumes/index.js'
 
 /** What the reboot of one node means for the cluster. */
 export interface RebootImpact {

@@ -1,6 +1,5 @@
 // The steps of a reboot. Pure.
 
-import { volumeName } from '../volumes/index.js'
 import { MaintenanceAction, type MaintenanceStep, type Node, NodeAvailability, StepPhase, UpdateOrder } from '#proto'
 import {
   type Claim,
@@ -13,6 +12,7 @@ import {
   stackOf,
   stopRefusal,
 } from '../objects/index.js'
+import { volumeName } from '../volumes/index.js'
 import type { MaintenanceDraft } from './draft.js'
 import { PHASE_TIMEOUT_MS } from './options.js'
 import { assessReboot } from './plan.js'

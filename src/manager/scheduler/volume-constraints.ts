@@ -1,4 +1,3 @@
-import { lackOfSpace } from '../volumes/free-space.js'
 import { NodeState, type Task } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { hasFeature, holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
@@ -7,6 +6,7 @@ import type { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { placeGroup } from '../placement/placement.js'
 import type { ReadView } from '../store/contract.js'
 import { VOLUME_HOMES } from '../volumes/contract.js'
+import { lackOfSpace } from '../volumes/free-space.js'
 import type { VolumeConstraint } from '../volumes/placement.js'
 import { sizeObstacle } from '../volumes/sizes.js'
 

@@ -1,9 +1,10 @@
 // What a change of a volume or of its backups means for the timeline. Pure.
-import { failoverText } from '../volumes/standby-state.js'
+
 import { type BackupJob, JobResult, type Volume } from '#proto'
 import { timeText } from '../../common/clock.js'
 import { equal, stackOf, VOLUME_JOB } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
+import { failoverText } from '../volumes/standby-state.js'
 import { type Change, durationText, namedNode, type Subject, SWARM } from './occurrence.js'
 
 export const volumeSubject = (view: ReadView, name: string): Subject => ({

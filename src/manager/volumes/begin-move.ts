@@ -1,6 +1,3 @@
-import { objectionTo, tasksOf } from './target-checks.js'
-import { lackOfSpace } from './free-space.js'
-import { canTakeMove } from './standby-placement.js'
 import {
   type MoveVolumeRequest,
   MoveVolumeResponse,
@@ -25,6 +22,7 @@ import {
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isMissing, newerCopyNode, unavailability } from './availability.js'
 import { VOLUME_HOMES } from './contract.js'
+import { lackOfSpace } from './free-space.js'
 import {
   findVolume,
   labelsOf,
@@ -39,6 +37,8 @@ import {
 } from './homes.js'
 import { HomePolicy } from './policy.js'
 import { currentCopy, needsConversion, requireSizeSupport, wantedSizeBytes } from './sizes.js'
+import { canTakeMove } from './standby-placement.js'
+import { objectionTo, tasksOf } from './target-checks.js'
 import { isSoleUser, volumeUses } from './uses.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
 

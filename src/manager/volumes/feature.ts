@@ -1,5 +1,3 @@
-import { checkStandbyMounts } from './standby-checks.js'
-import { standbyProblems } from './standby-problems.js'
 import { VolumeHomes } from '#proto'
 import { type Feature, forComponent, started } from '../feature/index.js'
 import { requireHomesFeature, requireNoHomesOn } from './commands.js'
@@ -7,6 +5,8 @@ import { volumeProblems } from './problems.js'
 import { VolumeReconciler } from './reconciler.js'
 import { checkVolumeMounts, missingVolumeWarnings, requireManagersFor, volumeWarnings } from './service-checks.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from './size-checks.js'
+import { checkStandbyMounts } from './standby-checks.js'
+import { standbyProblems } from './standby-problems.js'
 import { VolumeControl } from './volume-control.js'
 
 /** The homes of volumes, and their moves. */

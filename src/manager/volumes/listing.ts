@@ -1,12 +1,12 @@
-import { tasksOf } from './target-checks.js'
-import type { StandbyState } from '../../common/index.js'
-import { standbyObstacle } from './standby-placement.js'
-import { standbyState, standbyStatus } from './standby-state.js'
 import { CopyState, JobResult, MovePhase, type Volume } from '#proto'
+import type { StandbyState } from '../../common/index.js'
 import { hostnameOf, lastBackupMs, moveBlocker, partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { unavailability } from './availability.js'
 import { findVolume, mountLabels } from './homes.js'
+import { standbyObstacle } from './standby-placement.js'
+import { standbyState, standbyStatus } from './standby-state.js'
+import { tasksOf } from './target-checks.js'
 import { type NodeCopy, VolumeIndex, volumeName } from './volume-index.js'
 
 /** A named local volume as `shoal volume ls --cluster` shows it. */

@@ -1,4 +1,3 @@
-import { standbyStatus } from './standby-state.js'
 import {
   CopyState,
   MovePhase,
@@ -23,6 +22,7 @@ import {
 } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import { replaceTask, restartUsers, withNewCopy } from './homes.js'
+import { standbyStatus } from './standby-state.js'
 import { VolumeIndex } from './volume-index.js'
 
 /** How often a move is attempted. After a broken connection or a daemon restart, the next attempt resumes the copy. */

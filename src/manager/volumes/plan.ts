@@ -1,5 +1,5 @@
-import { MAX_LOSS_LABEL, STANDBY_LABEL } from '../../common/index.js'
 import { type Volume, VolumeOrigin, VolumeState } from '#proto'
+import { MAX_LOSS_LABEL, STANDBY_LABEL } from '../../common/index.js'
 import { equal, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isOutdated } from './availability.js'

@@ -1,11 +1,11 @@
-import { planStandbys } from './standby-plan.js'
-import { wantsStandby } from './standby-state.js'
 import type { Clock, Timer } from '../../common/index.js'
 import { isKind, runInSlices } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { changesAvailability, holdsNode, isWanted, throwUnavailable, WorkLoop } from '../objects/index.js'
 import type { Commit, Store, StoreEvent } from '../store/contract.js'
 import { planVolumes } from './plan.js'
+import { planStandbys } from './standby-plan.js'
+import { wantsStandby } from './standby-state.js'
 import { mountsNamedVolume, volumeUses } from './uses.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
 

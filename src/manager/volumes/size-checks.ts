@@ -1,16 +1,16 @@
 // What a deploy and `shoal status` say about the label shoal.size.
-import { lackOfSpace } from './free-space.js'
+
 import type { Node, Service, VolumeCopy, VolumeSize } from '#proto'
 import {
   binarySize,
   conflict,
-  volumeUsedPercent,
   labelledSizeBytes,
   requireSizeForData,
   ShoalError,
   SIZE_LABEL,
   standbyIntervalMs,
   volumeSizeBytes,
+  volumeUsedPercent,
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import {
@@ -25,6 +25,7 @@ import type { Problem, ProblemRule } from '../problems/contract.js'
 import { volumeOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from './contract.js'
+import { lackOfSpace } from './free-space.js'
 import { findVolume } from './homes.js'
 import { currentCopy, needsConversion, requireSizeSupport, sizeObstacle, wantedSizeBytes } from './sizes.js'
 import { sampleTask, volumeUses } from './uses.js'

@@ -14,10 +14,9 @@ import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from './contract.js'
 import { lackOfSpace } from './free-space.js'
 import { findVolume } from './homes.js'
-import { HomePolicy } from './policy.js'
-import { standbySupportObstacle } from './standby-placement.js'
+import { secondVolume, standbySupportObstacle } from './standby-placement.js'
 import { sampleTask, volumeUses } from './uses.js'
-import { isPerNode, VolumeIndex } from './volume-index.js'
+import { VolumeIndex } from './volume-index.js'
 
 /** @throws invalid `badSpec`; conflict `standbyUnsupported` */
 export function checkStandbyMounts(view: ReadView, service: Service, old: Service | null): void {
@@ -30,12 +29,7 @@ export function checkStandbyMounts(view: ReadView, service: Service, old: Servic
   const use = standbyUse(service)
   if (!use) return
   const index = new VolumeIndex(view)
-  const policy = new HomePolicy(view, index)
-  const hasHome = (u: VolumeUse): boolean =>
-    u.labels[HOME_LABEL] !== 'none' &&
-    !isPerNode(service, u) &&
-    (findVolume(view, u.name) !== null || policy.wantsHome(service, u))
-  const other = volumeUses(sampleTask(service)).find((u) => u !== use && hasHome(u))
+  const other = secondVolume(view, index, sampleTask(service), use.name)
   if (other)
     throw badSpec(
       `volume ${use.name} has the label ${STANDBY_LABEL}, but the task also mounts volume ${other.name}, and two volumes cannot fail over to the same moment: keep the data in one volume, or give a cache the label ${HOME_LABEL}=none`,

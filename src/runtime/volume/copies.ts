@@ -1,5 +1,3 @@
-import { ImageSnapshots } from './image-snapshots.js'
-import { LocalVolumeSnapshots } from './snapshots.js'
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, statfs } from 'node:fs/promises'
@@ -19,7 +17,9 @@ import {
 import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
+import { ImageSnapshots } from './image-snapshots.js'
 import { LocalVolumeSizes, type VolumeSizes } from './sizes.js'
+import { LocalVolumeSnapshots } from './snapshots.js'
 import type { VolumeSnapshots } from './standby-contract.js'
 import { hasVolumeImage, VolumeImage } from './volume-image.js'
 

@@ -1,5 +1,5 @@
 // A copy of a volume that has a size: btrfs in a file (docs/internals/volumes.md, "Sized volumes").
-import { hasProgram, run } from './programs.js'
+
 import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, open, readlink, realpath, rmdir, stat, statfs, symlink, truncate } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -15,6 +15,7 @@ import {
 } from '../../common/index.js'
 import { volumeLoopDevices } from '../../common/mount-table.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
+import { hasProgram, run } from './programs.js'
 
 /** What the link `_data` points to. While the image is not mounted, the link dangles, so nobody gets an empty directory. */
 const DATA = 'fs/live/_data'
@@ -133,21 +134,16 @@ export class VolumeImage {
     // Of a write during the snapshot, it may have the time without the data. The next backup would take that file for
     // unchanged, so the file gets another ctime here.
     const since = `@${Math.floor(nowMs / 1000) - 1}`
-    await run('find', this.#snapshot, '-type', 'f', '-newerct', since, '-exec', 'touch', '-a', '-c', '{}', '+')
+    await run('find', this.#snapshot, '-type', 'f', '-newerct', since, '-exec', 'touch', '-a', '-c', '{}', '+').catch(
+      throwVolumeFull,
+    )
     return join(this.#snapshot, '_data')
   }
 
   /** @throws conflict `volumeFull`; conflict `nestedSubvolume`, after which the caller deletes the snapshot */
   async snapshotTo(path: string, ...flags: string[]): Promise<void> {
     const live = dirname(this.data)
-    await run('btrfs', 'subvolume', 'snapshot', ...flags, live, path).catch((e: unknown) => {
-      throw isOutOfSpace(e)
-        ? conflict(
-            'volumeFull',
-            `the volume is too full for a snapshot: raise its label ${SIZE_LABEL}, or delete files`,
-          )
-        : e
-    })
+    await run('btrfs', 'subvolume', 'snapshot', ...flags, live, path).catch(throwVolumeFull)
     const [, nested] = / path (?:.*?_data\/)?(.*)/.exec(await run('btrfs', 'subvolume', 'list', '-o', live)) ?? []
     if (nested)
       throw conflict(
@@ -163,4 +159,10 @@ export class VolumeImage {
   get #snapshot(): string {
     return join(this.top, 'snapshots/backup')
   }
+}
+
+/** Converts a lack of space, and rethrows anything else. */
+function throwVolumeFull(caught: unknown): never {
+  if (!isOutOfSpace(caught)) throw caught
+  throw conflict('volumeFull', `the volume is too full for a snapshot: raise its label ${SIZE_LABEL}, or delete files`)
 }

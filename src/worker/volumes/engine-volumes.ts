@@ -1,4 +1,3 @@
-import { PeerSnapshotTransport } from './standby/peer-transport.js'
 import { VolumeHomes, VolumeRequest } from '#proto'
 import { callUnary, writeError } from '../../common/grpc/index.js'
 import { type Clock, isKind, ShoalError, unavailable } from '../../common/index.js'
@@ -9,6 +8,7 @@ import type { ImageDistribution, SwarmContext } from '../images/index.js'
 import { callManagers } from '../images/manager-client.js'
 import { TASK_LABEL } from '../task-label.js'
 import { PeerVolumeTransport } from './peer-transport.js'
+import { PeerSnapshotTransport } from './standby/peer-transport.js'
 import { VolumeAgent, type VolumeUser } from './volume-agent.js'
 
 export interface EngineVolumesModules {

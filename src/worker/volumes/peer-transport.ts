@@ -1,12 +1,4 @@
 import { realpath } from 'node:fs/promises'
-import {
-  connectionLost,
-  MOVE_PROTOCOL,
-  peerAddress,
-  SNAPSHOT_PROTOCOL,
-  upgrade,
-  upgradeResponse,
-} from './peer-connection.js'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
 import type { Volume } from '#proto'
@@ -29,6 +21,14 @@ import {
   PING_TIMEOUT_MS,
   SHORT_PASS_MS,
 } from './options.js'
+import {
+  connectionLost,
+  MOVE_PROTOCOL,
+  peerAddress,
+  SNAPSHOT_PROTOCOL,
+  upgrade,
+  upgradeResponse,
+} from './peer-connection.js'
 import type { ReceiveJob, SendJob, VolumeTransport } from './transport.js'
 import { wantedSizeBytes } from './volume-state.js'
 

@@ -1,9 +1,9 @@
-import { LIVE_PASSES_MAX, SHORT_PASS_MS } from './options.js'
-import type { Standbys } from './standby/standbys.js'
 import { MovePhase, type Volume, VolumeTransfer } from '#proto'
 import { type Clock, conflict, isKind, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { VolumeCopies } from '../../runtime/index.js'
+import { LIVE_PASSES_MAX, SHORT_PASS_MS } from './options.js'
+import type { Standbys } from './standby/standbys.js'
 import type { TransferProgress, VolumeTransport } from './transport.js'
 import { identityOf, nameOf, type VolumeState, wantedSizeBytes } from './volume-state.js'
 

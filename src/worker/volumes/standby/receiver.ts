@@ -95,6 +95,8 @@ export class SnapshotReceiver {
       })
     this.error = error
     if (error.code === 'receiveFailed' || error.code === 'programFailed') this.#storeFailures++
+    // Without space for a second file, only the present one can catch up.
+    if (error.code === 'noSpace') this.#storeFailures = 0
     const maxMs = isKind(error, 'unavailable') ? RETRY_MS : SNAPSHOT_RETRY_MS.max
     this.#schedule(Math.min(maxMs, SNAPSHOT_RETRY_MS.min * 2 ** this.#failures++))
   }

@@ -1,4 +1,3 @@
-import { sizesOf, snapshotsOf, snapshotTransportOf } from './snapshots.js'
 import {
   type Alert,
   ClusterSpec,
@@ -29,6 +28,7 @@ import { memoryDisk, ROOT } from './files.js'
 import type { Host } from './host.js'
 import { Process } from './process.js'
 import { Member } from './raft.js'
+import { sizesOf, snapshotsOf, snapshotTransportOf } from './snapshots.js'
 
 /** One run of shoald: the real agent and, on a manager, the real manager. It does the work of src/daemon and src/node. */
 export class Daemon {
