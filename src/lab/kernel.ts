@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync, rmdirSync, statfsSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, realpathSync, rmdirSync, statfsSync, writeFileSync } from 'node:fs'
 import { mkdir, readdir, rm, rmdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
@@ -50,6 +50,7 @@ export function mountsBelow(prefix: string): string[] {
 const MS_NOSUID = 2
 const MS_NODEV = 4
 const MS_BIND = 1 << 12
+const MS_REC = 1 << 14
 const MS_PRIVATE = 1 << 18
 const MS_SHARED = 1 << 20
 const MNT_DETACH = 2
@@ -83,6 +84,16 @@ export async function unmountRun(dir: string): Promise<void> {
 export async function bindShared(source: string, target: string): Promise<void> {
   for (const flags of [MS_BIND, MS_PRIVATE, MS_SHARED])
     await native().mount({ source, target, type: '', flags, data: '' })
+}
+
+/**
+ * Makes NETNS_DIR a shared mount, as the first `ip netns add` on a machine would. That hides the mounts of the namespaces
+ * that are there by then, and their files can no longer be removed (EBUSY). So it does nothing if there are any.
+ */
+export async function mountNetnsDir(): Promise<void> {
+  if (mountsBelow(realpathSync(NETNS_DIR)).length > 0) return
+  for (const flags of [MS_BIND, MS_SHARED])
+    await native().mount({ source: NETNS_DIR, target: NETNS_DIR, type: '', flags: flags | MS_REC, data: '' })
 }
 
 /** Unmounts everything at or below `prefix`, also if it is in use. @throws if a mount remains */

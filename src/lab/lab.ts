@@ -475,7 +475,7 @@ export class Lab {
       const isNew = !this.isRunning
       if (isNew) {
         await rm(join(plan.dir, NETWORK_READY), { force: true })
-        await createSwitch(plan)
+        await createSwitch(plan, this.clock)
         for (const router of routersOf(plan)) await connectRouter(plan, router)
       }
       const missing = plan.hosts.filter((h) => isNew || !hasNetns(h.netns))

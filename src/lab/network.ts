@@ -1,8 +1,10 @@
 import { mkdir } from 'node:fs/promises'
+import type { Clock } from '../common/clock.js'
 import { conflict } from '../common/errors.js'
-import { hasNetns, NETNS_DIR, netnsPath } from './kernel.js'
+import { hasNetns, mountNetnsDir, NETNS_DIR, netnsPath } from './kernel.js'
 import { native } from './native.js'
 import { type LabHost, type LabPlan, lastByte, switchAddress } from './plan.js'
+import { withFileLock } from './record.js'
 import { configureRouter, insideAddress, OUTSIDE, type Router, routerOf, routersOf } from './router.js'
 
 /** The name of a host's port on the switch. */
@@ -22,14 +24,16 @@ export function checkNetnsFree(names: readonly string[]): void {
 }
 
 async function replaceNetns(name: string): Promise<string> {
-  await mkdir(NETNS_DIR, { recursive: true })
   await native().netnsDelete(netnsPath(name))
   await native().netnsCreate(netnsPath(name), {})
   return netnsPath(name)
 }
 
-/** Creates the bridge in a namespace of its own. */
-export async function createSwitch(plan: LabPlan): Promise<void> {
+/** Creates the bridge in a namespace of its own, which is the lab's first. */
+export async function createSwitch(plan: LabPlan, clock: Clock): Promise<void> {
+  await mkdir(NETNS_DIR, { recursive: true })
+  // iproute2 takes the same lock.
+  await withFileLock(NETNS_DIR, clock, mountNetnsDir)
   const netns = await replaceNetns(plan.switchNetns)
   await native().netLink(netns, [
     // Without an address of its own, a bridge changes to that of its lowest port whenever ports come and go.

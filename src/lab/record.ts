@@ -1,5 +1,5 @@
 // lab.json, and the locks by which several commands can work on one lab at once.
-import { closeSync, openSync, readFileSync } from 'node:fs'
+import { closeSync, openSync, readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock } from '../common/clock.js'
 import { replaceFile } from '../common/durable-file.js'
@@ -81,9 +81,12 @@ export const writeRecord = (dir: string, record: LabRecord): Promise<void> =>
     JSON.stringify(record.plan.diskBytes ? { ...record, format: FORMAT_WITH_DISKS } : record, null, 1),
   )
 
-/** Runs `work` with an exclusive lock on a file, which is created if necessary. A process that dies loses its locks. */
+/**
+ * Runs `work` with an exclusive lock on a directory, or on a file, which is created if necessary. A process that dies
+ * loses its locks.
+ */
 export async function withFileLock<T>(file: string, clock: Clock, work: () => Promise<T>): Promise<T> {
-  const fd = openSync(file, 'a', 0o600)
+  const fd = openSync(file, statSync(file, { throwIfNoEntry: false })?.isDirectory() ? 'r' : 'a', 0o600)
   try {
     const deadline = clock.monotonic() + LOCK_TIMEOUT_MS
     while (!native().tryLock(fd)) {
