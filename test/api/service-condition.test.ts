@@ -50,7 +50,7 @@ test('commands wait for the condition, and rollback --stable skips failed releas
   await until('the spec is stable', async () => (await stored()).stableSpec !== null)
 
   const { id, meta, spec } = await stored()
-  const container = { ...spec!.task!.container!, pullOptions: { registryAuth: 'hush' } }
+  const container = { ...spec!.task!.container!, pullOptions: { registryAuth: 'hunter2' } }
   const login = AnySpec.create({ service: { ...spec!, task: { ...spec!.task!, container } } })
   await at.manager.control.update(
     UpdateRequest.create({
@@ -61,7 +61,7 @@ test('commands wait for the condition, and rollback --stable skips failed releas
       onlyRegistryAuth: true,
     }),
   )
-  t.notRegex(JSON.stringify(await stored()), /hush/)
+  t.notRegex(JSON.stringify(await stored()), /hunter2/)
 
   for (const image of ['bad:1', 'bad:2'])
     t.regex(

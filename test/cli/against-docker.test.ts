@@ -80,7 +80,8 @@ function one(client: 'docker' | 'shoal', script: string): Outcome {
       .replaceAll(SHOAL, 'docker')
       .replaceAll('shoal', 'docker')
       .replaceAll('Shoal', 'Docker')
-      .replaceAll(mark, 'ZZ')
+      // Random ids and tokens may contain the mark too.
+      .replace(/\b[0-9a-z]{1,11}\b/g, (word) => word.replaceAll(mark, 'ZZ'))
       .replaceAll(join(dir, client), 'CONFIG')
       .replace(/\b[0-9a-f]{64}\b/g, 'ID64')
       .replace(/\b[0-9a-z]{25}\b/g, 'ID25')

@@ -115,7 +115,7 @@ test.serial('other rights take effect after the reconnect, and nothing of the fo
   await until('it has reconnected', () => names(page).join() === 'bank_db' && page.latest('engine')?.isConnected)
   t.deepEqual(page.latest('user'), { name: 'bob', role: 'deployer', stacks: ['bank'] })
   const { messages } = page
-  t.notRegex(JSON.stringify(messages.slice(messages.findLastIndex((m) => m.reset))), /shop/)
+  t.notRegex(JSON.stringify(messages.slice(messages.findLastIndex((m) => m.reset))), /\bshop/)
   t.like(await client.act(scale('bank_db')), { message: 'Scaled bank_db to 1.' })
   await t.throwsAsync(client.act(scale('shop_web')), { message: /^403 .* in the stacks of user bob \(bank\)/ })
 })

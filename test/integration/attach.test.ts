@@ -65,7 +65,7 @@ test.serial('single containers join an attachable network of the cluster, on a m
     await ok(m1, 'rm', '-f', 'aa', 'cc')
     await ok(w1, 'stop', '-t', '0', 'bb')
     await ok(m1, 'service', 'rm', 'web')
-    await until('the worker has dropped the network', 60, async () => !(await ok(w1, 'network', 'ls')).includes('open'))
+    await until('the worker has dropped the network', 60, async () => !/\bopen\b/.test(await ok(w1, 'network', 'ls')))
     await ok(w1, 'network', 'disconnect', 'open', 'bb')
     t.is(await ok(w1, 'inspect', '-f', '{{len .NetworkSettings.Networks}}', 'bb'), '0')
     await until('no attachment is left', 60, async () => (await attachments(m1)).length === 0)

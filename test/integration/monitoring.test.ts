@@ -101,11 +101,11 @@ test.serial('a stack is watched, read and rolled back as a whole; alerts and met
   const webhook = await startWebhook(t, l)
   const added = await docker(m1, ['alert', 'add', 'ops', '--format', 'ntfy', '--webhook', '-'], {
     docker: SHOAL,
-    input: `\ufeff${webhook.url}/hush\r\n`,
+    input: `\ufeff${webhook.url}/hunter2\r\n`,
   })
   t.is(added.status, 0, added.stderr)
   await folder.shoal('alert', 'test')
-  await sees('the test message', () => webhook.bodies('/hush').join(), /This is a test message from m1/)
+  await sees('the test message', () => webhook.bodies('/hunter2').join(), /This is a test message from m1/)
   t.regex(await folder.shoal('alert', 'ls'), /\nops +ntfy +10\.93\.40\.254:8080 +(ok|\d pending)$/)
   await folder.shoal('alert', 'add', 'phone', '--severity', 'critical', '--webhook', `${webhook.url}/phone`)
   t.regex(await folder.shoal('alert', 'ls'), /\nphone +json +critical /)
@@ -123,7 +123,7 @@ test.serial('a stack is watched, read and rolled back as a whole; alerts and met
   await sees('the silence is shown', watched, /, critical, silenced \(/)
   await folder.shoal('alert', 'unsilence', silence)
   await folder.shoal('alert', 'rm', 'ops', 'phone')
-  t.notRegex(readFileSync(m1.log, 'utf8'), /hush/)
+  t.notRegex(readFileSync(m1.log, 'utf8'), /hunter2/)
 
   const metrics = await getInLab(l, `http://${m1.address}:${METRICS_PORT}/metrics`)
   for (const pattern of [

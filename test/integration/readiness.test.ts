@@ -21,7 +21,7 @@ test.serial('a task that is paused or not ready gets no requests, keeps running,
       async () => (await tasks(m1, 'db')).filter((task) => task.Status.Err?.startsWith('not ready')).length === count,
     )
   await untilUnready(2)
-  const [first, second] = [await ok(m1, 'ps', '-qf', 'name=db.1.'), await ok(m1, 'ps', '-qf', 'name=db.2.')]
+  const [first, second] = [await ok(m1, 'ps', '-qf', 'name=db[.]1[.]'), await ok(m1, 'ps', '-qf', 'name=db[.]2[.]')]
   const untilAnswers = (name: string, expected: string) =>
     until(`${name} is answered by ${expected}`, 120, async () => {
       const requests = `for i in $(busybox seq 20); do busybox timeout 5 busybox wget -qO- ${name}:8000 || exit; done`

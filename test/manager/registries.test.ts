@@ -26,13 +26,13 @@ test('a login serves the nodes, is kept out of answers, and a helper is asked ea
     await lab.close()
   })
   const { registries } = lab.managers[0]!.manager.features
-  const login = { registry: 'r.example', username: 'me', password: 'hush' }
+  const login = { registry: 'r.example', username: 'me', password: 'hunter2' }
   await registries.login(RegistryLogin.create(login))
   t.like(await registries.credentials('r.example/app:1'), login)
   t.is(await registries.credentials('app'), null)
   t.deepEqual(registries.list(), [RegistryLogin.create({ registry: 'r.example', username: 'me' })])
   const { objects } = await lab.managers[0]!.manager.control.list(ListRequest.create({ kind: ObjectKind.KIND_CLUSTER }))
-  t.false(JSON.stringify(objects).includes('hush'))
+  t.false(JSON.stringify(objects).includes('hunter2'))
 
   writeFileSync(
     join(dir, 'docker-credential-lapse'),

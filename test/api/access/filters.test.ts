@@ -13,8 +13,8 @@ import { FakeClock } from '../../manager/support/fake-clock.js'
 import { until } from '../../support/until.js'
 import { type Client, ManagerApi } from './kit.js'
 
-const CONFIG_DATA = Buffer.from('config of hush').toString('base64')
-const HIDDEN = new RegExp(`hush|${CONFIG_DATA}`)
+const CONFIG_DATA = Buffer.from('config of hunter2').toString('base64')
+const HIDDEN = new RegExp(`hunter2|${CONFIG_DATA}`)
 const LISTS = [
   '/services',
   '/tasks',
@@ -47,9 +47,9 @@ async function deploy(stack: keyof typeof ids): Promise<void> {
       LogDriver: { Name: 'json-file', Options: { tag: password } },
     },
   })
-  const { ID } = await root.ok('POST', '/services/create', spec('hush1'))
+  const { ID } = await root.ok('POST', '/services/create', spec('hunter21'))
   const { Version } = await root.ok('GET', `/services/${ID}`)
-  await root.ok('POST', `/services/${ID}/update?version=${Version.Index}`, spec('hush2'))
+  await root.ok('POST', `/services/${ID}/update?version=${Version.Index}`, spec('hunter22'))
   await root.ok('POST', `/shoal/stacks/${stack}/revisions/end`)
   const task = await until('a task is assigned', async () =>
     (await root.ok('GET', '/tasks')).find((t: Record<string, string>) => t.ServiceID === ID && t.NodeID),
@@ -207,7 +207,7 @@ test('events are filtered, and the discovery socket has none of exec', async (t)
     { ...event, type: 'service', actorId: 'other', stack: 'bank' },
     { ...event, type: 'secret', actorId: 'unlabelled' },
     { ...event, type: 'node', actorId: 'node' },
-    { ...ofTask(ids.shop.service), actorId: 'exec', action: 'exec_create: login hush' },
+    { ...ofTask(ids.shop.service), actorId: 'exec', action: 'exec_create: login hunter2' },
     { ...ofTask(ids.bank.service), actorId: 'other task' },
     { ...event, type: 'container', scope: 'local', actorId: 'plain', attributes: { [STACK_LABEL]: 'shop' } },
   )
@@ -219,9 +219,9 @@ test('events are filtered, and the discovery socket has none of exec', async (t)
   t.deepEqual(await actors(viewer), ['own', 'node', 'exec'])
   const all = async (client: Client): Promise<string> =>
     (await (await client.open('GET', '/events')).toArray()).join('')
-  t.regex(await all(api.root), /exec_create: login hush/)
+  t.regex(await all(api.root), /exec_create: login hunter2/)
   t.regex(await all(viewer), /"Action":"exec_create"/)
-  t.notRegex(await all(viewer), /hush/)
+  t.notRegex(await all(viewer), /hunter2/)
   t.deepEqual(await actors(api.discovery), ['own', 'other', 'node', 'other task', 'plain'])
 })
 
@@ -268,16 +268,16 @@ test("problems of nodes that can name another stack's objects need all stacks", 
 
 test("a viewer gets no values of a network's options, or of the swarm's default log driver", async (t) => {
   const Labels = { [STACK_LABEL]: 'shop' }
-  const Options = { token: 'hush' }
+  const Options = { token: 'hunter2' }
   await api.root.ok('POST', '/networks/create', { Name: 'shop_options', Driver: 'overlay', Labels, Options })
   for (const path of ['/networks', '/networks/shop_options']) {
-    t.regex(JSON.stringify(await deployer.ok('GET', path)), /"token":"hush"/, path)
+    t.regex(JSON.stringify(await deployer.ok('GET', path)), /"token":"hunter2"/, path)
     t.regex(JSON.stringify(await viewer.ok('GET', path)), /"token":""/, path)
   }
   const info = (token: string): object => ({
     Swarm: { Cluster: { Spec: { TaskDefaults: { LogDriver: { Name: 'splunk', Options: { token } } } } } },
   })
-  t.deepEqual(ROUTE_TABLE.get('GET /info')!.filter?.(info('hush') as never, scopeOfShop()), info(''))
+  t.deepEqual(ROUTE_TABLE.get('GET /info')!.filter?.(info('hunter2') as never, scopeOfShop()), info(''))
 })
 
 test('redaction keeps labels, whatever their names', (t) => {
@@ -292,7 +292,7 @@ test('the discovery socket shows all stacks, without environment, arguments or o
   for (const path of ['/services', '/services/bank_web', '/tasks', `/tasks/${ids.bank.task}`]) {
     const { text } = await api.discovery.call('GET', path)
     t.regex(text, ofBank(), path)
-    t.notRegex(text, /hush|PASSWORD|--flag|PreviousSpec/, path)
+    t.notRegex(text, /hunter2|PASSWORD|--flag|PreviousSpec/, path)
   }
 })
 
