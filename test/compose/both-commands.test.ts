@@ -217,10 +217,11 @@ onHost('hooks are heard: their output is shown, and the last line of one that fa
   a:
     image: busybox
     init: true
-    command: [sh, -c, 'until test -e /tmp/done; do sleep 0.1; done']
+    # Its exit would kill a hook that still runs.
+    command: [sh, -c, 'until test -s /tmp/pid && read pid </tmp/pid && test ! -e /proc/$$pid; do sleep 0.1; done']
     post_start: [{command: [sh, -c, '${hook}']}]
 `
-  h.write('compose.yaml', project('echo prepared; touch /tmp/done; printf all'))
+  h.write('compose.yaml', project('echo prepared; echo $$$$ >/tmp/pid; printf all'))
   const { status, out, err } = await h.run('shoal', ['up'])
   t.is(status, 0, err)
   t.regex(out, /^a-1 -> {2}\| prepared\na-1 -> {2}\| all$/m)

@@ -26,7 +26,7 @@ export async function ctrlC(t: ExecutionContext, h: Turns): Promise<void> {
 
   h.write('compose.yaml', ORDERED)
   const up = h.terminal('up')
-  await up.shows('web is up')
+  for (const name of ['db', 'web']) await up.shows(`${name} is up`)
   up.type(CTRL_C)
   t.is(await up.end, 130, up.seen)
   const [db, web] = await Promise.all([state('db'), state('web')])

@@ -43,7 +43,7 @@ export class ApplicationLab {
 
   static async up(name: string, subnet: string, pages: readonly string[]): Promise<ApplicationLab> {
     requireProgram('restic')
-    const manual = await ManualLab.up({ name, subnet, images: ['nginx:1.28', 'nginx:1.29'], timeoutScale: 4 })
+    const manual = await ManualLab.up({ name, subnet, images: ['nginx:1.28', 'nginx:1.29'] })
     return new ApplicationLab(manual, subnet, pages)
   }
 

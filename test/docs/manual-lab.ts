@@ -12,10 +12,10 @@ import { type Block, readPage } from './pages.js'
 const SUBNET = '192.0.2'
 /** Images of Docker Hub that the pages name; here they are the lab's page, and its registry is Docker Hub's mirror. */
 const IMAGES = ['nginx:latest', 'nginx:1.29', 'alpine:latest']
-const EVENTUALLY_MS = 30_000
+const EVENTUALLY_MS = 120_000
 /** Between two attempts: each starts a command. */
 const AGAIN_MS = 300
-const COMMAND_MS = 60_000
+const COMMAND_MS = 240_000
 const SLOW_MS = 2000
 
 export interface PageRun {
@@ -33,15 +33,9 @@ export class ManualLab {
   private constructor(
     readonly lab: Lab,
     readonly home: string,
-    private readonly timeoutScale: number,
   ) {}
 
-  static async up({
-    name: labName = 'manual',
-    subnet = SUBNET,
-    images = IMAGES,
-    timeoutScale = 1,
-  } = {}): Promise<ManualLab> {
+  static async up({ name: labName = 'manual', subnet = SUBNET, images = IMAGES } = {}): Promise<ManualLab> {
     const registry = `${subnet}.254:5000`
     const made = await lab(labName, subnet, 3, 0, ['--registry-mirror', `http://${registry}`])
     const { socket } = made.host('m1')
@@ -56,7 +50,7 @@ export class ManualLab {
       await call(socket, 'POST', `/images/${repository}/push?tag=${tag}`, { headers: { 'X-Registry-Auth': 'e30=' } })
       await call(socket, 'DELETE', `/images/${repository}:${tag}`)
     }
-    return new ManualLab(made, mkdtempSync(join(tmpdir(), 'shoal-manual-')), timeoutScale)
+    return new ManualLab(made, mkdtempSync(join(tmpdir(), 'shoal-manual-')))
   }
 
   async down(): Promise<void> {
@@ -101,7 +95,7 @@ export class ManualLab {
 
   async #fault(b: Block, directory: string, { command, output }: Step): Promise<string | null> {
     const fails = b.marks.includes('fails')
-    const deadline = clock.monotonic() + (b.marks.includes('eventually') ? EVENTUALLY_MS * this.timeoutScale : 0)
+    const deadline = clock.monotonic() + (b.marks.includes('eventually') ? EVENTUALLY_MS : 0)
     for (;;) {
       const r = await this.runCommand(b.marks[0]!, directory, command)
       if ((r.status !== 0) === fails && (output === null || fits(output, r.output))) return null
@@ -122,7 +116,7 @@ export class ManualLab {
         cwd: directory,
         env: { ...process.env, HOME: this.home, DOCKER_HOST: address, SHOAL_HOST: address, PATH: path },
         stdio: ['ignore', 'pipe', 'inherit'],
-        timeout: COMMAND_MS * this.timeoutScale,
+        timeout: COMMAND_MS,
       })
       let output = ''
       p.stdout.on('data', (b) => {

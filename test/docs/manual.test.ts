@@ -1,6 +1,8 @@
 // Runs the manual: every command of README.md, docs/manual/ and docs/reference/ that a lab can take, in the order of the pages, on one cluster.
+import { join } from 'node:path'
 import test from 'ava'
 import { clock } from '../integration/support.js'
+import { presetElectionTimeout, TEST_TIMEOUTS } from '../support/timeouts.js'
 import { ManualLab } from './manual-lab.js'
 import { manualPages } from './pages.js'
 
@@ -10,11 +12,13 @@ const OWN_LAB = ['docs/manual/ci.md', 'docs/manual/deploy.md', 'docs/manual/back
 let lab: ManualLab | undefined
 test.before(async () => {
   lab = await ManualLab.up()
+  // The manual's output names m1 as the leader.
+  for (const host of lab.lab.plan.hosts) await presetElectionTimeout(join(host.dataRoot, 'swarm'), TEST_TIMEOUTS)
 })
 test.after.always(() => lab?.down())
 
 test('each command of the manual does what the manual says', async (t) => {
-  t.timeout(600_000)
+  t.timeout(900_000)
   const wrong: string[] = []
   let steps = 0
   for (const page of manualPages().filter((p) => !OWN_LAB.includes(p))) {

@@ -4,7 +4,19 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import test from 'ava'
 import { type Result, type Running, start } from '../support/run.js'
-import { call, DOCKER, DOCKERS, type Lab, type LabHost, lab, ok, running, until, webImage } from './support.js'
+import {
+  call,
+  DOCKER,
+  DOCKERS,
+  initSwarm,
+  type Lab,
+  type LabHost,
+  lab,
+  ok,
+  running,
+  until,
+  webImage,
+} from './support.js'
 
 const SHOAL = resolve('bin/shoal')
 const dir = mkdtempSync(join(tmpdir(), 'shoal-access-'))
@@ -32,7 +44,7 @@ test.before(async () => {
   l = await lab('access', '10.92.146', 2, 0, ['--live-restore'])
   ;[m1, m2] = l.plan.hosts as [LabHost, LabHost]
   image = await webImage(l, m1)
-  await ok(m1, 'swarm', 'init', '--advertise-addr', m1.address)
+  await initSwarm(m1, [m2])
   await admin('access', 'enable', '--name', m1.address)
   const token = await ok(m1, 'swarm', 'join-token', '-q', 'manager')
   await ok(m2, 'swarm', 'join', '--advertise-addr', m2.address, '--token', token, `${m1.address}:2377`)
@@ -43,7 +55,7 @@ services:
   web:
     image: ${image}
     command: [sh, -c, 'echo started; exec sleep 1d']
-    environment: { PASSWORD: hush }
+    environment: { PASSWORD: hunter2 }
     stop_signal: KILL
     secrets: [token]
     configs: [site]
@@ -83,7 +95,7 @@ test.serial('each client imports the context file, and deploys, reads and enters
     t.is(services, 'shop_web', program)
     t.regex(tasks, /shop_web\.1 .* Running/, program)
     t.regex(logs, /started/, program)
-    t.is(exec, 'hush', program)
+    t.is(exec, 'hunter2', program)
     t.regex(other.stderr, /container bank_web.1 does not belong to the stacks of user ci/, program)
   }
 })
@@ -101,7 +113,7 @@ test.serial(
       const ann = (...args: string[]) => output(DOCKER, '-H', `tcp://${address}:2376`, '--tlsverify', ...files, ...args)
       const inspected = await ann('container', 'inspect', 'shop_web.1')
       t.regex(inspected, /"PASSWORD="/)
-      t.notRegex(inspected, /hush/)
+      t.notRegex(inspected, /hunter2/)
       t.regex(await ann('ps', '--format', '{{.Names}}'), address === m2.address ? /^shop_web\.1\.\w+$/ : /^$/)
     }
   },
@@ -151,7 +163,7 @@ test.serial('a container reaches the discovery socket again after a restart of t
   await l.startDaemon(m2)
   const inspected = await until('it answers', 60, () => call(socket, 'GET', '/containers/shop_web.1/json'))
   t.regex(JSON.stringify(inspected), /"com.docker.stack.namespace":"shop"/)
-  t.notRegex(JSON.stringify(inspected), /hush|sleep/)
+  t.notRegex(JSON.stringify(inspected), /hunter2|sleep/)
   await until('there is a leader', 60, () => call(m2.socket, 'GET', '/services'))
 })
 

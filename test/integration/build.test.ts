@@ -364,7 +364,7 @@ test.serial('a build whose client goes is cancelled: its container is killed and
     p.stdout.on('data', (b) => {
       out += b
     })
-    await until('the step runs', 60, async () => out.includes('begun'))
+    await until('the step runs', 60, async () => /^begun$/m.test(out))
     p.kill('SIGKILL')
     await until('no container is there', 60, async () => (await ok(h, 'ps', '-aq')) === '')
   })

@@ -195,6 +195,7 @@ each(
       'nsenter',
     )
     t.teardown(() => web.kill())
+    await until('the repository is served', 60, () => l.inNetns(m1.netns, ['ss', '-Hltn', `sport = :${port}`]))
     const { status, text } = await c.run(['buildx', 'bake', '--progress=plain', `http://127.0.0.1:${port}/served.git`])
     t.is(status, 0, text)
     t.deepEqual((await imageContents(m1, 'made:1', 'base:1')).layers, [{ '/f': '0644 f' }, { '/top': '0644 top' }])

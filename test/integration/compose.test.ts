@@ -151,7 +151,7 @@ test.serial(
         '--since',
         '5m',
         '--until',
-        '0s',
+        String(Date.now() / 1000),
         '--filter',
         'label=com.docker.compose.project=shop',
         '--format',

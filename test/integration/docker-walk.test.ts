@@ -177,7 +177,9 @@ walk.step('containers: limits, ports, volumes, exec, cp, logs and their ends', a
     stamped.join('\n'),
   )
   const fourth = stamped[3]!.split(' ')[0]!
-  t.is((await c.run(['logs', '--since', fourth, 'logs'])).stdout, 'line 4\nline 5\n')
+  // Lines that the shim reads together have the same time.
+  const later = stamped.slice(stamped.findIndex((x) => x.startsWith(fourth))).map((x) => x.replace(/^\S+ /, ''))
+  t.is((await c.run(['logs', '--since', fourth, 'logs'])).stdout, `${later.join('\n')}\n`)
   t.is((await c.run(['logs', '--until', fourth, 'logs'])).stdout.split('\n')[0], 'line 1')
   await c.ok('rm', '-f', 'logs')
 })
@@ -251,7 +253,7 @@ walk.step('containers that wait for input, and their lists', async (t, c) => {
     image,
     'sh',
     '-c',
-    'while [ ! -e /go ]; do sleep 0.05; done; echo done; exit 4',
+    'until [ -s /go ] && read pid </go && [ ! -e /proc/$pid ]; do sleep 0.05; done; echo done; exit 4',
   )
   const since = String(Math.floor(Date.now() / 1000) - 1)
   const attached = c.run(['container', 'attach', '--no-stdin', 'later'])
@@ -259,7 +261,8 @@ walk.step('containers that wait for input, and their lists', async (t, c) => {
     ['events', '--since', since, '-f', 'container=later', '-f', 'event=attach', '--format', '{{.Action}}'],
     'attach',
   )
-  await c.ok('exec', '-u', '0', '-w', '/', '--privileged', '-e', 'F=go', 'later', 'sh', '-c', 'touch $F')
+  // The container waits for the end of this process, which its own exit would kill.
+  await c.ok('exec', '-u', '0', '-w', '/', '--privileged', '-e', 'F=go', 'later', 'sh', '-c', 'echo $$ >$F')
   t.is((await attached).status, 4)
   t.like(await c.run(['start', '-ai', 'asks'], { input: 'again\n' }), { status: 3, stdout: 'got again\n' })
   t.is((await c.run(['start', '-a', 'later'])).status, 4)

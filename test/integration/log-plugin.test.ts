@@ -55,6 +55,9 @@ const requests = (method: string) =>
     .split('\n')
     .filter((line) => line.includes(`LogDriver.${method} `))
     .map((line) => JSON.parse(JSON.parse(line).log.replace(/^\S+/, '')))
+/** The plugin's output reaches its log file later than its response reaches the daemon. */
+const logged = (method: string) =>
+  until(`${method} is logged`, 60, async () => requests(method).length > 0 && requests(method))
 const run = (script: string, ...flags: string[]) =>
   ok(h, 'run', '-d', '--network=none', '--log-driver=store', ...flags, image, 'sh', '-c', script)
 const refusal = async (...args: string[]) => (await docker(h, args)).stderr
@@ -77,10 +80,10 @@ test.serial(
       { partial: true, piece: { ordinal: 2, last: true, id: entries(id)[1]!.piece.id } },
       { source: 'stderr', line: 'end', piece: { ordinal: 1, last: false } },
     ])
-    const [{ File, Info }] = requests('StartLogging')
+    const [{ File, Info }] = await logged('StartLogging')
     t.like(Info, { ContainerID: id, ContainerName: '/first', Config: { url: 'x' } })
     await until('the FIFO is removed', 60, async () => !existsSync(join(rootfs, File)))
-    t.deepEqual(requests('StopLogging'), [{ File }])
+    t.deepEqual(await logged('StopLogging'), [{ File }])
     t.regex(await ok(h, 'logs', id), /^one\n +x$/)
     t.regex(await refusal('logs', await run('true', '--log-opt=cache-disabled=true')), /does not support reading/)
     t.regex(
@@ -132,7 +135,7 @@ test.serial('logs asks a plugin that implements ReadLogs, for a stopped containe
   await ok(h, 'wait', id)
   await received(id, /hello/)
   t.regex(await ok(h, 'logs', '-t', '--tail=5', id), /^\S+\.\d{9}Z hello$/)
-  t.like(requests('ReadLogs'), [{ Info: { ContainerID: id }, Config: { Tail: 5, Follow: false } }])
+  t.like(await logged('ReadLogs'), [{ Info: { ContainerID: id }, Config: { Tail: 5, Follow: false } }])
   t.false(existsSync(join(h.dataRoot, 'containers', id, `${id}-json.log`)))
   await ok(h, 'swarm', 'init', '--advertise-addr', h.address)
   await ok(h, 'service', 'create', '-d', '--name=web', '--log-driver=store', image, 'sh', '-c', 'echo task; sleep 600')

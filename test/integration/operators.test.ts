@@ -77,10 +77,10 @@ test.serial('operators change secrets, run jobs by the clock, and look after all
     t.regex(ports, /^\*:\d+->80\/tcp\n\*:\d+->80\/tcp$/, 'a port is found for each')
     t.true(readFileSync(join(helpers, 'asked'), 'utf8').startsWith(l.plan.registry))
 
-    const job = ['--mode', 'replicated-job', '--schedule', '0 3 1 1 *', '--schedule-zone', 'Europe/Berlin']
+    const job = ['--mode', 'replicated-job', '--schedule', '0 3 29 2 *', '--schedule-zone', 'Europe/Berlin']
     t.regex(
       await done('service', 'create', '--name', 'job', ...job, image, 'true'),
-      /runs next at \d{4}-01-01 03:00:00 Europe/,
+      /runs next at \d{4}-02-29 03:00:00 Europe/,
     )
     t.is(await ok(m1, 'service', 'ps', '-q', 'job'), '')
     await done('service', 'restart', '-d', 'job')

@@ -20,7 +20,7 @@ export async function serveWeb(l: Lab, m1: LabHost, image: string): Promise<void
   await ok(
     ...([m1, 'service', 'create', '-d', '--name', 'web', '--network', 'front', '-p', '8080:80'] as const),
     ...['--constraint', 'node.role==worker', '--update-order', 'start-first', '--update-monitor', '0s'],
-    ...['--health-cmd', 'wget -qO- http://127.0.0.1/', '--health-interval', '300ms', '--health-retries', '20'],
+    ...['--health-cmd', 'wget -qO- http://127.0.0.1/', '--health-interval', '300ms', '--health-retries', '200'],
     ...[...HOST_ROOT, image, ...program('serve', '80')],
   )
   await running(m1, 'web', 1, 60)

@@ -116,8 +116,7 @@ root('where all servers refuse, the first refusal is handed on; a silent one is 
   const cut = await running(t, ['127.0.0.4'], port)
   t.is((await cut.ask(query))[2]! & 2, 2)
   t.is(count(await cut.ask(query, 'tcp')), 1)
-  // Long enough for the second server on a busy machine, and below the time of a retransmission.
-  const r = await running(t, ['127.0.0.5', '127.0.0.6'], port, 500)
+  const r = await running(t, ['127.0.0.5', '127.0.0.6'], port)
   asked.length = 0
   for (let i = 0; i < 2; i++) t.is(rcode(await r.ask(query)), 0)
   t.deepEqual(asked, ['127.0.0.5', '127.0.0.6', '127.0.0.6'])
