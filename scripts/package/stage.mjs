@@ -28,6 +28,7 @@ const NATIVE = [
   'shoal-init',
   'shoal-lab-enter',
   'shoal-layer',
+  'shoal-lease',
   'shoal-relay',
   'shoal-resolver',
   'shoal-runtime',
