@@ -50,7 +50,8 @@ static struct lease *configure_lease(bool is_home, char **fields) {
     lease->nonce = 0;
     lease->next_send_at = 0;
   }
-  lease->epoch = epoch;
+  // A claim is never taken back, not even by a request that the daemon has given up on, and that arrives late.
+  if (is_home || epoch > lease->epoch) lease->epoch = epoch;
   lease->is_configured = true;
   return parse_key(lease->key, fields[2]) ? lease : NULL;
 }

@@ -224,6 +224,8 @@ export interface ApiModules {
     removeHome(name: string): Promise<void>
     unusedCopies(): readonly InactiveCopy[]
     standbyAges(): readonly { readonly copyId: string; readonly ageMs: number }[]
+    /** Lets the containers of an armed volume answer without a lease. */
+    unfence(name: string): Promise<void>
     transfers(): readonly { readonly name: string; readonly receivedBytes: number; readonly totalBytes: number }[]
   }
   /** The fullest file system of the data root. */

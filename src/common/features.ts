@@ -38,6 +38,7 @@ const SINCE_0_3_0: readonly string[] = [
   'quotas',
   'volume-size',
   'volume-standby',
+  'volume-failover',
   'deployments',
   'stack-patterns',
   'container-grants',

@@ -432,6 +432,18 @@ const DEFINITIONS = {
     remedy:
       'Choose a copy with `shoal volume adopt VOLUME NODE`. Unless the managers have lost state, suspect that worker',
   },
+  failover_unarmed: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning: 'It has `shoal.failover.max-loss`, but would not fail over now',
+    remedy: 'Correct [the cause](failover.md#when-a-volume-is-armed) that the message names',
+  },
+  failover_refused: {
+    subjects: ['volume'],
+    severity: 'critical',
+    meaning: 'Its home has failed, and the standby does not take over, usually because it may lack too many writes',
+    remedy: 'Start the home, which loses nothing, or accept the loss with `shoal volume failover VOLUME`',
+  },
   backup_failed: {
     subjects: ['volume', 'swarm'],
     severity: 'warning',

@@ -34,11 +34,14 @@ import {
 } from '../runtime/index.js'
 import {
   ContainerMonitor,
+  containerFences,
   createAgent,
   createExecutor,
+  createFailoverAgent,
   createGateway,
   createVolumeAgent,
   DiskMonitor,
+  type FailoverAgent,
   type GatewaySupervisor,
   ImageDistribution,
   listServiceImages,
@@ -49,8 +52,10 @@ import {
   readFileSystems,
   removeVolumeHome,
   type VolumeAgent,
+  VolumeState,
   withDiskStatus,
   withFailingContainers,
+  withFailover,
   withMaintenance,
   withVolumes,
 } from '../worker/index.js'
@@ -192,7 +197,15 @@ export class Daemon {
       volumes,
       networks,
       plugins,
+      fences: containerFences(() => failover),
     })
+    // Containers that start with the daemon need their fences, before the node knows its swarm.
+    const volumeState = new VolumeState(() => cluster.membership()?.nodeId ?? '')
+    const failover: FailoverAgent = createFailoverAgent(
+      { dataRoot: o.dataRoot, execRoot, nativeDir },
+      { ...modules('failover'), engine, state: volumeState },
+    )
+    await failover.load()
     const managed = createPlugins(
       {
         dataRoot: o.dataRoot,
@@ -227,6 +240,7 @@ export class Daemon {
     // Containers that start with the daemon may mount it.
     await mkdir(discoveryDir(o), { recursive: true })
     await engine.start()
+    failover.start()
     const { builder, buildkit } = await startBuilders(
       { options: () => running.o, nativeDir, version: facts.version, dataRoot: o.dataRoot },
       { modules, engine, images, snapshots },
@@ -251,6 +265,7 @@ export class Daemon {
       engine,
       tool: new LayerTool(join(nativeDir, 'shoal-layer')),
       server: nodeImages,
+      state: volumeState,
       nodeId: () => cluster.membership()?.nodeId ?? '',
       swarm: () => cluster.place(),
     })
@@ -294,31 +309,34 @@ export class Daemon {
         networks,
         disconnect: () =>
           Promise.all([gateway.leave(), maintenance.leave()]).then(() => disconnectFromSwarm(engine, logger)),
-        executor: withVolumes(
-          withMaintenance(
-            withFailingContainers(
-              withDiskStatus(
-                createExecutor(executorOptions, {
-                  engine,
-                  gateway,
-                  mounts: native(),
-                  clock,
-                  logger: logger.child({ component: 'executor' }),
-                  cleanUp: (wanted) => systemPrune(api, wanted),
-                  cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
-                  images: nodeImages,
-                  fetchSecret: managerSecretFetcher(() => cluster.place()),
-                  stoppedForBackup: backups.suspensions,
-                  membership: () => cluster.membership(),
-                  networkStatus: () => cluster.networkStatus(),
-                }),
-                disk,
+        executor: withFailover(
+          withVolumes(
+            withMaintenance(
+              withFailingContainers(
+                withDiskStatus(
+                  createExecutor(executorOptions, {
+                    engine,
+                    gateway,
+                    mounts: native(),
+                    clock,
+                    logger: logger.child({ component: 'executor' }),
+                    cleanUp: (wanted) => systemPrune(api, wanted),
+                    cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
+                    images: nodeImages,
+                    fetchSecret: managerSecretFetcher(() => cluster.place()),
+                    stoppedForBackup: backups.suspensions,
+                    membership: () => cluster.membership(),
+                    networkStatus: () => cluster.networkStatus(),
+                  }),
+                  disk,
+                ),
+                containerMonitor,
               ),
-              containerMonitor,
+              maintenance,
             ),
-            maintenance,
+            volumeAgent,
           ),
-          volumeAgent,
+          failover,
         ),
         images: nodeImages,
         endpoints: {
@@ -354,6 +372,7 @@ export class Daemon {
         hasHome: (name) => volumeAgent.hasHome(name),
         isProtected: (name) => volumeAgent.isProtected(name),
         removeHome: (name) => removeVolumeHome(cluster.place(), name),
+        unfence: (name) => failover.unfence(name),
         unusedCopies: () => volumeAgent.unusedCopies(),
         standbyAges: volumeAgent.standbyAges,
         transfers: () => volumeAgent.transfers(),
@@ -381,7 +400,7 @@ export class Daemon {
     await cluster.start()
     isNodeStarted = true
     gateway.start()
-    if (cluster.state().localNodeState === 'inactive') await volumeAgent.leave()
+    if (cluster.state().localNodeState === 'inactive') await volumeAgent.leave().then(() => failover.leave())
     const metrics =
       o.metricsAddr === ''
         ? null
@@ -415,6 +434,7 @@ export class Daemon {
       nodeImages,
       gateway,
       volumeAgent,
+      failover,
       logger,
       facts,
       engineOptions,
@@ -491,7 +511,9 @@ export class Daemon {
       gateway: running.gateway,
       volumeAgent: running.volumeAgent,
       nodeImages: running.nodeImages,
+      failover: running.failover,
       engine,
+      leases: () => (engineOptions.liveRestore ? undefined : running.failover.stopRenewing()),
       plugins,
       images,
     }
@@ -515,6 +537,7 @@ interface RunningState {
   readonly backups: NodeBackups
   readonly nodeImages: ImageDistribution
   readonly volumeAgent: VolumeAgent
+  readonly failover: FailoverAgent
   readonly metrics: Metrics | null
   readonly imageGc: ImageGc
   readonly disk: DiskMonitor

@@ -395,6 +395,17 @@ export interface EngineModules {
   readonly volumes: VolumeService
   readonly networks: NetworkService
   readonly plugins: import('../runtime/index.js').Plugins
+  readonly fences?: ContainerFences
+}
+
+/** Fences the containers of volumes with automatic failover (docs/internals/failover.md). */
+export interface ContainerFences {
+  /** A volume for which the container is fenced, or may be later; null if it has none. */
+  fencedVolume(container: ContainerView): string | null
+  /** Before anything is mounted. @throws conflict if it needs a fence and cannot have one */
+  validate(container: ContainerView): void
+  /** Installs the fence, when the container has its network namespace and its process is about to start. */
+  admit(container: ContainerView): Promise<void>
 }
 
 /** A build command. It runs like a container, but is not listed and emits no events. */

@@ -3,6 +3,7 @@ import { audit } from './audit/index.js'
 import { availability } from './availability/index.js'
 import { backups } from './backups/index.js'
 import { stackWriter } from './control/index.js'
+import { failover } from './failover/index.js'
 import type { Admission, ApiModules, Feature, FeatureApi, Loop, LoopModules } from './feature/index.js'
 import { gateway } from './gateway/index.js'
 import { jobs } from './jobs/index.js'
@@ -25,6 +26,7 @@ const BY_NAME = {
   nodeReports,
   gateway,
   volumes,
+  failover,
   availability,
   backups,
   jobs,

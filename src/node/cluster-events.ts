@@ -90,7 +90,15 @@ function isVolumeReport(a: Node, b: Node): boolean {
   const rest = (n: Node): object => ({
     ...n,
     meta: null,
-    description: { ...n.description, volumes: [], volumeTransfers: [], volumeStandbys: [], volumeFreeBytes: null },
+    description: {
+      ...n.description,
+      volumes: [],
+      volumeTransfers: [],
+      volumeStandbys: [],
+      volumeFences: [],
+      volumeGrants: [],
+      volumeFreeBytes: null,
+    },
   })
   return !isDeepStrictEqual(a.description, b.description) && isDeepStrictEqual(rest(a), rest(b))
 }

@@ -256,6 +256,7 @@ const FOR_ADMINS: readonly string[] = [
   'POST /shoal/users',
   'DELETE /shoal/users/:name',
   'POST /shoal/users/:name/update',
+  'POST /shoal/volumes/:name/unfence',
   'POST /shoal/volumes/:name/abandon',
   'POST /shoal/volumes/:name/adopt',
   'POST /shoal/volumes/:name/cancel-move',

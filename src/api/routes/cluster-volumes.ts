@@ -138,6 +138,12 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
       return reply.code(204).send()
     })
 
+  // For this node's own copy, and without the managers.
+  app.post<P>('/shoal/volumes/:name/unfence', async (request, reply) => {
+    await m.volumeHomes?.unfence(request.params.name)
+    return reply.code(204).send()
+  })
+
   app.delete<P>('/shoal/volumes/:name', async (request, reply) => {
     const isKnown = (await volumes().list()).some((v) => v.name === request.params.name)
     if (!isKnown && bool(request.query as Query, 'force')) return reply.code(204).send()

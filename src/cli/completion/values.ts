@@ -222,6 +222,7 @@ export const ARGUMENTS: Readonly<Record<string, readonly (CompletionSource | nul
   'swarm join-token': [['worker', 'manager']],
   'swarm rebalance': [SERVICES, '...'],
   'swarm reboot': [NODES, '...'],
+  'volume unfence': [VOLUMES],
   'volume abandon': [CLUSTER_VOLUMES],
   'volume adopt': [CLUSTER_VOLUMES, NODES],
   'volume inspect': [VOLUMES, '...'],

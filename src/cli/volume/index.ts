@@ -19,6 +19,7 @@ import { abandonVolume, adoptVolume, listClusterVolumes, pruneRetired, volumePat
 import { type FailoverFlags, failOverVolume } from './failover.js'
 import { type MoveFlags, moveVolume } from './move.js'
 import { registerRestore } from './restore.js'
+import { unfenceVolume } from './unfence.js'
 import { type FileSystemJson, usageColumn, usageText } from './usage.js'
 
 interface VolumeJson {
@@ -152,6 +153,12 @@ export function registerVolume(parent: Command, cli: Cli): void {
     .argument('<volume>')
     .option('-f, --force', 'do not prompt for confirmation')
     .action((name: string, f: { force?: boolean }) => abandonVolume(cli, name, f))
+  parent
+    .command('unfence')
+    .description("Let this node's tasks of an armed volume answer clients without a lease")
+    .argument('<volume>')
+    .option('-f, --force', 'do not prompt for confirmation')
+    .action((name: string, f: { force?: boolean }) => unfenceVolume(cli, name, f))
   parent
     .command('prune')
     .description('Remove unused volumes')

@@ -33,6 +33,12 @@ export class Execs {
   create(container: Container, config: ExecConfig): string {
     checkRunning(container)
     parseDetachKeys(config.detachKeys)
+    const volume = config.privileged && this.ctx.fences?.fencedVolume(container.view())
+    if (volume)
+      throw conflict(
+        'cannotFence',
+        `volume ${volume} has automatic failover, and a privileged process could bypass its fence: run the command without --privileged`,
+      )
     const exec = new ExecInstance(container, config)
     this.#byId.set(exec.id, exec)
     container.execs.set(exec.id, exec)

@@ -1,6 +1,7 @@
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { isCdiName } from '../../common/index.js'
+import { dropsRawSockets } from '../../common/volume-failover.js'
 import { cgroupBelow, defaultSeccompProfile, type LiveContainer } from '../../runtime/index.js'
 import type { ContainerConfig } from '../api-types.js'
 import type { Container } from '../container/container.js'
@@ -32,6 +33,7 @@ import { NO_LABELS } from '../spec/selinux-labels.js'
 export async function launch(ctx: EngineContext, container: Container): Promise<LiveContainer> {
   const { record } = container
   const undo = new UndoList(ctx.logger, { containerId: container.id })
+  prepareForFence(ctx, container)
   const { config, hostConfig } = record
   const security = parseSecurity(hostConfig, ctx.options.defaults)
   const capabilities = effectiveCapabilities({
@@ -143,6 +145,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
     if (config.Tty && height > 0 && width > 0) await live.resize(width, height)
     await ctx.logPlugins.connect(container, live)
     await connectPending(container, live)
+    await ctx.fences?.admit(container.view())
     await live.start()
     return live
   } catch (caught) {
@@ -152,6 +155,15 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
     await users?.close()
     if (record.mounts.some((m) => m.subpath !== '' || m.image)) await releaseSubpaths(ctx, container.id)
   }
+}
+
+/** Packet sockets would bypass the fence. The change is recorded, so that it applies to execs too. */
+function prepareForFence({ fences }: EngineContext, container: Container): void {
+  if (!fences?.fencedVolume(container.view())) return
+  const { hostConfig } = container.record
+  const dropped = hostConfig.CapDrop ?? []
+  if (!dropsRawSockets(dropped)) hostConfig.CapDrop = [...dropped, 'CAP_NET_RAW']
+  fences.validate(container.view())
 }
 
 /** A container that shares another's network namespace also takes its hostname, to match /etc/hosts. */

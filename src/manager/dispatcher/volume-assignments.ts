@@ -41,13 +41,18 @@ export class VolumeAssignments {
   flushInto(message: Assignments, view: ReadView): void {
     for (const id of this.#changed) {
       const volume = view.get('volume', id)
-      if (volume) message.upserts.push(Assignment.create({ volume }))
+      if (volume) message.upserts.push(Assignment.create({ volume: this.#withoutForeignLease(volume) }))
       else if (this.#ids.delete(id)) {
         message.removedVolumes.push(id)
         this.subscriptions.delete(subscriptionKey('volume', id))
       }
     }
     this.#changed.clear()
+  }
+
+  /** Any node can report a copy, and the lease has a key. */
+  #withoutForeignLease(volume: Volume): Volume {
+    return [volume.home, volume.standby?.nodeId].includes(this.nodeId) ? volume : { ...volume, lease: null }
   }
 
   #add(id: string): void {

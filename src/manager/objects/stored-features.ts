@@ -68,6 +68,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => view.list('volume').some((volume) => volume.standby !== null),
   },
   {
+    feature: 'volume-failover',
+    what: 'the leases of volumes',
+    isInUse: (view) => view.list('volume').some((volume) => volume.lease),
+  },
+  {
     feature: 'restore-into',
     what: 'a restore in progress',
     isInUse: (view) => view.list('backupJob').some((job) => activeBackupRun(job)?.restore?.mayReplace),

@@ -22,6 +22,7 @@ import {
   WorkLoop,
 } from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent } from '../store/contract.js'
+import { isLeased } from '../volumes/policy.js'
 import { BackgroundPlans, type ServicePlan } from './background-plans.js'
 import { orphan, reject, unfitTasks } from './constraint-enforcer.js'
 import { replaceUnstartedTasks } from './full-disk.js'
@@ -187,6 +188,7 @@ export class Orchestrator {
       case 'volume':
         // A drain and an update treat the tasks at a volume's home differently.
         if (event.action !== 'update' && event.object.home !== '') this.#dirtyNodes.add(event.object.home)
+        if (event.old && isLeased(event.old) && !isLeased(event.object)) this.#dirtyNodes.add(event.old.home)
         break
       case 'cluster':
         // Stable specifications are recorded once an upgrade is finalized.

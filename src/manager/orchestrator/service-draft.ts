@@ -44,7 +44,7 @@ import {
 } from '../objects/index.js'
 import { matchesConstraints } from '../placement/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
-import { inheritedLocation, usesAtHome } from '../volumes/policy.js'
+import { hasLease, inheritedLocation, usesAtHome } from '../volumes/policy.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
 import { asOfTask, newTask, withRecoveryOf } from './new-task.js'
 import { hasDependencies, lastWorkingTask, missingDependencies, needsRetry } from './paused-update.js'
@@ -249,7 +249,8 @@ export class ServiceDraft {
   evictionOrder(task: Task): UpdateOrder | null {
     if (isTerminal(task)) return null
     const node = this.node(task.nodeId)
-    if (holdsNode(task) && isLostNode(node)) return UpdateOrder.STOP_FIRST
+    if (holdsNode(task) && isLostNode(node))
+      return node !== null && task.replace === null && hasLease(this.view, task) ? null : UpdateOrder.STOP_FIRST
     if (task.replace !== null) return this.writesAtHome(task) ? UpdateOrder.STOP_FIRST : task.replace
     if (!holdsNode(task)) return null
     const violatesQuota = !isJob(this.service) && !matchesConstraints(this.service.quotaConstraints, node!)

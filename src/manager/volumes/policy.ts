@@ -1,4 +1,4 @@
-import { NodeRole, type Service, type Task, TaskState } from '#proto'
+import { NodeRole, type Service, type Task, TaskState, type Volume } from '#proto'
 import { labelledSizeBytes, SIZE_LABEL } from '../../common/index.js'
 import { autoscalePolicy, hasFeature, stateOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
@@ -82,6 +82,13 @@ const hasAutoscaledWriters = (service: Service | null, use: VolumeUse): boolean 
 /** The task's mounts of volumes whose home is the task's node. */
 export const usesAtHome = (view: Pick<ReadView, 'byName' | 'list'>, task: Task): readonly VolumeUse[] =>
   task.nodeId === '' ? [] : volumeUses(task).filter((use) => findVolume(view, use.name)?.home === task.nodeId)
+
+/** Whether the home has a lease, or its standby is about to take over. Either way, its tasks are not replaced yet. */
+export const isLeased = (volume: Volume | null): boolean => volume?.isArmed === true && !volume.lease?.refusal
+
+/** Whether the task stays although its node is down. */
+export const hasLease = (view: Pick<ReadView, 'byName' | 'list'>, task: Task): boolean =>
+  stateOf(task) === TaskState.TASK_RUNNING && usesAtHome(view, task).some((use) => isLeased(findVolume(view, use.name)))
 
 /** What a new task with named volumes inherits from the newest task of its slot. */
 export function inheritedLocation(previous: Task | undefined): Pick<Task, 'lastNodeId' | 'dataLeftOn'> {

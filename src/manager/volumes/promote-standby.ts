@@ -1,4 +1,11 @@
-import { type FailoverVolumeRequest, type Node, type Volume, VolumeFailover, VolumeOrigin } from '#proto'
+import {
+  FailoverRequest,
+  type FailoverVolumeRequest,
+  type Node,
+  type Volume,
+  VolumeFailover,
+  VolumeOrigin,
+} from '#proto'
 import { conflict, STANDBY_LABEL } from '../../common/index.js'
 import { hostnameOf, isLostNode, millis } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
@@ -48,7 +55,10 @@ export function failOver(tx: Transaction, { name, ageMs, copyId, dryRun }: Failo
       `volume ${name} is on ${volume.homeHostname}, which is up: run \`shoal volume move ${name} ${hostnameOf(node)}\`, which loses nothing`,
     )
   if (dryRun) return
-  promoteStandby(tx, volume, { maxLossMs: copyId === volume.standby!.copyId ? ageMs : null, isAutomatic: false })
+  // The home may be running without its daemon. The standby stops granting, and claims when the lease has expired.
+  if (volume.isArmed && volume.lease)
+    saveVolume(tx, { ...volume, lease: { ...volume.lease, request: FailoverRequest.FAILOVER_MANUAL } })
+  else promoteStandby(tx, volume, { maxLossMs: copyId === volume.standby!.copyId ? ageMs : null, isAutomatic: false })
 }
 
 function requireStandby(view: ReadView, volume: Volume): Node {

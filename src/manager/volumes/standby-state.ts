@@ -23,7 +23,9 @@ export function standbyState(view: View, volume: Volume): StandbyState | null {
 
 /** This also disarms the volume, so that no request of the former pair is accepted any more. */
 export const withoutStandby = (volume: Volume): Volume =>
-  volume.standby ? { ...volume, standby: null, isArmed: false, failoverEpoch: volume.failoverEpoch + 1 } : volume
+  volume.standby
+    ? { ...volume, standby: null, lease: null, isArmed: false, failoverEpoch: volume.failoverEpoch + 1 }
+    : volume
 
 /** Follows "volume NAME". */
 export function failoverText({ fromHostname, toHostname, maxLossMs, isAutomatic }: VolumeFailover): string {

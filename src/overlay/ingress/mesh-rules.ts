@@ -1,5 +1,6 @@
 import type { ClusterMember, NetworkServiceEntry, PortConfig } from '#proto'
 import { PortProtocol, PublishMode } from '#proto'
+import { LEASE_PORT } from '../../common/volume-failover.js'
 import { slotStatement, slotsOf } from '../balancer/backend-slots.js'
 import { TUNNEL_BLOCK, tunnelPorts } from '../encryption/wireguard-keys.js'
 import { PASS_CHAINS, PASS_PRIORITY } from '../firewall/pass-mark.js'
@@ -256,6 +257,7 @@ function frameGuards(dataPathPort: number, s: EncryptedOverlays): Record<'guard'
       ...encryption.input,
       `${vxlan} ip saddr @nodes goto pass`,
       `meta nfproto ipv4 ${vxlan} drop`,
+      `udp dport ${LEASE_PORT} ip saddr @nodes goto pass`,
     ],
     'vx-out': [
       `type filter hook postrouting priority ${LEAVING_PRIORITY}; policy accept;`,

@@ -1,5 +1,6 @@
 import type { ClusterMember } from '#proto'
 import type { Timer } from '../../common/index.js'
+import { LEASE_PORT } from '../../common/volume-failover.js'
 import { ResetRules } from '../balancer/reset-rules.js'
 import type { OverlayContext } from '../context.js'
 import type { ContainerRoute } from '../diverted-routes.js'
@@ -71,7 +72,11 @@ export class IngressMesh {
   /** Who may send VXLAN here, and to which port; nobody while this node is alone. */
   get senders(): Pick<AllowedTraffic, 'members' | 'dataPathPorts' | 'tunnels'> {
     const { links: tunnels, vnis } = this.#secured
-    const dataPathPorts = [this.#dataPathPort, ...(tunnels.length > 0 ? tunnelPorts(this.#dataPathPort) : [])]
+    const dataPathPorts = [
+      this.#dataPathPort,
+      ...(tunnels.length > 0 ? tunnelPorts(this.#dataPathPort) : []),
+      LEASE_PORT,
+    ]
     if (this.#members.length <= 1) return { members: [], dataPathPorts }
     // The host's table still drops VXLAN packets that have not come through a tunnel.
     if (vnis === 'all') return { members: ['0.0.0.0/0'], dataPathPorts, tunnels }

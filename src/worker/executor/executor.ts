@@ -107,6 +107,8 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       volumeSizeObstacle: '',
       volumeFreeBytes: null,
       volumeStandbys: [],
+      volumeFences: [],
+      volumeGrants: [],
       disk: null,
       failingContainers: [],
       networkStatus: m.networkStatus?.() ?? null,

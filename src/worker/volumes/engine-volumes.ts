@@ -10,11 +10,13 @@ import { TASK_LABEL } from '../task-label.js'
 import { PeerVolumeTransport } from './peer-transport.js'
 import { PeerSnapshotTransport } from './standby/peer-transport.js'
 import { VolumeAgent, type VolumeUser } from './volume-agent.js'
+import type { VolumeState } from './volume-state.js'
 
 export interface EngineVolumesModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly engine: Engine
+  readonly state: VolumeState
   readonly tool: LayerTool
   readonly server: ImageDistribution
   readonly nodeId: () => string

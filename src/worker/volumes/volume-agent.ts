@@ -26,6 +26,8 @@ export interface VolumeAgentModules extends StandbyImageModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly copies: VolumeCopies
+  /** For sharing it with another component. */
+  readonly state?: VolumeState
   readonly transport: VolumeTransport
   readonly snapshotTransport: SnapshotTransport
   /** This node's id; "" outside a swarm. */
@@ -58,7 +60,7 @@ export class VolumeAgent implements NodeVolumes {
 
   constructor(private readonly modules: VolumeAgentModules) {
     const { copies, userOf } = modules
-    const state = new VolumeState(modules.nodeId)
+    const state = modules.state ?? new VolumeState(modules.nodeId)
     this.#state = state
     this.#standbys = new Standbys({ ...modules, state, onStatus: () => this.#reportNow() })
     this.#transfers = new Transfers({

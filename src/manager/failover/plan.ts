@@ -1,0 +1,83 @@
+// What the leader decides. The numbers are those of docs/internals/failover.md, "Rules". Pure.
+import { FailoverRequest, type GrantReport, type Volume, type VolumeFailover, VolumeLease } from '#proto'
+import { equal, hostnameOf, isLostNode, managersSupport } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
+import { standbyStatus } from '../volumes/index.js'
+import { armingObstacle, VOLUME_FAILOVER, wantsFailover } from './obstacles.js'
+import { fenceReport, grantReport, reportedText } from './reports.js'
+
+export type FailoverStep =
+  | { readonly action: 'update' | 'arm'; readonly volume: Volume }
+  | { readonly action: 'disarm'; readonly volume: Volume; readonly reason: string }
+  | { readonly action: 'promote'; readonly loss: Pick<VolumeFailover, 'maxLossMs' | 'isAutomatic'> }
+
+/** How far a node's epoch may be ahead after `swarm restore`. A false report must not exhaust the integers. */
+const EPOCH_LEAD_MAX = 1_000_000
+
+/**
+ * The volume's next change; null if it needs none. Rule 6 holds if this is called in the transaction that stores it.
+ * A disarm comes first, since it loses nothing.
+ */
+export function planFailover(
+  view: ReadView,
+  volume: Volume,
+  newLease: () => Pick<VolumeLease, 'id' | 'key'>,
+): FailoverStep | null {
+  const disarm = planDisarm(view, volume)
+  if (disarm) return disarm
+  const { lease, isArmed, failoverEpoch } = volume
+  if (!isArmed && !(volume.standby && wantsFailover(volume)))
+    return lease && { action: 'update', volume: { ...volume, lease: null } }
+  if (lease === null && !managersSupport(view, VOLUME_FAILOVER)) return null
+
+  const expired = expiredGrant(view, volume)
+  const refusal = expired ? refusalOf(view, volume, expired) : ''
+  const isManual = lease?.request === FailoverRequest.FAILOVER_MANUAL
+  if (expired && !refusal && expired.claimedEpoch === expired.expiredEpoch)
+    return { action: 'promote', loss: { maxLossMs: expired.maxLossMs, isAutomatic: !isManual } }
+
+  const automatic = expired && !expired.refusal ? FailoverRequest.FAILOVER_AUTOMATIC : FailoverRequest.FAILOVER_NONE
+  const address = view.get('node', volume.standby?.nodeId ?? '')?.description?.dataPathAddress ?? ''
+  const next = VolumeLease.create({
+    ...(lease ?? newLease()),
+    standbyAddress: /^[\d.]{7,15}$/.test(address) ? address : '',
+    obstacle: armingObstacle(view, volume),
+    request: isManual ? FailoverRequest.FAILOVER_MANUAL : automatic,
+    refusal,
+  })
+  const fence = fenceReport(view, volume)
+  if (!isArmed && !next.obstacle && fence?.isReady && fence.leaseId === next.id && fence.epoch === failoverEpoch + 1)
+    return { action: 'arm', volume: { ...volume, lease: next, isArmed: true, failoverEpoch: fence.epoch } }
+  return equal(next, lease) ? null : { action: 'update', volume: { ...volume, lease: next } }
+}
+
+/** Only the home asks for it, so a failure of the home never disarms. It also cancels an unfinished arming. */
+function planDisarm(view: ReadView, volume: Volume): FailoverStep | null {
+  const { failoverEpoch, isArmed, lease } = volume
+  const disarm = (epoch: number, reason: string): FailoverStep | null => {
+    if (epoch > failoverEpoch + EPOCH_LEAD_MAX) return null
+    const idle = lease && { ...lease, request: FailoverRequest.FAILOVER_NONE, refusal: '' }
+    return { action: 'disarm', reason, volume: { ...volume, isArmed: false, failoverEpoch: epoch + 1, lease: idle } }
+  }
+  const fence = fenceReport(view, volume)
+  if (fence && fence.epoch > 0 && fence.epoch >= failoverEpoch) {
+    if (fence.obstacle) return disarm(fence.epoch, reportedText(fence.obstacle))
+    if (fence.epoch !== failoverEpoch + (isArmed ? 0 : 1)) return disarm(fence.epoch, 'the home has another epoch')
+  }
+  const claimedEpoch = grantReport(view, volume)?.claimedEpoch ?? 0
+  return claimedEpoch > failoverEpoch ? disarm(claimedEpoch, 'the standby has a later epoch') : null
+}
+
+function expiredGrant(view: ReadView, volume: Volume): GrantReport | null {
+  const grant = grantReport(view, volume)
+  if (!grant?.expiredEpoch || grant.leaseId !== volume.lease?.id) return null
+  return volume.isArmed && grant.expiredEpoch === volume.failoverEpoch ? grant : null
+}
+
+function refusalOf(view: ReadView, volume: Volume, { refusal, error }: GrantReport): string {
+  const node = view.get('node', volume.standby!.nodeId)!
+  if (refusal) return reportedText(refusal)
+  if (error) return `on ${hostnameOf(node)}: ${reportedText(error)}`
+  if (isLostNode(node)) return `its standby on ${hostnameOf(node)} is down`
+  return standbyStatus(view, volume)?.hasSnapshot ? '' : 'its standby has no complete snapshot'
+}

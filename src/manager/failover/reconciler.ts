@@ -1,0 +1,58 @@
+import { randomBytes } from 'node:crypto'
+import type { Volume } from '#proto'
+import type { LoopModules } from '../feature/index.js'
+import { WorkLoop } from '../objects/index.js'
+import type { Commit, ReadView } from '../store/contract.js'
+import { promoteStandby, volumeName } from '../volumes/index.js'
+import { type FailoverStep, planFailover } from './plan.js'
+
+const KEY_BYTES = 32
+
+/** Arms, disarms and fails over volumes on the leader. */
+export class FailoverReconciler {
+  readonly #loop: WorkLoop
+
+  constructor(private readonly modules: LoopModules) {
+    this.#loop = new WorkLoop(() => this.#pass(), modules)
+  }
+
+  start(): void {
+    this.#loop.follow(
+      this.modules.store,
+      () => this.#loop.kick(),
+      ({ events }: Commit) => {
+        if (events.some(({ kind }) => kind === 'volume' || kind === 'node' || kind === 'cluster')) this.#loop.kick()
+      },
+    )
+  }
+
+  stop(): Promise<void> {
+    return this.#loop.stop()
+  }
+
+  #plan(view: ReadView, volume: Volume): FailoverStep | null {
+    return planFailover(view, volume, () => ({ id: this.modules.newId(), key: randomBytes(KEY_BYTES).toString('hex') }))
+  }
+
+  async #pass(): Promise<void> {
+    const view = this.modules.store.view()
+    const due = view.list('volume').filter((volume) => this.#plan(view, volume) !== null)
+    await Promise.all(due.map((volume) => this.#apply(volume.id, volumeName(volume))))
+  }
+
+  async #apply(id: string, name: string): Promise<void> {
+    const { store, logger } = this.modules
+    const step = await store.update((tx) => {
+      const volume = tx.get('volume', id)
+      const step = volume && this.#plan(tx, volume)
+      if (step?.action === 'promote') promoteStandby(tx, volume!, step.loss)
+      else if (step) tx.update('volume', step.volume)
+      return step
+    })
+    // It was planned over a write that is still in flight, and may fail.
+    if (step === null) this.#loop.requeue()
+    else if (step.action === 'arm') logger.info('volume armed', { volume: name })
+    else if (step.action === 'disarm') logger.warn('volume disarmed', { volume: name, reason: step.reason })
+    else if (step.action === 'promote') logger.warn('volume failed over', { volume: name, ...step.loss })
+  }
+}

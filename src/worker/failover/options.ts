@@ -1,0 +1,16 @@
+// All in ms. The duration of a lease is LEASE_MS in common/volume-failover.ts.
+
+/** How often a home renews its lease. */
+export const RENEW_MS = 2_000
+/** After this long without a grant, the home asks to disarm. That has to be committed in the rest of the lease. */
+export const DISARM_AFTER_MS = 5_000
+/** After this long without a grant, the standby claims the volume. A quicker reboot of the home loses nothing. */
+export const CLAIM_AFTER_MS = 60_000
+/** The same for `shoal volume failover`: the lease, and a margin for clock drift and queued packets. */
+export const MANUAL_CLAIM_AFTER_MS = 20_000
+/** How long the lease has to work before the home asks to arm, so that a bad link does not arm and disarm all the time. */
+export const ARM_AFTER_MS = 5_000
+/** How often the daemon reads the state of the leases. */
+export const POLL_MS = 1_000
+/** A shoal-lease that does not answer two requests in this time each is replaced. */
+export const PROGRAM_TIMEOUT_MS = 3_000

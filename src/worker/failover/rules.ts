@@ -1,0 +1,65 @@
+// What a home and a standby decide. The numbers are those of docs/internals/failover.md, "Rules". Pure.
+import { FailoverRequest, type Volume } from '#proto'
+import { failoverMaxLossMs, MAX_LOSS_LABEL, secondsText } from '../../common/index.js'
+import { LEASE_MS } from '../../common/volume-failover.js'
+import type { FenceRecord, GrantRecord, LeaseStatus } from './contract.js'
+import { CLAIM_AFTER_MS, MANUAL_CLAIM_AFTER_MS } from './options.js'
+
+/** Before the epoch in which it is armed, a home answers without a lease. So an earlier grant proves nothing. */
+export const isGrantOf = (epoch: number, status: LeaseStatus): boolean => status.grantedEpoch === epoch
+
+/**
+ * Rule 1. The volume may come from a manager that is behind.
+ *
+ * @param volume undefined if it was removed
+ * @param localCopyId of this node's volume of that name; null if there is none
+ */
+export function mayRemoveFence(fence: FenceRecord, volume: Volume | undefined, localCopyId: string | null): boolean {
+  if (volume === undefined) return true
+  // Another copy has the data. This one is retired when its last container has ended.
+  if (volume.copyId !== fence.copyId) return localCopyId !== fence.copyId
+  return !volume.isArmed && volume.failoverEpoch > fence.epoch
+}
+
+/** Rule 5: a claim is kept until the managers are known to be past it. */
+export const mayRemoveGrant = (grant: GrantRecord, volume: Volume | undefined): boolean =>
+  volume === undefined || (volume.lease?.id !== grant.leaseId && volume.failoverEpoch >= grant.claimedEpoch)
+
+/** Rule 5: a claim is recorded only after a leader has asked for it. Without one, it would only stop the home. */
+export function mayRecordClaim({ isArmed, lease }: Volume, decision: ClaimDecision): boolean {
+  if (!isArmed) return false
+  if (lease?.request === FailoverRequest.FAILOVER_MANUAL) return true
+  return lease?.request === FailoverRequest.FAILOVER_AUTOMATIC && decision.isAllowed
+}
+
+export interface ClaimDecision {
+  readonly isAllowed: boolean
+  /** The bound on the loss, in whole seconds; null if there is none. */
+  readonly lossMs: number | null
+  /** Why the standby does not claim a lease that has expired. */
+  readonly refusal: string
+}
+
+/**
+ * Rules 3 and 4.
+ *
+ * @param snapshotAgeMs since the request of the newest complete snapshot. Measured after `status`, which can only raise the bound
+ */
+export function decideClaim(volume: Volume, status: LeaseStatus, snapshotAgeMs: number | null): ClaimDecision {
+  const isManual = volume.lease?.request === FailoverRequest.FAILOVER_MANUAL
+  if (!volume.isArmed || status.sinceGrantMs < (isManual ? MANUAL_CLAIM_AFTER_MS : CLAIM_AFTER_MS))
+    return { isAllowed: false, lossMs: null, refusal: '' }
+  const lossMs =
+    snapshotAgeMs !== null && isGrantOf(volume.failoverEpoch, status)
+      ? Math.max(0, Math.ceil((snapshotAgeMs - status.sinceGrantMs + LEASE_MS) / 1000) * 1000)
+      : null
+  const refusal = isManual ? '' : refusalOf(lossMs, failoverMaxLossMs(volume.spec?.annotations?.labels))
+  return { isAllowed: refusal === '', lossMs, refusal }
+}
+
+function refusalOf(lossMs: number | null, limitMs: number): string {
+  if (limitMs === 0) return `its label ${MAX_LOSS_LABEL} was removed`
+  if (lossMs === null) return 'the standby has restarted since, and cannot tell how much it lacks'
+  if (lossMs <= limitMs) return ''
+  return `the standby may lack the last ${secondsText(lossMs)} of writes, and ${MAX_LOSS_LABEL} is ${secondsText(limitMs)}`
+}
