@@ -6,7 +6,7 @@ export async function unfenceVolume(cli: Cli, name: string, flags: { force?: boo
   await confirmChange(
     cli,
     flags.force,
-    `If the standby of volume ${name} is running and has taken over, two copies will answer clients, and the writes to this one will be lost. Make sure that its host is off.`,
+    `WARNING! If the standby of volume ${name} is running and has taken over, two copies will answer clients, and the writes to this one will be lost. Make sure that its host is off.`,
   )
   await (await cli.api()).post(`${volumePath(name)}/unfence`)
   cli.out(`${name}\n`)

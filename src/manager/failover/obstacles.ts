@@ -1,10 +1,11 @@
 // Why a volume should not be armed. Pure.
+import { nodeObstacle } from '../volumes/standby-placement.js'
 import { type Node, Reachability, type Volume } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { failoverMaxLossMs, MAX_LOSS_LABEL } from '../../common/index.js'
 import { hasFeature, hostnameOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { standbyStatus } from '../volumes/index.js'
+import { standbyStatus, VolumeIndex } from '../volumes/index.js'
 import { grantReport, reportedText } from './reports.js'
 
 export const VOLUME_FAILOVER = 'volume-failover'
@@ -20,6 +21,8 @@ export function armingObstacle(view: ReadView, volume: Volume): string {
   if (older) return `node ${hostnameOf(older)} needs ${versionNeededFor(VOLUME_FAILOVER)}`
   const needed = [home, standby].find((node) => !keepsQuorumWithout(view, node))
   if (needed) return `the managers would lose their quorum with ${hostnameOf(needed)}`
+  const unfit = volume.standby?.failingSince && nodeObstacle(view, new VolumeIndex(view), volume, standby)
+  if (unfit) return `its tasks could not run on the standby: ${unfit}`
   const grant = grantReport(view, volume)
   if (grant?.error) return `on ${hostnameOf(standby)}: ${reportedText(grant.error)}`
   return standbyStatus(view, volume)?.hasSnapshot ? '' : 'its standby has no snapshot yet'

@@ -1,8 +1,9 @@
 // What the leader decides. The numbers are those of docs/internals/failover.md, "Rules". Pure.
+import { standbyObstacle } from '../volumes/standby-placement.js'
 import { FailoverRequest, type GrantReport, type Volume, type VolumeFailover, VolumeLease } from '#proto'
 import { equal, hostnameOf, isLostNode, managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { standbyStatus } from '../volumes/index.js'
+import { standbyStatus, VolumeIndex } from '../volumes/index.js'
 import { armingObstacle, VOLUME_FAILOVER, wantsFailover } from './obstacles.js'
 import { fenceReport, grantReport, reportedText } from './reports.js'
 
@@ -78,6 +79,9 @@ function refusalOf(view: ReadView, volume: Volume, { refusal, error }: GrantRepo
   const node = view.get('node', volume.standby!.nodeId)!
   if (refusal) return reportedText(refusal)
   if (error) return `on ${hostnameOf(node)}: ${reportedText(error)}`
-  if (isLostNode(node)) return `its standby on ${hostnameOf(node)} is down`
+  // `shoal volume failover` has shown that to the operator.
+  const isWaived = volume.lease?.request === FailoverRequest.FAILOVER_MANUAL && !isLostNode(node)
+  const unfit = !isWaived && standbyObstacle(view, new VolumeIndex(view), volume)
+  if (unfit) return `its tasks could not run on ${hostnameOf(node)}: ${reportedText(unfit)}`
   return standbyStatus(view, volume)?.hasSnapshot ? '' : 'its standby has no complete snapshot'
 }

@@ -11,6 +11,8 @@ const KEY_BYTES = 32
 /** Arms, disarms and fails over volumes on the leader. */
 export class FailoverReconciler {
   readonly #loop: WorkLoop
+  /** A refusal can also end with a change of services or tasks. */
+  #hasRefusals = false
 
   constructor(private readonly modules: LoopModules) {
     this.#loop = new WorkLoop(() => this.#pass(), modules)
@@ -21,7 +23,7 @@ export class FailoverReconciler {
       this.modules.store,
       () => this.#loop.kick(),
       ({ events }: Commit) => {
-        if (events.some(({ kind }) => kind === 'volume' || kind === 'node' || kind === 'cluster')) this.#loop.kick()
+        if (this.#hasRefusals || events.some(({ kind }) => kind === 'volume' || kind === 'node' || kind === 'cluster')) this.#loop.kick()
       },
     )
   }
@@ -36,6 +38,7 @@ export class FailoverReconciler {
 
   async #pass(): Promise<void> {
     const view = this.modules.store.view()
+    this.#hasRefusals = view.list('volume').some((volume) => volume.lease?.refusal)
     const due = view.list('volume').filter((volume) => this.#plan(view, volume) !== null)
     await Promise.all(due.map((volume) => this.#apply(volume.id, volumeName(volume))))
   }

@@ -1,13 +1,15 @@
-// Bugs that the operations soak has found, to show that the simulation finds them too. This module is also the loader
-// hook that puts them into the built code. Each is active while its name is in `globalThis.plantedBugs`.
+// Bugs that the operations soak has found, and violations of the failover rules, to show that the simulation finds them.
+// This module is also the loader hook that puts them into the built code.
+// Each is active while its name is in `globalThis.plantedBugs`.
 import type { LoadHook } from 'node:module'
+import { join } from 'node:path'
 
 export interface Plant {
   readonly bug: string
   /** The check that usually finds it, and the steps that lead to it. */
   readonly check: string
   readonly steps: readonly string[]
-  /** Below build/src. */
+  /** Relative to build/src. */
   readonly file: string
   /** Code, and its replacement. In that, BUG says whether the bug is active, and $& is the code. */
   readonly replace: readonly [string, string]
@@ -73,6 +75,63 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
     file: 'manager/store/cluster-clock.js',
     replace: ['this.#originMs === null ?', 'BUG || $&'],
   },
+  staleRead: {
+    bug: 'a home removes its fence on reading an earlier epoch',
+    check: 'armed-again',
+    steps: ['update armed writer', 'closed lease port'],
+    file: 'worker/failover/rules.js',
+    // The first arming is left alone, since the set-up waits for it.
+    replace: ['volume.failoverEpoch > fence.epoch', '((BUG && fence.epoch > 1) || $&)'],
+  },
+  disarm: {
+    bug: 'a former home takes a failover for a disarm',
+    check: 'fenced',
+    steps: ['update armed writer', 'home isolation'],
+    file: 'worker/failover/rules.js',
+    replace: ['volume.copyId !== fence.copyId', '!BUG && $&'],
+  },
+  lateGrant: {
+    bug: 'a lease counts from the response',
+    check: 'fenced',
+    steps: ['update armed writer', 'home freeze during renewal'],
+    file: '../test/simulation/cluster/model/leases.js',
+    replace: ['atMs: requestedMs', 'atMs: BUG ? time.now : requestedMs'],
+  },
+  fenceRecord: {
+    bug: 'a fence is not read from disk',
+    check: 'fenced',
+    steps: ['update armed writer', 'home reboot during task start'],
+    file: 'worker/failover/failover-agent.js',
+    replace: ['this.#home.load()', 'BUG || $&'],
+  },
+  claimRecord: {
+    bug: 'a claim is not on disk',
+    check: 'fenced',
+    steps: ['update armed writer', 'standby reboot after claim'],
+    file: 'worker/failover/records.js',
+    replace: ['record ?? replaceDamaged(volumeId)', 'BUG ? { ...record, claimedEpoch: 0 } : $&'],
+  },
+  age: {
+    bug: "a standby does not check its snapshot's age",
+    check: 'failover-loss',
+    steps: ['update armed writer', 'home loss with stale standby'],
+    file: 'worker/failover/rules.js',
+    replace: ['lossMs <= limitMs', 'BUG || $&'],
+  },
+  earlierGrant: {
+    bug: 'a grant of an earlier epoch counts',
+    check: 'failover-loss',
+    steps: ['update armed writer', 'stalled arming'],
+    file: 'worker/failover/rules.js',
+    replace: ['status.grantedEpoch === epoch', 'BUG ? status.grantedEpoch !== null : $&'],
+  },
+  lateClaim: {
+    bug: 'a claim is accepted after a disarm',
+    check: 'fenced',
+    steps: ['update armed writer', 'late claim'],
+    file: 'manager/failover/plan.js',
+    replace: ['volume.isArmed && grant.expiredEpoch === volume.failoverEpoch', 'BUG || $&'],
+  },
 }
 
 /** @throws if the code has changed, so that the plant does not fit */
@@ -87,6 +146,7 @@ export function planted(name: string, source: string): string {
 
 export const load: LoadHook = async (url, context, next) => {
   const loaded = await next(url, context)
-  const name = Object.keys(PLANTS).find((key) => url.endsWith(`/src/${PLANTS[key]!.file}`))
-  return name ? { ...loaded, source: planted(name, String(loaded.source)) } : loaded
+  const names = Object.keys(PLANTS).filter((key) => url.endsWith(join('/build/src', PLANTS[key]!.file)))
+  if (names.length === 0) return loaded
+  return { ...loaded, source: names.reduce((source, name) => planted(name, source), String(loaded.source)) }
 }

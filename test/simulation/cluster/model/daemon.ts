@@ -20,7 +20,7 @@ import {
   type TaskRecords,
   VolumeAgent,
   withMaintenance,
-  withVolumes,
+  withVolumes, FailoverAgent, VolumeState, withFailover,
 } from '../../../../src/worker/index.js'
 import { BackupNode } from './backup-node.js'
 import { createExecutor } from './executor.js'
@@ -34,6 +34,7 @@ import { sizesOf, snapshotsOf, snapshotTransportOf } from './snapshots.js'
 export class Daemon {
   readonly process: Process
   readonly agent: Agent
+  readonly failover: FailoverAgent
   readonly volumes: VolumeAgent
   manager: Manager | null = null
   readonly #maintenance: MaintenanceAgent
@@ -53,14 +54,24 @@ export class Daemon {
     this.#logger = logger
     this.#dir = `${ROOT}/${host.name}`
     const mounts = (name: string): string[] => host.running().flatMap((c) => (c.mounts.has(name) ? c.task.id : []))
-    this.volumes = new VolumeAgent({
-      clock,
-      logger,
-      copies: {
+    const copies = {
         ...host.disk.open(() => clock.sleep(intBetween(sim.rng, 1, 40)), mounts),
         sizes: sizesOf(host),
         snapshots: snapshotsOf(host, clock),
-      },
+      }
+    const state = new VolumeState(() => nodeId)
+    this.failover = new FailoverAgent({
+      ...{ clock, logger, state, copies, ...host.leases.modulesOf(clock) },
+      containersOf: (name) =>
+        [...host.containers.values()]
+          .filter((c) => (c.isRunning || c.isStarting) && c.task.volumes.some((v) => v.name === name))
+          .map((c) => c.forFence),
+    })
+    this.volumes = new VolumeAgent({
+      clock,
+      logger,
+      copies,
+      state,
       snapshotTransport: snapshotTransportOf(sim, nodeId, clock),
       ensureImage: async (image) => void host.images.add(image),
       transport: sim.transfers.transportOf(clock),
@@ -76,7 +87,7 @@ export class Daemon {
       },
     )
     const backups = new BackupNode(this)
-    const executor = withVolumes(withMaintenance(createExecutor(host, clock), this.#maintenance), this.volumes)
+    const executor = withFailover(withVolumes(withMaintenance(createExecutor(host, clock), this.#maintenance), this.volumes), this.failover)
     this.agent = createAgent(
       { nodeId, dir: this.#dir, scratchDir: this.#dir },
       {
@@ -97,6 +108,8 @@ export class Daemon {
     )
     void this.#lifeCycle.run(async () => {
       await clock.sleep(intBetween(sim.rng, 100, 600))
+      await this.failover.load()
+      this.failover.start()
       if (host.raftId !== 0) await this.#startManager()
       await this.#maintenance.start()
       await this.agent.start()

@@ -1,3 +1,4 @@
+import type { FencedContainer } from '../../../../src/worker/failover/contract.js'
 import { DiskStatus, GatewayStatus, NodeDescription, type Task, TaskReadiness, TaskUsage, UsageReport } from '#proto'
 import { FEATURES } from '../../../../src/common/features.js'
 import { Emitter, intBetween, ShoalError, unavailable, unimplemented } from '../../../../src/common/index.js'
@@ -24,6 +25,9 @@ export interface Behaviour {
 export class Container {
   isRunning = false
   isHealthy = false
+  isStarting = false
+  /** By volume id: until when its packets pass, in the simulation's time. */
+  readonly fences = new Map<string, number>()
   exit: TaskExit | null = null
   /** The contents of its volumes, by name. */
   mounts = new Map<string, number[]>()
@@ -42,6 +46,15 @@ export class Container {
   ) {
     this.service = task.serviceAnnotations?.name ?? ''
     this.image = task.spec?.container?.image ?? ''
+  }
+
+  get isFenced(): boolean {
+    for (const untilMs of this.fences.values()) if (untilMs <= this.host.sim.time.now) return true
+    return false
+  }
+
+  get forFence(): FencedContainer {
+    return { name: this.service, netns: this.task.id, obstacle: '' }
   }
 
   setReady(isReady: boolean): void {
@@ -150,7 +163,17 @@ function controller(host: Host, process: Process, task: Task, dependencies: Depe
       await prepare(signal)
       await upTo(100)
       const container = containers.get(task.id)!
-      if (!container.isRunning) run(container)
+      if (!container.isRunning) {
+        container.fences.clear()
+        container.isStarting = true
+        if (volumes.some((name) => host.daemon!.failover.needsFence(name))) {
+          host.leases.events.emit('container start')
+          await process.sleep(1)
+          await host.daemon!.failover.admit(container.forFence, volumes)
+        }
+        container.isStarting = false
+        run(container)
+      }
       await Promise.all([runs(), process.sleep(startMs, signal)])
       if (failure === 'health check') throw new ShoalError('unavailable', 'unhealthy', UNHEALTHY_ERROR)
       return container.isRunning

@@ -1,3 +1,4 @@
+import { Leases } from './leases.js'
 import type { NodeDescription, Task } from '#proto'
 import { intBetween } from '../../../../src/common/index.js'
 import type { JobStatus, MaintenanceHost, PackageJob } from '../../../../src/worker/maintenance/contract.js'
@@ -24,6 +25,7 @@ export class Host implements MaintenanceHost {
   managers: readonly string[] = []
   readonly raftDisk: RaftDisk = { saved: null, full: 0, stalled: 0 }
   readonly disk: SimulatedDisk
+  readonly leases: Leases = new Leases(this)
   /** By task id, like `records`. */
   readonly containers = new Map<string, Container>()
   readonly records = new Map<string, Task>()
@@ -76,6 +78,7 @@ export class Host implements MaintenanceHost {
   async powerOff(ms: number): Promise<void> {
     const off = Promise.all([this.isolate(ms), this.killDaemon(ms)])
     this.boots++
+    this.leases.kill()
     this.#installing = null
     if (this.#job.state === 'running') this.#job = { state: 'lost' }
     for (const container of this.containers.values()) container.end(255, true)

@@ -63,7 +63,7 @@ function write(sim: Simulation): void {
       serial: '',
     })
   }
-  const serving = sim.containers().filter((container) => container.isHealthy)
+  const serving = sim.containers().filter((container) => container.isHealthy && !container.isFenced)
   for (const { mounts } of serving) for (const [volume, contents] of mounts) record(volume, contents)
   for (const volume of VOLUMES) if (!serving.some(({ mounts }) => mounts.has(volume))) record(volume)
   record(WEB, serving.some(({ service }) => service === WEB) ? [] : undefined)
@@ -91,7 +91,7 @@ export const application: Workload = {
         sim.containerStarted.on((started) => {
           for (const volume of started.mounts.keys())
             for (const other of sim.containers(started.service))
-              if (other !== started && other.mounts.has(volume))
+              if (other !== started && other.mounts.has(volume) && (other.host === started.host || !other.isFenced))
                 fail(`${volume} has two writers, on ${other.host.name} and ${started.host.name}`)
         })
       },

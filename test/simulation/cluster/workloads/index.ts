@@ -1,3 +1,4 @@
+import { failover } from './failover.js'
 import type { Workload } from '../contract.js'
 import { access } from './access.js'
 import { alerts } from './alerts.js'
@@ -32,6 +33,7 @@ export const WORKLOADS: readonly Workload[] = [
   access,
   autoscaling,
   backups,
+  failover,
   falseReports,
   faults,
   gateway,

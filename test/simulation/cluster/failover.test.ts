@@ -1,0 +1,140 @@
+// The table "Failures" of docs/reference/failover.md.
+import test, { type ExecutionContext } from 'ava'
+import { HostOptions } from '#proto'
+import { FEATURES } from '../../../src/common/features.js'
+import { createService, type ServiceOptions, updateService } from './commands.js'
+import { runStep, simulate } from './run.js'
+import type { Simulation } from './simulation.js'
+import { alerts } from './workloads/alerts.js'
+import { application } from './workloads/application.js'
+import { CARTS, carts, FAILOVER_LABELS, failover, HARMLESS_FAULTS, pairOf, untilArmed } from './workloads/failover.js'
+import { failOver } from './workloads/standby.js'
+
+const MANAGERS = ['m1', 'm2', 'm3']
+const WORKERS = ['m1', 'w1', 'w2']
+/** For scripts whose faults are not steps. */
+const scripted = { ...failover, checks: failover.checks!.filter(({ name }) => /^(fenced|failover-loss)$/.test(name)) }
+
+function scenario(title: string, script: (t: ExecutionContext, sim: Simulation) => Promise<void>, hosts = MANAGERS): void {
+  const workloads = [{ ...alerts, checks: [] }, application, scripted]
+  test.serial(title, (t) => simulate({ hosts, workloads }, (sim) => script(t, sim)))
+}
+
+const serving = (sim: Simulation) => sim.containers(CARTS).find((c) => c.isHealthy && !c.isFenced)
+const causeOf = (sim: Simulation, kind: string): string => sim.problems().find((p) => p.kind === kind)?.cause ?? ''
+
+async function keepsServing(t: ExecutionContext, sim: Simulation, what: string, fault: Promise<unknown>): Promise<void> {
+  const container = serving(sim)
+  let isInterrupted = !container
+  const timer = sim.clock.every(200, () => {
+    isInterrupted ||= serving(sim) !== container
+  })
+  await fault
+  await sim.clock.sleep(20_000)
+  await untilArmed(sim)
+  timer.cancel()
+  t.false(isInterrupted, what)
+}
+
+for (const hosts of [MANAGERS, WORKERS])
+  scenario(
+    `on ${hosts.join(', ')}, a crashed daemon, a lost standby or a lost quorum stops nothing`,
+    async (t, sim) => {
+      for (const name of Object.keys(HARMLESS_FAULTS))
+        await keepsServing(t, sim, name, runStep(sim, { name, durationS: 0 }))
+    },
+    hosts,
+  )
+
+scenario('when the home is lost, the standby serves within 90 s, and an alert has the bound', async (t, sim) => {
+  for (const name of ['home power-off', 'home isolation', 'home freeze during renewal', 'read-only volume']) {
+    const { standby } = pairOf(sim)
+    const sent = sim.receiver.notifications.length
+    const fault = runStep(sim, { name })
+    await sim.until(`the standby serves after: ${name}`, () => serving(sim)?.host === standby, 90_000)
+    await fault
+    await sim.clock.sleep(60_000)
+    const firing = sim.receiver.notifications.slice(sent).filter(({ status }) => status === 'firing')
+    t.regex(firing.map(({ cause }) => cause).join('\n'), /automatically .* at most \d+s/, name)
+    await untilArmed(sim)
+  }
+})
+
+scenario('a stale standby takes over only by command', async (t, sim) => {
+  const { home, standby } = pairOf(sim)
+  void home.killDaemon(600_000)
+  await sim.clock.sleep(70_000)
+  void home.powerOff(600_000)
+  await sim.clock.sleep(90_000)
+  t.regex(causeOf(sim, 'failover_refused'), /may lack the last 1m\d+s of writes/)
+  await failOver(sim, carts(sim))
+  await sim.until('the standby serves', () => serving(sim)?.host === standby, 30_000)
+})
+
+scenario('a manual failover waits for the lease of a home that runs without its daemon', async (t, sim) => {
+  await runStep(sim, { name: 'manual failover of running home' })
+  t.like(carts(sim).lastFailover, { isAutomatic: false })
+  await untilArmed(sim)
+})
+
+scenario('when both copies lose power, the standby waits for the home', async (t, sim) => {
+  const { home, standby } = pairOf(sim)
+  void home.powerOff(120_000)
+  await standby.powerOff(10_000)
+  await sim.clock.sleep(100_000)
+  t.regex(causeOf(sim, 'failover_refused'), /the standby has restarted/)
+  await sim.until('the home serves', () => serving(sim)?.host === home, 60_000)
+})
+
+scenario('the other hosts can die in turn; if they die together, the home needs one of them or unfence', async (t, sim) => {
+  const { home, standby } = pairOf(sim)
+  const third = sim.hosts.find((host) => host !== home && host !== standby)!
+  const inTurn = [third.powerOff(70_000), sim.clock.sleep(30_000).then(() => standby.powerOff(40_000))]
+  await keepsServing(t, sim, 'in turn', Promise.all(inTurn))
+  for (const unfences of [false, true]) {
+    const off = Promise.all([third.powerOff(60_000), standby.powerOff(30_000)])
+    await sim.clock.sleep(16_000)
+    t.falsy(serving(sim))
+    if (unfences) await home.daemon!.failover.unfence(CARTS)
+    await sim.until('the home serves', () => serving(sim)?.host === home, unfences ? 0 : 25_000)
+    await off
+    await untilArmed(sim)
+  }
+})
+
+scenario(
+  'status says why a volume is unarmed, and removing the label removes the fence',
+  async (t, sim) => {
+    const { standby } = pairOf(sim)
+    const shows = (cause: RegExp) => sim.until(`${cause}`, () => cause.test(causeOf(sim, 'failover_unarmed')), 60_000)
+    standby.leases.blocked++
+    await shows(/the standby does not answer at [\d.]+:7946\/udp/)
+    standby.leases.blocked--
+    standby.describe({ features: FEATURES.filter((name) => name !== 'volume-failover') })
+    await shows(/node w\d needs Shoal 0.3.0/)
+    standby.describe({})
+    await untilArmed(sim)
+    await updateService(sim, CARTS, (spec) => {
+      const next = structuredClone(spec)
+      Object.assign(next.task!.container!.mounts[0]!.volumeLabels, { 'shoal.failover.max-loss': 'none' })
+      return next
+    })
+    await sim.clock.sleep(30_000)
+    t.is(serving(sim)?.fences.size, 0)
+    t.false(sim.hosts.some((host) => host.leases.process))
+    const task = { placement: { ...sim.service(CARTS)!.spec!.task!.placement!, constraints: ['node.hostname!=w1'] } }
+    await createService(sim, 'other', { volumes: ['other'], volumeLabels: FAILOVER_LABELS, task })
+    await shows(/the managers would lose their quorum with m1/)
+  },
+  WORKERS,
+)
+
+scenario('a service that cannot be fenced is refused', async (t, sim) => {
+  const refused = (options: ServiceOptions, message: RegExp) =>
+    t.throwsAsync(createService(sim, 'x', { volumes: ['xs'], volumeLabels: FAILOVER_LABELS, ...options }), { message })
+  await refused({ networks: ['host'] }, /service x uses the host's network/)
+  await refused({ container: { capabilityAdd: ['CAP_NET_ADMIN'] } }, /has the capability NET_ADMIN/)
+  await refused({ container: { host: HostOptions.create({ privileged: true }) } }, /is privileged/)
+  await refused({ volumes: [CARTS], volumeLabels: {}, networks: ['host'] }, /volume carts: .* host's network/)
+  await refused({ volumeLabels: { ...FAILOVER_LABELS, 'shoal.failover.max-loss': '59s' } }, /from 1m/)
+})
