@@ -19,10 +19,14 @@ test('an armed home that loses its standby and the manager is silent until it is
   await swarm(l)
   const image = await webImage(l, m1)
   const labels = ['size=256M', 'standby=10s', 'failover.max-loss=2m'].map((label) => `volume-label=shoal.${label}`)
-  await run(m1, `service create -d --name db --constraint node.role==worker --mount src=data,dst=/data,${labels} ${image} sleep 1d`)
-  const armed = () => until('the volume is armed', 300, async () =>
-    /data +(w\d) .*, armed/.exec((await shoal(m1, 'volume', 'ls', '--cluster')).stdout),
+  await run(
+    m1,
+    `service create -d --name db --constraint node.role==worker --mount src=data,dst=/data,${labels} ${image} sleep 1d`,
   )
+  const armed = () =>
+    until('the volume is armed', 300, async () =>
+      /data +(w\d) .*, armed/.exec((await shoal(m1, 'volume', 'ls', '--cluster')).stdout),
+    )
   const home = l.host((await armed())[1]!)
   const task = await until('the task runs', 120, async () => (await run(home, 'ps -q')).trim())
   // A datagram that the fence drops fails with EPERM.

@@ -1,11 +1,12 @@
 // Why a volume should not be armed. Pure.
-import { nodeObstacle } from '../volumes/standby-placement.js'
+
 import { type Node, Reachability, type Volume } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { failoverMaxLossMs, MAX_LOSS_LABEL } from '../../common/index.js'
 import { hasFeature, hostnameOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { standbyStatus, VolumeIndex } from '../volumes/index.js'
+import { nodeObstacle } from '../volumes/standby-placement.js'
 import { grantReport, reportedText } from './reports.js'
 
 export const VOLUME_FAILOVER = 'volume-failover'

@@ -1,9 +1,10 @@
 // What the leader decides. The numbers are those of docs/internals/failover.md, "Rules". Pure.
-import { standbyObstacle } from '../volumes/standby-placement.js'
+
 import { FailoverRequest, type GrantReport, type Volume, type VolumeFailover, VolumeLease } from '#proto'
 import { equal, hostnameOf, isLostNode, managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { standbyStatus, VolumeIndex } from '../volumes/index.js'
+import { standbyObstacle } from '../volumes/standby-placement.js'
 import { armingObstacle, VOLUME_FAILOVER, wantsFailover } from './obstacles.js'
 import { fenceReport, grantReport, reportedText } from './reports.js'
 

@@ -23,7 +23,8 @@ export class FailoverReconciler {
       this.modules.store,
       () => this.#loop.kick(),
       ({ events }: Commit) => {
-        if (this.#hasRefusals || events.some(({ kind }) => kind === 'volume' || kind === 'node' || kind === 'cluster')) this.#loop.kick()
+        if (this.#hasRefusals || events.some(({ kind }) => kind === 'volume' || kind === 'node' || kind === 'cluster'))
+          this.#loop.kick()
       },
     )
   }

@@ -15,7 +15,11 @@ const WORKERS = ['m1', 'w1', 'w2']
 /** For scripts whose faults are not steps. */
 const scripted = { ...failover, checks: failover.checks!.filter(({ name }) => /^(fenced|failover-loss)$/.test(name)) }
 
-function scenario(title: string, script: (t: ExecutionContext, sim: Simulation) => Promise<void>, hosts = MANAGERS): void {
+function scenario(
+  title: string,
+  script: (t: ExecutionContext, sim: Simulation) => Promise<void>,
+  hosts = MANAGERS,
+): void {
   const workloads = [{ ...alerts, checks: [] }, application, scripted]
   test.serial(title, (t) => simulate({ hosts, workloads }, (sim) => script(t, sim)))
 }
@@ -23,7 +27,12 @@ function scenario(title: string, script: (t: ExecutionContext, sim: Simulation) 
 const serving = (sim: Simulation) => sim.containers(CARTS).find((c) => c.isHealthy && !c.isFenced)
 const causeOf = (sim: Simulation, kind: string): string => sim.problems().find((p) => p.kind === kind)?.cause ?? ''
 
-async function keepsServing(t: ExecutionContext, sim: Simulation, what: string, fault: Promise<unknown>): Promise<void> {
+async function keepsServing(
+  t: ExecutionContext,
+  sim: Simulation,
+  what: string,
+  fault: Promise<unknown>,
+): Promise<void> {
   const container = serving(sim)
   let isInterrupted = !container
   const timer = sim.clock.every(200, () => {
@@ -86,21 +95,24 @@ scenario('when both copies lose power, the standby waits for the home', async (t
   await sim.until('the home serves', () => serving(sim)?.host === home, 60_000)
 })
 
-scenario('the other hosts can die in turn; if they die together, the home needs one of them or unfence', async (t, sim) => {
-  const { home, standby } = pairOf(sim)
-  const third = sim.hosts.find((host) => host !== home && host !== standby)!
-  const inTurn = [third.powerOff(70_000), sim.clock.sleep(30_000).then(() => standby.powerOff(40_000))]
-  await keepsServing(t, sim, 'in turn', Promise.all(inTurn))
-  for (const unfences of [false, true]) {
-    const off = Promise.all([third.powerOff(60_000), standby.powerOff(30_000)])
-    await sim.clock.sleep(16_000)
-    t.falsy(serving(sim))
-    if (unfences) await home.daemon!.failover.unfence(CARTS)
-    await sim.until('the home serves', () => serving(sim)?.host === home, unfences ? 0 : 25_000)
-    await off
-    await untilArmed(sim)
-  }
-})
+scenario(
+  'the other hosts can die in turn; if they die together, the home needs one of them or unfence',
+  async (t, sim) => {
+    const { home, standby } = pairOf(sim)
+    const third = sim.hosts.find((host) => host !== home && host !== standby)!
+    const inTurn = [third.powerOff(70_000), sim.clock.sleep(30_000).then(() => standby.powerOff(40_000))]
+    await keepsServing(t, sim, 'in turn', Promise.all(inTurn))
+    for (const unfences of [false, true]) {
+      const off = Promise.all([third.powerOff(60_000), standby.powerOff(30_000)])
+      await sim.clock.sleep(16_000)
+      t.falsy(serving(sim))
+      if (unfences) await home.daemon!.failover.unfence(CARTS)
+      await sim.until('the home serves', () => serving(sim)?.host === home, unfences ? 0 : 25_000)
+      await off
+      await untilArmed(sim)
+    }
+  },
+)
 
 scenario(
   'status says why a volume is unarmed, and removing the label removes the fence',

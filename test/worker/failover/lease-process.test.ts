@@ -71,7 +71,10 @@ async function setUp(t: ExecutionContext, leaseMs: number, timeoutMs = 60_000) {
     sends: (address = '192.0.2.2'): boolean =>
       spawnSync('nsenter', [`--net=${netns}`, 'bash', '-c', `echo >/dev/udp/${address}/9`]).status === 0,
     async request(fields: Partial<LeaseRequest> = {}, program = home) {
-      const { requests } = await program.sync({ requests: [{ ...request, fenced: [netns], ...fields }], grants: [] }, false)
+      const { requests } = await program.sync(
+        { requests: [{ ...request, fenced: [netns], ...fields }], grants: [] },
+        false,
+      )
       return requests.get(LEASE.leaseId)!
     },
     async grant(claimedEpoch = 0) {
@@ -122,7 +125,9 @@ test.serial('replayed, altered and truncated datagrams renew nothing', async (t)
   const grants = relay.standby.splice(0).filter((datagram) => datagram[TYPE_OFFSET] === GRANT)
   for (const datagram of grants) send('home', datagram)
   for (const datagram of relay.home) send('standby', datagram)
-  const challenge = await until('the standby responds', () => relay.standby.findLast((d) => d[TYPE_OFFSET] === CHALLENGE))
+  const challenge = await until('the standby responds', () =>
+    relay.standby.findLast((d) => d[TYPE_OFFSET] === CHALLENGE),
+  )
   // It has the current challenge, but the signature of a response.
   send('standby', Buffer.from(challenge).fill(1, TYPE_OFFSET, TYPE_OFFSET + 1))
   send('standby', challenge.subarray(0, 20))
@@ -133,22 +138,25 @@ test.serial('replayed, altered and truncated datagrams renew nothing', async (t)
   t.false(sends())
 })
 
-test.serial('the next daemon takes the program over, and a killed one is replaced without closing the fence', async (t) => {
-  const { sends, request, grant, relay, pids, open, dir } = await setUp(t, 600_000)
-  await Promise.all([request(), grant()])
-  await until('the fence opens', () => sends())
-  relay.isOpen = false
-  t.like(await request({}, open('home')), { grantedEpoch: 1 })
-  process.kill(pids.home, 'SIGKILL')
-  t.like(await request(), { grantedEpoch: null, fenceError: '' })
-  t.true(sends())
-  relay.isOpen = true
-  await until('it renews', async () => {
-    const { grantedEpoch, fenceError } = await request()
-    return grantedEpoch === 1 && fenceError === ''
-  })
-  await until('it reports a missing volume', async () => (await request({ path: join(dir, 'gone') })).hasVolumeFailed)
-})
+test.serial(
+  'the next daemon takes the program over, and a killed one is replaced without closing the fence',
+  async (t) => {
+    const { sends, request, grant, relay, pids, open, dir } = await setUp(t, 600_000)
+    await Promise.all([request(), grant()])
+    await until('the fence opens', () => sends())
+    relay.isOpen = false
+    t.like(await request({}, open('home')), { grantedEpoch: 1 })
+    process.kill(pids.home, 'SIGKILL')
+    t.like(await request(), { grantedEpoch: null, fenceError: '' })
+    t.true(sends())
+    relay.isOpen = true
+    await until('it renews', async () => {
+      const { grantedEpoch, fenceError } = await request()
+      return grantedEpoch === 1 && fenceError === ''
+    })
+    await until('it reports a missing volume', async () => (await request({ path: join(dir, 'gone') })).hasVolumeFailed)
+  },
+)
 
 test.serial('a program that hangs is killed and replaced', async (t) => {
   const { request, pids } = await setUp(t, SHORT_MS, 2000)

@@ -16,11 +16,14 @@ import { checkDispatcher, dialDispatcher } from '../../../../src/worker/agent/st
 import {
   type Agent,
   createAgent,
+  FailoverAgent,
   MaintenanceAgent,
   type TaskRecords,
   VolumeAgent,
+  VolumeState,
+  withFailover,
   withMaintenance,
-  withVolumes, FailoverAgent, VolumeState, withFailover,
+  withVolumes,
 } from '../../../../src/worker/index.js'
 import { BackupNode } from './backup-node.js'
 import { createExecutor } from './executor.js'
@@ -55,10 +58,10 @@ export class Daemon {
     this.#dir = `${ROOT}/${host.name}`
     const mounts = (name: string): string[] => host.running().flatMap((c) => (c.mounts.has(name) ? c.task.id : []))
     const copies = {
-        ...host.disk.open(() => clock.sleep(intBetween(sim.rng, 1, 40)), mounts),
-        sizes: sizesOf(host),
-        snapshots: snapshotsOf(host, clock),
-      }
+      ...host.disk.open(() => clock.sleep(intBetween(sim.rng, 1, 40)), mounts),
+      sizes: sizesOf(host),
+      snapshots: snapshotsOf(host, clock),
+    }
     const state = new VolumeState(() => nodeId)
     this.failover = new FailoverAgent({
       ...{ clock, logger, state, copies, ...host.leases.modulesOf(clock) },
@@ -87,7 +90,10 @@ export class Daemon {
       },
     )
     const backups = new BackupNode(this)
-    const executor = withFailover(withVolumes(withMaintenance(createExecutor(host, clock), this.#maintenance), this.volumes), this.failover)
+    const executor = withFailover(
+      withVolumes(withMaintenance(createExecutor(host, clock), this.#maintenance), this.volumes),
+      this.failover,
+    )
     this.agent = createAgent(
       { nodeId, dir: this.#dir, scratchDir: this.#dir },
       {

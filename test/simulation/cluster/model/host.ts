@@ -1,4 +1,3 @@
-import { Leases } from './leases.js'
 import type { NodeDescription, Task } from '#proto'
 import { intBetween } from '../../../../src/common/index.js'
 import type { JobStatus, MaintenanceHost, PackageJob } from '../../../../src/worker/maintenance/contract.js'
@@ -6,6 +5,7 @@ import type { Simulation } from '../simulation.js'
 import { Daemon } from './daemon.js'
 import { SimulatedDisk } from './disk.js'
 import type { Container } from './executor.js'
+import { Leases } from './leases.js'
 import type { RaftDisk } from './raft.js'
 
 /** systemd kills a daemon that has not stopped by then, in ms. */

@@ -139,7 +139,8 @@ const fenced: Check = {
       for (const { host, task, fences, isFenced } of sim.containers(CARTS)) {
         const { copyId, isArmed } = carts(sim)
         if (task.volumes[0]!.copyId !== copyId && !isFenced) fail(`the former home ${host.name} answers clients`)
-        else if (isArmed && fences.size === 0 && !host.leases.isOverridden) fail(`${host.name} answers without a lease, although it is armed`)
+        else if (isArmed && fences.size === 0 && !host.leases.isOverridden)
+          fail(`${host.name} answers without a lease, although it is armed`)
       }
     }
     sim.clock.every(SAMPLE_MS, check)
@@ -187,7 +188,8 @@ export const failover: Workload = {
   actions: [
     {
       name: 'update armed writer',
-      run: ({ sim }) => updateService(sim, CARTS, (s) => ({ ...s, task: { ...s.task!, forceUpdate: sim.next(CARTS) } })),
+      run: ({ sim }) =>
+        updateService(sim, CARTS, (s) => ({ ...s, task: { ...s.task!, forceUpdate: sim.next(CARTS) } })),
     },
     {
       name: 'move armed volume',
@@ -216,5 +218,6 @@ export const failover: Workload = {
   // A change of roles can leave a copy on the only manager.
   explains: (sim, { kind, subject }) =>
     subject.name === CARTS &&
-    (['volume_failed_over', 'crash_loop'].includes(kind) || (kind === 'failover_unarmed' && sim.raft.members.length < 3)),
+    (['volume_failed_over', 'crash_loop'].includes(kind) ||
+      (kind === 'failover_unarmed' && sim.raft.members.length < 3)),
 }
