@@ -9,7 +9,7 @@ need() {
   [ ${#missing[@]} -gt 0 ] || return 0
   echo "installing ${missing[*]}" >&2
   # Several recipes may start at once, and apt has one lock
-  { flock 8 && apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "${missing[@]}" >/dev/null; } 8>"$cache/apt.lock"
+  { flock 8 && apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 install -y -qq --no-install-recommends "${missing[@]}" >/dev/null; } 8>"$cache/apt.lock"
 }
 
 # make_once NAME READY: prints the path of $cache/NAME, and ends the script where $cache/READY is there. Else it returns for the one
