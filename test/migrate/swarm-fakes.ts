@@ -63,6 +63,7 @@ export class FakeHost {
   isMasked = false
   isLocked = false
   isInstalled = false
+  version = '0.3.0-dev.1'
   isReachable = true
   answersUdp = true
   freeBytes = 10e9
@@ -112,6 +113,9 @@ export class FakeSwarm {
   isUp = ({ ID, host }: FakeSwarm['nodes'][number]): boolean =>
     host.nodeIds[this.engine] === ID && (this.engine === 'shoal' || (host.dockerRuns && !host.isLocked))
 
+  hasOlderLeader = (): boolean =>
+    this.nodes.some(({ Spec, host }) => Spec.Role === 'manager' && host.version === '0.2.0')
+
   hostOf = (task: Task): FakeHost => this.nodes.find(({ ID }) => ID === task.NodeID)!.host
 
   running(name: string): FakeTask[] {
@@ -155,6 +159,7 @@ export class FakeSwarm {
     this.tasks.filter((task) => task.ServiceID === ID && task.Status.State === 'pending')
 
   #importedSlots({ Spec: { Name } }: FakeService): Map<number, string> {
+    if (this.hasOlderLeader()) return new Map()
     return new Map(
       this.nodes.flatMap(
         ({ ID, Spec }) =>
@@ -436,6 +441,7 @@ export class FakeWorld {
       docker: this.#info(host, this.docker),
       shoal: host.isInstalled ? this.#info(host, this.shoal) : null,
       hasAgent: host.isInstalled,
+      shoalVersion: host.version,
       hasWireGuard: false,
       unitFile: '/lib/systemd/system/docker.service',
       settings: {},
@@ -574,6 +580,8 @@ function handleControl(swarm: FakeSwarm, method: Method, url: URL, body: Record<
   if (reference === 'create') {
     if (named(body.Name)) throw new Refusal(409, `${body.Name} already exists`)
     if (JSON.stringify(body).includes('"SecretID":"docker')) throw new Refusal(400, 'secret not found')
+    if (query.has('untilUpdate') && swarm.hasOlderLeader())
+      throw new Refusal(409, 'it needs Shoal 0.3.0 on all managers')
     if (!query.has('dryRun'))
       all.push(Object.assign(swarm.store(body), { isHalted: query.has('completed') || query.has('stopped') }))
     return null

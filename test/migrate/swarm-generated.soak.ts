@@ -1,15 +1,15 @@
-// npm run soak -- swarm-generated [--containerd] [FIRST_SEED [COUNT]]
+// npm run soak -- swarm-generated [--containerd] [--others CHECKOUT] [FIRST_SEED [COUNT]]
 // Imports generated swarms of the dockerd on the PATH, and reverts. Every task has to find its own marker files after each.
 import assert from 'node:assert/strict'
 import { setTimeout } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { until } from '../support/until.js'
 import { BIND_ROOT, type GeneratedSwarm, generateSwarm } from './swarm-generator.js'
-import { inNamespaces, type LabHost, makePackage, REGISTRY, startHosts } from './swarm-lab.js'
+import { inNamespaces, install, type LabHost, REGISTRY, startHosts } from './swarm-lab.js'
 
 const { values: flags, positionals } = parseArgs({
   allowPositionals: true,
-  options: { containerd: { type: 'boolean' }, inside: { type: 'string' } },
+  options: { containerd: { type: 'boolean' }, others: { type: 'string' }, inside: { type: 'string' } },
 })
 const [firstSeed = 1, count = 20] = positionals.map(Number)
 const IMAGE = `${REGISTRY}/busybox:1`
@@ -93,10 +93,15 @@ async function importSwarm(hosts: Hosts, swarm: GeneratedSwarm): Promise<boolean
   const specs = await readSpecs()
   await writeMarkers(hosts, 'docker')
   const inDocker = await observe(hosts)
+  for (const line of inDocker.markers) assert.match(line, /^(anonymous|agent)|^\S+ docker$/)
   const plan = await h1.run('shoal migrate swarm plan')
   assert.equal(plan.status, anonymous ? 1 : 0, plan.output)
-  if (anonymous)
-    assert.match(plan.output, /has [\d.]+kB in an anonymous volume at \/data \(\/var\/lib\/docker\/volumes\//)
+  if (anonymous) {
+    // The refusal is justified if the path that it names has the task's file. `prepare` fails on any other problem.
+    const [, node, path] =
+      /on (h\d) has [\d.]+kB in an anonymous volume at \/data \((.+?)\)/.exec(plan.output) ?? assert.fail(plan.output)
+    assert.equal(await hosts.find(({ name }) => name === node)!.ok(`cat ${path}/${anonymous}.1`), 'docker')
+  }
   const option = anonymous ? `--renew-anon-volumes ${anonymous}` : ''
 
   await h1.ok(`shoal migrate swarm prepare ${option}; shoal migrate swarm switch ${option} ${WAIT}`)
@@ -143,8 +148,8 @@ await inNamespaces(flags.inside, async (work) => {
     tar -c . | docker import - ${IMAGE}; docker push -q ${IMAGE}`)
   const token = await h1.ok('docker swarm join-token -q worker')
   for (const host of workers) await host.ok(`docker swarm join --token ${token} ${h1.address}:2377`)
-  makePackage(work)
-  await onAll(hosts, `${work}/package/shoal-lab/install.sh`)
+  await install([h1])
+  await install(workers, flags.others)
   let refused = 0
   for (let seed = firstSeed; seed < firstSeed + count; seed++) {
     const swarm = generateSwarm(seed)

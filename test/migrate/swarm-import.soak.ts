@@ -1,4 +1,4 @@
-// npm run soak -- swarm-import [--wordpress IMAGES.tar] [--volume-mb N] [--managers N] [--containerd] [ROUND...]
+// npm run soak -- swarm-import [--wordpress IMAGES.tar] [--volume-mb N] [--managers N] [--containerd] [--others CHECKOUT] [ROUND...]
 // Imports a swarm of the dockerd on the PATH, and reverts. The rounds are `plain`, which measures the downtime, and `kills`.
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
@@ -8,7 +8,8 @@ import { parseArgs } from 'node:util'
 import { sharedDir } from '../support/shared.js'
 import { requireProgram } from '../support/skip.js'
 import { until } from '../support/until.js'
-import { inNamespaces, type LabHost, makePackage, REGISTRY, startHosts } from './swarm-lab.js'
+import { checkPortainerAgents } from './portainer-agent.js'
+import { inNamespaces, install, type LabHost, makePackage, REGISTRY, startHosts } from './swarm-lab.js'
 import { PORTS, SECRET, writeStacks } from './swarm-stacks.js'
 
 const { values: flags, positionals } = parseArgs({
@@ -20,6 +21,8 @@ const { values: flags, positionals } = parseArgs({
     /** The docker command that deploys the stacks. That of version 20.10 knows no jobs in stack files. */
     docker: { type: 'string', default: process.env.DOCKER ?? 'docker' },
     containerd: { type: 'boolean' },
+    /** The release that h2 and h3 have. */
+    others: { type: 'string' },
     inside: { type: 'string' },
   },
 })
@@ -124,9 +127,9 @@ async function deployToDocker(work: string, hosts: Lab['hosts']): Promise<Lab> {
   for (const host of hosts) await host.ok('hostname >/var/lib/docker/volumes/app_own/_data/index.html')
   const writers = [new Writer(`http://${ledger.address}:${PORTS.ledger}`)]
   if (flags.wordpress) writers.push(new Writer(`http://${(await hostOf('co_ledger')).address}:${PORTS.wordpress}`))
-  const file = makePackage(work)
-  await h1.ok(`${work}/package/shoal-lab/install.sh`)
-  return { work, hosts, stacks, writers, package: file }
+  await install([h1])
+  if (flags.others) await install([h2, h3], flags.others)
+  return { work, hosts, stacks, writers, package: makePackage(work) }
 }
 
 /** What has to be the same in either engine. */
@@ -142,6 +145,8 @@ async function checkServices(lab: Lab, when: string): Promise<void> {
 async function checkSwitched(lab: Lab): Promise<void> {
   const [h1] = lab.hosts
   await checkServices(lab, 'in Shoal')
+  await checkPortainerAgents(lab.hosts, 'app_portainer', { name: 'app_own', file: 'index.html' })
+  writeStacks(`${lab.work}/stacks`, 'shoal')
   for (const stack of lab.stacks) {
     const plan = await h1.ok(`REGISTRY=local.invalid shoal stack deploy --dry-run ${stack} 2>/dev/null`)
     for (const line of plan.split('\n')) assert.match(line, / {2}Keep$/, plan)
@@ -172,6 +177,13 @@ async function plainRound(lab: Lab): Promise<void> {
   await migrate(`prepare --package ${lab.package}`)
   for (const writer of lab.writers) assert.equal(writer.failures, 0, 'a request failed during prepare')
   await checkServices(lab, 'after prepare')
+  if (flags.others && flags.managers === '3') {
+    await h1.ok('systemctl stop shoald.service')
+    const hasOtherLeader = async (host: LabHost) => /h[23] .*Leader/.test((await host.run('shoal node ls')).output)
+    await until('the other release has the leader', () => hasOtherLeader(lab.hosts[1]))
+    await h1.ok('systemctl start shoald.service')
+    await until('h1 follows it', () => hasOtherLeader(h1))
+  }
   await migrate(`switch ${WAIT}`)
   await checkSwitched(lab)
   await migrate(`revert --copy-volumes ${WAIT}`)

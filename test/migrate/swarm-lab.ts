@@ -11,15 +11,16 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join, resolve } from 'node:path'
+import { basename, dirname, join, resolve } from 'node:path'
+import { builtCheckout } from '../compatibility/previous-release.js'
 import { requireRoot } from '../support/root.js'
 import { requireProgram } from '../support/skip.js'
 import { until } from '../support/until.js'
 
 export const SUBNET = '10.97.8'
 export const REGISTRY = `${SUBNET}.254:5000`
-/** The parent of all control groups of the lab. */
-const CGROUP = 'shoal-swarm-import'
+/** How the names of a lab's control groups begin. Several labs may run at once. */
+const cgroupOf = (work: string): string => basename(work)
 
 export interface Outcome {
   readonly status: number | null
@@ -59,7 +60,7 @@ export class LabHost {
     const unit = (name: string, command: string): void =>
       write(at(`usr/local/lib/units/${name}`), `#!/bin/sh\nPATH=${process.env.PATH}\nexec ${command}\n`, 0o755)
     const dockerd = requireProgram('dockerd')
-    unit('docker.service', `${dockerd} --cgroup-parent /${CGROUP}/docker-${name}`)
+    unit('docker.service', `${dockerd} --cgroup-parent /${cgroupOf(work)}/docker-${name}`)
     unit('ssh.service', `${requireProgram('sshd')} -D -e -f /dev/null -h ${work}/key -o StrictModes=no`)
     write(at('etc/resolv.conf'), 'nameserver 127.0.0.1\n')
     write(at('etc/shadow'), 'root:*:::::::\n', 0o600)
@@ -129,9 +130,8 @@ export class LabHost {
 
 const ENVIRONMENT = { PATH: `/usr/local/sbin:/usr/local/bin:${process.env.PATH}`, HOME: '/root' }
 
-/** A package for `prepare --package`. It installs this checkout, with the package's settings. */
-export function makePackage(work: string): string {
-  const top = process.env.SHOAL_STAGED ?? resolve('.')
+/** A package for `prepare --package`. It installs the checkout `top`, with the package's settings. */
+export function makePackage(work: string, top = process.env.SHOAL_STAGED ?? resolve('.')): string {
   write(
     `${work}/package/shoal-lab/install.sh`,
     `#!/bin/sh -e
@@ -139,7 +139,7 @@ mkdir -p /etc/shoal
 cp ${resolve('packaging/daemon.json')} /etc/shoal/
 ln -sf ${top}/bin/shoal ${top}/bin/shoald /usr/local/bin/
 [ -e /usr/local/bin/node ] || ln -s ${process.execPath} /usr/local/bin/
-printf '#!/bin/sh\\nexec /usr/local/bin/shoald --cgroup-parent /${CGROUP}-shoal-%s\\n' "$(hostname)" >/usr/local/lib/units/shoald.service
+printf '#!/bin/sh\\nexec /usr/local/bin/shoald --cgroup-parent /${cgroupOf(work)}-shoal-%s\\n' "$(hostname)" >/usr/local/lib/units/shoald.service
 chmod +x /usr/local/lib/units/shoald.service
 systemctl start shoald.service
 until shoal version >/dev/null 2>&1; do sleep 0.2; done
@@ -148,6 +148,13 @@ until shoal version >/dev/null 2>&1; do sleep 0.2; done
   )
   sh(`tar -C ${work}/package -czf ${work}/shoal.tar.gz shoal-lab`)
   return `${work}/shoal.tar.gz`
+}
+
+/** Installs this checkout or, with `release`, another checkout or a git revision. */
+export async function install(hosts: readonly LabHost[], release?: string): Promise<void> {
+  const { work } = hosts[0]!
+  makePackage(work, release && builtCheckout(release))
+  await Promise.all(hosts.map((host) => host.ok(`${work}/package/shoal-lab/install.sh`)))
 }
 
 /** Three hosts on a bridge that has a registry, and no route to anywhere else. `containerd`: dockerd's image store. */
@@ -186,5 +193,14 @@ export async function inNamespaces(inside: string | undefined, run: (work: strin
     spawnSync('setpriv', ['--pdeathsig', 'KILL', 'unshare', ...namespaces, ...command], { stdio: 'inherit' }).status ??
     1
   rmSync(work, { recursive: true, force: true })
-  execFileSync('find', ['/sys/fs/cgroup', '-depth', '-type', 'd', '-path', `*/${CGROUP}*`, '-delete'])
+  execFileSync('find', [
+    '/sys/fs/cgroup',
+    '-ignore_readdir_race',
+    '-depth',
+    '-type',
+    'd',
+    '-path',
+    `*/${cgroupOf(work)}*`,
+    '-delete',
+  ])
 }

@@ -29,7 +29,7 @@ const hostPort = (published: number): object[] => [{ target: 80, published, mode
 const dnsrr = { endpoint_mode: 'dnsrr' }
 
 /** Writes app.yaml and wordpress.yaml, which extends the WordPress stack. */
-export function writeStacks(directory: string): void {
+export function writeStacks(directory: string, engine: 'docker' | 'shoal' = 'docker'): void {
   const image = `${REGISTRY}/busybox:1`
   const serve = { image, init: true, command: 'httpd -f -h /www' }
   const script = (name: string): object => ({ source: 'ledger', target: `/www/cgi-bin/${name}`, mode: 0o555 })
@@ -49,6 +49,13 @@ export function writeStacks(directory: string): void {
         ports: hostPort(PORTS.global),
         volumes: ['own:/www'],
         deploy: { ...dnsrr, mode: 'global' },
+      },
+      // As in the stack file of Portainer's agent.
+      portainer: {
+        ...serve,
+        volumes: ['/var/run/docker.sock:/var/run/docker.sock', `/var/lib/${engine}/volumes:/var/lib/docker/volumes`],
+        networks: ['shared'],
+        deploy: { ...dnsrr, mode: 'global', placement: { constraints: ['node.platform.os == linux'] } },
       },
       placed: {
         ...serve,

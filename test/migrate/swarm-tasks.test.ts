@@ -151,3 +151,54 @@ test('a switch that version 0.2.0 has begun can be finished and reverted', async
   Object.assign(unpinned.docker.services[0]!.Spec.TaskTemplate, { Placement: {} })
   await t.throwsAsync(unpinned.run(revert('copy')), { message: /runs on h[13], but volume data is on h2\n/ })
 })
+
+test('the plan names the path and size of a volume whose name would change', async (t) => {
+  const world = new FakeWorld()
+  const { ID } = world.deploy('logs', { Mounts: [volumeMount('v-{{.Service.ID}}')] }, [0])
+  world.hosts[0].volumes.docker.set(`v-${ID}`, [1])
+  const [problem] = (await plan(world)).find(({ name }) => name === 'logs')!.problems
+  t.true(problem!.includes(`(1GB in h1:/var/lib/docker/volumes/v-${ID}/_data)`), problem)
+})
+
+function withOlderHosts(Role: string, world = withReplicas()): FakeWorld {
+  for (const { Spec, host } of world.docker.nodes.slice(1)) {
+    Object.assign(Spec, { Role })
+    Object.assign(host, { isInstalled: true, version: '0.2.0' })
+  }
+  return world
+}
+
+test('workers with version 0.2.0 keep their slots', async (t) => {
+  const world = await after([prepare({ hasPackage: false }), switchOver()], withOlderHosts('worker'))
+  t.is(slotsOf(world.shoal, 'zk'), SLOTS)
+})
+
+test('with managers of version 0.2.0, tasks start on the nodes with their data, and differences are announced', async (t) => {
+  const world = withOlderHosts('manager')
+  world.deploy('stateless', { Hostname: 'web{{.Task.Slot}}' }, [0])
+  world.deploy('nightly', {}, [0], {}, { RestartPolicy: { Condition: 'none' } })
+  world.docker.tasks.at(-1)!.Status.State = 'complete'
+  t.regex(await notesOf(world, 'zk'), /possibly in other slots: .* on h2, h3$/)
+  t.regex(await notesOf(world, 'nightly'), /^no update runs it before "shoal service start nightly"/)
+  await after([prepare({ hasPackage: false }), switchOver()], world)
+  t.deepEqual(
+    ['zk', 'proxy', 'db'].map((name) => hostsOf(world, 'shoal', name)),
+    ['h1,h2,h2', 'h1', 'h2'],
+  )
+  t.false(JSON.stringify(world.shoal.services).includes('node.id'))
+  await world.run(revert('copy'))
+  t.deepEqual([slotsOf(world.docker, 'zk'), world.rows(world.docker)], [SLOTS, world.acknowledged])
+})
+
+test('replicas that know their slot and have data on several nodes are refused until the managers are upgraded', async (t) => {
+  const world = withOlderHosts('manager', new FakeWorld())
+  const member = (name: string): object => ({ Hostname: 'zk{{.Task.Slot}}', Mounts: [volumeMount(name)] })
+  world.deploy('single', member('single'), [0])
+  world.deploy('zk', member('zk'), [0, 1], { Mode: { Replicated: { Replicas: 2 } } })
+  await t.throwsAsync(world.run(prepare()), {
+    message: /^service zk: .* the data of other slots: install Shoal 0.3.0 or later on h2, h3/,
+  })
+  for (const host of world.hosts) host.version = '0.3.0'
+  await world.run(switchOver())
+  t.is(slotsOf(world.shoal, 'zk'), '1 h1, 2 h2')
+})

@@ -104,6 +104,8 @@ test("a host's facts are read past a login banner, with a daemon.json that has a
       'docker {"Swarm":{},"Labels":["rack=1"],"LoggingDriver":"journald"}',
       `settings ${file('\ufeff{"insecure-registries":["r.example"],\r\n"bip":"10.9.0.1/24"}')}`,
       `state ${file('{"ListenAddr":"192.0.2.1:2377","DataPathAddr":"198.51.100.1"}')}`,
+      'agent 1',
+      'version Shoal version 0.2.0',
       'usage data 8 0',
       'image ["sha256:ab",["app:1@sha256:ab"],null,1]',
       'container ["/db.1.t1","t1","sha256:ab",[]]',
@@ -116,7 +118,8 @@ test("a host's facts are read past a login banner, with a daemon.json that has a
     dataPathAddress: '198.51.100.1',
     freeBytes: 40960,
     usage: { data: { bytes: 8192, isEmpty: true } },
-    hasAgent: false,
+    hasAgent: true,
+    shoalVersion: '0.2.0',
     images: [{ names: ['sha256:ab', 'app@sha256:ab'] }],
     containers: [{ name: 'db.1.t1', taskId: 't1', layerBytes: 4096 }],
   })

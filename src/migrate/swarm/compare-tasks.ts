@@ -23,6 +23,7 @@ export async function compareTasks(
   records: readonly ServiceRecord[],
 ): Promise<string[]> {
   const isShoal = engine === 'shoal'
+  const slotsMayChange = isShoal && progress.switch.hasOlderManagers
   const api = new EngineApi(modules.local, engine)
   const [services, tasks] = await Promise.all([api.get<Service[]>('/services'), api.get<Task[]>('/tasks')])
   const lists = await onNodes(progress.nodes, (node) =>
@@ -33,11 +34,14 @@ export async function compareTasks(
 
   const differences = async (record: ServiceRecord, before: TaskRecord, own: readonly Task[]): Promise<string[]> => {
     const expected = progress.nodes.find(({ id }) => id === (isShoal ? before.targetNodeId : before.nodeId))!
-    const slot = own.filter((t) => (before.slot > 0 ? t.Slot === before.slot : nodes.get(t.NodeID ?? '') === expected))
-    const task = slot.find(isRunning) ?? slot.find(({ Status }) => Status.State === 'complete')
+    const onNode = own.filter((t) => nodes.get(t.NodeID ?? '') === expected)
+    const inSlot = (all: readonly Task[]): Task[] => all.filter((t) => t.Slot === before.slot)
+    const candidates =
+      before.slot === 0 ? onNode : slotsMayChange ? [...inSlot(onNode), ...onNode, ...own] : inSlot(own)
+    const task = candidates.find(isRunning) ?? candidates.find(({ Status }) => Status.State === 'complete')
     if (!task) return before.container ? [`does not run on ${expected.hostname}`] : []
     const node = nodes.get(task.NodeID!)
-    if (node !== expected && (isShoal || record.keepsNodes))
+    if (node !== expected && ((isShoal && !slotsMayChange) || record.keepsNodes))
       return [`runs on ${node?.hostname ?? task.NodeID}, and not on ${expected.hostname}`]
     const container = containers.get(task.ID)
     if (!before.container || (isShoal && isCorrected(record.imported!.spec, task))) return []

@@ -22,6 +22,8 @@ export interface HostFacts {
   readonly shoal: Info | null
   /** Whether a version of Shoal is installed whose agent this command can talk to. */
   readonly hasAgent: boolean
+  /** Absent if Shoal is not installed. */
+  readonly shoalVersion?: string
   readonly hasWireGuard: boolean
   /** The unit file of docker.service; "" if systemd has none. */
   readonly unitFile: string
@@ -60,7 +62,7 @@ export interface VolumeCopy {
   readonly dockerRoot: string
   /** Identifies the switch. A copy that was finished under this ID is never made again. */
   readonly switchId: string
-  /** What Shoal's volume gets beside Docker's labels. */
+  /** What Shoal's volume gets beside Docker's labels. Version 0.2.0 ignores them; the mounts have them too. */
   readonly labels?: Labels
 }
 

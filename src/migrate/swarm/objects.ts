@@ -159,7 +159,12 @@ export interface Network {
 }
 
 /** A secret or a config. The API shows the data of configs only. */
-export type Payload = Versioned<{ readonly Name: string; readonly Data?: string; readonly Driver?: Driver | null }>
+export type Payload = Versioned<{
+  readonly Name: string
+  readonly Data?: string
+  readonly Driver?: Driver | null
+  readonly Templating?: Driver | null
+}>
 
 export interface Volume {
   readonly Name: string

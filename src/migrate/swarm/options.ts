@@ -8,8 +8,8 @@ export const STATE_DIRECTORY = '/var/lib/shoal-migrate'
 export const STAGING_PREFIX = '.tmp-import-'
 /** The label of Shoal's cluster that has the ID of Docker's. */
 export const SOURCE_LABEL = 'com.docker.swarm.imported-from'
-/** Increased when the operations of `HostOperations` change. */
-export const AGENT_PROTOCOL = '2'
+/** Increased when the operations of `HostOperations` change so that other versions cannot use them. */
+export const AGENT_PROTOCOL = '1'
 /** The label of the containers that keep anonymous volumes. It has the name of the task. */
 export const KEPT_VOLUMES_LABEL = 'com.docker.swarm.volumes-of'
 /** The data root of a Shoal that `prepare` installs. */

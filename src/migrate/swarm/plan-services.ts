@@ -1,4 +1,5 @@
 // Decides how each service is imported. No I/O.
+import { humanSize } from '../../common/size.js'
 import type { HostFacts } from './contract.js'
 import {
   cleanPath,
@@ -17,7 +18,8 @@ import {
 import { SHOAL_ROOT } from './options.js'
 import type { Inventory, Item } from './plan.js'
 import { imageOn, planTasks, type TaskOptions } from './plan-tasks.js'
-import { isNamedVolume, isPerTask, volumeName } from './plan-volumes.js'
+import { needsOwnSlots, olderManagers, upgradeRemedy } from './plan-versions.js'
+import { isNamedVolume, isPerTask, volumeName, volumeUses } from './plan-volumes.js'
 import type { ImportedService, TaskRecord } from './progress.js'
 import { imageName } from './translate.js'
 
@@ -32,6 +34,8 @@ export interface ServicePlan {
   readonly tasks: readonly TaskRecord[]
   /** The nodes to which its tasks have to return in a revert; empty if any will do. */
   readonly nodeIds: readonly string[]
+  /** Whether the home of a volume decides its node in Shoal. */
+  readonly hasHome: boolean
   /** The sources of bind mounts that differ in Shoal, by Docker's. */
   readonly bindSources: Readonly<Record<string, string>>
   /** The notes on how its tasks differ after the switch. */
@@ -54,7 +58,8 @@ export function planService(
   const keepsNodes = !isJob(service.Spec) && !isGlobal(service.Spec) && (imagesDiffer || dependsOnNode(service))
   const nodeIds = keepsNodes ? [...new Set(records.map(({ nodeId }) => nodeId))] : []
   const bindSources = bindSourcesOf(inventory, service)
-  const plan = { service, running, tasks: records, nodeIds, bindSources, differences }
+  const hasHome = own.some(({ home }) => home !== null)
+  const plan = { service, running, tasks: records, nodeIds, hasHome, bindSources, differences }
   const item: Item = { kind: 'service', name: Name, action: 'skip', bytes: 0, notes: [], problems: [] }
   if (isSkipped)
     return { ...plan, state: null, image: null, item: { ...item, notes: ['it stops with dockerd', ...differences] } }
@@ -62,15 +67,25 @@ export function planService(
   for (const [from, to] of Object.entries(bindSources))
     differences.push(`it mounts ${to} in place of ${from}: change that in its stack file`)
   const state = stateOf(service, tasks)
+  const problems = [...problemsOf(inventory, service, tasks), ...taskPlans.flatMap((task) => task.problems)]
+  const older = olderManagers(inventory)
+  if (older.length > 0) {
+    const remedy = upgradeRemedy(older)
+    if (state === 'stopped')
+      differences.push(`no update runs it before "shoal service start ${Name}": to avoid that, ${remedy}`)
+    else if (nodeIds.length > 0 && needsOwnSlots(inventory, service, plan))
+      problems.push(`an older manager could start its tasks on the data of other slots: ${remedy}`)
+    else if (nodeIds.length > 1 && !hasHome)
+      differences.push(`its tasks start on the same nodes, possibly in other slots: to avoid that, ${remedy}`)
+  }
   const notes = [...differences]
   if (imagesDiffer) notes.push('the nodes have different images of its name, and a deploy gives all the same')
   if (state === 'completed') notes.push('it does not run again')
-  if (state === 'stopped') notes.push('its tasks have ended, and its next update runs them again')
+  if (state === 'stopped' && older.length === 0) notes.push('its tasks have ended, and its next update runs them again')
   const wanted = service.Spec.Mode.Replicated?.Replicas ?? 0
   if (state === 'running' && running.length < wanted)
     notes.push(`${running.length} of ${wanted} tasks run in Docker, and the switch waits for no more`)
-  const problems = [...problemsOf(inventory, service, tasks), ...taskPlans.flatMap((task) => task.problems)]
-  if (own.some(({ home }) => home !== null) && !fitsOneNode(service, running.length))
+  if (hasHome && !fitsOneNode(service, running.length))
     problems.push(
       'the home of its volume takes all replicas, but its host-mode port or its limit of replicas per node forbids that: give the volume the label shoal.home=none',
     )
@@ -152,6 +167,17 @@ function problemsOf(inventory: Inventory, service: Service, tasks: readonly Task
   return problems
 }
 
+/** For messages: the sizes and paths of a mount's volumes, in parentheses. */
+function dataOf(inventory: Inventory, service: Service, mount: Mount): string {
+  const names = volumeUses(inventory, [service]).flatMap((use) => (use.mount === mount ? [use.name] : []))
+  const copies = hostsOf(inventory, () => true).flatMap(([hostname, { volumes, usage }]) =>
+    volumes
+      .filter(({ Name }) => names.includes(Name) && usage[Name])
+      .map(({ Name, Mountpoint }) => `${humanSize(usage[Name]!.bytes)} in ${hostname}:${Mountpoint}`),
+  )
+  return copies.length > 0 ? ` (${copies.join(', ')})` : ''
+}
+
 function mountProblem(inventory: Inventory, service: Service, mount: Mount, tasks: readonly Task[]): string | null {
   const { Type, Source = '', Target, VolumeOptions } = mount
   if (Type === 'cluster') return `mount ${Target} is a CSI volume, which Shoal does not support: use another volume`
@@ -166,7 +192,7 @@ function mountProblem(inventory: Inventory, service: Service, mount: Mount, task
   if (Type !== 'volume') return null
   const nameWith = (cluster: string): string => volumeName(mount, { service }, { cluster })
   if (!isPerTask(mount, service) && nameWith('a') !== nameWith('b'))
-    return `the name of volume ${Source} has an ID that changes: use {{.Service.Name}} or {{.Node.Hostname}}`
+    return `the name of volume ${Source} has an ID that changes${dataOf(inventory, service, mount)}: use {{.Service.Name}} or {{.Node.Hostname}}`
   for (const [hostname, { volumes, shoal }] of hosts) {
     const driver = VolumeOptions?.DriverConfig?.Name || volumes.find(({ Name }) => Name === Source)?.Driver || 'local'
     const installed = ['local', ...(shoal?.Plugins.Volume ?? [])]

@@ -12,7 +12,7 @@ import { PROGRESS_FORMAT, type Progress } from './progress.js'
 import { translateService, withImage, withMounts } from './translate.js'
 
 /** The parameters of `POST /shoal/services/create`, by the state of a service. */
-export const CREATE_QUERIES = { running: '', completed: 'completed=1', stopped: 'stopped=1&untilUpdate=1' } as const
+export const CREATE_QUERIES = { running: '', completed: 'completed=1', stopped: 'stopped=1' } as const
 
 /** Shoal's cluster with everything but services and the data of volumes. */
 export interface Prepared {

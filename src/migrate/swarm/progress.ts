@@ -50,7 +50,7 @@ export interface ImportedService {
   /** With Shoal's IDs. */
   readonly spec: ServiceSpec
   readonly state: 'running' | 'completed' | 'stopped'
-  /** Constraints that the service has until its first tasks run. Empty if its tasks are recorded. */
+  /** Constraints that the service has until its first tasks run. Only managers of version 0.2.0 need them. */
   readonly pins: readonly string[]
   /** The ports that Docker has chosen. They are in the spec for the same time. */
   readonly assignedPorts: readonly Port[]
@@ -111,6 +111,8 @@ export interface SwitchRecord {
   readonly id: string
   readonly startedMs: number
   readonly isAutolocked: boolean
+  /** Whether managers have version 0.2.0 (plan-versions.ts). */
+  readonly hasOlderManagers?: boolean
   /** By Docker's node ID. */
   readonly shoalNodeIds: Readonly<Record<string, string>>
   readonly services: readonly ServiceRecord[]

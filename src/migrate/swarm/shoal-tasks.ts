@@ -27,8 +27,9 @@ export async function startServices(
   for (const { name, imported, tasks } of services.filter((service) => !existing.has(service.name))) {
     modules.log(`creating service ${name}`)
     const spec = withAssignedPorts(withPins(imported.spec, imported.pins, true), imported.assignedPorts, true)
-    // In a switch that version 0.2.0 has begun, managers may lack `untilUpdate`.
-    const query = !tasks && imported.state === 'stopped' ? 'stopped=1' : CREATE_QUERIES[imported.state]
+    // In a switch that version 0.2.0 has begun, managers may lack `untilUpdate` too.
+    const untilUpdate = imported.state === 'stopped' && tasks && !progress.switch.hasOlderManagers
+    const query = CREATE_QUERIES[imported.state] + (untilUpdate ? '&untilUpdate=1' : '')
     await shoal.post(`/shoal/services/create?${query}`, spec)
   }
   modules.log('waiting for the tasks and their ports')

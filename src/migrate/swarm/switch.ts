@@ -12,6 +12,7 @@ import { type NodeSpec, restartsAlways } from './objects.js'
 import { STOP_GRACE_MS } from './options.js'
 import { problemLines } from './plan.js'
 import type { ServicePlan } from './plan-services.js'
+import { olderManagers } from './plan-versions.js'
 import { type Prepared, refusal, synchronize } from './prepare.js'
 import type { Endpoint, Phase, Progress, ServiceRecord, Switching } from './progress.js'
 import { isPinned, startServices, unpin } from './shoal-tasks.js'
@@ -110,19 +111,23 @@ async function begin(modules: MigrationModules, options: MigrationOptions, store
   await copyVolumes(modules, 'precopyVolume', copy)
   // The copy may have taken hours. A volume whose task has moved meanwhile is copied in the downtime.
   const [found, prepared] = await update(progress, false)
+  const hasOlderManagers = olderManagers(found.inventory).length > 0
   return {
     ...prepared.progress,
     phase: 'draining',
     switch: {
       id,
       isAutolocked: found.inventory.cluster.Spec.EncryptionConfig?.AutoLockManagers === true,
+      hasOlderManagers,
       dockerDigests: digestsOfDocker({
         ...found.inventory,
         // Docker lists plugins only with a filter.
         services: found.inventory.services.filter(({ Spec }) => Spec.TaskTemplate.ContainerSpec),
       }),
       shoalNodeIds: Object.fromEntries(prepared.shoalNodeIds),
-      services: await Promise.all(found.plan.services.map((plan) => recordOf(modules, plan, prepared))),
+      services: await Promise.all(
+        found.plan.services.map((plan) => recordOf(modules, plan, { ...prepared, hasOlderManagers })),
+      ),
       volumes: found.plan.volumes
         .filter(({ serviceIds }) => serviceIds.length > 0)
         .map(({ name, nodeIds, home, usedOn, labels }) => ({ name, nodeIds, home, usedOn, labels })),
@@ -131,7 +136,11 @@ async function begin(modules: MigrationModules, options: MigrationOptions, store
   }
 }
 
-async function recordOf(modules: MigrationModules, plan: ServicePlan, prepared: Prepared): Promise<ServiceRecord> {
+async function recordOf(
+  modules: MigrationModules,
+  plan: ServicePlan,
+  prepared: Prepared & { readonly hasOlderManagers: boolean },
+): Promise<ServiceRecord> {
   const { service, running, nodeIds, state } = plan
   const { Name, TaskTemplate } = service.Spec
   const { shoalNodeIds } = prepared
@@ -142,6 +151,8 @@ async function recordOf(modules: MigrationModules, plan: ServicePlan, prepared: 
     if (!endpoints.some((endpoint) => endpoint.port === port))
       modules.warn(`service ${Name}: port ${port} does not answer now, so the switch does not wait for it`)
   for (const difference of plan.differences) modules.warn(`service ${Name}: ${difference}`)
+  const pinned = prepared.hasOlderManagers && !plan.hasHome ? nodeIds.map((id) => shoalNodeIds.get(id)!) : []
+  const pins = spec ? pinsFor(spec, pinned, [...shoalNodeIds.values()]) : []
   const graceNs = TaskTemplate.ContainerSpec?.StopGracePeriod
   return {
     dockerId: service.ID,
@@ -155,7 +166,7 @@ async function recordOf(modules: MigrationModules, plan: ServicePlan, prepared: 
     stopGraceMs: graceNs === undefined ? STOP_GRACE_MS : graceNs / 1e6,
     pins: pinsFor(service.Spec, nodeIds, [...shoalNodeIds.keys()]),
     forceUpdate: running.length > 0 && !restartsAlways(service.Spec) ? (TaskTemplate.ForceUpdate ?? 0) + 1 : null,
-    imported: spec && state ? { spec, state, pins: [], assignedPorts: assignedPortsOf(service) } : null,
+    imported: spec && state ? { spec, state, pins, assignedPorts: assignedPortsOf(service) } : null,
   }
 }
 

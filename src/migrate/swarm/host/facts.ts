@@ -43,6 +43,7 @@ show image "$(d image ls -q --no-trunc | sort -u | xargs -r docker -H unix://${D
 show unit "$(systemctl show --property FragmentPath --value docker.service 2>/dev/null)"
 show wg "$(command -v wg)"
 show agent "$(shoal migrate swarm agent --protocol 2>/dev/null)"
+show version "$(s --version)"
 if out=$(s info --format '{{json .}}'); then
   show shoal "$out"
   show shoalImage "$(s image ls -q --no-trunc)"
@@ -73,6 +74,7 @@ export function parseFacts(output: string): HostFacts {
     docker,
     shoal: objects<Info>('shoal')[0] ?? null,
     hasAgent: all('agent')[0] === AGENT_PROTOCOL,
+    shoalVersion: /^Shoal version ([^\s,]+)/.exec(all('version')[0] ?? '')?.[1],
     hasWireGuard: all('wg').length > 0,
     unitFile: all('unit')[0] ?? '',
     settings: file('settings', '/etc/docker/daemon.json'),
