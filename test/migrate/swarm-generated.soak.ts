@@ -125,6 +125,11 @@ async function importSwarm(hosts: Hosts, swarm: GeneratedSwarm): Promise<boolean
 
   await h1.ok(`shoal migrate swarm revert --copy-volumes ${WAIT}`)
   assert.deepEqual(await observe(hosts), inShoal)
+  // Only a forced update starts the tasks that Docker's restart policy leaves stopped.
+  for (const { Name, TaskTemplate } of specs) {
+    const { flags, runsOnce } = swarm.services.find(({ name }) => name === Name)!
+    if (!runsOnce && /--restart-condition (none|on-failure)/.test(flags)) TaskTemplate.ForceUpdate++
+  }
   assert.deepEqual(await readSpecs(), specs)
   await h1.ok('docker service rm $(docker service ls -q)')
   await eventually(
