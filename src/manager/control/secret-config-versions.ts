@@ -3,6 +3,7 @@ import { labelReference, TLS_LABEL } from '../../common/domain-labels.js'
 import { newObjectId } from '../../common/index.js'
 import {
   equal,
+  findVersion,
   mapReferences,
   type Payload,
   type PayloadKind,
@@ -178,9 +179,13 @@ export const usersOf = (
 ): Service[] =>
   (kind === 'secret' ? tx.servicesUsingSecret(id) : tx.servicesUsingConfig(id)).filter((s) => !s.pendingDelete)
 
-const usersOfAny = (tx: Transaction, kind: PayloadKind, versions: readonly Payload[]): Service[] => [
-  ...new Map(versions.flatMap((v) => usersOf(tx, kind, v.id)).map((s) => [s.id, s])).values(),
-]
+function usersOfAny(tx: Transaction, kind: PayloadKind, versions: readonly Payload[]): Service[] {
+  const ids = versions.map((v) => v.id)
+  const byLabel = tx
+    .list('service')
+    .filter((s) => !s.pendingDelete && versionIdsInLabels(tx, s.spec!, kind).some((id) => ids.includes(id)))
+  return [...new Map([...ids.flatMap((id) => usersOf(tx, kind, id)), ...byLabel].map((s) => [s.id, s])).values()]
+}
 
 /**
  * Runs after a deployment or its rollback. The version that the stack's services have becomes the current one, and
@@ -220,6 +225,14 @@ const namesInLabels = (spec: ServiceSpec, kind: PayloadKind, only?: string): str
     return reference?.kind === kind ? [reference.name, `${stackOf(spec)}_${reference.name}`] : []
   })
 
+/** What a label with NAME.vN needs: version N, and the value that `secret update` has set since. */
+const versionIdsInLabels = (tx: Transaction, spec: ServiceSpec, kind: PayloadKind): string[] =>
+  namesInLabels(spec, kind).flatMap((reference) => {
+    const value = tx.byName(kind, reference) ? null : findVersion(tx, kind, reference)
+    const { name, number } = splitVersion(reference)
+    return value ? [value.id, findVersion(tx, kind, `${name}@${number}`)!.id] : []
+  })
+
 const expiredVersions = (tx: Transaction, kind: PayloadKind, name: string): Payload[][] =>
   versionsOf(tx, kind, name)
     .filter((v) => v.replaced !== '')
@@ -230,7 +243,9 @@ const expiredVersions = (tx: Transaction, kind: PayloadKind, name: string): Payl
 function removeUnneeded(tx: Transaction, kind: PayloadKind, groups: readonly (readonly Payload[])[]): void {
   if (groups.length === 0) return
   const specs = retainedSpecs(tx, { allRevisions: true })
-  const ids = new Set(specs.flatMap((spec) => payloadReferences(spec, kind).map((r) => r.id)))
+  const ids = new Set(
+    specs.flatMap((spec) => [...payloadReferences(spec, kind).map((r) => r.id), ...versionIdsInLabels(tx, spec, kind)]),
+  )
   const names = new Set(specs.flatMap((spec) => namesInLabels(spec, kind)))
   for (const target of tx.list('backupTarget')) names.add(target.credentialsSecret)
   const isNeeded = ({ id, spec }: Payload): boolean =>

@@ -2,6 +2,7 @@
 import { type Config, type DomainRoute, GatewayFile, type Secret, type ServiceSpec } from '#proto'
 import { AUTH_LABEL, ERROR_PAGE_LABEL, versionLabel } from '../../common/domain-labels.js'
 import { invalid, ShoalError, STACK_LABEL, strictFileText } from '../../common/index.js'
+import { findVersion } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { parseHtpasswd } from './htpasswd.js'
 import { ERROR_PAGE_BYTES_MAX } from './options.js'
@@ -11,10 +12,18 @@ export type FileKind = 'secret' | 'config'
 
 const LABELS = { secret: AUTH_LABEL, config: ERROR_PAGE_LABEL }
 
-/** The name that a label of the service refers to. `stack deploy` puts the stack's name before those of its objects. */
+/**
+ * The name of the object that a label of the service refers to. `stack deploy` puts the stack's name before those of its
+ * objects, and NAME.vN may be a version of NAME.
+ */
 export function scopedName(view: ReadView, spec: ServiceSpec | null, kind: FileKind, name: string): string {
   const stack = spec?.annotations?.labels[STACK_LABEL]
-  return stack && view.byName(kind, `${stack}_${name}`) ? `${stack}_${name}` : name
+  const names = stack ? [`${stack}_${name}`, name] : [name]
+  return (
+    names.find((n) => view.byName(kind, n)) ??
+    names.flatMap((n) => findVersion(view, kind, n) ?? [])[0]?.spec?.annotations?.name ??
+    name
+  )
 }
 
 /** The file that a label of the service names, or why it cannot be used. */
@@ -26,7 +35,8 @@ export function findFile(
 ): GatewayFile | ShoalError {
   const name = scopedName(view, spec, kind, given)
   const pinned = view.get(kind, spec?.annotations?.labels[versionLabel(kind, name)] ?? '')
-  const object = pinned?.replaced === name ? pinned : view.byName(kind, name)
+  const namesVersion = !name.endsWith(given)
+  const object = pinned?.replaced === name && !namesVersion ? pinned : view.byName(kind, name)
   const file = object && parsed(kind, object)
   if (file && !(file instanceof ShoalError)) return file
   const why = file ? `cannot be used: ${file.message}` : `not found: create it with: shoal ${kind} create ${name} FILE`

@@ -55,7 +55,11 @@ export function findVersion(view: ReadView, kind: PayloadKind, reference: string
   if (!found || reference.includes('@')) return found
   if (stackOf(found.spec) === '') return null
   const later = versions.slice(versions.indexOf(found) + 1)
-  return later.some((v) => v.isDeployed) ? found : (later.find((v) => v.replaced === '') ?? found)
+  const nextDeployed = later.findIndex((v) => v.isDeployed)
+  const values = [found, ...(nextDeployed < 0 ? later : later.slice(0, nextDeployed))]
+  // A version is written when it is replaced, so the one that was written last was current last.
+  const writtenAt = (v: Payload): number => v.meta?.version?.index ?? 0
+  return values.find((v) => v.replaced === '') ?? values.sort((a, b) => writtenAt(a) - writtenAt(b)).at(-1)!
 }
 
 /** The versions that a specification mounts, or pins for the gateway's labels. */

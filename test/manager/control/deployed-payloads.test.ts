@@ -113,3 +113,27 @@ test("an error page has the version that its service's specification pins", asyn
   await update('shop_page', 'three')
   t.like(served(), { page: 'three' })
 })
+
+test("a gateway's label with NAME.vN follows updates and not deploys, and keeps its versions", async (t) => {
+  const { lab, put, update, cleanUp, idOf } = await setUp()
+  const labels = {
+    'shoal.domain': 'a.test:80',
+    'shoal.domain.error-page': 'config:page.v2',
+    [versionLabel('config', 'shop_page')]: await put('one'),
+  }
+  const given = spec({ annotations: inStack('shop_web', labels) })
+  await t.throwsAsync(lab.service(given), { message: /config page\.v2 not found/ })
+  await put('two')
+  await lab.service(given)
+  const served = () => findFile(lab.store.view(), given, 'config', 'page.v2')
+  t.like(served(), { page: 'two' })
+  await t.throwsAsync(update('shop_page.v2', '\0'), { message: /cannot be used/ })
+  for (const text of ['three', 'four']) await update('shop_page.v2', text)
+  t.like(served(), { page: 'four' })
+  await lab.update(KIND_CONFIG, await idOf('shop_page'), { config: file('') }, { newData: true, rollback: true })
+  for (let n = 5; n < 13; n++) await put(String(n))
+  await cleanUp()
+  t.like(served(), { page: 'three' })
+  for (const name of ['shop_page', 'shop_page@2', 'shop_page@3'])
+    await t.throwsAsync(lab.remove(KIND_CONFIG, await idOf(name)), { message: /in use by .* shop_web/ })
+})
