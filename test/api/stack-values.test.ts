@@ -97,3 +97,24 @@ test.serial('--secret-rm takes the name of the mounted version, and of no other'
   t.regex(await afterRemoving('shop_key@1'), /SecretID/)
   t.notRegex(await afterRemoving('shop_key.v2'), /SecretID/)
 })
+
+test.serial('a deploy above 8 MiB runs in the command, and the leader runs the next one', async (t) => {
+  const keys = [...'abcdefghi']
+  const configs = keys.map((key) => `${key}: {file: value}`).join(', ')
+  const { team, deploy } = await setUp(
+    t,
+    `services: {a: {image: registry.invalid/a:1, configs: [${keys.join(', ')}]}}\nconfigs: {${configs}}`,
+  )
+  const mountedAfter = async (value: string): Promise<string[]> => {
+    await deploy(value)
+    const format = '{{range .Spec.TaskTemplate.ContainerSpec.Configs}}{{.ConfigName}} {{end}}'
+    return (await team.shoal('ci', ['service', 'inspect', '-f', format, 'shop_a'])).stdout.trim().split(' ')
+  }
+  const names = keys.map((key) => `shop_${key}`)
+  await deploy('one')
+  t.deepEqual(
+    await mountedAfter('x'.repeat(1_000_000)),
+    names.map((name) => `${name}.v2`),
+  )
+  t.deepEqual(await mountedAfter('three'), names)
+})

@@ -1,4 +1,6 @@
 import { checkStackSize } from '../../common/deployment.js'
+import { MESSAGE_BYTES_MAX } from '../../common/grpc/parts.js'
+import { binarySize } from '../../common/size.js'
 import { networkBody } from '../../compose/executor/engine.js'
 import type { Project } from '../../compose/index.js'
 import {
@@ -17,7 +19,7 @@ import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
 import { buildMissingImages } from './build.js'
-import { listDeployments, requestedServices, startDeployment } from './deployment.js'
+import { cancelDeployment, listDeployments, requestedServices, startDeployment } from './deployment.js'
 import { deployFromClient } from './fallback/deploy.js'
 import { ImageResolver, type Resolve } from './images.js'
 import { labelWarnings } from './label-warnings.js'
@@ -47,8 +49,8 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
   const api = await context.api()
   const existing = await fetchExisting(api, declared.name)
   const p = withDeployedVolumes(declared, existing.services, context.warn)
-  const isRunByLeader = (await listDeployments(api, p.name)) !== null
-  if (isRunByLeader)
+  const hasDeployments = (await listDeployments(api, p.name)) !== null
+  if (hasDeployments)
     checkStackSize(
       p.name,
       Object.keys(p.services).length,
@@ -60,7 +62,7 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
       ...(s.configs ?? []).map((x) => `config ${x.source}`),
     ]),
   )
-  const files = await chooseFiles(api, p, used, existing.services, isRunByLeader)
+  const files = await chooseFiles(api, p, used, existing.services, hasDeployments)
   const missing = missingExternal(p, existing, files)
   if (missing) {
     // A deployer does not see what is not granted. The manager's refusal says how to grant it.
@@ -87,8 +89,9 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
   if (f.dryRun) return context.cli.out(lines(p, plan, files, f.prune ?? false))
 
   if (plan.services.some((s) => s.do === 'create')) await waitForPredecessors(api, p.name, progress)
-  if (!isRunByLeader)
-    return deployFromClient({ api, p, progress, flags: f, warn }, { existing, files, pin: images.pin })
+  const fromClient = (chosen: readonly FileStep[]): Promise<void> =>
+    deployFromClient({ api, p, progress, flags: f, warn }, { existing, files: chosen, pin: images.pin })
+  if (!hasDeployments) return fromClient(files)
   const written = files.filter((s) => s.id === null)
   const request = {
     Services: requestedServices(plan.services, p, f.withRegistryAuth),
@@ -99,6 +102,14 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
     Retain: Object.keys(p.disabled).map((name) => `${p.name}_${name}`),
     RollbackOnFailure: f.rollbackOnFailure,
     TimeoutSeconds: f.waitTimeout,
+  }
+  if (Buffer.byteLength(JSON.stringify(request)) > MESSAGE_BYTES_MAX) {
+    // A deployment in progress could overwrite a service that this deploy keeps.
+    await cancelDeployment(api, p.name)
+    warn(
+      `the deploy is larger than ${binarySize(MESSAGE_BYTES_MAX)}, so it runs in this command and ends with it. To let the leader run it, create large configs first, and declare them as external`,
+    )
+    return fromClient(await chooseFiles(api, p, used, existing.services))
   }
   const id = await startDeployment(api, p.name, request, warn)
   const created = [
