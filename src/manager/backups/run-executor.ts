@@ -13,6 +13,7 @@ import {
   LoadDumpOperation,
   StageVolumeOperation,
   type Task,
+  TaskEndReason,
   VolumeState,
 } from '#proto'
 import { imageKey } from '../../common/backup-images.js'
@@ -20,8 +21,7 @@ import { SHOAL_0_2_0 } from '../../common/features.js'
 import { conflict, newObjectId, ShoalError, unavailable, withSizeLabel } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { findPipelines } from '../../common/shell-pipeline.js'
-import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
-import { type Claim, claimHolders, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
+import { type Claim, claimHolders, endReason, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { findVolume, switchToStagedCopy } from '../volumes/homes.js'
 import { copyIdFor } from '../volumes/volume-index.js'
@@ -427,11 +427,13 @@ export class RunExecutor {
 /** Why no task runs on a copy of the volume: one is pending, or has failed. "" if that is not known. */
 function startError(tasks: readonly Task[], volume: string, copyId: string): string {
   const failing = tasks.filter((task) => task.status?.err && (isWanted(task) || copyIdFor(task, volume) === copyId))
-  const error = (failing.find(isWanted) ?? failing.at(-1))?.status?.err ?? ''
-  const remedy = error.startsWith(UNHEALTHY_ERROR)
-    ? '; the volume is empty until the restore command has run, so update the service with a health check that passes without data'
-    : ''
-  return printable(error, 200) + remedy
+  const task = failing.find(isWanted) ?? failing.at(-1)
+  if (!task) return ''
+  const remedy =
+    endReason(task) === TaskEndReason.END_UNHEALTHY
+      ? '; the volume is empty until the restore command has run, so update the service with a health check that passes without data'
+      : ''
+  return printable(task.status!.err, 200) + remedy
 }
 
 const stopGraceMs = (tasks: readonly Task[]): number =>

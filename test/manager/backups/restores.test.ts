@@ -354,3 +354,13 @@ test("--into empties the destination for another volume's dump, on the destinati
   await c.backups.cancelRun({ name: 'db' })
   t.regex(backupProblems(c.store.view(), c.clock.now())[0]!.remedy, /restore --snapshot abcd production --into db/)
 })
+
+test('a dump that is not loaded after two minutes is a problem', async (t) => {
+  const c = await setUp(t, DUMPED)
+  await c.restore()
+  await stageAndSwitch(c)
+  const after = (ms: number) => backupProblems(c.store.view(), c.clock.now() + ms)
+  t.deepEqual(after(MINUTE), [])
+  const remedy = 'wait, or if the command hangs: shoal backup cancel db'
+  t.like(after(3 * MINUTE), [{ kind: 'restore_waiting', remedy }])
+})
