@@ -42,6 +42,12 @@ export function labelledSizeBytes(labels: Labels | null | undefined): number | n
   }
 }
 
+/** An earlier version may have stored any value in a service, whose volumes must still be created. */
+export function withoutInvalidSize(labels: Labels): Labels {
+  const { [SIZE_LABEL]: _, ...others } = labels
+  return labelledSizeBytes(labels) === null ? others : labels
+}
+
 /** The labels of a volume that has this size; 0 for none. */
 export function withSizeLabel(labels: Labels, bytes: number): Labels {
   if ((labelledSizeBytes(labels) ?? 0) === bytes) return labels

@@ -82,6 +82,12 @@ test.serial('a volume is mounted again after a reboot, and a damaged one gives n
   t.regex((await volumes.copies.sizes!.refresh()).get('db')!.mountError, /does not mount/)
 })
 
+test.serial('a home is created without a size if an earlier version has stored an invalid one', async (t) => {
+  const { volumes } = await setUp(t)
+  await volumes.copies.claim('old', IDENTITY, { mine: '1', 'shoal.size': 'large' })
+  t.deepEqual((await volumes.get('old')).labels, { mine: '1' })
+})
+
 test.serial('an image that is still attached gets no second loop device', async (t) => {
   const { root, volumes, data, devices } = await setUp(t)
   const before = devices()

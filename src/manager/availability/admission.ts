@@ -23,7 +23,7 @@ import { VolumeIndex } from '../volumes/volume-index.js'
 
 export function requireManagersFor(view: ReadView, spec: AnySpec | null): void {
   const annotations = spec?.service?.annotations
-  if (annotations?.labels[MIN_AVAILABLE_LABEL] !== undefined)
+  if (minAvailable({ spec: spec?.service ?? null }, 0) !== null)
     requireManagers(view, 'min-available', `the label ${MIN_AVAILABLE_LABEL}`)
   if (usesReadiness(annotations)) requireManagers(view, 'readiness', `the label ${HEALTH_LABEL}=readiness`)
 }

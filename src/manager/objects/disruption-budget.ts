@@ -67,8 +67,9 @@ export const blockedStop = (
   isTransient,
 })
 
+/** An invalid value, which only an earlier version can have stored, is no minimum. */
 export const hasMinAvailable = (service: Service | null): boolean =>
-  service?.spec?.annotations?.labels[MIN_AVAILABLE_LABEL] !== undefined && !isJob(service) && !service.pendingDelete
+  service !== null && minAvailable(service, 0) !== null && !isJob(service) && !service.pendingDelete
 
 /** `spec` with the minimum that `source` has, or lacks. */
 export function withMinAvailableOf(source: ServiceSpec, spec: ServiceSpec): ServiceSpec {
@@ -80,7 +81,7 @@ export function withMinAvailableOf(source: ServiceSpec, spec: ServiceSpec): Serv
 }
 
 /** The label's number for a service with that many replicas; null if it is missing or not valid. */
-export function minAvailable({ spec }: Service, replicas: number): number | null {
+export function minAvailable({ spec }: Pick<Service, 'spec'>, replicas: number): number | null {
   const value = spec?.annotations?.labels[MIN_AVAILABLE_LABEL] ?? ''
   if (value === 'majority') return Math.floor(replicas / 2) + 1
   return /^\d{1,9}$/.test(value) ? Number(value) : null

@@ -12,6 +12,7 @@ import {
   replaceFile,
   stringifyWithChecksum,
   syncDirectory,
+  withoutInvalidSize,
   withSizeLabel,
 } from '../../common/index.js'
 import type { VolumeRecord } from '../contract.js'
@@ -144,7 +145,7 @@ export class LocalVolumeCopies implements VolumeCopies {
   onChange = (listener: () => void): (() => void) => this.changed.on(listener)
 
   async claim(name: string, cluster: CopyIdentity, labels: Readonly<Record<string, string>>): Promise<void> {
-    if (this.get(name) === null) await this.table.create(name, labels)
+    if (this.get(name) === null) await this.table.create(name, withoutInvalidSize(labels))
     await this.table.locks.run(name, () => {
       const { sealedBy: _, isRebuilt, ...record } = this.#plain(name)
       return this.#save({ ...record, cluster, labels: isRebuilt ? labels : record.labels })

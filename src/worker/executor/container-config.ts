@@ -8,6 +8,7 @@ import {
   PublishMode,
   type Task,
 } from '#proto'
+import { withoutInvalidSize, withSizeLabel } from '../../common/index.js'
 import type { CreateContainerBody, EndpointSettings, HostConfig, MountSpec, PortBinding } from '../../engine/index.js'
 import { taskName } from '../dependencies/index.js'
 import { TASK_LABEL } from '../task-label.js'
@@ -215,7 +216,7 @@ function mountSpec(m: Mount): MountSpec {
       ? {
           VolumeOptions: {
             NoCopy: m.volumeNoCopy,
-            Labels: m.volumeLabels,
+            Labels: volumeLabelsOf(m),
             ...(m.volumeDriver ? { DriverConfig: { Name: m.volumeDriver.name, Options: m.volumeDriver.options } } : {}),
             ...(m.volumeSubpath ? { Subpath: m.volumeSubpath } : {}),
           },
@@ -254,4 +255,11 @@ function endpoints(t: Task): Record<string, EndpointSettings> {
     }
   }
   return out
+}
+
+/** Leaves out a size that the engine would refuse. Only an earlier version can have stored one. */
+function volumeLabelsOf({ volumeLabels, volumeDriver }: Mount): Mount['volumeLabels'] {
+  const canHaveSize =
+    (volumeDriver?.name || 'local') === 'local' && Object.keys(volumeDriver?.options ?? {}).length === 0
+  return withoutInvalidSize(canHaveSize ? volumeLabels : withSizeLabel(volumeLabels, 0))
 }

@@ -1,9 +1,21 @@
 // Labels of Shoal's that are misplaced or misspelt, and those that only an earlier version has accepted.
 import test from 'ava'
-import { DNSConfig, Mount, MountType, NetworkSpec, ObjectKind, ServiceMode, type ServiceSpec } from '#proto'
+import {
+  AnySpec,
+  DNSConfig,
+  Mount,
+  MountType,
+  NetworkSpec,
+  NodeRole,
+  ObjectKind,
+  ServiceMode,
+  type ServiceSpec,
+} from '#proto'
 import { ignoredLabels } from '../../../src/common/known-labels.js'
 import type { LabelPlace } from '../../../src/common/label-table.js'
+import { ADMISSIONS } from '../../../src/manager/features.js'
 import { labelProblems } from '../../../src/manager/labels/problems.js'
+import { hasMinAvailable } from '../../../src/manager/objects/index.js'
 import { ControlLab, named, spec } from './lab.js'
 
 const mount = (volumeLabels: Record<string, string>, type: MountType = MountType.VOLUME): Mount =>
@@ -68,6 +80,10 @@ test('what an earlier version has stored can be scaled and rolled back with a wa
     labelled({ 'shoal.domain': 'not a domain!' }),
     labelled({ 'shoal.placement': 'anywhere' }),
     labelled({ 'shoal.autoscale': 'yes' }),
+    labelled({ 'shoal.min-available': '50%' }),
+    labelled({ 'shoal.health': '/healthz' }),
+    labelled({ 'shoal.job.timeout': 'never' }),
+    spec({}, { mounts: [mount({ 'shoal.size': 'large' })] }),
     spec({}, { labels: { 'shoal.rebalance': 'false' } }),
     spec({}, { mounts: [mount({ 'shoal.backup': 'nightly' })] }),
     spec({}, { mounts: [mount({}, MountType.CLUSTER_VOLUME)] }),
@@ -83,6 +99,20 @@ test('what an earlier version has stored can be scaled and rolled back with a wa
     t.is(lab.store.view().get('service', id)!.spec!.mode!.replicated!.replicas, 3)
     await t.notThrowsAsync(update(stored, true))
   }
+})
+
+test('a stored invalid shoal.min-available is no minimum, and needs no upgrade of the managers', async (t) => {
+  const lab = await ControlLab.create()
+  const service = await lab.service(spec())
+  await lab.node({ role: NodeRole.MANAGER }, { features: [] })
+  const withMinimum = (value: string): ServiceSpec => labelled({ 'shoal.min-available': value })
+  const admit = (value: string): void => {
+    for (const admission of ADMISSIONS)
+      admission.requireManagers?.(lab.store.view(), AnySpec.create({ service: withMinimum(value) }))
+  }
+  t.throws(() => admit('majority'), { code: 'managersTooOld' })
+  t.notThrows(() => admit('50%'))
+  t.false(hasMinAvailable({ ...service, spec: withMinimum('50%') }))
 })
 
 /** A service whose spec is in the store without having been validated. Returns a function that updates it. */

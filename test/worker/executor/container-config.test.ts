@@ -2,7 +2,17 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import { ContainerSpec, GenericResource, HostOptions, ResourceRequirements, Resources, Task, TaskSpec } from '#proto'
+import {
+  ContainerSpec,
+  GenericResource,
+  HostOptions,
+  Mount,
+  MountType,
+  ResourceRequirements,
+  Resources,
+  Task,
+  TaskSpec,
+} from '#proto'
 import { containerBody } from '../../../src/worker/executor/container-config.js'
 import { gpusOf, withChosenDevices } from '../../../src/worker/executor/task-devices.js'
 
@@ -120,4 +130,18 @@ test('a memory reservation becomes a soft limit that the engine accepts', (t) =>
   t.is(softLimit(64, 128), 64 * MIB)
   t.is(softLimit(256, 128), 128 * MIB)
   t.is(softLimit(4, 0), undefined)
+})
+
+test('a size that the engine would refuse, which an earlier version has stored, is left out', (t) => {
+  const labels = (size: string, volumeDriver: Mount['volumeDriver'] = null) => {
+    const volumeLabels = { mine: '1', 'shoal.size': size }
+    const mounts = [
+      Mount.create({ type: MountType.VOLUME, source: 'data', target: '/data', volumeLabels, volumeDriver }),
+    ]
+    return containerBody(task(), { ...container, mounts }, []).HostConfig?.Mounts?.[0]?.VolumeOptions?.Labels
+  }
+  t.deepEqual(labels('40G', { name: 'local', options: {} }), { mine: '1', 'shoal.size': '40G' })
+  t.deepEqual(labels('large'), { mine: '1' })
+  t.deepEqual(labels('40G', { name: '', options: { type: 'nfs' } }), { mine: '1' })
+  t.deepEqual(labels('40G', { name: 'plugin', options: {} }), { mine: '1' })
 })
