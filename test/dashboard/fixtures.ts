@@ -253,6 +253,8 @@ const shopEngine = (): Record<string, unknown> => ({
       {
         ...{ Name: 'shop_data', Status: 'ready', Services: ['shop_db'], LastBackup: timestamp(300) },
         ...{ Home: { NodeID: 'w1', Hostname: 'w1' }, Copies: [], Move: null, LastMove: null },
+        Standby: { NodeID: 'm1', Hostname: 'm1', State: 'ready', AgeSeconds: 6.2, Armed: true, Error: '' },
+        LastFailover: { Time: timestamp(300), From: 'w2', To: 'w1', MaxLossSeconds: 23, Automatic: true },
       },
     ],
   },

@@ -433,6 +433,13 @@ pageTest('Roll back and Drain show what would change or stop', shop, async (t, {
   t.deepEqual(await tab.accessibilityViolations(), [])
 })
 
+pageTest('a volume shows both copies, and its last failover', shop, async (t, { tab, page }) => {
+  await tab.show('volumes', '[aria-label="Volumes"]')
+  const text = await page.locator('[aria-label="Volumes"]').innerText()
+  t.regex(text, /w1\s+m1\s+Ready\s+7s behind, automatic failover is armed/)
+  t.regex(text, /Failed over from w2 .*: at most 23s of writes were lost/)
+})
+
 pageTest('a service shows its volumes, networks, secrets and revisions', shop, async (t, { tab, page }) => {
   await tab.show('services/shop_web', '.facts :text("shop_front")')
   t.regex(await page.locator('.facts').innerText(), /shop_uploads:\/srv\/uploads.*shop_front.*session_key/s)

@@ -1,9 +1,12 @@
 import type { VNode } from 'preact'
+import { goDuration } from '../../../common/duration.js'
+import type { FailoverJson, StandbyJson, StandbyState } from '../../../common/volume-standby.js'
 import { Empty, Page, Result } from '../components/layout.js'
 import { Table } from '../components/table.js'
 import { Badge, Link, Meter, None, ServiceLinks, Time } from '../components/values.js'
 import { bytesText, capitalized } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
+import type { Tone } from '../state/status.js'
 import { useEngine } from '../state/use-engine.js'
 
 interface NodeName {
@@ -20,10 +23,22 @@ interface Volume {
   readonly Copies: readonly (NodeName & { readonly State: string })[]
   readonly Move: { readonly Progress: { readonly ReceivedBytes: number; readonly TotalBytes: number } | null } | null
   readonly LastMove: { readonly Error: string } | null
+  /** Both are missing in the response of an older manager. */
+  readonly Standby?: StandbyJson | null
+  readonly LastFailover?: FailoverJson | null
+}
+
+const STANDBY_TONES: Readonly<Record<StandbyState, Tone>> = {
+  copying: 'progress',
+  ready: 'ok',
+  behind: 'warning',
+  down: 'warning',
 }
 
 export function VolumesPage({ cluster }: { cluster: Cluster }): VNode {
-  const volumes = useEngine<{ Volumes: Volume[] }>('/shoal/volumes', cluster.versions.volumes)
+  // The age of a standby changes without an event, so the list is also read as often as the usage.
+  const version = cluster.versions.volumes + cluster.versions.usage
+  const volumes = useEngine<{ Volumes: Volume[] }>('/shoal/volumes', version)
   return (
     <Page title="Volumes" summary="The volumes of all nodes">
       <Result of={volumes}>
@@ -41,6 +56,7 @@ export function VolumesPage({ cluster }: { cluster: Cluster }): VNode {
                 Name: (volume) => <strong>{volume.Name}</strong>,
                 Status: statusCell,
                 Node: nodesCell,
+                ...(Volumes.some((volume) => volume.Standby) && { Standby: standbyCell }),
                 'Used by': (volume) => <ServiceLinks names={volume.Services} />,
                 'Last backup': (volume) => <Time at={volume.LastBackup} />,
               }}
@@ -52,7 +68,7 @@ export function VolumesPage({ cluster }: { cluster: Cluster }): VNode {
   )
 }
 
-const statusCell = ({ Status, Move, LastMove }: Volume): VNode => (
+const statusCell = ({ Status, Move, LastMove, LastFailover }: Volume): VNode => (
   <>
     {Status === 'ready' ? <Badge status={{ tone: 'ok', label: Status }} /> : capitalized(Status)}
     {Move?.Progress && (
@@ -62,8 +78,38 @@ const statusCell = ({ Status, Move, LastMove }: Volume): VNode => (
       </span>
     )}
     {!Move && LastMove?.Error && <span class="detail muted">The last move failed: {LastMove.Error}</span>}
+    {LastFailover && (
+      <span class="detail muted">
+        Failed over from <bdi>{LastFailover.From}</bdi> <Time at={LastFailover.Time} />: {lossText(LastFailover)}
+      </span>
+    )}
   </>
 )
+
+const secondsText = (seconds: number): string => goDuration(Math.ceil(seconds) * 1e9)
+
+const lossText = ({ MaxLossSeconds }: FailoverJson): string =>
+  MaxLossSeconds === null
+    ? 'no bound on the loss is known'
+    : `at most ${secondsText(MaxLossSeconds)} of writes were lost`
+
+function standbyCell({ Standby }: Volume): VNode {
+  if (!Standby) return <None />
+  const { NodeID, Hostname, State, AgeSeconds, Armed } = Standby
+  return (
+    <>
+      <span class="inline-list">
+        <Link to={['nodes', NodeID]}>{Hostname}</Link>
+        <Badge status={{ tone: STANDBY_TONES[State], label: State }} />
+      </span>
+      <span class="detail muted">
+        {AgeSeconds !== null && `${secondsText(AgeSeconds)} behind, `}
+        {Armed ? 'automatic failover is armed' : 'no automatic failover'}
+      </span>
+      {Standby.Error && <span class="detail muted">{capitalized(Standby.Error)}</span>}
+    </>
+  )
+}
 
 function nodesCell({ Home, Copies }: Volume): VNode {
   const nodes = Home ? [Home] : Copies.filter((copy) => copy.State === 'active')
