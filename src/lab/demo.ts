@@ -3,6 +3,7 @@ import { systemClock as clock } from '../common/clock.js'
 import { ShoalError } from '../common/errors.js'
 import { call } from './api-client.js'
 import { onPath, SHOALD, shoalCommand } from './binaries.js'
+import { FailoverDemo } from './demo-failover.js'
 import { DEMO_DOMAIN, showHttps } from './demo-https.js'
 import { Lab } from './lab.js'
 import { type LabHost, labDir } from './plan.js'
@@ -153,8 +154,16 @@ class Demo {
       await this.steps.run(`leader: ${leader.name} is switched off while a client keeps fetching the page`, () =>
         this.#killLeader(leader, apiHost, scaled),
       )
-      const worker = this.lab.host('w2')
+      const failover = new FailoverDemo(this.lab, this.#client, this.print)
+      const home = await this.steps.run('volume: the service "files" writes to "data", which has a standby', () =>
+        failover.create(apiHost, this.#image),
+      )
+      const worker = home ?? this.lab.host('w2')
       await this.steps.run(`worker: ${worker.name} is switched off`, () => this.#killWorker(worker, apiHost))
+      if (home)
+        await this.steps.run('failover: "shoal volume failover data" makes the standby the home', () =>
+          failover.failOver(apiHost, home),
+        )
       await this.steps.run('the cluster now', () => this.#showNodes(apiHost))
       if (link) this.#printNextSteps(leader, apiHost, link)
     } finally {

@@ -46,7 +46,7 @@ export const WEB_CHANGES = ['CMD ["httpd", "-f", "-p", "80", "-h", "/var/www"]',
  * Whether the program needs no interpreter (PT_INTERP), which an empty image does not have. Debian's package busybox
  * needs one, busybox-static does not.
  */
-function isStatic(program: string): boolean {
+export function isStatic(program: string): boolean {
   if (!existsSync(program)) return false
   const fd = openSync(program, 'r')
   try {

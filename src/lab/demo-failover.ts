@@ -1,0 +1,101 @@
+import { statfsSync } from 'node:fs'
+import { systemClock as clock } from '../common/clock.js'
+import { SIZE_LABEL } from '../common/volume-size.js'
+import { STANDBY_LABEL, type StandbyJson, standbyText } from '../common/volume-standby.js'
+import { hostObstacle } from '../runtime/volume/volume-image.js'
+import { call } from './api-client.js'
+import type { Lab } from './lab.js'
+import type { LabHost } from './plan.js'
+import type { ProbeClient } from './probe-client.js'
+import { until } from './wait.js'
+import { BUSYBOX, isStatic } from './web-image.js'
+
+const PORT = 8081
+const VOLUME = '/shoal/volumes/data'
+/** For both copies, and what a host keeps free. */
+const FREE_BYTES_MIN = 2 ** 30
+const WAIT = { timeoutS: 180 }
+/** Each task adds a line to the file that it serves. */
+const SCRIPT = 'echo "written on $NODE" >>/data/index.html && exec httpd -f -p 80 -h /data'
+
+interface VolumeJson {
+  readonly Home: { readonly Hostname: string }
+  readonly Standby: StandbyJson | null
+}
+
+/** The demonstration's service with a volume, which has a standby and fails over. */
+export class FailoverDemo {
+  #contents = ''
+
+  constructor(
+    private readonly lab: Lab,
+    private readonly client: ProbeClient,
+    private readonly print: (line: string) => void,
+  ) {}
+
+  /** Resolves with the volume's home once the standby has its data, or with null if this machine cannot show it. */
+  async create(manager: LabHost, image: string): Promise<LabHost | null> {
+    const obstacle = this.#obstacle()
+    if (obstacle) {
+      this.print(`    skipped: ${obstacle}`)
+      return null
+    }
+    const Labels = { [SIZE_LABEL]: '256M', [STANDBY_LABEL]: '2s' }
+    await call(manager.socket, 'POST', '/services/create', {
+      body: {
+        Name: 'files',
+        TaskTemplate: {
+          ContainerSpec: {
+            Image: image,
+            Args: ['sh', '-c', SCRIPT],
+            Env: ['NODE={{.Node.Hostname}}'],
+            Mounts: [{ Type: 'volume', Source: 'data', Target: '/data', VolumeOptions: { Labels } }],
+            StopGracePeriod: 1e9,
+          },
+          RestartPolicy: { Condition: 'any', Delay: 1e9 },
+        },
+        EndpointSpec: { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: PORT }] },
+      },
+    })
+    await this.#showFile(manager)
+    const writtenMs = clock.monotonic()
+    const copied = async (): Promise<VolumeJson | false> => {
+      const elapsedMs = clock.monotonic() - writtenMs
+      const volume = await call<VolumeJson>(manager.socket, 'GET', VOLUME)
+      const { State, AgeSeconds } = volume.Standby ?? {}
+      return State === 'ready' && (AgeSeconds ?? Infinity) * 1000 < elapsedMs && volume
+    }
+    const { Home, Standby } = await until('the standby has the file', clock, copied, WAIT)
+    this.print(`    home: ${Home.Hostname}; standby: ${standbyText(Standby!)}`)
+    return this.lab.host(Home.Hostname)
+  }
+
+  /** The home must be down. An automatic failover would make the demonstration wait for a minute. */
+  async failOver(manager: LabHost, oldHome: LabHost): Promise<void> {
+    // An election can fail the request, before or after it has had its effect.
+    const promoted = async (): Promise<boolean> => {
+      if ((await call<VolumeJson>(manager.socket, 'GET', VOLUME)).Home.Hostname !== oldHome.name) return true
+      await call(manager.socket, 'POST', `${VOLUME}/failover`)
+      return false
+    }
+    await until('the standby is the home', clock, promoted, WAIT)
+    await this.#showFile(manager)
+  }
+
+  /** The file must have kept its lines, and have a new one. */
+  async #showFile(host: LabHost): Promise<void> {
+    const read = async (): Promise<string> => {
+      const text = await this.client.get(`http://${host.address}:${PORT}/`)
+      if (text === this.#contents || !text.startsWith(this.#contents)) throw new Error(`it has "${text.trim()}"`)
+      return text
+    }
+    this.#contents = await until('the file is served', clock, read, WAIT)
+    this.print(`    its file has: ${this.#contents.trim().replaceAll('\n', ', ')}`)
+  }
+
+  #obstacle(): string {
+    if (!isStatic(BUSYBOX)) return 'busybox-static is not installed'
+    const { bavail, bsize } = statfsSync(this.lab.plan.dir)
+    return hostObstacle() || (bavail * bsize < FREE_BYTES_MIN ? 'less than 1 GiB of disk space is free' : '')
+  }
+}
