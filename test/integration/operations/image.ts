@@ -35,11 +35,16 @@ export function postgresBin(): string {
 }
 
 /** The server and the client, with their libraries and what `initdb` reads. */
-function postgresFiles(): string[] {
+export function postgresFiles(): string[] {
   const bin = postgresBin()
   const programs = ['postgres', 'initdb', 'psql'].map((name) => join(bin, name))
   const modules = ['plpgsql.so', 'dict_snowball.so'].map((name) => join(bin, '../lib', name))
-  const libraries = execFileSync('ldd', programs, { encoding: 'utf8' }).match(/\/\S+(?= \(0x)/g) ?? []
   const share = join(bin, '..').replace('/usr/lib/', '/usr/share/')
-  return [...new Set([...programs, ...modules, ...libraries, share, '/usr/share/zoneinfo/UTC'])]
+  return [...new Set([...withLibraries(programs), ...modules, share, '/usr/share/zoneinfo/UTC'])]
+}
+
+/** The programs and their shared libraries. */
+export function withLibraries(programs: readonly string[]): string[] {
+  const libraries = execFileSync('ldd', programs, { encoding: 'utf8' }).match(/\/\S+(?= \(0x)/g) ?? []
+  return [...programs, ...libraries]
 }
