@@ -1,6 +1,6 @@
-import { type Volume, VolumeOrigin, VolumeState } from '#proto'
+import { type Task, TaskEndReason, TaskState, TaskStatus, type Volume, VolumeOrigin, VolumeState } from '#proto'
 import { MAX_LOSS_LABEL, STANDBY_LABEL } from '../../common/index.js'
-import { equal, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
+import { equal, holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isOutdated } from './availability.js'
 import { BACKUP_LABEL, HOME_LABEL, isBackupLabel } from './contract.js'
@@ -11,7 +11,7 @@ import { planQueuedMoves } from './queued-moves.js'
 import { rejoinedHome } from './reported-copies.js'
 import { withKeptSize } from './sizes.js'
 import { sampleTask, volumeUses } from './uses.js'
-import { VolumeIndex, volumeName } from './volume-index.js'
+import { copyIdFor, VolumeIndex, volumeName } from './volume-index.js'
 
 /** One transaction. It fails with `outOfSequence` if a volume has changed since the plan was made. */
 export type VolumeWrite = (tx: Transaction) => void
@@ -34,9 +34,10 @@ export function planVolumes(
       continue
     }
     if (refreshed !== volume) writes.push((tx) => tx.update('volume', refreshed))
-    for (const task of index.users(volume))
-      if (isWanted(task) && task.replace === null && isOutdated(task, volume))
-        writes.push((tx) => replaceTask(tx, task))
+    for (const task of index.users(volume).filter((user) => isOutdated(user, volume))) {
+      if (isWanted(task) && task.replace === null) writes.push((tx) => replaceTask(tx, task))
+      if (!isWanted(task) && isOnFailedCopy(view, task, volume)) writes.push((tx) => orphanTask(tx, task))
+    }
     if (volume.move !== null) moves.set(volume.move.id, [...(moves.get(volume.move.id) ?? []), volume])
   }
   // A move's next step waits for the pass after these writes, which it would conflict with.
@@ -45,6 +46,29 @@ export function planVolumes(
       writes.push(...planMove(index, volumes, nowMs, newId))
   writes.push(...planQueuedMoves(view, nowMs, newId))
   return writes
+}
+
+function isOnFailedCopy(view: ReadView, task: Task, volume: Volume): boolean {
+  const copyId = copyIdFor(task, volumeName(volume))
+  const copies = view.get('node', task.nodeId)?.description?.volumes ?? []
+  return copies.some((copy) => copy.id === copyId && copy.size?.mountError)
+}
+
+/**
+ * A node whose disk has failed stays ready, but cannot record that a task has stopped, and so never reports it. The task
+ * cannot write either, so its successor need not wait.
+ */
+function orphanTask(tx: Transaction, { id }: Task): void {
+  const task = tx.get('task', id)
+  if (task === null || !holdsNode(task)) return
+  const status = TaskStatus.create({
+    ...task.status,
+    state: TaskState.TASK_ORPHANED,
+    endReason: TaskEndReason.END_EVICTED,
+    timestamp: tx.now,
+    message: 'orphaned: the file system of its volume has failed',
+  })
+  tx.update('task', { ...task, status })
 }
 
 /** When homes are turned on, or a label is added, the node where the tasks run becomes the home. */

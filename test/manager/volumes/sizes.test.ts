@@ -1,12 +1,14 @@
 import test, { type ExecutionContext } from 'ava'
-import { ContainerSpec, Mount, MountType, MoveVolumeRequest, TaskState, VolumeCopy, VolumeSize } from '#proto'
+import { ContainerSpec, Mount, MountType, MoveVolumeRequest, TaskState, VolumeCopy, VolumeOrigin, VolumeSize } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { isDirty } from '../../../src/manager/objects/index.js'
 import { beginMove } from '../../../src/manager/volumes/begin-move.js'
+import { saveVolume, withNewCopy } from '../../../src/manager/volumes/homes.js'
 import { findVolume } from '../../../src/manager/volumes/index.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from '../../../src/manager/volumes/size-checks.js'
 import { wantedSizeBytes } from '../../../src/manager/volumes/sizes.js'
-import { startCluster } from '../support/cluster.js'
+import { VolumeIndex } from '../../../src/manager/volumes/volume-index.js'
+import { RUNS, startCluster } from '../support/cluster.js'
 
 const GIB = 1024 ** 3
 const container = (size: string | null, source = 'db'): ContainerSpec => {
@@ -132,4 +134,25 @@ test('a size that is invalid, below the data or on a volume of each node is refu
   t.throws(check('512M'), { message: /has 1GiB of data, too much for a shoal.size of 512MiB/ })
   t.throws(check('1G', 'db-{{.Node.ID}}'), { message: /needs a volume that can have a home/ })
   t.notThrows(check('1.5G'))
+})
+
+test('a task that never stops holds up the new home only while its own copy works', async (t) => {
+  const { c, id, volume } = await setUp(t)
+  const old = { name: 'db', id: volume().copyId }
+  c.behaviours.set('nginx', { ...RUNS, stopMs: 3_600_000 })
+  await c.addNode('n4', { features: [...FEATURES] })
+  await c.store.update((tx) => {
+    const next = { node: tx.get('node', 'n4'), origin: VolumeOrigin.ORIGIN_EMPTY, copyId: 'new' }
+    saveVolume(tx, withNewCopy(new VolumeIndex(tx), volume(), next))
+  })
+  const runsAtNewHome = () => c.running(id).some((task) => task.nodeId === 'n4')
+  await c.clock.advance(20_000)
+  t.false(runsAtNewHome())
+  await c.store.update((tx) => {
+    const node = tx.get('node', 'n3')!
+    const volumes = [VolumeCopy.create({ ...old, size: { ...used(0.5), mountError: 'read-only' } })]
+    tx.update('node', { ...node, description: { ...node.description!, volumes } })
+  })
+  await c.clock.advance(6000)
+  t.true(runsAtNewHome())
 })
