@@ -1,5 +1,5 @@
 import test from 'ava'
-import { type Acknowledgement, checkLoss, checkSingleWriter, longestGapMs } from './checks.js'
+import { type Acknowledgement, checkLoss, checkSingleWriter, longestGapMs, mostMissedInARow } from './checks.js'
 
 /** One row a second, from the nodes with these letters. */
 const answers = (nodes: string): Acknowledgement[] =>
@@ -22,4 +22,5 @@ test('only the last rows of the old home may be lost, within the bound', (t) => 
 
 test('an outage that has not ended counts as a gap', (t) => {
   t.is(longestGapMs(answers('aaa'), { fromMs: 500, toMs: 9000 }), 7000)
+  t.is(mostMissedInARow([0, 1, 2, 3, 4], answers('aaa')), 2)
 })

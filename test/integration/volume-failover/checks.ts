@@ -46,3 +46,14 @@ export function longestGapMs(all: readonly Acknowledgement[], period: { fromMs: 
   const times = [period.fromMs, ...all.map((a) => a.receivedMs).filter((ms) => ms > period.fromMs), period.toMs]
   return Math.max(...times.slice(1).map((ms, i) => ms - times[i]!))
 }
+
+/** The longest run of these requests that was not acknowledged. */
+export function mostMissedInARow(ids: readonly number[], all: readonly Acknowledgement[]): number {
+  const acknowledged = new Set(all.map((a) => a.id))
+  let [run, longest] = [0, 0]
+  for (const id of ids) {
+    run = acknowledged.has(id) ? 0 : run + 1
+    longest = Math.max(longest, run)
+  }
+  return longest
+}

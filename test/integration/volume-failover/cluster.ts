@@ -9,7 +9,7 @@ import { buildImage, type Store } from './image.js'
 import { PORT } from './writers.js'
 
 const TIMEOUT_MS = 240_000
-const POLL_INTERVAL_MS = 1000
+const POLL_INTERVAL_MS = 2000
 
 export interface VolumeJson {
   readonly Home: { readonly Hostname: string } | null

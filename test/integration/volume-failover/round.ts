@@ -1,15 +1,14 @@
 import assert from 'node:assert/strict'
 import { randomInt } from 'node:crypto'
 import { clock, type LabHost } from '../support.js'
-import { type Acknowledgement, checkLoss, checkSingleWriter, longestGapMs } from './checks.js'
+import { checkLoss, checkSingleWriter, longestGapMs, mostMissedInARow } from './checks.js'
 import type { Cluster, VolumeJson } from './cluster.js'
 import type { Writers } from './writers.js'
 
 const SNAPSHOT_INTERVAL_MS = 10_000
-/** A longer time without an acknowledgement is an interruption. */
-const GAP_MS_MAX = 5000
-/** The lease, and a second for the last response to be read. */
-const FENCED_WITHIN_MS = 16_000
+/** More failed requests in a row are an interruption. They are counted, not timed, since a busy machine delays the clients too. */
+const MISSED_MAX = 2
+const FENCED_WITHIN_MS = 15_000
 
 /** In seconds. `loss` and `bound` only after a failover. */
 export type Figures = { readonly downtime: number; readonly loss?: number; readonly bound?: number }
@@ -20,6 +19,7 @@ export class Round {
   readonly standby: LabHost
   readonly third: LabHost
   readonly #beganMs = clock.monotonic()
+  readonly #lastIdBefore: number
   /** What the scenario has caused. */
   #outcome: 'stayed' | 'moved' | 'failed over' = 'stayed'
 
@@ -28,6 +28,7 @@ export class Round {
     private readonly writers: Writers,
     private readonly before: VolumeJson,
   ) {
+    this.#lastIdBefore = writers.lastId
     this.home = cluster.lab.host(before.Home!.Hostname)
     this.standby = cluster.lab.host(before.Standby!.Hostname)
     this.third = cluster.lab.plan.hosts.find((host) => host !== this.home && host !== this.standby)!
@@ -62,9 +63,12 @@ export class Round {
   /** Waits until the round has lasted this long. These clients must have been served throughout. */
   async expectService(seconds: number, clients = this.cluster.lab.plan.hosts): Promise<void> {
     await clock.sleep(Math.max(0, this.#beganMs + seconds * 1000 - clock.monotonic()))
+    const { writers } = this
+    const ids = Array.from({ length: writers.lastId - this.#lastIdBefore }, (_, i) => this.#lastIdBefore + i + 1)
+    await this.untilServed(...clients)
     for (const { name } of clients) {
-      const gapMs = this.#gapMs(this.writers.acknowledged.filter((a) => a.client === name))
-      assert.ok(gapMs <= GAP_MS_MAX, `the client on ${name} was not served for ${Math.round(gapMs)} ms`)
+      const missed = mostMissedInARow(ids.filter((id) => writers.clientOf(id) === name), writers.acknowledged)
+      assert.ok(missed <= MISSED_MAX, `${missed} requests in a row of the client on ${name} have failed`)
     }
   }
 
@@ -72,8 +76,8 @@ export class Round {
   async expectNoService(seconds: number): Promise<void> {
     const sinceMs = clock.monotonic()
     await clock.sleep(seconds * 1000)
-    const { node, receivedMs } = this.writers.acknowledged.at(-1)!
-    assert.ok(receivedMs - sinceMs <= FENCED_WITHIN_MS, `${node} answered after ${Math.round(receivedMs - sinceMs)} ms`)
+    const { node, sentMs } = this.writers.acknowledged.at(-1)!
+    assert.ok(sentMs - sinceMs <= FENCED_WITHIN_MS, `${node} answered after ${Math.round(sentMs - sinceMs)} ms`)
   }
 
   async expectFailover({ isAutomatic } = { isAutomatic: true }): Promise<void> {
@@ -112,7 +116,7 @@ export class Round {
     const failover = this.#hasFailedOver(after) ? await this.#finishFailover(after) : null
 
     const all = [...writers.acknowledged]
-    const downtime = this.#gapMs(all) / 1000
+    const downtime = longestGapMs(all, { fromMs: this.#beganMs, toMs: clock.monotonic() }) / 1000
     checkSingleWriter(all, this.#outcome === 'stayed' ? [home.name] : [home.name, standby.name])
     let lossMs = 0
     for (const store of cluster.stores) {
@@ -142,10 +146,6 @@ export class Round {
 
   #hasFailedOver(volume: VolumeJson): boolean {
     return volume.LastFailover?.Time !== this.before.LastFailover?.Time
-  }
-
-  #gapMs(acknowledged: readonly Acknowledgement[]): number {
-    return longestGapMs(acknowledged, { fromMs: this.#beganMs, toMs: clock.monotonic() })
   }
 }
 

@@ -10,14 +10,15 @@ const INTERVAL_MS = 333
 export class Writers {
   /** In the order of their arrival. */
   readonly acknowledged: Acknowledgement[] = []
+  lastId = 0
   readonly #clients: readonly ProbeClient[]
   readonly #timer: NodeJS.Timeout
 
-  constructor({ plan: { hosts } }: Lab) {
+  constructor(private readonly lab: Lab) {
+    const { hosts } = lab.plan
     this.#clients = hosts.map((host) => new ProbeClient(host.netns))
-    let lastId = 0
     this.#timer = setInterval(() => {
-      const [id, sentMs] = [++lastId, clock.monotonic()]
+      const [id, sentMs] = [++this.lastId, clock.monotonic()]
       const { name: client, address } = hosts[id % hosts.length]!
       this.#clients[id % hosts.length]!.get(`http://${address}:${PORT}/cgi-bin/write?${id}`).then(
         // A response without a length can be cut off after its headers.
@@ -25,6 +26,11 @@ export class Writers {
         () => {}, // not acknowledged
       )
     }, INTERVAL_MS)
+  }
+
+  /** The host that has sent this row. */
+  clientOf(id: number): string {
+    return this.lab.plan.hosts[id % this.#clients.length]!.name
   }
 
   async stop(): Promise<void> {
