@@ -67,7 +67,10 @@ export class Round {
     const ids = Array.from({ length: writers.lastId - this.#lastIdBefore }, (_, i) => this.#lastIdBefore + i + 1)
     await this.untilServed(...clients)
     for (const { name } of clients) {
-      const missed = mostMissedInARow(ids.filter((id) => writers.clientOf(id) === name), writers.acknowledged)
+      const missed = mostMissedInARow(
+        ids.filter((id) => writers.clientOf(id) === name),
+        writers.acknowledged,
+      )
       assert.ok(missed <= MISSED_MAX, `${missed} requests in a row of the client on ${name} have failed`)
     }
   }

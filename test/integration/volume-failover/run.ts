@@ -47,7 +47,7 @@ const lab = await createLab(
   DISK_BYTES,
 )
 const teardowns: (() => unknown)[] = []
-const writers = new Writers(lab)
+const writers = new Writers(lab, scenario.stores?.length ?? 1)
 
 async function runRounds(): Promise<void> {
   const webhook = await startWebhook({ teardown: (step) => teardowns.push(step) }, lab)

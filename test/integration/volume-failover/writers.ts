@@ -3,7 +3,7 @@ import { clock, type Lab } from '../support.js'
 import type { Acknowledgement } from './checks.js'
 
 export const PORT = 8080
-/** Between two requests, which the hosts send in turn. This is the resolution of all measured times. */
+/** For each store, between two requests, which the hosts send in turn. This is the resolution of all measured times. */
 const INTERVAL_MS = 333
 
 /** A client on each host that writes rows through that host's published port, so each side of any partition has one. */
@@ -14,7 +14,10 @@ export class Writers {
   readonly #clients: readonly ProbeClient[]
   readonly #timer: NodeJS.Timeout
 
-  constructor(private readonly lab: Lab) {
+  constructor(
+    private readonly lab: Lab,
+    storeCount: number,
+  ) {
     const { hosts } = lab.plan
     this.#clients = hosts.map((host) => new ProbeClient(host.netns))
     this.#timer = setInterval(() => {
@@ -25,7 +28,7 @@ export class Writers {
         (node) => node && this.acknowledged.push({ id, client, node, sentMs, receivedMs: clock.monotonic() }),
         () => {}, // not acknowledged
       )
-    }, INTERVAL_MS)
+    }, INTERVAL_MS * storeCount)
   }
 
   /** The host that has sent this row. */

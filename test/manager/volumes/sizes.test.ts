@@ -1,5 +1,14 @@
 import test, { type ExecutionContext } from 'ava'
-import { ContainerSpec, Mount, MountType, MoveVolumeRequest, TaskState, VolumeCopy, VolumeOrigin, VolumeSize } from '#proto'
+import {
+  ContainerSpec,
+  Mount,
+  MountType,
+  MoveVolumeRequest,
+  TaskState,
+  VolumeCopy,
+  VolumeOrigin,
+  VolumeSize,
+} from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { isDirty } from '../../../src/manager/objects/index.js'
 import { beginMove } from '../../../src/manager/volumes/begin-move.js'
