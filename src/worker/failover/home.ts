@@ -1,11 +1,11 @@
 import { FenceReport, type Volume } from '#proto'
-import { type Clock, conflict, unavailable } from '../../common/index.js'
+import { type Clock, conflict, isOutOfSpace, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { LEASE_PORT } from '../../common/volume-failover.js'
 import type { VolumeCopies } from '../../runtime/index.js'
 import { nameOf, type VolumeState } from '../volumes/volume-state.js'
 import type { FencedContainer, FenceRecord, LeaseRequest, LeaseStatus, RecordStore } from './contract.js'
-import { ARM_AFTER_MS, DISARM_AFTER_MS } from './options.js'
+import { ARM_AFTER_MS, DISARM_AFTER_MS, DISK_CHECK_MS } from './options.js'
 import { Records } from './records.js'
 import { isGrantOf, mayRemoveFence } from './rules.js'
 
@@ -33,6 +33,8 @@ export class HomeLeases {
   readonly #released = new WeakSet<FenceRecord>()
   /** By `keyOf`. */
   readonly #progress = new Map<string, Progress>()
+  /** When each check began. */
+  readonly #diskChecks = new WeakMap<FenceRecord, number>()
 
   constructor(private readonly modules: HomeModules) {
     this.records = new Records(modules.fenceStore, modules.logger)
@@ -135,8 +137,24 @@ export class HomeLeases {
     // The standby is to take over.
     if (status?.hasVolumeFailed) return reportOf(fence, { epoch })
     const ofManagers = volume && (volume.lease?.id === fence.leaseId ? volume.lease.obstacle : 'its lease has changed')
-    const { obstacle, isReady } = this.#track(fence, status, ofManagers || found)
+    if (!ofManagers) this.#diskChecks.delete(fence)
+    const staysArmed = ofManagers && !found && volume.isArmed && fence.epoch > 0 && this.#mayDiskHaveFailed(fence)
+    const { obstacle, isReady } = this.#track(fence, status, staysArmed ? '' : ofManagers || found)
     return reportOf(fence, { epoch, obstacle, isReady })
+  }
+
+  /**
+   * Writes the record again to find out. A failed disk stops this node's manager at once, which is an obstacle for the
+   * leader, but btrfs becomes read-only only at its next commit. A disarm in between would prevent the failover.
+   */
+  #mayDiskHaveFailed(fence: FenceRecord): boolean {
+    const nowMs = this.modules.clock.monotonic()
+    const [beganMs, error] = [this.#diskChecks.get(fence), this.records.errorOf(fence.volumeId)]
+    if (beganMs !== undefined && (error === '' || isOutOfSpace(new Error(error))))
+      return this.records.isWriting(fence.volumeId) && nowMs - beganMs < DISK_CHECK_MS
+    this.#diskChecks.set(fence, nowMs)
+    this.records.save(fence)
+    return true
   }
 
   #track(

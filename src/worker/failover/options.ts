@@ -10,6 +10,8 @@ export const CLAIM_AFTER_MS = 60_000
 export const MANUAL_CLAIM_AFTER_MS = 20_000
 /** How long the lease has to work before the home asks to arm, so that a bad link does not arm and disarm all the time. */
 export const ARM_AFTER_MS = 5_000
+/** How long a home waits for the check of its disk before it follows the leader's wish to disarm. */
+export const DISK_CHECK_MS = 2_000
 /** How often the daemon reads the state of the leases. */
 export const POLL_MS = 1_000
 /** A shoal-lease that does not answer two requests in this time each is replaced. */

@@ -21,6 +21,7 @@ export class Records<T extends { readonly volumeId: string }> {
 
   all = (): T[] => [...this.#saved.values()]
   get = (volumeId: string): T | undefined => this.#saved.get(volumeId)
+  isWriting = (volumeId: string): boolean => this.#writing.has(volumeId)
   /** Why the last write has failed; "" if it has not. */
   errorOf = (volumeId: string): string => this.#errors.get(volumeId) ?? ''
 
