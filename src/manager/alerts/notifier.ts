@@ -6,10 +6,23 @@ import { type ClusterStatus, COMMITS_FAILING } from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { Delivery } from './delivery.js'
 import type { Notification } from './message.js'
-import { HEARTBEAT_INTERVAL_MS, MESSAGE_INTERVAL_MS, NEW_LEADER_DELAY_MS, RETRY_MIN_MS } from './options.js'
+import {
+  HEARTBEAT_INTERVAL_MS,
+  MESSAGE_INTERVAL_MS,
+  NEW_LEADER_DELAY_MS,
+  RECOVERY_DELAY_MS,
+  RETRY_MIN_MS,
+} from './options.js'
 import type { Sender } from './sender.js'
 import { withoutExpiredSilences } from './silences.js'
-import { alertState, changeState, pendingEvents, withDeliveryError, withTransitions } from './state.js'
+import {
+  alertState,
+  changeState,
+  pendingEvents,
+  type Transitions,
+  withDeliveryError,
+  withTransitions,
+} from './state.js'
 import { TransitionTracker } from './transition-tracker.js'
 
 export interface NotifierModules {
@@ -28,13 +41,16 @@ export interface NotifierModules {
 /**
  * Announces problems while this manager leads. A transition is committed to the queue before it is sent, and the
  * delivery afterwards. So a new leader continues where the last one stopped, and repeats a message only if that one
- * died between the receiver's response and the commit.
+ * died between the receiver's response and the commit. Followers measure the delays too, so an election restarts none.
  */
 export class AlertNotifier {
   readonly #tracker: TransitionTracker
   readonly #delivery: Delivery
-  /** In ms of the monotonic clock; null while this manager does not lead. */
-  #leaderSinceMs: number | null = null
+  /** Since when this manager has known the problems, in ms of the monotonic clock; null while it does not. */
+  #currentSinceMs: number | null = null
+  #isLeading = false
+  /** By receiver id: the last event that an earlier leader may still be sending, and until when, by the same clock. */
+  #inherited = new Map<string, { readonly sequence: number; readonly untilMs: number }>()
   #isWriting = false
 
   constructor(private readonly modules: NotifierModules) {
@@ -47,19 +63,48 @@ export class AlertNotifier {
     const { store, sender, clock, isLeader } = this.modules
     const state = alertState(store.view())
     sender.retain(state.receivers)
-    if (!isLeader() || !status.isCurrent) {
-      this.#leaderSinceMs = null
-      this.#tracker.reset()
-      return
-    }
-    this.#leaderSinceMs ??= clock.monotonic()
+    const transitions = this.#dueTransitions(status, state)
+    const wasLeading = this.#isLeading
+    this.#isLeading = isLeader() && status.isCurrent
+    if (!this.#isLeading) return
+    if (!wasLeading) this.#inheritQueue(state)
     for (const receiver of state.receivers.filter((r) => r.heartbeatUrl !== ''))
       sender.attempt(receiver, 'heartbeat', () => this.#sendHeartbeat(receiver), HEARTBEAT_INTERVAL_MS)
-    if (clock.monotonic() - this.#leaderSinceMs < NEW_LEADER_DELAY_MS) return
-    if (state.silences.length > 0 || state.receivers.some((r) => r.webhookUrl !== '')) this.#record(status, state)
-    for (const receiver of state.receivers)
-      if (pendingEvents(state, receiver).length > 0)
+    if (transitions) this.#record(transitions, state)
+    for (const receiver of state.receivers) {
+      const mayBeInFlight = clock.monotonic() < (this.#inherited.get(receiver.id)?.untilMs ?? 0)
+      if (!mayBeInFlight && pendingEvents(state, receiver).length > 0)
         sender.attempt(receiver, 'webhook', () => this.#deliver(state, receiver), MESSAGE_INTERVAL_MS)
+    }
+  }
+
+  /** Null while there is nothing to decide, or the problems may be out of date. */
+  #dueTransitions(status: ClusterStatus, state: AlertState): Transitions | null {
+    const { store, clock } = this.modules
+    if (!status.isCurrent) {
+      this.#currentSinceMs = null
+      this.#tracker.reset()
+      return null
+    }
+    this.#currentSinceMs ??= clock.monotonic()
+    if (clock.monotonic() - this.#currentSinceMs < RECOVERY_DELAY_MS) return null
+    if (state.silences.length === 0 && state.receivers.every((r) => r.webhookUrl === '')) return null
+    // `QuorumAlert` announces that one, since it cannot be queued.
+    const problems = status.problems.filter((p) => p.kind !== COMMITS_FAILING)
+    return this.#tracker.due(problems, state.firing, clusterMs(store.now()))
+  }
+
+  /** A manager waits only once for an event. Otherwise frequent elections would keep it from ever being sent. */
+  #inheritQueue(state: AlertState): void {
+    const untilMs = this.modules.clock.monotonic() + NEW_LEADER_DELAY_MS
+    const before = this.#inherited
+    this.#inherited = new Map()
+    for (const receiver of state.receivers) {
+      const sequence = pendingEvents(state, receiver).at(-1)?.sequence
+      const known = before.get(receiver.id)
+      if (sequence !== undefined)
+        this.#inherited.set(receiver.id, known && known.sequence > receiver.delivered ? known : { sequence, untilMs })
+    }
   }
 
   /** A heartbeat says that the cluster can commit, which an idle leader does not know without trying. */
@@ -70,11 +115,8 @@ export class AlertNotifier {
     await sender.send({ url })
   }
 
-  #record(status: ClusterStatus, state: AlertState): void {
+  #record(transitions: Transitions, state: AlertState): void {
     const { store } = this.modules
-    // `QuorumAlert` announces that one, since it cannot be queued.
-    const problems = status.problems.filter((p) => p.kind !== COMMITS_FAILING)
-    const transitions = this.#tracker.due(problems, state.firing, clusterMs(store.now()))
     const storesIncidents = managersSupport(store.view(), 'incidents')
     const change = (before: AlertState): AlertState =>
       withTransitions(withoutExpiredSilences(before, store.now()), transitions, storesIncidents)

@@ -10,7 +10,9 @@ export const EFFECT_DELAY_MS = 15_000
 export const INCIDENT_WAIT_MAX_MS = 60_000
 /** How long a receiver has to answer, in ms. */
 export const REQUEST_TIMEOUT_MS = 10_000
-/** How long a new leader waits before it sends, in ms. The previous one may still acknowledge a delivery. */
+/** How long a manager decides nothing after its start or a lost quorum, in ms. The nodes have to report first. */
+export const RECOVERY_DELAY_MS = 12_000
+/** How long a new leader waits before it sends queued events, in ms. The previous one may still acknowledge them. */
 export const NEW_LEADER_DELAY_MS = REQUEST_TIMEOUT_MS + 2000
 /** The delay after a failed request, in ms. It doubles up to the maximum. */
 export const RETRY_MIN_MS = 2000
