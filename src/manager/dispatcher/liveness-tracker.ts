@@ -62,6 +62,8 @@ interface Liveness {
   ignoredMs: number
   /** The highest `reconnectGraceMs` since then. It stays while the other nodes return. */
   graceMs: number
+  /** For how long it had been unresponsive under earlier leaders, in ms. That counts against a planned grace period. */
+  earlierSilenceMs: number
   health: Health
   /** As last reported to this leader, since a slow disk can delay the write beyond the heartbeat timeout. */
   isRestarting?: boolean | undefined
@@ -73,6 +75,7 @@ const unregistered = (lastHeartbeatMs: number, health: Health): Liveness => ({
   lastHeartbeatMs,
   ignoredMs: 0,
   graceMs: 0,
+  earlierSilenceMs: 0,
   health,
 })
 
@@ -230,7 +233,9 @@ export class NodeLivenessTracker implements ReportReceiver {
     const stored = node.status ?? NodeStatus.create()
     if (!p) return stored
     const duplicateAddresses = [...this.#duplicates.addressesOf(node.id)]
-    const status = { ...stored, duplicateAddresses, unresponsive: p.health !== 'responsive' }
+    const unresponsive = p.health !== 'responsive'
+    const unresponsiveSince = unresponsive ? (stored.unresponsiveSince ?? this.store.now()) : null
+    const status = { ...stored, duplicateAddresses, unresponsive, unresponsiveSince }
     if (p.health === 'down') return { ...status, state: NodeState.NODE_DOWN, message: HEARTBEAT_FAILURE }
     if (p.sessionId !== '') return { ...status, state: NodeState.NODE_READY, message: '' }
     return stored.state === NodeState.NODE_READY
@@ -291,6 +296,8 @@ export class NodeLivenessTracker implements ReportReceiver {
       if (state === NodeState.NODE_DOWN) continue
       const health = node.status?.unresponsive ? 'unresponsive' : 'responsive'
       const p = unregistered(now, health)
+      const since = node.status?.unresponsiveSince
+      if (since) p.earlierSilenceMs = Math.max(0, clusterMs(this.store.now()) - clusterMs(since))
       if (node.managerStatus?.leader && node.id !== this.selfId) {
         // If the previous leader has failed, that was before the election.
         p.manager = node.id
@@ -327,7 +334,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     let waitMs = SWEEP_MS
     for (const [id, p] of this.#nodes) {
       if (p.health === 'down') continue
-      const downAtMs = downMs + p.graceMs + this.#plannedGraceMs(id, p, now)
+      const downAtMs = downMs + p.graceMs + Math.max(0, this.#plannedGraceMs(id, p, now) - p.earlierSilenceMs)
       const failoverMs = this.#isFailingOver(id, p, now) ? FAILOVER_MS + p.graceMs : 0
       const limitMs = p.health === 'responsive' ? Math.min(downAtMs, avoidMs + failoverMs) : downAtMs
       const silentMs = silenceMs(p, now)
