@@ -27,15 +27,17 @@ interface Tracked {
 /** Records when problems begin, become critical, and end. */
 export class ProblemTracker {
   readonly #tracked = new Map<string, Tracked>()
+  #lastRecordedMs = 0
 
   constructor(private readonly modules: ProblemTrackerModules) {}
 
-  /** Takes over a problem whose beginning another leader has recorded. */
+  /** Continues from the last entry of a problem, which another leader may have recorded. */
   adopt({ subjectType, subjectName, stack, serviceId, nodes, message, severity, problem }: TimelineEntry): void {
     const subject = { subjectType, subjectName, stack, serviceId, nodes }
     const recorded: Change = { ...subject, kind: 'problem', message, severity: severity as TimelineSeverity, problem }
-    const { key, sinceMs } = problem!
-    if (!this.#tracked.get(key)?.recorded)
+    const { key, sinceMs, isResolved, recordedClusterMs } = problem!
+    this.#lastRecordedMs = Math.max(this.#lastRecordedMs, recordedClusterMs)
+    if (!isResolved && !this.#tracked.get(key)?.recorded)
       this.#tracked.set(key, { sinceMs, observedMs: 0, recorded, absentSince: null })
   }
 
@@ -101,7 +103,7 @@ export class ProblemTracker {
       sinceMs,
       incident,
       causedBy,
-      recordedClusterMs: this.#clusterMs(),
+      recordedClusterMs: this.#nextRecordedMs(),
     })
     tracked.recorded = {
       ...subjectOf(view, active),
@@ -115,7 +117,7 @@ export class ProblemTracker {
   }
 
   #end(beginning: Change, { wallMs: timeMs, isSuperseded }: NonNullable<Tracked['absentSince']>): void {
-    const problem = { ...beginning.problem!, isResolved: true, recordedClusterMs: this.#clusterMs() }
+    const problem = { ...beginning.problem!, isResolved: true, recordedClusterMs: this.#nextRecordedMs() }
     const message = `${isSuperseded ? 'superseded by another problem' : 'resolved'} after ${durationText(timeMs - problem.sinceMs)} (${truncated(beginning.message, 100)})`
     this.modules.record(
       { ...beginning, ...(isSuperseded && { severity: 'info' }), message, problem, repeatKey: problem.key },
@@ -123,8 +125,10 @@ export class ProblemTracker {
     )
   }
 
-  #clusterMs(): number {
-    return Math.round(clusterMs(this.modules.store.now()))
+  /** A restart sets the cluster time back to that of the last commit, and entries are written without one. */
+  #nextRecordedMs(): number {
+    this.#lastRecordedMs = Math.max(this.#lastRecordedMs + 1, Math.round(clusterMs(this.modules.store.now())))
+    return this.#lastRecordedMs
   }
 }
 

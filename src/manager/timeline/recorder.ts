@@ -97,16 +97,16 @@ export class Recorder {
       const wasLoaded = term.isLoaded
       term.isLoaded = false
       await this.writer.flush()
-      const { storeVersion, unresolved } = await this.#readProgress(term)
+      const { storeVersion, lastEntries } = await this.#readProgress(term)
       if (this.#term !== term) return
-      for (const entry of unresolved) term.problems.adopt(entry)
+      for (const entry of lastEntries) term.problems.adopt(entry)
       for (const occurrence of this.#unrecorded.splice(0))
         if (wasLoaded || occurrence.storeVersion! > storeVersion) this.writer.add(occurrence)
       term.isLoaded = true
     })
   }
 
-  async #readProgress(term: Term): Promise<{ storeVersion: number; unresolved: TimelineEntry[] }> {
+  async #readProgress(term: Term): Promise<{ storeVersion: number; lastEntries: TimelineEntry[] }> {
     const { history } = this.modules
     const lastByKey = new Map<string, TimelineEntry>()
     let storeVersion = 0
@@ -117,7 +117,7 @@ export class Recorder {
         if (problem?.key && problem.recordedClusterMs >= (lastByKey.get(problem.key)?.problem?.recordedClusterMs ?? 0))
           lastByKey.set(problem.key, entry)
       }
-    return { storeVersion, unresolved: [...lastByKey.values()].filter(({ problem }) => !problem!.isResolved) }
+    return { storeVersion, lastEntries: [...lastByKey.values()] }
   }
 
   #record(change: Change, timeMs: number): void {
