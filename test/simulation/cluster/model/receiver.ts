@@ -11,8 +11,9 @@ export const HEARTBEAT_URL = 'https://receiver.test/heartbeat'
 export class Receiver {
   /** To any URL. */
   readonly requests: (WebhookRequest & { readonly atMs: number })[] = []
-  /** The alerts in the requests to WEBHOOK_URL. */
-  readonly notifications: (Notification & Pick<Problem, 'kind' | 'subject' | 'cause'>)[] = []
+  /** The alerts in the requests to WEBHOOK_URL, each with the Raft id of its sender. */
+  readonly notifications: (Notification & Pick<Problem, 'kind' | 'subject' | 'cause'> & { readonly raftId: number })[] =
+    []
   readonly heartbeatsMs: number[] = []
   /** Messages to the URL that contain the text get that status. */
   readonly refusals: { readonly url: string; readonly text: string; readonly status: number }[] = []
@@ -28,7 +29,7 @@ export class Receiver {
     if (request.url === HEARTBEAT_URL) this.heartbeatsMs.push(atMs)
     if (request.url === WEBHOOK_URL)
       for (const alert of JSON.parse(request.body!).alerts) {
-        this.notifications.push({ ...alert, atMs })
+        this.notifications.push({ ...alert, atMs, raftId: host.raftId })
         sim.log(`alert from ${host.name}: ${alert.status} ${alert.id}: ${alert.cause}`)
       }
     await process.sleep(50, signal)

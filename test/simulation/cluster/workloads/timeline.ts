@@ -59,8 +59,10 @@ async function violationsOn(sim: Simulation, host: Host): Promise<string[]> {
     else if (episodes.hasEnded(key) && !own.at(-1)!.problem!.isResolved)
       violations.push(`${host.name} lacks the end of ${key}`)
   }
+  // A manager that is demoted before it reaches the others again cannot send them its entries.
+  const isMember = (raftId: number): boolean => sim.raft.members.some((member) => member.raftId === raftId)
   if (
-    sim.receiver.notifications.some(({ kind }) => kind === QUORUM_LOST) &&
+    sim.receiver.notifications.some(({ kind, raftId }) => kind === QUORUM_LOST && isMember(raftId)) &&
     !entries.some((e) => e.problem!.kind === QUORUM_LOST)
   )
     violations.push(`${host.name} lacks the loss of the quorum`)

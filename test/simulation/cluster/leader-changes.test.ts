@@ -1,0 +1,96 @@
+// What a leader measures or orders has to outlast an election and a restart.
+import test from 'ava'
+import { NodeRole, Placement, RestartPolicy } from '#proto'
+import { isLostNode } from '../../../src/manager/objects/index.js'
+import { createService, removeService, SECOND, updateNode } from './commands.js'
+import { runStep, simulate } from './run.js'
+import type { Simulation } from './simulation.js'
+import { alerts } from './workloads/alerts.js'
+import { timeline } from './workloads/timeline.js'
+
+const MANAGERS = ['m1', 'm2', 'm3']
+const RECEIVER = { ...alerts, checks: [] }
+const UNSCHEDULABLE = { task: { placement: Placement.create({ constraints: ['node.labels.none==1'] }) } }
+
+const electEvery = (sim: Simulation, ms: number) => sim.clock.every(ms, () => void runStep(sim, { name: 'election' }))
+const received = (sim: Simulation): string[] => sim.receiver.notifications.map((n) => `${n.status} ${n.kind}`)
+
+test.serial('elections delay neither an alert nor its end', (t) =>
+  simulate({ hosts: MANAGERS, workloads: [RECEIVER] }, async (sim) => {
+    electEvery(sim, 9000)
+    await createService(sim, 'web', UNSCHEDULABLE)
+    await sim.clock.sleep(40_000)
+    t.deepEqual(received(sim), ['firing tasks_missing'])
+    await removeService(sim, 'web')
+    await sim.clock.sleep(20_000)
+    t.deepEqual(received(sim), ['firing tasks_missing', 'resolved tasks_missing'])
+  }),
+)
+
+test.serial('a message that one leader has failed to send arrives, although no later one leads for long', (t) =>
+  simulate({ hosts: MANAGERS, workloads: [RECEIVER] }, async (sim) => {
+    await createService(sim, 'web', UNSCHEDULABLE)
+    await sim.takeDown('receiver', 40_000)
+    await runStep(sim, { name: 'election' })
+    electEvery(sim, 9000)
+    await sim.clock.sleep(40_000)
+    t.deepEqual(received(sim), ['firing tasks_missing'])
+  }),
+)
+
+test.serial('the times without a task add up across elections', (t) =>
+  simulate({ hosts: MANAGERS, workloads: [RECEIVER] }, async (sim) => {
+    electEvery(sim, 19_000)
+    sim.images.set('app:1', { runMs: 3000, exitCode: 1 })
+    await createService(sim, 'web', { task: { restart: RestartPolicy.create({ delay: 25 * SECOND }) } })
+    await sim.clock.sleep(50_000)
+    t.deepEqual(received(sim), ['firing tasks_missing'])
+  }),
+)
+
+test.serial('elections do not prolong the extra time of a daemon that does not return from its restart', (t) =>
+  simulate({ hosts: [...MANAGERS, 'w1'] }, async (sim) => {
+    const w1 = sim.host('w1')!
+    void w1.restartDaemon(600_000)
+    electEvery(sim, 50_000)
+    await sim.clock.sleep(120_000)
+    t.false(isLostNode(sim.view().get('node', w1.nodeId)))
+    await sim.clock.sleep(20_000)
+    t.true(isLostNode(sim.view().get('node', w1.nodeId)))
+  }),
+)
+
+test.serial('the end of a problem is its last entry, although a restart has set the cluster time back', (t) =>
+  simulate({ hosts: ['m1', 'w1'] }, async (sim) => {
+    // No commit stores the cluster time while the disk is stalled.
+    void runStep(sim, { name: 'stalled disk', victim: 'leader', durationS: 110 })
+    await sim.clock.sleep(40_000)
+    void createService(sim, 'web').catch(() => {})
+    await sim.clock.sleep(69_000)
+    for (const _ of [1, 2]) {
+      await sim.host('m1')!.killDaemon(2000)
+      await sim.clock.sleep(25_000)
+    }
+    const { entries } = await sim.call(({ features }) => features.timeline.list({ kinds: ['problem'], limit: 100 }))
+    const recorded = entries
+      .flatMap(({ problem }) => (problem?.kind === 'commits_failing' ? problem : []))
+      .sort((a, b) => a.recordedClusterMs - b.recordedClusterMs)
+    t.deepEqual(
+      recorded.map((problem) => problem.isResolved),
+      [false, true],
+    )
+  }),
+)
+
+test.serial('the timeline need not have what only a manager knew that was demoted while it was cut off', (t) =>
+  simulate({ hosts: MANAGERS, workloads: [RECEIVER, timeline] }, async (sim) => {
+    const m3 = sim.host('m3')!
+    const reconnect = sim.network.cut((from, to) => from === 'm3' && MANAGERS.includes(to))
+    await sim.clock.sleep(45_000)
+    await sim.retry(() => updateNode(sim, m3, { desiredRole: NodeRole.WORKER }))
+    await sim.until('it is removed', () => sim.raft.removed.length > 0)
+    reconnect()
+    await sim.clock.sleep(30_000)
+    t.true(received(sim).includes('resolved quorum_lost'))
+  }),
+)
