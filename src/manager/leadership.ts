@@ -72,8 +72,9 @@ export class Leadership {
     if (!leading) link.setLeading(false)
     store.setLeading(leading)
     logger.info(leading ? 'this manager is now the leader' : 'this manager is no longer the leader')
+    // Each term gets new components, also one that has begun before the last term's were stopped.
     this.#transitions = this.#transitions
-      .then(() => (this.#wanted ? this.#becomeLeader() : this.#becomeFollower()))
+      .then(() => (leading ? this.#becomeLeader() : this.#becomeFollower()))
       .catch((e: unknown) => {
         // A leader without these components would block the cluster, so it steps down.
         logger.error('failed to start leader components', { error: ShoalError.from(e).message })
@@ -84,7 +85,6 @@ export class Leadership {
   }
 
   async #becomeLeader(): Promise<void> {
-    if (this.#components) return
     const { store, raft, link, identity, clock, rng, logger } = this.modules
     await this.#initCluster()
     await this.#openRejoinWindow()

@@ -94,3 +94,11 @@ test.serial('the timeline need not have what only a manager knew that was demote
     t.true(received(sim).includes('resolved quorum_lost'))
   }),
 )
+
+test.serial('a leader that is elected again before it has stopped its components takes commands', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    sim.raft.elect(sim.raft.leader)
+    await sim.clock.sleep(1000)
+    await t.notThrowsAsync(createService(sim, 'web'))
+  }),
+)
