@@ -12,7 +12,7 @@ import { ShoalError } from '../../common/index.js'
 import { isGlobal } from '../objects/index.js'
 import type { Kind, Transaction } from '../store/index.js'
 import type { StackWriter } from './contract.js'
-import { isRolledBack } from './convergence.js'
+import { isRolledBack, rolledBackStep } from './convergence.js'
 import { isApplied, nameOf, serviceNamed } from './steps.js'
 import { Claims, withClaims, withoutClaims } from './transfers.js'
 
@@ -125,15 +125,15 @@ export function applySteps(
   })
   const release = (step: DeploymentStep, claims: Claims): unknown =>
     batch.write({ ...asUpdate(step), spec: withoutClaims(specOf(step)!, claims.takenFrom(specOf(step), step)) })
-  const setState = (step: DeploymentStep, state: StepState, message = step.message): void =>
-    tx.update('deploymentStep', { ...step, state, message })
+  const setState = (step: DeploymentStep, state: StepState): void =>
+    tx.update('deploymentStep', { ...step, state })
 
   for (const step of holders) {
     const service = serviceOf(step)!
     if (!isApplied(step) || step.state === StepState.STEP_FAILED) release(step, now)
     else if (isRolledBack(service)) {
       release(step, now)
-      setState(step, StepState.STEP_FAILED, `rolled back: ${service.updateStatus!.message}`)
+      tx.update('deploymentStep', rolledBackStep(step, service))
     } else {
       write(asUpdate(step))
       setState(step, StepState.STEP_APPLIED)

@@ -36,6 +36,13 @@ export function* conditionsOf(view: ReadView, stack: string, steps: readonly Dep
 export const isRolledBack = ({ updateStatus }: Service): boolean =>
   updateStatus?.state === UpdateState.ROLLBACK_STARTED || updateStatus?.state === UpdateState.ROLLBACK_COMPLETED
 
+/** The step after its service has rolled itself back. */
+export const rolledBackStep = (step: DeploymentStep, { updateStatus }: Service): DeploymentStep => ({
+  ...step,
+  state: StepState.STEP_FAILED,
+  message: `rolled back: ${updateStatus!.message}`,
+})
+
 /** The step for a service that needs no update. An earlier update that is still in progress has to converge. */
 export function keepStep(view: ReadView, service: Service): DeploymentStep {
   const isSettled = !isJob(service) && !isUpdating(service) && !isPaused(service)

@@ -10,7 +10,7 @@ import {
 } from '#proto'
 import { isDeploying, isJob, stackOf, withMinAvailableOf } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
-import { isRolledBack } from './convergence.js'
+import { isRolledBack, rolledBackStep } from './convergence.js'
 import { record, specsOf } from './revisions.js'
 import { currentDeployment, hasFailed, isApplied, nameOf, runningDeployment, serviceNamed, stepsOf } from './steps.js'
 import { isRevised } from './stored-spec.js'
@@ -100,11 +100,19 @@ export function supersedeDeployment(
     if (stack === '') continue
     const running = runningDeployment(tx, stack)
     const isUpdate = running && from && to && stackOf(from) === stackOf(to)
-    if (isUpdate && !isRevised(withMinAvailableOf(to, from), to)) continue
-    if (isUpdate && leavesAlone(tx, running, nameOf(from)))
+    if (isUpdate && !isRevised(withMinAvailableOf(to, from), to)) recordRollback(tx, running, nameOf(from))
+    else if (isUpdate && leavesAlone(tx, running, nameOf(from)))
       tx.update('deployment', { ...running, updatedByOthers: [...new Set([...running.updatedByOthers, nameOf(from)])] })
     else interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller)
   }
+}
+
+/** The change may clear the service's update status, which is all that shows that it has undone the deployment's step. */
+function recordRollback(tx: Transaction, deployment: Deployment, name: string): void {
+  const service = serviceNamed(tx, deployment.stack, name)
+  const step = stepsOf(tx, deployment).find((s) => s.name === name)
+  if (service && isRolledBack(service) && step?.state === StepState.STEP_APPLIED && !step.wasStable)
+    tx.update('deploymentStep', rolledBackStep(step, service))
 }
 
 /** Whether the deployment neither changes the service nor waits for an earlier change of it. */
