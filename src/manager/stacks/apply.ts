@@ -125,8 +125,7 @@ export function applySteps(
   })
   const release = (step: DeploymentStep, claims: Claims): unknown =>
     batch.write({ ...asUpdate(step), spec: withoutClaims(specOf(step)!, claims.takenFrom(specOf(step), step)) })
-  const setState = (step: DeploymentStep, state: StepState): void =>
-    tx.update('deploymentStep', { ...step, state })
+  const setState = (step: DeploymentStep, state: StepState): void => tx.update('deploymentStep', { ...step, state })
 
   for (const step of holders) {
     const service = serviceOf(step)!

@@ -7,11 +7,15 @@ for (const replicas of [2, 3])
   test.serial(`a deploy fails although its service is scaled from 2 to ${replicas} while it rolls itself back`, (t) =>
     simulate({ hosts: ['m1'] }, async (sim) => {
       const update = UpdateConfig.create({ parallelism: 1, failureAction: UpdateFailureAction.FAILURE_ROLLBACK })
-      const deploy = (image: string) => deployStack(sim, 'shop', [serviceSpec('shop_web', { image, replicas: 2, spec: { update } })])
+      const deploy = (image: string) =>
+        deployStack(sim, 'shop', [serviceSpec('shop_web', { image, replicas: 2, spec: { update } })])
       sim.images.set('app:bad', { failure: 'health check' })
       await deploy('app:1')
       const deployed = deploy('app:bad')
-      await sim.until('it rolls back', () => sim.service('shop_web')!.updateStatus?.state === UpdateState.ROLLBACK_STARTED)
+      await sim.until(
+        'it rolls back',
+        () => sim.service('shop_web')!.updateStatus?.state === UpdateState.ROLLBACK_STARTED,
+      )
       await updateService(sim, 'shop_web', (spec) => ({ ...spec, mode: { ...spec.mode!, replicated: { replicas } } }))
       const { state, error } = await deployed
       t.is(state, DeploymentState.DEPLOYMENT_FAILED)

@@ -57,7 +57,7 @@ const LARGE = ResourceRequirements.create({ reservations: Resources.create({ mem
 const attached = (...aliases: string[]) => [NetworkAttachmentConfig.create({ target: NETWORK, aliases })]
 
 async function setUp(sim: Simulation): Promise<void> {
-  if (sim.view().list('node').every(isManager)) {
+  if (sim.hosts.every(({ nodeId }) => isManager(sim.view().get('node', nodeId)!))) {
     const { nodeId } = await sim.join('w1')
     await sim.until('the worker has registered', () => sim.view().get('node', nodeId)?.description)
   }
