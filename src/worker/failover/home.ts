@@ -132,7 +132,8 @@ export class HomeLeases {
 
   #evaluateFence(fence: FenceRecord, status: LeaseStatus | undefined, found: string): FenceReport {
     const volume = this.modules.state.volumes.get(fence.volumeId)
-    const epoch = fence.epoch || (volume?.isArmed ? volume.failoverEpoch : 0)
+    // A damaged record asks to disarm whichever epoch is the current one.
+    const epoch = fence.epoch || (volume && !this.#released.has(fence) ? Math.max(1, volume.failoverEpoch) : 0)
     if (fence.isOverridden) return reportOf(fence, { epoch, obstacle: 'it was unfenced by hand' })
     // The standby is to take over.
     if (status?.hasVolumeFailed) return reportOf(fence, { epoch })

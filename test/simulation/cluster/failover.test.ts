@@ -1,6 +1,6 @@
 // The table "Failures" of docs/reference/failover.md.
 import test, { type ExecutionContext } from 'ava'
-import { HostOptions } from '#proto'
+import { HostOptions, VolumeCopy } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { createService, type ServiceOptions, updateService } from './commands.js'
 import { runStep, simulate } from './run.js'
@@ -149,4 +149,31 @@ scenario('a service that cannot be fenced is refused', async (t, sim) => {
   await refused({ container: { host: HostOptions.create({ privileged: true }) } }, /is privileged/)
   await refused({ volumes: [CARTS], volumeLabels: {}, networks: ['host'] }, /volume carts: .* host's network/)
   await refused({ volumeLabels: { ...FAILOVER_LABELS, 'shoal.failover.max-loss': '59s' } }, /from 1m/)
+})
+
+scenario(
+  'after damaged records, or a store that has gone back, the volume is armed in a later epoch',
+  async (t, sim) => {
+    const armedAgain = async (fault: () => Promise<unknown>): Promise<void> => {
+      const { failoverEpoch } = carts(sim)
+      await keepsServing(t, sim, `epoch ${failoverEpoch}`, fault())
+      t.true(carts(sim).failoverEpoch > failoverEpoch)
+    }
+    for (const host of [pairOf(sim).home, pairOf(sim).standby]) {
+      host.leases.areRecordsDamaged = true
+      await armedAgain(() => host.killDaemon(1000))
+    }
+    await armedAgain(() => sim.leaderStore().update((tx) => tx.update('volume', { ...carts(sim), failoverEpoch: 1 })))
+  },
+  WORKERS,
+)
+
+scenario('a third node that reports a copy does not get the key', async (t, sim) => {
+  const { home, standby } = pairOf(sim)
+  const third = sim.hosts.find((host) => host !== home && host !== standby)!
+  third.describe({ volumes: [VolumeCopy.create({ name: CARTS, volumeId: carts(sim).id })] })
+  await third.killDaemon(1000)
+  const received = () => third.daemon!.volumes.volumes().find(({ id }) => id === carts(sim).id)
+  await sim.until('it gets the volume', received, 60_000)
+  t.is(received()!.lease, null)
 })

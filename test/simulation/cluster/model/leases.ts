@@ -30,6 +30,7 @@ export class Leases {
   blocked = 0
   readOnly = 0
   stalledUntilMs = 0
+  areRecordsDamaged = false
   readonly events = new Emitter<LeaseEvent>()
   readonly #fences = new Map<string, FenceRecord>()
   readonly #claims = new Map<string, GrantRecord>()
@@ -61,7 +62,7 @@ export class Leases {
       while (raftDisk.stalled > 0 || sim.time.now < this.stalledUntilMs) await daemon.sleep(500)
     }
     const store = <T extends FenceRecord | GrantRecord>(disk: Map<string, T>): RecordStore<T> => ({
-      load: async () => disk,
+      load: async () => new Map([...disk].map(([id, record]) => [id, this.areRecordsDamaged ? null : record])),
       save: async (id, record) => {
         if ('epoch' in record) this.events.emit('fence write')
         await io()
