@@ -132,10 +132,10 @@ async function importSwarm(hosts: Hosts, swarm: GeneratedSwarm): Promise<boolean
   }
   assert.deepEqual(await readSpecs(), specs)
   await h1.ok('docker service rm $(docker service ls -q)')
-  await eventually(
-    'the tasks are removed',
-    async () => (await onAll(hosts, 'docker ps -aq -f label=com.docker.swarm.task.id')).length === 0,
-  )
+  // dockerd forgets the exited container of a task that has left the history just before dockerd was stopped.
+  const list = 'docker ps -aq -f label=com.docker.swarm.task.id'
+  const remove = `${list} -f status=exited | xargs -r docker rm -v >/dev/null 2>&1 || true`
+  await eventually('the tasks are removed', async () => (await onAll(hosts, `${remove}; ${list}`)).length === 0)
   if (anonymous)
     assert.deepEqual(await onAll(hosts, `cat /var/lib/*/volumes/*/_data/${anonymous}.1 2>/dev/null || true`), [
       'docker',
