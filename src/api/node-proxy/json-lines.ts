@@ -14,8 +14,10 @@ export async function* requestJsonLines(
 ): AsyncGenerator<Record<string, unknown>> {
   const end = (): void => void connection.destroy()
   signal.addEventListener('abort', end, { once: true })
-  if (signal.aborted) end()
   try {
+    // A request on a connection that is closed already would never end.
+    signal.throwIfAborted()
+    if (connection.destroyed) throw new ShoalError('unavailable', 'nodeSilent', 'the node has closed the connection')
     const response = await new Promise<import('node:http').IncomingMessage>((resolve, reject) => {
       const headers = { host: 'node', connection: 'close' }
       request({ createConnection: () => connection, method, path, headers })
