@@ -54,6 +54,14 @@ const FAULTS: readonly Action[] = [
 ]
 
 /** After these, a task of a good image may have failed. */
-export const TASK_FAULTS = ['container exit', 'dead registry', 'isolation', 'home isolation', 'home reboot during task start', 'late claim', 'standby reboot after claim']
+export const TASK_FAULTS = [
+  'container exit',
+  'dead registry',
+  'isolation',
+  'home isolation',
+  'home reboot during task start',
+  'late claim',
+  'standby reboot after claim',
+]
 
 export const faults: Workload = { actions: FAULTS.map((fault) => ({ ...fault, isFault: true })) }
