@@ -1,6 +1,6 @@
 import test from 'ava'
 import { MoveVolumeRequest } from '#proto'
-import { conditionOf, untilAvailable, updateService, withImage } from './commands.js'
+import { conditionOf, createService, untilAvailable, updateService, withImage } from './commands.js'
 import { simulate } from './run.js'
 import { MEMBERS, members } from './workloads/members.js'
 
@@ -47,4 +47,25 @@ test.serial(
       await untilAvailable(sim, MEMBERS)
       t.is(updated().length, 3)
     }),
+)
+
+test.serial('a rebalance keeps the minimum if a member and the replacement of another stop being ready', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const labels = { 'shoal.min-available': '2', 'shoal.health': 'readiness' }
+    await createService(sim, 'queue', { replicas: 3, labels })
+    await untilAvailable(sim, 'queue')
+    const before = sim.containers('queue')
+    const w1 = await sim.join('w1')
+    await sim.clock.sleep(30_000)
+    await sim.call(({ features }) => features.rebalance.start({ services: [], isDryRun: false, maxMoves: 1 }))
+    await sim.until('the replacement is ready', () => w1.running()[0]?.isHealthy, 60_000)
+    const replacement = w1.running()[0]!
+    const moved = before.find(({ task }) => task.slot === replacement.task.slot)!
+    const unready = [replacement, before.find((container) => container !== moved)!]
+    for (const container of unready) container.setReady(false)
+    await sim.clock.sleep(60_000)
+    t.true(moved.isRunning)
+    for (const container of unready) container.setReady(true)
+    await sim.until('the move has ended', () => !moved.isRunning, 60_000)
+  }),
 )
