@@ -152,11 +152,12 @@ test('a volume that differs from the file is reported with its nodes, and withou
   t.regex(errors('', volumesOf([old]))[0]!, /volume s_data differs from the file \(driver nfs -> local\)/)
 })
 
-test('the label shoal.home can be added to a volume that exists, and other labels cannot', (t) => {
+test('labels of Shoal can be added to a volume that exists, and other labels cannot', (t) => {
   const existing: NodeVolume = { Hostname: 'w1', Name: 's_data', Driver: 'local', Labels: OWN, Options: {} }
   const warnings = (labels: string) =>
     findConflicts(project('volumes: ["data:/data"]', `volumes: {data: {labels: {${labels}}}}`), [], [existing]).warnings
   t.deepEqual(warnings('shoal.home: one'), [])
+  t.deepEqual(warnings('shoal.size: 1G, shoal.standby: 10s, shoal.failover.max-loss: 2m, shoal.backup.mode: stop'), [])
   t.is(warnings('owner: shop').length, 1)
 })
 

@@ -1,3 +1,4 @@
+import { findLabel } from '../../common/label-table.js'
 import { type ExistingVolume, labelChanges, matches, networkChanges, volumeChanges } from '../drift.js'
 import type { Project } from '../project.js'
 import type { Existing } from './plan.js'
@@ -72,12 +73,12 @@ export function envFileConflicts(p: Project, deployed: readonly Service[]): stri
 }
 
 /**
- * Backup labels and the size can change, since the managers read them from the services. So can `shoal.home`, but if the file lacks it,
+ * Shoal's volume labels can change, since the managers read them from the services. But if the file lacks `shoal.home`,
  * the volume's own label still counts.
  */
 function fixedLabelChanges(wanted: Project['volumes'][string], actual: ExistingVolume): string[] {
   const canChange = (name: string): boolean =>
-    /^shoal\.(backup(\.|$)|size$)/.test(name) || (name === 'shoal.home' && name in (wanted.labels ?? {}))
+    name === 'shoal.home' ? name in (wanted.labels ?? {}) : (findLabel(name)?.places.includes('volume') ?? false)
   const fixed = <T>(labels: Readonly<Record<string, T>> | null | undefined): Record<string, T> =>
     Object.fromEntries(Object.entries(labels ?? {}).filter(([name]) => !canChange(name)))
   return labelChanges({ ...wanted, labels: fixed(wanted.labels) }, { ...actual, Labels: fixed(actual.Labels) })
