@@ -16,6 +16,8 @@ const PROCESS_STATE = [
   /(delete |Object\.(assign|defineProperty)\()(process|globalThis)\b/,
   /\b(syncBuiltinESMExports|setFlagsFromString|systemRng)\b/,
 ]
+/** It replaces globals only during a run, and leaves no timers. So its users can share a process with each other. */
+const SIMULATION_MODULE = 'simulation/cluster/model/event-loop.js'
 /** More would save little, and leave a core idle at the end of a run. */
 const FILES_PER_PROCESS = 32
 
@@ -42,13 +44,15 @@ export function isSystemTest(file: string): boolean {
 /** Divides unit test files among processes, in the order in which they start. Neighbours load the same modules. */
 export function groupByProcess(files: readonly string[]): string[][] {
   const longest = longestOf(files)
-  const others = files.filter((file) => !longest.includes(file)).sort()
+  const rest = files.filter((file) => !longest.includes(file)).sort()
+  const simulations = rest.filter((file) => [...testModules(file).keys()].some((m) => m.endsWith(SIMULATION_MODULE)))
+  const others = rest.filter((file) => !simulations.includes(file))
   const isolated = others.filter((file) =>
     [...testModules(file).values()].some((source) => PROCESS_STATE.some((pattern) => pattern.test(source))),
   )
   const pure = others.filter((file) => !isolated.includes(file))
   const groups = longest.map((file) => [file])
-  while (pure.length > 0) groups.push(pure.splice(0, FILES_PER_PROCESS))
+  for (const shared of [simulations, pure]) while (shared.length > 0) groups.push(shared.splice(0, FILES_PER_PROCESS))
   return [...groups, ...isolated.map((file) => [file])]
 }
 

@@ -1,63 +1,51 @@
-import test, { type ExecutionContext } from 'ava'
-import {
-  BackupResult,
-  ContainerSpec,
-  ContainerStatus,
-  JobResult,
-  Service,
-  ServiceSpec,
-  Task,
-  TaskSpec,
-  TaskState,
-  TaskStatus,
-} from '#proto'
+import { BackupResult, JobResult, UpdateConfig, UpdateOrder } from '#proto'
 import { imageBackupProblems } from '../../../src/manager/backups/image-problems.js'
 import { savedImages } from '../../../src/manager/backups/service-images.js'
-import { Cluster, MINUTE } from './cluster.js'
+import { serviceSpec, updateService } from '../../simulation/cluster/commands.js'
+import { type BackupScript, MINUTE, testBackups } from './script.js'
 
 const DIGEST = `sha256:${'1'.repeat(64)}`
 const PREVIOUS = `app:1@sha256:${'2'.repeat(64)}`
 
-const specOf = (image: string): ServiceSpec =>
-  ServiceSpec.create({
-    annotations: { name: 'web', labels: {} },
-    task: TaskSpec.create({ container: ContainerSpec.create({ image }) }),
-  })
-const WEB = Service.create({ id: 'web', spec: specOf('app:2'), previousSpec: specOf(PREVIOUS) })
-
-async function cluster(t: ExecutionContext): Promise<Cluster> {
-  const c = await Cluster.create(t)
-  c.images.set('app:2', DIGEST)
-  await c.store.update((tx) => tx.create('service', WEB))
+/** The service db has run PREVIOUS on w1, and is updated to app:2. */
+async function setUp(c: BackupScript): Promise<void> {
+  c.sim.images.set('app:2', { digest: DIGEST })
+  await c.createService('db', { image: PREVIOUS, volumes: ['db'] })
+  await update(c, 'app:2')
   await c.addTarget()
-  return c
 }
 
-const sent = (c: Cluster) => c.received.flatMap(({ operation }) => operation.backupImages ?? [])
-const problems = (c: Cluster): string[] => imageBackupProblems(c.store.view(), c.clock.now()).map((p) => p.cause)
+async function update(c: BackupScript, image: string): Promise<void> {
+  await c.wait(MINUTE)
+  const spec = { update: UpdateConfig.create({ order: UpdateOrder.START_FIRST }) }
+  await updateService(c.sim, 'db', () => serviceSpec('db', { image, spec }))
+  await c.settle()
+}
 
-test("the state names the images of current and previous specifications, and the leader's node saves them", async (t) => {
-  const c = await cluster(t)
-  const status = TaskStatus.create({ container: ContainerStatus.create({ containerId: 'c' }) })
-  await c.store.update((tx) =>
-    tx.create('task', Task.create({ id: 't', serviceId: 'web', nodeId: 'w1', spec: WEB.previousSpec!.task, status })),
-  )
-  await c.setDown('w1')
-  await c.backUp({})
-  const [state, images] = c.received.slice(-2)
-  const keys = [PREVIOUS, `app:2#${DIGEST}`]
-  t.deepEqual(state!.operation.backupState!.images, keys)
-  t.like(images, { nodeId: 'm1', operation: { repository: { url: '/mnt/b/images' } } })
-  t.like(sent(c)[0]!.images, [
-    { reference: PREVIOUS, isOnNode: false, downHostname: 'w1' },
-    { reference: 'app:2', digest: DIGEST, services: ['web'], isOnNode: true },
-  ])
-  t.like(savedImages([WEB], keys), [{ reference: PREVIOUS }, { digest: DIGEST }])
-  t.like(savedImages([WEB], []), [{ reference: PREVIOUS }, { reference: 'app:2', digest: '' }])
-})
+const sent = (c: BackupScript) => c.received.flatMap(({ operation }) => operation.backupImages ?? [])
+const problems = (c: BackupScript): string[] => imageBackupProblems(c.store.view(), c.now()).map((p) => p.cause)
 
-test('all images are backed up for one run, or for a target', async (t) => {
-  const c = await cluster(t)
+testBackups(
+  "the state names the images of current and previous specifications, and the leader's node saves them",
+  async (t, c) => {
+    await setUp(c)
+    await c.disconnect('w1')
+    await c.backUp({})
+    const [state, images] = c.received.slice(-2)
+    const keys = [PREVIOUS, `app:2#${DIGEST}`]
+    t.deepEqual(state!.operation.backupState!.images, keys)
+    t.like(images, { nodeId: 'm1', operation: { repository: { url: '/mnt/b/images' } } })
+    t.like(sent(c)[0]!.images, [
+      { reference: PREVIOUS, isOnNode: false, downHostname: 'w1' },
+      { reference: 'app:2', digest: DIGEST, services: ['db'], isOnNode: true },
+    ])
+    t.like(savedImages([c.service], keys), [{ reference: PREVIOUS }, { digest: DIGEST }])
+    t.like(savedImages([c.service], []), [{ reference: PREVIOUS }, { reference: 'app:2', digest: '' }])
+  },
+)
+
+testBackups('all images are backed up for one run, or for a target', async (t, c) => {
+  await setUp(c)
   await c.backUp({ volumes: ['db'], includesAllImages: true })
   await c.wait(MINUTE)
   await c.backUp({})
@@ -69,11 +57,11 @@ test('all images are backed up for one run, or for a target', async (t) => {
   )
 })
 
-test('a failed image backup keeps the state, is a problem, and is repeated soon', async (t) => {
-  const c = await cluster(t)
+testBackups('a failed image backup keeps the state, is a problem, and is repeated soon', async (t, c) => {
+  await setUp(c)
   c.answers.backupImages = { result: BackupResult.create({ imageErrors: ['app:2: no space left'] }) }
   await c.backUp({})
-  t.like(c.runs('swarm/main'), [{ result: JobResult.RUN_COMPLETE, snapshot: { id: 'abcd' } }])
+  t.like(c.runs('swarm/main'), [{ result: JobResult.RUN_COMPLETE, snapshot: { mode: 'swarm' } }])
   t.deepEqual(problems(c), ['has images that are not backed up to main: app:2: no space left'])
   c.answers.backupImages = { failure: { kind: 'forbidden', code: 'targetDenied', message: 'denied' } }
   await c.backUp({})
@@ -83,16 +71,25 @@ test('a failed image backup keeps the state, is a problem, and is repeated soon'
   t.deepEqual(problems(c), [])
 })
 
-test('the image that only running tasks name, as after two failed updates, is saved and restored', async (t) => {
-  const c = await cluster(t)
-  c.images.set('app:0', DIGEST)
-  const tasks = [
-    Task.create({ id: 'a', serviceId: 'web', desiredState: TaskState.TASK_RUNNING, spec: specOf('app:0').task }),
-    Task.create({ id: 'b', serviceId: 'web', desiredState: TaskState.TASK_SHUTDOWN, spec: specOf('app:old').task }),
-  ]
-  for (const task of tasks) await c.store.update((tx) => tx.create('task', task))
-  await c.backUp({})
-  const keys = c.received.at(-2)!.operation.backupState!.images
-  t.deepEqual(keys, [PREVIOUS, `app:0#${DIGEST}`, `app:2#${DIGEST}`])
-  t.like(savedImages([WEB], keys, tasks)[1], { reference: 'app:0', digest: DIGEST })
-})
+testBackups(
+  'the image that only running tasks name, as after two failed updates, is saved and restored',
+  async (t, c) => {
+    await setUp(c)
+    for (const image of ['app:3', 'app:4']) {
+      c.sim.images.set(image, { failure: 'pull' })
+      await update(c, image)
+    }
+    // An older leader keeps no stable specification.
+    await c.store.update((tx) =>
+      tx.update('service', {
+        ...tx.get('service', c.service.id)!,
+        previousSpec: serviceSpec('db', { image: 'app:3' }),
+        stableSpec: null,
+      }),
+    )
+    await c.backUp({})
+    const keys = c.last('backupState').operation.backupState!.images
+    t.deepEqual(keys, ['app:3', `app:2#${DIGEST}`, 'app:4'])
+    t.like(savedImages([c.service], keys, c.store.view().list('task'))[1], { reference: 'app:2', digest: DIGEST })
+  },
+)

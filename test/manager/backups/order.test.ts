@@ -2,29 +2,32 @@ import test from 'ava'
 import { BackupJob, BackupResult, BackupRun, BackupSnapshot } from '#proto'
 import { chooseSnapshot } from '../../../src/manager/backups/jobs.js'
 import { inJobOrder, misdatedWarnings } from '../../../src/manager/backups/order.js'
-import { Cluster, MINUTE, SNAPSHOT } from './cluster.js'
+import { MINUTE, SNAPSHOT, testBackups } from './script.js'
 
 const DAY = 24 * 60 * MINUTE
 const backup = (id: string, day: number, sequenceMin = 0) =>
   BackupSnapshot.create({ id, timeMs: day * DAY, sequenceMin })
 
-test("a restore takes the job's last backup, although an older node has given an earlier one a later time", async (t) => {
-  const c = await Cluster.create(t)
-  await c.addTarget()
-  await c.deploy({})
-  c.snapshots = []
-  for (const [id, aheadMs] of [
-    ['aaaa', 30 * MINUTE],
-    ['bbbb', 0],
-  ] as const) {
-    const snapshot = { ...SNAPSHOT, id, timeMs: c.clock.now() + aheadMs }
-    c.answer = { result: BackupResult.create({ snapshots: [snapshot] }) }
-    c.snapshots.unshift(snapshot)
-    await c.backUp()
-    await c.wait(MINUTE)
-  }
-  t.like(await c.restore(), { runs: [{ run: { snapshot: { id: 'bbbb' } } }] })
-})
+testBackups(
+  "a restore takes the job's last backup, although an older node has given an earlier one a later time",
+  async (t, c) => {
+    await c.addTarget()
+    await c.deploy({})
+    const listed: BackupSnapshot[] = []
+    for (const [id, aheadMs] of [
+      ['aaaa', 30 * MINUTE],
+      ['bbbb', 0],
+    ] as const) {
+      const snapshot = { ...SNAPSHOT, id, timeMs: c.now() + aheadMs }
+      c.answers.backupVolume = { result: BackupResult.create({ snapshots: [snapshot] }) }
+      listed.unshift(snapshot)
+      c.setBackups(listed)
+      await c.backUp()
+      await c.wait(MINUTE)
+    }
+    t.like(await c.restore(), { runs: [{ run: { snapshot: { id: 'bbbb' } } }] })
+  },
+)
 
 test('in a restored swarm, backups that its job does not know stay the latest, unless they are misdated', (t) => {
   const listed = [backup('known', 1), backup('later', 2), backup('misdated', 30), backup('latest', 3, 30 * DAY + 1)]

@@ -1,50 +1,46 @@
 // Which backups a rebuild restores.
 
 import test from 'ava'
-import { BackupResult, StoreSnapshot } from '#proto'
+import { BackupResult } from '#proto'
 import { newObjectId } from '../../../src/common/index.js'
-import { withoutStaleRun } from '../../../src/manager/backups/jobs.js'
 import { checkOtherClusters } from '../../../src/manager/backups/other-clusters.js'
 import { planRebuild } from '../../../src/manager/backups/rebuild.js'
-import { Cluster, MINUTE, SNAPSHOT } from './cluster.js'
+import { type BackupScript, MINUTE, SNAPSHOT, testBackups, withBackups } from './script.js'
 
-function rebuild(old: Cluster, key: string): ReturnType<typeof planRebuild> {
-  const saved = StoreSnapshot.decode(Buffer.concat([...old.store.snapshot()]))
+function rebuild(old: BackupScript, key: string): ReturnType<typeof planRebuild> {
+  const saved = old.savedState()
   const access = { url: '/mnt/b', key, credentials: {} }
   return planRebuild(saved, { access, atMs: 0, isReadOnly: false, restoresVolumes: true, nowMs: 0, newId: newObjectId })
 }
 
-test("a rebuild restores the volume that the service used, not a later backup of another node's", async (t) => {
-  const old = await Cluster.create(t)
-  const key = await old.addTarget()
-  await old.addNode('w2', { volumes: ['db'] })
-  await old.deploy({})
-  await old.runTask('w1')
+test.serial("a rebuild restores the volume that the service used, not a later backup of another node's", async (t) => {
   const stray = { ...SNAPSHOT, id: 'ffff', timeMs: 2000, nodeId: 'w2' }
-  old.answer = { result: BackupResult.create({ snapshots: [stray] }) }
-  await old.backUp({ volumes: ['db'], node: 'w2' })
-  const { state } = rebuild(old, key)
-
-  const c = await Cluster.create(t)
-  c.snapshots = [SNAPSHOT, stray]
-  await c.addNode('w2', { volumes: ['db'] })
-  for (const id of ['w1', 'w2']) await c.setDown(id)
-  await c.store.update((tx) => {
-    for (const kind of ['service', 'volume', 'backupTarget'] as const) tx.create(kind, state[`${kind}s`][0]!)
-    for (const job of state.backupJobs) tx.create('backupJob', withoutStaleRun(job))
+  const { state } = await withBackups(async (old) => {
+    const key = await old.addTarget()
+    await old.deploy({})
+    await old.addVolume('w2', 'db')
+    old.answers.backupVolume = { result: BackupResult.create({ snapshots: [stray] }) }
+    await old.backUp({ volumes: ['db'], node: 'w2' })
+    return rebuild(old, key)
   })
-  await c.wait(10_000)
-  t.is(c.received.find(({ operation }) => operation.stageVolume)?.operation.stageVolume?.snapshot?.id, SNAPSHOT.id)
+  await withBackups(async (c) => {
+    c.setBackups([SNAPSHOT, stray])
+    await c.addVolume('w2', 'db')
+    for (const name of ['w1', 'w2']) await c.disconnect(name)
+    await c.importState(state)
+    t.is(c.last('stageVolume').operation.stageVolume!.snapshot?.id, SNAPSHOT.id)
+  })
 })
 
-test('a rebuild warns before it restores a backup that has shrunk', async (t) => {
-  const old = await Cluster.create(t)
+testBackups('a rebuild warns before it restores a backup that has shrunk', async (t, old) => {
   const key = await old.addTarget()
   await old.deploy({})
   await old.backUp()
   t.deepEqual(rebuild(old, key).plan.warnings, [])
   const shrinkage = { previous: { ...SNAPSHOT, sizeBytes: 589_000 }, sizeBytes: 7, timeMs: 2000 }
-  old.answer = { result: BackupResult.create({ snapshots: [{ ...SNAPSHOT, id: 'ffff', timeMs: 2000 }], shrinkage }) }
+  old.answers.backupVolume = {
+    result: BackupResult.create({ snapshots: [{ ...SNAPSHOT, id: 'ffff', timeMs: 2000 }], shrinkage }),
+  }
   await old.backUp()
   t.regex(rebuild(old, key).plan.warnings.join(), /^db: the backup has shrunk .* restore --snapshot abcd db/)
 })
@@ -63,32 +59,33 @@ test('the empty state of a new cluster that was given the target is not rebuilt 
   t.deepEqual(checkOtherClusters(all.slice(2), all[2]!, { atMs: 0, hasServices: false }), [])
 })
 
-test('only the first backups after a rebuild remove locks, and none of a volume whose node may still run', async (t) => {
-  for (const [restoresVolumes, delayMs, expected] of [
-    [true, MINUTE, ['volume', 'state']],
-    [false, MINUTE, ['state']],
-    [true, 31 * MINUTE, []],
-  ] as const) {
-    const c = await Cluster.create(t)
-    const access = { url: '/mnt/b', key: await c.addTarget(), credentials: {} }
-    await c.deploy({})
-    await c.backUp()
-    await c.wait(MINUTE)
-    const saved = StoreSnapshot.decode(Buffer.concat([...c.store.snapshot()]))
-    const options = { access, atMs: 0, isReadOnly: false, restoresVolumes, nowMs: c.clock.now(), newId: newObjectId }
-    const { state } = planRebuild(saved, options)
-    await c.store.update((tx) => {
-      for (const { id, rebuiltMs } of state.backupJobs)
-        tx.update('backupJob', { ...tx.get('backupJob', id)!, rebuiltMs })
-    })
-    await c.wait(delayMs)
-    for (const _ of ['first', 'second']) {
+for (const [restoresVolumes, delayMs, expected] of [
+  [true, MINUTE, ['volume', 'state']],
+  [false, MINUTE, ['state']],
+  [true, 31 * MINUTE, []],
+] as const)
+  testBackups(
+    `${delayMs} ms after a rebuild ${restoresVolumes ? 'with' : 'without'} volumes, only the first backups remove locks, of: ${expected.join(', ') || 'nothing'}`,
+    async (t, c) => {
+      const access = { url: '/mnt/b', key: await c.addTarget(), credentials: {} }
+      await c.deploy({})
       await c.backUp()
       await c.wait(MINUTE)
-    }
-    const unlocked = c.received.flatMap(({ operation: { backupVolume, backupState } }) =>
-      backupVolume?.removeLocks ? ['volume'] : backupState?.removeLocks ? ['state'] : [],
-    )
-    t.deepEqual(unlocked, [...expected])
-  }
-})
+      const saved = c.savedState()
+      const options = { access, atMs: 0, isReadOnly: false, restoresVolumes, nowMs: c.now(), newId: newObjectId }
+      const { state } = planRebuild(saved, options)
+      await c.store.update((tx) => {
+        for (const { id, rebuiltMs } of state.backupJobs)
+          tx.update('backupJob', { ...tx.get('backupJob', id)!, rebuiltMs })
+      })
+      await c.wait(delayMs)
+      for (const _ of ['first', 'second']) {
+        await c.backUp()
+        await c.wait(MINUTE)
+      }
+      const unlocked = c.received.flatMap(({ operation: { backupVolume, backupState } }) =>
+        backupVolume?.removeLocks ? ['volume'] : backupState?.removeLocks ? ['state'] : [],
+      )
+      t.deepEqual(unlocked, [...expected])
+    },
+  )

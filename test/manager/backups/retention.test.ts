@@ -1,113 +1,118 @@
 // What the managers do so that a bad backup displaces no good one.
-import test from 'ava'
-import { BackupResult, BackupSnapshot, NodeRole, PinBackupRequest } from '#proto'
+import { BackupResult, BackupSnapshot, PinBackupRequest } from '#proto'
 import { followRuns, requireNoFailure } from '../../../src/api/backup-progress.js'
-import { Cluster, HOURLY, MINUTE, SNAPSHOT } from './cluster.js'
+import { type BackupScript, HOURLY, MINUTE, SNAPSHOT, testBackups } from './script.js'
 
 const saved = (snapshot: Partial<BackupSnapshot>, more: Partial<BackupResult> = {}) => ({
   result: BackupResult.create({ snapshots: [{ ...SNAPSHOT, ...snapshot }], ...more }),
 })
-const pin = (c: Cluster, request: Partial<PinBackupRequest>) =>
+const pin = (c: BackupScript, request: Partial<PinBackupRequest>) =>
   c.backups.pin(PinBackupRequest.create({ volume: 'db', snapshot: 'abcd', isPinned: true, ...request }))
 
-test('a manual backup is sent as one, and so is that of the state after it', async (t) => {
-  const c = await Cluster.create(t)
+testBackups('a manual backup is sent as one, and so is that of the state after it', async (t, c) => {
   await c.addTarget()
-  await c.deploy(HOURLY)
+  await c.deploy({})
   await c.backUp()
-  const [volume, state] = c.received.slice(-2).map(({ operation }) => operation)
+  const [volume, state] = [c.last('backupVolume'), c.last('backupState')].map(({ operation }) => operation)
   t.like(volume?.backupVolume?.retention, { isManual: true, nodeId: 'w1', hasHome: false, maxShrinkPercent: 50 })
   t.true(state?.backupState?.retention?.isManual)
 })
 
-test('an older node is sent no counts that it would apply, and the leader applies the retention', async (t) => {
-  const c = await Cluster.create(t)
+testBackups(
+  'an older node is sent no counts that it would apply, and the leader applies the retention',
+  async (t, c) => {
+    await c.addTarget()
+    await c.deploy({ ...HOURLY, 'shoal.backup.command': 'dump | gzip' })
+    c.answers.backupVolume = saved({ id: 'beef', nodeId: '' })
+    c.answers.applyRetention = saved({ id: 'beef' })
+    await c.wait(31 * MINUTE)
+    t.deepEqual(c.volumeBackups()[0]!.backupVolume!.keep, {})
+    t.like(
+      c.received.find(({ operation }) => operation.applyRetention),
+      {
+        nodeId: 'm1',
+        operation: { applyRetention: { snapshotId: 'beef', retention: { keep: { daily: 7 }, nodeId: 'w1' } } },
+      },
+    )
+    t.regex(c.problems().join(), /^backup_unreliable: .*pipeline.*upgrade the node to Shoal 0\.2\.0 or later/)
+  },
+)
+
+testBackups(
+  'a backup that has shrunk is in the output, and a problem until the operator decides or the size returns',
+  async (t, c) => {
+    await c.addTarget()
+    await c.deploy(HOURLY)
+    const previous = { ...SNAPSHOT, id: 'ffff', firstId: 'abcd', sizeBytes: 589_000, isPinned: true }
+    c.setBackups([previous])
+    const shrink = () => {
+      c.answers.backupVolume = saved({ sizeBytes: 7 }, { shrinkage: { previous, sizeBytes: 7, timeMs: c.now() } })
+      return c.backUp()
+    }
+    const lines: string[] = []
+    const { signal } = new AbortController()
+    const { runs } = await shrink()
+    await followRuns({ backups: c.backups, clock: c.sim.clock, signal, onProgress: (m) => lines.push(m.status!) }, runs)
+    t.regex(lines.at(-1)!, /^WARNING: db: the backup has shrunk from 589kB to 7B, so backup abcd .*unpin db abcd$/)
+
+    c.answers.backupVolume = saved({ sizeBytes: 8 })
+    await c.wait(31 * MINUTE)
+    t.regex(c.problems().join(), /^backup_shrunk: has a backup that has shrunk from 589kB to 7B/)
+    c.setBackups([previous, { ...SNAPSHOT, id: 'eeee', timeMs: c.now() }])
+    t.regex((await c.restore({ dryRun: true })).warnings.join(), /has shrunk .* --snapshot restores that one/)
+    t.deepEqual((await c.restore({ dryRun: true, snapshot: 'abcd' })).warnings, [])
+    c.answers.pin = { result: BackupResult.create() }
+    await pin(c, { isPinned: false })
+    t.deepEqual(c.received.at(-1)!.operation.pin, { snapshotId: 'abcd', isPinned: false })
+    t.deepEqual(c.problems(), [])
+
+    await shrink()
+    t.is(c.problems().length, 1)
+    c.answers.backupVolume = saved({ sizeBytes: 500_000 })
+    await c.backUp()
+    t.deepEqual(c.problems(), [])
+  },
+)
+
+testBackups('a pin is refused for a wrong ID, during a run, and while a manager would not honour it', async (t, c) => {
   await c.addTarget()
-  await c.deploy({ ...HOURLY, 'shoal.backup.command': 'dump | gzip' })
-  c.answer = saved({ id: 'beef', nodeId: '' })
-  await c.wait(31 * MINUTE)
-  t.deepEqual(c.volumeBackups()[0]!.backupVolume!.keep, {})
-  t.like(
-    c.received.find(({ operation }) => operation.applyRetention),
-    {
-      nodeId: 'm1',
-      operation: { applyRetention: { snapshotId: 'beef', retention: { keep: { daily: 7 }, nodeId: 'w1' } } },
-    },
-  )
-  t.regex(c.problems().join(), /^backup_unreliable: .*pipeline.*upgrade the node to Shoal 0\.2\.0 or later/)
-})
-
-test('a backup that has shrunk is in the output, and a problem until the operator decides or the size returns', async (t) => {
-  const c = await Cluster.create(t)
-  await c.addTarget()
-  await c.deploy(HOURLY)
-  const previous = { ...SNAPSHOT, id: 'ffff', firstId: 'abcd', sizeBytes: 589_000, isPinned: true }
-  c.snapshots = [previous]
-  const shrink = () => {
-    c.answer = saved({ sizeBytes: 7 }, { shrinkage: { previous, sizeBytes: 7, timeMs: c.clock.now() } })
-    return c.backUp()
-  }
-  const lines: string[] = []
-  const { signal } = new AbortController()
-  const { runs } = await shrink()
-  await followRuns({ backups: c.backups, clock: c.clock, signal, onProgress: (m) => lines.push(m.status!) }, runs)
-  t.regex(lines.at(-1)!, /^WARNING: db: the backup has shrunk from 589kB to 7B, so backup abcd .*unpin db abcd$/)
-
-  c.answer = saved({ sizeBytes: 8 })
-  await c.wait(31 * MINUTE)
-  t.regex(c.problems().join(), /^backup_shrunk: has a backup that has shrunk from 589kB to 7B/)
-  c.snapshots = [previous, { ...SNAPSHOT, id: 'eeee', timeMs: c.clock.now() }]
-  t.regex((await c.restore({ dryRun: true })).warnings.join(), /has shrunk .* --snapshot restores that one/)
-  t.deepEqual((await c.restore({ dryRun: true, snapshot: 'abcd' })).warnings, [])
-  await pin(c, { isPinned: false })
-  t.deepEqual(c.received.at(-1)!.operation.pin, { snapshotId: 'abcd', isPinned: false })
-  t.deepEqual(c.problems(), [])
-
-  await shrink()
-  t.is(c.problems().length, 1)
-  c.answer = saved({ sizeBytes: 500_000 })
-  await c.backUp()
-  t.deepEqual(c.problems(), [])
-})
-
-test('a pin is refused for a wrong ID, during a run, and while a manager would not honour it', async (t) => {
-  const c = await Cluster.create(t)
-  await c.addTarget()
-  c.snapshots = [SNAPSHOT, { ...SNAPSHOT, id: 'ab00' }]
+  c.setBackups([SNAPSHOT, { ...SNAPSHOT, id: 'ab00' }])
   await t.throwsAsync(pin(c, { snapshot: 'shop_db' }), { code: 'badBackupId' })
   await t.throwsAsync(pin(c, { snapshot: '' }), { code: 'badBackupId' })
   await t.throwsAsync(pin(c, { snapshot: 'ab' }), { code: 'ambiguousBackup' })
   await t.throwsAsync(pin(c, { snapshot: 'ff' }), { code: 'noBackup' })
-  c.answer = null
+  c.answers.backupVolume = null
   await c.backUp()
   await t.throwsAsync(pin(c, {}), { code: 'runInProgress' })
-  await c.addNode('old', { role: NodeRole.MANAGER, features: ['backups'] })
+  await c.describe('m1', { features: ['backups'] })
   await t.throwsAsync(pin(c, {}), { code: 'managersTooOld' })
   t.false(c.received.some(({ operation }) => operation.pin))
 })
 
-test("a restore takes the node's own backup, not a later one of another node's volume", async (t) => {
-  const c = await Cluster.create(t)
+testBackups("a restore takes the node's own backup, not a later one of another node's volume", async (t, c) => {
   await c.addTarget()
-  await c.addNode('w2', { volumes: ['db'] })
-  c.snapshots = [
+  await c.addVolume('w2', 'db')
+  c.setBackups([
     BackupSnapshot.create({ id: 'a1', timeMs: 1000, hostname: 'w1' }),
     BackupSnapshot.create({ id: 'a2', timeMs: 2000, hostname: 'w2', nodeId: 'w2' }),
-  ]
+  ])
   const chosen = async (node: string, snapshot = '') =>
     (await c.restore({ node, snapshot, dryRun: true })).runs[0]!.run!.snapshot!.id
   t.deepEqual([await chosen('w1'), await chosen('w2'), await chosen('w1', 'a2')], ['a1', 'a2', 'a2'])
 })
 
-test('a backup says that it waits for its node, and one that cannot begin has failed when the request returns', async (t) => {
-  const c = await Cluster.create(t)
-  await c.addTarget()
-  c.unreachable = 'w1'
-  await c.backUp()
-  const { jobs } = await c.backups.status()
-  t.is(jobs.find((job) => job.id === 'volume/db')!.runs[0]!.progress?.step, 'Waiting for the node to answer')
-  await c.wait(2 * MINUTE)
-  await c.setDown('w1')
-  const { runs } = await c.backUp()
-  t.throws(() => requireNoFailure(runs), { message: 'db: node w1 is down' })
-})
+testBackups(
+  'a backup says that it waits for its node, and one that cannot begin has failed when the request returns',
+  async (t, c) => {
+    await c.addTarget()
+    c.operations.unreachable = 'w1'
+    await c.backUp()
+    await c.sim.clock.sleep(30_000)
+    const { jobs } = await c.backups.status()
+    t.is(jobs.find((job) => job.id === 'volume/db')!.runs[0]!.progress?.step, 'Waiting for the node to answer')
+    await c.wait(2 * MINUTE)
+    await c.disconnect('w1')
+    const { runs } = await c.backUp()
+    t.throws(() => requireNoFailure(runs), { message: 'db: node w1 is down' })
+  },
+)

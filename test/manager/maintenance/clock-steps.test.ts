@@ -1,71 +1,71 @@
-// Upgrades and reboots while the leader's wall clock is set ahead or back.
-
-import test from 'ava'
+// Upgrades and reboots while the wall clocks are set ahead or back.
 import { OperationState, StepPhase } from '#proto'
-import { ignoresClockSteps } from '../support/clock-steps.js'
-import { DAY_MS, MaintenanceCluster, MINUTE_MS, reboot, upgradeTo } from './cluster.js'
+import { STABLE_MS } from '../../../src/manager/maintenance/options.js'
+import { DAY_MS, MINUTE_MS } from '../../simulation/cluster/scripted-cluster.js'
+import { reboot, testOn, upgradeTo } from './script.js'
 
-async function ahead(): Promise<MaintenanceCluster> {
-  const c = await MaintenanceCluster.of('w1', 'w2')
-  c.clock.offsetMs = 30 * DAY_MS
-  return c
-}
+const MONTH_MS = 30 * DAY_MS
 
-test('a reboot completes, whenever the clock is set back during it', async (t) => {
-  for (let afterMs = 0; afterMs < 100_000; afterMs += 10_000) {
-    const c = await ahead()
+for (const [direction, stepMs] of Object.entries({ ahead: MONTH_MS, back: -MONTH_MS }))
+  for (const hasElections of [false, true])
+    testOn(
+      'm1',
+      `steps ${direction} change no wait, and finalize nothing${hasElections ? ', with elections' : ''}`,
+      async (t, c) => {
+        const { clock } = c.sim
+        clock.every(3700, () => c.setClocks(stepMs * c.sim.next('clock step')))
+        for (const request of [reboot({ allowDowntime: true }), upgradeTo('0.2.1')]) {
+          await c.api.start(request)
+          let verifyingMs = 0
+          const timer = clock.every(100, () => {
+            if (c.step('m1').phase === StepPhase.STEP_VERIFYING) verifyingMs += 100
+          })
+          t.is(await c.finish({ hasElections }), OperationState.OPERATION_COMPLETED)
+          timer.cancel()
+          t.true(verifyingMs >= STABLE_MS && verifyingMs < STABLE_MS + 5000, `${verifyingMs} ms`)
+        }
+        await c.skip(MINUTE_MS)
+        t.deepEqual(c.actions, ['reboot m1', 'download m1', 'install m1'])
+        t.truthy((await c.api.status()).unfinalized)
+      },
+    )
+
+testOn(
+  'w1',
+  'a node that does not return pauses the reboot, and its alerts wait no longer than usual',
+  async (t, c) => {
+    c.setClocks(MONTH_MS)
+    c.failures.set('reboot w1', null)
     await c.api.start(reboot())
-    await c.clock.advance(afterMs)
-    c.clock.offsetMs = 0
-    t.is(await c.finish(), OperationState.OPERATION_COMPLETED, `after ${afterMs} ms`)
-    t.deepEqual(c.did('reboot'), ['w1', 'w2'])
-  }
-})
+    await c.until(() => c.did('reboot').length > 0)
+    c.setClocks(0)
+    await c.settle()
+    t.true(c.node('w1').maintenanceRequest!.deadlineMs <= c.now() + 15 * MINUTE_MS)
+    t.is(await c.finish(), OperationState.OPERATION_PAUSED)
+  },
+)
 
-test('a node that does not return pauses the reboot, and its alerts wait no longer than usual', async (t) => {
-  const c = await ahead()
-  c.failures.set('reboot w1', null)
+testOn('w1 w2', 'the wait for another node ends', async (t, c) => {
+  c.setClocks(MONTH_MS)
   await c.api.start(reboot())
-  await c.until(() => c.did('reboot').length > 0)
-  c.clock.offsetMs = 0
-  await c.clock.advance(2_000)
-  t.true(c.node('w1').maintenanceRequest!.deadlineMs <= c.clock.now() + 15 * MINUTE_MS)
+  await c.until(() => c.step('w1').stableSinceMs > 0)
+  await c.disconnect('w2')
+  await c.until(() => c.step('w1').phase === StepPhase.STEP_DONE)
+  c.setClocks(0)
   t.is(await c.finish(), OperationState.OPERATION_PAUSED)
 })
 
-test('the wait for another node ends', async (t) => {
-  const c = await ahead()
-  await c.api.start(reboot())
-  await c.until(() => c.operation.steps[0]!.stableSinceMs > 0)
-  await c.lose('w2')
-  await c.until(() => c.operation.steps[0]!.phase === StepPhase.STEP_DONE)
-  c.clock.offsetMs = 0
-  t.is(await c.finish(), OperationState.OPERATION_PAUSED)
-})
-
-test('an upgrade is finalized a week after the clock was set back', async (t) => {
-  const c = await ahead()
+testOn('m1', 'an upgrade is finalized a week after the clock was set back', async (t, c) => {
+  c.setClocks(MONTH_MS)
   await c.run(upgradeTo('0.2.1'))
-  c.clock.offsetMs = 0
-  await c.clock.advance(MINUTE_MS)
-  const leftMs = (await c.api.status()).unfinalized!.finalizeMs - c.clock.now()
+  c.setClocks(0)
+  await c.skip(40_000)
+  const leftMs = (await c.api.status()).unfinalized!.finalizeMs - c.now()
   t.true(leftMs <= 7 * DAY_MS && leftMs >= 7 * DAY_MS - MINUTE_MS, `${leftMs} ms`)
 })
 
-test('a reboot and its deadlines ignore steps of the clock', (t) =>
-  ignoresClockSteps(t, ahead, async (c) => {
-    t.is(await c.run(reboot()), OperationState.OPERATION_COMPLETED)
-  }))
-
-test('a clock that is ahead does not finalize an upgrade', (t) =>
-  ignoresClockSteps(t, ahead, async (c) => {
-    t.is(await c.run(upgradeTo('0.2.1')), OperationState.OPERATION_COMPLETED)
-    await c.clock.advance(MINUTE_MS)
-    t.truthy((await c.api.status()).unfinalized)
-  }))
-
-test('an older leader finds the deadline of a step as a wall time', async (t) => {
-  const c = await ahead()
+testOn('w1', 'an older leader finds the deadline of a step as a wall time', async (t, c) => {
+  c.setClocks(MONTH_MS)
   await c.api.start(reboot())
-  t.is(c.operation.steps[0]!.deadlineMs, c.clock.now() + 15 * MINUTE_MS)
+  t.true(Math.abs(c.step('w1').deadlineMs - c.now() - 15 * MINUTE_MS) < 1000)
 })

@@ -3,7 +3,7 @@ import { AttachNetworkRequest, BackupResult, BackupRun, BackupShrinkage, IssueNo
 import { RESULT_BYTES_MAX } from '../../../src/manager/backups/options.js'
 import { CertificateAuthority } from '../../../src/manager/ca/server.js'
 import { AttachmentControl } from '../../../src/manager/control/attachments.js'
-import { Cluster, SNAPSHOT } from '../backups/cluster.js'
+import { SNAPSHOT, testBackups } from '../backups/script.js'
 import { codeOf } from '../lab.js'
 import { startCluster } from '../support/cluster.js'
 
@@ -30,13 +30,17 @@ test("a node's attachments and certificate renewals are limited, apart from othe
   await t.throwsAsync(attachments.attach(AttachNetworkRequest.create({ aliases })), { message: /use fewer aliases/ })
 })
 
-test("a backup's result is limited in size, and a malformed one does not break the problem rules", async (t) => {
-  const c = await Cluster.create(t)
-  await c.addTarget()
-  const large = { warning: 'w'.repeat(100_000), dataWarnings: Array(20_000).fill('warning') }
-  c.answer = { result: BackupResult.create({ ...large, snapshots: [SNAPSHOT], shrinkage: BackupShrinkage.create() }) }
-  await c.backUp()
-  t.like(c.runs(), [{ snapshot: SNAPSHOT, shrinkage: null }])
-  t.true(BackupRun.encode(c.runs()[0]!).length < RESULT_BYTES_MAX)
-  t.regex(c.problems().join(), /^backup_retention_failed: was backed up, but w+…$/)
-})
+testBackups(
+  "a backup's result is limited in size, and a malformed one does not break the problem rules",
+  async (t, c) => {
+    await c.addTarget()
+    const large = { warning: 'w'.repeat(100_000), dataWarnings: Array(20_000).fill('warning') }
+    c.answers.backupVolume = {
+      result: BackupResult.create({ ...large, snapshots: [SNAPSHOT], shrinkage: BackupShrinkage.create() }),
+    }
+    await c.backUp()
+    t.like(c.runs(), [{ snapshot: SNAPSHOT, shrinkage: null }])
+    t.true(BackupRun.encode(c.runs()[0]!).length < RESULT_BYTES_MAX)
+    t.regex(c.problems().join(), /^backup_retention_failed: was backed up, but w+…$/)
+  },
+)

@@ -27,6 +27,10 @@ export interface SimulationOptions {
   readonly workloads: readonly Workload[]
   /** Names that begin with m are managers, and come first. By default m1, m2, m3, w1 and w2. */
   readonly hosts?: readonly string[]
+  /** Whether a node's id is its host's name. */
+  readonly hasPlainIds?: boolean
+  /** Of the hosts' packages at the start. */
+  readonly version?: string
   readonly cluster?: Partial<ClusterSpec>
   /** Gets the steps, the changes of the store and the daemons' logs. */
   readonly trace?: ((line: string) => void) | undefined
@@ -52,6 +56,10 @@ export class Simulation {
   readonly transfers = new Transfers(this)
   /** The backups on all targets, by the repository's URL, oldest first. */
   readonly repositories = new Map<string, StoredBackup[]>()
+  /** The downloads, installations and reboots that hosts have begun, such as "install m2". */
+  readonly hostActions: string[] = []
+  /** By such an action: its error, or null if the host loses its network during it. */
+  readonly hostFailures = new Map<string, string | null>()
   readonly receiver = new Receiver()
   readonly ca = new AcmeServer()
   readonly containerStarted = new Emitter<Container>()
@@ -108,7 +116,8 @@ export class Simulation {
   }
 
   #newHost(name: string): Host {
-    return new Host(this, name, `${name}x${newObjectId()}`.slice(0, 25), `192.0.2.${this.next('host')}`)
+    const nodeId = this.options.hasPlainIds ? name : `${name}x${newObjectId()}`.slice(0, 25)
+    return new Host(this, name, nodeId, `192.0.2.${this.next('host')}`)
   }
 
   /** Everything that is committed. A manager may not have applied it yet. */

@@ -24,7 +24,30 @@ export interface StoredBackup {
   readonly createdMs: number
 }
 
+export type OperationKind = Exclude<keyof BackupOperation, 'id' | 'repository'>
+
+export interface ReceivedOperation {
+  readonly nodeId: string
+  readonly operation: BackupOperation
+}
+
 const PROGRESS_MS = 2000
+
+/** What all nodes were asked to do, and the faults of those operations. It is in `sim.state`. */
+export class BackupOperations {
+  /** Each once, however many tunnels have followed it. */
+  readonly received: ReceivedOperation[] = []
+  /** What nodes answer instead of carrying out an operation. It hangs for as long as that is null. */
+  readonly answers: Partial<Record<OperationKind, Partial<BackupOperationStatus> | null>> = {}
+  hanging = 0
+  /** The name of a host that closes each tunnel. */
+  unreachable = ''
+  transferMaxMs = Infinity
+
+  answerTo(operation: BackupOperation): Partial<BackupOperationStatus> | null | undefined {
+    return Object.entries(this.answers).find(([kind]) => operation[kind as OperationKind])?.[1]
+  }
+}
 
 /** A node's side of backups, without restic and files. The retention is the real one. */
 export class BackupNode {
@@ -33,10 +56,15 @@ export class BackupNode {
     { readonly abort: AbortController; readonly done: Promise<Partial<BackupOperationStatus>> }
   >()
 
-  constructor(private readonly daemon: Daemon) {}
+  readonly #shared: BackupOperations
+
+  constructor(private readonly daemon: Daemon) {
+    this.#shared = daemon.host.sim.state(BackupOperations)
+  }
 
   accept(connection: Duplex): void {
-    this.#serve(connection).catch(() => connection.destroy())
+    if (this.#shared.unreachable === this.daemon.host.name) connection.destroy()
+    else this.#serve(connection).catch(() => connection.destroy())
   }
 
   /** An operation outlasts its tunnel. */
@@ -47,11 +75,14 @@ export class BackupNode {
     const send = (status: Partial<BackupOperationStatus>): void =>
       writeMessage(connection, BackupOperationStatus, BackupOperationStatus.create(status))
     const known = this.#operations.get(request!.id)
+    if (!known || request!.cancel) this.#shared.received.push({ nodeId: this.daemon.host.nodeId, operation: request! })
     if (request!.cancel) {
       known?.abort.abort(conflict('cancelled', 'the run was cancelled'))
       send({ result: BackupResult.create() })
     } else {
-      const timer = this.daemon.process.every(PROGRESS_MS, () => send({ progress: BackupProgress.create() }))
+      const timer = this.daemon.process.every(PROGRESS_MS, () =>
+        send({ progress: BackupProgress.create({ step: 'Copying' }) }),
+      )
       send(await (known?.done ?? this.#begin(request!)))
       timer.cancel()
     }
@@ -60,16 +91,22 @@ export class BackupNode {
 
   #begin(request: BackupOperation): Promise<Partial<BackupOperationStatus>> {
     const abort = new AbortController()
-    const done = this.#run(request, abort.signal).then(
-      (result) => ({ result: BackupResult.create(result) }),
-      (error: unknown) => {
-        if (!(error instanceof ShoalError)) this.daemon.host.sim.crash(error)
-        const { kind, code, message } = ShoalError.from(error)
-        return { failure: { kind, code, message } }
-      },
-    )
+    const done = this.#answer(request, abort.signal).catch((error: unknown) => {
+      if (!(error instanceof ShoalError)) this.daemon.host.sim.crash(error)
+      const { kind, code, message } = ShoalError.from(error)
+      return { failure: { kind, code, message } }
+    })
     this.#operations.set(request.id, { abort, done })
     return done
+  }
+
+  async #answer(request: BackupOperation, signal: AbortSignal): Promise<Partial<BackupOperationStatus>> {
+    const shared = this.#shared
+    while (shared.answerTo(request) === null) {
+      shared.hanging++
+      await this.daemon.process.sleep(500, signal).finally(() => shared.hanging--)
+    }
+    return shared.answerTo(request) ?? { result: BackupResult.create(await this.#run(request, signal)) }
   }
 
   async #run(request: BackupOperation, signal: AbortSignal): Promise<Partial<BackupResult>> {
@@ -77,7 +114,7 @@ export class BackupNode {
     const { sim } = host
     const { url } = request.repository!
     const transfer = async (maxMs: number): Promise<void> => {
-      await process.sleep(intBetween(sim.rng, 100, maxMs), signal)
+      await process.sleep(intBetween(sim.rng, 100, Math.min(maxMs, this.#shared.transferMaxMs)), signal)
       if (!sim.reaches(host, 'target')) throw unavailable('targetUnreachable', `no answer from ${url}`)
     }
     const find = (id: string): StoredBackup => {
@@ -95,8 +132,10 @@ export class BackupNode {
     else if (request.pin) {
       const backup = find(request.pin.snapshotId)
       backup.snapshot = { ...backup.snapshot, isPinned: request.pin.isPinned }
-    } else if (request.verify) await transfer(5000).then(() => find(request.verify!.snapshot!.id))
-    else if (request.stageVolume) {
+    } else if (request.verify) {
+      await transfer(5000)
+      return { snapshots: [find(request.verify.snapshot!.id).snapshot] }
+    } else if (request.stageVolume) {
       const { volume, snapshot, labels } = request.stageVolume
       const copy = await volumes.stage(volume, request.id)
       try {

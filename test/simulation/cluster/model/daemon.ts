@@ -108,7 +108,12 @@ export class Daemon {
         endpoints: {
           accept: (endpoint, connection) =>
             endpoint === TunnelEndpoint.ENDPOINT_BACKUPS ? backups.accept(connection) : connection.destroy(),
-          image: async ({ query }) => ImageAnswer.create({ query }),
+          image: async ({ query, reference }) =>
+            ImageAnswer.create({
+              query,
+              isWhole: host.images.has(reference),
+              digest: (host.images.has(reference) && sim.images.get(reference)?.digest) || '',
+            }),
         },
       },
     )

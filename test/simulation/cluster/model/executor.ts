@@ -19,6 +19,8 @@ export interface Behaviour {
   readonly exitCode?: number
   readonly stopMs?: number
   readonly cpus?: number
+  /** What the nodes that have the image report for it. */
+  readonly digest?: string
 }
 
 /** It outlives the daemon, but does not run after a reboot. */

@@ -15,7 +15,9 @@ const STOP_TIMEOUT_MS = 90_000
 export class Host implements MaintenanceHost {
   daemon: Daemon | null = null
   clockOffsetMs = 0
-  version = '0.3.0'
+  version: string
+  /** 0 if it requires no reboot. */
+  rebootRequiredSinceMs = 0
   boots = 0
   /** 0 on a worker. */
   raftId = 0
@@ -34,6 +36,7 @@ export class Host implements MaintenanceHost {
   readonly images = new Set<string>()
   /** How many reasons there are for the daemon not to run. */
   #holds = 0
+  #reconnect: (() => void) | null = null
   #job: JobStatus = { state: 'lost' }
   #installing: string | null = null
 
@@ -43,6 +46,7 @@ export class Host implements MaintenanceHost {
     readonly nodeId: string,
     readonly address: string,
   ) {
+    this.version = sim.options.version ?? '0.3.0'
     this.disk = new SimulatedDisk(name, sim.directories)
   }
 
@@ -79,6 +83,7 @@ export class Host implements MaintenanceHost {
     const off = Promise.all([this.isolate(ms), this.killDaemon(ms)])
     this.boots++
     this.leases.kill()
+    this.rebootRequiredSinceMs = 0
     this.#installing = null
     if (this.#job.state === 'running') this.#job = { state: 'lost' }
     for (const container of this.containers.values()) container.end(255, true)
@@ -86,8 +91,21 @@ export class Host implements MaintenanceHost {
   }
 
   isolate(ms: number): Promise<void> {
-    const { clock, network } = this.sim
-    return clock.sleep(ms).then(network.cut((from, to) => from === this.name || to === this.name))
+    return this.sim.clock.sleep(ms).then(this.#cutLinks())
+  }
+
+  /** Isolates it until `reconnect`. */
+  disconnect(): void {
+    this.#reconnect ??= this.#cutLinks()
+  }
+
+  reconnect(): void {
+    this.#reconnect?.()
+    this.#reconnect = null
+  }
+
+  #cutLinks(): () => void {
+    return this.sim.network.cut((from, to) => from === this.name || to === this.name)
   }
 
   async freeze(ms: number): Promise<void> {
@@ -109,15 +127,16 @@ export class Host implements MaintenanceHost {
   }
 
   detect = async () => ({ bootId: `boot${this.boots}`, upgradeUnsupported: '', rebootUnsupported: '' })
-  rebootRequiredMs = async () => 0
+  rebootRequiredMs = async () => this.rebootRequiredSinceMs
   jobStatus = async () => this.#job
 
   async startJob({ action, version }: PackageJob): Promise<void> {
     const { sim, boots } = this
+    const error = this.#begin(action)
     this.#job = { state: 'running' }
     sim.clock.after(intBetween(sim.rng, 1000, 8000), () => {
       if (this.boots !== boots) return
-      if (action === 'download') this.#job = { state: 'ended', error: '' }
+      if (action === 'download' || error !== '') this.#job = { state: 'ended', error }
       else {
         this.version = this.#installing = version
         void this.restartDaemon()
@@ -130,7 +149,18 @@ export class Host implements MaintenanceHost {
   }
 
   async reboot(): Promise<void> {
-    this.sim.log(`${this.name} reboots`)
+    const error = this.#begin('reboot')
+    if (error !== '') throw new Error(error)
     void this.#stopDaemon().then(() => this.powerOff(intBetween(this.sim.rng, 5000, 25_000)))
+  }
+
+  /** Returns the error with which the action is to fail, or "". */
+  #begin(action: PackageJob['action'] | 'reboot'): string {
+    const text = `${action} ${this.name}`
+    this.sim.log(text)
+    this.sim.hostActions.push(text)
+    const failure = this.sim.hostFailures.get(text)
+    if (failure === null) this.disconnect()
+    return failure ?? ''
   }
 }
