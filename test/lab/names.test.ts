@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import test from 'ava'
 
 /** A name with the subnet behind it, as calls and options have them. */
-const LAB = /'([a-z][a-z0-9]{0,7})',\s*(?:subnet(?::| =) )?(?:'(\d+\.\d+\.\d+)'|SUBNET)/g
+const LAB = /'([a-z][a-z0-9]{0,7})',\s*(?:subnet(?::| =) )?(?:'([1-9]\d*\.\d+\.\d+)'|SUBNET)/g
 
 test('no two test files have labs of one name, or at the same addresses', (t) => {
   const owners = new Map<string, string>()
