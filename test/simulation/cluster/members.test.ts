@@ -64,8 +64,7 @@ test.serial('a rebalance keeps the minimum if a member and the replacement of an
     const unready = [replacement, before.find((container) => container !== moved)!]
     for (const container of unready) container.setReady(false)
     await sim.clock.sleep(60_000)
-    t.true(moved.isRunning)
-    for (const container of unready) container.setReady(true)
-    await sim.until('the move has ended', () => !moved.isRunning, 60_000)
+    t.deepEqual([moved.isRunning, replacement.isRunning, conditionOf(sim, 'queue').serving], [true, false, 2])
+    t.regex(sim.view().get('task', moved.task.id)!.move!.error, /not ready/)
   }),
 )
