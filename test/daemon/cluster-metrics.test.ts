@@ -7,6 +7,7 @@ import {
   type ContainerSource,
   collectDiskUsage,
   collectNodeUsage,
+  collectStandbyAges,
   collectVolumeUsage,
   ServiceUsage,
 } from '../../src/daemon/metrics-usage.js'
@@ -147,7 +148,9 @@ test('promtool accepts the metrics and the rules; rules, dashboard and manual na
     new Map([['db', { sizeBytes: 9, usedBytes: 3, availableBytes: 5, mountError: '' }]]),
     registry,
   )
+  collectStandbyAges('m1', [{ name: 'files', ageMs: 7500 }], registry)
   const input = await registry.metrics()
+  t.regex(input, /\nshoal_volume_standby_age_seconds\{node="m1",volume="files"\} 7\.5\n/)
   t.regex(input, /\nshoal_volume_capacity_bytes\{node="m1",volume="db"\} 8\n/)
   t.regex(input, /\nshoal_node_disk_capacity_bytes\{node="m1",path="\/"\} [1-9]\d*\n/)
   t.regex(input, /\nshoal_node_network_receive_bytes_total\{node="m1",device="lo"\} \d+\n/)
