@@ -216,6 +216,8 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   const exit = history.lastExit()
   if (exit) return [missing(exit)]
   if (condition.desired === 0) return [missing({ text: 'its nodes are down' })]
+  const unreachable = waiting.length === 0 && history.unreachable()
+  if (unreachable) return [missing(unreachable)]
   const step = mostFrequent(waiting.map(stateOf))
   const text = step === undefined ? 'the missing tasks are being created' : BEFORE_START.get(step)
   return [{ ...missing({ text: text ?? 'a task has stopped' }), progressMs: updateProgressMs(state, waiting) }]

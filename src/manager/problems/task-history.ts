@@ -94,6 +94,14 @@ export class TaskHistory {
     return { task, isFinal: !isReplaced, text: `a task ${verb}${this.#ending(task)}; ${next}` }
   }
 
+  /** A task that is not replaced although its node is down, as one whose volume has a lease. Null if there is none. */
+  unreachable(): Cause | null {
+    const { isLost, nodeName } = this.context
+    const task = this.#slots.flat().find(({ task }) => isRunning(task) && isLost(task.nodeId))?.task
+    const node = task && nodeName(task.nodeId)
+    return node ? { text: `node ${node} is down, so the state of its task is unknown` } : null
+  }
+
   /** The task that failed last, in any slot. Null if there is none. */
   lastFailure(): Cause | null {
     const task = latest(this.#slots.flat().filter((a) => a.state === 'exited' && a.task.status?.err))?.task

@@ -11,7 +11,7 @@ import { findVolume } from './homes.js'
 import { HomePolicy } from './policy.js'
 import { currentCopy, needsConversion, sizeObstacle, wantedSizeBytes } from './sizes.js'
 import { standbyStatus } from './standby-state.js'
-import { objectionTo, tasksOf } from './target-checks.js'
+import { affinityObstacle, objectionTo, tasksOf } from './target-checks.js'
 import { volumeUses } from './uses.js'
 import { type VolumeIndex, volumeName } from './volume-index.js'
 
@@ -53,7 +53,9 @@ export function chooseStandby(view: ReadView, index: VolumeIndex, volume: Volume
 
 /** Why the node could not run the volume's tasks; null if it could. */
 export const nodeObstacle = (view: ReadView, index: VolumeIndex, volume: Volume, node: Node): string | null =>
-  standbySupportObstacle(node) ?? objectionTo(view, index, [volume], node)?.cause ?? null
+  standbySupportObstacle(node) ??
+  objectionTo(view, index, [volume], node)?.cause ??
+  affinityObstacle(view, index, volume, node)
 
 /** Why the tasks could not run on the standby after a failover; null if they could. */
 export function standbyObstacle(view: ReadView, index: VolumeIndex, volume: Volume): string | null {

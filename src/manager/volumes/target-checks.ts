@@ -1,7 +1,7 @@
 // Whether a node could take volumes and their tasks, in a move or as a standby. Pure.
 import { type Node, NodeAvailability, type Task, TaskState, TaskStatus, type Volume } from '#proto'
 import { hostnameOf, isWanted } from '../objects/index.js'
-import { FILTERS, NodeInfo, ServiceCounts } from '../placement/index.js'
+import { FILTERS, hasPlacementLabels, NodeInfo, PlacementPolicies, ServiceCounts } from '../placement/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { Unavailability } from './availability.js'
 import { sizeObstacle, wantedSizeBytes } from './sizes.js'
@@ -49,22 +49,42 @@ export function objectionTo(
   for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
   const bySlot = (all: readonly Volume[]): Map<string, Task> =>
     new Map(all.flatMap((v) => tasksOf(index, volumeName(v))).map((t) => [`${t.serviceId}.${t.slot}`, t]))
-  const assign = (id: string, task: Task): unknown =>
-    info.updateTask({ ...task, id, nodeId: node.id, status: TaskStatus.create({ state: TaskState.TASK_ASSIGNED }) })
   const tasks = bySlot(volumes)
   // A task whose volume is on the node, or moves there, needs its place even while it is not assigned to it.
   for (const [id, task] of bySlot(view.list('volume').filter((v) => (v.move?.target ?? v.home) === node.id))) {
     const wanted = view.tasksOfSlot(task.serviceId, task.slot).filter(isWanted)
-    if (!tasks.has(id) && wanted.length > 0 && wanted.every((t) => t.nodeId !== node.id)) assign(id, task)
+    if (!tasks.has(id) && wanted.length > 0 && wanted.every((t) => t.nodeId !== node.id)) assign(info, id, task)
   }
   for (const [id, task] of tasks) {
     const filter = FILTERS.find((f) => f.name !== 'ready' && !f.fits(task, info))
     if (filter)
       return {
-        cause: `service ${task.serviceAnnotations?.name} cannot run there (${filter.compare(task, info)})`,
+        cause: cannotRun(task, filter.compare(task, info)),
         remedy: 'change the service first, or use --force',
       }
-    assign(id, task)
+    assign(info, id, task)
   }
   return null
 }
+
+/** Why an affinity label would keep one of the volume's tasks off the node, with the tasks that it has now; null if none would. */
+export function affinityObstacle(view: ReadView, index: VolumeIndex, volume: Volume, node: Node): string | null {
+  const name = volumeName(volume)
+  if (!index.services(name).some(({ service }) => hasPlacementLabels(service.spec))) return null
+  const info = new NodeInfo(node, new ServiceCounts(new PlacementPolicies(() => view)))
+  for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
+  const tasks = tasksOf(index, name)
+  for (const task of tasks) assign(info, `${task.serviceId}.${task.slot}`, task)
+  for (const task of tasks) {
+    const filter = info.policyOf(task)?.filters.find((f) => !f.fits(task, info))
+    if (filter) return cannotRun(task, `${filter.requested(task)}: ${filter.compare(task, info)}`)
+  }
+  return null
+}
+
+function assign(info: NodeInfo, id: string, task: Task): void {
+  info.updateTask({ ...task, id, nodeId: info.node.id, status: TaskStatus.create({ state: TaskState.TASK_ASSIGNED }) })
+}
+
+const cannotRun = (task: Task, reason: string): string =>
+  `service ${task.serviceAnnotations?.name} cannot run there (${reason})`

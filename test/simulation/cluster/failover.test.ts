@@ -73,6 +73,7 @@ scenario('a stale standby takes over only by command', async (t, sim) => {
   const { home, standby } = pairOf(sim)
   void home.killDaemon(600_000)
   await sim.clock.sleep(70_000)
+  t.regex(causeOf(sim, 'tasks_missing'), /is down, so the state of its task is unknown/)
   void home.powerOff(600_000)
   await sim.clock.sleep(90_000)
   t.regex(causeOf(sim, 'failover_refused'), /may lack the last 1m\d+s of writes/)

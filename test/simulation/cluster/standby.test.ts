@@ -189,3 +189,18 @@ test.serial('a deploy is refused with the cause, and only nodes with space get c
     t.false(pair(sim).includes(m1))
   }),
 )
+
+test.serial('a standby is only on a node that the affinity labels of its tasks allow', (t) =>
+  simulate({ hosts: ['m1', 'w1'] }, async (sim) => {
+    await createService(sim, 'reports')
+    await untilAvailable(sim, 'reports')
+    const volume = { volumes: [ORDERS], volumeLabels: { 'shoal.size': '1G', 'shoal.standby': '10s' } }
+    await createService(sim, ORDERS, { ...volume, labels: { 'shoal.placement.avoid': 'reports' } })
+    await untilAvailable(sim, ORDERS)
+    // It follows the volume too, so its rule holds on any node.
+    await createService(sim, 'exporter', { ...volume, labels: { 'shoal.placement.with': ORDERS } })
+    t.regex(await causeOf(sim, 'standby_missing'), /orders cannot run there \(avoid reports: 1 task of reports\)/)
+    await removeService(sim, 'reports')
+    await untilStandbyReady(sim)
+  }),
+)
