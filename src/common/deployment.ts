@@ -42,15 +42,17 @@ export interface StepJson {
   readonly Condition: ConditionJson | undefined
 }
 
-/** @throws invalid `limitExceeded` past a limit of docs/reference/sizes.md, "Limits" */
+/** Which limit of a deployment the stack is past (docs/reference/sizes.md, "Limits"); "" if none. */
+export function exceededStackLimit(stack: string, services: number, resources: number): string {
+  const exceeded = (count: number, limit: number, what: string): string =>
+    count > limit ? `stack ${stack} has ${count} ${what}, more than the limit of ${limit}` : ''
+  return (
+    exceeded(services, SERVICES_MAX, 'services') || exceeded(resources, RESOURCES_MAX, 'networks, secrets and configs')
+  )
+}
+
+/** @throws invalid `limitExceeded` */
 export function checkStackSize(stack: string, services: number, resources: number): void {
-  const check = (count: number, limit: number, what: string): void => {
-    if (count > limit)
-      throw invalid(
-        'limitExceeded',
-        `stack ${stack} has ${count} ${what}, more than the limit of ${limit}: divide it into several stacks`,
-      )
-  }
-  check(services, SERVICES_MAX, 'services')
-  check(resources, RESOURCES_MAX, 'networks, secrets and configs')
+  const exceeded = exceededStackLimit(stack, services, resources)
+  if (exceeded) throw invalid('limitExceeded', `${exceeded}: divide it into several stacks`)
 }

@@ -118,3 +118,16 @@ test.serial('a deploy above 8 MiB runs in the command, and the leader runs the n
   )
   t.deepEqual(await mountedAfter('three'), names)
 })
+
+test.serial('a stack with more services than the leader takes is deployed by the command', async (t) => {
+  const services = Array.from(
+    { length: 1001 },
+    (_, i) => `  s${i}: {image: registry.invalid/a:1, deploy: {replicas: 0, endpoint_mode: dnsrr}}`,
+  )
+  const { team, path } = await setUp(t, `services:\n${services.join('\n')}`)
+  const args = ['stack', 'deploy', '-d', '--resolve-image', 'never', '-c', path('stack.yaml'), 'shop']
+  const { status, stderr } = await team.shoal('admin', args)
+  t.is(status, 0, stderr.slice(-500))
+  t.regex(stderr, /1001 services, more than the limit of 1000, so the deploy runs in this command/)
+  t.is((await team.shoal('admin', ['service', 'ls', '-q'])).stdout.trim().split('\n').length, 1001)
+})

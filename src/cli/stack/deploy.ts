@@ -1,4 +1,4 @@
-import { checkStackSize } from '../../common/deployment.js'
+import { exceededStackLimit } from '../../common/deployment.js'
 import { MESSAGE_BYTES_MAX } from '../../common/grpc/parts.js'
 import { binarySize } from '../../common/size.js'
 import { networkBody } from '../../compose/executor/engine.js'
@@ -50,12 +50,6 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
   const existing = await fetchExisting(api, declared.name)
   const p = withDeployedVolumes(declared, existing.services, context.warn)
   const hasDeployments = (await listDeployments(api, p.name)) !== null
-  if (hasDeployments)
-    checkStackSize(
-      p.name,
-      Object.keys(p.services).length,
-      [p.networks, p.secrets, p.configs].flatMap(Object.keys).length,
-    )
   const used = new Set(
     Object.values(p.services).flatMap((s) => [
       ...(s.secrets ?? []).map((x) => `secret ${x.source}`),
@@ -103,12 +97,11 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
     RollbackOnFailure: f.rollbackOnFailure,
     TimeoutSeconds: f.waitTimeout,
   }
-  if (Buffer.byteLength(JSON.stringify(request)) > MESSAGE_BYTES_MAX) {
+  const warning = sizeWarning(p, request)
+  if (warning) {
     // A deployment in progress could overwrite a service that this deploy keeps.
     await cancelDeployment(api, p.name)
-    warn(
-      `the deploy is larger than ${binarySize(MESSAGE_BYTES_MAX)}, so it runs in this command and ends with it. To let the leader run it, create large configs first, and declare them as external`,
-    )
+    warn(warning)
     return fromClient(await chooseFiles(api, p, used, existing.services))
   }
   const id = await startDeployment(api, p.name, request, warn)
@@ -120,6 +113,16 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
   for (const state of ['Updating', 'Updated'])
     progress.reportAll(written.filter((s) => s.isUpdate).map(fileLabel), state)
   await followDeployment(new Poller(api, context.warn), { stack: p.name, id, detach: f.detach }, progress)
+}
+
+/** "" unless the deploy is too large for the leader to run. */
+function sizeWarning(p: Project, request: object): string {
+  const effect = 'runs in this command and ends with it. To let the leader run it'
+  const resources = [p.networks, p.secrets, p.configs].flatMap(Object.keys).length
+  const exceeded = exceededStackLimit(p.name, Object.keys(p.services).length, resources)
+  if (exceeded) return `${exceeded}, so the deploy ${effect}, divide it into several stacks`
+  if (Buffer.byteLength(JSON.stringify(request)) <= MESSAGE_BYTES_MAX) return ''
+  return `the deploy is larger than ${binarySize(MESSAGE_BYTES_MAX)}, so it ${effect}, create large configs first, and declare them as external`
 }
 
 const once = (warn: (text: string) => void): ((text: string) => void) => {
