@@ -373,7 +373,7 @@ const DEFINITIONS = {
     severity: 'warning',
     meaning: 'Tasks cannot use it, for example because its home is down',
     remedy:
-      'Start that host. If it is lost, run `shoal volume restore --force VOLUME`, or without a backup `shoal volume abandon VOLUME`',
+      'Start that host. If it is lost, run `shoal volume failover VOLUME` with a standby, `shoal volume restore --force VOLUME` with a backup, or else `shoal volume abandon VOLUME`',
   },
   volume_data_left_behind: {
     subjects: ['volume'],

@@ -158,6 +158,7 @@ test('labels of Shoal can be added to a volume that exists, and other labels can
     findConflicts(project('volumes: ["data:/data"]', `volumes: {data: {labels: {${labels}}}}`), [], [existing]).warnings
   t.deepEqual(warnings('shoal.home: one'), [])
   t.deepEqual(warnings('shoal.size: 1G, shoal.standby: 10s, shoal.failover.max-loss: 2m, shoal.backup.mode: stop'), [])
+  t.deepEqual(warnings('shoal.standy: 10s, shoal.failover.maxloss: 2m'), [])
   t.is(warnings('owner: shop').length, 1)
 })
 

@@ -115,14 +115,16 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     const { name } = request.params
     await volumes().failover(FailoverVolumeRequest.create({ name, dryRun: true }))
     const { volume, replicas } = await find(name)
-    const response = { Replicas: replicas.map(({ service, slot }) => ({ Service: service, Slot: slot })) }
-    if (bool(request.query as Query, 'dryRun')) return response
     const { nodeId = '', copyId = '' } = volume?.standby ?? {}
     // A standby that does not answer must not become the home.
     const { Standbys } = await ask<NodeCopiesJson>(nodeId, 'GET', '', MEASURE_TIMEOUT_MS)
     const ageMs = Standbys?.find(({ ID }) => ID === copyId)?.AgeMs ?? null
-    await volumes().failover(FailoverVolumeRequest.create({ name, copyId, ageMs }))
-    return response
+    if (!bool(request.query as Query, 'dryRun'))
+      await volumes().failover(FailoverVolumeRequest.create({ name, copyId, ageMs }))
+    return {
+      Replicas: replicas.map(({ service, slot }) => ({ Service: service, Slot: slot })),
+      AgeSeconds: ageMs === null ? null : ageMs / 1000,
+    }
   })
 
   for (const [path, command] of [

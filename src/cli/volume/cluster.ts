@@ -60,13 +60,19 @@ export function sizeOf({ Home, Copies }: ClusterVolumeJson): number {
 }
 
 /** The status, followed by the nodes that have other copies than the home's. */
-function statusOf({ Status, Home, Copies }: ClusterVolumeJson): string {
+export function statusOf({ Status, Home, Copies, LastFailover }: ClusterVolumeJson): string {
   const on = (what: string, copies: ClusterVolumeJson['Copies']): string[] =>
     copies.length === 0 ? [] : [`${what} ${[...new Set(copies.map((c) => c.Hostname))].sort().join(', ')}`]
   const others = Copies.filter((c) => c.State === 'active' && c.NodeID !== Home?.NodeID)
+  // A home that is down has not retired its copy yet.
+  const former = others.filter((c) => c.Hostname === LastFailover?.From && c.Generation > 0)
   return [
     Status,
-    ...on(Home ? 'same name on' : 'on', others),
+    ...on(
+      Home ? 'same name on' : 'on',
+      others.filter((c) => !former.includes(c)),
+    ),
+    ...on('former home', former),
     ...on(
       'retired copy on',
       Copies.filter((c) => c.State === 'retired'),

@@ -22,11 +22,12 @@ export async function failOverVolume(cli: Cli, name: string, flags: FailoverFlag
   const path = `${volumePath(name)}/failover`
   const print = (line: string): void => cli.out(`${printable(line)}\n`)
   const before = await api.get<ClusterVolumeJson>(volumePath(name))
-  await api.post(path, { query: { dryRun: true } })
+  const { AgeSeconds } = await api.post<{ AgeSeconds?: number | null }>(path, { query: { dryRun: true } })
   const { Home, Standby } = before
-  if (!Home || !Standby || Standby.AgeSeconds === null)
+  const ageSeconds = AgeSeconds ?? Standby?.AgeSeconds ?? null
+  if (!Home || !Standby || ageSeconds === null)
     throw new Exit(1, `the standby of volume ${name} has not reported the age of its snapshot: try again`)
-  const ageMs = Standby.AgeSeconds * 1000
+  const ageMs = ageSeconds * 1000
   print(`the standby on ${Standby.Hostname} has the data of ${timeText(Date.now() - ageMs)}, ${secondsText(ageMs)} ago`)
   if (Standby.Error) print(`its status: ${Standby.Error}`)
   const loss = `WARNING! Tasks will run on ${Standby.Hostname}, without all that was written to ${name} on ${Home.Hostname} since then.`

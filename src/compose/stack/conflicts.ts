@@ -1,3 +1,4 @@
+import { ignoredLabels } from '../../common/known-labels.js'
 import { findLabel } from '../../common/label-table.js'
 import { type ExistingVolume, labelChanges, matches, networkChanges, volumeChanges } from '../drift.js'
 import type { Project } from '../project.js'
@@ -74,13 +75,14 @@ export function envFileConflicts(p: Project, deployed: readonly Service[]): stri
 
 /**
  * Shoal's volume labels can change, since the managers read them from the services. But if the file lacks `shoal.home`,
- * the volume's own label still counts.
+ * the volume's own label still counts. A misspelt one has no effect, and its own warning.
  */
 function fixedLabelChanges(wanted: Project['volumes'][string], actual: ExistingVolume): string[] {
   const canChange = (name: string): boolean =>
     name === 'shoal.home' ? name in (wanted.labels ?? {}) : (findLabel(name)?.places.includes('volume') ?? false)
+  const isMistake = (name: string): boolean => ignoredLabels({ [name]: '' }, 'volume').some((label) => label.isMistake)
   const fixed = <T>(labels: Readonly<Record<string, T>> | null | undefined): Record<string, T> =>
-    Object.fromEntries(Object.entries(labels ?? {}).filter(([name]) => !canChange(name)))
+    Object.fromEntries(Object.entries(labels ?? {}).filter(([name]) => !canChange(name) && !isMistake(name)))
   return labelChanges({ ...wanted, labels: fixed(wanted.labels) }, { ...actual, Labels: fixed(actual.Labels) })
 }
 

@@ -37,7 +37,9 @@ function unarmed(view: ReadView, volume: Volume): Problem | null {
     kind: 'failover_unarmed',
     subject: { type: 'volume', name: volumeName(volume) },
     cause: `would not fail over automatically: ${obstacle}`,
-    remedy: `it needs a quorum that survives the loss of either copy's node, port ${LEASE_PORT}/udp open between them, and containers that can be fenced; or remove the label ${MAX_LOSS_LABEL}`,
+    remedy: standby!.failingSince
+      ? 'correct that, or wait until the standby is replaced'
+      : `it needs a quorum that survives the loss of either copy's node, port ${LEASE_PORT}/udp open between them, and containers that can be fenced; or remove the label ${MAX_LOSS_LABEL}`,
     causedBy: [standby!.nodeId, ...unreachableManagers(view).map((node) => node.id)].flatMap(nodeFailure),
   }
 }

@@ -20,7 +20,7 @@ import {
 } from './homes.js'
 import { withMoveEnded } from './move-plan.js'
 import { endQueuedMove } from './queued-moves.js'
-import { nodesWithLaterCopy } from './reported-copies.js'
+import { formerHome, nodesWithLaterCopy } from './reported-copies.js'
 import { isPerNode, VolumeIndex, volumeName } from './volume-index.js'
 
 /** Ends the move of the volume and of those that move with it. The home stays. @throws conflict `notMoving` */
@@ -105,9 +105,16 @@ export function removeVolume(tx: Transaction, { name, nodeId }: VolumeRequest): 
   if (nodeId !== '' && volume.home !== nodeId)
     throw forbidden('notManager', `node ${nodeId} is not the home of volume ${name}`)
   requireNoMove(tx, volume)
-  const services = servicesOf(new VolumeIndex(tx), name)
+  const index = new VolumeIndex(tx)
+  const services = servicesOf(index, name)
   if (services.length > 0)
     throw conflict('volumeInUse', `remove ${name}: volume is in use by service ${listOf(services)}`)
+  const former = formerHome(index, volume)
+  if (former)
+    throw conflict(
+      'volumeInUse',
+      `remove ${name}: its former home ${hostnameOf(former)} has an outdated copy, which a new service would get: start that host so that it retires the copy, or remove it with \`shoal node rm\``,
+    )
   tx.remove('volume', volume.id)
 }
 

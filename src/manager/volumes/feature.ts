@@ -5,7 +5,7 @@ import { volumeProblems } from './problems.js'
 import { VolumeReconciler } from './reconciler.js'
 import { checkVolumeMounts, missingVolumeWarnings, requireManagersFor, volumeWarnings } from './service-checks.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from './size-checks.js'
-import { checkStandbyMounts } from './standby-checks.js'
+import { checkStandbyMounts, standbyWarnings } from './standby-checks.js'
 import { standbyProblems } from './standby-problems.js'
 import { VolumeControl } from './volume-control.js'
 
@@ -23,6 +23,7 @@ export const volumes: Feature<VolumeControl> = {
       ...missingVolumeWarnings(view, service),
       ...volumeWarnings(view, service),
       ...sizeWarnings(view, service),
+      ...standbyWarnings(view, service),
     ],
     validatePromotion: requireHomesFeature,
     validateNodeRemoval: requireNoHomesOn,

@@ -8,7 +8,7 @@ import { findVolume, labelsOf, mountLabels, newVolume, replaceTask, withNewCopy 
 import { planMove } from './move-plan.js'
 import { HomePolicy } from './policy.js'
 import { planQueuedMoves } from './queued-moves.js'
-import { rejoinedHome } from './reported-copies.js'
+import { formerHome, rejoinedHome } from './reported-copies.js'
 import { withKeptSize } from './sizes.js'
 import { sampleTask, volumeUses } from './uses.js'
 import { copyIdFor, VolumeIndex, volumeName } from './volume-index.js'
@@ -27,7 +27,7 @@ export function planVolumes(
   const moves = new Map<string, Volume[]>()
   for (const volume of view.list('volume')) {
     const refreshed = withReportedState(index, volume)
-    if (isReleased(refreshed)) {
+    if (isReleased(refreshed) && !formerHome(index, refreshed)) {
       writes.push((tx) => {
         if (tx.get('volume', volume.id) === volume) tx.remove('volume', volume.id)
       })

@@ -1,12 +1,12 @@
-import type { Service } from '#proto'
+import type { Service, Volume } from '#proto'
 import { timeText } from '../../common/index.js'
-import { desiredReplicas, hostnameOf, isWanted, lastBackupMs } from '../objects/index.js'
+import { desiredReplicas, hostnameOf, isLostNode, isWanted, lastBackupMs } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, volumeOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
-import { newerCopyNode, unavailability } from './availability.js'
+import { newerCopyNode, type Unavailability, unavailability } from './availability.js'
 import { HOME_LABEL } from './contract.js'
-import { HomePolicy } from './policy.js'
+import { HomePolicy, isLeased } from './policy.js'
 import { nodesWithLaterCopy } from './reported-copies.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
 
@@ -24,8 +24,9 @@ export const volumeProblems: ProblemRule = (view) => {
 function* unavailableVolumes(view: ReadView, index: VolumeIndex): Iterable<Problem> {
   for (const volume of view.list('volume')) {
     const name = volumeName(volume)
-    const unavailable = unavailability(index, volume)
-    if (!unavailable?.remedy || index.users(volume).some(isWanted)) continue
+    const pending = pendingFailover(view, volume)
+    const unavailable = pending ?? unavailability(index, volume)
+    if (!unavailable?.remedy || (!pending && index.users(volume).some(isWanted))) continue
     const backupMs = lastBackupMs(view, name)
     const cause = unavailable.cause + (backupMs === null ? '' : ` (last backup: ${timeText(backupMs)})`)
     const aliases = index
@@ -34,6 +35,17 @@ function* unavailableVolumes(view: ReadView, index: VolumeIndex): Iterable<Probl
     if (aliases.length === 0) continue
     const causedBy = nodeFailure(volume.home)
     yield { kind: 'volume_unavailable', subject: { type: 'volume', name }, ...unavailable, cause, causedBy, aliases }
+  }
+}
+
+/** An armed volume whose home is down. Its task is not replaced, since it may still have its lease. */
+function pendingFailover(view: ReadView, volume: Volume): Unavailability | null {
+  const standby = isLeased(volume) ? view.get('node', volume.standby?.nodeId ?? '') : null
+  if (!standby || isLostNode(standby) || !isLostNode(view.get('node', volume.home))) return null
+  const home = volume.homeHostname
+  return {
+    cause: `is on ${home}, which is down; it fails over to ${hostnameOf(standby)} a minute after the last renewal of its lease`,
+    remedy: `wait for that; if it does not happen, ${home} still runs: check its shoald, or run \`shoal volume failover ${volumeName(volume)}\``,
   }
 }
 

@@ -37,3 +37,14 @@ export const laterCopies = (index: VolumeIndex, volume: Volume): readonly NodeCo
 /** The nodes whose volume in use claims a later generation than the store's. */
 export const nodesWithLaterCopy = (index: VolumeIndex, volume: Volume): readonly Node[] =>
   laterCopies(index, volume).flatMap(({ node, copy }) => (copy.state === CopyState.COPY_ACTIVE ? [node] : []))
+
+/**
+ * The node that the volume has failed over from, until it has retired its copy; null after that. Only the Volume object says
+ * that this copy is outdated, so the object has to stay.
+ */
+export function formerHome(index: VolumeIndex, volume: Volume): Node | null {
+  if (volume.lastFailover === null) return null
+  const isOutdated = ({ node, copy }: NodeCopy): boolean =>
+    node.id !== volume.home && copy.volumeId === volume.id && copy.generation < volume.generation
+  return index.copies(volumeName(volume)).find(isOutdated)?.node ?? null
+}

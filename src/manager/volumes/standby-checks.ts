@@ -3,7 +3,9 @@ import type { Service } from '#proto'
 import {
   checkStandbyLabels,
   conflict,
+  failoverMaxLossMs,
   labelledSizeBytes,
+  MAX_LOSS_LABEL,
   ShoalError,
   STANDBY_LABEL,
   standbyIntervalMs,
@@ -13,7 +15,7 @@ import { badSpec, matchesConstraints, serviceConstraints } from '../objects/inde
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from './contract.js'
 import { lackOfSpace } from './free-space.js'
-import { findVolume } from './homes.js'
+import { findVolume, mountLabels } from './homes.js'
 import { secondVolume, standbySupportObstacle } from './standby-placement.js'
 import { sampleTask, volumeUses } from './uses.js'
 import { VolumeIndex } from './volume-index.js'
@@ -50,6 +52,19 @@ export function checkStandbyMounts(view: ReadView, service: Service, old: Servic
     'standbyUnsupported',
     `volume ${use.name}: ${STANDBY_LABEL} needs two nodes that can run the service: ${obstacles.find(Boolean) ?? 'add a node, or change the constraints'}`,
   )
+}
+
+/** Says what an update turns off by leaving out a label, as an older stack file does. The value `none` needs no warning. */
+export function standbyWarnings(view: ReadView, service: Service): string[] {
+  const before = standbyUse({ ...service, spec: service.previousSpec })
+  if (!before || !volumeUses(sampleTask(service)).some(({ name }) => name === before.name)) return []
+  const labels = mountLabels(new VolumeIndex(view), before.name) ?? {}
+  const loses = (what: string, key: string): string[] => [
+    `volume ${before.name} loses its ${what}: to keep that, restore the label ${key}=${printable(before.labels[key] ?? '')}`,
+  ]
+  if (!(STANDBY_LABEL in labels)) return loses('standby', STANDBY_LABEL)
+  const losesFailover = failoverMaxLossMs(before.labels) && standbyIntervalMs(labels) && !(MAX_LOSS_LABEL in labels)
+  return losesFailover ? loses('automatic failover', MAX_LOSS_LABEL) : []
 }
 
 const standbyUse = (service: Service | null): VolumeUse | undefined =>

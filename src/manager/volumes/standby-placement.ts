@@ -16,7 +16,9 @@ import { volumeUses } from './uses.js'
 import { type VolumeIndex, volumeName } from './volume-index.js'
 
 /** A node, or why there is none. */
-export type StandbyChoice = { readonly node: Node } | { readonly node: null; readonly reason: string }
+export type StandbyChoice =
+  | { readonly node: Node }
+  | { readonly node: null; readonly reason: string; readonly remedy?: string }
 
 /** Why the node can neither send nor receive snapshots; null if it can. */
 export const standbySupportObstacle = (node: Node): string | null =>
@@ -32,7 +34,8 @@ export function chooseStandby(view: ReadView, index: VolumeIndex, volume: Volume
   if (!size)
     return {
       node: null,
-      reason: `it has no size yet: convert it with \`shoal volume move ${volumeName(volume)} ${volume.homeHostname}\``,
+      reason: 'it has no size yet',
+      remedy: `convert it with \`shoal volume move ${volumeName(volume)} ${volume.homeHostname}\``,
     }
   const volumes = view.list('volume')
   const ranked = view

@@ -7,7 +7,7 @@ import { nodeFailure } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { isHomeWorking } from './availability.js'
 import { VOLUME_STANDBY } from './contract.js'
-import { chooseStandby, standbyObstacle } from './standby-placement.js'
+import { chooseStandby, type StandbyChoice, standbyObstacle } from './standby-placement.js'
 import { STANDBY_REPLACE_MS } from './standby-plan.js'
 import { failoverText, standbyStatus, wantsStandby } from './standby-state.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
@@ -34,14 +34,16 @@ export const standbyProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) 
 
 function withoutNode(view: ReadView, index: VolumeIndex, volume: Volume): Finding | null {
   if (volume.move || volume.state !== VolumeState.VOLUME_CREATED || !isHomeWorking(index, volume)) return null
-  const choice = managersSupport(view, VOLUME_STANDBY)
+  const choice: StandbyChoice = managersSupport(view, VOLUME_STANDBY)
     ? chooseStandby(view, index, volume)
     : { node: null, reason: 'not all managers are upgraded, or the upgrade is not finalized' }
   if (choice.node !== null) return null
   return {
     kind: 'standby_missing',
     cause: `has no standby: ${choice.reason}`,
-    remedy: `correct that, add a node, or remove the label ${STANDBY_LABEL}; \`shoal volume prune --retired\` may free space`,
+    remedy:
+      choice.remedy ??
+      `correct that, add a node, or remove the label ${STANDBY_LABEL}; \`shoal volume prune --retired\` may free space`,
     likelyCausedBy: view.list('node').flatMap((node) => (isLostNode(node) ? nodeFailure(node.id) : [])),
   }
 }

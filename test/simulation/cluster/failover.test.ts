@@ -74,6 +74,7 @@ scenario('a stale standby takes over only by command', async (t, sim) => {
   void home.killDaemon(600_000)
   await sim.clock.sleep(70_000)
   t.regex(causeOf(sim, 'tasks_missing'), /is down, so the state of its task is unknown/)
+  t.regex(causeOf(sim, 'volume_unavailable'), new RegExp(`it fails over to ${standby.name} a minute after`))
   void home.powerOff(600_000)
   await sim.clock.sleep(90_000)
   t.regex(causeOf(sim, 'failover_refused'), /may lack the last 1m\d+s of writes/)

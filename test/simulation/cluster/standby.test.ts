@@ -9,7 +9,15 @@ import {
   VolumeRequest,
 } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
-import { createService, removeService, type ServiceOptions, untilAvailable, updateNode } from './commands.js'
+import {
+  createService,
+  removeService,
+  type ServiceOptions,
+  serviceSpec,
+  untilAvailable,
+  updateNode,
+  updateService,
+} from './commands.js'
 import type { Host } from './model/host.js'
 import { Snapshots } from './model/snapshots.js'
 import { runStep, simulate } from './run.js'
@@ -202,5 +210,40 @@ test.serial('a standby is only on a node that the affinity labels of its tasks a
     t.regex(await causeOf(sim, 'standby_missing'), /orders cannot run there \(avoid reports: 1 task of reports\)/)
     await removeService(sim, 'reports')
     await untilStandbyReady(sim)
+  }),
+)
+
+const setVolumeLabels = (sim: Simulation, volumeLabels: Record<string, string>) =>
+  updateService(sim, ORDERS, (spec) => ({
+    ...spec,
+    task: serviceSpec(ORDERS, { image: 'orders:1', volumes: [ORDERS], volumeLabels }).task,
+  }))
+
+test.serial('an update warns if it leaves out a label of the standby, and not if it sets it to none', (t) =>
+  onWorkers(async (sim) => {
+    const warnings = async (labels: Record<string, string>) =>
+      (await setVolumeLabels(sim, { 'shoal.size': '1G', ...labels })).warnings.filter((w) => w.includes('loses')).join()
+    t.is(await warnings({ 'shoal.standby': 'none' }), '')
+    t.is(await warnings({ 'shoal.standby': '10s', 'shoal.failover.max-loss': '2m' }), '')
+    t.regex(await warnings({ 'shoal.standby': '10s' }), /loses its automatic failover: .* shoal.failover.max-loss=2m/)
+    t.regex(await warnings({}), /loses its standby: .* shoal.standby=10s/)
+  }),
+)
+
+test.serial('after a failover, a volume stays until its former home has retired the outdated copy', (t) =>
+  onWorkers(async (sim) => {
+    const [home, second] = pair(sim)
+    const remove = () => sim.call(({ features }) => features.volumes.remove(VolumeRequest.create({ name: ORDERS })))
+    const off = home.powerOff(120_000)
+    await causeOf(sim, 'volume_unavailable')
+    await failOver(sim)
+    await runsOn(sim, second)
+    await setVolumeLabels(sim, { 'shoal.home': 'none' })
+    await sim.clock.sleep(10_000)
+    await removeService(sim, ORDERS)
+    await t.throwsAsync(remove(), { message: new RegExp(`its former home ${home.name} has an outdated copy`) })
+    await off
+    await sim.until('the copy is retired', () => inactive(home) === 'retired', 60_000)
+    await sim.until('the volume has no home', () => !orders(sim), 60_000)
   }),
 )
