@@ -1,7 +1,7 @@
 // npm run bench -- volume-aging [--gb 11] [--minutes 60] [--rate TPS] [--dir /var/tmp]: PostgreSQL under pgbench on the file system of a
 // sized volume, whose snapshots go through a pipe to a second one every 10 s. Prints the throughput beside a plain directory's, and
 // for each minute the standby's greatest age and the space in use. The rate begins at half of the maximum, and is halved whenever the
-// age passes 60 s. Needs Debian's postgresql, and up to six times the size in free space.
+// age passes 60 s. Needs Debian's postgresql, and up to seven times the size in free space.
 import { execFile } from 'node:child_process'
 import { chmodSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statfsSync } from 'node:fs'
 import { loadavg } from 'node:os'
@@ -82,7 +82,7 @@ async function compare(when) {
   // Neither database may begin with more of its tables in memory.
   await sh(`find {plain,${directories.sized}}/base -size +8M -exec dd if={} iflag=nocache count=0 status=none ';'`)
   const rounds = []
-  for (let i = 0; i < 3; i++) rounds.push([await throughput('plain', '-T 8'), await throughput('sized', '-T 8')])
+  for (let i = 0; i < 5; i++) rounds.push([await throughput('plain', '-T 8'), await throughput('sized', '-T 8')])
   const ratio = median(rounds.map(([plain, sized]) => sized / plain)).toFixed(2)
   console.log(`${when}: ${ratio} of a plain directory; tps, plain/sized: ${rounds.map((r) => r.join('/')).join(' ')}`)
   return median(rounds.map(([, sized]) => sized))
@@ -103,6 +103,7 @@ async function age(firstRate) {
     // The standby needs some time to catch up.
     if (ageMs > AGE_MAX_MS && minute > loweredAt + 4) [rate, loweredAt] = [Math.ceil(rate / 2), minute]
   }
+  console.log(`aged, with snapshots and without a rate limit: ${await throughput('sized', '-T 30')} tps`)
   isOver = true
 }
 
@@ -111,7 +112,9 @@ try {
   await start('plain')
   await pgbench('plain', `-q -i -s ${Math.ceil((values.gb * 1e9) / BYTES_PER_SCALE)}`)
   await stop('plain', 'fast')
-  for (const image of images) await image.create(Math.ceil(1.4 * values.gb + 2) * GIB)
+  // The home has the size that the manual recommends. The standby begins smaller, so that both fit on one disk.
+  await images[0].create(Math.ceil(Math.max(3 * values.gb, 1.4 * values.gb + 2)) * GIB)
+  await images[1].create(Math.ceil(1.4 * values.gb + 2) * GIB)
   await sh(`cp -a plain ${directories.sized}; sync`)
   await sendSnapshot()
   console.log(`the first snapshot took ${Math.round((performance.now() - copiedAt) / 1000)} s`)

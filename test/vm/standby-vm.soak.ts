@@ -1,9 +1,9 @@
-// npm run soak -- standby-vm [KERNEL [HOME_KERNEL]]: an armed volume on two machines with systemd, through fstrim, restarts of
+// npm run soak -- standby-vm [KERNEL [HOME_KERNEL]]: an armed volume on two workers with systemd, through fstrim, restarts of
 // the daemons, a reboot and the loss of its home.
 import { Machine } from './machine.js'
 import { Results, rows } from './results.js'
 
-const results = new Results('two machines')
+const results = new Results('three machines')
 const [kernel = 'bookworm', homeKernel = kernel] = process.argv.slice(2)
 const options = { root: 'bookworm', build: true, cpus: 1 }
 
@@ -14,28 +14,27 @@ async function step(m: Machine, part: string): Promise<void> {
   await m.run('./standby.sh state', { seconds: 300, print: results.print })
 }
 
-const standby = await Machine.boot({ ...options, kernel })
-let home: Machine | undefined
+const machines: Machine[] = []
 try {
-  const token = standby.ok('./install.sh', 1800).then(() => standby.ok(`./standby.sh init ${standby.address}`, 600))
-  token.catch(() => {}) // reported below
-  home = await Machine.boot({ ...options, kernel: homeKernel, beside: standby })
-  const both = [standby, home]
-  await home.ok('./install.sh', 1800)
-  await home.ok(`./standby.sh join ${await token} ${standby.address}`, 600)
-  await step(standby, 'create')
-  await step(standby, 'armed "at first" vm2')
-  for (const part of ['trim', 'restart']) await Promise.all(both.map((m) => step(m, part)))
-  await step(standby, 'armed "after the restarts" vm2')
+  for (const suite of [kernel, homeKernel, kernel])
+    machines.push(await Machine.boot({ ...options, kernel: suite, beside: machines[0] }))
+  const [standby, home, manager] = machines as [Machine, Machine, Machine]
+  const workers = [standby, home]
+  await Promise.all(machines.map((m) => m.ok('./install.sh', 1800)))
+  const token = await manager.ok(`./standby.sh init ${manager.address}`, 600)
+  await Promise.all(workers.map((m) => m.ok(`./standby.sh join ${token} ${manager.address}`, 600)))
+  await step(manager, 'create')
+  await step(manager, 'armed "at first" vm2')
+  for (const part of ['trim', 'restart']) await Promise.all(workers.map((m) => step(m, part)))
+  await step(manager, 'armed "after the restarts" vm2')
   // An emulated home that reboots alone would be away for long enough to fail over.
-  await Promise.all(both.map((m) => m.reboot()))
-  await step(standby, 'armed "after the reboot" "vm2 vm2"')
-  for (const part of ['shutdown', 'trim']) await Promise.all(both.map((m) => step(m, part)))
+  await Promise.all(workers.map((m) => m.reboot()))
+  await step(manager, 'armed "after the reboot" "vm2 vm2"')
+  for (const part of ['shutdown', 'trim']) await Promise.all(workers.map((m) => step(m, part)))
   await home.close()
-  await step(standby, 'failover "vm2 vm2 vm1"')
+  await step(manager, 'failover "vm2 vm2 vm1"')
 } finally {
-  await home?.close()
-  await standby.close()
+  for (const machine of machines) await machine.close()
 }
 const failed = rows.filter((row) => !row.ok).length
 console.log(`${rows.length - failed} passed, ${failed} failed`)

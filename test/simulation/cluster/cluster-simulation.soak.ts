@@ -7,6 +7,8 @@ import { runScenario } from './run.js'
 import { formatScenario, generate, parseScenario, STEPS_S } from './scenario.js'
 import { shrink } from './shrink.js'
 
+const SEEDS_PER_LINE = 20
+
 const { values, positionals } = parseArgs({
   allowPositionals: true,
   options: {
@@ -25,6 +27,7 @@ const count = Math.max(1, Math.ceil((hours * 3600) / STEPS_S))
 const totals = { seeds: 0, failures: 0, faultsS: 0, simulatedS: 0 }
 
 for (let seed = first; seed < first + count; seed++) {
+  if (totals.seeds > 0 && totals.seeds % SEEDS_PER_LINE === 0) printTotals()
   const scenario = given ? { ...given, seed } : generate(seed, values.with)
   const { violations, simulatedMs } = await runScenario(scenario, { trace: values.trace ? console.log : undefined })
   totals.seeds++
@@ -41,9 +44,13 @@ for (let seed = first; seed < first + count; seed++) {
   break
 }
 
-const { user, system } = process.cpuUsage()
-const inHours = (seconds: number): string => (seconds / 3600).toFixed(1)
-console.log(
-  `${totals.failures} of ${totals.seeds} seeds failed: ${inHours(totals.simulatedS)} simulated hours, ${inHours(totals.faultsS)} of them under faults, in ${((user + system) / 1e6).toFixed(1)} CPU seconds`,
-)
+printTotals()
 process.exitCode = totals.failures > 0 ? 1 : 0
+
+function printTotals(): void {
+  const { user, system } = process.cpuUsage()
+  const inHours = (seconds: number): string => (seconds / 3600).toFixed(1)
+  console.log(
+    `${totals.failures} of ${totals.seeds} seeds failed: ${inHours(totals.simulatedS)} simulated hours, ${inHours(totals.faultsS)} of them under faults, in ${((user + system) / 1e6).toFixed(1)} CPU seconds`,
+  )
+}
