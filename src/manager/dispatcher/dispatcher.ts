@@ -122,10 +122,10 @@ export class Dispatcher {
   }
 
   /**
-   * Asks a node to open a tunnel (node-proxy/). @throws unavailable if it has no session here, or is too old for
-   * tunnels
+   * Asks a node to open a tunnel (node-proxy/), and returns the session that carries the request.
+   * @throws unavailable if it has no session here, or is too old for tunnels
    */
-  call(nodeId: string, reach: ReachCall): void {
+  call(nodeId: string, reach: ReachCall): Pick<Session, 'ended'> {
     const session = this.#sessions.get(nodeId)
     if (!session) throw unavailable('sessionLost', `node ${nodeId} has no session with this manager`)
     if (!session.isReachable)
@@ -134,6 +134,7 @@ export class Dispatcher {
         `node ${nodeId} runs a version of Shoal that does not support remote access: upgrade it to ${SHOAL_0_2_0}`,
       )
     session.send(ManagerMessage.create({ reach }))
+    return session
   }
 
   /** Null if the node does not answer in time. */

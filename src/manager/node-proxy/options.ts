@@ -1,5 +1,7 @@
 /** How long a node may take to open the stream that it was asked for, in ms. */
 export const TUNNEL_OPEN_TIMEOUT_MS = 10_000
+/** How often that request checks that its session still exists, in ms. A stream that is being opened has that long. */
+export const SESSION_CHECK_MS = 1_000
 /** The retry interval for a node without a session, in ms. */
 export const RECONNECT_POLL_MS = 200
 /** For how long, in ms. After that, the managers count the node as down if it is. */

@@ -30,12 +30,19 @@ import {
   newObjectId,
   notFound,
   type ShoalError,
+  type Timer,
   unavailable,
 } from '../../common/index.js'
 import type { Dispatcher } from '../dispatcher/index.js'
 import type { LeaderConnection } from '../leader/index.js'
 import type { Store } from '../store/index.js'
-import { RECONNECT_POLL_MS, RECONNECT_TIMEOUT_MS, TUNNEL_OPEN_TIMEOUT_MS, TUNNELS_MAX } from './options.js'
+import {
+  RECONNECT_POLL_MS,
+  RECONNECT_TIMEOUT_MS,
+  SESSION_CHECK_MS,
+  TUNNEL_OPEN_TIMEOUT_MS,
+  TUNNELS_MAX,
+} from './options.js'
 
 type Call = grpc.ServerDuplexStream<ReachFrame, ReachFrame>
 
@@ -137,28 +144,32 @@ export class TunnelBroker {
         `this manager has reached its limit of ${TUNNELS_MAX} tunnels to nodes: close some`,
       )
     const callId = newObjectId()
-    const answer = new Promise<Tunnel>((resolve, reject) => {
-      const timeout = this.modules.clock.after(TUNNEL_OPEN_TIMEOUT_MS, () => {
-        this.#pending.delete(callId)
-        reject(unavailable('nodeSilent', `node ${nodeId} did not open a stream within ${TUNNEL_OPEN_TIMEOUT_MS} ms`))
-      })
-      const take = (tunnel: Tunnel): void => {
-        timeout.cancel()
-        this.#pending.delete(callId)
-        resolve(tunnel)
-      }
-      this.#pending.set(callId, { nodeId, take })
-    })
+    const { clock, dispatcher } = this.modules
+    const timers: Timer[] = []
     this.#open++
     try {
-      this.modules.dispatcher.call(nodeId, ReachCall.create({ callId, endpoint, callerId }))
-      const tunnel = await answer
+      const tunnel = await new Promise<Tunnel>((take, reject) => {
+        this.#pending.set(callId, { nodeId, take })
+        const session = dispatcher.call(nodeId, ReachCall.create({ callId, endpoint, callerId }))
+        timers.push(
+          clock.after(TUNNEL_OPEN_TIMEOUT_MS, () =>
+            reject(
+              unavailable('nodeSilent', `node ${nodeId} did not open a stream within ${TUNNEL_OPEN_TIMEOUT_MS} ms`),
+            ),
+          ),
+          // An agent that moves its session drops the requests that it has not read.
+          clock.every(SESSION_CHECK_MS, () => {
+            if (session.ended) reject(this.#notConnected(nodeId))
+          }),
+        )
+      })
       return tunnel.once('close', () => this.#open--)
     } catch (e) {
       this.#open--
-      this.#pending.delete(callId)
-      answer.catch(() => {})
       throw e
+    } finally {
+      this.#pending.delete(callId)
+      for (const timer of timers) timer.cancel()
     }
   }
 

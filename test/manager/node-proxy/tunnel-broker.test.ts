@@ -39,3 +39,21 @@ test('a node that changes its manager is waited for, one that is down is not', a
   await store.update((tx) => tx.update('node', { ...tx.get('node', 'n1')!, status: is(NodeState.NODE_DOWN).status }))
   t.is(await open(), 'nodeDown')
 })
+
+test('a request that is lost with its session is sent again', async (t) => {
+  const clock = new FakeClock()
+  const { store } = leadingStore(clock)
+  await store.update((tx) => tx.create('node', Node.create({ id: 'n1' })))
+  const session = { ended: false }
+  const call = () => {
+    if (session.ended) throw conflict('called', 'the node was called in its next session')
+    return session
+  }
+  const modules = { store, clock, dispatcher: { holds: () => true, call } }
+  const opened = new TunnelBroker(modules as unknown as TunnelBrokerModules)
+    .openWithRetry('n1', TunnelEndpoint.ENDPOINT_TASKS, 'm1', new AbortController().signal)
+    .catch((e: { code: string }) => e.code)
+  session.ended = true
+  for (let second = 0; second < 11; second++) await clock.advance(1_000)
+  t.is(await opened, 'called')
+})
