@@ -21,6 +21,8 @@ interface Tracked {
   readonly observedMs: number
   /** Null until it has lasted long enough. */
   recorded: Change | null
+  /** The problem as this manager has last seen it. */
+  seen?: ActiveProblem
   absentSince: { readonly wallMs: number; readonly monotonicMs: number; readonly isSuperseded: boolean } | null
 }
 
@@ -37,8 +39,29 @@ export class ProblemTracker {
     const recorded: Change = { ...subject, kind: 'problem', message, severity: severity as TimelineSeverity, problem }
     const { key, sinceMs, isResolved, recordedClusterMs } = problem!
     this.#lastRecordedMs = Math.max(this.#lastRecordedMs, recordedClusterMs)
-    if (!isResolved && !this.#tracked.get(key)?.recorded)
+    const tracked = this.#tracked.get(key)
+    if (!isResolved && !tracked?.recorded)
       this.#tracked.set(key, { sinceMs, observedMs: 0, recorded, absentSince: null })
+    else if (isResolved && tracked?.recorded && recordedClusterMs > tracked.recorded.problem!.recordedClusterMs)
+      this.#restart(key, tracked)
+  }
+
+  /** An earlier leader had recorded the end, which this one lacked. So what it has seen since is another occurrence. */
+  #restart(key: string, { seen, absentSince }: Tracked): void {
+    this.#tracked.delete(key)
+    if (!seen) return
+    const tracked = { ...this.#unrecorded(seen), seen, absentSince }
+    this.#tracked.set(key, tracked)
+    this.#begin(key, seen, tracked)
+  }
+
+  #unrecorded({ sinceMs, observedMs }: ActiveProblem): Tracked {
+    return {
+      sinceMs: Math.round(Math.min(sinceMs, this.modules.clock.now())),
+      observedMs,
+      recorded: null,
+      absentSince: null,
+    }
   }
 
   observe(problems: readonly ActiveProblem[]): void {
@@ -49,13 +72,9 @@ export class ProblemTracker {
     const withNewProblem = new Set<string>()
     for (const [key, problem] of present) {
       if (!this.#tracked.has(key)) withNewProblem.add(subjectIn(key))
-      const tracked = this.#tracked.get(key) ?? {
-        sinceMs: Math.round(Math.min(problem.sinceMs, now.wallMs)),
-        observedMs: problem.observedMs,
-        recorded: null,
-        absentSince: null,
-      }
+      const tracked = this.#tracked.get(key) ?? this.#unrecorded(problem)
       this.#tracked.set(key, tracked)
+      tracked.seen = problem
       tracked.absentSince = null
       const isDue = tracked.recorded
         ? problem.severity === 'critical' && tracked.recorded.severity !== 'critical'
