@@ -1,10 +1,11 @@
-import { type Service, ServiceStatus, TaskState } from '#proto'
+import { NodeState, type Service, ServiceStatus, TaskState } from '#proto'
 import type { Steps } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
 import { desiredReplicas } from './replicas.js'
 import { activeRun } from './schedule.js'
 import { type ConditionScope, serviceCondition } from './service-condition.js'
 import { TaskCounts } from './task-counts.js'
+import { isRunning } from './task-health.js'
 
 /** Counts the tasks of these services. With a scope, it adds their conditions. */
 export function* serviceStatuses(
@@ -15,12 +16,14 @@ export function* serviceStatuses(
   const statuses: ServiceStatus[] = []
   for (const service of services) {
     const counts = new TaskCounts()
+    const runningByNode = new Map<string, number>()
     for (const task of view.iterateTasksOfService(service.id)) {
       counts.add(task)
+      if (isRunning(task)) runningByNode.set(task.nodeId, (runningByNode.get(task.nodeId) ?? 0) + 1)
       yield
     }
     statuses.push({
-      ...serviceStatus(counts, service),
+      ...serviceStatus(counts, service, unreachableTasks(view, runningByNode)),
       condition: scope && (yield* serviceCondition(view, service, scope)),
     })
     yield
@@ -28,8 +31,16 @@ export function* serviceStatuses(
   return statuses
 }
 
+/** How many running tasks are on nodes that are down. A task whose volume has a lease is not shut down there. */
+export function unreachableTasks(view: ReadView, runningByNode: ReadonlyMap<string, number>): number {
+  let total = 0
+  for (const [nodeId, count] of runningByNode)
+    if (view.get('node', nodeId)?.status?.state === NodeState.NODE_DOWN) total += count
+  return total
+}
+
 /** The counts that `service ls` shows. For a job, only the present iteration counts. */
-export function serviceStatus(counts: TaskCounts, service: Service): ServiceStatus {
+export function serviceStatus(counts: TaskCounts, service: Service, unreachable = 0): ServiceStatus {
   const mode = service.spec?.mode
   const job = mode?.replicatedJob != null || mode?.globalJob != null
   const iteration = service.jobStatus?.jobIteration ?? 0
@@ -45,6 +56,7 @@ export function serviceStatus(counts: TaskCounts, service: Service): ServiceStat
     }
     if (job && state === TaskState.TASK_COMPLETE) completed += count
   }
+  if (!job) running -= unreachable
   if (service.jobStatus?.imported)
     completed = mode?.replicatedJob?.totalCompletions ?? service.jobStatus.nodes?.ids.length ?? 0
   const isIdle = job && service.spec?.schedule != null && activeRun(service.jobStatus) === null

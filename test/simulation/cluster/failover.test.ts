@@ -74,6 +74,9 @@ scenario('a stale standby takes over only by command', async (t, sim) => {
   void home.killDaemon(600_000)
   await sim.clock.sleep(70_000)
   t.regex(causeOf(sim, 'tasks_missing'), /is down, so the state of its task is unknown/)
+  const serviceIds = [sim.view().byName('service', CARTS)!.id]
+  const { statuses } = await sim.call(({ control }) => control.serviceStatuses({ serviceIds, condition: null }))
+  t.like(statuses[0], { runningTasks: 0, desiredTasks: 1 })
   t.regex(causeOf(sim, 'volume_unavailable'), new RegExp(`it fails over to ${standby.name} a minute after`))
   void home.powerOff(600_000)
   await sim.clock.sleep(90_000)
