@@ -44,6 +44,19 @@ export function checkStandbyLabels(labels: Labels): void {
   if (maxLossMs < minMs) throw refuse(MAX_LOSS_LABEL, `give at least ${secondsText(minMs)}, or lower ${STANDBY_LABEL}`)
 }
 
+/** Says what an update turns off by leaving out labels, as an older stack file does. The value `none` needs no warning. */
+export function droppedStandbyWarnings(volume: string, before: Labels, after: Labels): string[] {
+  const dropped = ([STANDBY_LABEL, MAX_LOSS_LABEL] as const).filter(
+    (key) => durationMs(before, key) && after?.[key] === undefined,
+  )
+  const losesStandby = dropped.includes(STANDBY_LABEL)
+  if (dropped.length === 0 || !(losesStandby || standbyIntervalMs(after))) return []
+  const labels = dropped.map((key) => `${key}=${printable(before![key]!)}`).join(' and ')
+  return [
+    `volume ${volume} loses its ${losesStandby ? 'standby' : 'automatic failover'}: to keep that, restore the label${dropped.length > 1 ? 's' : ''} ${labels}`,
+  ]
+}
+
 /** 0 without the label, or with `none`; null if it is invalid. */
 function durationMs(labels: Labels, key: keyof typeof DURATIONS): number | null {
   const text = labels?.[key]?.trim().toLowerCase() ?? 'none'

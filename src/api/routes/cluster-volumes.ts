@@ -153,7 +153,9 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     if (volume === null)
       throw notFound(
         'volumeWithoutHome',
-        `volume ${name} has no home: run \`shoal volume rm ${name}\` on each node that has one`,
+        copies.length > 0 && copies.every(({ copy }) => copy.state === CopyState.COPY_RETIRED)
+          ? `volume ${name} has only retired copies: remove them with \`shoal volume prune --retired\``
+          : `volume ${name} has no home: run \`shoal volume rm ${name}\` on each node that has one`,
       )
     const home = copies.find(({ node, copy }) => node.id === volume.home && copy.state === CopyState.COPY_ACTIVE)?.node
     if (home?.status?.state === NodeState.NODE_DOWN)

@@ -22,7 +22,7 @@ import { buildMissingImages } from './build.js'
 import { cancelDeployment, listDeployments, requestedServices, startDeployment } from './deployment.js'
 import { deployFromClient } from './fallback/deploy.js'
 import { ImageResolver, type Resolve } from './images.js'
-import { labelWarnings } from './label-warnings.js'
+import { labelWarnings, standbyWarnings } from './label-warnings.js'
 import { checkPermissions, plannedChanges, stackNetwork } from './permissions.js'
 import { checkDefinitions } from './preflight.js'
 import { stackFilter, tasksOf } from './queries.js'
@@ -80,7 +80,10 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
     warn(warning)
   for (const { warning } of files) if (warning) warn(warning)
   if (f.prune) for (const warning of inactiveProfileWarnings(p, existing)) warn(warning)
-  if (f.dryRun) return context.cli.out(lines(p, plan, files, f.prune ?? false))
+  if (f.dryRun) {
+    for (const warning of standbyWarnings(plan.services)) warn(warning)
+    return context.cli.out(lines(p, plan, files, f.prune ?? false))
+  }
 
   if (plan.services.some((s) => s.do === 'create')) await waitForPredecessors(api, p.name, progress)
   const fromClient = (chosen: readonly FileStep[]): Promise<void> =>

@@ -1,6 +1,7 @@
 import { ignoredLabels, ignoredServiceLabels, labelWarning } from '../../common/known-labels.js'
+import { droppedStandbyWarnings } from '../../common/volume-standby.js'
 import type { Project } from '../../compose/index.js'
-import type { ServiceSpec } from '../../compose/stack/index.js'
+import type { ServiceSpec, ServiceStep } from '../../compose/stack/index.js'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -27,4 +28,15 @@ export function labelWarnings(p: Project, specs: readonly ServiceSpec[]): string
     Object.entries(p[`${kind}s`]).flatMap(([key, { labels }]) => ignoredLabels(labels, kind, `${kind} ${key}`)),
   )
   return [...ofServices, ...ofOthers.map(labelWarning)]
+}
+
+/** For a dry run: the managers' warnings about volumes that would lose their standby. */
+export function standbyWarnings(steps: readonly Pick<ServiceStep, 'old' | 'spec'>[]): string[] {
+  const mountsOf = (spec?: ServiceSpec): Mount[] => (spec?.TaskTemplate.ContainerSpec.Mounts ?? []) as Mount[]
+  return steps.flatMap(({ old, spec }) =>
+    mountsOf(spec).flatMap(({ Source = '', VolumeOptions }) => {
+      const before = mountsOf(old?.Spec).find((mount) => mount.Source === Source)
+      return droppedStandbyWarnings(Source, before?.VolumeOptions?.Labels, VolumeOptions?.Labels)
+    }),
+  )
 }

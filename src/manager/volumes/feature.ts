@@ -6,7 +6,7 @@ import { VolumeReconciler } from './reconciler.js'
 import { checkVolumeMounts, missingVolumeWarnings, requireManagersFor, volumeWarnings } from './service-checks.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from './size-checks.js'
 import { checkStandbyMounts, standbyWarnings } from './standby-checks.js'
-import { standbyProblems } from './standby-problems.js'
+import { recentFailovers, standbyProblems } from './standby-problems.js'
 import { VolumeControl } from './volume-control.js'
 
 /** The homes of volumes, and their moves. */
@@ -28,7 +28,7 @@ export const volumes: Feature<VolumeControl> = {
     validatePromotion: requireHomesFeature,
     validateNodeRemoval: requireNoHomesOn,
   },
-  problems: [volumeProblems, sizeProblems, standbyProblems],
+  problems: [volumeProblems, sizeProblems, standbyProblems, recentFailovers],
   api: { service: VolumeHomes, create: (modules) => new VolumeControl(modules) },
   startLoops: (modules) => started(new VolumeReconciler(forComponent(modules, 'volumes'))),
 }

@@ -3,9 +3,8 @@ import type { Service } from '#proto'
 import {
   checkStandbyLabels,
   conflict,
-  failoverMaxLossMs,
+  droppedStandbyWarnings,
   labelledSizeBytes,
-  MAX_LOSS_LABEL,
   ShoalError,
   STANDBY_LABEL,
   standbyIntervalMs,
@@ -54,17 +53,11 @@ export function checkStandbyMounts(view: ReadView, service: Service, old: Servic
   )
 }
 
-/** Says what an update turns off by leaving out a label, as an older stack file does. The value `none` needs no warning. */
+/** Says what an update has turned off by leaving out a label. */
 export function standbyWarnings(view: ReadView, service: Service): string[] {
   const before = standbyUse({ ...service, spec: service.previousSpec })
   if (!before || !volumeUses(sampleTask(service)).some(({ name }) => name === before.name)) return []
-  const labels = mountLabels(new VolumeIndex(view), before.name) ?? {}
-  const loses = (what: string, key: string): string[] => [
-    `volume ${before.name} loses its ${what}: to keep that, restore the label ${key}=${printable(before.labels[key] ?? '')}`,
-  ]
-  if (!(STANDBY_LABEL in labels)) return loses('standby', STANDBY_LABEL)
-  const losesFailover = failoverMaxLossMs(before.labels) && standbyIntervalMs(labels) && !(MAX_LOSS_LABEL in labels)
-  return losesFailover ? loses('automatic failover', MAX_LOSS_LABEL) : []
+  return droppedStandbyWarnings(before.name, before.labels, mountLabels(new VolumeIndex(view), before.name))
 }
 
 const standbyUse = (service: Service | null): VolumeUse | undefined =>

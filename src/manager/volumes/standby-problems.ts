@@ -19,18 +19,19 @@ const REPLACED = `another node takes its place after ${STANDBY_REPLACE_MS / 60_0
 
 type Finding = Omit<Problem, 'subject'>
 
-/** Standbys that are missing or behind, and recent failovers. */
-export const standbyProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) => {
+/** Standbys that are missing or behind. */
+export const standbyProblems: ProblemRule = (view) => {
   const index = new VolumeIndex(view)
   return view.list('volume').flatMap((volume): Problem[] => {
     const found = wantsStandby(volume) && (volume.standby ? ofStandby : withoutNode)(view, index, volume)
     const subject = { type: 'volume', name: volumeName(volume) } as const
-    return [
-      ...(found ? [{ ...found, subject, cause: printable(found.cause, CAUSE_CHARS_MAX) }] : []),
-      ...recentFailover(volume, clusterNowMs),
-    ]
+    return found ? [{ ...found, subject, cause: printable(found.cause, CAUSE_CHARS_MAX) }] : []
   })
 }
+
+/** A rule of its own, since only rules that ignore the time are cached between commits. */
+export const recentFailovers: ProblemRule = (view, nowMs, clusterNowMs = nowMs) =>
+  view.list('volume').flatMap((volume) => recentFailover(volume, clusterNowMs))
 
 function withoutNode(view: ReadView, index: VolumeIndex, volume: Volume): Finding | null {
   if (volume.move || volume.state !== VolumeState.VOLUME_CREATED || !isHomeWorking(index, volume)) return null

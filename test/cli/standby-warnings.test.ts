@@ -1,0 +1,17 @@
+import test from 'ava'
+import { standbyWarnings } from '../../src/cli/stack/label-warnings.js'
+import type { ServiceStep } from '../../src/compose/stack/index.js'
+
+test('a dry run names each label of a standby that the file leaves out', (t) => {
+  const spec = (Labels: object) => ({
+    TaskTemplate: { ContainerSpec: { Mounts: [{ Source: 'db', Target: '/data', VolumeOptions: { Labels } }] } },
+  })
+  const armed = { 'shoal.standby': '10s', 'shoal.failover.max-loss': '2m' }
+  const warnings = (labels: object) =>
+    standbyWarnings([{ old: { Spec: spec(armed) }, spec: spec(labels) } as unknown as ServiceStep])
+  t.deepEqual(warnings({}), [
+    'volume db loses its standby: to keep that, restore the labels shoal.standby=10s and shoal.failover.max-loss=2m',
+  ])
+  t.deepEqual(warnings(armed), [])
+  t.deepEqual(warnings({ 'shoal.standby': 'none' }), [])
+})
