@@ -15,6 +15,9 @@ import { withMoveEnded } from './move-plan.js'
 import { standbyStatus } from './standby-state.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
 
+/** Automatic failovers are over a minute apart, and each is a problem for 15 minutes. */
+const EARLIER_FAILOVERS_MAX = 15
+
 /**
  * Makes the standby the home, with its newest snapshot, and replaces the tasks. The volume is then unarmed, in a later
  * epoch, and gets a new standby. The caller decides whether the old home has stopped.
@@ -40,7 +43,12 @@ export function promoteStandby(
   })
   restartUsers(tx, volume)
   const next = { node, origin: VolumeOrigin.ORIGIN_COPY, copyId: volume.standby!.copyId }
-  return saveVolume(tx, { ...withNewCopy(new VolumeIndex(tx), tx.get('volume', volume.id)!, next), lastFailover })
+  const earlierFailovers = volume.earlierFailovers.concat(volume.lastFailover ?? []).slice(-EARLIER_FAILOVERS_MAX)
+  return saveVolume(tx, {
+    ...withNewCopy(new VolumeIndex(tx), tx.get('volume', volume.id)!, next),
+    lastFailover,
+    earlierFailovers,
+  })
 }
 
 /** `shoal volume failover`. @throws notFound `volumeNotFound`; conflict `noStandby`, `volumeAvailable` */

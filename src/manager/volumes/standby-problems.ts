@@ -1,4 +1,4 @@
-import { type Volume, VolumeState } from '#proto'
+import { type Volume, type VolumeFailover, VolumeState } from '#proto'
 import { STANDBY_LABEL, secondsText, standbyAgeMaxMs } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { claimHolders, clusterMs, hostnameOf, isLostNode, managersSupport, millis } from '../objects/index.js'
@@ -31,7 +31,13 @@ export const standbyProblems: ProblemRule = (view) => {
 
 /** A rule of its own, since only rules that ignore the time are cached between commits. */
 export const recentFailovers: ProblemRule = (view, nowMs, clusterNowMs = nowMs) =>
-  view.list('volume').flatMap((volume) => recentFailover(volume, clusterNowMs))
+  view
+    .list('volume')
+    .flatMap((volume) =>
+      [...volume.earlierFailovers, volume.lastFailover].flatMap((failover) =>
+        recentFailover(volume, failover, clusterNowMs),
+      ),
+    )
 
 function withoutNode(view: ReadView, index: VolumeIndex, volume: Volume): Finding | null {
   if (volume.move || volume.state !== VolumeState.VOLUME_CREATED || !isHomeWorking(index, volume)) return null
@@ -74,17 +80,16 @@ function ofStandby(view: ReadView, index: VolumeIndex, volume: Volume): Finding 
   }
 }
 
-function recentFailover(volume: Volume, clusterNowMs: number): Problem[] {
-  const { lastFailover } = volume
-  if (!lastFailover || clusterNowMs - clusterMs(lastFailover.time) >= FAILOVER_NOTICE_MS) return []
-  const [name, sinceMs] = [volumeName(volume), millis(lastFailover.time)]
+function recentFailover(volume: Volume, failover: VolumeFailover | null, clusterNowMs: number): Problem[] {
+  if (!failover || clusterNowMs - clusterMs(failover.time) >= FAILOVER_NOTICE_MS) return []
+  const [name, sinceMs] = [volumeName(volume), millis(failover.time)]
   return [
     {
       kind: 'volume_failed_over',
       // Each failover has its own alert.
       subject: { type: 'volume', name, id: `${name}/${Math.floor(sinceMs)}` },
-      cause: failoverText(lastFailover),
-      remedy: `check the application's data; when ${lastFailover.fromHostname} is back, its retired copy has those writes`,
+      cause: failoverText(failover),
+      remedy: `check the application's data; when ${failover.fromHostname} is back, its retired copy has those writes`,
       sinceMs,
     },
   ]

@@ -2,6 +2,7 @@
 import {
   type Contents,
   type Interval,
+  isDurable,
   type JournalEntry,
   type Listing,
   type Observations,
@@ -34,7 +35,7 @@ export function checkRestores({ writes, restores, reads }: History & Pick<Observ
       const nextMs =
         restores.find((r) => r !== restore && r.volume === volume && r.endedMs > beganMs)?.beganMs ?? Infinity
       const saved = new Set(restore.ids)
-      const discarded = writes.filter((w) => w.isAcknowledged && w.endedMs < beganMs && !saved.has(w.id))
+      const discarded = writes.filter((w) => isDurable(w) && w.endedMs < beganMs && !saved.has(w.id))
       for (const read of reads.filter((r) => r.volume === volume && r.beganMs > endedMs && r.endedMs < nextMs)) {
         const found = new Set(read.ids)
         const missing = restore.ids.filter((id) => !found.has(id))
@@ -93,7 +94,7 @@ function defectOf({ writes, restores }: History, volume: string, state: Contents
   const found = new Set(state.ids)
   const earlier = restores.filter((r) => r.volume === volume && r.beganMs < state.endedMs)
   const lost = writes
-    .filter((w) => w.volume === volume && w.isAcknowledged && w.endedMs < state.beganMs && !found.has(w.id))
+    .filter((w) => w.volume === volume && isDurable(w) && w.endedMs < state.beganMs && !found.has(w.id))
     .filter((w) => !earlier.some((restore) => w.beganMs < restore.endedMs && !restore.ids.includes(w.id)))
   if (lost.length === 0) return null
   return `lacks ${lost.length} acknowledged writes (${sample(lost.map((w) => w.id))}), the first of ${timeOfDay(lost[0]!.endedMs)}`

@@ -37,6 +37,8 @@ export interface Write extends Interval {
   readonly endpoint: string
   readonly id: number
   readonly isAcknowledged: boolean
+  /** It is within the bound that a failover has reported. */
+  readonly mayBeLost?: boolean
   /** The response's body, or the error. */
   readonly reply: string
   /** The serial number of the server's certificate; empty without TLS. */
@@ -119,3 +121,5 @@ export class Observations {
 
 /** A time as the timeline and the daemons' logs have it. */
 export const timeOfDay = (ms: number): string => new Date(ms).toISOString().slice(11, 19)
+
+export const isDurable = (write: Write): boolean => write.isAcknowledged && !write.mayBeLost

@@ -247,3 +247,22 @@ test.serial('after a failover, a volume stays until its former home has retired 
     await sim.until('the volume has no home', () => !orders(sim), 60_000)
   }),
 )
+
+test.serial('a failover is alerted also if the next one comes before its alert is due', (t) =>
+  onWorkers(async (sim) => {
+    for (let i = 0; i < 2; i++) {
+      const [home] = pair(sim)
+      const off = home.powerOff(20_000)
+      await causeOf(sim, 'volume_unavailable')
+      await failOver(sim)
+      await off
+      await untilStandbyReady(sim)
+    }
+    await sim.clock.sleep(90_000)
+    const alerts = sim.receiver.notifications.filter(({ kind }) => kind === 'volume_failed_over')
+    t.deepEqual(
+      alerts.map(({ status }) => status),
+      ['firing', 'firing'],
+    )
+  }),
+)

@@ -155,7 +155,7 @@ const withinBound = eventCheck('failover-loss', function* ({ kind, object, old }
   const before = contents(sim.host(old.home)?.disk.active.get(CARTS)?.mountpoint)
   const after = contents(sim.host(object.home)?.disk.inactive.get(object.copyId)?.record.mountpoint)
   const lost = sim.observations.writes.filter(({ id }) => before.has(id) && !after.has(id))
-  for (const write of lost) Object.assign(write, { isAcknowledged: false })
+  for (const write of lost) Object.assign(write, { mayBeLost: true })
   const lostMs = (lost.at(-1)?.beganMs ?? 0) - (lost[0]?.beganMs ?? 0)
   const boundMs = object.lastFailover!.maxLossMs ?? Infinity
   if (lostMs > boundMs) yield `the writes of ${lostMs} ms are lost, but the reported bound is ${boundMs} ms`

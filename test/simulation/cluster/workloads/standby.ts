@@ -4,6 +4,7 @@ import { conflict } from '../../../../src/common/index.js'
 import { equal, isLostNode } from '../../../../src/manager/objects/index.js'
 import { standbyState } from '../../../../src/manager/volumes/index.js'
 import { pick } from '../../../integration/operations/generator.js'
+import { isDurable } from '../../../integration/operations/observations.js'
 import { createService, expectEffect, serviceSpec, untilAvailable, updateService } from '../commands.js'
 import type { Check, StepContext, Workload } from '../contract.js'
 import { Snapshots } from '../model/snapshots.js'
@@ -87,9 +88,9 @@ export const lossBound: Check = {
       for (const { kind, object, old } of events) {
         if (kind !== 'volume' || !old || !object.lastFailover || equal(old.lastFailover, object.lastFailover)) continue
         const { name } = object.spec!.annotations!
-        const writes = sim.observations.writes.filter((w) => w.volume === name && w.isAcknowledged)
+        const writes = sim.observations.writes.filter((w) => w.volume === name && isDurable(w))
         const sinceMs = (writes.at(-1)?.beganMs ?? 0) - (object.lastFailover.maxLossMs ?? Infinity)
-        for (const write of writes) if (write.beganMs >= sinceMs) Object.assign(write, { isAcknowledged: false })
+        for (const write of writes) if (write.beganMs >= sinceMs) Object.assign(write, { mayBeLost: true })
         const path = sim.host(old.home)?.disk.active.get(name)?.mountpoint
         if (path) sim.state(FormerHomes).all.push({ nodeId: old.home, path })
       }
