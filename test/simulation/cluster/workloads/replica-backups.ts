@@ -1,6 +1,6 @@
 // Backups of three replicas that have a volume each, and a minimum availability.
-import { StartBackupRequest, StartRestoreRequest } from '#proto'
-import { activeBackupRun, isReady, volumeJobId } from '../../../../src/manager/objects/index.js'
+import { StartBackupRequest, StartRestoreRequest, type Task } from '#proto'
+import { activeBackupRun, isReady, isWanted, volumeJobId } from '../../../../src/manager/objects/index.js'
 import { conditionOf, createService, expectEffect } from '../commands.js'
 import type { Workload } from '../contract.js'
 import { backups, finishRun } from './backups.js'
@@ -42,7 +42,7 @@ export const replicaBackups: Workload = {
       name: 'replica-backups',
       start(sim, fail) {
         const seen = new Set<string>()
-        sim.onCommit(() => {
+        sim.onCommit(({ events }) => {
           const view = sim.view()
           const admitted = REPLICA_VOLUMES.flatMap((name, i) => {
             const run = activeBackupRun(view.get('backupJob', volumeJobId(name)))
@@ -51,7 +51,13 @@ export const replicaBackups: Workload = {
           if (admitted.length > 1) fail('two replicas are backed up at once')
           for (const { id, slot } of admitted.filter((run) => !seen.has(run.id))) {
             seen.add(id)
-            const ready = view.tasksOfService(sim.service('journal')!.id).filter(isReady)
+            // A commit has several transactions. A status that is reported after the admission does not count.
+            const later = events.slice(events.findIndex(({ object }) => object.id === volumeJobId(`journal-${slot}`)))
+            const wasReady = (task: Task): boolean =>
+              isWanted(task) && later.some((e) => e.kind === 'task' && e.old?.id === task.id && isReady(e.old))
+            const ready = view
+              .tasksOfService(sim.service('journal')!.id)
+              .filter((task) => isReady(task) || wasReady(task))
             if (ready.length < 3 && ready.some((task) => task.slot === slot && task.replace === null))
               fail(`a backup may pause one of ${ready.length} ready replicas`)
           }
