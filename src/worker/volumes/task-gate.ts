@@ -33,6 +33,9 @@ export class TaskGate {
     const written = writtenVolumes(task)
     await state.until(() => {
       if (!this.#hasCopies(task) || task.volumes.some(({ name }) => this.#blocks.has(name))) return false
+      // After a boot, a task's record may be older than a failover or a restore on another node.
+      if (!state.wantedTasks.has(task.id) && written.some((name) => !this.#writers(name).includes(task.id)))
+        return false
       if (written.some((name) => this.#writers(name).some((id) => this.#isReplacedBy(id, task)))) return false
       this.#starting.set(task.id, written)
       return true

@@ -266,3 +266,20 @@ test.serial('a failover is alerted also if the next one comes before its alert i
     )
   }),
 )
+
+test.serial('a former home does not resume the start of a task on its outdated copy', (t) =>
+  onWorkers(async (sim) => {
+    const [home, second] = pair(sim)
+    sim.images.set('orders:1', { startMs: 10_000 })
+    sim.containers(ORDERS)[0]!.end(1)
+    await sim.until('the next task starts', () => sim.containers(ORDERS).length > 0)
+    const started: string[] = []
+    sim.containerStarted.on(({ host }) => started.push(host.name))
+    const faults = [home.powerOff(60_000), home.isolate(90_000)]
+    await causeOf(sim, 'volume_unavailable')
+    await failOver(sim)
+    await Promise.all(faults)
+    await untilStandbyReady(sim)
+    t.deepEqual(started, [second.name])
+  }),
+)
