@@ -40,6 +40,7 @@ export function* planReplicas(draft: ServiceDraft, view: PlanView): Steps<readon
       : yield* sortForScaleDown(draft, occupiedSlots)
     retained = ordered.slice(0, replicas).map((s) => s.key)
     yield* forEachInSteps(ordered.slice(replicas), ({ key }) => removeSlot(draft, key))
+    forgetHalts(draft, new Set(ordered.slice(replicas).flatMap(({ key }) => (halted.has(key) ? key : []))))
   }
   const taken = new Set<string>()
   yield* forEachInSteps(retained, (key) => taken.add(key))
@@ -70,6 +71,16 @@ export function* planReplicas(draft: ServiceDraft, view: PlanView): Steps<readon
 function* slotNumbers(draft: ServiceDraft, view: PlanView): Generator<number, never> {
   yield* importedSlots(view.list('node'), draft.service.spec?.annotations?.name ?? '').keys()
   for (let number = 1; ; number++) yield number
+}
+
+/** A stopped slot that was scaled away would otherwise take the place of one that is to run. */
+function forgetHalts(draft: ServiceDraft, removed: ReadonlySet<string>): void {
+  if (removed.size === 0) return
+  draft.changeService((service) => {
+    if (service.halt === null || service.halt.all) return service
+    const places = service.halt.places.filter((key) => !removed.has(key))
+    return { ...service, halt: places.length > 0 ? { ...service.halt, places } : null }
+  })
 }
 
 function removeSlot(draft: ServiceDraft, key: string): void {
