@@ -31,6 +31,7 @@ import {
   maintenanceDeadlineMs,
   mayStillRun,
   stateOf,
+  storedEndReason,
 } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import { DuplicateDetector } from './duplicate-detector.js'
@@ -275,7 +276,8 @@ export class NodeLivenessTracker implements ReportReceiver {
     // The observed state never goes back. Orphaned is the last state.
     if (reported.state < stored.state || reported.state < TaskState.TASK_ASSIGNED) return null
     const isStable = stored.isStable || (reported.isStable && reported.state >= TaskState.TASK_RUNNING)
-    const next = { ...reported, isStable, appliedBy: this.selfId, appliedAt: this.store.now() }
+    const endReason = storedEndReason(task, reported)
+    const next = { ...reported, isStable, endReason, appliedBy: this.selfId, appliedAt: this.store.now() }
     const isSame =
       next.state === stored.state &&
       equal({ ...stored, isStable, appliedBy: next.appliedBy, appliedAt: next.appliedAt }, next)

@@ -1,6 +1,6 @@
 // Whether a task works, from what its status records (docs/internals/orchestration.md, "Task health").
 
-import { type Task, TaskEndReason, TaskReadiness, TaskState } from '#proto'
+import { type Task, TaskEndReason, TaskReadiness, TaskState, type TaskStatus } from '#proto'
 import { LIFETIME_MAX_MS } from '../../common/crash-loop.js'
 import { CRASH_LOOP_FAILURES } from '../../common/service-condition.js'
 import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
@@ -42,6 +42,12 @@ export function endReason(task: Task): TaskEndReason {
   return state === TaskState.TASK_COMPLETE || state === TaskState.TASK_FAILED
     ? TaskEndReason.END_EXITED
     : TaskEndReason.END_STOPPED
+}
+
+/** A start that fails after the managers have chosen to replace the task, as when a move seals its volume, is no failure. */
+export function storedEndReason(task: Task, { endReason: reported }: TaskStatus): TaskEndReason {
+  if (reported !== TaskEndReason.END_REJECTED || task.replace === null) return reported
+  return isTerminal(task) ? endReason(task) : TaskEndReason.END_STOPPED
 }
 
 /** Whether the task exited with any status, was unhealthy or could not start. Its host and the managers had no part. */
