@@ -1,12 +1,19 @@
 // Two scheduled jobs whose tasks never end. One has a time limit.
 import { Schedule } from '#proto'
-import { clusterMs } from '../../../../src/manager/objects/index.js'
+import { CLOCK_CORRECTION_MS, clusterMs, millis } from '../../../../src/manager/objects/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { annotations, createService, updateService } from '../commands.js'
 import type { Workload } from '../contract.js'
+import type { Simulation } from '../simulation.js'
 
 const WAIT_MS = 20 * 60_000
 const limit = (value: string) => ({ 'shoal.job.timeout': value })
+
+/** The runs that a wrong clock has passed are not repeated. */
+function waitMs(sim: Simulation, name: string): number {
+  const dueInMs = millis(sim.service(name)!.jobStatus!.next) - sim.clock.now()
+  return WAIT_MS + Math.max(0, Math.min(dueInMs, CLOCK_CORRECTION_MS))
+}
 
 export const hungJobs: Workload = {
   features: ['jobs'],
@@ -44,7 +51,7 @@ export const hungJobs: Workload = {
           .until(
             'a run times out',
             () => sim.service('limited')!.jobStatus!.timedOut && sim.containers('limited').length === 0,
-            WAIT_MS,
+            waitMs(sim, 'limited'),
           )
           .catch(() => fail('the job is not stopped at its time limit')),
     },
@@ -55,7 +62,7 @@ export const hungJobs: Workload = {
           .until(
             'it is reported',
             () => sim.problems().some((p) => p.kind === 'job_blocked' && p.subject.name === 'unlimited'),
-            WAIT_MS,
+            waitMs(sim, 'unlimited'),
           )
           .catch(() => fail('the job hangs, and status does not say so')),
     },
