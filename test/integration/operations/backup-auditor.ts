@@ -90,6 +90,8 @@ export class BackupAuditor {
 
 /** Lets PostgreSQL recover the data directory, and read the table. */
 async function rowsIn(dataDir: string): Promise<string[]> {
+  // A scheduled backup can come before the database is created.
+  if (!existsSync(dataDir)) return []
   const file = join(dataDir, 'orders.txt')
   await rm(join(dataDir, 'postmaster.pid'), { force: true })
   const args = ['--single', '-D', dataDir, '-c', 'fsync=off', '-c', 'shared_buffers=8MB', 'postgres']
