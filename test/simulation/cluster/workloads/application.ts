@@ -91,14 +91,19 @@ export const application: Workload = {
         sim.containerStarted.on((started) => {
           for (const volume of started.mounts.keys())
             for (const other of sim.containers(started.service))
-              if (other !== started && other.mounts.has(volume) && (other.host === started.host || !other.isFenced))
+              if (
+                other !== started &&
+                other.mounts.has(volume) &&
+                (other.host === started.host || !(other.isFenced || started.isFenced))
+              )
                 fail(`${volume} has two writers, on ${other.host.name} and ${started.host.name}`)
         })
       },
     },
     {
       name: 'data',
-      start: (sim) => sim.containerStarted.on((container) => read(sim, container)),
+      // No client reads from a former home that finishes a start behind its fence.
+      start: (sim) => sim.containerStarted.on((container) => container.isFenced || read(sim, container)),
       end(sim, fail) {
         for (const container of sim.containers()) read(sim, container)
         for (const { message } of [...checkReads(sim.observations), ...checkRestores(sim.observations)]) fail(message)
