@@ -6,12 +6,15 @@ import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
+import { GATEWAY_NAME } from '../build/src/common/gateway.js'
 import { netnsPath } from '../build/src/lab/kernel.js'
 import { call, docker, header, image, median, running, SHOALD, swarm, until, withLab } from './lib.mjs'
 
 const [rounds = 3, seconds = 5, domainCount = 1000] = process.argv.slice(2).map(Number)
 const NAME = 'bench.test'
 const PORTS = { shoal: 443, traefik: 8443, caddy: 9443 }
+/** As for the gateway's container. Each proxy writes its access log to the standard output, in its default format. */
+const LOG_FLAGS = ['--log-driver', 'json-file', '--log-opt', 'max-size=20m', '--log-opt', 'max-file=5']
 const CLIENT = resolve('bench/gateway/client.mjs')
 const programs = process.env.PROXIES ?? resolve('build/proxies/bin')
 if (!existsSync(join(programs, 'caddy')))
@@ -27,11 +30,13 @@ await withLab({ name: 'bgw', subnet: '10.93.39', engine: SHOALD }, async (lab) =
   }
   await swarm(lab)
   const web = await image(lab, host)
-  const enable = (body) => call(host.socket, 'POST', '/shoal/gateway/enable', { body, timeoutMs: 120_000 })
-  const { Nodes, InternalCA } = await enable({ AccessLog: false })
+  const { Nodes, InternalCA } = await call(host.socket, 'POST', '/shoal/gateway/enable', {
+    body: {},
+    timeoutMs: 120_000,
+  })
   const versions = ['traefik', 'caddy'].map((name) => `${name} ${versionOf(join(programs, name), 'version')}`)
   console.log(`HAProxy ${Nodes[0].HAProxy}, ${versions.join(', ')}`)
-  const context = { lab, host, web, file, enable }
+  const context = { lab, host, web, file }
   await measureThroughput(context)
   await measureNewTask(context)
   await measureManyDomains(context, file('root.pem', InternalCA))
@@ -46,7 +51,7 @@ async function startProxies({ host, web, file }) {
   docker(host, 'secret', 'create', 'bench', file('both.pem', readFileSync(cert, 'utf8') + readFileSync(key, 'utf8')))
   docker(host, 'network', 'create', '-d', 'overlay', 'front')
   const service = async (name, flags, command) => {
-    const shared = ['--network', 'front', '--mount', 'type=bind,source=/,target=/host,readonly']
+    const shared = ['--network', 'front', '--mount', 'type=bind,source=/,target=/host,readonly', ...LOG_FLAGS]
     docker(host, 'service', 'create', '-d', '--name', name, ...shared, ...flags, web, 'chroot', '/host', ...command)
     return (await running(host, name, 1, 120))[0]
   }
@@ -64,17 +69,18 @@ async function startProxies({ host, web, file }) {
   }
   await service('traefik', publish('traefik'), [
     join(programs, 'traefik'),
+    '--accessLog=true',
     '--global.checkNewVersion=false',
     '--global.sendAnonymousUsage=false',
     `--entryPoints.https.address=:${PORTS.traefik}`,
     `--providers.file.filename=${file('traefik.yml', JSON.stringify(dynamic))}`,
   ])
-  const caddyfile = `{\nadmin off\nauto_https off\nocsp_stapling off\npersist_config off\n}\nhttps://${NAME}:${PORTS.caddy} {\ntls ${cert} ${key}\nreverse_proxy ${address}:80 {\ntransport http {\nkeepalive_idle_conns_per_host 200\n}\n}\n}\n`
+  const caddyfile = `{\nadmin off\nauto_https off\nocsp_stapling off\npersist_config off\n}\nhttps://${NAME}:${PORTS.caddy} {\nlog {\noutput stdout\n}\ntls ${cert} ${key}\nreverse_proxy ${address}:80 {\ntransport http {\nkeepalive_idle_conns_per_host 200\n}\n}\n}\n`
   await service('caddy', publish('caddy'), [join(programs, 'caddy'), 'run', '--config', file('Caddyfile', caddyfile)])
 }
 
 async function measureThroughput(context) {
-  const { lab, host, file, enable } = context
+  const { lab, host, file } = context
   await startProxies(context)
   // wrk takes the name for SNI from the URL, so it gets a hosts file of its own.
   const hosts = file('hosts', `${host.address} ${NAME}\n`)
@@ -97,7 +103,7 @@ async function measureThroughput(context) {
     const [, p99, unit] = /99% +([\d.]+)(us|ms|s)/.exec(output)
     return { rate, p99Ms: p99 * { us: 0.001, ms: 1, s: 1000 }[unit] }
   }
-  const results = { shoal: [], traefik: [], caddy: [], logged: [] }
+  const results = { shoal: [], traefik: [], caddy: [] }
   for (const [name, port] of Object.entries(PORTS)) await until(`${name} serves`, 120, () => wrk(port, 1))
   // Most tasks are added through HAProxy's runtime API, so the measured one is too.
   const reloads = () => readFileSync(host.log, 'utf8').match(/gateway reloaded/g)?.length ?? 0
@@ -105,24 +111,20 @@ async function measureThroughput(context) {
     for (const [name, port] of Object.entries(PORTS)) results[name].push(await wrk(port, seconds))
   if (reloads() > 0) throw new Error('HAProxy was reloaded after the task was added')
 
-  // The access log takes a reload, so the task is replaced after it.
-  docker(host, 'service', 'scale', '-d', 'origin=0')
-  await until('the task has ended', 60, () => docker(host, 'ps', '-q', '--filter', 'name=origin').trim() === '')
-  await enable({ AccessLog: true })
-  docker(host, 'service', 'scale', '-d', 'origin=1')
-  await until('the new task serves', 120, () => wrk(PORTS.shoal, 1))
-  for (let round = 0; round < rounds; round++) results.logged.push(await wrk(PORTS.shoal, seconds))
-  if (reloads() > 1) throw new Error('HAProxy was reloaded after the task was replaced')
-  await enable({ AccessLog: false })
+  for (const name of Object.keys(PORTS)) {
+    const id = name === 'shoal' ? GATEWAY_NAME : docker(host, 'ps', '-q', '--filter', `name=${name}`)
+    if (!docker(host, 'logs', '--tail', '100', id).includes('GET')) throw new Error(`${name} writes no access log`)
+  }
 
-  console.log(`HTTPS requests a second: 1 kB, 50 connections, median of ${rounds} rounds of ${seconds} s`)
+  console.log(
+    `HTTPS requests a second with access logs: 1 kB, 50 connections, median of ${rounds} rounds of ${seconds} s`,
+  )
   for (const [name, values] of Object.entries(results)) {
-    const title = name === 'logged' ? 'shoal, with access log' : name
     const rate = median(values.map((v) => v.rate)).toFixed(0)
     const p99 = median(values.map((v) => v.p99Ms)).toFixed(1)
     const ratio = median(results.shoal.map((own, i) => own.rate / values[i].rate)).toFixed(2)
     const comparison = name === 'shoal' ? '' : `   shoal: ${ratio} times that`
-    console.log(`  ${title.padEnd(24)} ${rate.padStart(7)}   p99 ${p99.padStart(6)} ms${comparison}`)
+    console.log(`  ${name.padEnd(24)} ${rate.padStart(7)}   p99 ${p99.padStart(6)} ms${comparison}`)
   }
   docker(host, 'service', 'rm', 'traefik', 'caddy')
 }

@@ -1,8 +1,9 @@
 // What the benchmarks share: engines on labs of their own, driven by the stock docker command, so that both are measured
 // through one client.
 import { spawnSync } from 'node:child_process'
-import { existsSync, readFileSync, writeFileSync } from 'node:fs'
-import { cpus, loadavg, release } from 'node:os'
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { cpus, loadavg, release, tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { systemClock } from '../build/src/common/index.js'
 import { call, Lab, SHOALD, WEB_CHANGES, webRootfs } from '../build/src/lab/index.js'
 import { processesIn } from '../build/src/lab/kernel.js'
@@ -105,12 +106,26 @@ export async function withLab(options, fn) {
   }
 }
 
+/** Calls `fn` with the daemon as packages have it, or with the one that SHOALD names. */
+export async function withPackagedDaemon(fn) {
+  if (process.env.SHOALD) return fn(process.env.SHOALD)
+  // Most benchmarks do not need the bundler.
+  const { stageProgram } = await import('../scripts/package/stage.mjs')
+  const dir = mkdtempSync(join(tmpdir(), 'shoal-bench-'))
+  try {
+    await stageProgram({ arch: process.arch, lib: join(dir, 'lib'), node: [process.execPath] })
+    return await fn(join(dir, 'lib/bin/shoald'))
+  } finally {
+    rmSync(dir, { recursive: true, force: true })
+  }
+}
+
 /** Both engines at once, or ours alone where there is no dockerd. fn gets [{name, lab}...]. */
-export async function withEngines(size, fn, { lab = 'b', net = '10.89', shoald = SHOALD } = {}) {
-  const engines = [{ name: 'shoal', engine: shoald, lab: `${lab}s`, subnet: `${net}.1`, flags: [] }]
+export async function withEngines(size, fn, { lab = 'b', net = '10.89', shoald = SHOALD, flags = [] } = {}) {
+  const engines = [{ name: 'shoal', engine: shoald, lab: `${lab}s`, subnet: `${net}.1`, flags }]
   // Under systemd, dockerd's default driver refuses the lab's cgroup parent.
-  const flags = ['--exec-opt', 'native.cgroupdriver=cgroupfs']
-  if (DOCKERD) engines.push({ name: 'dockerd', engine: DOCKERD, lab: `${lab}d`, subnet: `${net}.2`, flags })
+  const peerFlags = [...flags, '--exec-opt', 'native.cgroupdriver=cgroupfs']
+  if (DOCKERD) engines.push({ name: 'dockerd', engine: DOCKERD, lab: `${lab}d`, subnet: `${net}.2`, flags: peerFlags })
   const up = []
   try {
     for (const e of engines)

@@ -1,10 +1,6 @@
 // npm run bench -- new-cluster [ROUNDS]: a cluster of 3 managers and 2 workers that has just been formed, ours and dockerd in turn:
 // `swarm join`, the first scale from 0 to 30, and the idle leader's CPU. Each round has new hosts. It measures the program as
 // packages have it, or the daemon that SHOALD names.
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
-import { stageProgram } from '../scripts/package/stage.mjs'
 import {
   call,
   clock,
@@ -18,6 +14,7 @@ import {
   timed,
   until,
   withEngines,
+  withPackagedDaemon,
 } from './lib.mjs'
 
 const rounds = Number(process.argv[2] ?? 2)
@@ -67,10 +64,8 @@ const results = { join: {}, manager: {}, worker: {}, scale: {}, idle: {} }
 const note = (measure, { name }, value) => {
   results[measure][name] = [...(results[measure][name] ?? []), value]
 }
-const dir = mkdtempSync(join(tmpdir(), 'shoal-bench-'))
-try {
-  if (!process.env.SHOALD) await stageProgram({ arch: process.arch, lib: join(dir, 'lib'), node: [process.execPath] })
-  const options = { lab: 'bn', net: '10.83', shoald: process.env.SHOALD ?? join(dir, 'lib/bin/shoald') }
+await withPackagedDaemon(async (shoald) => {
+  const options = { lab: 'bn', net: '10.83', shoald }
   for (let round = 1; round <= rounds; round++)
     await withEngines(
       { managers: 3, workers: 2 },
@@ -89,9 +84,7 @@ try {
       },
       options,
     )
-} finally {
-  rmSync(dir, { recursive: true, force: true })
-}
+})
 row(`first scale 0 to ${TASKS} (goal 0.2)`, results.scale, 's')
 row('swarm join (goal 0.5)', results.join)
 row('  of a manager', results.manager)
