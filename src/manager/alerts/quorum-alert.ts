@@ -117,7 +117,7 @@ export class QuorumAlert {
 
   /**
    * For a manager that was demoted, and evaluates no problems any more. The demotion was committed, so those that it has
-   * announced are over. Never rejects.
+   * announced are over. They stay in the file until they are sent, in case the node is promoted again. Never rejects.
    */
   async resolveAll(sender: Pick<Sender, 'send'>): Promise<void> {
     const { origin, clock, logger } = this.modules
@@ -128,12 +128,18 @@ export class QuorumAlert {
         return alert ? { receiver, alert } : []
       }),
     )
-    this.#announced.clear()
     this.#receiverCount = 0
+    // After a promotion, the next manager shares the map.
+    const isPending = (receiver: AlertReceiver, alert: Alert): boolean =>
+      this.#announced.get(entryKey(receiver, alert.kind)) === alert
     const resolve = async ({ receiver, alert }: (typeof pending)[number]): Promise<void> => {
       for (let attempt = 1; ; attempt++)
         try {
-          return void (await delivery.send(receiver, { ...origin(), events: [{ alert, resolvedAt }], dropped: 0 }))
+          if (isPending(receiver, alert))
+            await delivery.send(receiver, { ...origin(), events: [{ alert, resolvedAt }], dropped: 0 })
+          if (!isPending(receiver, alert)) return
+          this.#announced.delete(entryKey(receiver, alert.kind))
+          return await this.#writes.run(() => this.#save())
         } catch (e) {
           if (attempt === FINAL_ATTEMPTS_MAX)
             return logger.warn('failed to resolve alert', { receiver: receiver.name, error: String(e) })

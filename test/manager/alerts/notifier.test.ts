@@ -165,6 +165,20 @@ test('a manager that is demoted resolves the alerts that it has sent on its own,
   t.deepEqual(readdirSync(join(a.dir, '3')), [])
 })
 
+test('a manager that is demoted, promoted and restarted while the receiver is down still resolves its alert', async (t) => {
+  const a = await Alerting.start(t, 'ops')
+  const { raft, quorum, stop } = a.managers[2]!
+  raft.set(0, [3])
+  await a.c.clock.advance(60_000)
+  await stop()
+  void quorum.resolveAll({ send: () => new Promise(() => {}) })
+  await quorum.flush()
+  await a.startManager(3)
+  a.elect(1)
+  await a.c.clock.advance(60_000)
+  t.deepEqual(a.received.ops, [['firing quorum_lost'], ['resolved quorum_lost']])
+})
+
 test('the state stays within a Raft entry however many problems there are, and drops are counted', async (t) => {
   const a = await Alerting.start(t, 'ops')
   const long = '\u{1f600}'.repeat(5000)
