@@ -21,8 +21,21 @@ const stackDriver = ({ sim, rng }: StepContext): StackDriver => ({
   },
   rollBack: () => rollBack(sim),
   async scale(replicas) {
-    const { object } = await updateService(sim, WEB, (s) => ({ ...s, mode: { ...s.mode!, replicated: { replicas } } }))
-    return serviceState(sim, object!.service!).replicas
+    // A deploy in the same Raft entry can have changed the count again before the answer is read.
+    let wasCommitted = false
+    const stop = sim.onCommit(({ events }) => {
+      wasCommitted ||= events.some(
+        ({ kind, object }) =>
+          kind === 'service' &&
+          object.spec?.annotations?.name === WEB &&
+          object.spec.mode?.replicated?.replicas === replicas,
+      )
+    })
+    const { object } = await updateService(sim, WEB, (s) => ({
+      ...s,
+      mode: { ...s.mode!, replicated: { replicas } },
+    })).finally(stop)
+    return wasCommitted ? replicas : serviceState(sim, object!.service!).replicas
   },
 })
 

@@ -49,13 +49,16 @@ class Overlaps {
 }
 
 function* slotDefects({ kind, object, old }: StoreEvent, sim: Simulation): Iterable<string> {
+  const { startFirst, byHand } = sim.state(Overlaps)
+  if (
+    kind === 'service' &&
+    [object.spec?.update?.order, object.spec?.rollback?.order].includes(UpdateOrder.START_FIRST)
+  )
+    startFirst.add(object.id)
   if (kind !== 'task') return
   const view = sim.view()
   const service = view.get('service', object.serviceId)
   if (!service || isJob(service)) return
-  const { startFirst, byHand } = sim.state(Overlaps)
-  if ([service.spec?.update?.order, service.spec?.rollback?.order].includes(UpdateOrder.START_FIRST))
-    startFirst.add(service.id)
   if (object.replace !== null || object.move) byHand.add(service.id)
   if (old?.desiredState === object.desiredState) return
   let count = 0
