@@ -1,5 +1,5 @@
 import { DOMAIN_LABEL } from './domain-labels.js'
-import { LABELS, type LabelPlace, labelGroup } from './label-table.js'
+import { findLabel, LABELS, type LabelPlace, labelGroup } from './label-table.js'
 import { printable } from './printable.js'
 import { nearest } from './suggest.js'
 
@@ -56,15 +56,30 @@ export const labelWarning = ({ cause, remedy }: IgnoredLabel): string => `${caus
 export const shoalLabels = (labels: Labels | undefined): Labels =>
   Object.fromEntries(Object.entries(labels ?? {}).filter(([key]) => key.startsWith(`${PREFIX}.`)))
 
+/** Undefined for a label without a `syntax`. */
+const matchesSyntax = ([key, value]: readonly [string, string]): boolean | undefined =>
+  findLabel(key)?.syntax?.matches(String(value).trim().toLowerCase())
+
+/**
+ * The labels without those whose value does not match their `syntax`, and so may be the user's own. If one value does match, here or in
+ * the `stored` labels, the user has opted in and all are validated: a typo must not turn off a standby.
+ */
+export function labelsToValidate(labels: Labels | null | undefined, stored?: Labels): Record<string, string> {
+  const entries = Object.entries(labels ?? {})
+  const hasOptedIn = [...entries, ...Object.entries(stored ?? {})].some(matchesSyntax)
+  return Object.fromEntries(entries.filter((entry) => hasOptedIn || matchesSyntax(entry) !== false))
+}
+
 function checkLabel(key: string, value: string, place: LabelPlace): Omit<IgnoredLabel, 'cause'> | null {
   const meant = meantLabel(key)
   if (meant === null)
     return key.startsWith(`${PREFIX}.`) ? { remedy: 'Shoal has no such label', isMistake: false } : null
-  const { places, values } = LABELS[meant.base]!
+  const { places, values, syntax } = LABELS[meant.base]!
   const remedies = [
     ...(meant.key === key ? [] : [`write ${printable(meant.key, LABEL_LENGTH_MAX)}`]),
     ...(places.includes(place) ? [] : [`set it on ${WHERE[places[0]!] ?? `a ${places[0]}`}`]),
     ...(!values || value === '' || values.includes(value) ? [] : [`use the value ${values.join(' or ')}`]),
+    ...(syntax && matchesSyntax([key, value]) === false ? [syntax.remedy] : []),
   ]
   return remedies.length > 0 ? { remedy: remedies.join(', and '), isMistake: true } : null
 }

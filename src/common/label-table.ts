@@ -1,4 +1,6 @@
 // All `shoal.*` labels. Validation reads this table, and docs/reference/labels.md is generated from it.
+import { parseNonNegativeDuration } from './duration.js'
+import { parseSize } from './size.js'
 
 /** What can have labels. `container` stands for the containers of a service. */
 export type LabelPlace = 'service' | 'container' | 'volume' | 'network' | 'secret' | 'config' | 'node'
@@ -14,9 +16,22 @@ export interface LabelDefinition {
   readonly usage?: { readonly default: string; readonly example: string }
   /** The values that have a meaning, for a label without a parser. */
   readonly values?: readonly string[]
+  /** For a label that an earlier version has left to users, whose own values must still be accepted. */
+  readonly syntax?: LabelSyntax
   /** Another name that works too. */
   readonly alias?: string
 }
+
+interface LabelSyntax {
+  /** Gets the value trimmed and in lower case. The label's own validation decides about those that match. */
+  readonly matches: (value: string) => boolean
+  readonly remedy: string
+}
+
+const durationSyntax = (example: string): LabelSyntax => ({
+  matches: (value) => value === 'none' || parseNonNegativeDuration(value) !== null,
+  remedy: `give a duration such as ${example}`,
+})
 
 export const LABELS: Readonly<Record<string, LabelDefinition>> = {
   'shoal.affinity': {
@@ -174,6 +189,7 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     role: 'deployer',
     meaning: 'Its standby takes over unattended if the writes of at most this long are lost: at least `1m`, or `none`',
     usage: { default: 'only `shoal volume failover`', example: '2m' },
+    syntax: durationSyntax('2m'),
   },
   'shoal.gateway': {
     places: ['network'],
@@ -186,6 +202,7 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning:
       'A task whose health check fails is replaced with `liveness`. With `readiness` it keeps running, and gets no requests',
     usage: { default: '`liveness`', example: 'readiness' },
+    syntax: { matches: (value) => ['liveness', 'readiness'].includes(value), remedy: 'use liveness or readiness' },
   },
   'shoal.home': {
     places: ['volume'],
@@ -210,6 +227,7 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     role: 'deployer',
     meaning: 'How long a run of a job may take, with all its retries. Then its tasks are stopped, and it has failed',
     usage: { default: 'no limit', example: '30m' },
+    syntax: durationSyntax('30m'),
   },
   'shoal.max-concurrent': {
     places: ['service', 'container'],
@@ -223,6 +241,7 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning:
       'How many replicas stay available during updates, drains, moves, reboots and backups: a number, or `majority`',
     usage: { default: 'none', example: 'majority' },
+    syntax: { matches: (value) => /^(\d+|majority)$/.test(value), remedy: 'use a number of replicas, or majority' },
   },
   'shoal.placement': {
     places: ['service'],
@@ -291,12 +310,14 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning:
       'Its [size](volumes.md#sized-volumes), which is reserved on the host, or `none`. The volume also gets a home',
     usage: { default: 'no limit', example: '40G' },
+    syntax: { matches: (value) => value === 'none' || parseSize(value) !== null, remedy: 'give a size such as 40G' },
   },
   'shoal.standby': {
     places: ['volume'],
     role: 'deployer',
     meaning: 'How often a second node receives a snapshot of it: `1s` to `1h`, or `none`. It needs `shoal.size`',
     usage: { default: '`none`', example: '10s' },
+    syntax: durationSyntax('10s'),
   },
 }
 

@@ -84,6 +84,9 @@ test.serial('a volume is mounted again after a reboot, and a damaged one gives n
 
 test.serial('a home is created without a size if an earlier version has stored an invalid one', async (t) => {
   const { volumes } = await setUp(t)
+  t.like(await volumes.create({ name: 'own', labels: { 'shoal.size': 'large' } }), {
+    labels: { 'shoal.size': 'large' },
+  })
   await volumes.copies.claim('old', IDENTITY, { mine: '1', 'shoal.size': 'large' })
   t.deepEqual((await volumes.get('old')).labels, { mine: '1' })
 })

@@ -8,6 +8,7 @@ import {
   unimplemented,
   volumeSizeBytes,
 } from '../../common/index.js'
+import { labelsToValidate } from '../../common/known-labels.js'
 import type { VolumeRecord } from '../../runtime/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
@@ -59,8 +60,9 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
         'clusterVolume',
         'ClusterVolumeSpec is not supported: this engine has no CSI plugins; create the volume without it',
       )
-    checkStandbyLabels(b.Labels)
-    if (b.Name && b.Labels?.[SIZE_LABEL] !== undefined) await growExisting(m, b.Name, volumeSizeBytes(b.Labels))
+    const labels = labelsToValidate(b.Labels, volumes.copies.get(b.Name ?? '')?.labels)
+    checkStandbyLabels(labels)
+    if (b.Name && labels[SIZE_LABEL] !== undefined) await growExisting(m, b.Name, volumeSizeBytes(labels))
     const v = await volumes.create({
       name: b.Name || undefined,
       driver: b.Driver || undefined,

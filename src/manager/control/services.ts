@@ -42,6 +42,7 @@ import {
   payloadName,
   refused,
   requireManagers,
+  specToValidate,
   splitVersion,
   withStableSpec,
 } from '../objects/index.js'
@@ -197,8 +198,10 @@ export class ServiceControl {
 
   #admit(tx: Transaction, change: ServiceChange): AdmittedService {
     let service = change.next
+    const stored = change.old?.spec ?? null
+    const validated = specToValidate(service.spec!, stored)
     const warnings = this.admissions.flatMap((admission) =>
-      checkUnlessStored(service.spec!, change.old?.spec ?? null, (spec) =>
+      checkUnlessStored(validated, stored, (spec) =>
         admission.validateService?.(tx, { ...change, next: { ...service, spec } }),
       ),
     )

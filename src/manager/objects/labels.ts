@@ -1,6 +1,12 @@
 import type { ServiceSpec } from '#proto'
 import { isKind } from '../../common/index.js'
-import { type IgnoredLabel, ignoredServiceLabels, type ServiceLabels, shoalLabels } from '../../common/known-labels.js'
+import {
+  type IgnoredLabel,
+  ignoredServiceLabels,
+  labelsToValidate,
+  type ServiceLabels,
+  shoalLabels,
+} from '../../common/known-labels.js'
 import { equal } from './equal.js'
 
 const cache = new WeakMap<ServiceSpec, readonly IgnoredLabel[]>()
@@ -9,6 +15,30 @@ const cache = new WeakMap<ServiceSpec, readonly IgnoredLabel[]>()
 export function ignoredLabelsOf(spec: ServiceSpec): readonly IgnoredLabel[] {
   if (!cache.has(spec)) cache.set(spec, ignoredServiceLabels(labelsOf(spec)))
   return cache.get(spec)!
+}
+
+/** The spec with the `labelsToValidate` of the service, its containers and its mounts. */
+export function specToValidate(spec: ServiceSpec, stored: ServiceSpec | null): ServiceSpec {
+  const [container, before] = [spec.task?.container, stored?.task?.container]
+  if (!container) return spec
+  const mounts = container.mounts.map((mount) => ({
+    ...mount,
+    volumeLabels: labelsToValidate(
+      mount.volumeLabels,
+      before?.mounts.find((m) => m.source === mount.source)?.volumeLabels,
+    ),
+  }))
+  return {
+    ...spec,
+    annotations: {
+      ...spec.annotations!,
+      labels: labelsToValidate(spec.annotations?.labels, stored?.annotations?.labels),
+    },
+    task: {
+      ...spec.task!,
+      container: { ...container, labels: labelsToValidate(container.labels, before?.labels), mounts },
+    },
+  }
 }
 
 /**

@@ -21,6 +21,7 @@ import {
   volumeSizeBytes,
   writeSynced,
 } from '../../common/index.js'
+import { labelsToValidate } from '../../common/known-labels.js'
 import { mountTable } from '../../common/mount-table.js'
 import type { VolumeRecord, VolumeService } from '../contract.js'
 import { copyTree } from '../copy-tree.js'
@@ -192,7 +193,7 @@ class Volumes implements VolumeService {
       if (existing && spec.inherited)
         throw conflict('volumeExists', `create ${name}: a volume with this name already exists`, { name })
       if (existing) return existing
-      const sizeBytes = spec.inherited ? 0 : volumeSizeBytes(spec.labels)
+      const sizeBytes = spec.inherited ? 0 : volumeSizeBytes(labelsToValidate(spec.labels))
       if (sizeBytes > 0 && (driver !== 'local' || Object.keys(spec.options ?? {}).length > 0))
         throw invalid('badVolumeSize', `create ${name}: ${SIZE_LABEL} needs a local volume without driver options`)
       const record: VolumeRecord = {

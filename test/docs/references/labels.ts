@@ -40,7 +40,10 @@ export const labelsPage = (): string =>
     '## Validation',
     `A misplaced or misspelt label has no effect. Commands warn of it, and \`shoal status\` reports
 [label_ignored](problems.md#label_ignored) until it is corrected. The same holds for a wrong value of
-${labels.flatMap(([name, { values }]) => (values ? code(name) : [])).join(' or ')}. Other wrong values in a service are refused.
+${labels.flatMap(([name, { values }]) => (values ? code(name) : [])).join(' or ')}.
+It also holds for a value that is not the size, duration, number or keyword that one of these labels takes:
+${labels.flatMap(([name, { syntax }]) => (syntax ? code(name) : [])).join(', ')}.
+But if the service or volume uses one of them already, such a value is refused, as are all other wrong values in a service.
 A label that resembles none of Shoal's gets only the warning.`,
     `An update is validated for what it changes. A service with a stored value that is now refused can still be scaled and updated,
 with a warning. The labels of a group, such as \`shoal.domain\` and \`shoal.domain.tls\`, are validated together.`,

@@ -178,8 +178,13 @@ test('labels that cannot work are refused with their numbers, and a volume for e
   await refuses('majority', { replicas: 2 }, /minimum of 2 with 2 replicas would block every update/)
   await refuses('3', { mode: { global: {} } }, /minimum of 3 with 3 nodes would block/)
   await refuses('1', { mode: { globalJob: {} } }, /does not apply to jobs/)
-  for (const value of ['', '-1', '1.5', '50%']) await refuses(value, {}, /use a number of replicas, or majority/)
-  await t.throwsAsync(create(c, 'db', { 'shoal.health': 'ready' }), { message: /"ready": use liveness or readiness/ })
+  for (const value of ['', '-1', '1.5', '50%'])
+    await t.throwsAsync(create(c, 'db', { 'shoal.min-available': value, 'shoal.health': 'liveness' }), {
+      message: /use a number of replicas, or majority/,
+    })
+  await t.throwsAsync(create(c, 'db', { 'shoal.health': 'ready', 'shoal.min-available': '0' }), {
+    message: /"ready": use liveness or readiness/,
+  })
   const { id } = await create(c, 'db', { 'shoal.min-available': '2' }, { replicas: 3 })
   const scaled = c.updateService(id, (s) => ({ ...s, mode: { ...s.mode!, replicated: { replicas: 1 } } }))
   await t.throwsAsync(scaled, { message: /minimum of 2 with 1 replica can/ })

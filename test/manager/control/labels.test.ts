@@ -80,10 +80,8 @@ test('what an earlier version has stored can be scaled and rolled back with a wa
     labelled({ 'shoal.domain': 'not a domain!' }),
     labelled({ 'shoal.placement': 'anywhere' }),
     labelled({ 'shoal.autoscale': 'yes' }),
-    labelled({ 'shoal.min-available': '50%' }),
-    labelled({ 'shoal.health': '/healthz' }),
-    labelled({ 'shoal.job.timeout': 'never' }),
-    spec({}, { mounts: [mount({ 'shoal.size': 'large' })] }),
+    labelled({ 'shoal.job.timeout': '1h' }),
+    spec({}, { mounts: [mount({ 'shoal.size': '1M' })] }),
     spec({}, { labels: { 'shoal.rebalance': 'false' } }),
     spec({}, { mounts: [mount({ 'shoal.backup': 'nightly' })] }),
     spec({}, { mounts: [mount({}, MountType.CLUSTER_VOLUME)] }),
@@ -99,6 +97,33 @@ test('what an earlier version has stored can be scaled and rolled back with a wa
     t.is(lab.store.view().get('service', id)!.spec!.mode!.replicated!.replicas, 3)
     await t.notThrowsAsync(update(stored, true))
   }
+})
+
+test("a user's own value of a label that 0.2.0 did not have is stored, with a warning and a problem", async (t) => {
+  for (const own of [
+    labelled({ 'shoal.min-available': '50%' }),
+    labelled({ 'shoal.health': '/healthz' }),
+    spec({}, { labels: { 'shoal.job.timeout': 'never' } }),
+    spec({}, { mounts: [mount({ 'shoal.size': '' })] }),
+    spec({}, { mounts: [mount({ 'shoal.size': 'large', 'shoal.standby': 'yes', 'shoal.failover.max-loss': 'low' })] }),
+  ]) {
+    const lab = await ControlLab.create()
+    const { object, warnings } = await lab.create({ service: own })
+    const { annotations, task } = object!.service!.spec!
+    t.deepEqual([annotations, task!.container!.mounts], [own.annotations, own.task!.container!.mounts])
+    t.regex(warnings[0]!, /^label shoal\..* has no effect: (give|use) /)
+    t.like(labelProblems(lab.store.view(), 0), [{ kind: 'label_ignored' }])
+  }
+})
+
+test('such a value is refused where one of these labels is in use', async (t) => {
+  const update = await storedService(spec({}, { mounts: [mount({ 'shoal.size': '1G' })] }))
+  await t.throwsAsync(update(spec({}, { mounts: [mount({ 'shoal.size': '2Gigs' })] })), {
+    message: /2Gigs: give a size/,
+  })
+  const lab = await ControlLab.create()
+  const service = spec({}, { mounts: [mount({ 'shoal.size': 'large', 'shoal.standby': '10s' })] })
+  await t.throwsAsync(lab.create({ service }), { message: /large: give a size/ })
 })
 
 test('a stored invalid shoal.min-available is no minimum, and needs no upgrade of the managers', async (t) => {
