@@ -1,10 +1,11 @@
 import type { Task, TaskSpec } from '#proto'
-import { RestartCondition, TaskState, UpdateOrder } from '#proto'
+import { RestartCondition, TaskEndReason, TaskState, UpdateOrder } from '#proto'
 import type { Steps } from '../../common/index.js'
 import { DEFAULT_RESTART_DELAY_MS, DEFAULT_STOP_GRACE_MS } from '../../common/spec-normal-form.js'
 import {
   clusterMs,
   createdMs,
+  endReason,
   hasEndedByItself,
   isInvalidNode,
   isJob,
@@ -65,7 +66,7 @@ export const restartsExhausted = (draft: ServiceDraft) => {
 /**
  * Replaces tasks that have ended or lost their node. The replacement is made at once with the desired state READY, so
  * that its image is there when the delay is over. If the node was lost or drained, there is no delay, since the task
- * did nothing wrong.
+ * did nothing wrong. After a reboot there is only a delay that the service asks for.
  */
 export function* planRestarts(draft: ServiceDraft): Steps {
   const job = isJob(draft.service)
@@ -96,7 +97,8 @@ export function* planRestarts(draft: ServiceDraft): Steps {
       draft.setDesired(task, TaskState.TASK_SHUTDOWN)
       const hasSuccessor = slot.slice(position + 1).some(isWanted)
       if (hasSuccessor || !isReplaced || draft.slot(key).some(isMoving)) continue
-      const delayMs = ended && !isInvalidNode(node) ? rules.delayMs : 0
+      const skipsDefaultDelay = task.spec?.restart?.delay == null && endReason(task) === TaskEndReason.END_HOST_DOWN
+      const delayMs = ended && !isInvalidNode(node) && !skipsDefaultDelay ? rules.delayMs : 0
       const predecessor = draft.predecessorOf(task)
       const mustWait = predecessor !== undefined || draft.isStopping(key)
       draft.create({

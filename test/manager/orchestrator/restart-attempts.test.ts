@@ -47,3 +47,27 @@ for (const [name, event] of Object.entries(NODE_EVENTS))
     }
     await c.stop()
   })
+
+test('after a reboot, a replacement waits only for a delay that the service asks for', async (t) => {
+  const c = await startCluster(1)
+  const ids = [
+    await c.createService('default', { task: { restart: null } }),
+    await c.createService('delayed', { task: { restart: RestartPolicy.create({ delay: 5e9 }) } }),
+  ]
+  const runningAfter = async (ms: number): Promise<number[]> => {
+    await c.clock.advance(ms)
+    return ids.map((id) => c.running(id).length)
+  }
+  await c.clock.advance(1_000)
+  for (const id of ids) await NODE_EVENTS.reboots!(c, c.running(id)[0]!)
+  t.deepEqual(
+    [await runningAfter(1_000), await runningAfter(5_000)],
+    [
+      [1, 0],
+      [1, 1],
+    ],
+  )
+  await c.report(c.running(ids[0]!)[0]!.id, TaskState.TASK_FAILED)
+  t.deepEqual(await runningAfter(1_000), [0, 1])
+  await c.stop()
+})
