@@ -11,6 +11,11 @@ export function equal(a: unknown, b: unknown): boolean {
   }
   const left = a as Record<string, unknown>
   const right = b as Record<string, unknown>
-  const keys = Object.keys(left)
-  return keys.length === Object.keys(right).length && keys.every((k) => k in right && equal(left[k], right[k]))
+  let count = 0
+  for (const k in left) {
+    const value = right[k]
+    if (!equal(left[k], value) || (value === undefined && !(k in right))) return false
+    count++
+  }
+  return count === Object.keys(right).length
 }

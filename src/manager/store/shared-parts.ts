@@ -1,4 +1,4 @@
-import type { Task } from '#proto'
+import { NetworkAttachment, Task } from '#proto'
 import { equal } from '../objects/equal.js'
 import type { ReadView } from './contract.js'
 
@@ -10,21 +10,24 @@ import type { ReadView } from './contract.js'
  */
 export function withSharedParts(task: Task, similar: Task | null, view: Pick<ReadView, 'get'>): Task {
   const service = view.get('service', task.serviceId)
-  return {
-    ...task,
-    serviceId: service?.id ?? task.serviceId,
-    spec: shared(task.spec, similar?.spec, service?.spec?.task),
-    specVersion: shared(task.specVersion, similar?.specVersion),
-    annotations: shared(task.annotations, similar?.annotations),
-    serviceAnnotations: shared(task.serviceAnnotations, similar?.serviceAnnotations, service?.spec?.annotations),
-    endpoint: shared(task.endpoint, similar?.endpoint, service?.endpoint),
-    logDriver: shared(task.logDriver, similar?.logDriver),
-    networks: task.networks.map((attachment, i) => {
-      const { network } = attachment
-      const present = network && view.get('network', network.id)
-      return { ...attachment, network: shared(network, similar?.networks[i]?.network, present) }
-    }),
-  }
+  const copy = Task.create(task)
+  copy.id = shared(task.id, similar?.id)
+  copy.serviceId = service?.id ?? task.serviceId
+  copy.nodeId = view.get('node', task.nodeId)?.id ?? task.nodeId
+  copy.spec = shared(task.spec, similar?.spec, service?.spec?.task)
+  copy.specVersion = shared(task.specVersion, similar?.specVersion)
+  copy.annotations = shared(task.annotations, similar?.annotations)
+  copy.serviceAnnotations = shared(task.serviceAnnotations, similar?.serviceAnnotations, service?.spec?.annotations)
+  copy.endpoint = shared(task.endpoint, similar?.endpoint, service?.endpoint)
+  copy.logDriver = shared(task.logDriver, similar?.logDriver)
+  copy.quotaConstraints = shared(task.quotaConstraints, similar?.quotaConstraints)
+  const networks = task.networks.map((attachment, i) => {
+    const { network } = attachment
+    const present = network && view.get('network', network.id)
+    return NetworkAttachment.create({ ...attachment, network: shared(network, similar?.networks[i]?.network, present) })
+  })
+  copy.networks = shared(networks, similar?.networks)
+  return copy
 }
 
 function shared<T>(part: T, first: T | undefined, second?: T): T {

@@ -11,7 +11,7 @@ interface Row<T> {
 }
 
 /** `index:value`, followed by the sequence, padded so that the order of texts is the order of creation. */
-const entryKey = (k: string, sequence: number): string => `${k}\0${sequence.toString(36).padStart(10, '0')}`
+const entryKey = (k: string, sequence: number): string => [k, sequence.toString(36).padStart(10, '0')].join('\0')
 
 const WALK_STEP = 64
 
@@ -120,12 +120,13 @@ class TableState<K extends Kind> {
   put(object: Tables[K], edit: Edit): TableState<K> {
     const old = this.rows.get(object.id)
     const sequence = old?.sequence ?? this.next
-    const keysOf = TABLES[this.kind].keys as (o: Tables[K]) => readonly string[]
-    const now = keysOf(object)
-    const before = old ? keysOf(old.object) : []
+    const { keys, hasSameKeys } = TABLES[this.kind]
     let index = this.index
-    for (const k of without(before, now)) index = index.delete(entryKey(k, sequence), edit)
-    for (const k of without(now, before)) index = index.set(entryKey(k, sequence), object.id, edit)
+    if (!old || !hasSameKeys?.(old.object, object)) {
+      const [now, before] = [keys(object), old ? keys(old.object) : []]
+      for (const k of without(before, now)) index = index.delete(entryKey(k, sequence), edit)
+      for (const k of without(now, before)) index = index.set(entryKey(k, sequence), object.id, edit)
+    }
     return new TableState(
       this.kind,
       this.rows.set(object.id, { object, sequence }, edit),

@@ -5,13 +5,13 @@ import type { AppliedProposal, ProposalOutcome, StateMachine } from '../../raft/
 import { clusterMs } from '../objects/time.js'
 import type { Edit } from './btree.js'
 import { ClusterClock, withOrderKept } from './cluster-clock.js'
-import type { Commit, Kind, Proposer, ReadView, Store, StoreEvent, Tables, Transaction } from './contract.js'
+import type { Commit, Kind, Proposer, ReadView, Store, StoreEvent, Transaction } from './contract.js'
 import { STORE_DEFAULTS, type StoreOptions } from './options.js'
 import { ReadVersions } from './read-versions.js'
 import { withSharedParts } from './shared-parts.js'
 import { decodeState, encodeState } from './snapshot.js'
 import { State } from './state.js'
-import { type Change, freeze, fromAction, toAction } from './tables.js'
+import { type Change, freeze, fromAction, toAction, withMeta } from './tables.js'
 import { StagedTransaction } from './transaction.js'
 
 /** Provisional versions start here. No Raft index gets that far, and all of them are exact as doubles. */
@@ -402,7 +402,7 @@ function applyChange(state: State, change: Change, index: number, edit: Edit, ev
   const previous = events.at(-1)
   const similar = (old ?? (previous?.kind === 'task' ? previous.object : null)) as Task | null
   const compact = kind === 'task' ? withSharedParts(object as Task, similar, state) : object
-  const stored = freeze({ ...compact, meta }) as Tables[Kind]
+  const stored = withMeta(kind, compact, meta)
   events.push({ action: old ? 'update' : 'create', kind, object: stored, old } as StoreEvent)
   return state.put(kind, stored, edit)
 }

@@ -9,6 +9,7 @@ import {
   Deployment,
   DeploymentStep,
   Domain,
+  type Meta,
   Network,
   Node,
   type PortProtocol,
@@ -34,6 +35,8 @@ export interface Table<T> {
   readonly uniqueName: (object: T) => string | null
   /** The secondary keys, each as `index:value`. */
   readonly keys: (object: T) => readonly string[]
+  /** A quick check that an update changes no key. It may answer false in any case. */
+  readonly hasSameKeys?: (old: T, object: T) => boolean
 }
 
 /** All tables. */
@@ -120,6 +123,14 @@ function taskKeys(task: Task): readonly string[] {
   return [...keys]
 }
 
+const hasSameTaskKeys = (old: Task, task: Task): boolean =>
+  old.spec === task.spec &&
+  old.networks === task.networks &&
+  old.nodeId === task.nodeId &&
+  old.serviceId === task.serviceId &&
+  old.slot === task.slot &&
+  keepsAddresses(old) === keepsAddresses(task)
+
 /** The tables' descriptions. */
 export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   cluster: { codec: Cluster, uniqueName: named, keys: byName },
@@ -137,7 +148,7 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
     keys: (n) => (n.description?.hostname ? [key.name(n.description.hostname)] : []),
   },
   service: { codec: Service, uniqueName: nameOfService, keys: serviceKeys },
-  task: { codec: Task, uniqueName: () => null, keys: taskKeys },
+  task: { codec: Task, uniqueName: () => null, keys: taskKeys, hasSameKeys: hasSameTaskKeys },
   network: {
     codec: Network,
     uniqueName: nameOfNetwork,
@@ -190,6 +201,17 @@ export function fromAction(action: StoreAction): Change | null {
 export function freeze<T>(value: T): T {
   if (typeof value !== 'object' || value === null || Object.isFrozen(value) || ArrayBuffer.isView(value)) return value
   Object.freeze(value)
-  for (const part of Object.values(value)) freeze(part)
+  if (Array.isArray(value)) for (const item of value) freeze(item)
+  else for (const name in value) if (typeof value[name] === 'object') freeze(value[name])
   return value
+}
+
+/**
+ * A frozen copy with other metadata. It is not made by a spread: Node.js 20 would give each frozen copy a hidden class of its own, which
+ * takes memory and slows down every reader.
+ */
+export function withMeta<K extends Kind>(kind: K, object: Tables[K], meta: Meta): Tables[K] {
+  const copy = TABLES[kind].codec.create(object)
+  copy.meta = meta
+  return freeze(copy)
 }

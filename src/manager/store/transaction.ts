@@ -3,7 +3,7 @@ import { conflict, notFound } from '../../common/index.js'
 import type { Kind, Tables, Transaction } from './contract.js'
 import type { Specified } from './read-versions.js'
 import type { State } from './state.js'
-import { type Change, freeze, TABLES } from './tables.js'
+import { type Change, TABLES, withMeta } from './tables.js'
 
 /** Reads a state that changes with the transaction's own writes. */
 export class StagedTransaction implements Transaction {
@@ -63,7 +63,7 @@ export class StagedTransaction implements Transaction {
 
   #put<K extends Kind>(action: 'create' | 'update', kind: K, object: Tables[K], createdAt: Timestamp): void {
     const meta = Meta.create({ version: Version.create({ index: this.provisional }), createdAt, updatedAt: this.now })
-    const stored = freeze({ ...object, meta })
+    const stored = withMeta(kind, object, meta)
     this.changes.push({ action, kind, object: stored })
     this.state = this.state.put(kind, stored, this.#edit)
   }
