@@ -22,6 +22,8 @@ const BYTES_PER_RECEIVER = 4096
 const MANAGER_STOPPED = 'manager_stopped'
 /** How often a demoted manager tries to send the end of an alert. */
 const FINAL_ATTEMPTS_MAX = 60
+/** How long an alert waits until it is in the file, in ms. A disk that hangs may be its cause. */
+const SAVE_TIMEOUT_MS = 250
 
 /** The kinds of problems that are announced here, with their channels. */
 const CHANNELS: Readonly<Record<string, Channel>> = {
@@ -33,6 +35,8 @@ const CHANNELS: Readonly<Record<string, Channel>> = {
 /** Older versions know only the lost quorum, by the receiver's id. */
 const entryKey = (receiver: AlertReceiver, kind: string): string =>
   kind === QUORUM_LOST ? receiver.id : `${receiver.id}/${kind}`
+/** The key of an alert that the receiver has not acknowledged. It may have got it, so the same alert is sent again. */
+const unacknowledgedKey = (receiver: AlertReceiver, kind: string): string => `${receiver.id}/${kind}/unacknowledged`
 
 export interface QuorumAlertModules {
   readonly store: Pick<Store, 'view'>
@@ -53,7 +57,7 @@ export interface QuorumAlertModules {
  * receivers in its replica. It keeps the announced alerts in a file, since a recovery restarts the manager.
  */
 export class QuorumAlert {
-  /** By `entryKey`: the alerts whose end has not been sent yet. */
+  /** By `entryKey` or `unacknowledgedKey`: the alerts whose end has not been sent yet. */
   readonly #announced: Map<string, Alert>
   #isLoaded = false
   /** How many receivers the file has space for. */
@@ -123,22 +127,22 @@ export class QuorumAlert {
     const { origin, clock, logger } = this.modules
     const [delivery, resolvedAt] = [new Delivery(sender), timestamp(clock.now())]
     const pending = this.#receivers().flatMap((receiver) =>
-      Object.keys(CHANNELS).flatMap((kind) => {
-        const alert = this.#announced.get(entryKey(receiver, kind))
-        return alert ? { receiver, alert } : []
-      }),
+      Object.keys(CHANNELS)
+        .flatMap((kind) => [entryKey(receiver, kind), unacknowledgedKey(receiver, kind)])
+        .flatMap((key) => {
+          const alert = this.#announced.get(key)
+          return alert ? { receiver, key, alert } : []
+        }),
     )
     this.#receiverCount = 0
-    // After a promotion, the next manager shares the map.
-    const isPending = (receiver: AlertReceiver, alert: Alert): boolean =>
-      this.#announced.get(entryKey(receiver, alert.kind)) === alert
-    const resolve = async ({ receiver, alert }: (typeof pending)[number]): Promise<void> => {
+    const resolve = async ({ receiver, key, alert }: (typeof pending)[number]): Promise<void> => {
+      // After a promotion, the next manager shares the map.
+      const isPending = (): boolean => this.#announced.get(key) === alert
       for (let attempt = 1; ; attempt++)
         try {
-          if (isPending(receiver, alert))
-            await delivery.send(receiver, { ...origin(), events: [{ alert, resolvedAt }], dropped: 0 })
-          if (!isPending(receiver, alert)) return
-          this.#announced.delete(entryKey(receiver, alert.kind))
+          if (isPending()) await delivery.send(receiver, { ...origin(), events: [{ alert, resolvedAt }], dropped: 0 })
+          if (!isPending()) return
+          this.#announced.delete(key)
           return await this.#writes.run(() => this.#save())
         } catch (e) {
           if (attempt === FINAL_ATTEMPTS_MAX)
@@ -172,13 +176,20 @@ export class QuorumAlert {
 
   #fire(problem: ActiveProblem): void {
     for (const receiver of this.#receivers())
-      if (!this.#announced.has(entryKey(receiver, problem.kind))) this.#announce(receiver, alertOf(problem), null)
+      if (!this.#announced.has(entryKey(receiver, problem.kind)))
+        this.#announce(
+          receiver,
+          this.#announced.get(unacknowledgedKey(receiver, problem.kind)) ?? alertOf(problem),
+          null,
+        )
   }
 
   #resolve(kind: string, resolvedMs: number): void {
     for (const receiver of this.#receivers()) {
       const alert = this.#announced.get(entryKey(receiver, kind))
+      const unacknowledged = this.#announced.get(unacknowledgedKey(receiver, kind))
       if (alert) this.#announce(receiver, alert, resolvedMs)
+      else if (unacknowledged) this.#announce(receiver, unacknowledged, null)
     }
   }
 
@@ -187,10 +198,16 @@ export class QuorumAlert {
   }
 
   #announce(receiver: AlertReceiver, alert: Alert, resolvedMs: number | null): void {
-    const { sender, origin } = this.modules
+    const { sender, origin, clock } = this.modules
     sender.attempt(receiver, CHANNELS[alert.kind] ?? 'quorum', async () => {
+      const key = unacknowledgedKey(receiver, alert.kind)
+      if (resolvedMs === null && !this.#announced.has(key)) {
+        this.#announced.set(key, alert)
+        await Promise.race([this.#writes.run(() => this.#save()), clock.sleep(SAVE_TIMEOUT_MS)])
+      }
       const events = [{ alert, resolvedAt: resolvedMs === null ? null : timestamp(resolvedMs) }]
       await this.#delivery.send(receiver, { ...origin(), events, dropped: 0 })
+      this.#announced.delete(key)
       if (resolvedMs === null) this.#announced.set(entryKey(receiver, alert.kind), alert)
       else this.#announced.delete(entryKey(receiver, alert.kind))
       await this.#writes.run(() => this.#save())

@@ -179,6 +179,24 @@ test('a manager that is demoted, promoted and restarted while the receiver is do
   t.deepEqual(a.received.ops, [['firing quorum_lost'], ['resolved quorum_lost']])
 })
 
+test('a quorum alert that was not acknowledged before a restart is sent again, and resolved', async (t) => {
+  const a = await Alerting.start(t, 'ops')
+  const { raft, quorum, stop } = a.managers[2]!
+  a.faults.set('ops', 'fail')
+  raft.set(0, [3])
+  await a.c.clock.advance(40_000)
+  await stop()
+  await quorum.flush()
+  a.faults.clear()
+  await a.startManager(3)
+  a.elect(1)
+  await until('the alert is resolved', async () => {
+    await a.c.clock.advance(10_000)
+    return a.received.ops!.length > 1
+  })
+  t.deepEqual(a.received.ops, [['firing quorum_lost'], ['resolved quorum_lost']])
+})
+
 test('the state stays within a Raft entry however many problems there are, and drops are counted', async (t) => {
   const a = await Alerting.start(t, 'ops')
   const long = '\u{1f600}'.repeat(5000)
