@@ -8,11 +8,14 @@ import { DEMO_DOMAIN, showHttps } from './demo-https.js'
 import { Lab } from './lab.js'
 import { type LabHost, labDir } from './plan.js'
 import { ProbeClient } from './probe-client.js'
+import { lastLines } from './processes.js'
 import { formSwarm } from './swarm.js'
 import { until as waitUntil } from './wait.js'
 import { WEB_CHANGES, webRootfs } from './web-image.js'
 
 const PORT = 8080
+/** How much of each daemon's log a failure prints. A stack trace has to fit. */
+const LOG_LINES = 25
 
 /** Options of `shoal lab demo`. */
 export interface DemoOptions {
@@ -80,7 +83,13 @@ export async function demo(options: DemoOptions, print: Print): Promise<boolean>
   } catch (e) {
     print(`\nstep ${steps.count} failed: ${ShoalError.from(e).message}`)
     // If the lab was not created there is nothing to remove. One of the same name belongs to another demo.
-    if (!process.env.SHOAL_KEEP_LAB && (await lab.catch(() => null))) await takeDown()
+    const created = await lab.catch(() => null)
+    if (!created) return false
+    for (const host of created.plan.hosts)
+      print(
+        `    ${host.name} (daemon ${created.isUp(host) ? 'running' : 'not running'}): ${lastLines(host.log, LOG_LINES)}`,
+      )
+    if (!process.env.SHOAL_KEEP_LAB) await takeDown()
     return false
   }
   print(`\nAll ${steps.count} steps succeeded in ${((clock.monotonic() - begun) / 1000).toFixed(1)} s.`)

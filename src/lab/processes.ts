@@ -118,9 +118,14 @@ export async function startRegistry(plan: LabPlan, clock: Clock): Promise<void> 
 }
 
 /** The end of a log, for an error message. */
-export function lastLines(file: string): string {
+export function lastLines(file: string, count = 3): string {
   try {
-    return readFileSync(file, 'utf8').trim().split('\n').slice(-3).join(' | ').slice(-1500)
+    return readFileSync(file, 'utf8')
+      .trim()
+      .split('\n')
+      .slice(-count)
+      .join(' | ')
+      .slice(-500 * count)
   } catch {
     return '(no log)'
   }
