@@ -37,7 +37,7 @@ const THROTTLE_MAX_MS = 50
 const TIMER_MAX_MS = 3_600_000
 /** How many services are planned in one pass. Their writes have to stay small beside the limits of a Raft entry. */
 const SERVICES_PER_PASS = 256
-/** How many tasks a pass reads, of nodes and of services each. Services that exceed it are planned in the background. */
+/** How many tasks a pass reads, of nodes and of services each. Larger services are planned in the background. */
 export const TASKS_PER_PASS = 1000
 /** A service with at most this many tasks is planned in its pass even then. */
 const SMALL_SERVICE_TASKS = 10
@@ -233,10 +233,14 @@ export class Orchestrator {
     }
 
     let budget = TASKS_PER_PASS
-    for (const id of [...this.#dirtyServices].slice(0, SERVICES_PER_PASS)) {
-      this.#dirtyServices.delete(id)
+    let count = 0
+    for (const id of this.#dirtyServices) {
       const limit = Math.max(budget, SMALL_SERVICE_TASKS)
       const size = this.#background.has(id) ? Number.POSITIVE_INFINITY : sizeOf(view, id, limit + 1)
+      // It may fit into a later pass, where it shares a Raft entry with others.
+      if (size > limit && budget < TASKS_PER_PASS && !this.#background.has(id)) continue
+      if (++count > SERVICES_PER_PASS) break
+      this.#dirtyServices.delete(id)
       if (size > limit) {
         this.#background.request(id)
         continue
