@@ -82,6 +82,12 @@ void clients_output(struct proc *p, int stream, const char *data, size_t n) {
   }
 }
 
+bool clients_attached(const struct proc *p) {
+  for (const struct client *c = shim.clients; c; c = c->next)
+    if (!c->dead && c->attached == p) return true;
+  return false;
+}
+
 // Backpressure: whether a client has too much unread output, so that its process must wait. The container's init waits
 // only for a client that still makes progress: a stopped terminal must not block the log. Such a client gets a
 // "dropped" event.

@@ -142,6 +142,18 @@ void proc_release(void) {
   }
 }
 
+enum { BATCH_AFTER_READS = 200, BATCH_READ_BYTES_MAX = 8192, BATCH_GAP_MS = 20, BATCH_DELAY_US = 1000 };
+
+// A server that logs each request would wake the shim for each line. After many small reads, lines get a millisecond to collect in
+// the pipe, while that stays nearly empty. An attached client may be waiting for each line, and is not delayed.
+static void batch_output(struct proc *p, ssize_t n) {
+  int64_t now = mono_ms();
+  if (n > BATCH_READ_BYTES_MAX || now - p->read_at > BATCH_GAP_MS) p->small_reads = 0;
+  p->read_at = now;
+  if (p->small_reads < BATCH_AFTER_READS) p->small_reads++;
+  else if (!clients_attached(p)) (void)usleep(BATCH_DELAY_US);
+}
+
 // Reads what is there now; at end of file the source closes.
 static void pump(struct proc *p, struct source *s, int stream) {
   static char b[65536];
@@ -160,7 +172,9 @@ static void pump(struct proc *p, struct source *s, int stream) {
       if (!p->tty) source_set(&p->err, 0);
       return;
     }
-    if (n < (ssize_t)sizeof b / 2 && p->tty == false && !p->exited) return;
+    if (p->tty || p->exited) continue;
+    batch_output(p, n);
+    if (n < (ssize_t)sizeof b / 2) return;
   }
 }
 

@@ -141,6 +141,8 @@ struct proc {
   bool killed;  // sent a SIGKILL
   int code, signal;
   int64_t finished_at, drain_until;
+  int64_t read_at;  // its output, in monotonic ms
+  int small_reads;  // in quick succession
   struct source in, out, err;  // tty: out is the master, in is unused
   int peer;                    // tty: its other end, held open
   struct buf to_stdin;
@@ -221,6 +223,7 @@ void clients_output(struct proc *p, int stream, const char *data, size_t n);
 void clients_event(const char *json, struct proc *attached_to);  // NULL: to subscribers
 void clients_eof(struct proc *p);
 void clients_detach(struct proc *p);
+bool clients_attached(const struct proc *p);
 bool clients_full(const struct proc *p);
 bool clients_pending(void);
 void client_accept(struct source *s, uint32_t events);

@@ -131,3 +131,23 @@ run('every byte, at any place of a line, comes back as it was', async (t) => {
   await c.run()
   t.is(c.log(), text.toString('utf8'))
 })
+
+run('a steady stream of short lines, which is read in batches, arrives complete and in order', async (t) => {
+  const path = join(base, 'steady.log')
+  const script = 'for i in $(seq 2000); do echo $i; for j in $(seq 20); do :; done; done; seq 2001 50000'
+  const log = {
+    driver: 'json-file',
+    path,
+    maxSizeBytes: 0,
+    maxFiles: 1,
+    mode: 'blocking',
+    bufferBytes: 1024,
+    extra: null,
+  }
+  await container(sh(script), { log }).run()
+  const numbers = readFileSync(path, 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => Number(JSON.parse(line).log))
+  t.deepEqual([numbers.length, numbers.findIndex((n, i) => n !== i + 1)], [50_000, -1])
+})
