@@ -4,10 +4,12 @@
 import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { connect } from 'node:net'
 import { join, resolve } from 'node:path'
 import { createInterface } from 'node:readline'
 import { GATEWAY_NAME } from '../build/src/common/gateway.js'
 import { netnsPath } from '../build/src/lab/kernel.js'
+import { ADMIN_SOCKET, SOCKETS_DIR } from '../build/src/worker/gateway/haproxy-config.js'
 import { call, docker, header, image, median, running, SHOALD, swarm, until, withLab } from './lib.mjs'
 
 const [rounds = 3, seconds = 5, domainCount = 1000] = process.argv.slice(2).map(Number)
@@ -126,7 +128,19 @@ async function measureThroughput(context) {
     const comparison = name === 'shoal' ? '' : `   shoal: ${ratio} times that`
     console.log(`  ${name.padEnd(24)} ${rate.padStart(7)}   p99 ${p99.padStart(6)} ms${comparison}`)
   }
+  await printDroppedLines(host)
   docker(host, 'service', 'rm', 'traefik', 'caddy')
+}
+
+/** HAProxy drops lines where the peers would wait for their log. */
+async function printDroppedLines(host) {
+  const pid = docker(host, 'inspect', '-f', '{{.State.Pid}}', GATEWAY_NAME)
+  const socket = connect(`/proc/${pid}/root${SOCKETS_DIR}/${ADMIN_SOCKET}`)
+  socket.write('show info\n')
+  const info = (await socket.toArray()).join('')
+  console.log(
+    `HAProxy dropped ${/DroppedLogs: (\d+)/.exec(info)[1]} log lines of ${/CumReq: (\d+)/.exec(info)[1]} requests`,
+  )
 }
 
 /** From the time at which its node finds a task healthy to the first response through the gateway. */

@@ -12,7 +12,7 @@ const [WORKERS = 1000, TASKS = 20_000, FEW = Math.ceil(WORKERS / 10)] = process.
 const REPLICAS = 100
 const CREATES_MAX = 4
 const IDLE_S = 5
-const TIMEOUT_S = 240
+const TIMEOUT_S = 240 * Math.max(1, TASKS / 20_000)
 if (![WORKERS, TASKS / REPLICAS, FEW + 1].every((n) => Number.isInteger(n) && n > 0)) {
   console.error(`usage: swarm [WORKERS [TASKS [FEW]]], with whole numbers and a multiple of ${REPLICAS} tasks`)
   process.exit(2)
