@@ -64,7 +64,7 @@ const matchesSyntax = ([key, value]: readonly [string, string]): boolean | undef
  * The labels without those whose value does not match their `syntax`, and so may be the user's own. If one value does match, here or in
  * the `stored` labels, the user has opted in and all are validated: a typo must not turn off a standby.
  */
-export function labelsToValidate(labels: Labels | null | undefined, stored?: Labels): Record<string, string> {
+export function labelsToValidate(labels: Labels | null | undefined, stored?: Labels | null): Record<string, string> {
   const entries = Object.entries(labels ?? {})
   const hasOptedIn = [...entries, ...Object.entries(stored ?? {})].some(matchesSyntax)
   return Object.fromEntries(entries.filter((entry) => hasOptedIn || matchesSyntax(entry) !== false))
