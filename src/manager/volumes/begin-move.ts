@@ -38,7 +38,7 @@ import {
 import { HomePolicy } from './policy.js'
 import { currentCopy, needsConversion, requireSizeSupport, wantedSizeBytes } from './sizes.js'
 import { canTakeMove } from './standby-placement.js'
-import { objectionTo, tasksOf } from './target-checks.js'
+import { objectionText, objectionTo, tasksOf } from './target-checks.js'
 import { isSoleUser, volumeUses } from './uses.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
 
@@ -85,7 +85,8 @@ export function beginMove(
   requireVolumeNode(target)
   for (const volume of volumes) requireNoExternalVolume(index, volumeName(volume), target)
   for (const volume of volumes) requireSizeSupport(target, wantedSizeBytes(volume))
-  const objection = request.force || isConversion ? null : moveObjection(tx, index, volumes, target)
+  const needsSuitableTarget = !request.force && !isConversion
+  const objection = needsSuitableTarget ? moveObjection(tx, index, volumes, target) : null
   if (objection !== null)
     throw conflict('unsuitableTarget', `cannot move volume ${name} to ${hostnameOf(target)}: ${objection}`)
   const id = queuedId ?? newId()
@@ -104,6 +105,7 @@ export function beginMove(
               target: target.id,
               attempt: 1,
               isToStandby: canTakeMove(index, volume, target),
+              needsSuitableTarget: needsSuitableTarget && managersSupport(tx, 'operations'),
             }),
       })
   return MoveVolumeResponse.create({
@@ -185,7 +187,7 @@ function mountedTogether(
 /** Why the volumes should not go to the node, with the remedy; null if they can. */
 function moveObjection(view: ReadView, index: VolumeIndex, volumes: readonly Volume[], node: Node): string | null {
   const objection = objectionTo(view, index, volumes, node)
-  if (objection) return [objection.cause, objection.remedy].filter(Boolean).join(': ')
+  if (objection) return objectionText(objection)
   const bytes = volumes.reduce(
     (sum, volume) => sum + (canTakeMove(index, volume, node) ? 0 : wantedSizeBytes(volume)),
     0,

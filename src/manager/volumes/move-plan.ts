@@ -20,9 +20,10 @@ import {
   stopRefusal,
   timestamp,
 } from '../objects/index.js'
-import type { Transaction } from '../store/contract.js'
+import type { ReadView, Transaction } from '../store/contract.js'
 import { replaceTask, restartUsers, withNewCopy } from './homes.js'
 import { standbyStatus } from './standby-state.js'
+import { objectionText, objectionTo } from './target-checks.js'
 import { VolumeIndex } from './volume-index.js'
 
 /** How often a move is attempted. After a broken connection or a daemon restart, the next attempt resumes the copy. */
@@ -31,10 +32,16 @@ export const MOVE_ATTEMPTS_MAX = 3
 type Write = (tx: Transaction) => void
 
 /** The next step of one move (drawn in contract.ts). Its volumes are always in the same phase. Pure. */
-export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: number, newId: () => string): Write[] {
+export function planMove(
+  view: ReadView,
+  index: VolumeIndex,
+  volumes: readonly Volume[],
+  nowMs: number,
+  newId: () => string,
+): Write[] {
   const move = volumes[0]!.move!
-  const target = index.view.get('node', move.target)
-  const source = move.isStaged ? null : index.view.get('node', volumes[0]!.home)
+  const target = view.get('node', move.target)
+  const source = move.isStaged ? null : view.get('node', volumes[0]!.home)
   const update = (change: (volume: Volume, move: VolumeMove) => Volume): Write => {
     const changed = volumes.map((volume) => change(volume, volume.move!))
     return (tx) => {
@@ -44,11 +51,18 @@ export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: 
   const fail = (error: string): Write[] => [update((volume) => withMoveEnded(volume, error, nowMs))]
 
   if (target === null) return fail('the target was removed from the swarm')
-  if (!move.isStaged && volumes.some((volume) => moveBlocker(index.view, volume))) return []
+  if (!move.isStaged && volumes.some((volume) => moveBlocker(view, volume))) return []
   if (isLostNode(target)) return fail(`node ${hostnameOf(target)} went down`)
   const { home, homeHostname } = volumes[0]!
-  if (move.needsHome && home !== '' && isLostNode(index.view.get('node', home)))
+  if (move.needsHome && home !== '' && isLostNode(view.get('node', home)))
     return fail(`node ${homeHostname} went down, and may still take writes: use --force to restore elsewhere`)
+  const isCopied =
+    move.phase === MovePhase.MOVE_SWITCHING || volumes.every((volume) => transferOf(target, volume)?.isCaughtUp)
+  // A change that is undone during the copy does not matter. Without the source, the target has the only data within reach.
+  if (move.needsSuitableTarget && isCopied && !isLostNode(source)) {
+    const objection = objectionTo(view, index, volumes, target)
+    if (objection) return fail(`node ${hostnameOf(target)} is no longer suitable: ${objectionText(objection)}`)
+  }
   const users = volumes.flatMap((volume) => index.users(volume))
   const stopUsers = users
     .filter(
@@ -62,7 +76,7 @@ export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: 
 
   // A move's copy is staged only after the source was sealed, so the source is not needed any more.
   if (move.phase === MovePhase.MOVE_SWITCHING && volumes.every((volume) => hasAllData(index, target, volume))) {
-    if (users.some((task) => !isLostNode(index.view.get('node', task.nodeId)))) return stopUsers
+    if (users.some((task) => !isLostNode(view.get('node', task.nodeId)))) return stopUsers
     return [update((volume) => withMoveCompleted(index, volume, { target, nowMs, newId }))]
   }
   if (!move.isStaged && isLostNode(source)) return fail(`node ${homeHostname} went down`)
@@ -92,8 +106,7 @@ export function planMove(index: VolumeIndex, volumes: readonly Volume[], nowMs: 
       })),
     ]
   }
-  if (!volumes.every((volume) => transferOf(target, volume)?.isCaughtUp)) return []
-  return [(tx) => beginSwitch(tx, volumes)]
+  return isCopied ? [(tx) => beginSwitch(tx, volumes)] : []
 }
 
 /** Stops the volumes' tasks, or records why they have to keep running. */

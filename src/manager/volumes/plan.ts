@@ -43,7 +43,7 @@ export function planVolumes(
   // A move's next step waits for the pass after these writes, which it would conflict with.
   for (const volumes of moves.values())
     if (volumes.every((volume) => withReportedState(index, volume) === volume))
-      writes.push(...planMove(index, volumes, nowMs, newId))
+      writes.push(...planMove(view, index, volumes, nowMs, newId))
   writes.push(...planQueuedMoves(view, nowMs, newId))
   return writes
 }

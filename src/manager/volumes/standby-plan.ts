@@ -60,7 +60,14 @@ function nextState(context: Context, stored: Volume): Volume {
   if (standby && isMoveDue(context, volume))
     return {
       ...volume,
-      move: VolumeMove.create({ id: newId(), copyId: newId(), target: standby.nodeId, attempt: 1, isToStandby: true }),
+      move: VolumeMove.create({
+        id: newId(),
+        copyId: newId(),
+        target: standby.nodeId,
+        attempt: 1,
+        isToStandby: true,
+        needsSuitableTarget: true,
+      }),
     }
   const limitMs =
     standbyStatus(view, volume)?.hasSnapshot || standby?.formerCopyId ? STANDBY_REPLACE_MS : EMPTY_STANDBY_REPLACE_MS

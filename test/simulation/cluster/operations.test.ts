@@ -1,8 +1,10 @@
 import test from 'ava'
 import {
   MaintenanceKind,
+  MovePhase,
   MoveVolumeRequest,
   NodeAvailability,
+  Placement,
   StartMaintenanceRequest,
   StartRestoreRequest,
   StepPhase,
@@ -11,7 +13,7 @@ import {
 import { FEATURES } from '../../../src/common/features.js'
 import { listOperations, managersSupport, type Operation } from '../../../src/manager/objects/index.js'
 import { listVolumes } from '../../../src/manager/volumes/listing.js'
-import { untilAvailable, updateNode } from './commands.js'
+import { untilAvailable, updateNode, updateService } from './commands.js'
 import type { Host } from './model/host.js'
 import { simulate } from './run.js'
 import type { Simulation } from './simulation.js'
@@ -39,9 +41,10 @@ async function restore(sim: Simulation, host?: Host): Promise<string> {
   return (await sim.call(({ features }) => features.backups.startRestore(request))).runs[0]!.run!.id
 }
 
-async function move(sim: Simulation, { nodeId }: Host): Promise<string> {
-  return (await sim.call(({ features }) => features.volumes.move(MoveVolumeRequest.create({ name: 'files', nodeId }))))
-    .id
+async function move(sim: Simulation, { nodeId }: Host, force = false): Promise<string> {
+  return (
+    await sim.call(({ features }) => features.volumes.move(MoveVolumeRequest.create({ name: 'files', nodeId, force })))
+  ).id
 }
 
 async function reboot(sim: Simulation, { name }: Host): Promise<string> {
@@ -160,3 +163,32 @@ for (const isReturning of [true, false])
         t.like(volumeOf(sim), { home: home.nodeId, generation: isReturning ? 2 : 1 })
       }),
   )
+
+test.serial('a move fails if its target becomes unsuitable, unless it is forced', (t) =>
+  withBackups(async (sim, [a, b, c]) => {
+    const { home } = volumeOf(sim)
+    const drain = (host: Host) => updateNode(sim, host, { availability: NodeAvailability.DRAIN })
+    const [container] = sim.containers('shop_files')
+    let id = await move(sim, a!)
+    await drain(a!)
+    t.regex((await results(sim, id))[0]!, /no longer suitable: \w+ takes no tasks/)
+    t.is(sim.containers('shop_files')[0]!.task.id, container!.task.id)
+
+    id = await move(sim, b!)
+    await new Promise<void>((resolve) =>
+      sim.onCommit(() => volumeOf(sim).move?.phase === MovePhase.MOVE_SWITCHING && resolve()),
+    )
+    await drain(b!)
+    t.regex((await results(sim, id))[0]!, /takes no tasks/)
+    await untilAvailable(sim, 'shop_files')
+
+    id = await move(sim, c!)
+    const placement = Placement.create({ constraints: [`node.id!=${c!.nodeId}`] })
+    await updateService(sim, 'shop_files', (spec) => ({ ...spec, task: { ...spec.task!, placement } }))
+    t.regex((await results(sim, id))[0]!, /service shop_files cannot run there/)
+    t.is(volumeOf(sim).home, home)
+
+    t.deepEqual(await results(sim, await move(sim, a!, true)), ['completed'])
+    await updateNode(sim, a!, { availability: NodeAvailability.ACTIVE })
+  }),
+)
