@@ -35,6 +35,12 @@ export function ignoredLabels(labels: Labels | null | undefined, place: LabelPla
   })
 }
 
+/** Only those whose value is not the size, duration, number or keyword that they take. */
+export const malformedLabels = (labels: Labels, place: LabelPlace): IgnoredLabel[] =>
+  Object.entries(labels).flatMap(([key, value]) =>
+    matchesSyntax([key, value]) === false ? ignoredLabels({ [key]: value }, place) : [],
+  )
+
 /** The labels of a service. `volumes` are those of its mounts. */
 export interface ServiceLabels {
   readonly service: Labels | undefined

@@ -263,9 +263,9 @@ const DEFINITIONS = {
     remedy: 'Raise `max` with `shoal service update --autoscale`',
   },
   label_ignored: {
-    subjects: ['service', 'network'],
+    subjects: ['service', 'network', 'volume'],
     severity: 'warning',
-    meaning: "One of Shoal's labels is misplaced or misspelt",
+    meaning: "One of Shoal's labels is misplaced or misspelt, or has a wrong value",
     remedy: 'Correct the label as the message says',
   },
   container_restarting: {

@@ -1,11 +1,13 @@
 import type { Service, Volume } from '#proto'
 import { timeText } from '../../common/index.js'
+import { malformedLabels } from '../../common/known-labels.js'
 import { desiredReplicas, hostnameOf, isLostNode, isWanted, lastBackupMs } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, volumeOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { newerCopyNode, type Unavailability, unavailability } from './availability.js'
 import { HOME_LABEL } from './contract.js'
+import { mountLabels } from './homes.js'
 import { HomePolicy, isLeased } from './policy.js'
 import { nodesWithLaterCopy } from './reported-copies.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
@@ -18,6 +20,7 @@ export const volumeProblems: ProblemRule = (view) => {
     ...dataLeftBehind(view, index),
     ...volumesWithoutHome(view, index),
     ...ignoredCopies(view, index),
+    ...ignoredOwnLabels(index),
   ]
 }
 
@@ -62,6 +65,22 @@ function* ignoredCopies(view: ReadView, index: VolumeIndex): Iterable<Problem> {
       remedy: `if the managers have lost state, use that copy with \`shoal volume adopt ${name} ${node.id}\`; otherwise that node may be compromised: keep the data with \`shoal volume adopt ${name} ${volume.home}\``,
     }
   }
+}
+
+/** The answer to `docker volume create` cannot carry a warning. The labels of a service's mount replace a volume's own. */
+function* ignoredOwnLabels(index: VolumeIndex): Iterable<Problem> {
+  for (const name of index.allCopies.keys())
+    for (const { node, copy } of index.copies(name)) {
+      const [label] = malformedLabels(copy.labels, 'volume')
+      if (!label || mountLabels(index, name) !== null) continue
+      yield {
+        kind: 'label_ignored',
+        subject: { type: 'volume', name },
+        cause: `${label.cause} on ${hostnameOf(node)}`,
+        remedy: `${label.remedy}; set it in the service's mount, since a volume's own labels cannot be changed`,
+      }
+      break
+    }
 }
 
 const isToRun = (service: Service): boolean =>

@@ -43,7 +43,8 @@ export const labelsPage = (): string =>
 ${labels.flatMap(([name, { values }]) => (values ? code(name) : [])).join(' or ')}.
 It also holds for a value that is not the size, duration, number or keyword that one of these labels takes:
 ${labels.flatMap(([name, { syntax }]) => (syntax ? code(name) : [])).join(', ')}.
-But if the service or volume uses one of them already, such a value is refused, as are all other wrong values in a service.
+But if the same service, or the same \`volume create\`, has a valid value of one of them, such a value is refused, as are all other wrong values
+in a service. Of a volume's own labels, \`shoal status\` reports only such values, and only in a swarm.
 A label that resembles none of Shoal's gets only the warning.`,
     `An update is validated for what it changes. A service with a stored value that is now refused can still be scaled and updated,
 with a warning. The labels of a group, such as \`shoal.domain\` and \`shoal.domain.tls\`, are validated together.`,

@@ -14,6 +14,7 @@ import { isDirty } from '../../../src/manager/objects/index.js'
 import { beginMove } from '../../../src/manager/volumes/begin-move.js'
 import { saveVolume, withNewCopy } from '../../../src/manager/volumes/homes.js'
 import { findVolume } from '../../../src/manager/volumes/index.js'
+import { volumeProblems } from '../../../src/manager/volumes/problems.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from '../../../src/manager/volumes/size-checks.js'
 import { wantedSizeBytes } from '../../../src/manager/volumes/sizes.js'
 import { VolumeIndex } from '../../../src/manager/volumes/volume-index.js'
@@ -164,4 +165,15 @@ test('a task that never stops holds up the new home only while its own copy work
   })
   await c.clock.advance(6000)
   t.true(runsAtNewHome())
+})
+
+test("a malformed size in a volume's own labels is a problem until a mount replaces it", async (t) => {
+  const c = await startCluster(0)
+  t.teardown(() => c.stop())
+  const copy = (name: string, size: string) => VolumeCopy.create({ name, labels: { 'shoal.size': size } })
+  await c.addNode('n1', { features: [...FEATURES], volumes: [copy('db', 'big'), copy('other', '1G')] })
+  const problems = () => volumeProblems(c.store.view(), 0, 0).map((p) => `${p.subject.name}: ${p.cause}`)
+  t.regex(problems().join(), /^db: label shoal.size has no effect on [\w-]+$/)
+  await c.createService('db', { task: { container: container('2G') } })
+  t.deepEqual(problems(), [])
 })
