@@ -38,7 +38,7 @@ import {
 import { HomePolicy } from './policy.js'
 import { currentCopy, needsConversion, requireSizeSupport, wantedSizeBytes } from './sizes.js'
 import { canTakeMove } from './standby-placement.js'
-import { objectionText, objectionTo, tasksOf } from './target-checks.js'
+import { objectionTo, tasksOf } from './target-checks.js'
 import { isSoleUser, volumeUses } from './uses.js'
 import { VolumeIndex, volumeName } from './volume-index.js'
 
@@ -187,7 +187,7 @@ function mountedTogether(
 /** Why the volumes should not go to the node, with the remedy; null if they can. */
 function moveObjection(view: ReadView, index: VolumeIndex, volumes: readonly Volume[], node: Node): string | null {
   const objection = objectionTo(view, index, volumes, node)
-  if (objection) return objectionText(objection)
+  if (objection) return [objection.cause, objection.remedy].filter(Boolean).join(': ')
   const bytes = volumes.reduce(
     (sum, volume) => sum + (canTakeMove(index, volume, node) ? 0 : wantedSizeBytes(volume)),
     0,

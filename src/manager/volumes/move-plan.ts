@@ -23,7 +23,7 @@ import {
 import type { ReadView, Transaction } from '../store/contract.js'
 import { replaceTask, restartUsers, withNewCopy } from './homes.js'
 import { standbyStatus } from './standby-state.js'
-import { objectionText, objectionTo } from './target-checks.js'
+import { objectionTo } from './target-checks.js'
 import { VolumeIndex } from './volume-index.js'
 
 /** How often a move is attempted. After a broken connection or a daemon restart, the next attempt resumes the copy. */
@@ -61,7 +61,7 @@ export function planMove(
   // A change that is undone during the copy does not matter. Without the source, the target has the only data within reach.
   if (move.needsSuitableTarget && isCopied && !isLostNode(source)) {
     const objection = objectionTo(view, index, volumes, target)
-    if (objection) return fail(`node ${hostnameOf(target)} is no longer suitable: ${objectionText(objection)}`)
+    if (objection) return fail(`node ${hostnameOf(target)} is no longer suitable: ${objection.cause}`)
   }
   const users = volumes.flatMap((volume) => index.users(volume))
   const stopUsers = users

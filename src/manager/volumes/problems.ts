@@ -77,7 +77,7 @@ function* ignoredOwnLabels(index: VolumeIndex): Iterable<Problem> {
         kind: 'label_ignored',
         subject: { type: 'volume', name },
         cause: `${label.cause} on ${hostnameOf(node)}`,
-        remedy: `${label.remedy}; set it in the service's mount, since a volume's own labels cannot be changed`,
+        remedy: `${label.remedy}; a volume's own labels cannot be changed, so set it in the service's mount, or remove the volume if you do not need its data`,
       }
       break
     }

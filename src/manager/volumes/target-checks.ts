@@ -67,8 +67,6 @@ export function objectionTo(
   return null
 }
 
-export const objectionText = ({ cause, remedy }: Unavailability): string => [cause, remedy].filter(Boolean).join(': ')
-
 /** Why an affinity label would keep one of the volume's tasks off the node, with the tasks that it has now; null if none would. */
 export function affinityObstacle(view: ReadView, index: VolumeIndex, volume: Volume, node: Node): string | null {
   const name = volumeName(volume)
