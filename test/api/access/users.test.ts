@@ -129,6 +129,8 @@ test.serial('a client that is newer than the daemon is told why its user is refu
   const client = await leader.withKey('/shoal/users', viewerOf('dan'))
   t.regex((await client.call('GET', '/v1.99/services')).text, /client version 1.99 is too new/)
   await leader.root.ok('DELETE', '/shoal/users/dan')
+  // The client is connected to a follower, which applies the removal a moment later.
+  await followerManager.manager.features.access.directory.catchUp()
   t.regex(await refusal(client), /^401/)
   t.regex((await client.call('GET', '/v1.99/services')).text, /this certificate was revoked/)
 })
