@@ -1,8 +1,21 @@
 import { X509Certificate } from 'node:crypto'
 import test from 'ava'
 import { ObjectKind, UpdateRequest } from '#proto'
+import { systemClock } from '../../../src/common/index.js'
 import { until } from '../../support/until.js'
 import { createService, EMPTY_SPEC, list, ManagerLab, serviceSpec } from '../lab.js'
+
+/** Managers with new certificates reconnect to each other. Like a real agent, this waits for their leader. Other refusals throw. */
+async function connect(lab: ManagerLab, ...args: Parameters<ManagerLab['agent']>) {
+  for (;;) {
+    const agent = lab.agent(...args)
+    await until('the manager answers', () => agent.session ?? agent.error)
+    if (agent.session) return agent
+    agent.close()
+    if (!/has no leader|cannot reach the leader/.test(agent.error!.message)) throw agent.error
+    await systemClock.sleep(1000)
+  }
+}
 
 test('the root rotates by cross-signing: nodes renew, nothing is cut off, then tokens and root change', async (t) => {
   t.timeout(240_000)
@@ -42,14 +55,12 @@ test('the root rotates by cross-signing: nodes renew, nothing is cut off, then t
     }
     // Old certificate against a new one, both ways.
     worker.close()
-    worker = lab.agent(worker.identity, lab.managers[2]!)
-    await until('the old certificate is good still', () => worker.session)
+    worker = await connect(lab, worker.identity, lab.managers[2]!)
     t.is((await lab.cluster()).rootCa!.rotation === null, false)
     for (const a of [worker, late]) {
       const identity = await lab.ca.renew({ remotes: [remotes[0]!], identity: a.identity })
       a.close()
-      const again = lab.agent(identity, at)
-      await until('it is let in with the new one', () => again.session)
+      await connect(lab, identity, at)
     }
     const after = await until('the rotation ends', async () => {
       const c = await lab.cluster()
