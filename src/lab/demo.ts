@@ -199,10 +199,14 @@ class Demo {
     const { socket } = this.#m1
     await formSwarm(this.lab, this.lab.plan, (line) => this.print(`    ${line}`))
     // Managers only manage and workers work, as operators set it up.
-    for (const n of (await nodesOf(this.#m1)).filter((x) => x.Spec.Role === 'manager'))
-      await call(socket, 'POST', `/nodes/${n.ID}/update?version=${n.Version.Index}`, {
-        body: { ...n.Spec, Availability: 'drain' },
-      })
+    // A node's own report can change its version between the read and the update.
+    await until('the managers are drained', async () => {
+      for (const n of (await nodesOf(this.#m1)).filter((x) => x.Spec.Role === 'manager'))
+        await call(socket, 'POST', `/nodes/${n.ID}/update?version=${n.Version.Index}`, {
+          body: { ...n.Spec, Availability: 'drain' },
+        })
+      return true
+    })
     await this.#showNodes(this.#m1)
   }
 
