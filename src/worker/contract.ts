@@ -89,6 +89,8 @@ export interface Executor {
   onDescriptionChange?(listener: () => void): () => void
   /** What the tasks have used since the previous call; null if that is not known. */
   sampleUsage?(): Promise<UsageReport | null>
+  /** The boot id in the node's description; empty if it is not known. */
+  bootId?(): string
   controller(task: Task, dependencies: Dependencies): TaskController
   /** The ids of all tasks that have a container on this host, including those that are no longer assigned to it. */
   knownTasks(): Promise<readonly string[]>

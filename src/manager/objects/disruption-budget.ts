@@ -16,7 +16,7 @@ import type { ReadView, StoreEvent } from '../store/index.js'
 import { matchesConstraints, serviceConstraints } from './constraints.js'
 import { desiredReplicas } from './replicas.js'
 import { isGlobal, isHalted, isJob, isLostNode } from './task.js'
-import { isReady, isRunning, isStable } from './task-health.js'
+import { isFromEarlierBoot, isReady, isRunning, isStable } from './task-health.js'
 
 export const MIN_AVAILABLE_LABEL = 'shoal.min-available'
 
@@ -144,7 +144,8 @@ export class DisruptionBudget {
       }
       this.#ready.add(task.id, slot)
       const isSuspended = inBackup.has(task.id) || task.status?.readiness === TaskReadiness.READINESS_SUSPENDED
-      if (isNodeUp(node) && isStable(task) && !isSuspended) this.#available.add(task.id, slot)
+      if (isNodeUp(node) && !isFromEarlierBoot(task, node) && isStable(task) && !isSuspended)
+        this.#available.add(task.id, slot)
     }
   }
 

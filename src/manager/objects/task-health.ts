@@ -1,6 +1,6 @@
 // Whether a task works, from what its status records (docs/internals/orchestration.md, "Task health").
 
-import { type Task, TaskEndReason, TaskReadiness, TaskState, type TaskStatus } from '#proto'
+import { type Node, type Task, TaskEndReason, TaskReadiness, TaskState, type TaskStatus } from '#proto'
 import { LIFETIME_MAX_MS } from '../../common/crash-loop.js'
 import { CRASH_LOOP_FAILURES } from '../../common/service-condition.js'
 import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
@@ -25,6 +25,12 @@ export const isReady = (task: Task): boolean => isRunning(task) && !isUnready(ta
 
 /** Whether the task has run for its monitor period. It may have ended since. */
 export const isStable = (task: Task): boolean => task.status?.isStable ?? false
+
+/** Whether the task's host has rebooted since it began to run. A node registers before it reports that its tasks have ended. */
+export function isFromEarlierBoot(task: Task, node: Node | null): boolean {
+  const [started, current] = [task.status?.bootId, node?.description?.maintenance?.bootId]
+  return !!started && !!current && started !== current
+}
 
 /** Whether the task has found no address or no node. */
 export const isUnschedulable = (task: Task): boolean => stateOf(task) < TaskState.TASK_ASSIGNED && !!task.status?.err

@@ -265,6 +265,7 @@ export class MaintenanceAgent {
 export const withMaintenance = (executor: Executor, agent: MaintenanceAgent): Executor => ({
   ...executor,
   describe: async () => ({ ...(await executor.describe()), maintenance: agent.status }),
+  bootId: () => agent.status.bootId,
   configureNode(node, onDescriptionChange) {
     agent.handleNodeUpdate(node)
     return executor.configureNode(node, onDescriptionChange)

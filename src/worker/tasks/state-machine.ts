@@ -49,7 +49,9 @@ const END_REASONS: Readonly<Partial<Record<TaskState, TaskEndReason>>> = {
 }
 
 /** What changes in a task's status beside its state. */
-export type StatusChange = Partial<Pick<TaskStatus, 'err' | 'container' | 'ports' | 'isInterrupted' | 'endReason'>>
+export type StatusChange = Partial<
+  Pick<TaskStatus, 'err' | 'container' | 'ports' | 'isInterrupted' | 'endReason' | 'bootId'>
+>
 
 /** The task with a new observed state; null if that would be a step back. */
 export function withState(task: Task, state: TaskState, change: StatusChange, nowMs: number): Task | null {

@@ -21,6 +21,7 @@ export interface RunnerModules {
   readonly logger: Logger
   readonly controller: (task: Task) => TaskController
   readonly hasDependencies: (task: Task) => boolean
+  readonly bootId: () => string
   /** Resolves when the record is written. */
   readonly save: (task: Task) => Promise<void>
   readonly forget: (taskId: string) => Promise<void>
@@ -215,7 +216,11 @@ export class TaskRunner {
       // Never reported as running: a start-first update would stop the old task for it.
       if (!isRunning) await this.#handleExit(await c.wait(signal))
     })
-    if (isDone && isRunning) await this.#transition(TaskState.TASK_RUNNING, await this.#containerStatus())
+    if (isDone && isRunning)
+      await this.#transition(TaskState.TASK_RUNNING, {
+        ...(await this.#containerStatus()),
+        bootId: this.modules.bootId(),
+      })
   }
 
   /** A daemon that restarts within the period starts it again: nobody has checked the task's health meanwhile. */

@@ -162,6 +162,7 @@ export class TaskSet {
       logger,
       controller: (t) => executor.controller(t, this.dependencies),
       hasDependencies: (t) => this.dependencies.isReadyFor(t),
+      bootId: () => executor.bootId?.() ?? '',
       save: (t) => this.#records.update(t),
       forget: async (id) => {
         await this.#records.delete(id)

@@ -1,6 +1,7 @@
 import test from 'ava'
-import { MoveVolumeRequest } from '#proto'
-import { conditionOf, createService, untilAvailable, updateService, withImage } from './commands.js'
+import { MoveVolumeRequest, NodeAvailability } from '#proto'
+import { isWanted } from '../../../src/manager/objects/index.js'
+import { conditionOf, createService, untilAvailable, updateNode, updateService, withImage } from './commands.js'
 import { simulate } from './run.js'
 import { MEMBERS, members } from './workloads/members.js'
 
@@ -67,4 +68,26 @@ test.serial('a rebalance keeps the minimum if a member and the replacement of an
     t.deepEqual([moved.isRunning, replacement.isRunning, conditionOf(sim, 'queue').serving], [true, false, 2])
     t.regex(sim.view().get('task', moved.task.id)!.move!.error, /not ready/)
   }),
+)
+
+test.serial(
+  'a drain goes on waiting when a rebooted node is back, but has not reported that its member has ended',
+  (t) =>
+    simulate({ hosts: ['m1', 'w1', 'w2'] }, async (sim) => {
+      await createService(sim, 'queue', { replicas: 3, labels: { 'shoal.min-available': '2' } })
+      await untilAvailable(sim, 'queue')
+      const [rebooted, drained] = sim.containers('queue').filter(({ host }) => host.name !== 'm1')
+      const off = rebooted!.host.powerOff(6000)
+      await sim.until('it misses heartbeats', () => sim.view().get('node', rebooted!.host.nodeId)!.status!.unresponsive)
+      await updateNode(sim, drained!.host, { availability: NodeAvailability.DRAIN })
+      let othersAtStop: number | undefined
+      sim.onCommit(() => {
+        const task = sim.view().get('task', drained!.task.id)
+        if (task && !isWanted(task))
+          othersAtStop ??= sim.containers('queue').filter((container) => container !== drained).length
+      })
+      await off
+      await sim.until('the drain has ended', () => !drained!.isRunning)
+      t.is(othersAtStop, 2)
+    }),
 )
