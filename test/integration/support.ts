@@ -9,6 +9,7 @@ import { SHOALD } from '../support/programs.js'
 import { type Result, run } from '../support/run.js'
 import { requireProgram } from '../support/skip.js'
 import { presetElectionTimeout, TEST_TIMEOUTS } from '../support/timeouts.js'
+import { failOnCrash } from './daemon-crashes.js'
 
 export { call, Lab, type LabHost, labDir, type Result, SHOALD }
 export const clock = systemClock
@@ -61,7 +62,7 @@ export async function lab(
     await Lab.open(name, clock).down()
   }
   const sign = (): void => writeFileSync(maker, `${process.pid} ${startTicks(process.pid)}`)
-  return Lab.up({ name, subnet, managers, workers, engine, engineFlags, diskBytes }, clock, sign)
+  return failOnCrash(await Lab.up({ name, subnet, managers, workers, engine, engineFlags, diskBytes }, clock, sign))
 }
 
 /** The lab's busybox image with a web page, on the host and in the registry. */
