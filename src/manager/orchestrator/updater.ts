@@ -220,7 +220,7 @@ function* blockedReason(
     yield
     if (!memory.updated.has(slot.key)) continue
     const pending = slot.clean.find((t) => isWanted(t) && isUnschedulable(t))
-    if (pending) return pendingReason(pending, overlapping.includes(slot))
+    if (pending) return pendingReason(pending, slot.stale.some(isRunning) && overlapping.includes(slot))
   }
   const failing = overlapping.map((s) => memory.failed.get(s.key)).find((f) => f?.isRepeated)
   return failing ? failingReason(failing.error) : null
