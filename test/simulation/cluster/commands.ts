@@ -106,17 +106,19 @@ export const updateService = (
   change: ((spec: ServiceSpec) => ServiceSpec) | Partial<UpdateRequest>,
   caller?: Caller,
 ) =>
-  sim.call(async ({ control }) => {
+  sim.call(async ({ control }, signal) => {
     const kind = ObjectKind.KIND_SERVICE
     const { id, meta, spec } = (await control.get(GetRequest.create({ kind, reference: name }))).object!.service!
+    signal.throwIfAborted()
     const fields = typeof change === 'function' ? { spec: AnySpec.create({ service: change(spec!) }) } : change
     return control.update(UpdateRequest.create({ kind, id, version: meta!.version, ...fields }), caller)
   })
 
 export const updateNode = (sim: Simulation, { nodeId }: Host, fields: Partial<NodeSpec>) =>
-  sim.call(async ({ control }) => {
+  sim.call(async ({ control }, signal) => {
     const kind = ObjectKind.KIND_NODE
     const { id, meta, spec } = (await control.get(GetRequest.create({ kind, reference: nodeId }))).object!.node!
+    signal.throwIfAborted()
     return control.update(
       UpdateRequest.create({
         kind,

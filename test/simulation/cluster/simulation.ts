@@ -161,8 +161,11 @@ export class Simulation {
     return this.leader()?.daemon?.manager?.monitoring.status.current().problems ?? []
   }
 
-  /** A request to the API of a manager, by default any that runs. @throws unavailable if its daemon exits meanwhile */
-  call<T>(request: (manager: Manager) => Promise<T>, host?: Host): Promise<T> {
+  /**
+   * A request to the API of a manager, by default any that runs. Once `signal` has fired, the client can send no further one.
+   * @throws unavailable if the daemon or the client exits meanwhile
+   */
+  call<T>(request: (manager: Manager, signal: AbortSignal) => Promise<T>, host?: Host): Promise<T> {
     const { manager, process } =
       (
         host ??
@@ -173,12 +176,16 @@ export class Simulation {
       )?.daemon ?? {}
     const stops: (() => void)[] = []
     return new Promise<T>((resolve, reject) => {
-      const lost = (): void => reject(unavailable('connectionLost', 'no connection to the daemon'))
+      const connection = new AbortController()
+      const lost = (): void => {
+        connection.abort(unavailable('connectionLost', 'no connection to the daemon'))
+        reject(connection.signal.reason)
+      }
       if (!manager || !process) return lost()
       stops.push(process.exited.on(lost), this.commandsKilled.on(lost))
       process
         .sleep(1)
-        .then(() => request(manager))
+        .then(() => request(manager, connection.signal))
         .then(resolve, reject)
     }).finally(() => stops.map((stop) => stop()))
   }
