@@ -207,6 +207,7 @@ const MAINTENANCE_STATES = {
 /** The phases in which a node's daemon is about to stop, or is away. */
 const INTERRUPTING: readonly StepPhase[] = [
   StepPhase.STEP_INSTALLING,
+  StepPhase.STEP_MANUAL,
   StepPhase.STEP_DRAINING,
   StepPhase.STEP_REBOOTING,
 ]

@@ -192,3 +192,29 @@ test.serial('a move fails if its target becomes unsuitable, unless it is forced'
     await updateNode(sim, a!, { availability: NodeAvailability.ACTIVE })
   }),
 )
+
+test.serial('a move waits until a node has been upgraded by hand', (t) =>
+  withBackups(async (sim, [a]) => {
+    const { maintenance } = sim.view().get('node', a!.nodeId)!.description!
+    a!.describe({ maintenance: { ...maintenance!, upgradeUnsupported: 'Shoal was not installed by apt' } })
+    await sim.clock.sleep(5000)
+    const request = StartMaintenanceRequest.create({ kind: MaintenanceKind.KIND_UPGRADE, version: '0.3.1' })
+    await sim.call(({ features }) => features.maintenance.start(request))
+    const { home } = volumeOf(sim)
+    await sim.until('the upgrade waits for the operator', () =>
+      sim
+        .view()
+        .cluster()!
+        .maintenance!.operation!.steps.some(({ phase }) => phase === StepPhase.STEP_MANUAL),
+    )
+    const id = await move(sim, a!)
+    await sim.clock.sleep(60_000)
+    t.is(volumeOf(sim).home, home)
+    t.is(
+      listVolumes(sim.view()).find((v) => v.name === 'files')!.moveBlocked,
+      `the move waits: node ${a!.name} is being upgraded`,
+    )
+    await Object.assign(a!, { version: '0.3.1', description: {} }).restartDaemon()
+    t.deepEqual(await results(sim, id), ['completed'])
+  }),
+)
