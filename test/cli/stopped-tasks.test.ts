@@ -63,7 +63,13 @@ test('a move fails if the task cannot start on the target', async (t) => {
   const withoutHistory = [2, 3, 4, 5].map((n) => [task(n, 'n2', 'preparing')])
   t.regex(await outcomeOf([[running], ...withoutHistory]), /3 tasks have ended/)
   t.regex(await outcomeOf([[running], [task(2, '', 'pending', 'no suitable node')]]), /no suitable node/)
-  t.regex(await outcomeOf([[running], [task(2, 'n2', 'assigned')]], 'down'), /the node is down/)
+})
+
+test('if the target goes down, a move does not suggest moving back, which would be refused', async (t) => {
+  t.is(
+    await outcomeOf([[running], [task(2, 'n2', 'assigned')]], 'down'),
+    'the data is on w2, but service db does not run there: the node is down; see `shoal service explain db`',
+  )
 })
 
 test('a move does not wait for replicas that it has not stopped, or that are not wanted any more', async (t) => {

@@ -21,6 +21,8 @@ export interface Destination {
   readonly undo: string
 }
 
+const NODE_DOWN = 'the node is down'
+
 const isRunning = (task: Task): boolean => task.DesiredState === 'running' && task.Status.State === 'running'
 
 function nullIfNotFound(caught: unknown): null {
@@ -55,10 +57,12 @@ export async function waitForReplicas(
     const error = await waitForReplica(poller, replica, node, print).catch(nullIfNotFound)
     if (error === null) continue
     const { service } = replica
+    // What can be done without the node is for the managers to say.
+    const alternative = error === NODE_DOWN ? '' : `, or ${undo}`
     throw new Exit(
       1,
       printable(
-        `the data is on ${node.Hostname}, but service ${service} does not run there: ${error}; see \`shoal service explain ${service}\`, or ${undo}`,
+        `the data is on ${node.Hostname}, but service ${service} does not run there: ${error}; see \`shoal service explain ${service}\`${alternative}`,
       ),
     )
   }
@@ -85,7 +89,7 @@ async function waitForReplica(
     if (condition.State === 'available' && !isDown) break
     const nowMs = clock.monotonic()
     if (Math.max(blockedMs, down.elapsedMs(isDown ? 'down' : '', nowMs)) >= DOWN_NODE_TIMEOUT_MS)
-      return isDown ? 'the node is down' : error || 'its task is not scheduled'
+      return isDown ? NODE_DOWN : error || 'its task is not scheduled'
     if (nowMs - startMs >= NOTICE_DELAY_MS && condition.Reason !== 'monitoring')
       notify(`waiting for service ${service} to start on ${target.Hostname}`)
   }

@@ -11,7 +11,7 @@ import {
 } from '#proto'
 import { hasFeature, hasMinAvailable, hostnameOf, isLostNode, isManager, volumeJobId } from '../objects/index.js'
 import { VOLUME_HOMES } from './contract.js'
-import { claimants, nodesWithLaterCopy } from './reported-copies.js'
+import { claimants, nodesWithLaterCopy, nodeWithRetiredCopy } from './reported-copies.js'
 import { standbyStatus } from './standby-state.js'
 import { copyIdFor, type VolumeIndex, volumeName } from './volume-index.js'
 
@@ -85,16 +85,22 @@ export function nodeUnavailability(index: VolumeIndex, name: string, node: Node)
 
 function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
   const { view } = index
-  if (view.list('volume').some((volume) => volumeName(volume) === name && standbyStatus(view, volume)?.hasSnapshot))
+  const volume = view.list('volume').find((v) => volumeName(v) === name)
+  if (volume && standbyStatus(view, volume)?.hasSnapshot)
     return `or use its standby, without the last writes: \`shoal volume failover ${name}\``
   const job = view.get('backupJob', volumeJobId(name))
   const hasBackup =
     job?.lastBackup || job?.rebuiltMs || job?.runs.some((run) => run.restore?.volume === name && run.snapshot)
   // A member of a cluster that returns with old data can harm the others.
-  if (hasBackup && index.services(name).some(({ service, use }) => use.isPerSlot && hasMinAvailable(service)))
+  const isMember = index.services(name).some(({ service, use }) => use.isPerSlot && hasMinAvailable(service))
+  if (hasBackup && isMember)
     return `if the data is lost, start empty with \`shoal volume abandon ${name}\` to copy it from the other replicas; only if they do not have it, run \`shoal volume restore ${flags}${name}\``
   const restore = hasBackup ? `restore a backup with \`shoal volume restore ${flags}${name}\`, or ` : ''
-  return `if the data is lost, ${restore}start empty with \`shoal volume abandon ${name}\``
+  const former = volume && !isMember ? nodeWithRetiredCopy(index, volume) : null
+  const adopt = former
+    ? `go back to a retired copy, which lacks all later writes, with \`shoal volume adopt --retired ${name} ${hostnameOf(former)}\`, or `
+    : ''
+  return `if the data is lost, ${restore}${adopt}start empty with \`shoal volume abandon ${name}\``
 }
 
 /** Whether the node reports the volume's current copy. */

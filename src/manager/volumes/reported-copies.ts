@@ -1,6 +1,6 @@
 // When the managers believe a node that reports a copy of a volume with a home. A former home knows all the ids.
 import { CopyState, type Node, type Volume } from '#proto'
-import { clusterMs, isLostNode, isManager } from '../objects/index.js'
+import { clusterMs, isIncompleteCopy, isLostNode, isManager } from '../objects/index.js'
 import { type NodeCopy, type VolumeIndex, volumeName } from './volume-index.js'
 
 /** How long before its former node was marked down a host may have joined again, in ms. */
@@ -47,4 +47,14 @@ export function formerHome(index: VolumeIndex, volume: Volume): Node | null {
   const isOutdated = ({ node, copy }: NodeCopy): boolean =>
     node.id !== volume.home && copy.volumeId === volume.id && copy.generation < volume.generation
   return index.copies(volumeName(volume)).find(isOutdated)?.node ?? null
+}
+
+/** The node that is up and has the latest complete copy that the volume has retired; null if there is none. */
+export function nodeWithRetiredCopy(index: VolumeIndex, volume: Volume): Node | null {
+  const [latest] = index
+    .copies(volumeName(volume), CopyState.COPY_RETIRED)
+    .filter(({ copy }) => copy.volumeId === volume.id && copy.generation < volume.generation)
+    .filter(({ node, copy }) => !isLostNode(node) && !isIncompleteCopy(index.view, copy))
+    .sort((a, b) => b.copy.generation - a.copy.generation)
+  return latest?.node ?? null
 }

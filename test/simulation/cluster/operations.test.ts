@@ -12,7 +12,9 @@ import {
 } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { listOperations, managersSupport, type Operation } from '../../../src/manager/objects/index.js'
+import { unavailability } from '../../../src/manager/volumes/availability.js'
 import { listVolumes } from '../../../src/manager/volumes/listing.js'
+import { VolumeIndex } from '../../../src/manager/volumes/volume-index.js'
 import { untilAvailable, updateNode, updateService } from './commands.js'
 import type { Host } from './model/host.js'
 import { simulate } from './run.js'
@@ -216,5 +218,19 @@ test.serial('a move waits until a node has been upgraded by hand', (t) =>
     )
     await Object.assign(a!, { version: '0.3.1', description: {} }).restartDaemon()
     t.deepEqual(await results(sim, id), ['completed'])
+  }),
+)
+
+test.serial('if the target of a move is lost, the remedy names the latest retired copy', (t) =>
+  withBackups(async (sim, [a, b]) => {
+    for (const host of [b!, a!]) {
+      t.deepEqual(await results(sim, await move(sim, host)), ['completed'])
+      await untilAvailable(sim, 'shop_files')
+    }
+    const off = a!.powerOff(120_000)
+    await sim.clock.sleep(60_000)
+    const { remedy } = unavailability(new VolumeIndex(sim.view()), volumeOf(sim))!
+    t.regex(remedy, new RegExp(`restore a backup .*\`shoal volume adopt --retired files ${b!.name}\`, or start empty`))
+    await off
   }),
 )
