@@ -29,11 +29,10 @@ export async function powerOff(
   { flushes }: { readonly flushes: boolean },
 ): Promise<void> {
   try {
-    if (plan.diskBytes && !flushes) {
-      // A running process would see I/O errors, and the exit of a container can flush the disk.
-      signalAll(processesIn(host.cgroup), 'SIGSTOP')
-      await discardUnflushedWrites(host)
-    }
+    // Processes are killed one by one, and none may notice: the daemon would record the exits of its containers. With a
+    // disk, they would also see I/O errors, and the exit of a container can flush it.
+    signalAll(processesIn(host.cgroup), 'SIGSTOP')
+    if (plan.diskBytes && !flushes) await discardUnflushedWrites(host)
   } finally {
     await killAll(host.cgroup, clock)
     await killExecs(plan, clock, host)

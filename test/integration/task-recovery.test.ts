@@ -23,6 +23,19 @@ test.after.always(() => l?.down())
 const create = (name: string, ...args: string[]): Promise<string> =>
   ok(m1, 'service', 'create', '-d', '--name', name, '--constraint', 'node.role==worker', ...args)
 
+/** On a busy machine, time passes between two signals. A power failure must not let the daemon see its containers exit. */
+async function withSlowKills(action: () => Promise<void>): Promise<void> {
+  const { kill } = process
+  process.kill = (pid, signal) => {
+    kill(pid, signal)
+    if (signal === 'SIGKILL') Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500)
+    return true
+  }
+  await action().finally(() => {
+    process.kill = kill
+  })
+}
+
 test.serial('a prune keeps the container of a waiting task, and one that is removed is created again', async (t) => {
   t.timeout(200_000)
   await create('nightly', '--restart-delay', '25s', '--mount', 'dst=/scratch', image, 'true')
@@ -50,7 +63,7 @@ test.serial('a task that was starting when its host rebooted has its secrets and
     (await tasks(m1, 'slow')).find((x) => x.Status.State === 'starting' && x.Status.ContainerStatus?.ContainerID),
   )
   const container = task.Status.ContainerStatus!.ContainerID
-  await l.kill(w1)
+  await withSlowKills(() => l.kill(w1))
   await l.start(w1)
   await until('its container runs again', 60, () => ok(w1, 'exec', container, 'sh', '-c', 'touch /go; echo done'))
   t.is(await ok(w1, 'exec', container, 'cat', '/run/secrets/token'), 'hunter2')
