@@ -5,9 +5,12 @@ import { clusterMs, managersSupport } from '../objects/index.js'
 import { type ClusterStatus, COMMITS_FAILING } from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { Delivery } from './delivery.js'
+import { isCritical } from './events.js'
 import type { Notification } from './message.js'
 import {
+  FIRING_DELAY_MS,
   HEARTBEAT_INTERVAL_MS,
+  INCIDENT_WAIT_MAX_MS,
   MESSAGE_INTERVAL_MS,
   NEW_LEADER_DELAY_MS,
   RECOVERY_DELAY_MS,
@@ -68,8 +71,9 @@ export class AlertNotifier {
     this.#isLeading = isLeader() && status.isCurrent
     if (!this.#isLeading) return
     if (!wasLeading) this.#inheritQueue(state)
-    for (const receiver of state.receivers.filter((r) => r.heartbeatUrl !== ''))
-      sender.attempt(receiver, 'heartbeat', () => this.#sendHeartbeat(receiver), HEARTBEAT_INTERVAL_MS)
+    if (!this.#isAlertDelayed(status, state))
+      for (const receiver of state.receivers.filter((r) => r.heartbeatUrl !== ''))
+        sender.attempt(receiver, 'heartbeat', () => this.#sendHeartbeat(receiver), HEARTBEAT_INTERVAL_MS)
     if (transitions) this.#record(transitions, state)
     for (const receiver of state.receivers) {
       const mayBeInFlight = clock.monotonic() < (this.#inherited.get(receiver.id)?.untilMs ?? 0)
@@ -92,6 +96,16 @@ export class AlertNotifier {
     // `QuorumAlert` announces that one, since it cannot be queued.
     const problems = status.problems.filter((p) => p.kind !== COMMITS_FAILING)
     return this.#tracker.due(problems, state.firing, clusterMs(store.now()))
+  }
+
+  /**
+   * Whether a critical problem's delay has started again with a restart or a lost quorum. If those keep happening, its alert
+   * is never sent, and only the missing heartbeat shows the outage.
+   */
+  #isAlertDelayed({ problems }: ClusterStatus, { firing, receivers }: AlertState): boolean {
+    const currentMs = this.modules.clock.monotonic() - this.#currentSinceMs!
+    if (currentMs >= FIRING_DELAY_MS + INCIDENT_WAIT_MAX_MS || receivers.every((r) => r.webhookUrl === '')) return false
+    return problems.some((p) => isCritical(p) && !p.silencedUntilMs && !firing.some(({ key }) => key === p.key))
   }
 
   /** A manager waits only once for an event. Otherwise frequent elections would keep it from ever being sent. */

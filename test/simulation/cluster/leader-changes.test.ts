@@ -38,6 +38,27 @@ test.serial('a message that one leader has failed to send arrives, although no l
   }),
 )
 
+test.serial('a manager that restarts too often to send an alert sends no heartbeat, unless all is well', (t) =>
+  simulate({ hosts: ['m1'], workloads: [RECEIVER] }, async (sim) => {
+    const heartbeatsDuringRestarts = async (): Promise<number> => {
+      const before = sim.receiver.heartbeatsMs.length
+      for (const _ of [1, 2, 3, 4]) {
+        await sim.host('m1')!.killDaemon(2000)
+        await sim.clock.sleep(20_000)
+      }
+      return sim.receiver.heartbeatsMs.length - before
+    }
+    await sim.clock.sleep(5000)
+    t.is(await heartbeatsDuringRestarts(), 4)
+    await createService(sim, 'web', UNSCHEDULABLE)
+    t.is(await heartbeatsDuringRestarts(), 0)
+    t.deepEqual(received(sim), [])
+    await sim.clock.sleep(20_000)
+    t.deepEqual(received(sim), ['firing tasks_missing'])
+    t.is(await heartbeatsDuringRestarts(), 4)
+  }),
+)
+
 test.serial('the times without a task add up across elections', (t) =>
   simulate({ hosts: MANAGERS, workloads: [RECEIVER] }, async (sim) => {
     electEvery(sim, 19_000)
