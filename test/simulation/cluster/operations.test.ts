@@ -13,6 +13,7 @@ import {
 import { FEATURES } from '../../../src/common/features.js'
 import { listOperations, managersSupport, type Operation } from '../../../src/manager/objects/index.js'
 import { unavailability } from '../../../src/manager/volumes/availability.js'
+import { requireNoHomesOn } from '../../../src/manager/volumes/commands.js'
 import { listVolumes } from '../../../src/manager/volumes/listing.js'
 import { VolumeIndex } from '../../../src/manager/volumes/volume-index.js'
 import { untilAvailable, updateNode, updateService } from './commands.js'
@@ -231,6 +232,9 @@ test.serial('if the target of a move is lost, the remedy names the latest retire
     await sim.clock.sleep(60_000)
     const { remedy } = unavailability(new VolumeIndex(sim.view()), volumeOf(sim))!
     t.regex(remedy, new RegExp(`restore a backup .*\`shoal volume adopt --retired files ${b!.name}\`, or start empty`))
+    t.throws(() => requireNoHomesOn(sim.view(), sim.view().get('node', a!.nodeId)!), {
+      message: new RegExp(`\`shoal volume adopt --retired files ${b!.name}\``),
+    })
     await off
   }),
 )
