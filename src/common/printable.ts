@@ -40,3 +40,11 @@ export function truncated(text: string, lengthMax: number): string {
   const characters = [...text]
   return characters.length <= lengthMax ? text : `${characters.slice(0, lengthMax - 1).join('')}…`
 }
+
+/** As `truncated`, for a limit on the size in UTF-8. */
+export function truncatedToBytes(text: string, bytesMax: number): string {
+  const encoder = new TextEncoder()
+  if (encoder.encode(text).length <= bytesMax) return text
+  const { read } = encoder.encodeInto(text, new Uint8Array(bytesMax - encoder.encode('…').length))
+  return `${text.slice(0, read)}…`
+}

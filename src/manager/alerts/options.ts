@@ -30,9 +30,10 @@ export const URL_LENGTH_MAX = 2048
 export const FIRING_MAX = 200
 /** Beyond this the oldest events are dropped. */
 export const QUEUE_MAX = 300
+/** Enough for a remedy with several commands and long names. A command that is cut off cannot be used. */
+export const REMEDY_BYTES_MAX = 800
 /** In characters. */
 export const CAUSE_LENGTH_MAX = 360
-export const REMEDY_LENGTH_MAX = 200
 export const NAME_LENGTH_MAX = 80
 /** What is kept of an incident's root cause for the message about its end. */
 export const ROOT_CAUSE_LENGTH_MAX = 80

@@ -36,14 +36,14 @@ async function startWebhook(t: ExecutionContext): Promise<{ host: string; receiv
 
 const HOSTILE = '<!channel> <b>&\x1b[2J\r\nTitle: x\u202e\u200f'
 const ESCAPED = '<!channel> <b>&\\x1b[2J\\x0d\\nTitle: x\\u202e\\u200f'
-const messageOf = (format: AlertFormat, count = 1) => {
+const messageOf = (format: AlertFormat, count = 1, remedy = 'r') => {
   const subject = { type: 'node', name: HOSTILE } as const
   const alert = alertOf({
     key: 'k',
     kind: 'node_down',
     subject,
     cause: HOSTILE,
-    remedy: 'r',
+    remedy,
     sinceMs: 0,
     observedMs: 0,
     severity: 'warning',
@@ -64,6 +64,13 @@ test('markup, escapes and direction marks stay text in every format', (t) => {
     headers: { title: '[FIRING:1] Shoal cluster c', priority: 'high' },
     body: `node ${ESCAPED}: ${ESCAPED}\n  r`,
   })
+})
+
+test('a remedy is sent whole up to 800 bytes, and is cut off between characters beyond that', (t) => {
+  const sent = (remedy: string) => JSON.parse(messageOf(AlertFormat.ALERT_JSON, 1, remedy).body!).alerts[0].remedy
+  for (const remedy of ['a'.repeat(800), '🐟'.repeat(200)]) t.is(sent(remedy), remedy)
+  t.is(sent('a'.repeat(801)), `${'a'.repeat(797)}…`)
+  t.is(sent('🐟'.repeat(201)), `${'🐟'.repeat(199)}…`)
 })
 
 test('a message with many alerts is short enough for ntfy', (t) => {

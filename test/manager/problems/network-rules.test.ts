@@ -11,7 +11,7 @@ import {
   NodeStatus,
   PortConfig,
 } from '#proto'
-import { FIRING_DELAY_MS, REMEDY_LENGTH_MAX } from '../../../src/manager/alerts/options.js'
+import { FIRING_DELAY_MS, REMEDY_BYTES_MAX } from '../../../src/manager/alerts/options.js'
 import { TransitionTracker } from '../../../src/manager/alerts/transition-tracker.js'
 import { NetworkStatusLimiter } from '../../../src/manager/dispatcher/network-status-limiter.js'
 import { timestamp } from '../../../src/manager/objects/index.js'
@@ -47,7 +47,7 @@ function node(id: string, peers: readonly string[] = [], traits: Traits = {}): N
 function problems(...nodes: Node[]): string[] {
   const view = { list: () => nodes, cluster: () => Cluster.create({ dataPathPort: 4789 }) } as unknown as ReadView
   return [...addressProblems(view, 0), ...dataPathProblems(view, 0)].map((p) => {
-    if (p.remedy.length > REMEDY_LENGTH_MAX) throw new Error(`an alert would cut off: ${p.remedy}`)
+    if (Buffer.byteLength(p.remedy) > REMEDY_BYTES_MAX) throw new Error(`an alert would cut off: ${p.remedy}`)
     return `${p.kind} ${p.subject.name}: ${p.cause}; ${p.remedy}`
   })
 }
