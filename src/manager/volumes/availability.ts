@@ -15,6 +15,9 @@ import { claimants, nodesWithLaterCopy, nodeWithRetiredCopy } from './reported-c
 import { standbyStatus } from './standby-state.js'
 import { copyIdFor, type VolumeIndex, volumeName } from './volume-index.js'
 
+/** For how many volumes one message gives a remedy. */
+const REMEDIES_MAX = 5
+
 /** Why no task can start on a volume. */
 export interface Unavailability {
   /** Follows "volume NAME": "is on w2, which is down". */
@@ -70,8 +73,7 @@ export function unavailability(index: VolumeIndex, volume: Volume): Unavailabili
 export function nodeUnavailability(index: VolumeIndex, name: string, node: Node): Unavailability | null {
   const host = hostnameOf(node)
   const on = `is on ${host}, which`
-  if (isLostNode(node))
-    return { cause: `${on} is down`, remedy: `bring ${host} back; ${lostRemedy(index, name, '--force ')}` }
+  if (isLostNode(node)) return { cause: `${on} is down`, remedy: lostHomeRemedy(index, [name], node) }
   const availability = node.spec?.availability ?? NodeAvailability.ACTIVE
   if (availability !== NodeAvailability.ACTIVE)
     return {
@@ -81,6 +83,15 @@ export function nodeUnavailability(index: VolumeIndex, name: string, node: Node)
   if (node.status?.state !== NodeState.NODE_READY)
     return { cause: `${on} has not reported to the leader yet`, remedy: '' }
   return null
+}
+
+/** What to do for the volumes of a home that is down. Each may have another source for its data. */
+export function lostHomeRemedy(index: VolumeIndex, names: readonly string[], home: Node): string {
+  const remedies = names
+    .slice(0, REMEDIES_MAX)
+    .map((name) => (names.length > 1 ? `for ${name}: ` : '') + lostRemedy(index, name, '--force '))
+  if (names.length > REMEDIES_MAX) remedies.push('then repeat the command for the other volumes')
+  return [`bring ${hostnameOf(home)} back`, ...remedies].join('; ')
 }
 
 function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {

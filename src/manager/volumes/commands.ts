@@ -3,7 +3,7 @@ import { versionNeededFor } from '../../common/features.js'
 import { conflict, forbidden, notFound } from '../../common/index.js'
 import { hasFeature, hostnameOf, isIncompleteCopy, isLostNode, lookUp, refused } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
-import { hasCurrentCopy, isMissing, nodeUnavailability } from './availability.js'
+import { hasCurrentCopy, isMissing, lostHomeRemedy } from './availability.js'
 import { VOLUME_HOMES } from './contract.js'
 import {
   findVolume,
@@ -129,7 +129,7 @@ export function requireNoHomesOn(view: ReadView, node: Node): void {
   const names = view.list('volume').flatMap((v: Volume) => (v.home === node.id ? [volumeName(v)] : []))
   if (names.length === 0) return
   const remedy = isLostNode(node)
-    ? nodeUnavailability(new VolumeIndex(view), names.sort()[0]!, node)!.remedy
+    ? lostHomeRemedy(new VolumeIndex(view), names.sort(), node)
     : 'move the data with `shoal volume move`, or give it up with `shoal volume restore` or `shoal volume abandon`'
   throw conflict(
     'nodeHasVolumes',

@@ -31,7 +31,7 @@ import { explainService } from '../../../src/manager/explain/explain.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
 import { isWanted } from '../../../src/manager/objects/index.js'
 import { beginMove } from '../../../src/manager/volumes/begin-move.js'
-import { abandonVolume, adoptVolume } from '../../../src/manager/volumes/commands.js'
+import { abandonVolume, adoptVolume, requireNoHomesOn } from '../../../src/manager/volumes/commands.js'
 import { findVolume, switchToStagedCopy } from '../../../src/manager/volumes/index.js'
 import { volumeProblems } from '../../../src/manager/volumes/problems.js'
 import {
@@ -465,4 +465,17 @@ test("a stack's external volume that no node has gets a warning", async (t) => {
     missingVolumeWarnings(c.store.view(), Service.create(service)).map((warning) => warning.split(',')[0]!)
   t.deepEqual(warnings({ spec: inStack }), ['volume misspelt is declared as external'])
   t.deepEqual(warnings({ spec }), [])
+})
+
+test('removing a lost home is refused with a remedy for each of its first five volumes', async (t) => {
+  const c = await cluster(t, true)
+  const names = [...'abcdef']
+  const mounts = names.map((name) => mount(name))
+  const { nodeId } = await settled(c, await c.createService('db', using(mounts)))
+  await c.lose(nodeId)
+  const view = c.store.view()
+  const { message } = t.throws(() => requireNoHomesOn(view, view.get('node', nodeId)!))
+  for (const name of names.slice(0, 5))
+    t.true(message.includes(`; for ${name}: if the data is lost, start empty with \`shoal volume abandon ${name}\`;`))
+  t.regex(message, /abandon e`; then repeat the command for the other volumes;/)
 })
