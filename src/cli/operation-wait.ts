@@ -42,16 +42,30 @@ export async function followOperation<T>(
   }
 }
 
-export type OperationJson = Readonly<Record<'ID' | 'Kind' | 'State' | 'Message', string>>
+export type OperationJson = Readonly<Record<'ID' | 'Kind' | 'State' | 'Message', string>> &
+  Readonly<Partial<Record<'Subject' | 'WaitingFor', string>>>
+
+/** The state and message to show. In the API, an operation that waits is running. */
+export const summaryOf = ({
+  Subject,
+  State,
+  Message,
+  WaitingFor,
+}: OperationJson): { state: string; message: string } =>
+  WaitingFor ? { state: 'waiting', message: `volume ${Subject}: ${WaitingFor}` } : { state: State, message: Message }
 
 export const operationPath = (id: string): string => `/shoal/operations/${encodeURIComponent(id)}`
 
 /** Follows any operation that `shoal swarm operations` lists. @throws Exit unless it completes */
 export async function waitUntilEnded(poller: Poller, cli: { out(text: string): void }, id: string): Promise<void> {
   const read = (): Promise<OperationJson> => poller.get(operationPath(id))
-  const statusOf = ({ Kind, State, Message }: OperationJson): OperationStatus => ({
-    state: State === 'running' || State === 'completed' ? State : 'failed',
-    message: printable(`${Kind} ${State}${Message && Message !== State ? `: ${Message}` : ''}`),
-  })
+  const statusOf = (operation: OperationJson): OperationStatus => {
+    const { Kind, State } = operation
+    const { state, message } = summaryOf(operation)
+    return {
+      state: State === 'running' || State === 'completed' ? State : 'failed',
+      message: printable(`${Kind} ${state}${message && message !== state ? `: ${message}` : ''}`),
+    }
+  }
   await followOperation(poller, { read, statusOf }, (line) => cli.out(`${line}\n`))
 }

@@ -30,6 +30,7 @@ export {
   volumeJobId,
 } from './objects/index.js'
 export type { Operation } from './objects/operations.js'
+export type { OperationStatus } from './operations/index.js'
 export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'
 export { diskProblems, incidentsOf, missingAddressProblem, problemKey } from './problems/index.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'

@@ -1,6 +1,7 @@
 import test from 'ava'
+import type { Cli } from '../../src/cli/command.js'
 import { Poller } from '../../src/cli/polling.js'
-import { waitForMove } from '../../src/cli/volume/move.js'
+import { moveVolume, waitForMove } from '../../src/cli/volume/move.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 
 const [w1, w2] = [
@@ -36,4 +37,24 @@ test('a move fails if the target keeps its copy staged', async (t) => {
   const error = /^error: data was copied to w2, its new home, but that node has not put it to use/
   t.regex(await outputOf(switched(staged)), error)
   t.regex(await outputOf(switched(staged, { ...w2, State: 'active', Generation: 0 })), error)
+})
+
+/** What a dry run prints, followed by its error. */
+async function dryRun(WaitingFor: string, FreeBytes?: number): Promise<string> {
+  const volume = { Labels: {}, Services: [], Copies: [{ ...w1, State: 'active', Size: 1000 }] }
+  const api = {
+    get: async (path: string) => (path.startsWith('/nodes') ? { ID: 'n2' } : volume),
+    post: async () => ({ Volumes: ['data'], Source: w1, Target: { ...w2, FreeBytes }, WaitingFor }),
+  }
+  const lines: string[] = []
+  const cli = { api: async () => api, out: (line: string) => lines.push(line) } as unknown as Cli
+  await moveVolume(cli, 'data', 'w2', { dryRun: true }).catch((e: Error) => lines.push(`error: ${e.message}`))
+  return lines.join('')
+}
+
+test('a dry run says what the move would wait for, and fails if it cannot check the space', async (t) => {
+  const [reason, move] = ['node w2 is being rebooted', 'would move data from w1 to w2: 1kB, with 5kB free there\n']
+  t.is(await dryRun('', 5000), move)
+  t.is(await dryRun(reason, 5000), `would wait: ${reason}\n${move}`)
+  t.is(await dryRun(reason), `would wait: ${reason}\nerror: node w2 did not report its free space: try again`)
 })

@@ -106,6 +106,7 @@ test.serial('a writer loses no number through updates, drains and moves', async 
 
   // Without a direct connection, the data goes through the manager.
   await l.partition(w1, w2)
+  const drainMs = Date.now()
   t.regex(
     await succeeds('node', 'update', '--availability', 'drain', '--move-volumes', '--wait', 'w2'),
     /moving data from w2 to w1/,
@@ -113,6 +114,11 @@ test.serial('a writer loses no number through updates, drains and moves', async 
   await l.heal()
   await writer.writes()
   await listed(/data +w1 .*retired copy on w1, w2\n/)
+  const [{ Copies }] = JSON.parse(await succeeds('volume', 'inspect', '--cluster', 'data'))
+  const [earlier, later] = ['w1', 'w2'].map((name) =>
+    Date.parse(Copies.find((c: Record<string, string>) => c.Hostname === name && c.State === 'retired').RetiredAt),
+  )
+  t.true(earlier! < drainMs && drainMs < later! && later! <= Date.now())
   t.deepEqual(writer.violations(w1), [])
   t.regex(await succeeds('volume', 'prune', '--retired', '--force'), /data on w\d\ndata on w\d\n/)
   t.deepEqual(readdirSync(join(w2.dataRoot, 'volumes/.retired')), [])

@@ -10,6 +10,7 @@ import {
   VolumeRequest,
 } from '#proto'
 import { type FailoverJson, notFound, rfc3339, ShoalError, type StandbyJson, unavailable } from '../../common/index.js'
+import { retirementMs } from '../../common/retired-copy.js'
 import type { ClusterVolume, FeatureApis, NodeProxy } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { sizeJson } from '../convert/volume.js'
@@ -97,11 +98,18 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     const moved = await volumes().move(
       MoveVolumeRequest.create({ name: request.params.name, nodeId: text(q, 'node'), force: bool(q, 'force'), dryRun }),
     )
-    const target = dryRun ? await ask<NodeCopiesJson>(moved.targetId, 'GET', '', MEASURE_TIMEOUT_MS) : null
+    const target = dryRun
+      ? await ask<NodeCopiesJson>(moved.targetId, 'GET', '', MEASURE_TIMEOUT_MS).catch((caught: unknown) => {
+          // The move would wait for a node that is away for its reboot or upgrade.
+          if (moved.waitingFor === '') throw caught
+          return null
+        })
+      : null
     return {
       ID: moved.id,
       Volumes: moved.names,
       ToStandby: moved.isToStandby,
+      WaitingFor: moved.waitingFor,
       Source: { NodeID: moved.sourceId, Hostname: hostname(moved.sourceId) },
       Target: {
         NodeID: moved.targetId,
@@ -237,6 +245,7 @@ function clusterVolumeJson(
       Hostname: hostname(node.id),
       State: COPY_STATES[copy.state],
       Generation: copy.generation,
+      ...(copy.state === CopyState.COPY_RETIRED && { RetiredAt: retiredAt(copy.id) }),
       ...(copy.size && { FileSystem: sizeJson(copy.size) }),
       Size: answers.get(node.id)?.Copies.find((c) => c.Name === name && c.ID === copy.id)?.Size ?? -1,
     })),
@@ -256,6 +265,11 @@ function clusterVolumeJson(
       ? { ID: lastMove.id, Error: lastMove.error, EndedAt: rfc3339((lastMove.ended?.seconds ?? 0) * 1000) }
       : null,
   }
+}
+
+function retiredAt(id: string): string | null {
+  const ms = retirementMs(id)
+  return ms === null ? null : rfc3339(ms)
 }
 
 const failoverJson = ({ time, fromHostname, toHostname, maxLossMs, isAutomatic }: VolumeFailover): FailoverJson => ({

@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import type { Operation } from '../../manager/index.js'
+import type { OperationStatus } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 
 type P = { Params: { id: string } }
@@ -18,11 +18,12 @@ export function registerOperations(app: FastifyInstance, m: ApiModules): void {
   })
 }
 
-const operationJson = ({ id, kind, subject, state, message, claims }: Operation): object => ({
+const operationJson = ({ id, kind, subject, state, message, waitingFor, claims }: OperationStatus): object => ({
   ID: id,
   Kind: kind,
   Subject: subject,
   State: state,
   Message: message,
+  WaitingFor: waitingFor,
   Claims: state === 'running' ? claims : [],
 })

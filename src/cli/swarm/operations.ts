@@ -1,7 +1,7 @@
 import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { align } from '../format/table.js'
-import { type OperationJson, operationPath, waitUntilEnded } from '../operation-wait.js'
+import { type OperationJson, operationPath, summaryOf, waitUntilEnded } from '../operation-wait.js'
 import { pollerFor } from '../polling.js'
 
 export function registerOperations(parent: Command, cli: Cli): void {
@@ -20,7 +20,10 @@ export function registerOperations(parent: Command, cli: Cli): void {
         return cli.out(`${cancel}\n`)
       }
       const operations = await api.get<OperationJson[]>('/shoal/operations')
-      const rows = operations.map((o) => [o.ID, o.Kind, o.State, printable(o.Message)].join('\t'))
+      const rows = operations.map((operation) => {
+        const { state, message } = summaryOf(operation)
+        return [operation.ID, operation.Kind, state, printable(message)].join('\t')
+      })
       cli.out(align(['ID\tKIND\tSTATE\tMESSAGE', ...rows]))
     })
 }

@@ -27,6 +27,7 @@ export interface MoveJson {
   readonly ID: string
   readonly Volumes: readonly string[]
   readonly ToStandby?: boolean
+  readonly WaitingFor?: string
   readonly Source: NodeName
   readonly Target: NodeName & { readonly FreeBytes?: number }
 }
@@ -54,7 +55,7 @@ export async function moveVolume(
   if (flags.dryRun) return showDryRun(api, cli, move)
   const print = (line: string): void => (flags.quiet ? undefined : cli.out(`${printable(line)}\n`))
   print(isConversion(move) ? `converting ${name} on ${move.Source.Hostname}` : `moving ${describe(move)}`)
-  if (flags.detach) return
+  if (flags.detach) return move.WaitingFor ? print(`the move waits: ${move.WaitingFor}`) : undefined
   await waitForMove(poller, move, print)
   await waitForMovedReplicas(poller, replicas, move, print)
 }
@@ -111,9 +112,11 @@ async function showDryRun(api: Api, cli: Cli, move: MoveJson): Promise<void> {
     move.Volumes.map((name) => api.get<ClusterVolumeJson>(volumePath(name), { size: true })),
   )
   const sizes = volumes.map((v) => sizeOf({ ...v, Home: move.Source }))
+  const [bytes, free] = [sizes.reduce((a, b) => a + b, 0), move.Target.FreeBytes]
+  if (move.WaitingFor) cli.out(`${printable(`would wait: ${move.WaitingFor}`)}\n`)
   if (sizes.includes(-1))
     throw new Exit(1, `node ${move.Source.Hostname} did not report the size of ${move.Volumes.join(', ')}: try again`)
-  const [bytes, free] = [sizes.reduce((a, b) => a + b, 0), move.Target.FreeBytes ?? 0]
+  if (free === undefined) throw new Exit(1, `node ${move.Target.Hostname} did not report its free space: try again`)
   const services = [...new Set(volumes.flatMap((v) => v.Services))]
   cli.out(`${printable(`would move ${describe(move)}`)}: ${humanSize(bytes)}, with ${humanSize(free)} free there\n`)
   if (services.length > 0) cli.out(`would restart ${services.join(', ')}\n`)

@@ -21,7 +21,7 @@ import { SHOAL_0_2_0 } from '../../common/features.js'
 import { conflict, newObjectId, ShoalError, unavailable, withSizeLabel } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { findPipelines } from '../../common/shell-pipeline.js'
-import { type Claim, claimHolders, endReason, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
+import { endReason, hostnameOf, isLostNode, isWanted, restoreBlocker } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { findVolume, switchToStagedCopy } from '../volumes/homes.js'
 import { copyIdFor } from '../volumes/volume-index.js'
@@ -290,13 +290,8 @@ export class RunExecutor {
     return snapshot
   }
 
-  /** Null while one of its nodes is rebooted or upgraded, or during a move that older managers could not queue. */
   #isUnclaimed(view: ReadView, name: string): true | null {
-    const { id, nodeId, restore } = this.run
-    const volume = findVolume(view, name)
-    if (volume?.copyId === id || volume?.move?.copyId === id) return true
-    const home: Claim[] = volume && restore?.needsHome ? [`node/${volume.home}`] : []
-    const [holder] = claimHolders(view, 'restore', [`volume/${name}`, `node/${nodeId}`, ...home])
+    const holder = restoreBlocker(view, { name, volume: findVolume(view, name) }, this.run)
     if (holder) this.#step(`Waiting: ${holder.message}`)
     return holder ? null : true
   }

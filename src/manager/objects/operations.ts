@@ -1,9 +1,11 @@
 // Long operations, and what they claim (docs/reference/maintenance.md, "Concurrent operations"). Both are derived from the
 // operations' own records, so a claim cannot outlive its operation. Pure.
 import {
+  type BackupRun,
   DeploymentState,
   JobResult,
   MaintenanceKind,
+  type MaintenanceStep,
   type Node,
   type NodeAvailability,
   NodeState,
@@ -100,10 +102,27 @@ export function moveBlocker(view: View, volume: Volume): Operation | undefined {
   return restore?.id === copyId ? restore : claimHolders(view, 'move', [`node/${home}`, `node/${move.target}`])[0]
 }
 
+/** Why the volume's move makes no progress, with the remedy if the operator has to act; "" if it does not wait. */
+export function moveWaitReason(view: View, volume: Volume): string {
+  const stop = volume.move?.blockedStop
+  return stop ? `${stop.cause}: ${stop.remedy}` : (moveBlocker(view, volume)?.message ?? '')
+}
+
 export function queuedMoveBlocker(view: View, { id, target }: QueuedMove): Operation | undefined {
   const volumes = view.list('volume').filter((volume) => volume.queuedMove?.id === id)
   const nodes = [target, ...volumes.map(({ home }) => home)].map((nodeId): Claim => `node/${nodeId}`)
   return claimHolders(view, 'move', [...volumes.map(volumeClaim), ...nodes])[0]
+}
+
+/** What a restore waits for: a reboot or upgrade of one of its nodes, or a move that older managers could not queue. */
+export function restoreBlocker(
+  view: View,
+  { name, volume }: { readonly name: string; readonly volume: Volume | null },
+  { id, nodeId, restore }: BackupRun,
+): Operation | undefined {
+  if (volume?.copyId === id || volume?.move?.copyId === id) return undefined
+  const home: Claim[] = volume && restore?.needsHome ? [`node/${volume.home}`] : []
+  return claimHolders(view, 'restore', [`volume/${name}`, `node/${nodeId}`, ...home])[0]
 }
 
 /** The node as it is expected to be after its reboot or upgrade, for the checks of an operation that waits for that. */
@@ -222,7 +241,12 @@ function* maintenance(view: View): Iterable<Operation> {
     kind,
     subject: '',
     state: MAINTENANCE_STATES[operation.state],
-    message: step ? `node ${step.hostname} is being ${kind === 'reboot' ? 'rebooted' : 'upgraded'}` : operation.message,
+    message: step ? stepText(kind, step) : operation.message,
     claims: step ? [`node/${step.nodeId}`] : [],
   }
 }
+
+const stepText = (kind: OperationKind, { phase, hostname, toVersion }: MaintenanceStep): string =>
+  phase === StepPhase.STEP_MANUAL
+    ? `node ${hostname} has to be upgraded by hand: install ${toVersion} on it`
+    : `node ${hostname} is being ${kind === 'reboot' ? 'rebooted' : 'upgraded'}`

@@ -1,1 +1,2 @@
 export { operations } from './feature.js'
+export type { OperationStatus } from './waiting.js'

@@ -13,6 +13,7 @@ import { cancelMoves, listRebalances } from '../rebalance/move-records.js'
 import { interrupt } from '../stacks/end.js'
 import type { Transaction } from '../store/index.js'
 import { cancelMove } from '../volumes/commands.js'
+import { type OperationStatus, withWaitReason } from './waiting.js'
 
 export class OperationControl {
   readonly #calls: LeaderCalls<typeof Operations>
@@ -28,12 +29,12 @@ export class OperationControl {
   }
 
   /** Those that are running or paused. */
-  async list(): Promise<Operation[]> {
+  async list(): Promise<OperationStatus[]> {
     return [...(await this.#stored()), ...(await this.#rebalances())].filter(isUnfinished)
   }
 
   /** Also one that has ended, as long as its record is kept. @throws notFound `operationNotFound` */
-  async get(id: string): Promise<Operation> {
+  async get(id: string): Promise<OperationStatus> {
     return (await this.#stored()).find((o) => o.id === id) ?? withId(await this.#rebalances(), id)
   }
 
@@ -53,21 +54,23 @@ export class OperationControl {
     return Empty.create()
   }
 
-  async #stored(): Promise<Operation[]> {
+  async #stored(): Promise<OperationStatus[]> {
     const { link, readBarrier, store } = this.modules
     await link.read(readBarrier, () => readBarrier())
-    return listOperations(store.view())
+    const view = store.view()
+    return listOperations(view).map((operation) => withWaitReason(view, operation))
   }
 
-  #rebalances(): Promise<Operation[]> {
+  async #rebalances(): Promise<OperationStatus[]> {
     const { store, clock } = this.modules
-    return runInSlices(listRebalances(store.view()), { clock })
+    const view = store.view()
+    return (await runInSlices(listRebalances(view), { clock })).map((operation) => withWaitReason(view, operation))
   }
 }
 
 const isUnfinished = ({ state }: Operation): boolean => state === 'running' || state === 'paused'
 
-function withId(operations: readonly Operation[], id: string): Operation {
+function withId<T extends Operation>(operations: readonly T[], id: string): T {
   const found = operations.find((operation) => operation.id === id)
   if (found) return found
   throw notFound('operationNotFound', `operation ${printable(id, 80)} not found: see shoal swarm operations`)

@@ -16,6 +16,7 @@ import {
   isWanted,
   lookUp,
   managersSupport,
+  moveBlocker,
   requireManagers,
   restoreOf,
 } from '../objects/index.js'
@@ -69,6 +70,7 @@ export function beginMove(
       sourceId: first.home,
       targetId: move.target,
       isToStandby: move.isToStandby ?? false,
+      waitingFor: moveBlocker(tx, first)?.message ?? '',
     })
   }
   requireNoOtherMove(tx, first, queuedId)
@@ -90,16 +92,15 @@ export function beginMove(
   if (objection !== null)
     throw conflict('unsuitableTarget', `cannot move volume ${name} to ${hostnameOf(target)}: ${objection}`)
   const id = queuedId ?? newId()
-  const isQueued = canQueue(tx) && restoreOf(tx, volumes) !== undefined
-  const queuedMove = isQueued ? { id, name, target: target.id, force: request.force } : null
-  if (!request.dryRun)
-    for (const volume of volumes)
-      saveVolume(tx, {
-        ...volume,
-        queuedMove,
-        move: isQueued
-          ? volume.move
-          : VolumeMove.create({
+  const restore = canQueue(tx) ? restoreOf(tx, volumes) : undefined
+  const moving = volumes.map(
+    (volume): Volume =>
+      restore
+        ? { ...volume, queuedMove: { id, name, target: target.id, force: request.force } }
+        : {
+            ...volume,
+            queuedMove: null,
+            move: VolumeMove.create({
               id,
               copyId: newId(),
               target: target.id,
@@ -107,13 +108,17 @@ export function beginMove(
               isToStandby: canTakeMove(index, volume, target),
               needsSuitableTarget: needsSuitableTarget && managersSupport(tx, 'operations'),
             }),
-      })
+          },
+  )
+  const [blocker] = restore ? [restore] : moving.flatMap((volume) => moveBlocker(tx, volume) ?? [])
+  if (!request.dryRun) for (const volume of moving) saveVolume(tx, volume)
   return MoveVolumeResponse.create({
     id,
     names: volumes.map(volumeName),
     sourceId: source.id,
     targetId: target.id,
     isToStandby: canTakeMove(index, first, target),
+    waitingFor: blocker?.message ?? '',
   })
 }
 

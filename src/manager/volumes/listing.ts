@@ -1,6 +1,6 @@
 import { CopyState, JobResult, MovePhase, type Volume } from '#proto'
 import type { StandbyState } from '../../common/index.js'
-import { hostnameOf, lastBackupMs, moveBlocker, partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
+import { hostnameOf, lastBackupMs, moveWaitReason, partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { unavailability } from './availability.js'
 import { findVolume, mountLabels } from './homes.js'
@@ -68,10 +68,8 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
 }
 
 function whyMoveWaits(view: VolumeIndex['view'], volume: Volume): string {
-  const stop = volume.move?.blockedStop
-  if (stop) return `${stop.cause}: ${stop.remedy}`
-  const blocker = moveBlocker(view, volume)
-  return blocker ? `the move waits: ${blocker.message}` : ''
+  const reason = moveWaitReason(view, volume)
+  return reason === '' || volume.move?.blockedStop ? reason : `the move waits: ${reason}`
 }
 
 function statusOf(index: VolumeIndex, volume: Volume): string {

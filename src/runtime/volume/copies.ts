@@ -15,6 +15,7 @@ import {
   withoutInvalidSize,
   withSizeLabel,
 } from '../../common/index.js'
+import { retiredCopyId } from '../../common/retired-copy.js'
 import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
@@ -353,9 +354,8 @@ export class LocalVolumeCopies implements VolumeCopies {
     this.changed.emit()
   }
 
-  /** The id begins with the time, so that ids sort by it. */
   async #retire(record: VolumeRecord, forget: () => void): Promise<void> {
-    const id = `${Math.floor(this.table.clock.now())}-${randomBytes(6).toString('hex')}`
+    const id = retiredCopyId(this.table.clock.now(), randomBytes(6).toString('hex'))
     await this.#makeDirectory('retired')
     await this.sizes.unmount(dirname(record.mountpoint))
     await this.#rename(dirname(record.mountpoint), this.#directory('retired', id), () => {

@@ -11,10 +11,12 @@ import {
   VolumeRequest,
 } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
+import { alertOf } from '../../../src/manager/alerts/state.js'
 import { listOperations, managersSupport, type Operation } from '../../../src/manager/objects/index.js'
 import { unavailability } from '../../../src/manager/volumes/availability.js'
 import { requireNoHomesOn } from '../../../src/manager/volumes/commands.js'
 import { listVolumes } from '../../../src/manager/volumes/listing.js'
+import { volumeProblems } from '../../../src/manager/volumes/problems.js'
 import { VolumeIndex } from '../../../src/manager/volumes/volume-index.js'
 import { untilAvailable, updateNode, updateService } from './commands.js'
 import type { Host } from './model/host.js'
@@ -74,11 +76,43 @@ async function results(sim: Simulation, ...ids: string[]): Promise<string[]> {
   return ids.map((id) => ended.get(id)!).map(({ state, message }) => (state === 'completed' ? state : message))
 }
 
+async function waitingFor(sim: Simulation, id: string): Promise<string> {
+  return (await sim.call(({ features }) => features.operations.get(id))).waitingFor
+}
+
+async function dryRunWaitsFor(sim: Simulation, { nodeId }: Host): Promise<string> {
+  const request = MoveVolumeRequest.create({ name: 'files', nodeId, dryRun: true })
+  return (await sim.call(({ features }) => features.volumes.move(request))).waitingFor
+}
+
+/** Returns when the upgrade waits for the operator, with the function that upgrades the host. */
+async function upgradeByHand(sim: Simulation, host: Host): Promise<() => Promise<void>> {
+  const { maintenance } = sim.view().get('node', host.nodeId)!.description!
+  host.describe({ maintenance: { ...maintenance!, upgradeUnsupported: 'Shoal was not installed by apt' } })
+  await sim.clock.sleep(5000)
+  const request = StartMaintenanceRequest.create({ kind: MaintenanceKind.KIND_UPGRADE, version: '0.3.1' })
+  await sim.call(({ features }) => features.maintenance.start(request))
+  await sim.until('the upgrade waits for the operator', () =>
+    sim
+      .view()
+      .cluster()!
+      .maintenance!.operation!.steps.some(({ phase }) => phase === StepPhase.STEP_MANUAL),
+  )
+  return () => Object.assign(host, { version: '0.3.1', description: {} }).restartDaemon()
+}
+
 const BOTH = ['completed', 'completed']
 
 test.serial('a move waits for a restore, and the next leader carries out both', (t) =>
   withBackups(async (sim, [a, b, c]) => {
-    const ids = [await restore(sim, a), await move(sim, b!)]
+    t.is(await dryRunWaitsFor(sim, b!), '')
+    const ids = [await restore(sim, a)]
+    t.is(await dryRunWaitsFor(sim, b!), 'volume files is being restored')
+    ids.push(await move(sim, b!))
+    t.deepEqual(
+      [await waitingFor(sim, ids[0]!), await waitingFor(sim, ids[1]!)],
+      ['', 'volume files is being restored'],
+    )
     t.is(
       listVolumes(sim.view()).find((v) => v.name === 'files')!.moveBlocked,
       'the move waits: volume files is being restored',
@@ -158,6 +192,7 @@ for (const isReturning of [true, false])
           jobs.flatMap((job) => job.runs).find((run) => run.id === id)!.progress?.step,
           `Waiting: node ${home.name} is being rebooted`,
         )
+        t.is(await waitingFor(sim, id), `node ${home.name} is being rebooted`)
         await off
         t.regex(
           (await results(sim, rebootId, id)).join(),
@@ -198,27 +233,33 @@ test.serial('a move fails if its target becomes unsuitable, unless it is forced'
 
 test.serial('a move waits until a node has been upgraded by hand', (t) =>
   withBackups(async (sim, [a]) => {
-    const { maintenance } = sim.view().get('node', a!.nodeId)!.description!
-    a!.describe({ maintenance: { ...maintenance!, upgradeUnsupported: 'Shoal was not installed by apt' } })
-    await sim.clock.sleep(5000)
-    const request = StartMaintenanceRequest.create({ kind: MaintenanceKind.KIND_UPGRADE, version: '0.3.1' })
-    await sim.call(({ features }) => features.maintenance.start(request))
+    const upgrade = await upgradeByHand(sim, a!)
     const { home } = volumeOf(sim)
-    await sim.until('the upgrade waits for the operator', () =>
-      sim
-        .view()
-        .cluster()!
-        .maintenance!.operation!.steps.some(({ phase }) => phase === StepPhase.STEP_MANUAL),
-    )
+    const reason = `node ${a!.name} has to be upgraded by hand: install 0.3.1 on it`
+    t.is(await dryRunWaitsFor(sim, a!), reason)
+    t.is(volumeOf(sim).move, null)
     const id = await move(sim, a!)
     await sim.clock.sleep(60_000)
     t.is(volumeOf(sim).home, home)
-    t.is(
-      listVolumes(sim.view()).find((v) => v.name === 'files')!.moveBlocked,
-      `the move waits: node ${a!.name} is being upgraded`,
-    )
-    await Object.assign(a!, { version: '0.3.1', description: {} }).restartDaemon()
+    t.is(listVolumes(sim.view()).find((v) => v.name === 'files')!.moveBlocked, `the move waits: ${reason}`)
+    t.deepEqual([await waitingFor(sim, id), await dryRunWaitsFor(sim, a!)], [reason, reason])
+    await upgrade()
     t.deepEqual(await results(sim, id), ['completed'])
+    t.is(await waitingFor(sim, id), '')
+  }),
+)
+
+test.serial('a restore waits until its node has been upgraded by hand', (t) =>
+  withBackups(async (sim, [a]) => {
+    const upgrade = await upgradeByHand(sim, a!)
+    const { home } = volumeOf(sim)
+    const id = await restore(sim, a)
+    await sim.clock.sleep(60_000)
+    t.like(volumeOf(sim), { home, generation: 1 })
+    t.is(await waitingFor(sim, id), `node ${a!.name} has to be upgraded by hand: install 0.3.1 on it`)
+    await upgrade()
+    t.deepEqual(await results(sim, id), ['completed'])
+    t.like(volumeOf(sim), { home: a!.nodeId, generation: 2 })
   }),
 )
 
@@ -232,6 +273,9 @@ test.serial('if the target of a move is lost, the remedy names the latest retire
     await sim.clock.sleep(60_000)
     const { remedy } = unavailability(new VolumeIndex(sim.view()), volumeOf(sim))!
     t.regex(remedy, new RegExp(`restore a backup .*\`shoal volume adopt --retired files ${b!.name}\`, or start empty`))
+    const problem = volumeProblems(sim.view(), 0).find(({ subject }) => subject.name === 'files')!
+    const alert = alertOf({ ...problem, key: '', sinceMs: 0, observedMs: 0, severity: 'critical', incidentKey: '' })
+    t.is(alert.remedy, remedy)
     t.throws(() => requireNoHomesOn(sim.view(), sim.view().get('node', a!.nodeId)!), {
       message: new RegExp(`\`shoal volume adopt --retired files ${b!.name}\``),
     })
