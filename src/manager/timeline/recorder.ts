@@ -31,12 +31,14 @@ export class Recorder {
   readonly #loads = new Mutex()
   #unrecorded: Occurrence[] = []
   #term: Term | null = null
-  #sequence = 0
+  /** It counts from the daemon's start time, since an entry's time may be that of one from before a restart. */
+  #sequence: number
 
   constructor(
     private readonly modules: Modules,
     private readonly writer: Pick<EntryWriter, 'add' | 'flush'>,
   ) {
+    this.#sequence = Math.floor(modules.clock.now())
     this.#quorum = new ProblemTracker({
       ...modules,
       record: (change, timeMs) => {
