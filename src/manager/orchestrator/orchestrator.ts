@@ -33,7 +33,7 @@ import { newUpdateProgress, type UpdateProgress } from './updater.js'
 
 /** Longest pause between two passes, in ms. */
 const THROTTLE_MAX_MS = 50
-/** The longest timer, in ms. The wall clock may be set while a timer runs, and timers overflow after 24 days. */
+/** The longest timer, in ms. Timers overflow after 24 days. */
 const TIMER_MAX_MS = 3_600_000
 /** How many services are planned in one pass. Their writes have to stay small beside the limits of a Raft entry. */
 const SERVICES_PER_PASS = 256

@@ -28,6 +28,8 @@ import type { ServiceDraft } from './service-draft.js'
 const RUN_HISTORY_LIMIT = 20
 /** A run may begin this late, in ms, since leaders change and hosts are busy. */
 const GRACE_MS = 60_000
+/** The longest wait for a due time, in ms. No timer notices that the wall clock is set, and a run must not miss its grace. */
+const POLL_MS = GRACE_MS / 2
 
 /** What became of a run so far. */
 export type Outcome = 'open' | 'complete' | 'failed' | 'timedOut'
@@ -123,7 +125,7 @@ export function* planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan:
     status = { ...status, next: following === null ? null : timestamp(following) }
   }
   if (status !== before) draft.changeService((s) => ({ ...s, jobStatus: status }))
-  if (status.next !== null && !isDue) draft.wakeAt(toClusterMs(millis(status.next), now))
+  if (status.next !== null && !isDue) draft.wakeAt(toClusterMs(Math.min(millis(status.next), nowMs + POLL_MS), now))
 }
 
 /** Whether the run is late because it was due while the last one was still going on. */

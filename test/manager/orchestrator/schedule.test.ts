@@ -54,7 +54,19 @@ test('a clock that is set back a little repeats no run, and after a large correc
   t.deepEqual(runs(), ['22:15 COMPLETE'])
   c.clock.offsetMs = -48 * HOUR
   await c.clock.advance(2 * HOUR)
-  t.deepEqual(runs(), ['22:15 COMPLETE', '00:15 COMPLETE'])
+  t.deepEqual(runs(), ['22:15 COMPLETE', '23:15 COMPLETE', '00:15 COMPLETE'])
+  await c.stop()
+})
+
+test('a run begins in time although the clock was behind until just before', async (t) => {
+  const { c, runs } = await scheduled(MINUTE)
+  await c.clock.advance(5 * MINUTE)
+  c.clock.offsetMs = -HOUR
+  await c.changeLeader()
+  await c.clock.advance(56 * MINUTE)
+  c.clock.offsetMs = 0
+  await c.clock.advance(15 * MINUTE)
+  t.deepEqual(runs(), ['22:15 COMPLETE', '23:15 COMPLETE'])
   await c.stop()
 })
 
