@@ -1,11 +1,16 @@
 // Backups of three replicas that have a volume each, and a minimum availability.
-import { StartBackupRequest, StartRestoreRequest, type Task } from '#proto'
+import { type BackupJob, type BackupRun, StartBackupRequest, StartRestoreRequest, type Task } from '#proto'
 import { activeBackupRun, isReady, isWanted, volumeJobId } from '../../../../src/manager/objects/index.js'
 import { conditionOf, createService, expectEffect } from '../commands.js'
 import type { Workload } from '../contract.js'
 import { backups, finishRun } from './backups.js'
 
 export const REPLICA_VOLUMES = ['journal-1', 'journal-2', 'journal-3']
+
+function admittedRun(job: BackupJob | null): BackupRun | null {
+  const run = activeBackupRun(job)
+  return run && !run.restore && !run.waitingFor ? run : null
+}
 
 export const replicaBackups: Workload = {
   needs: [backups],
@@ -45,19 +50,21 @@ export const replicaBackups: Workload = {
         sim.onCommit(({ events }) => {
           const view = sim.view()
           const admitted = REPLICA_VOLUMES.flatMap((name, i) => {
-            const run = activeBackupRun(view.get('backupJob', volumeJobId(name)))
-            return run && !run.restore && !run.waitingFor ? [{ id: run.id, slot: i + 1 }] : []
+            const run = admittedRun(view.get('backupJob', volumeJobId(name)))
+            return run ? [{ id: run.id, slot: i + 1 }] : []
           })
           if (admitted.length > 1) fail('two replicas are backed up at once')
           for (const { id, slot } of admitted.filter((run) => !seen.has(run.id))) {
             seen.add(id)
             // A commit has several transactions. A status that is reported after the admission does not count.
-            const later = events.slice(events.findIndex(({ object }) => object.id === volumeJobId(`journal-${slot}`)))
-            const wasReady = (task: Task): boolean =>
-              isWanted(task) && later.some((e) => e.kind === 'task' && e.old?.id === task.id && isReady(e.old))
-            const ready = view
-              .tasksOfService(sim.service('journal')!.id)
-              .filter((task) => isReady(task) || wasReady(task))
+            const later = events.slice(
+              events.findIndex((e) => e.kind === 'backupJob' && admittedRun(e.object)?.id === id),
+            )
+            const wasReady = (task: Task): boolean => {
+              const change = later.find((e) => e.kind === 'task' && e.object.id === task.id)
+              return change?.kind === 'task' ? isWanted(task) && !!change.old && isReady(change.old) : isReady(task)
+            }
+            const ready = view.tasksOfService(sim.service('journal')!.id).filter(wasReady)
             if (ready.length < 3 && ready.some((task) => task.slot === slot && task.replace === null))
               fail(`a backup may pause one of ${ready.length} ready replicas`)
           }
