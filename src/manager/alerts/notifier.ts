@@ -99,13 +99,15 @@ export class AlertNotifier {
   }
 
   /**
-   * Whether a critical problem's delay has started again with a restart or a lost quorum. If those keep happening, its alert
-   * is never sent, and only the missing heartbeat shows the outage.
+   * Whether a critical problem's delay, or a node's timeout, has started again with a restart or a lost quorum. If those keep
+   * happening, no alert is ever sent, and only the missing heartbeat shows the outage.
    */
   #isAlertDelayed({ problems }: ClusterStatus, { firing, receivers }: AlertState): boolean {
     const currentMs = this.modules.clock.monotonic() - this.#currentSinceMs!
     if (currentMs >= FIRING_DELAY_MS + INCIDENT_WAIT_MAX_MS || receivers.every((r) => r.webhookUrl === '')) return false
-    return problems.some((p) => isCritical(p) && !p.silencedUntilMs && !firing.some(({ key }) => key === p.key))
+    return problems.some(
+      (p) => (isCritical(p) || p.isUndecided) && !p.silencedUntilMs && !firing.some(({ key }) => key === p.key),
+    )
   }
 
   /** A manager waits only once for an event. Otherwise frequent elections would keep it from ever being sent. */

@@ -59,6 +59,28 @@ test.serial('a manager that restarts too often to send an alert sends no heartbe
   }),
 )
 
+test.serial('a manager that restarts too often to find a node down sends no heartbeat', (t) =>
+  simulate({ hosts: ['m1', 'w1'], workloads: [RECEIVER] }, async (sim) => {
+    const heartbeatsDuringRestarts = async (): Promise<number> => {
+      const before = sim.receiver.heartbeatsMs.length
+      for (let i = 0; i < 10; i++) {
+        await sim.host('m1')!.killDaemon(1000)
+        await sim.clock.sleep(6000)
+      }
+      return sim.receiver.heartbeatsMs.length - before
+    }
+    await sim.clock.sleep(5000)
+    t.is(await heartbeatsDuringRestarts(), 10)
+    const off = sim.host('w1')!.powerOff(150_000)
+    t.is(await heartbeatsDuringRestarts(), 0)
+    t.false(isLostNode(sim.view().get('node', sim.host('w1')!.nodeId)))
+    await sim.clock.sleep(60_000)
+    t.deepEqual(received(sim), ['firing node_down'])
+    t.is(await heartbeatsDuringRestarts(), 10)
+    await off
+  }),
+)
+
 test.serial('the times without a task add up across elections', (t) =>
   simulate({ hosts: MANAGERS, workloads: [RECEIVER] }, async (sim) => {
     electEvery(sim, 19_000)
