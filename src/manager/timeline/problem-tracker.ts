@@ -26,7 +26,7 @@ interface Tracked {
   absentSince: { readonly wallMs: number; readonly monotonicMs: number; readonly isSuperseded: boolean } | null
 }
 
-/** Records when problems begin, become critical, and end. */
+/** Records when problems begin, become worse, and end. */
 export class ProblemTracker {
   readonly #tracked = new Map<string, Tracked>()
   #lastRecordedMs = 0
@@ -76,9 +76,7 @@ export class ProblemTracker {
       this.#tracked.set(key, tracked)
       tracked.seen = problem
       tracked.absentSince = null
-      const isDue = tracked.recorded
-        ? problem.severity === 'critical' && tracked.recorded.severity !== 'critical'
-        : this.#hasLasted(problem, tracked)
+      const isDue = tracked.recorded ? isWorse(problem, tracked.recorded) : this.#hasLasted(problem, tracked)
       if (isDue) this.#begin(key, problem, tracked)
     }
     for (const [key, tracked] of this.#tracked) {
@@ -122,6 +120,7 @@ export class ProblemTracker {
       sinceMs,
       incident,
       causedBy,
+      isUndecided: kind === 'node_down' && active.isUndecided === true,
       recordedClusterMs: this.#nextRecordedMs(),
     })
     tracked.recorded = {
@@ -130,7 +129,7 @@ export class ProblemTracker {
       severity,
       message: cause,
       problem,
-      repeatKey: `${key} ${severity}`,
+      repeatKey: `${key} ${severity} ${incident} ${problem.isUndecided}`,
     }
     record(tracked.recorded, timeMs)
   }
@@ -139,7 +138,13 @@ export class ProblemTracker {
     const problem = { ...beginning.problem!, isResolved: true, recordedClusterMs: this.#nextRecordedMs() }
     const message = `${isSuperseded ? 'superseded by another problem' : 'resolved'} after ${durationText(timeMs - problem.sinceMs)} (${truncated(beginning.message, 100)})`
     this.modules.record(
-      { ...beginning, ...(isSuperseded && { severity: 'info' }), message, problem, repeatKey: problem.key },
+      {
+        ...beginning,
+        ...(isSuperseded && { severity: 'info' }),
+        message,
+        problem,
+        repeatKey: `${problem.key} ${problem.incident}`,
+      },
       timeMs,
     )
   }
@@ -150,6 +155,9 @@ export class ProblemTracker {
     return this.#lastRecordedMs
   }
 }
+
+const isWorse = ({ severity, isUndecided }: ActiveProblem, recorded: Change): boolean =>
+  (severity === 'critical' && recorded.severity !== 'critical') || (recorded.problem!.isUndecided && !isUndecided)
 
 const subjectIn = (key: string): string => key.slice(key.indexOf('/'))
 

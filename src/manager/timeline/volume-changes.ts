@@ -1,6 +1,6 @@
 // What a change of a volume or of its backups means for the timeline. Pure.
 
-import { type BackupJob, JobResult, type Volume } from '#proto'
+import { type BackupJob, JobResult, type Volume, VolumeOrigin } from '#proto'
 import { timeText } from '../../common/clock.js'
 import { equal, stackOf, VOLUME_JOB } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -42,9 +42,21 @@ export function* volumeChanges(view: ReadView, old: Volume, volume: Volume): Ite
       nodes: [from, namedNode(view, volume.home)],
       severity: 'warning',
     }
+  else if (isAdopted(old, volume)) {
+    const what = volume.origin === VolumeOrigin.ORIGIN_COPY ? 'retired copy' : 'copy'
+    yield {
+      ...moved(`now has the data of the ${what} on ${to.name}, in place of that on ${from.name}`),
+      severity: 'warning',
+    }
+  } else if (old.move?.isStaged && old.home && old.home !== volume.home)
+    yield moved(`has its home on ${to.name} after a restore, and no longer on ${from.name}`)
   else if (old.home && old.home !== volume.home)
     yield moved(volume.home ? `was moved from ${from.name} to ${to.name}` : `was abandoned on ${from.name}`)
 }
+
+/** Whether `volume adopt` has replaced the data. */
+const isAdopted = (old: Volume, volume: Volume): boolean =>
+  old.home !== '' && volume.home !== '' && old.move === null && volume.generation > old.generation
 
 export function* backupChanges(view: ReadView, old: BackupJob | null, job: BackupJob): Iterable<Change> {
   const subject = job.id.startsWith(VOLUME_JOB) ? volumeSubject(view, job.id.slice(VOLUME_JOB.length)) : SWARM

@@ -1,6 +1,7 @@
 import test from 'ava'
 import { TimelineEntry, TimelineProblem } from '#proto'
 import type { ActiveProblem } from '../../../src/manager/problems/index.js'
+import { EntryFolder } from '../../../src/manager/timeline/fold.js'
 import { ProblemTracker } from '../../../src/manager/timeline/problem-tracker.js'
 import { leadingStore } from '../support/cluster.js'
 import { FakeClock } from '../support/fake-clock.js'
@@ -22,4 +23,53 @@ test('a leader that learns late of the end of a problem records its next occurre
   t.deepEqual(messages, [])
   for (let i = 0; i < 2; i++) tracker.adopt(entry(2, true))
   t.deepEqual(messages, ['is down again'])
+})
+
+test('a node that was recorded as unknown is recorded again when it is down, also by the next leader', async (t) => {
+  const clock = new FakeClock()
+  const entries: TimelineEntry[] = []
+  const newTracker = () =>
+    new ProblemTracker({
+      store: leadingStore(clock).store,
+      clock,
+      record: (change) => entries.push(TimelineEntry.create(change)),
+    })
+  const key = 'node_down/node/w1'
+  const since = { sinceMs: clock.now(), observedMs: clock.monotonic() }
+  const problem = { ...since, key, incidentKey: key, kind: 'node_down', subject: { type: 'node', name: 'w1' } }
+  await clock.advance(5000)
+  newTracker().observe([{ ...problem, cause: 'is unknown', isUndecided: true } as ActiveProblem])
+  const next = newTracker()
+  next.adopt(entries[0]!)
+  for (const cause of ['is unknown', 'is down', 'is down'])
+    next.observe([{ ...problem, cause, isUndecided: cause === 'is unknown' } as ActiveProblem])
+  t.deepEqual(
+    entries.map(({ message }) => message),
+    ['is unknown', 'is down'],
+  )
+})
+
+test('outages of a service are not folded if they have different causes', async (t) => {
+  const clock = new FakeClock()
+  const folder = new EntryFolder([])
+  const tracker = new ProblemTracker({
+    store: leadingStore(clock).store,
+    clock,
+    record: (change, timeMs) => folder.add({ ...change, timeMs, id: '' }),
+  })
+  for (const node of ['w1', 'w1', 'w1', 'w1', 'w1', 'w2']) {
+    const problem = {
+      ...{ key: 'tasks_missing/service/db', incidentKey: `node_down/node/${node}`, cause: `is on ${node}` },
+      ...{ subject: { type: 'service', name: 'db' }, sinceMs: clock.now(), observedMs: clock.monotonic() },
+    } as ActiveProblem
+    for (const problems of [[problem], [], []]) {
+      await clock.advance(10_000)
+      tracker.observe(problems)
+    }
+  }
+  const entries = folder.changedRecords().map(({ data }) => TimelineEntry.decode(data))
+  t.deepEqual(
+    entries.slice(-4).map(({ count, message }) => `${count} ${message}`),
+    ['2 is on w1', '2 resolved after 20s (is on w1)', '1 is on w2', '1 resolved after 20s (is on w2)'],
+  )
 })

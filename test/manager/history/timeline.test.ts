@@ -14,6 +14,7 @@ import {
   TaskState,
   Volume,
   VolumeMove,
+  VolumeOrigin,
   VolumeSpec,
 } from '#proto'
 import { stateOf } from '../../../src/manager/objects/index.js'
@@ -117,6 +118,25 @@ test('moves and restores are recorded', async (t) => {
     'data was moved from n1 to n2',
     'data restore from a backup of data started',
     'data restore from a backup of data completed',
+  ])
+})
+
+test('going back to a retired copy, and a restore on another node, are not recorded as moves', async (t) => {
+  const { c, m } = await start()
+  await c.stop()
+  const spec = VolumeSpec.create({ annotations: { name: 'data', labels: {} } })
+  await c.store.update((tx) => tx.create('volume', Volume.create({ id: 'v', spec, home: 'n1', generation: 1 })))
+  for (const change of [
+    { home: 'n2', generation: 2, origin: VolumeOrigin.ORIGIN_COPY },
+    { move: VolumeMove.create({ id: 'r', target: 'n3', isStaged: true }) },
+    { move: null, home: 'n3', generation: 3 },
+  ]) {
+    await c.store.update((tx) => tx.update('volume', { ...tx.get('volume', 'v')!, ...change }))
+    await c.clock.advance(10)
+  }
+  t.deepEqual(await m.lines({ kinds: ['move'] }), [
+    'data now has the data of the retired copy on n2, in place of that on n1',
+    'data has its home on n3 after a restore, and no longer on n2',
   ])
 })
 
