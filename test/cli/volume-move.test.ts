@@ -33,6 +33,14 @@ test('a move succeeds once the target has made its copy the volume', async (t) =
   t.regex(await outputOf(switched(staged), switched(staged), switched(active)), /^moved and verified/)
 })
 
+test('a move that has waited for a restore on another node names that as the place of the old copy', async (t) => {
+  const copies = [
+    { NodeID: 'n3', Hostname: 'w3', State: 'retired', Generation: 2 },
+    { ...w2, State: 'active', Generation: 3 },
+  ]
+  t.regex(await outputOf({ ...switched(...copies), Generation: 3 }), /the old copy stays on w3 until/)
+})
+
 test('a move fails if the target keeps its copy staged', async (t) => {
   const error = /^error: data was copied to w2, its new home, but that node has not put it to use/
   t.regex(await outputOf(switched(staged)), error)

@@ -143,6 +143,10 @@ export function waitForMovedReplicas(
 export const isActiveAtHome = ({ Home, Copies, Generation }: ClusterVolumeJson): boolean =>
   Copies.some((c) => c.NodeID === Home?.NodeID && c.State === 'active' && c.Generation === Generation)
 
+/** A restore that the move has waited for may have given it another source than it had when it was requested. */
+const formerHomeOf = ({ Copies, Generation }: ClusterVolumeJson): NodeName | undefined =>
+  Copies.find((c) => (c.State === 'active' || c.State === 'retired') && c.Generation === Generation - 1)
+
 /** Prints the move's progress until the target has the volumes. The move does not depend on this command. */
 export async function waitForMove(poller: Poller, move: MoveJson, print: (line: string) => void): Promise<void> {
   const [name] = move.Volumes as [string]
@@ -162,12 +166,13 @@ export async function waitForMove(poller: Poller, move: MoveJson, print: (line: 
           printable(`failed to move ${name}: ${LastMove.Error}; it stays on ${(Home ?? move.Source).Hostname}`),
         )
       const inactive = volumes.find((v) => !isActiveAtHome(v))
+      const source = formerHomeOf(volumes[0]!) ?? move.Source
       if (inactive === undefined)
         return {
           state: 'completed',
           message: move.ToStandby
             ? `moved; ${move.Source.Hostname} is the standby now`
-            : `${isConversion(move) ? 'converted' : 'moved'} and verified; the old copy stays on ${move.Source.Hostname} until \`shoal volume prune --retired\``,
+            : `${isConversion(move) ? 'converted' : 'moved'} and verified; the old copy stays on ${source.Hostname} until \`shoal volume prune --retired\``,
         }
       switchedMs ??= answeredMs
       if (answeredMs - switchedMs < ACTIVATION_TIMEOUT_MS) return { state: 'running' }

@@ -1,8 +1,9 @@
 import { type BackupJob, type BackupRun, JobResult } from '#proto'
 import { newObjectId, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { hasMinAvailable, millis, WorkLoop } from '../objects/index.js'
+import { hasMinAvailable, millis, restoreBlocker, WorkLoop } from '../objects/index.js'
 import type { Commit, StoreEvent } from '../store/index.js'
+import { findVolume } from '../volumes/homes.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
 import { activeRun, endRun, isOnNode, type Outcome, volumeOfJob } from './jobs.js'
 import { RECONNECT_DELAY_MS, SCHEDULE_POLL_MS } from './options.js'
@@ -70,11 +71,16 @@ export class BackupCoordinator {
     if (store.view().list('backupJob').some(isWaiting)) await store.update((tx) => reconcileJobs(tx, this.context()))
   }
 
-  /** The job with the progress of its active run. */
+  /** The job with the progress of its active run, and the reason why a restore waits. */
   withProgress(job: BackupJob): BackupJob {
     const run = activeRun(job)
     const progress = run && this.#executions.get(run.id)?.executor.progress
-    return progress ? { ...job, runs: [...job.runs.slice(0, -1), { ...run, progress }] } : job
+    if (!progress) return job
+    const view = this.modules.store.view()
+    const name = volumeOfJob(job.id) ?? ''
+    const blocker = run.restore && restoreBlocker(view, { name, volume: findVolume(view, name) }, run)
+    const waitingFor = blocker?.message ?? run.waitingFor
+    return { ...job, runs: [...job.runs.slice(0, -1), { ...run, progress, waitingFor }] }
   }
 
   #concernsAdmission(e: StoreEvent): boolean {

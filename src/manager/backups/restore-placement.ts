@@ -21,9 +21,13 @@ export function checkRestorePlacement(view: ReadView, catalog: VolumeCatalog, na
   const working = current.find((n) => !isLostNode(n))
   if (obstacles.length === 0 || !working || current.some((n) => n?.id === node.id)) return obstacles
   const host = hostnameOf(node)
+  const canRun = node.spec?.availability === NodeAvailability.ACTIVE && uses.every((use) => catalog.canRun(use, node))
+  const otherwise = canRun
+    ? `first run "shoal volume move ${name} ${host}", which moves all volumes of its tasks`
+    : `first let its services run on ${host}`
   throw conflict(
     'restoreStrandsTasks',
-    `cannot restore volume ${name} on ${host}: ${obstacles[0]}. Restore it on ${hostnameOf(working)}, or first run "shoal volume move ${name} ${host}", which moves all volumes of its tasks`,
+    `cannot restore volume ${name} on ${host}: ${obstacles[0]}. Restore it on ${hostnameOf(working)}, or ${otherwise}`,
   )
 }
 

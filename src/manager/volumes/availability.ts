@@ -9,9 +9,19 @@ import {
   VolumeOrigin,
   VolumeState,
 } from '#proto'
-import { hasFeature, hasMinAvailable, hostnameOf, isLostNode, isManager, volumeJobId } from '../objects/index.js'
+import { timeText } from '../../common/index.js'
+import { retirementMs } from '../../common/retired-copy.js'
+import {
+  hasFeature,
+  hasMinAvailable,
+  hostnameOf,
+  isLostNode,
+  isManager,
+  lastBackupMs,
+  volumeJobId,
+} from '../objects/index.js'
 import { VOLUME_HOMES } from './contract.js'
-import { claimants, nodesWithLaterCopy, nodeWithRetiredCopy } from './reported-copies.js'
+import { claimants, latestRetiredCopy, nodesWithLaterCopy } from './reported-copies.js'
 import { standbyStatus } from './standby-state.js'
 import { copyIdFor, type VolumeIndex, volumeName } from './volume-index.js'
 
@@ -106,10 +116,15 @@ function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
   const isMember = index.services(name).some(({ service, use }) => use.isPerSlot && hasMinAvailable(service))
   if (hasBackup && isMember)
     return `if the data is lost, start empty with \`shoal volume abandon ${name}\` to copy it from the other replicas; only if they do not have it, run \`shoal volume restore ${flags}${name}\``
-  const restore = hasBackup ? `restore a backup with \`shoal volume restore ${flags}${name}\`, or ` : ''
-  const former = volume && !isMember ? nodeWithRetiredCopy(index, volume) : null
+  const former = volume && !isMember ? latestRetiredCopy(index, volume) : null
+  // With both, the operator has to know which is newer.
+  const lacks = (ms: number | null): string =>
+    former ? `, which lacks all ${ms === null ? 'later writes' : `writes since ${timeText(ms)}`},` : ''
+  const restore = hasBackup
+    ? `restore a backup${lacks(lastBackupMs(view, name))} with \`shoal volume restore ${flags}${name}\`, or `
+    : ''
   const adopt = former
-    ? `go back to a retired copy, which lacks all later writes, with \`shoal volume adopt --retired ${name} ${hostnameOf(former)}\`, or `
+    ? `go back to a retired copy${lacks(retirementMs(former.copy.id))} with \`shoal volume adopt --retired ${name} ${hostnameOf(former.node)}\`, or `
     : ''
   return `if the data is lost, ${restore}${adopt}start empty with \`shoal volume abandon ${name}\``
 }

@@ -1,6 +1,13 @@
 import { CopyState, JobResult, MovePhase, type Volume } from '#proto'
 import type { StandbyState } from '../../common/index.js'
-import { hostnameOf, lastBackupMs, moveWaitReason, partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
+import {
+  hostnameOf,
+  lastBackupMs,
+  moveWaitReason,
+  partlyLoadedCopyId,
+  restoreBlocker,
+  volumeJobId,
+} from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { unavailability } from './availability.js'
 import { findVolume, mountLabels } from './homes.js'
@@ -81,6 +88,11 @@ function statusOf(index: VolumeIndex, volume: Volume): string {
   if (volume.home === '') return 'empty until a task starts'
   const job = index.view.get('backupJob', volumeJobId(volumeName(volume)))
   const run = job?.runs.at(-1)
-  if (run?.result === JobResult.RUN_UNDER_WAY && run.restore) return 'being restored'
+  if (run?.result === JobResult.RUN_UNDER_WAY && run.restore) {
+    const blocker = restoreBlocker(index.view, { name: volumeName(volume), volume }, run)
+    const status = blocker ? `the restore waits: ${blocker.message}` : 'being restored'
+    const next = index.view.get('node', volume.queuedMove?.target ?? '')
+    return next ? `${status}; a move to ${hostnameOf(next)} is queued` : status
+  }
   return job && partlyLoadedCopyId(job) !== '' ? 'incomplete after a failed restore' : 'ready'
 }

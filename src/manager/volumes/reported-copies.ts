@@ -49,12 +49,12 @@ export function formerHome(index: VolumeIndex, volume: Volume): Node | null {
   return index.copies(volumeName(volume)).find(isOutdated)?.node ?? null
 }
 
-/** The node that is up and has the latest complete copy that the volume has retired; null if there is none. */
-export function nodeWithRetiredCopy(index: VolumeIndex, volume: Volume): Node | null {
+/** The latest complete copy that the volume has retired on a node that is up; null if there is none. */
+export function latestRetiredCopy(index: VolumeIndex, volume: Volume): NodeCopy | null {
   const [latest] = index
     .copies(volumeName(volume), CopyState.COPY_RETIRED)
     .filter(({ copy }) => copy.volumeId === volume.id && copy.generation < volume.generation)
     .filter(({ node, copy }) => !isLostNode(node) && !isIncompleteCopy(index.view, copy))
     .sort((a, b) => b.copy.generation - a.copy.generation)
-  return latest?.node ?? null
+  return latest ?? null
 }

@@ -67,7 +67,9 @@ testBackups(
   async (t, c) => {
     await setUp(c, {})
     await c.deploy({}, ['node.hostname==w1'])
-    await t.throwsAsync(c.restore({ node: 'm1' }), { message: /the placement of service db does not allow m1/ })
+    await t.throwsAsync(c.restore({ node: 'm1' }), {
+      message: /the placement of service db does not allow m1. Restore it on w1, or first let its services run on m1$/,
+    })
     await c.deploy({}, [], ['db', 'files'])
     await t.throwsAsync(c.restore({ node: 'm1' }), { message: /also needs volume files/ })
   },

@@ -101,6 +101,7 @@ async function upgradeByHand(sim: Simulation, host: Host): Promise<() => Promise
   return () => Object.assign(host, { version: '0.3.1', description: {} }).restartDaemon()
 }
 
+const LACKS = ', which lacks all writes since 20\\S+Z,'
 const BOTH = ['completed', 'completed']
 
 test.serial('a move waits for a restore, and the next leader carries out both', (t) =>
@@ -250,16 +251,24 @@ test.serial('a move waits until a node has been upgraded by hand', (t) =>
 )
 
 test.serial('a restore waits until its node has been upgraded by hand', (t) =>
-  withBackups(async (sim, [a]) => {
+  withBackups(async (sim, [a, b]) => {
     const upgrade = await upgradeByHand(sim, a!)
     const { home } = volumeOf(sim)
     const id = await restore(sim, a)
     await sim.clock.sleep(60_000)
     t.like(volumeOf(sim), { home, generation: 1 })
-    t.is(await waitingFor(sim, id), `node ${a!.name} has to be upgraded by hand: install 0.3.1 on it`)
+    const reason = `node ${a!.name} has to be upgraded by hand: install 0.3.1 on it`
+    t.is(await waitingFor(sim, id), reason)
+    const { jobs } = await sim.call(({ features }) => features.backups.status())
+    t.is(jobs.flatMap((job) => job.runs).find((run) => run.id === id)!.waitingFor, reason)
+    const moveId = await move(sim, b!)
+    t.is(
+      listVolumes(sim.view()).find((v) => v.name === 'files')!.status,
+      `the restore waits: ${reason}; a move to ${b!.name} is queued`,
+    )
     await upgrade()
-    t.deepEqual(await results(sim, id), ['completed'])
-    t.like(volumeOf(sim), { home: a!.nodeId, generation: 2 })
+    t.deepEqual(await results(sim, id, moveId), BOTH)
+    t.like(volumeOf(sim), { home: b!.nodeId, generation: 3 })
   }),
 )
 
@@ -272,7 +281,12 @@ test.serial('if the target of a move is lost, the remedy names the latest retire
     const off = a!.powerOff(120_000)
     await sim.clock.sleep(60_000)
     const { remedy } = unavailability(new VolumeIndex(sim.view()), volumeOf(sim))!
-    t.regex(remedy, new RegExp(`restore a backup .*\`shoal volume adopt --retired files ${b!.name}\`, or start empty`))
+    t.regex(
+      remedy,
+      new RegExp(
+        `restore a backup${LACKS}.*go back to a retired copy${LACKS} with \`shoal volume adopt --retired files ${b!.name}\`, or start empty`,
+      ),
+    )
     const problem = volumeProblems(sim.view(), 0).find(({ subject }) => subject.name === 'files')!
     const alert = alertOf({ ...problem, key: '', sinceMs: 0, observedMs: 0, severity: 'critical', incidentKey: '' })
     t.is(alert.remedy, remedy)

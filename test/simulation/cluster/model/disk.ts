@@ -1,4 +1,5 @@
 import { Emitter, STANDBY_LABEL } from '../../../../src/common/index.js'
+import { retiredCopyId } from '../../../../src/common/retired-copy.js'
 import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../../../src/runtime/index.js'
 
 /** The contents of all directories of all hosts, by path. A copy keeps its path when it changes its state. */
@@ -39,7 +40,7 @@ export class SimulatedDisk {
     }
     const unsealed = ({ sealedBy: _, ...record }: VolumeRecord): VolumeRecord => record
     const retire = (record: VolumeRecord): void => {
-      const id = `${this.host}-retired-${String(++this.#ids).padStart(6, '0')}`
+      const id = retiredCopyId(Date.now(), `${this.host}-${String(++this.#ids).padStart(6, '0')}`)
       inactive.set(id, { id, state: 'retired', record })
     }
     const unlessMounted = (name: string, fn: (record: VolumeRecord) => unknown): Promise<boolean> =>
