@@ -95,12 +95,22 @@ export class Leadership {
     })
     const isConnected = (nodeId: string): boolean => tracker.managerOf(nodeId) !== null
     const modules = { store, clock, rng, logger, isConnected, newId: () => objectIdFrom(rng) }
-    const loops = [
+    let featureLoops: readonly Loop[] | null = null
+    const hasUnreplicatedData = (): boolean => featureLoops?.some((loop) => loop.hasUnreplicatedData?.()) ?? true
+    const loops: Loop[] = [
       ...startCoreLoops(modules),
-      new RoleManager(store, raft, clock, logger.child({ component: 'roles' })),
+      new RoleManager({
+        store,
+        raft,
+        clock,
+        isConnected,
+        hasUnreplicatedData,
+        logger: logger.child({ component: 'roles' }),
+      }),
       new RootRotator(store, clock, logger.child({ component: 'ca' })),
-      ...this.modules.startFeatureLoops(modules),
     ]
+    featureLoops = this.modules.startFeatureLoops(modules)
+    loops.push(...featureLoops)
     // After a failure, the next write stores the time.
     const timer = clock.every(STORE_TIME_MS / 4, () => void store.storeTime(STORE_TIME_MS).catch(() => {}))
     this.#components = {

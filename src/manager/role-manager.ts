@@ -1,7 +1,8 @@
-import { ManagerStatus, type Node, NodeRole, Reachability } from '#proto'
+import { ManagerStatus, type Node, NodeRole, type RaftMember, Reachability } from '#proto'
 import { type Clock, isKind, ShoalError, type Timer } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { RaftNode, RaftNodeStatus } from '../raft/index.js'
+import { isLostNode } from './objects/index.js'
 import type { Store } from './store/index.js'
 
 /**
@@ -9,6 +10,19 @@ import type { Store } from './store/index.js'
  * causes another attempt.
  */
 const RETRY_MS = 1_000
+/** How long each leader delays a demotion at most, in ms. */
+const DELAY_MAX_MS = 30_000
+
+export interface RoleManagerModules {
+  readonly store: Store
+  readonly raft: RaftNode
+  readonly clock: Clock
+  readonly logger: Logger
+  /** Whether the node has a session with any manager. */
+  readonly isConnected: (nodeId: string) => boolean
+  /** Whether this manager has data outside the store that the others lack. */
+  readonly hasUnreplicatedData: () => boolean
+}
 
 /**
  * On the leader: gives nodes the roles that operators want, and shows Raft's members on the node objects.
@@ -23,13 +37,11 @@ export class RoleManager {
   #running: Promise<void> | null = null
   #again = false
   #stopped = false
+  /** By node id: since when its demotion has been waiting, in ms of the monotonic clock. */
+  readonly #waitingSinceMs = new Map<string, number>()
 
-  constructor(
-    private readonly store: Store,
-    private readonly raft: RaftNode,
-    clock: Clock,
-    private readonly logger: Logger,
-  ) {
+  constructor(private readonly modules: RoleManagerModules) {
+    const { store, raft, clock } = modules
     this.#stops = [
       store.onCommit((c) => {
         if (c.reset || c.events.some((e) => e.kind === 'node' && !isSettledWorker(e.object))) this.#wake()
@@ -65,41 +77,61 @@ export class RoleManager {
         // Leadership moves, or the quorum does not permit the change now. The next event or the retry continues.
         const error = ShoalError.from(e)
         if (isKind(e, 'unavailable') || isKind(e, 'conflict'))
-          this.logger.debug('node role reconciliation deferred', { error: error.message })
-        else this.logger.warn('failed to reconcile node roles', { error: error.message })
+          this.modules.logger.debug('node role reconciliation deferred', { error: error.message })
+        else this.modules.logger.warn('failed to reconcile node roles', { error: error.message })
         return
       }
     }
   }
 
   async #reconcileRoles(): Promise<void> {
-    for (const node of this.store.view().list('node')) {
+    for (const node of this.modules.store.view().list('node')) {
       if (this.#stopped) return
       const wanted = node.spec?.desiredRole ?? NodeRole.WORKER
-      if (wanted === node.role) continue
-      if (wanted === NodeRole.WORKER) {
-        const member = this.raft.status().members.find((m) => m.nodeId === node.id)
-        if (member) await this.raft.removeMember(member.raftId)
+      if (wanted === node.role) {
+        this.#waitingSinceMs.delete(node.id)
+        continue
       }
-      await this.store.update((tx) => {
+      if (wanted === NodeRole.WORKER) {
+        const member = this.modules.raft.status().members.find((m) => m.nodeId === node.id)
+        if (member?.reachable && this.#isDelayed(member)) continue
+        if (member) await this.modules.raft.removeMember(member.raftId)
+      }
+      await this.modules.store.update((tx) => {
         const now = tx.get('node', node.id)
         if (!now || now.spec?.desiredRole !== wanted) return
         const managerStatus = wanted === NodeRole.WORKER ? null : now.managerStatus
         tx.update('node', { ...now, role: wanted, managerStatus })
       })
-      this.logger.info('node role changed', { nodeId: node.id, manager: wanted === NodeRole.MANAGER })
+      this.modules.logger.info('node role changed', { nodeId: node.id, manager: wanted === NodeRole.MANAGER })
     }
   }
 
+  /**
+   * Whether the manager has to stay for now. The leader keeps the leadership until another manager has its data. Any other
+   * stays while a node has no session, since that node may know no other manager. Nodes that are down are not waited for.
+   */
+  #isDelayed({ nodeId, raftId }: Pick<RaftMember, 'nodeId' | 'raftId'>): boolean {
+    const { store, raft, clock, isConnected, hasUnreplicatedData } = this.modules
+    const sinceMs = this.#waitingSinceMs.get(nodeId) ?? clock.monotonic()
+    this.#waitingSinceMs.set(nodeId, sinceMs)
+    if (clock.monotonic() - sinceMs >= DELAY_MAX_MS) return false
+    if (raftId === raft.status().raftId) return hasUnreplicatedData()
+    // Those that remain managers connect to themselves.
+    const needsManager = (node: Node): boolean => node.id === nodeId || node.managerStatus === null
+    const isAway = (node: Node): boolean => !isLostNode(node) && (!isConnected(node.id) || !!node.status?.unresponsive)
+    return store.view().list('node').filter(needsManager).some(isAway)
+  }
+
   async #reconcileManagerStatuses(): Promise<void> {
-    const status = this.raft.status()
+    const status = this.modules.raft.status()
     const wanted = (node: Node): ManagerStatus | null => statusOf(node.id, status)
-    const stale = this.store
+    const stale = this.modules.store
       .view()
       .list('node')
       .filter((n) => !same(n.managerStatus, wanted(n)))
     if (stale.length === 0 || this.#stopped) return
-    await this.store.update((tx) => {
+    await this.modules.store.update((tx) => {
       for (const { id } of stale) {
         const node = tx.get('node', id)
         if (node) tx.update('node', { ...node, managerStatus: wanted(node) })

@@ -93,6 +93,8 @@ export interface ApiModules extends LeaderCallModules {
 
 /** Runs on the leader until it loses leadership. */
 export interface Loop {
+  /** Whether the other managers lack data that it keeps outside the store. A demotion of the leader waits for them. */
+  hasUnreplicatedData?(): boolean
   stop(): Promise<void> | void
 }
 

@@ -32,6 +32,8 @@ export class Replicator {
   #timers: readonly Timer[] = []
   #syncing: Promise<void> | null = null
   #isStopped = false
+  /** When a follower last had the same segments, in ms of the monotonic clock. */
+  #sameMs = Number.NEGATIVE_INFINITY
 
   constructor(private readonly modules: ReplicatorModules) {
     const { history } = modules
@@ -39,8 +41,10 @@ export class Replicator {
       ListSegments: async ({ digest }) => {
         await modules.flush()
         const digests = await history.digests()
-        if (digest === listDigest(digests)) return SegmentList.create({ isSame: true })
-        return { isSame: false, digests: Object.fromEntries(digests), nodeId: modules.selfId() }
+        if (digest !== listDigest(digests))
+          return { isSame: false, digests: Object.fromEntries(digests), nodeId: modules.selfId() }
+        this.#sameMs = modules.clock.monotonic()
+        return SegmentList.create({ isSame: true })
       },
       GetSegment: async ({ name }) => ({ records: await history.read(name) }),
       MergeSegment: async ({ name, segment }) => {
@@ -48,6 +52,11 @@ export class Replicator {
         return Empty.create()
       },
     })
+  }
+
+  /** On the leader: whether a follower has everything but the last few seconds. */
+  get isReplicated(): boolean {
+    return this.modules.clock.monotonic() - this.#sameMs <= 3 * SYNC_MS
   }
 
   start(): void {

@@ -46,7 +46,7 @@ export class Timeline {
 
   startRecording(): Loop {
     this.#recorder.startTerm()
-    return { stop: () => this.#recorder.endTerm() }
+    return { hasUnreplicatedData: () => !this.#replicator.isReplicated, stop: () => this.#recorder.endTerm() }
   }
 
   /** From this manager's copy, so it needs no quorum. `logs` is by entry id, and has lines only with `withLines`. */

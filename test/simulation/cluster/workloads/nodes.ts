@@ -1,12 +1,14 @@
 import { NodeAvailability, NodeRole, type NodeSpec, ObjectKind, RemoveRequest, UpdateOrder } from '#proto'
 import { conflict, isKind } from '../../../../src/common/index.js'
 import { isLostNode } from '../../../../src/manager/objects/index.js'
+import type { Commit } from '../../../../src/manager/store/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { NODE_ACTIONS } from '../../../integration/operations/shared/actions.js'
 import type { NodeDriver } from '../../../integration/operations/shared/driver.js'
 import { updateNode } from '../commands.js'
 import type { StepContext, Workload } from '../contract.js'
 import { hostsOf, sharedActions } from '../driver.js'
+import type { Simulation } from '../simulation.js'
 
 const ROLES = { manager: NodeRole.MANAGER, worker: NodeRole.WORKER }
 const ORDERS = { 'start-first': UpdateOrder.START_FIRST, 'stop-first': UpdateOrder.STOP_FIRST }
@@ -22,7 +24,11 @@ function nodeDriver(context: StepContext): NodeDriver {
   return {
     drain: (name, order) => update(name, { availability: NodeAvailability.DRAIN, drainOrder: ORDERS[order] }),
     activate: (name) => update(name, { availability: NodeAvailability.ACTIVE }),
-    setRole: (name, role) => update(name, { desiredRole: ROLES[role] }),
+    async setRole(name, role) {
+      // A demotion is refused until the leader has heard from a manager that was just promoted, which may take longer.
+      if (role === 'worker') await sim.clock.sleep(1000)
+      return update(name, { desiredRole: ROLES[role] })
+    },
     withRole: (role) => names().filter((name) => node(name)?.spec?.desiredRole === ROLES[role]),
     isManager: async (name) => host(name).raftId !== 0,
     unreachable: async () => names().filter((name) => node(name)?.status?.unresponsive),
@@ -76,8 +82,21 @@ async function replaceHost({ sim, rng }: StepContext): Promise<void> {
   fault.endedMs = sim.clock.now()
 }
 
+/** `shoal node update --manager`, which the manual asks for on nodes that were away while all their managers were replaced. */
+function tellAbsentNodes(sim: Simulation, { events }: Commit): void {
+  if (!events.some((e) => e.kind === 'node' && e.old?.role === NodeRole.MANAGER && e.object.role === NodeRole.WORKER))
+    return
+  const addresses = sim.raft.members.map(({ address }) => address)
+  for (const host of sim.hosts) {
+    const node = sim.view().get('node', host.nodeId)
+    const isAbsent = node === null || isLostNode(node) || node.status?.unresponsive
+    if (isAbsent && !host.managers.some((address) => addresses.includes(address))) host.managers = addresses
+  }
+}
+
 export const nodes: Workload = {
   features: ['rebalance'],
+  setUp: async (sim) => void sim.onCommit((commit) => tellAbsentNodes(sim, commit)),
   explains: (_, { kind }) => kind === 'two_managers',
   actions: [
     ...sharedActions(NODE_ACTIONS, (context) => ({ nodes: nodeDriver(context) })),
