@@ -106,7 +106,8 @@ export class AlertNotifier {
     const currentMs = this.modules.clock.monotonic() - this.#currentSinceMs!
     if (currentMs >= FIRING_DELAY_MS + INCIDENT_WAIT_MAX_MS || receivers.every((r) => r.webhookUrl === '')) return false
     return problems.some(
-      (p) => (isCritical(p) || p.isUndecided) && !p.silencedUntilMs && !firing.some(({ key }) => key === p.key),
+      (p) =>
+        (isCritical(p) || p.kind === 'node_down') && !p.silencedUntilMs && !firing.some(({ key }) => key === p.key),
     )
   }
 
