@@ -45,7 +45,7 @@ export function* volumeChanges(view: ReadView, old: Volume, volume: Volume): Ite
   else if (isAdopted(old, volume)) {
     const what = volume.origin === VolumeOrigin.ORIGIN_COPY ? 'retired copy' : 'copy'
     yield {
-      ...moved(`now has the data of the ${what} on ${to.name}, in place of that on ${from.name}`),
+      ...moved(`now has the data of the ${what} on ${to.name}, in place of what it had on ${from.name}`),
       severity: 'warning',
     }
   } else if (old.move?.isStaged && old.home && old.home !== volume.home)

@@ -6,11 +6,11 @@ import {
   NodeState,
   type Task,
   type Volume,
+  type VolumeCopy,
   VolumeOrigin,
   VolumeState,
 } from '#proto'
 import { timeText } from '../../common/index.js'
-import { retirementMs } from '../../common/retired-copy.js'
 import {
   hasFeature,
   hasMinAvailable,
@@ -18,6 +18,7 @@ import {
   isLostNode,
   isManager,
   lastBackupMs,
+  millis,
   volumeJobId,
 } from '../objects/index.js'
 import { VOLUME_HOMES } from './contract.js'
@@ -118,15 +119,28 @@ function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
     return `if the data is lost, start empty with \`shoal volume abandon ${name}\` to copy it from the other replicas; only if they do not have it, run \`shoal volume restore ${flags}${name}\``
   const former = volume && !isMember ? latestRetiredCopy(index, volume) : null
   // With both, the operator has to know which is newer.
-  const lacks = (ms: number | null): string =>
-    former ? `, which lacks all ${ms === null ? 'later writes' : `writes since ${timeText(ms)}`},` : ''
+  const backupMs = former && lastBackupMs(view, name)
   const restore = hasBackup
-    ? `restore a backup${lacks(lastBackupMs(view, name))} with \`shoal volume restore ${flags}${name}\`, or `
+    ? `restore a backup${backupMs ? lacksWritesSince(backupMs) : ''} with \`shoal volume restore ${flags}${name}\`, or `
     : ''
+  const isRestored = job?.runs.some((run) => run.id === volume?.copyId)
+  const movedMs = former && !isRestored && movedOffMs(volume!, former.copy)
   const adopt = former
-    ? `go back to a retired copy${lacks(retirementMs(former.copy.id))} with \`shoal volume adopt --retired ${name} ${hostnameOf(former.node)}\`, or `
+    ? `go back to a retired copy${movedMs ? lacksWritesSince(movedMs) : ' of unknown age'} with \`shoal volume adopt --retired ${name} ${hostnameOf(former.node)}\`, or `
     : ''
   return `if the data is lost, ${restore}${adopt}start empty with \`shoal volume abandon ${name}\``
+}
+
+const lacksWritesSince = (ms: number): string => `, which lacks all writes since ${timeText(ms)},`
+
+/**
+ * Until when the copy has the volume's writes, in ms since 1970; null unless the last move has left it. The time of its
+ * retirement does not say so: a home that was down retires its copy when it returns.
+ */
+function movedOffMs({ lastMove, copyId, generation }: Volume, copy: VolumeCopy): number | null {
+  // The switch to a restored copy has the id of that copy.
+  const isMoved = lastMove?.copyId === copyId && lastMove.id !== copyId && lastMove.error === ''
+  return isMoved && copy.generation === generation - 1 ? millis(lastMove.ended) : null
 }
 
 /** Whether the node reports the volume's current copy. */

@@ -135,7 +135,7 @@ test('going back to a retired copy, and a restore on another node, are not recor
     await c.clock.advance(10)
   }
   t.deepEqual(await m.lines({ kinds: ['move'] }), [
-    'data now has the data of the retired copy on n2, in place of that on n1',
+    'data now has the data of the retired copy on n2, in place of what it had on n1',
     'data has its home on n3 after a restore, and no longer on n2',
   ])
 })

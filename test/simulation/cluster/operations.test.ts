@@ -296,3 +296,21 @@ test.serial('if the target of a move is lost, the remedy names the latest retire
     await off
   }),
 )
+
+test.serial('the remedy does not date a copy by the return of its host', (t) =>
+  withBackups(async (sim, [a]) => {
+    const former = sim.host(volumeOf(sim).home)!
+    const formerOff = former.powerOff(120_000)
+    await sim.clock.sleep(60_000)
+    const request = StartRestoreRequest.create({ volume: 'files', node: a!.name, force: true })
+    const { runs } = await sim.call(({ features }) => features.backups.startRestore(request))
+    t.deepEqual(await results(sim, runs[0]!.run!.id), ['completed'])
+    await formerOff
+    await sim.clock.sleep(20_000)
+    const off = a!.powerOff(120_000)
+    await sim.clock.sleep(60_000)
+    const { remedy } = unavailability(new VolumeIndex(sim.view()), volumeOf(sim))!
+    t.true(remedy.includes(`copy of unknown age with \`shoal volume adopt --retired files ${former.name}\``), remedy)
+    await off
+  }),
+)
