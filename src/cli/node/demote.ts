@@ -1,11 +1,14 @@
-import type { Api } from '../api.js'
+import { type Clock, systemClock } from '../../common/clock.js'
+import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { NOTICE_DELAY_MS } from '../polling.js'
 
 const POLL_MS = 200
-const DEADLINE_MS = 30_000
+/** The managers delay a demotion for up to a minute. */
+const DEADLINE_MS = 90_000
 
 interface NodeJson {
+  readonly ID: string
   readonly Spec: { readonly Role: string }
   readonly Description: { readonly Hostname: string }
   readonly Status: { readonly State: string }
@@ -18,16 +21,46 @@ interface NodeJson {
  * that. One that is no member, as after `swarm recover`, counts as down before its heartbeat has timed out.
  */
 export async function demoteIfDown(api: Api, cli: Cli, path: string, demote: () => Promise<unknown>): Promise<void> {
-  let node = await api.get<NodeJson>(path)
+  const node = await api.get<NodeJson>(path)
   if (node.Spec.Role !== 'manager' || (node.Status.State !== 'down' && node.ManagerStatus)) return
   await demote()
-  const deadline = performance.now() + DEADLINE_MS
-  for (let attempt = 1; node.ManagerStatus; attempt++) {
+  if (node.ManagerStatus) await waitUntilDemoted(api, cli, node)
+}
+
+/** Returns when the node is no longer a Raft member. Until then the quorum may need it. @throws Exit */
+export async function waitUntilDemoted(
+  api: Pick<Api, 'get'>,
+  cli: Pick<Cli, 'err'>,
+  { ID, Description }: Pick<NodeJson, 'ID' | 'Description'>,
+  clock: Pick<Clock, 'monotonic' | 'sleep'> = systemClock,
+): Promise<void> {
+  const deadline = clock.monotonic() + DEADLINE_MS
+  for (let attempt = 1; ; attempt++) {
+    const state = await membershipOf(api, ID)
+    if (state === 'removed') return
+    if (state === 'unknown')
+      return cli.err(
+        `WARNING: the manager in use no longer answers: keep ${Description.Hostname} running until shoal node ls on another one shows it as a worker\n`,
+      )
     if (attempt === NOTICE_DELAY_MS / POLL_MS)
-      cli.err(`waiting for ${node.Description.Hostname} to be removed from the Raft cluster\n`)
-    if (performance.now() > deadline)
-      throw new Exit(1, `${node.Description.Hostname} is still a member of the Raft cluster: run the command again`)
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS))
-    node = await api.get<NodeJson>(path)
+      cli.err(`waiting for ${Description.Hostname} to be removed from the Raft cluster\n`)
+    if (clock.monotonic() > deadline)
+      throw new Exit(
+        1,
+        `${Description.Hostname} is still a member of the Raft cluster: keep it running, and run the command again`,
+      )
+    await clock.sleep(POLL_MS)
+  }
+}
+
+/** The command may run on a manager that it demotes. During an election, the node counts as a member. */
+async function membershipOf(api: Pick<Api, 'get'>, id: string): Promise<'member' | 'removed' | 'unknown'> {
+  try {
+    return (await api.get<NodeJson>(`/nodes/${id}`)).ManagerStatus ? 'member' : 'removed'
+  } catch (caught) {
+    if (caught instanceof ApiError && caught.status === 404) return 'removed'
+    const info = await api.get<{ Swarm?: { NodeID: string; ControlAvailable: boolean } }>('/info').catch(() => null)
+    if (info?.Swarm?.ControlAvailable) return 'member'
+    return info?.Swarm?.NodeID === id ? 'removed' : 'unknown'
   }
 }

@@ -15,7 +15,7 @@ import {
 import { findNodes, getNode } from '../node-reference.js'
 import { printTasks, type TaskJson } from '../task-rows.js'
 import { registerAdd } from './add.js'
-import { demoteIfDown } from './demote.js'
+import { demoteIfDown, waitUntilDemoted } from './demote.js'
 import { finishDrain, moveVolumesFirst } from './drain.js'
 import { prettyNode } from './pretty.js'
 
@@ -199,8 +199,10 @@ export function registerNode(parent: Command, cli: Cli): void {
       .argument('<node...>')
       .action(async (names: string[]) => {
         const api = await cli.api()
+        const leaving: NodeJson[] = []
         for (const name of names) {
           const n = await getNode<NodeJson>(api, name)
+          if (verb === 'demote' && n.ManagerStatus) leaving.push(n)
           if (n.Spec.Role === role) {
             cli.out(`Node ${n.ID} is already a ${role}.\n`)
             continue
@@ -208,6 +210,8 @@ export function registerNode(parent: Command, cli: Cli): void {
           await change(name, (spec) => ({ ...spec, Role: role }))
           cli.out(`${verb === 'promote' ? 'Node' : 'Manager'} ${name} ${done}\n`)
         }
+        // Only now, since one of them may be the node that takes the requests.
+        for (const n of leaving) await waitUntilDemoted(api, cli, n)
       })
   }
 
