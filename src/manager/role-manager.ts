@@ -108,7 +108,7 @@ export class RoleManager {
   }
 
   /**
-   * Whether the manager has to stay for now. The leader keeps the leadership until another manager has its data. Any other
+   * Whether the manager's removal has to wait. The leader keeps the leadership until another manager has its data. Any other
    * stays while a node has no session, since that node may know no other manager. Nodes that are down are not waited for.
    */
   #isDelayed({ nodeId, raftId }: Pick<RaftMember, 'nodeId' | 'raftId'>): boolean {
