@@ -69,6 +69,13 @@ export class Containers implements ContainerService {
     return this.ctx.registry.find(reference)
   }
 
+  /** For calls that need the container's process. */
+  async #findAfterStart(reference: string): Promise<Container> {
+    const container = this.#find(reference)
+    await container.awaitStart()
+    return container
+  }
+
   create(body: CreateContainerBody, options: Parameters<ContainerService['create']>[1]) {
     return createContainer(this.ctx, body, options)
   }
@@ -270,7 +277,7 @@ export class Containers implements ContainerService {
   }
 
   async resize(reference: string, width: number, height: number): Promise<void> {
-    const container = this.#find(reference)
+    const container = await this.#findAfterStart(reference)
     if (!container.live) throw conflict('notRunning', `container ${container.id} is not running`, { id: container.id })
     // Without a terminal there is nothing to resize. dockerd accepts the call all the same.
     if (container.record.config.Tty) await container.live.resize(width, height)
@@ -278,7 +285,7 @@ export class Containers implements ContainerService {
   }
 
   async top(reference: string, psArgs: string) {
-    const container = this.#find(reference)
+    const container = await this.#findAfterStart(reference)
     // A paused container still has its processes.
     if (container.record.status !== 'paused') checkRunning(container)
     containerEvent(this.ctx, container, 'top')
@@ -315,7 +322,7 @@ export class Containers implements ContainerService {
   }
 
   async execCreate(reference: string, config: ExecConfig): Promise<string> {
-    return this.#execs.create(this.#find(reference), config)
+    return this.#execs.create(await this.#findAfterStart(reference), config)
   }
 
   async execStart(execId: string, attach: ExecAttach | null): Promise<Attachment | null> {

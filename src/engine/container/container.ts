@@ -29,6 +29,7 @@ export class Container {
   /** Set by stop and kill: the next exit is expected. */
   isStopRequested = false
   #holds = 0
+  readonly #starts = new Set<Promise<void>>()
   /** Emits the deferred `die` event; null if none is pending. */
   #pendingDieEvent: (() => void) | null = null
   /** The container was removed: its record is off the disk, and must not be written again. */
@@ -110,6 +111,24 @@ export class Container {
     } finally {
       this.#holds--
     }
+  }
+
+  /** Registers a start, so that `awaitStart` waits for it. */
+  async starting(start: Promise<void>): Promise<void> {
+    this.#starts.add(start)
+    try {
+      await start
+    } finally {
+      this.#starts.delete(start)
+    }
+  }
+
+  /**
+   * Waits until a start in progress has succeeded or failed, as dockerd does: clients can see output of the process
+   * before `live` is set. The caller must not hold the lock.
+   */
+  async awaitStart(): Promise<void> {
+    if (!this.live) await Promise.allSettled(this.#starts)
   }
 
   get isHeld(): boolean {

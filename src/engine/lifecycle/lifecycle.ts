@@ -25,7 +25,7 @@ import { cancelRestart, notModified, stopContainer } from './stop.js'
  * it is paused or being removed
  */
 export async function startContainer(ctx: EngineContext, container: Container): Promise<void> {
-  await container.locked(async () => {
+  const start = container.locked(async () => {
     const { record } = container
     if (record.status === 'paused')
       throw conflict('paused', 'cannot start a paused container, try unpause instead', { id: container.id })
@@ -37,6 +37,7 @@ export async function startContainer(ctx: EngineContext, container: Container): 
     record.hasBeenManuallyStopped = false
     await run(ctx, container)
   })
+  await container.starting(start)
 }
 
 /** Called when a start has failed, before that is recorded. Returns whether it has scheduled another attempt. */
@@ -236,7 +237,7 @@ const FINAL_ERRORS: ReadonlySet<string> = new Set(['portInUse', 'addressInUse'])
 async function startByPolicy(ctx: EngineContext, container: Container): Promise<void> {
   const { record } = container
   const lastMs = container.restartDelayMs
-  await run(ctx, container, ({ kind, code }) => {
+  const start = run(ctx, container, ({ kind, code }) => {
     if (ctx.isStopping() || FINAL_ERRORS.has(code)) return false
     const waits = kind === 'unavailable' || DEPENDENCY_ERRORS.has(code)
     const decision: RestartDecision = waits
@@ -256,6 +257,7 @@ async function startByPolicy(ctx: EngineContext, container: Container): Promise<
     scheduleRestart(ctx, container, decision.delayMs, { waits })
     return true
   })
+  await container.starting(start)
 }
 
 /** Stops the container if it runs, and starts it. If the daemon dies in between, the next one starts it. */

@@ -120,6 +120,7 @@ async function signalLive(
  */
 export async function killContainer(ctx: EngineContext, container: Container, signalText: string): Promise<void> {
   const signal = parseSignal(signalText || 'SIGKILL')
+  await container.awaitStart()
   const { record } = container
   if (record.status !== 'restarting' && (!container.isRunning || !container.live))
     throw conflict('notRunning', `container ${container.id} is not running`, {

@@ -28,6 +28,25 @@ run('stop asks first and kills after the time-out; kill, pause and restart do as
   await rm(deaf)
 })
 
+run('kill, exec, top and resize wait for a start that is in progress', async (t) => {
+  for (const [method, ...args] of [
+    ['kill', 'SIGKILL'],
+    ['exec', { cmd: ['true'] }, null],
+    ['top', ''],
+    ['resize', 80, 24],
+  ] as const) {
+    const { id } = await lab.call('create', sh('exec sleep 600'), { name: '' })
+    await t.notThrowsAsync(Promise.all([lab.call('start', id), lab.call(method, id, ...args)]), method)
+    t.is((await lab.call('get', id)).state.status, method === 'kill' ? 'exited' : 'running')
+    await rm(id)
+  }
+  const { id } = await lab.call('create', sh('', { Cmd: ['/absent'] }), { name: '' })
+  const [start, kill] = await Promise.allSettled([lab.call('start', id), lab.call('kill', id, 'SIGKILL')])
+  t.is(start.status, 'rejected')
+  t.like(kill, { reason: { kind: 'conflict', code: 'notRunning' } })
+  await rm(id)
+})
+
 run('nobody removes a container between the stop and the start of its restarts', async (t) => {
   const id = await trapping('')
   let restarts = 2
