@@ -10,6 +10,7 @@ import { ctrlC } from './ctrl-c.js'
 import { jobs } from './jobs.js'
 import { Turns, whyNoHost } from './shared-host.js'
 import { upFlags } from './up-flags.js'
+import { ctrlCDuringStart, lateExitEvent, thirdCtrlC } from './up-races.js'
 
 const project = (registry: string): string => `
 services:
@@ -237,5 +238,11 @@ onHost('a job that ends is not the end while others wait for it', (t) => jobs(t,
 onHost('Ctrl-C at a terminal ends containers in order, twice kills them, and reaches a command of run', (t) =>
   ctrlC(t, h),
 )
+
+onHost('up: a second Ctrl-C kills a container whose start was in progress', (t) => ctrlCDuringStart(t, h))
+
+onHost('up: a third Ctrl-C exits without waiting for the daemon, and says so', (t) => thirdCtrlC(t, h))
+
+onHost('up: the exit code of a container counts when its event comes after the list', (t) => lateExitEvent(t, h))
 
 onHost('the state of a project changes with its containers and images, and only then', (t) => composeState(t, h))

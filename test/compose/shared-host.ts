@@ -96,8 +96,8 @@ export class Turns {
   }
 
   /** `shoal compose` at a terminal. */
-  terminal(args: string): Terminal {
-    return new Terminal(`${SHOAL} compose -p turns ${args}`, this.#options())
+  terminal(args: string, env?: Variables): Terminal {
+    return new Terminal(`${SHOAL} compose -p turns ${args}`, this.#options(env))
   }
 
   /** What it prints; it must end well. */

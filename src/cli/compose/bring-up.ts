@@ -104,6 +104,7 @@ export interface BringUp {
   readonly progress: Progress
   readonly states?: ContainerWatcher
   readonly beforeStart?: Run['beforeStart']
+  readonly aroundStart?: Run['aroundStart']
   readonly hookOutput?: Run['hookOutput']
   readonly untouched?: readonly string[]
   /** Called with the plan before its first step. */
@@ -193,6 +194,7 @@ export async function bringUp(
       warn: context.warn,
       limited: context.limited,
       beforeStart: o.beforeStart ?? (async () => {}),
+      ...(o.aroundStart ? { aroundStart: o.aroundStart } : {}),
       ...(o.hookOutput ? { hookOutput: o.hookOutput } : {}),
     },
     { ...plan, version },

@@ -1,3 +1,4 @@
+import { ApiError } from '../../common/engine-client.js'
 import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
 import { stopAll, UP } from '../../compose/executor/stop.js'
 import { type Container, containerName, LABEL, type Project } from '../../compose/index.js'
@@ -26,7 +27,7 @@ export interface AttachFlags {
 
 /**
  * Runs `up` in the foreground: shows the output of the containers until they exit. Ctrl-C stops them, dependents first,
- * and a second Ctrl-C kills them.
+ * a second Ctrl-C kills them, and a third one exits without waiting.
  *
  * @throws Exit 130 after Ctrl-C, or with the exit code that the flags select
  */
@@ -69,21 +70,18 @@ export async function upAttached(
   const allExited = new Promise<void>((resolve) => {
     resolveAllExited = resolve
   })
-  /** The ids of containers that are being started and whose start event has not arrived yet. */
-  const starting = new Set<string>()
-  /**
-   * The containers of the selected services that are running. Those that are about to start are included, as the engine
-   * stops them right after the start. Before there is a plan the list is empty, because this command has not started
-   * anything.
-   */
-  const left = async (): Promise<Container[]> => {
-    if (!project) return []
-    const all = await context.containers(name, { services: Object.keys(project.services) })
-    return all.map((c) => (starting.has(c.Id) ? { ...c, State: 'running' } : c)).filter((c) => UP.includes(c.State))
-  }
+  /** The start requests of this command. A stop or kill that overtook one would leave its container running. */
+  const starts: Promise<unknown>[] = []
+  /** The ids of the containers that this command has started, until the event of their exit has arrived. */
+  const awaitingExit = new Set<string>()
+  /** The containers of the selected services. There are none before there is a plan, since nothing was started. */
+  const containers = async (): Promise<Container[]> =>
+    project ? context.containers(name, { services: Object.keys(project.services) }) : []
+  const left = async (): Promise<Container[]> => (await containers()).filter((c) => UP.includes(c.State))
   const stop = async (): Promise<void> => {
     isStopping = true
     progress.resume()
+    await Promise.allSettled(starts)
     await stopAll(api, project, await left(), { timeout: f.timeout, progress })
   }
   /**
@@ -93,8 +91,10 @@ export async function upAttached(
   const endIfAllEnded = (): void => {
     // With --watch the command goes on, since the next change of a file can bring containers back.
     if (!isUp || isStopping || watching) return
-    left()
-      .then((all) => {
+    containers()
+      .then((listed) => {
+        // The list can show an exit before its event, which has the exit code.
+        const all = listed.filter((c) => UP.includes(c.State) || awaitingExit.has(c.Id))
         // Containers that are not shown, such as those of dependencies, keep running when the command ends.
         const shown = all.filter((c) => isShown(c.Labels[LABEL.service]!))
         const isAnyShown = Object.keys(project?.services ?? {}).some(isShown)
@@ -106,7 +106,6 @@ export async function upAttached(
   states.listen((e) => {
     const { ID, Attributes } = e.Actor
     if (e.Action === 'start' && Attributes[LABEL.isOneOff] !== 'True') {
-      starting.delete(ID)
       const container = Attributes.name ?? ID
       running.set(ID, container)
       const since = ended.get(ID)
@@ -122,6 +121,7 @@ export async function upAttached(
     if (isShown(Attributes[LABEL.service] ?? ''))
       context.cli.out(`${output.shortName(running.get(ID)!)} exited with code ${code}\n`)
     running.delete(ID)
+    awaitingExit.delete(ID)
     if (running.size === 0) resolveAllExited()
     const isAsked = f.exitCodeFrom ? Attributes[LABEL.service] === f.exitCodeFrom : shouldAbort(code)
     if (isAsked) firstExit ??= code
@@ -145,13 +145,24 @@ export async function upAttached(
       stop()
         .catch((error: Error) => context.warn(error.message))
         .finally(end)
-    } else
+    } else if (interrupts === 2) {
+      context.cli.err('Killing... (press Ctrl+C again to exit without waiting)\n')
+      // The first kill shortens a restart that is still stopping its container.
       kill()
+        .then(() => Promise.allSettled(starts))
+        .then(kill)
         .catch((error: Error) => context.warn(error.message))
         .finally(end)
+    } else {
+      context.warn('Containers may still be running: run "shoal compose stop"')
+      end()
+    }
   }
   const kill = async (): Promise<void> => {
-    await Promise.all((await left()).map((c) => api.post(`/containers/${c.Id}/kill`).catch(() => {}))) // It ended meanwhile.
+    const unlessExited = (e: unknown): void => {
+      if (!(e instanceof ApiError && [404, 409].includes(e.status))) context.warn((e as Error).message)
+    }
+    await Promise.all((await left()).map((c) => api.post(`/containers/${c.Id}/kill`).catch(unlessExited)))
   }
   /** The exit code of the service in --exit-code-from or, without it, of the container that made the others stop. */
   const exitCode = async (): Promise<number> => {
@@ -192,7 +203,13 @@ export async function upAttached(
         printAttaching()
         if (isShown(service)) await output.follow(id, container)
         if (isStopping) throw new Exit(130)
-        starting.add(id)
+      },
+      aroundStart: (id, send) => {
+        if (isStopping) throw new Exit(130)
+        awaitingExit.add(id)
+        const request = send()
+        starts.push(request)
+        return request
       },
       hookOutput: (container, service) => (isShown(service) ? output.forHooks(container) : undefined),
     })
@@ -215,7 +232,7 @@ export async function upAttached(
     // The engine may answer a stop before it sends the event that the container has ended.
     const last = [...output.streams.values(), ...(isStopping && running.size > 0 ? [allExited] : [])]
     await Promise.race([Promise.all(last), new Promise((resolve) => setTimeout(resolve, 1000).unref())])
-    if (hasStatus) status = await exitCode()
+    if (hasStatus && interrupts === 0) status = await exitCode()
   } finally {
     process.off('SIGINT', interrupt).off('SIGTERM', interrupt)
     await (watching as Watching | null)?.close()
