@@ -1,4 +1,4 @@
-import type { SessionInfo } from '#proto'
+import { NodeRole, type SessionInfo } from '#proto'
 import { unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { NodeIdentity } from '../manager/index.js'
@@ -29,10 +29,11 @@ export class RoleManager {
 
   /** Handles the node object of a session message. */
   onSession({ node: said, certificateEpoch }: SessionInfo): void {
-    const wanted = said?.spec?.desiredRole === 1 ? 'manager' : 'worker'
+    // The CA issues `role`. A demotion changes it up to a minute after the spec's `desiredRole`.
+    const role = said?.role === NodeRole.MANAGER ? 'manager' : 'worker'
     const isNewEpoch = certificateEpoch > this.#certificateEpoch && this.#certificateEpoch !== 0
     this.#certificateEpoch = certificateEpoch
-    if (said && (isNewEpoch || wanted !== this.deps.node.identity?.role)) void this.deps.certificate.renewSoon()
+    if (said && (isNewEpoch || role !== this.deps.node.identity?.role)) void this.deps.certificate.renewSoon()
   }
 
   /** To be called when the node has left its swarm. */

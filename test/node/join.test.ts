@@ -6,7 +6,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
-import { ClusterSpec, Node, NodeSpec, NodeState, NodeStatus, SessionInfo } from '#proto'
+import { ClusterSpec, Node, NodeRole, NodeState, NodeStatus, SessionInfo } from '#proto'
 import type { SwarmInitRequest, SwarmJoinRequest } from '../../src/api/index.js'
 import { forbidden, notFound, nullLogger, seededRng, systemClock } from '../../src/common/index.js'
 import { writeDurable } from '../../src/common/state-files.js'
@@ -51,7 +51,7 @@ syncBuiltinESMExports()
 
 /** What the managers hold: who is in, as what, and whose logs they count on. */
 class Swarm {
-  readonly nodes = new Map<string, { wanted: Role; role: Role }>()
+  readonly nodes = new Map<string, { role: Role }>()
   /** Raft id to node id. */
   readonly members = new Map<number, string>([[1, 'm1']])
   readonly #listeners = new Set<() => void>()
@@ -80,7 +80,7 @@ class Swarm {
   admit(role: Role, key = ''): Promise<NodeIdentity> {
     const id = this.#keys.get(key) ?? `n${this.nodes.size + 1}`
     if (key !== '') this.#keys.set(key, id)
-    this.nodes.set(id, { wanted: role, role })
+    this.nodes.set(id, { role })
     return this.issue(id, key || undefined)
   }
 
@@ -94,7 +94,7 @@ class Swarm {
 
   give(nodeId: string, role: Role): void {
     if (role === 'worker') for (const [id, node] of this.members) if (node === nodeId) this.members.delete(id)
-    this.nodes.set(nodeId, { wanted: role, role })
+    this.nodes.set(nodeId, { role })
     this.tell()
   }
 }
@@ -144,7 +144,7 @@ function fakeAgent(swarm: Swarm, { nodeId }: AgentOptions, m: AgentModules) {
         managers: [{ nodeId: 'm1', address: '10.0.0.1:2377' }],
         node: Node.create({
           id: nodeId,
-          spec: NodeSpec.create({ desiredRole: node?.wanted === 'manager' ? 1 : 0 }),
+          role: node?.role === 'manager' ? NodeRole.MANAGER : NodeRole.WORKER,
           status: NodeStatus.create({ state: NodeState.NODE_READY }),
         }),
       }),
