@@ -147,11 +147,12 @@ export function registerNode(parent: Command, cli: Cli): void {
       await printTasks(cli, tasks, f)
     })
 
-  const change = async (name: string, edit: (spec: NodeJson['Spec']) => NodeJson['Spec']): Promise<string> => {
+  /** Returns the node as it was before. */
+  const change = async (name: string, edit: (spec: NodeJson['Spec']) => NodeJson['Spec']): Promise<NodeJson> => {
     const api = await cli.api()
     const n = await getNode<NodeJson>(api, name)
     await api.post(`/nodes/${n.ID}/update`, { query: { version: n.Version.Index }, body: edit(n.Spec) })
-    return n.ID
+    return n
   }
 
   parent
@@ -172,7 +173,7 @@ export function registerNode(parent: Command, cli: Cli): void {
     .action(async (name: string, f: UpdateFlags) => {
       if (await updateAddresses(cli, name, f)) return
       if (f.moveVolumes) await moveVolumesFirst(await cli.api(), cli, name, f.availability)
-      const id = await change(name, (spec) => {
+      const node = await change(name, (spec) => {
         if ((f.order || f.wait) && (f.availability ?? spec.Availability) !== 'drain')
           throw new Exit(1, '--order and --wait require --availability drain')
         const Labels = { ...spec.Labels, ...pairs(f.labelAdd) }
@@ -186,7 +187,8 @@ export function registerNode(parent: Command, cli: Cli): void {
         }
       })
       cli.out(`${name}\n`)
-      if (f.availability === 'drain' || f.wait) await finishDrain(await cli.api(), cli, id, f)
+      if (f.availability === 'drain' || f.wait) await finishDrain(await cli.api(), cli, node.ID, f)
+      if (f.role?.toLowerCase() === 'worker' && node.ManagerStatus) await waitUntilDemoted(await cli.api(), cli, node)
     })
 
   for (const [verb, role, done] of [
