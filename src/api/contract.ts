@@ -24,6 +24,8 @@ export interface ClusterState {
   readonly dataPathAddress?: string
   readonly isBehindNat?: boolean
   readonly controlAvailable: boolean
+  /** Set while the agent runs and has no session with a manager. */
+  readonly isDisconnected?: boolean
   /** Set while an address of this node is on no interface, with the time since then in ms since the epoch. */
   readonly missingAddress?: { readonly report: import('#proto').MissingAddress; readonly sinceMs: number }
   readonly error: string

@@ -42,7 +42,7 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
  * @throws unavailable `notManager` on a healthy worker, which has no cluster state
  */
 export function hostReport(m: ApiModules, since: (cause: string) => number): object {
-  const { localNodeState, error, remoteManagers } = m.cluster.state()
+  const { localNodeState, error, remoteManagers, isDisconnected } = m.cluster.state()
   const Name = m.facts.name
   if (localNodeState === 'inactive') {
     const all = m.engine.containers.list()
@@ -56,7 +56,10 @@ export function hostReport(m: ApiModules, since: (cause: string) => number): obj
     if (addressProblems.length > 0)
       return { Name, Swarm: 'unavailable', Problems: addressProblems.map(problemJson), ...EMPTY }
     const managers = remoteManagers.map((r) => r.address).join(', ')
-    throw unavailable('notManager', `${Name} is a worker; run this on a manager: ${managers}`)
+    const remedy = isDisconnected
+      ? `. ${Name} has no session with a manager. If they have moved or were replaced, run here: shoal node update --manager ADDRESS self`
+      : ''
+    throw unavailable('notManager', `${Name} is a worker; run this on a manager: ${managers}${remedy}`)
   }
   const cause = error || `this node is ${localNodeState}`
   const isLocked = localNodeState === 'locked'

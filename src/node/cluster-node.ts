@@ -186,7 +186,7 @@ export class ClusterNode implements ClusterBackend {
   // ---------------------------------------------------------------------------------------------- state
 
   state(): ClusterState {
-    const { status, identity, state, error } = this.#node
+    const { status, identity, state, error, agent } = this.#node
     const manager = this.#supervisor.manager?.isStarted ? this.#supervisor.manager : null
     const { validityError: trouble } = this.#certificate
     const missingAddress = this.#addresses.missing
@@ -197,6 +197,7 @@ export class ClusterNode implements ClusterBackend {
       dataPathAddress: state?.dataPathAddress,
       isBehindNat: state?.isBehindNat,
       controlAvailable: manager !== null,
+      ...(agent && !agent.connected && { isDisconnected: true }),
       ...(missingAddress && { missingAddress }),
       error: error || this.#supervisor.failure || trouble,
       remoteManagers: manager

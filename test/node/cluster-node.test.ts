@@ -450,9 +450,10 @@ test('a node whose clock is years off names the clock, and is well again once th
     t.regex(logged[1]!, message)
     off = 0
     t.is(node.state().error, '', 'nobody has to tell the daemon')
+    t.true(node.state().isDisconnected)
     agent.connected = true
     modules().onSession(session(NodeState.NODE_READY))
-    t.like(node.state(), { localNodeState: 'active', error: '' })
+    t.like(node.state(), { localNodeState: 'active', error: '', isDisconnected: undefined })
   }
 })
 
