@@ -127,13 +127,18 @@ export async function killContainer(ctx: EngineContext, container: Container, si
       id: container.id,
     })
   const isStop = signal === SIGKILL || signal === parseSignal(record.config.StopSignal || String(SIGTERM))
-  if (isStop) {
+  const markStopped = (): Promise<void> => {
     container.isStopRequested = true
     record.hasBeenManuallyStopped = true
-    await ctx.store.putNoSync(record)
-    if (record.status === 'restarting' && (await container.locked(() => cancelPendingRestart(ctx, container)))) return
+    return ctx.store.putNoSync(record)
   }
-  const ended = signal === SIGKILL && container.live ? nextExit(ctx, container, KILL_TIMEOUT_MS) : null
+  if (isStop && record.status === 'restarting') {
+    // Under the lock, since a restart that begins meanwhile clears the request.
+    if (await container.locked(() => markStopped().then(() => cancelPendingRestart(ctx, container)))) return
+  } else if (isStop) await markStopped()
+  // A process that has just exited is reported as running until its cleanup is done.
+  const isReportedRunning = container.live !== null || container.isExiting
+  const ended = signal === SIGKILL && isReportedRunning ? nextExit(ctx, container, KILL_TIMEOUT_MS) : null
   await signalLive(ctx, container, signal, { thaw: isStop })
   // Like dockerd, answers a SIGKILL when the process is gone.
   if (ended && (await ended) === null && container.isRunning)

@@ -1,6 +1,7 @@
 // How containers start, stop, restart, and go.
 import { mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { until } from '../../support/until.js'
 import { lab, nothingIsLeft, rm, run, runToEnd, sh, started, trapping } from '../support/containers.js'
 
@@ -164,6 +165,20 @@ run('an exit is reported though the policy starts it again, and a kill in betwee
   while (!(await isPausing()));
   await lab.call('kill', id, 'SIGKILL')
   t.is((await lab.call('get', id)).state.status, 'exited')
+  await rm(id)
+})
+
+run('a kill at any moment of a restart loop returns when the container has exited for good', async (t) => {
+  const { id } = await lab.call('create', sh('exit 3', { HostConfig: { RestartPolicy: { Name: 'always' } } }), {
+    name: '',
+  })
+  // The delays cover the first exit, and the first restart after 100 ms.
+  for (let delayMs = 0; delayMs < 130; delayMs += delayMs === 10 ? 90 : 1) {
+    await lab.call('start', id)
+    await sleep(delayMs)
+    await lab.call('kill', id, 'SIGKILL')
+    t.is((await lab.call('get', id)).state.status, 'exited', `after ${delayMs} ms`)
+  }
   await rm(id)
 })
 
