@@ -9,6 +9,7 @@ import { composeState } from './compose-state.js'
 import { ctrlC } from './ctrl-c.js'
 import { jobs } from './jobs.js'
 import { Turns, whyNoHost } from './shared-host.js'
+import { exitCodeFrom, restartingContainer } from './up-exits.js'
 import { upFlags } from './up-flags.js'
 import { ctrlCDuringStart, lateExitEvent, thirdCtrlC } from './up-races.js'
 
@@ -244,5 +245,11 @@ onHost('up: a second Ctrl-C kills a container whose start was in progress', (t) 
 onHost('up: a third Ctrl-C exits without waiting for the daemon, and says so', (t) => thirdCtrlC(t, h))
 
 onHost('up: the exit code of a container counts when its event comes after the list', (t) => lateExitEvent(t, h))
+
+onHost('up: --exit-code-from waits for the jobs of its service, and fails if that did not run', (t) =>
+  exitCodeFrom(t, h),
+)
+
+onHost('up: a container that keeps restarting is followed', (t) => restartingContainer(t, h))
 
 onHost('the state of a project changes with its containers and images, and only then', (t) => composeState(t, h))

@@ -1,8 +1,11 @@
+import { Readable } from 'node:stream'
 import type { ContainerWatcher } from '../../compose/executor/container-watcher.js'
 import type { HookOutput } from '../../compose/executor/hooks.js'
-import type { Api } from '../api.js'
+import { type Api, ApiError } from '../api.js'
 import { demux } from '../streams.js'
 import { LogPrinter, shortName } from './log-lines.js'
+
+const OUTPUT = { stdout: true, stderr: true } as const
 
 /** Prints the output of the containers that `up` is attached to. */
 export class AttachedOutput {
@@ -29,10 +32,7 @@ export class AttachedOutput {
   /** With `since`, reads the log from that time on: the container started before it could be attached to. */
   async follow(id: string, container: string, since?: string): Promise<void> {
     const { Config } = await this.states.inspect(id)
-    const both = { stdout: true, stderr: true }
-    const socket = since
-      ? await this.api.stream('GET', `/containers/${id}/logs`, { query: { ...both, follow: true, since } })
-      : await this.api.hijack(`/containers/${id}/attach`, { query: { ...both, stream: true }, stdin: false })
+    const socket = await (since ? this.#logs(id, { since }) : this.#attach(id))
     const out = this.#printer.writer(this.shortName(container), process.stdout)
     const err = this.#printer.writer(this.shortName(container), process.stderr)
     const read = async (): Promise<void> => {
@@ -45,6 +45,20 @@ export class AttachedOutput {
         .catch(() => {}) // if the connection breaks, only this output ends: the state comes from the events
         .then(() => new Promise<void>((done) => out.end(() => err.end(done)))),
     )
+  }
+
+  #logs(id: string, from: { readonly since: string } | { readonly tail: 0 }): Promise<Readable> {
+    return this.api.stream('GET', `/containers/${id}/logs`, { query: { ...OUTPUT, follow: true, ...from } })
+  }
+
+  /** The daemon refuses to attach to a container that is restarting or paused, so its log is followed instead. */
+  async #attach(id: string): Promise<Readable> {
+    try {
+      return await this.api.hijack(`/containers/${id}/attach`, { query: { ...OUTPUT, stream: true }, stdin: false })
+    } catch (caught) {
+      if (!(caught instanceof ApiError && caught.status === 409)) throw caught
+      return this.#logs(id, { tail: 0 }).catch(() => Readable.from([])) // its log driver keeps no log
+    }
   }
 
   /** Follows a restarted container, once the output of its previous run has ended. */

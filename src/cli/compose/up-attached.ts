@@ -4,6 +4,7 @@ import { stopAll, UP } from '../../compose/executor/stop.js'
 import { type Container, containerName, LABEL, type Project } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
+import { type AbortFlags, AbortPolicy } from './abort-policy.js'
 import { AttachedOutput } from './attached-output.js'
 import { bringUp, type CreateFlags } from './bring-up.js'
 import type { Context } from './context.js'
@@ -12,10 +13,7 @@ import { hasColour } from './terminal.js'
 import { rulesOf, type Watching, watch } from './watch.js'
 
 /** The flags of an `up` that shows the output of its containers. */
-export interface AttachFlags {
-  readonly abortOnContainerExit?: boolean
-  readonly abortOnContainerFailure?: boolean
-  readonly exitCodeFrom?: string
+export interface AttachFlags extends AbortFlags {
   readonly attach?: string[]
   readonly noAttach?: string[]
   readonly attachDependencies?: boolean
@@ -56,10 +54,7 @@ export async function upAttached(
     return services.length === 0 || services.includes(service) || (f.attachDependencies ?? false)
   }
 
-  const hasStatus = f.abortOnContainerExit || f.abortOnContainerFailure || f.exitCodeFrom
-  /** Whether all others are stopped because a container has ended with this exit code. */
-  const shouldAbort = (code: number): boolean => (f.abortOnContainerFailure ? code !== 0 : Boolean(hasStatus))
-  let firstExit: number | null = null
+  const policy = new AbortPolicy(f)
   let isStopping = false
   let isUp = false
   let end = (): void => {}
@@ -118,14 +113,13 @@ export async function upAttached(
     if (e.Action !== 'die' || !running.has(ID)) return
     ended.set(ID, (e.timeNano / 1e9).toFixed(6))
     const code = Number(Attributes.exitCode ?? 0)
-    if (isShown(Attributes[LABEL.service] ?? ''))
-      context.cli.out(`${output.shortName(running.get(ID)!)} exited with code ${code}\n`)
+    const service = Attributes[LABEL.service] ?? ''
+    const container = output.shortName(running.get(ID)!)
+    if (isShown(service)) context.cli.out(`${container} exited with code ${code}\n`)
     running.delete(ID)
     awaitingExit.delete(ID)
     if (running.size === 0) resolveAllExited()
-    const isAsked = f.exitCodeFrom ? Attributes[LABEL.service] === f.exitCodeFrom : shouldAbort(code)
-    if (isAsked) firstExit ??= code
-    if (shouldAbort(code) && !isStopping) {
+    if (policy.onExit(service, container, code) && !isStopping) {
       context.cli.err('Aborting on container exit...\n')
       stop()
         .catch((error: Error) => context.warn(error.message))
@@ -164,10 +158,8 @@ export async function upAttached(
     }
     await Promise.all((await left()).map((c) => api.post(`/containers/${c.Id}/kill`).catch(unlessExited)))
   }
-  /** The exit code of the service in --exit-code-from or, without it, of the container that made the others stop. */
-  const exitCode = async (): Promise<number> => {
-    if (firstExit !== null || !f.exitCodeFrom) return firstExit ?? 0
-    const [c] = await context.containers(name, { services: [f.exitCodeFrom] })
+  const exitCode = async (service: string): Promise<number> => {
+    const [c] = await context.containers(name, { services: [service] })
     return c ? (await states.inspect(c.Id)).State.ExitCode : 0
   }
   const rules = f.watch ? rulesOf(context, context.project(services, f.deps)) : []
@@ -191,6 +183,8 @@ export async function upAttached(
         project = p
         for (const s of [f.exitCodeFrom, ...(f.attach ?? [])])
           if (s && !(s in p.services)) throw new Exit(1, `no such service: ${s}`)
+        policy.setProject(p)
+        for (const c of plan.kept) if (UP.includes(c.State)) policy.onStart(c.Labels[LABEL.service]!)
         const names = [
           ...plan.kept.map(containerName),
           ...plan.steps.flatMap((s) => (s.do === 'create' ? [s.name] : [])),
@@ -204,9 +198,10 @@ export async function upAttached(
         if (isShown(service)) await output.follow(id, container)
         if (isStopping) throw new Exit(130)
       },
-      aroundStart: (id, send) => {
+      aroundStart: (id, service, send) => {
         if (isStopping) throw new Exit(130)
         awaitingExit.add(id)
+        policy.onStart(service)
         const request = send()
         starts.push(request)
         return request
@@ -232,7 +227,7 @@ export async function upAttached(
     // The engine may answer a stop before it sends the event that the container has ended.
     const last = [...output.streams.values(), ...(isStopping && running.size > 0 ? [allExited] : [])]
     await Promise.race([Promise.all(last), new Promise((resolve) => setTimeout(resolve, 1000).unref())])
-    if (hasStatus && interrupts === 0) status = await exitCode()
+    if (interrupts === 0) status = await policy.status(exitCode)
   } finally {
     process.off('SIGINT', interrupt).off('SIGTERM', interrupt)
     await (watching as Watching | null)?.close()

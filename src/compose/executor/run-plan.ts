@@ -34,7 +34,7 @@ export interface Run {
   /** Called before a container starts, so that the caller can attach to it and misses no output. */
   readonly beforeStart: (id: string, name: string, service: string) => Promise<void>
   /** Wraps the request that starts or restarts a container, so that the caller can wait for it, or refuse to send it. */
-  readonly aroundStart?: (id: string, send: () => Promise<unknown>) => Promise<unknown>
+  readonly aroundStart?: (id: string, service: string, send: () => Promise<unknown>) => Promise<unknown>
   /** Where the output of a container's hooks is shown, if anywhere. */
   readonly hookOutput?: (name: string, service: string) => HookOutput | undefined
 }
@@ -138,7 +138,7 @@ async function perform(
         async () => {
           const send = (): Promise<unknown> =>
             api.post(`/containers/${id}/${s.do}`, { query: isRestart ? { t: timeout } : {} })
-          await (run.aroundStart?.(id, send) ?? send())
+          await (run.aroundStart?.(id, s.service, send) ?? send())
           const { post_start } = run.project.services[s.service]!
           if (post_start) await runHooks(api, post_start, id, run.hookOutput?.(s.name, s.service))
         },
