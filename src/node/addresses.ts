@@ -110,6 +110,15 @@ export function chooseAddresses(given: NodeAddresses, defaultAdvertiseAddr: stri
 export const separateDataPathAddress = ({ advertiseAddress, dataPathAddress }: NodeAddresses): string =>
   dataPathAddress === resolveDataPathAddress('', advertiseAddress) ? '' : dataPathAddress
 
+/** @throws invalid `badAddress` if the host is neither an IP address nor a name that could be resolved */
+function managerAddress(value: string): string {
+  const address = splitHostPort(value, 2377, 'manager')
+  const { host } = address
+  if (isIP(host) === 0 && (/[^\w.-]/.test(host) || /^\d+(?:\.\d+)+$/.test(host)))
+    throw invalid('badAddress', `manager "${value}": use an IP address or a host name, with an optional port`)
+  return joinHostPort(address)
+}
+
 /**
  * The node's state after the address of its host or of its managers has changed. Addresses that were equal to the old
  * one follow it; addresses that the operator chose separately stay.
@@ -121,7 +130,7 @@ export function withNewAddresses(before: NodeState, request: SwarmMoveRequest): 
   const host =
     given === '' ? old.host : splitHostPort(resolveAdvertiseAddress(given, before.listenAddress, ''), 2377, given).host
   const { port } = given === '' ? old : splitHostPort(given, old.port, 'advertise address')
-  const managers = request.managers.map((m) => joinHostPort(splitHostPort(m, 2377, 'manager')))
+  const managers = request.managers.map(managerAddress)
   return {
     ...before,
     advertiseAddress: joinHostPort({ host, port }),

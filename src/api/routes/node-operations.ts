@@ -6,6 +6,7 @@ import { update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
 import { list, type Query, text } from '../query.js'
 import { clientGone } from '../streams.js'
+import { warnInHeader } from '../unknown-fields.js'
 
 type P = { Params: { id: string } }
 
@@ -21,16 +22,33 @@ const POLL_INTERVAL_MS = 200
 /** How long a node has to start and finish the clean-up, in ms. One that was off meanwhile does nothing later. */
 const PRUNE_TIMEOUT_MS = 600_000
 
+/** How long a node has to get a session with a manager that it was given, in ms. */
+const SESSION_TIMEOUT_MS = 5000
+
+/** Returns whether this node got a session in time. */
+async function awaitSession({ cluster, clock }: ApiModules): Promise<boolean> {
+  const deadlineMs = clock.monotonic() + SESSION_TIMEOUT_MS
+  while (cluster.state().isDisconnected && clock.monotonic() < deadlineMs) await clock.sleep(POLL_INTERVAL_MS)
+  return !cluster.state().isDisconnected
+}
+
 /** Shoal's own calls for nodes (docs/api.md). */
 export function registerNodeOperations(app: FastifyInstance, m: ApiModules): void {
   app.post('/shoal/node/address', async (request, reply) => {
     const q = request.query as Query
+    const managers = list(q, 'manager')
     await m.cluster.move({
       listenAddress: text(q, 'listenAddr'),
       advertiseAddress: text(q, 'advertiseAddr'),
       dataPathAddress: text(q, 'dataPathAddr'),
-      managers: list(q, 'manager'),
+      managers,
     })
+    // The addresses are kept all the same, since a manager may get one of them later.
+    if (managers.length > 0 && !(await awaitSession(m)))
+      warnInHeader(
+        reply,
+        `no manager has accepted this node at ${managers.join(', ')}: it keeps trying, and is down until then. Check the address; the log of shoald has the error`,
+      )
     return reply.code(204).send()
   })
 

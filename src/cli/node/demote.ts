@@ -1,6 +1,7 @@
 import { type Clock, systemClock } from '../../common/clock.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
+import { getNode } from '../node-reference.js'
 import { NOTICE_DELAY_MS } from '../polling.js'
 
 const POLL_MS = 200
@@ -25,6 +26,16 @@ export async function demoteIfDown(api: Api, cli: Cli, path: string, demote: () 
   if (node.Spec.Role !== 'manager' || (node.Status.State !== 'down' && node.ManagerStatus)) return
   await demote()
   if (node.ManagerStatus) await waitUntilDemoted(api, cli, node)
+}
+
+/** Splits the nodes into the others and the manager in use, which takes no more requests once it is demoted. */
+export async function selfLast(api: Api, names: readonly string[]): Promise<(readonly string[])[]> {
+  if (names.length < 2) return [names]
+  const { Swarm } = await api.get<{ Swarm: { NodeID: string } }>('/info')
+  // An unknown name is reported when it is its turn.
+  const nodes = await Promise.all(names.map((name) => getNode<NodeJson>(api, name).catch(() => null)))
+  const isSelf = (i: number): boolean => nodes[i]?.ID === Swarm.NodeID
+  return [names.filter((_, i) => !isSelf(i)), names.filter((_, i) => isSelf(i)).slice(0, 1)]
 }
 
 /** Returns when the node is no longer a Raft member. Until then the quorum may need it. @throws Exit */

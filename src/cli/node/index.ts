@@ -15,7 +15,7 @@ import {
 import { findNodes, getNode } from '../node-reference.js'
 import { printTasks, type TaskJson } from '../task-rows.js'
 import { registerAdd } from './add.js'
-import { demoteIfDown, waitUntilDemoted } from './demote.js'
+import { demoteIfDown, selfLast, waitUntilDemoted } from './demote.js'
 import { finishDrain, moveVolumesFirst } from './drain.js'
 import { prettyNode } from './pretty.js'
 
@@ -81,7 +81,8 @@ async function updateAddresses(cli: Cli, name: string, f: UpdateFlags): Promise<
     throw new Exit(1, `addresses can only be changed on the node itself; run there: shoal node update ... self`)
   const others = [f.availability, f.labelAdd, f.labelRm, f.role, f.order, f.wait]
   if (others.some((v) => v !== undefined)) throw new Exit(1, 'address flags cannot be combined with other flags')
-  await (await cli.api()).post('/shoal/node/address', { query })
+  const warning = await (await cli.api()).postForWarning('/shoal/node/address', { query })
+  if (warning !== null) cli.err(`WARNING: ${warning}\n`)
   cli.out('self\n')
   return true
 }
@@ -201,19 +202,20 @@ export function registerNode(parent: Command, cli: Cli): void {
       .argument('<node...>')
       .action(async (names: string[]) => {
         const api = await cli.api()
-        const leaving: NodeJson[] = []
-        for (const name of names) {
-          const n = await getNode<NodeJson>(api, name)
-          if (verb === 'demote' && n.ManagerStatus) leaving.push(n)
-          if (n.Spec.Role === role) {
-            cli.out(`Node ${n.ID} is already a ${role}.\n`)
-            continue
+        for (const group of verb === 'demote' ? await selfLast(api, names) : [names]) {
+          const leaving: NodeJson[] = []
+          for (const name of group) {
+            const n = await getNode<NodeJson>(api, name)
+            if (verb === 'demote' && n.ManagerStatus) leaving.push(n)
+            if (n.Spec.Role === role) {
+              cli.out(`Node ${n.ID} is already a ${role}.\n`)
+              continue
+            }
+            await change(name, (spec) => ({ ...spec, Role: role }))
+            cli.out(`${verb === 'promote' ? 'Node' : 'Manager'} ${name} ${done}\n`)
           }
-          await change(name, (spec) => ({ ...spec, Role: role }))
-          cli.out(`${verb === 'promote' ? 'Node' : 'Manager'} ${name} ${done}\n`)
+          for (const n of leaving) await waitUntilDemoted(api, cli, n)
         }
-        // Only now, since one of them may be the node that takes the requests.
-        for (const n of leaving) await waitUntilDemoted(api, cli, n)
       })
   }
 
