@@ -244,10 +244,10 @@ const webSockets = new WebSocketServer({
  */
 const KEEP_ALIVE_MS = 30_000
 
-const HEAD_WAIT_MS = 200
+const HEAD_WAIT_MS = 2000
 
 /**
- * Waits until the client has read the head of the response, for a fifth of a second at most. Docker's Python client reads the
+ * Waits until the client has read the head of the response, for two seconds at most. Docker's Python client reads the
  * head through a buffer and the rest from the bare socket: output that arrives together with the head would be lost to it.
  */
 export async function waitForHeadersRead(m: Pick<ApiModules, 'clock' | 'unreadBytes'>, socket: Duplex): Promise<void> {

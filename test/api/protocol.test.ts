@@ -5,7 +5,7 @@ import { Duplex, PassThrough } from 'node:stream'
 import test from 'ava'
 import type { Authorizer, HostSupport } from '../../src/api/index.js'
 import { pump } from '../../src/api/streams.js'
-import { conflict, notFound, ShoalError, systemClock } from '../../src/common/index.js'
+import { conflict, invalid, notFound, ShoalError, systemClock } from '../../src/common/index.js'
 import type { Attachment } from '../../src/engine/index.js'
 import { type Answer, ask, message, serve } from './serve.js'
 
@@ -553,8 +553,20 @@ for (const reads of [true, false])
     await pump({ clock, unreadBytes: () => (++asked < 3 || !reads ? 300 : 0) }, socket, attachment)
     t.is(Buffer.concat(sent).toString(), 'output')
     t.is(askedAtWrite, asked)
-    t.is(asked, reads ? 3 : 200)
+    t.is(asked, reads ? 3 : 2000)
   })
+
+test('the error of an exec waits until the client has read the head of the response', async (t) => {
+  let checks = 0
+  const containers = {
+    execInspect: () => ({ id: 'e' }),
+    execCheckStart() {},
+    execStart: () => Promise.reject(invalid('noCommand', 'executable file not found')),
+  }
+  const socket = await serve(t, { containers, unreadBytes: () => (++checks < 2 ? 300 : 0) })
+  t.regex((await ask(socket, 'POST', '/exec/e/start', {})).text, /executable file not found/)
+  t.true(checks > 0)
+})
 
 test('an authorization plugin sees what is asked and answered, and refuses either; without its answer nothing is done', async (t) => {
   const asked: [string, Record<string, unknown>][] = []

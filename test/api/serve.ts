@@ -30,6 +30,7 @@ export interface Parts {
   readonly facts?: object
   readonly logger?: Logger
   readonly buildkit?: BuildKit
+  readonly unreadBytes?: () => number
 }
 
 /** The API in front of an engine of which each test brings the part it needs; answers the listening server. */
@@ -77,7 +78,7 @@ export async function listen(
     logger: parts.logger ?? nullLogger,
     builder: { cancel: () => {} },
     buildkit: parts.buildkit,
-    unreadBytes: () => 0,
+    unreadBytes: parts.unreadBytes ?? (() => 0),
   } as unknown as ApiModules)
   const server = api.listener(tls)
   await new Promise<void>((resolve) => server.listen(where, resolve))

@@ -5,7 +5,7 @@ import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { EXEC_BODY } from '../convert/container-shape.js'
 import { type Query, terminalSize } from '../query.js'
-import { atLeast, frame, hijack, pump, streamType } from '../streams.js'
+import { atLeast, frame, hijack, pump, streamType, waitForHeadersRead } from '../streams.js'
 
 interface ExecBody {
   AttachStdin?: boolean
@@ -21,7 +21,7 @@ interface ExecBody {
   WorkingDir?: string
 }
 
-/** Long enough for a client on this host to have read what came before, in ms. */
+/** Time for a client to read the headers, in ms. Over TCP the daemon can only see that they have arrived. */
 const HEADER_FLUSH_DELAY_MS = 20
 
 /** The calls about commands in running containers. */
@@ -86,6 +86,7 @@ export function registerExec(app: FastifyInstance, m: ApiModules): void {
     } catch (e) {
       // For the same clients, this waits until they have read the headers.
       await m.clock.sleep(HEADER_FLUSH_DELAY_MS)
+      await waitForHeadersRead(m, socket)
       // The error is in the stream. Clients then get the exit code from exec inspect.
       const data = Buffer.from(`${e instanceof ShoalError ? e.message : String(e)}\r\n`)
       socket.end(isRaw ? data : frame({ stream: 'stdout', data }))
