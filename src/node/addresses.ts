@@ -114,7 +114,7 @@ export const separateDataPathAddress = ({ advertiseAddress, dataPathAddress }: N
 function managerAddress(value: string): string {
   const address = splitHostPort(value, 2377, 'manager')
   const { host } = address
-  if (isIP(host) === 0 && (/[^\w.-]/.test(host) || /^\d+(?:\.\d+)+$/.test(host)))
+  if (isIP(host) === 0 && (!/^[\w.-]+$/.test(host) || /^\d+(?:\.\d+)+$/.test(host)))
     throw invalid('badAddress', `manager "${value}": use an IP address or a host name, with an optional port`)
   return joinHostPort(address)
 }

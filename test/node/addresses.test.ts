@@ -27,7 +27,7 @@ test('a manager address is an IP address or a host name', (t) => {
   const given = (address: string) => withNewAddresses(before, { ...nothing, managers: [address] })
   for (const good of ['m1:2377', 'm_1.example.org.:99', '[fd00::1]:2377'])
     t.is(given(good).remoteManagers[0]!.address, good)
-  for (const bad of ['10.0.1,1', '10.0.1.312', '10.0.512', 'm1 m2'])
+  for (const bad of ['10.0.1,1', '10.0.1.312', '10.0.512', 'm1 m2', '', ':2377'])
     t.throws(() => given(bad), { code: 'badAddress', message: /use an IP address or a host name/ })
 })
 
