@@ -1,4 +1,5 @@
 import type { Readable } from 'node:stream'
+import { setTimeout as sleep } from 'node:timers/promises'
 import type { EngineClient } from '../../common/engine-client.js'
 import { jsonObjects } from '../../common/engine-client.js'
 import { Exit } from '../../common/exit.js'
@@ -18,6 +19,7 @@ export interface InspectedContainer {
     readonly Status: string
     readonly Running: boolean
     readonly ExitCode: number
+    readonly StartedAt?: string
     readonly Health?: { readonly Status: string }
   }
 }
@@ -31,6 +33,9 @@ export interface ContainerEvent {
 
 /** A state to wait for. With `running_or_healthy`, a container without a health check only has to run. */
 export type Condition = 'service_healthy' | 'service_completed_successfully' | 'running_or_healthy'
+
+/** How long a container without a health check must keep running, in ms. Docker Compose first looks after this time. */
+const MIN_RUN_MS = 500
 
 /** Follows the states of a project's containers. The engine reports changes by events, so nothing is polled. */
 export class ContainerWatcher {
@@ -113,9 +118,12 @@ export class ContainerWatcher {
         hasChanged = false
         const c = await this.inspect(id)
         const wanted = typeof condition === 'string' ? condition : condition(c.Config.Labels?.[LABEL.service] ?? '')
-        if (isMet(c, wanted)) return
-        if (signal?.aborted)
-          throw new Exit(1, `timeout: container ${c.Name.slice(1)} is ${c.State.Health?.Status ?? c.State.Status}`)
+        const isMetNow = isMet(c, wanted)
+        if (isMetNow && (wanted !== 'running_or_healthy' || (await this.#keepsRunning(c)))) return
+        if (signal?.aborted) {
+          const state = isMetNow ? 'not running' : (c.State.Health?.Status ?? c.State.Status)
+          throw new Exit(1, `timeout: container ${c.Name.slice(1)} is ${state}`)
+        }
         if (hasChanged) continue
         await new Promise<void>((resolve) => {
           changed = resolve
@@ -126,6 +134,15 @@ export class ContainerWatcher {
       off()
       this.#disconnectListeners.delete(wake)
     }
+  }
+
+  /** A container that fails at once runs for a moment too. Without a health check, only time shows the difference. */
+  async #keepsRunning({ Id, State }: InspectedContainer): Promise<boolean> {
+    if (State.Health?.Status === 'healthy') return true
+    await sleep(MIN_RUN_MS)
+    const later = (await this.inspect(Id)).State
+    const hasSucceeded = later.Status === 'exited' && later.ExitCode === 0
+    return hasSucceeded || (later.Status === 'running' && later.StartedAt === State.StartedAt)
   }
 }
 
