@@ -12,6 +12,7 @@ import {
 import { type DialGrpc, dialGrpc, openServerStream, type TlsIdentity } from '../../common/grpc/index.js'
 import {
   type Clock,
+  isKind,
   notFound,
   runInSlices,
   ShoalError,
@@ -20,7 +21,7 @@ import {
   unavailable,
 } from '../../common/index.js'
 import type { Dispatcher } from '../dispatcher/index.js'
-import { millis, stateOf, timestamp } from '../objects/index.js'
+import { isLostNode, millis, stateOf, timestamp } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { Channel } from './channel.js'
 import { LogCursor } from './cursor.js'
@@ -35,6 +36,9 @@ const SORT_WINDOW_MS = 5_000
 const FOLLOW_SORT_WINDOW_MS = 500
 /** How long to wait before a followed log is requested again from a node that lost its session, in ms. */
 const RESUBSCRIBE_MS = 1_000
+/** Without `follow`: for how long a healthy node without a session is asked again, and how often, in ms. */
+const RECONNECT_TIMEOUT_MS = 5_000
+const RECONNECT_POLL_MS = 200
 
 /** How many nodes are asked in one iteration of the event loop. */
 const SUBSCRIPTIONS_PER_SLICE = 20
@@ -222,11 +226,27 @@ export class LogBroker {
     )
   }
 
+  /** A healthy node has no session while it moves to another manager. It is asked again, unless lines would be repeated. */
   async #pump(nodeId: string, options: LogRequest, channel: Sink, signal: AbortSignal): Promise<void> {
-    try {
-      for await (const message of this.#ofNode(nodeId, options, signal)) if (!(await channel.push(message))) return
-    } catch (e) {
-      if (!signal.aborted) await channel.push(this.#warning(nodeId, options.taskIds, ShoalError.from(e).message))
+    const { store, clock } = this.modules
+    const deadlineMs = clock.monotonic() + RECONNECT_TIMEOUT_MS
+    let hasAnswered = false
+    while (!signal.aborted) {
+      try {
+        for await (const message of this.#ofNode(nodeId, options, signal)) {
+          hasAnswered = true
+          if (!(await channel.push(message))) break
+        }
+        return
+      } catch (e) {
+        const node = store.view().get('node', nodeId)
+        const isHealthy = !isLostNode(node) && !node?.status?.unresponsive
+        if (hasAnswered || !isHealthy || !isKind(e, 'unavailable') || clock.monotonic() >= deadlineMs) {
+          if (!signal.aborted) await channel.push(this.#warning(nodeId, options.taskIds, ShoalError.from(e).message))
+          return
+        }
+      }
+      await clock.sleep(RECONNECT_POLL_MS, signal).catch(() => {}) // the reader has left
     }
   }
 

@@ -5,12 +5,16 @@ import {
   LogChunk,
   LogLine,
   LogRequest,
+  Node,
+  NodeState,
+  NodeStatus,
   Service,
   ServiceLogsRequest,
   Task,
   TaskState,
   TaskStatus,
 } from '#proto'
+import { unavailable } from '../../../src/common/index.js'
 import { Channel } from '../../../src/manager/logs/channel.js'
 import { LogBroker, type LogModules } from '../../../src/manager/logs/index.js'
 import { leadingStore } from '../support/cluster.js'
@@ -44,7 +48,7 @@ async function cluster(kept: readonly KeptLog[] = []) {
   const end = new AbortController()
   const seen: string[] = []
   return {
-    ...{ clock, subscriptions, seen, end },
+    ...{ store, clock, subscriptions, seen, end },
     async setTask(id: string, state: TaskState, pid = 0): Promise<void> {
       const status = TaskStatus.create({ state, container: pid ? ContainerStatus.create({ pid }) : null })
       await store.update((tx) => {
@@ -105,6 +109,32 @@ test('when a node loses its session, its log continues without a repeated or mis
   t.deepEqual(c.seen, ['one', 'two', 'warning', 'three', 'four'])
   c.end.abort()
   await reading
+})
+
+/** Reads a log without `follow`. Each subscription gets the next list of answers, and the last list is repeated. */
+async function readOnce(status: Partial<NodeStatus>, script: (Partial<LogChunk> | Error)[][]) {
+  const c = await cluster()
+  await c.store.update((tx) => tx.create('node', Node.create({ id: 'node-a', status: NodeStatus.create(status) })))
+  await c.setTask('a', TaskState.TASK_RUNNING)
+  const reading = c.read({ tail: -1 })
+  await c.clock.advance(1)
+  for (let i = 0; i < c.subscriptions.length; i++) {
+    for (const answer of script[i] ?? script.at(-1)!) await c.answer(i, answer)
+    await c.clock.advance(200)
+  }
+  await reading
+  return { seen: c.seen, attempts: c.subscriptions.length }
+}
+
+test('a healthy node that is moving its session is asked again, for a while and only before its first line', async (t) => {
+  const ready = { state: NodeState.NODE_READY }
+  const lost = unavailable('sessionLost', 'the session ended')
+  const lines = [line('a', 1, 'one')]
+  t.deepEqual(await readOnce(ready, [[lost], [{ lines, end: true }]]), { seen: ['one'], attempts: 2 })
+  t.deepEqual(await readOnce(ready, [[lost]]), { seen: ['warning'], attempts: 26 })
+  t.is((await readOnce(ready, [[{ lines }, lost]])).attempts, 1)
+  for (const status of [{ state: NodeState.NODE_DOWN }, { ...ready, unresponsive: true }])
+    t.deepEqual(await readOnce(status, [[lost]]), { seen: ['warning'], attempts: 1 })
 })
 
 test('existing lines are sorted by time, and a node that does not answer holds them back only for a while', async (t) => {
