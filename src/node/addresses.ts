@@ -110,13 +110,15 @@ export function chooseAddresses(given: NodeAddresses, defaultAdvertiseAddr: stri
 export const separateDataPathAddress = ({ advertiseAddress, dataPathAddress }: NodeAddresses): string =>
   dataPathAddress === resolveDataPathAddress('', advertiseAddress) ? '' : dataPathAddress
 
-/** @throws invalid `badAddress` if the host is neither an IP address nor a name that could be resolved */
-function managerAddress(value: string): string {
-  const address = splitHostPort(value, 2377, 'manager')
-  const { host } = address
-  if (isIP(host) === 0 && (!/^[\w.-]+$/.test(host) || /^\d+(?:\.\d+)+$/.test(host)))
-    throw invalid('badAddress', `manager "${value}": use an IP address or a host name, with an optional port`)
-  return joinHostPort(address)
+const isHost = (host: string): boolean =>
+  isIP(host) !== 0 || (/^[\p{L}\p{N}_.-]+$/u.test(host) && !/^\d+(?:\.\d+)+$/.test(host))
+
+/** One usable address is enough, since the agent tries all. @throws invalid `badAddress` if there is none */
+function managerAddresses(values: readonly string[]): string[] {
+  const addresses = values.map((value) => splitHostPort(value, 2377, 'manager'))
+  if (values.length > 0 && !addresses.some(({ host }) => isHost(host)))
+    throw invalid('badAddress', `manager "${values[0]}": use an IP address or a host name, with an optional port`)
+  return addresses.map(joinHostPort)
 }
 
 /**
@@ -130,7 +132,7 @@ export function withNewAddresses(before: NodeState, request: SwarmMoveRequest): 
   const host =
     given === '' ? old.host : splitHostPort(resolveAdvertiseAddress(given, before.listenAddress, ''), 2377, given).host
   const { port } = given === '' ? old : splitHostPort(given, old.port, 'advertise address')
-  const managers = request.managers.map(managerAddress)
+  const managers = managerAddresses(request.managers)
   return {
     ...before,
     advertiseAddress: joinHostPort({ host, port }),

@@ -29,6 +29,8 @@ test('a manager address is an IP address or a host name', (t) => {
     t.is(given(good).remoteManagers[0]!.address, good)
   for (const bad of ['10.0.1,1', '10.0.1.312', '10.0.512', 'm1 m2', '', ':2377'])
     t.throws(() => given(bad), { code: 'badAddress', message: /use an IP address or a host name/ })
+  const withUnsetVariable = withNewAddresses(before, { ...nothing, managers: ['10.0.1.1', ''] })
+  t.is(withUnsetVariable.remoteManagers[0]!.address, '10.0.1.1:2377')
 })
 
 test('a node that finds no manager is given their addresses', (t) => {
