@@ -14,7 +14,9 @@ async function waitFor(states: object[], signal?: AbortSignal): Promise<number> 
     if (states.length > 0) events.write(`${JSON.stringify({ Action: 'die', Actor: { ID: 'a' } })}\n`)
     return { Id: 'a', Name: '/a', Config: {}, State }
   }
-  const watcher = new ContainerWatcher({ get, stream: async () => events } as unknown as EngineClient, 'p')
+  const watcher = new ContainerWatcher({ get, stream: async () => events } as unknown as EngineClient, 'p', {
+    sleep: async () => {},
+  })
   await watcher.until('a', 'running_or_healthy', signal).finally(() => watcher.close())
   return states.length
 }

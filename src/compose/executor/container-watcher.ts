@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { type Clock, systemClock } from '../../common/clock.js'
 import type { EngineClient } from '../../common/engine-client.js'
 import { jsonObjects } from '../../common/engine-client.js'
 import { Exit } from '../../common/exit.js'
@@ -48,6 +48,7 @@ export class ContainerWatcher {
   constructor(
     readonly api: EngineClient,
     readonly project: string,
+    private readonly clock: Pick<Clock, 'sleep'> = systemClock,
   ) {}
 
   /** Subscribes to the events. After this has resolved, none is missed. */
@@ -139,7 +140,7 @@ export class ContainerWatcher {
   /** A container that fails at once runs for a moment too. Without a health check, only time shows the difference. */
   async #keepsRunning({ Id, State }: InspectedContainer): Promise<boolean> {
     if (State.Health?.Status === 'healthy') return true
-    await sleep(MIN_RUN_MS)
+    await this.clock.sleep(MIN_RUN_MS)
     const later = (await this.inspect(Id)).State
     const hasSucceeded = later.Status === 'exited' && later.ExitCode === 0
     return hasSucceeded || (later.Status === 'running' && later.StartedAt === State.StartedAt)
