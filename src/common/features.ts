@@ -51,10 +51,19 @@ const SINCE_0_3_0: readonly string[] = [
   'domain-checks',
 ]
 
+const SINCE_0_4_0: readonly string[] = [
+  'volume-groups',
+  'volume-writers',
+  'volume-protection',
+  'former-copies',
+  'failover-after',
+]
+
 /** The features by the release that added them, the oldest first. */
 const RELEASES: readonly (readonly [string, readonly string[]])[] = [
   ['0.2.0', SINCE_0_2_0],
   ['0.3.0', SINCE_0_3_0],
+  ['0.4.0', SINCE_0_4_0],
 ]
 
 /**

@@ -5,7 +5,7 @@ import { conflict } from '../../common/index.js'
 import { badSpec, hasFeature, hostnameOf, requireManagers, reservedCpus } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { HOME_LABEL } from '../volumes/contract.js'
-import { findVolume } from '../volumes/homes.js'
+import { findVolume } from '../volumes/lookup.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { TOLERANCE } from './options.js'
 

@@ -11,7 +11,7 @@ import {
 } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
 import { dependencyOutage, serviceFailure, serviceOutage } from '../problems/problem-key.js'
-import { volumeName } from '../volumes/volume-index.js'
+import { volumeName } from '../volumes/lookup.js'
 
 const subjectOf = ({ spec }: Service): Subject => ({ type: 'service', name: spec?.annotations?.name ?? '' })
 

@@ -3,7 +3,7 @@ import { newObjectId, ShoalError, type Timer, unavailable } from '../../common/i
 import type { Logger } from '../../common/log.js'
 import { hasMinAvailable, millis, restoreBlocker, WorkLoop } from '../objects/index.js'
 import type { Commit, StoreEvent } from '../store/index.js'
-import { findVolume } from '../volumes/homes.js'
+import { findVolume } from '../volumes/lookup.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
 import { activeRun, endRun, isOnNode, type Outcome, volumeOfJob } from './jobs.js'
 import { RECONNECT_DELAY_MS, SCHEDULE_POLL_MS } from './options.js'

@@ -22,7 +22,8 @@ import {
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { findVolume, listOf, requireHomeAllowed, requireNoMove, requireVolumeNode } from '../volumes/homes.js'
+import { listOf, requireHomeAllowed, requireNoMove, requireVolumeNode } from '../volumes/homes.js'
+import { findVolume } from '../volumes/lookup.js'
 import { requireSizeSupport } from '../volumes/sizes.js'
 import { commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
 import { confirmLabels } from './confirmation.js'

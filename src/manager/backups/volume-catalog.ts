@@ -25,10 +25,11 @@ import {
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { BACKUP_LABEL, backupLabels } from '../volumes/contract.js'
-import { findVolume, labelsOf, listOf, mountLabels } from '../volumes/homes.js'
+import { labelsOf, listOf, mountLabels } from '../volumes/homes.js'
+import { findVolume, volumeName } from '../volumes/lookup.js'
 import { sizeObstacle } from '../volumes/sizes.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
-import { type ServiceUse, VolumeIndex, volumeName } from '../volumes/volume-index.js'
+import { type ServiceUse, VolumeIndex } from '../volumes/volume-index.js'
 import { activeRun, jobOf } from './jobs.js'
 import { type Policy, parsePolicy } from './policy.js'
 

@@ -22,9 +22,10 @@ import {
   volumeJobId,
 } from '../objects/index.js'
 import { VOLUME_HOMES } from './contract.js'
+import { volumeName } from './lookup.js'
 import { claimants, latestRetiredCopy, nodesWithLaterCopy } from './reported-copies.js'
 import { standbyStatus } from './standby-state.js'
-import { copyIdFor, type VolumeIndex, volumeName } from './volume-index.js'
+import { copyIdFor, type VolumeIndex } from './volume-index.js'
 
 /** For how many volumes one message gives a remedy. */
 const REMEDIES_MAX = 5

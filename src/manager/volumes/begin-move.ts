@@ -25,7 +25,6 @@ import { isMissing, newerCopyNode, unavailability } from './availability.js'
 import { VOLUME_HOMES } from './contract.js'
 import { lackOfSpace } from './free-space.js'
 import {
-  findVolume,
   labelsOf,
   listOf,
   newVolume,
@@ -36,12 +35,13 @@ import {
   volumeWithHome,
   withNewCopy,
 } from './homes.js'
+import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
 import { currentCopy, needsConversion, requireSizeSupport, wantedSizeBytes } from './sizes.js'
 import { canTakeMove } from './standby-placement.js'
 import { objectionTo, tasksOf } from './target-checks.js'
 import { isSoleUser, volumeUses } from './uses.js'
-import { VolumeIndex, volumeName } from './volume-index.js'
+import { VolumeIndex } from './volume-index.js'
 
 /**
  * Checks a move, and writes it unless it is a dry run. A volume without a home gets one. Asking again for a move that

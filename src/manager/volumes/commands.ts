@@ -6,7 +6,6 @@ import type { ReadView, Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isMissing, lostHomeRemedy } from './availability.js'
 import { VOLUME_HOMES } from './contract.js'
 import {
-  findVolume,
   labelsOf,
   listOf,
   newVolume,
@@ -18,10 +17,11 @@ import {
   saveVolume,
   withNewCopy,
 } from './homes.js'
+import { findVolume, volumeName } from './lookup.js'
 import { withMoveEnded } from './move-plan.js'
 import { endQueuedMove } from './queued-moves.js'
 import { formerHome, nodesWithLaterCopy } from './reported-copies.js'
-import { isPerNode, VolumeIndex, volumeName } from './volume-index.js'
+import { isPerNode, VolumeIndex } from './volume-index.js'
 
 /** Ends the move of the volume and of those that move with it. The home stays. @throws conflict `notMoving` */
 export function cancelMove(tx: Transaction, name: string, nowMs: number): void {

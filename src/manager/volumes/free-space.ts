@@ -2,8 +2,8 @@
 import { type Node, type Volume, VolumeOrigin, VolumeState } from '#proto'
 import { binarySize, HOST_FREE_BYTES_MIN } from '../../common/index.js'
 import { hostnameOf } from '../objects/index.js'
+import { volumeName } from './lookup.js'
 import { wantedSizeBytes } from './sizes.js'
-import { volumeName } from './volume-index.js'
 
 /**
  * Why the node cannot reserve that many bytes; null if it can, or has not reported its space. The copies of `volumes`

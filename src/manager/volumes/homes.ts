@@ -15,16 +15,10 @@ import { conflict, notFound, type ShoalError } from '../../common/index.js'
 import { hasFeature, hostnameOf, isWanted, requireManagers, requireUnclaimed } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.js'
+import { findVolume, volumeName } from './lookup.js'
 import { laterCopies } from './reported-copies.js'
 import { withoutStandby } from './standby-state.js'
-import { VolumeIndex, volumeName } from './volume-index.js'
-
-/** The volume with exactly this name; null if it has no home. */
-export function findVolume(view: Pick<ReadView, 'byName' | 'list'>, name: string): Volume | null {
-  const found = view.byName('volume', name)
-  if (found === null || volumeName(found) === name) return found
-  return view.list('volume').find((v) => volumeName(v) === name) ?? null
-}
+import { VolumeIndex } from './volume-index.js'
 
 /** A volume without a home or generation. */
 export const newVolume = (id: string, name: string, labels: Readonly<Record<string, string>>): Volume =>

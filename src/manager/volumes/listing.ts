@@ -10,11 +10,12 @@ import {
 } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { unavailability } from './availability.js'
-import { findVolume, mountLabels } from './homes.js'
+import { mountLabels } from './homes.js'
+import { findVolume, volumeName } from './lookup.js'
 import { standbyObstacle } from './standby-placement.js'
 import { standbyState, standbyStatus } from './standby-state.js'
 import { tasksOf } from './target-checks.js'
-import { type NodeCopy, VolumeIndex, volumeName } from './volume-index.js'
+import { type NodeCopy, VolumeIndex } from './volume-index.js'
 
 /** A named local volume as `shoal volume ls --cluster` shows it. */
 export interface ClusterVolume {

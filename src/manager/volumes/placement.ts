@@ -4,10 +4,11 @@ import { hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isOutdated, nodeUnavailability, type Unavailability, unavailability } from './availability.js'
 import type { VolumeUse } from './contract.js'
-import { ambiguousMessage, findVolume, labelsOf, newVolume, saveVolume, withNewCopy } from './homes.js'
+import { ambiguousMessage, labelsOf, newVolume, saveVolume, withNewCopy } from './homes.js'
+import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
 import { isSoleUser, volumeUses } from './uses.js'
-import { isPerNode, VolumeIndex, volumeName } from './volume-index.js'
+import { isPerNode, VolumeIndex } from './volume-index.js'
 
 /** Where a task's volumes let it run. */
 export type VolumeConstraint =

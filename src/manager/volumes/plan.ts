@@ -4,14 +4,15 @@ import { equal, holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/i
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isOutdated } from './availability.js'
 import { BACKUP_LABEL, HOME_LABEL, isBackupLabel } from './contract.js'
-import { findVolume, labelsOf, mountLabels, newVolume, replaceTask, withNewCopy } from './homes.js'
+import { labelsOf, mountLabels, newVolume, replaceTask, withNewCopy } from './homes.js'
+import { findVolume, volumeName } from './lookup.js'
 import { planMove } from './move-plan.js'
 import { HomePolicy } from './policy.js'
 import { planQueuedMoves } from './queued-moves.js'
 import { formerHome, rejoinedHome } from './reported-copies.js'
 import { withKeptSize } from './sizes.js'
 import { sampleTask, volumeUses } from './uses.js'
-import { copyIdFor, VolumeIndex, volumeName } from './volume-index.js'
+import { copyIdFor, VolumeIndex } from './volume-index.js'
 
 /** One transaction. It fails with `outOfSequence` if a volume has changed since the plan was made. */
 export type VolumeWrite = (tx: Transaction) => void

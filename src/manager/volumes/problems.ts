@@ -8,9 +8,10 @@ import type { ReadView } from '../store/contract.js'
 import { newerCopyNode, type Unavailability, unavailability } from './availability.js'
 import { HOME_LABEL } from './contract.js'
 import { mountLabels } from './homes.js'
+import { volumeName } from './lookup.js'
 import { HomePolicy, isLeased } from './policy.js'
 import { nodesWithLaterCopy } from './reported-copies.js'
-import { VolumeIndex, volumeName } from './volume-index.js'
+import { VolumeIndex } from './volume-index.js'
 
 /** Volumes that services wait for, that lack the home that a label asks for, and tasks that run without their data. */
 export const volumeProblems: ProblemRule = (view) => {

@@ -10,10 +10,11 @@ import { conflict, STANDBY_LABEL } from '../../common/index.js'
 import { hostnameOf, isLostNode, millis } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isHomeWorking } from './availability.js'
-import { findVolume, noSuchVolume, restartUsers, saveVolume, withNewCopy } from './homes.js'
+import { noSuchVolume, restartUsers, saveVolume, withNewCopy } from './homes.js'
+import { findVolume, volumeName } from './lookup.js'
 import { withMoveEnded } from './move-plan.js'
 import { standbyStatus } from './standby-state.js'
-import { VolumeIndex, volumeName } from './volume-index.js'
+import { VolumeIndex } from './volume-index.js'
 
 /** Automatic failovers are over a minute apart, and each is a problem for 15 minutes. */
 const EARLIER_FAILOVERS_MAX = 15

@@ -6,7 +6,7 @@ import { queuedMoveBlocker, timestamp } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { beginMove } from './begin-move.js'
 import { saveVolume } from './homes.js'
-import { volumeName } from './volume-index.js'
+import { volumeName } from './lookup.js'
 
 /** Begins those that need not wait any longer. */
 export function planQueuedMoves(view: ReadView, nowMs: number, newId: () => string): ((tx: Transaction) => void)[] {

@@ -1,7 +1,8 @@
 // When the managers believe a node that reports a copy of a volume with a home. A former home knows all the ids.
 import { CopyState, type Node, type Volume } from '#proto'
 import { clusterMs, isIncompleteCopy, isLostNode, isManager } from '../objects/index.js'
-import { type NodeCopy, type VolumeIndex, volumeName } from './volume-index.js'
+import { volumeName } from './lookup.js'
+import type { NodeCopy, VolumeIndex } from './volume-index.js'
 
 /** How long before its former node was marked down a host may have joined again, in ms. */
 const REJOIN_OVERLAP_MS = 10 * 60_000

@@ -26,10 +26,10 @@ import { volumeOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from './contract.js'
 import { lackOfSpace } from './free-space.js'
-import { findVolume } from './homes.js'
+import { findVolume, volumeName } from './lookup.js'
 import { currentCopy, needsConversion, requireSizeSupport, sizeObstacle, wantedSizeBytes } from './sizes.js'
 import { sampleTask, volumeUses } from './uses.js'
-import { isPerNode, type NodeCopy, VolumeIndex, volumeName } from './volume-index.js'
+import { isPerNode, type NodeCopy, VolumeIndex } from './volume-index.js'
 
 const WARNING_PERCENT = 80
 const CRITICAL_PERCENT = 95

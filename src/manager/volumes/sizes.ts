@@ -5,7 +5,8 @@ import { conflict, labelledSizeBytes, SIZE_LABEL, withSizeLabel } from '../../co
 import { hasFeature, hostnameOf } from '../objects/index.js'
 import { VOLUME_SIZE } from './contract.js'
 import { mountLabels } from './homes.js'
-import { type VolumeIndex, volumeName } from './volume-index.js'
+import { volumeName } from './lookup.js'
+import type { VolumeIndex } from './volume-index.js'
 
 type Labels = Readonly<Record<string, string>>
 

@@ -7,13 +7,13 @@ import type { ReadView } from '../store/contract.js'
 import { isHomeWorking } from './availability.js'
 import { VOLUME_STANDBY, type VolumeUse } from './contract.js'
 import { lackOfSpace } from './free-space.js'
-import { findVolume } from './homes.js'
+import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
 import { currentCopy, needsConversion, sizeObstacle, wantedSizeBytes } from './sizes.js'
 import { standbyStatus } from './standby-state.js'
 import { affinityObstacle, objectionTo, tasksOf } from './target-checks.js'
 import { volumeUses } from './uses.js'
-import { type VolumeIndex, volumeName } from './volume-index.js'
+import type { VolumeIndex } from './volume-index.js'
 
 /** A node, or why there is none. */
 export type StandbyChoice =

@@ -14,11 +14,12 @@ import {
 import type { ReadView } from '../store/contract.js'
 import { isHomeWorking, newerCopyNode } from './availability.js'
 import { VOLUME_STANDBY } from './contract.js'
+import { volumeName } from './lookup.js'
 import type { VolumeWrite } from './plan.js'
 import { chooseStandby, isStandbyReady, nodeObstacle } from './standby-placement.js'
 import { standbyStatus, wantsStandby, withoutStandby } from './standby-state.js'
 import { tasksOf } from './target-checks.js'
-import { type VolumeIndex, volumeName } from './volume-index.js'
+import type { VolumeIndex } from './volume-index.js'
 
 /** How long a standby may fail before another node gets a full copy, in ms. */
 export const STANDBY_REPLACE_MS = 30 * 60_000

@@ -7,10 +7,11 @@ import { nodeFailure } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { isHomeWorking } from './availability.js'
 import { VOLUME_STANDBY } from './contract.js'
+import { volumeName } from './lookup.js'
 import { chooseStandby, type StandbyChoice, standbyObstacle } from './standby-placement.js'
 import { STANDBY_REPLACE_MS } from './standby-plan.js'
 import { failoverText, standbyStatus, wantsStandby } from './standby-state.js'
-import { VolumeIndex, volumeName } from './volume-index.js'
+import { VolumeIndex } from './volume-index.js'
 
 /** How long a failover is a problem, so that it is alerted also after a receiver's outage, in ms. */
 const FAILOVER_NOTICE_MS = 15 * 60_000

@@ -4,8 +4,9 @@ import { hostnameOf, isWanted } from '../objects/index.js'
 import { FILTERS, hasPlacementLabels, NodeInfo, PlacementPolicies, ServiceCounts } from '../placement/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { Unavailability } from './availability.js'
+import { volumeName } from './lookup.js'
 import { sizeObstacle, wantedSizeBytes } from './sizes.js'
-import { isPerNode, type VolumeIndex, volumeName } from './volume-index.js'
+import { isPerNode, type VolumeIndex } from './volume-index.js'
 
 /** One task for each slot that follows the volume, with its service's current spec where that names the volume. */
 export function tasksOf(index: VolumeIndex, name: string): readonly Task[] {

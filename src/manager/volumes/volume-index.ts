@@ -12,6 +12,7 @@ import {
 } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { backupLabels, HOME_LABEL, isBackupLabel, VOLUME_HOMES, type VolumeUse } from './contract.js'
+import { volumeName } from './lookup.js'
 import { mountsNamedVolume, sampleTask, volumeUses } from './uses.js'
 
 /** A copy of a volume, and the node that reports it. */
@@ -218,8 +219,6 @@ export const isPerNode = (service: Service | null, use: VolumeUse): boolean =>
 /** The copy that the task was assigned; null if the volume had no home then. */
 export const copyIdFor = (task: Task, name: string): string | null =>
   task.volumes.find((v) => v.name === name)?.copyId ?? null
-
-export const volumeName = (volume: Volume): string => volume.spec?.annotations?.name ?? ''
 
 function add<T>(map: Map<string, T[]>, key: string, value: T): void {
   const list = map.get(key)

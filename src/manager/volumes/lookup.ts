@@ -1,0 +1,33 @@
+// Finds Volume objects by name, and resolves the members of groups.
+import type { Volume } from '#proto'
+import type { ReadView } from '../store/contract.js'
+
+type VolumeView = Pick<ReadView, 'byName' | 'list'>
+
+export const volumeName = (volume: Volume): string => volume.spec?.annotations?.name ?? ''
+
+/** The object that has the home of the volume with exactly this name: its own, or its group's. Null without a home. */
+export function findVolume(view: VolumeView, name: string): Volume | null {
+  const own = volumeObject(view, name)
+  return own?.group ? volumeObject(view, own.group) : own
+}
+
+/** The object with exactly this name, also if it is that of a member. */
+export function volumeObject(view: VolumeView, name: string): Volume | null {
+  const found = view.byName('volume', name)
+  if (found === null || volumeName(found) === name) return found
+  return view.list('volume').find((v) => volumeName(v) === name) ?? null
+}
+
+/** The groups, and the volumes that are in none. Only these have a home, a standby and backups. */
+export const listHomed = (view: Pick<ReadView, 'list'>): Volume[] => view.list('volume').filter((v) => v.group === '')
+
+/** The names of the volumes whose data it has, sorted. A volume that is in no group is a group of one. */
+export function memberNames(view: Pick<ReadView, 'list'>, volume: Volume): string[] {
+  const name = volumeName(volume)
+  if (!volume.isGroup) return [name]
+  return view
+    .list('volume')
+    .flatMap((member) => (member.group === name ? [volumeName(member)] : []))
+    .sort()
+}
