@@ -1,6 +1,7 @@
 // All `shoal.*` labels. Validation reads this table, and docs/reference/labels.md is generated from it.
 import { parseNonNegativeDuration } from './duration.js'
 import { parseSize } from './size.js'
+import { isGroupValue } from './volume-group.js'
 
 /** What can have labels. `container` stands for the containers of a service. */
 export type LabelPlace = 'service' | 'container' | 'volume' | 'network' | 'secret' | 'config' | 'node'
@@ -195,6 +196,17 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     places: ['network'],
     role: 'admin',
     meaning: 'Marks the network between gateways and tasks',
+  },
+  'shoal.group': {
+    places: ['volume'],
+    role: 'deployer',
+    meaning:
+      'Volumes of a stack with the same name here are a [group](volume-groups.md), with one home, size, standby and backup. `none` leaves it',
+    usage: { default: 'a group of its own', example: 'data' },
+    syntax: {
+      matches: (value) => isGroupValue(value.replace(/\{\{[^}]*\}\}/g, '1')),
+      remedy: 'give a name of up to 63 letters, digits, ".", "_" and "-"',
+    },
   },
   'shoal.health': {
     places: ['service'],

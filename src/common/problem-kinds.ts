@@ -406,6 +406,12 @@ const DEFINITIONS = {
     meaning: 'It does not have the size in its `shoal.size`: it has to be converted, or could not grow',
     remedy: 'Convert it with `shoal volume move VOLUME NODE`, also to its own node, or free space on the host',
   },
+  volume_group_mismatch: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning: 'It is not in the group that its `shoal.group` names, or the members of a group disagree on a label',
+    remedy: 'Convert it with `shoal volume move VOLUME NODE`, or give all members the same labels',
+  },
   standby_behind: {
     subjects: ['volume'],
     severity: 'warning',

@@ -362,6 +362,10 @@ export interface VolumeRecord {
   readonly isRebuilt?: boolean
   /** The attempt to move the volume for which it is sealed. Nothing can mount it meanwhile. */
   readonly sealedBy?: string
+  /** Of a group: the volumes that are directories of its data. Containers mount only those. */
+  readonly members?: Readonly<Record<string, Pick<VolumeRecord, 'labels' | 'createdMs'>>>
+  /** Of a member: the name of its group, whose `cluster` and `sealedBy` it shows. */
+  readonly group?: string
 }
 
 /** A volume migrated from another engine. It becomes visible when its data is complete and on disk. */

@@ -110,6 +110,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
       Volumes: moved.names,
       ToStandby: moved.isToStandby,
       WaitingFor: moved.waitingFor,
+      Conversion: moved.conversion,
       Source: { NodeID: moved.sourceId, Hostname: hostname(moved.sourceId) },
       Target: {
         NodeID: moved.targetId,

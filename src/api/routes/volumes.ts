@@ -24,7 +24,7 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
   const withUsage = async (records: readonly VolumeRecord[]): Promise<object[]> => {
     const sizes = await volumes.copies.sizes?.refresh()
     return records.map((v) => {
-      const size = sizes?.get(v.name)
+      const size = sizes?.get(v.group ?? v.name)
       return volumeJson(size ? { ...v, status: { ...v.status, FileSystem: sizeJson(size) } } : v)
     })
   }

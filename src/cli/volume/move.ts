@@ -28,6 +28,8 @@ export interface MoveJson {
   readonly Volumes: readonly string[]
   readonly ToStandby?: boolean
   readonly WaitingFor?: string
+  /** "db and files into group data.group", if volumes join or leave groups. */
+  readonly Conversion?: string
   readonly Source: NodeName
   readonly Target: NodeName & { readonly FreeBytes?: number }
 }
@@ -54,7 +56,11 @@ export async function moveVolume(
   const move = await api.post<MoveJson>(`${volumePath(name)}/move`, { query })
   if (flags.dryRun) return showDryRun(api, cli, move)
   const print = (line: string): void => (flags.quiet ? undefined : cli.out(`${printable(line)}\n`))
-  print(isConversion(move) ? `converting ${name} on ${move.Source.Hostname}` : `moving ${describe(move)}`)
+  print(
+    isConversion(move) && !move.Conversion
+      ? `converting ${name} on ${move.Source.Hostname}`
+      : `moving ${describe(move)}`,
+  )
   if (flags.detach) return move.WaitingFor ? print(`the move waits: ${move.WaitingFor}`) : undefined
   await waitForMove(poller, move, print)
   await waitForMovedReplicas(poller, replicas, move, print)
@@ -104,14 +110,16 @@ export async function volumesAt(api: Api, nodeId: string): Promise<ClusterVolume
 
 const isConversion = ({ Source, Target }: MoveJson): boolean => Source.NodeID === Target.NodeID
 
-const describe = ({ Volumes, Source, Target }: MoveJson): string =>
-  `${Volumes.join(', ')} from ${Source.Hostname} to ${Target.Hostname}`
+const describe = ({ Volumes, Conversion, Source, Target }: MoveJson): string =>
+  Conversion
+    ? `${Conversion} on ${Target.Hostname}`
+    : `${Volumes.join(', ')} from ${Source.Hostname} to ${Target.Hostname}`
 
 async function showDryRun(api: Api, cli: Cli, move: MoveJson): Promise<void> {
   const volumes = await Promise.all(
     move.Volumes.map((name) => api.get<ClusterVolumeJson>(volumePath(name), { size: true })),
   )
-  const sizes = volumes.map((v) => sizeOf({ ...v, Home: move.Source }))
+  const sizes = volumes.map((v) => sizeOf({ ...v, Home: v.Home ?? move.Source }))
   const [bytes, free] = [sizes.reduce((a, b) => a + b, 0), move.Target.FreeBytes]
   if (move.WaitingFor) cli.out(`${printable(`would wait: ${move.WaitingFor}`)}\n`)
   if (sizes.includes(-1))
@@ -122,7 +130,7 @@ async function showDryRun(api: Api, cli: Cli, move: MoveJson): Promise<void> {
   if (services.length > 0) cli.out(`would restart ${services.join(', ')}\n`)
   const hasCopy = (v: ClusterVolumeJson): boolean => !!move.ToStandby && v.Standby?.NodeID === move.Target.NodeID
   const neededBytes = volumes.reduce(
-    (sum, v, i) => sum + (hasCopy(v) ? 0 : labelledSizeBytes(v.Labels) || sizes[i]!),
+    (sum, v, i) => sum + (hasCopy(v) ? 0 : (!move.Conversion && labelledSizeBytes(v.Labels)) || sizes[i]!),
     0,
   )
   if (neededBytes > free)
@@ -133,10 +141,10 @@ async function showDryRun(api: Api, cli: Cli, move: MoveJson): Promise<void> {
 export function waitForMovedReplicas(
   poller: Poller,
   replicas: readonly Replica[],
-  { Source, Target }: Pick<MoveJson, 'Source' | 'Target'>,
+  { Source, Target, Conversion }: Pick<MoveJson, 'Source' | 'Target' | 'Conversion'>,
   print: (line: string) => void,
 ): Promise<void> {
-  const moved = replicas.filter(({ task }) => task.NodeID === Source.NodeID)
+  const moved = replicas.filter(({ task }) => Conversion || task.NodeID === Source.NodeID)
   return waitForReplicas(poller, moved, { node: Target, undo: `move the volume back to ${Source.Hostname}` }, print)
 }
 
@@ -172,7 +180,9 @@ export async function waitForMove(poller: Poller, move: MoveJson, print: (line: 
           state: 'completed',
           message: move.ToStandby
             ? `moved; ${move.Source.Hostname} is the standby now`
-            : `${isConversion(move) ? 'converted' : 'moved'} and verified; the old copy stays on ${source.Hostname} until \`shoal volume prune --retired\``,
+            : move.Conversion
+              ? 'converted and verified; the old copies stay until `shoal volume prune --retired`'
+              : `${isConversion(move) ? 'converted' : 'moved'} and verified; the old copy stays on ${source.Hostname} until \`shoal volume prune --retired\``,
         }
       switchedMs ??= answeredMs
       if (answeredMs - switchedMs < ACTIVATION_TIMEOUT_MS) return { state: 'running' }

@@ -1,6 +1,7 @@
 // Waits for the tasks that a move or a restore of their volume has stopped to run again.
 
 import { printable } from '../../common/printable.js'
+import { labelledGroup } from '../../common/volume-group.js'
 import type { Task } from '../../compose/stack/index.js'
 import { ApiError } from '../api.js'
 import { Exit } from '../command.js'
@@ -36,11 +37,18 @@ const tasksOf = async (poller: Poller, service: string): Promise<Task[]> =>
 /** The running tasks of the services that use the volume. To be read before they are stopped. */
 export async function runningReplicas(poller: Poller, name: string): Promise<Replica[]> {
   const volume = await poller.get<ClusterVolumeJson>(volumePath(name)).catch(nullIfNotFound)
+  const groups = volume ? groupsOf(volume) : []
+  const all = groups.length > 0 ? (await poller.get<{ Volumes: ClusterVolumeJson[] }>('/shoal/volumes')).Volumes : []
+  const together = all.filter((other) => groupsOf(other).some((group) => groups.includes(group)))
   const replicas: Replica[] = []
-  for (const service of volume?.Services ?? [])
+  for (const service of new Set([volume, ...together].flatMap((v) => v?.Services ?? [])))
     for (const task of await tasksOf(poller, service)) if (isRunning(task)) replicas.push({ service, task })
   return replicas
 }
+
+/** The group that it is in, and the one that its label names. Their volumes stop together. */
+const groupsOf = ({ Group, Labels }: ClusterVolumeJson & { readonly Group?: string }): string[] =>
+  [Group, labelledGroup(Labels)].flatMap((group) => group || [])
 
 /**
  * Waits until each replica has a stable task again.

@@ -78,6 +78,9 @@ export function planRebuild(
 
   const index = new VolumeIndex({
     cluster: () => state.clusters[0] ?? null,
+    byName: ((kind: string, name: string) =>
+      (kind === 'volume' && state.volumes.find((v) => volumeName(v) === name)) ||
+      null) as VolumeIndex['view']['byName'],
     get: ((kind: string, id: string) =>
       (kind === 'backupJob' && state.backupJobs.find((job) => job.id === id)) || null) as VolumeIndex['view']['get'],
     list: ((kind: string) => (kind === 'service' ? state.services : [])) as VolumeIndex['view']['list'],

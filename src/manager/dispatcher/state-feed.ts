@@ -10,6 +10,7 @@ import {
 } from '../../common/index.js'
 import { signer } from '../ca/index.js'
 import type { Commit, Store, StoreEvent } from '../store/index.js'
+import { volumeObject } from '../volumes/lookup.js'
 import { GatewayFeed } from './gateway-feed.js'
 import { MemberFeed } from './member-feed.js'
 import { managerPeers } from './members.js'
@@ -172,12 +173,16 @@ export class StateFeed {
         }
         return network
       case 'volume': {
-        const { id, home, move, standby } = event.object
-        const named = [home, move?.target ?? '', standby?.nodeId ?? ''].flatMap(
-          (nodeId) => this.#sessions.get(nodeId) ?? [],
-        )
-        for (const s of [...named, ...this.index.subscribersOf(subscriptionKey('volume', id))])
-          if (s.assignments.volumes.update(event.object)) this.#changed.add(s)
+        // A new member is sent with its group.
+        const group = event.object.group ? volumeObject(this.modules.store.view(), event.object.group) : null
+        for (const volume of group ? [event.object, group] : [event.object]) {
+          const { id, home, move, standby } = volume
+          const named = [home, move?.target ?? '', standby?.nodeId ?? ''].flatMap(
+            (nodeId) => this.#sessions.get(nodeId) ?? [],
+          )
+          for (const s of [...named, ...this.index.subscribersOf(subscriptionKey('volume', id))])
+            if (s.assignments.volumes.update(volume)) this.#changed.add(s)
+        }
         return network
       }
       case 'network':

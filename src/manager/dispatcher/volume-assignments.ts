@@ -5,6 +5,7 @@ import { NO_SUBSCRIPTIONS, type Subscriptions, subscriptionKey } from './subscri
 /**
  * The Volume objects that one node gets: those of which it is the home, the standby or a move's target, and those of which it had a
  * copy when its session began. A node keeps getting a volume for the rest of the session, since it may have a copy.
+ * With a group, it gets the members.
  */
 export class VolumeAssignments {
   readonly #ids = new Set<string>()
@@ -41,6 +42,7 @@ export class VolumeAssignments {
   flushInto(message: Assignments, view: ReadView): void {
     for (const id of this.#changed) {
       const volume = view.get('volume', id)
+      if (volume?.isGroup) this.#addMembers(view, volume)
       if (volume) message.upserts.push(Assignment.create({ volume: this.#withoutForeignLease(volume) }))
       else if (this.#ids.delete(id)) {
         message.removedVolumes.push(id)
@@ -48,6 +50,15 @@ export class VolumeAssignments {
       }
     }
     this.#changed.clear()
+  }
+
+  /** They are sent in the same message, since the loop over the changes reaches them too. */
+  #addMembers(view: ReadView, { spec }: Volume): void {
+    for (const { id, group } of view.list('volume')) {
+      if (group !== spec?.annotations?.name) continue
+      this.#add(id)
+      this.#changed.add(id)
+    }
   }
 
   /** Any node can report a copy, and the lease has a key. */

@@ -4,7 +4,7 @@ import { fenceObstacle } from '../../common/volume-failover.js'
 import type { Admission } from '../feature/index.js'
 import { badSpec, networksOf, requireManagers } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { VolumeIndex, volumeUses } from '../volumes/index.js'
+import { VolumeIndex, wantedHomeUses } from '../volumes/index.js'
 import { sampleTask } from '../volumes/uses.js'
 import { VOLUME_FAILOVER } from './obstacles.js'
 
@@ -21,7 +21,7 @@ export const admission: Admission = {
 
 function requireFences(view: ReadView, next: Service): void {
   const index = new VolumeIndex(view)
-  for (const use of volumeUses(sampleTask(next))) {
+  for (const use of wantedHomeUses(view, sampleTask(next))) {
     if (!failoverMaxLossMs(use.labels) && !obstacleOf(next)) continue
     const users = [{ service: next, use }, ...index.services(use.name).filter(({ service }) => service.id !== next.id)]
     const unfenced = users.find(({ service }) => obstacleOf(service))?.service

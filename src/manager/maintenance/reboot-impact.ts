@@ -26,7 +26,7 @@ import { Explanation } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/index.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import type { ReadView } from '../store/index.js'
-import { HOME_LABEL, isStandbyReady, VolumeIndex, volumeName, volumeUseOf } from '../volumes/index.js'
+import { HOME_LABEL, isStandbyReady, memberNames, VolumeIndex, volumeName, volumeUseOf } from '../volumes/index.js'
 
 /** What the reboot of one node means for the cluster. */
 export interface RebootImpact {
@@ -111,7 +111,7 @@ export class RebootImpacts {
   #canMove(volume: Volume): boolean {
     if (!isStandbyReady(this.view, this.#volumes, volume)) return false
     const users = this.#volumes.tasks(volumeName(volume)).filter(({ isPerNode }) => !isPerNode)
-    return users.length > 0 && users.every(({ task }) => localDataOf(task, volumeName(volume)) === null)
+    return users.length > 0 && users.every(({ task }) => localDataOf(task, memberNames(this.view, volume)) === null)
   }
 
   #findTarget(task: Task): NodeInfo | undefined {
@@ -141,11 +141,11 @@ export class RebootImpacts {
 const REMOTE_TYPES = /^(nfs4?|cifs|smb3|ceph|glusterfs)$/
 
 /** The data that the task would leave behind; null if it has none. Read-only bind mounts and sockets are no data. */
-function localDataOf(task: Task, movedVolume?: string): string | null {
+function localDataOf(task: Task, movedVolumes?: readonly string[]): string | null {
   for (const mount of task.spec?.container?.mounts ?? []) {
     const { type, source, target, readonly, volumeDriver } = mount
-    const use = movedVolume ? volumeUseOf(mount, task) : null
-    if (use && (use.name === movedVolume || use.labels[HOME_LABEL] === 'none')) continue
+    const use = movedVolumes ? volumeUseOf(mount, task) : null
+    if (use && (movedVolumes?.includes(use.name) || use.labels[HOME_LABEL] === 'none')) continue
     if (type === MountType.BIND && !readonly && !source.endsWith('.sock')) return `it writes to ${source} on this node`
     const isLocal =
       ['', 'local'].includes(volumeDriver?.name ?? '') && !REMOTE_TYPES.test(volumeDriver?.options.type ?? '')

@@ -73,6 +73,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => view.list('volume').some((volume) => volume.lease),
   },
   {
+    feature: 'volume-groups',
+    what: 'the groups of volumes',
+    isInUse: (view) => view.list('volume').some((volume) => volume.isGroup),
+  },
+  {
     feature: 'restore-into',
     what: 'a restore in progress',
     isInUse: (view) => view.list('backupJob').some((job) => activeBackupRun(job)?.restore?.mayReplace),

@@ -8,7 +8,7 @@ import { requestedTasks, stackOf } from '../objects/index.js'
 import { StackScope } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import type { VolumeUse } from '../volumes/contract.js'
-import { isLocalVolume, sampleTask, volumeUses } from '../volumes/uses.js'
+import { isLocalVolume, sampleTask, wantedHomeUses } from '../volumes/uses.js'
 import { allowedNodes, isInStacks } from './nodes.js'
 
 /** The volumes of later slots are counted together, without expanding their names. */
@@ -101,7 +101,7 @@ interface MountedVolume {
 function volumesOf(view: ReadView, spec: ServiceSpec, mount: Mount): MountedVolume[] {
   const alone = { ...spec, task: { ...spec.task!, container: { ...spec.task!.container!, mounts: [mount] } } }
   const useIn = (slot: number): VolumeUse | undefined =>
-    volumeUses(sampleTask({ id: nameOf(spec), spec: alone }, slot))[0]
+    wantedHomeUses(view, sampleTask({ id: nameOf(spec), spec: alone }, slot))[0]
   const use = useIn(1)
   const labels = use?.labels ?? mount.volumeLabels
   const size = { bytes: sizeOf(labels), hasLabel: SIZE_LABEL in labels }

@@ -1,12 +1,13 @@
-import { NodeState, type Task } from '#proto'
+import { type Node, NodeState, type Task } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
-import { hasFeature, holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
+import { hasFeature, holdsNode, hostnameOf, isLostNode, isWanted, matchesConstraints } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
 import type { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { placeGroup } from '../placement/placement.js'
 import type { ReadView } from '../store/contract.js'
 import { VOLUME_HOMES } from '../volumes/contract.js'
 import { lackOfSpace } from '../volumes/free-space.js'
+import { groupObstacle } from '../volumes/groups.js'
 import type { VolumeConstraint } from '../volumes/placement.js'
 import { sizeObstacle } from '../volumes/sizes.js'
 
@@ -45,8 +46,11 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
     }
     case 'newHome': {
       const excluded = new Set(constraint.excluded.map((node) => node.id))
+      const { groupConstraints } = constraint
       const obstacleOn = ({ node }: NodeInfo): string | null =>
-        sizeObstacle(node, constraint.sizeBytes) ?? lackOfSpace(node, constraint.sizeBytes, constraint.volumes)
+        (groupConstraints && groupHomeObstacle(node, groupConstraints)) ??
+        sizeObstacle(node, constraint.sizeBytes) ??
+        lackOfSpace(node, constraint.sizeBytes, constraint.volumes)
       const choice = bestOf(
         all.filter((n) => hasFeature(n.node, VOLUME_HOMES) && !excluded.has(n.node.id) && !obstacleOn(n)),
         task,
@@ -71,6 +75,11 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
       return preferred(task, constraint, state) ?? bestOf(all, task, state)
   }
 }
+
+const groupHomeObstacle = (node: Node, constraints: readonly string[]): string | null =>
+  matchesConstraints(constraints, node)
+    ? groupObstacle(node)
+    : `${hostnameOf(node)} does not meet the constraints of the group's other services`
 
 /** Null if the task has to leave its data. */
 function preferred(

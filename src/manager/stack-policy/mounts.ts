@@ -2,6 +2,7 @@ import { type Mount, MountType, type Service, type ServiceSpec, type VolumeCopy 
 import { STACK_LABEL } from '../../common/index.js'
 import { shoalLabels } from '../../common/known-labels.js'
 import { volumeDriverKind } from '../../common/volume-driver.js'
+import { GROUP_LABEL, labelledGroup } from '../../common/volume-group.js'
 import { findTarget } from '../backups/targets.js'
 import { stackOf } from '../objects/index.js'
 import { backupLabels } from '../volumes/contract.js'
@@ -178,6 +179,8 @@ function checkVolumeLabels(labels: Record<string, string>, context: ServiceConte
     const denial = denied("the volume is not the stack's own: declare it as external, without labels")
     return [...findings, ...keys.flatMap((key) => at(key, denial))]
   }
+  const group = labelledGroup(labels, scope.stack)
+  if (group) findings.push(...at(GROUP_LABEL, scope.checkName(group)))
   const [backupKey] = Object.keys(backupLabels(labels))
   if (backupKey === undefined) return findings
   return [

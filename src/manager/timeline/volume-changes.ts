@@ -25,7 +25,7 @@ export function* volumeChanges(view: ReadView, old: Volume, volume: Volume): Ite
   })
   // A staged copy comes from a restore, which has its own entries.
   if (volume.move && !volume.move.isStaged && volume.move.id !== old.move?.id)
-    yield moved(`is being moved from ${from.name} to ${to.name}`)
+    yield moved(old.home ? `is being moved from ${from.name} to ${to.name}` : `is being converted on ${to.name}`)
   if (old.move && !old.move.isStaged && !volume.move && volume.lastMove?.error)
     yield { ...moved(`was not moved to ${to.name}: ${volume.lastMove.error}`), severity: 'warning' }
   if (old.queuedMove && old.queuedMove.id === volume.lastMove?.id && volume.lastMove.error) {
@@ -42,6 +42,9 @@ export function* volumeChanges(view: ReadView, old: Volume, volume: Volume): Ite
       nodes: [from, namedNode(view, volume.home)],
       severity: 'warning',
     }
+  else if (volume.group !== old.group)
+    yield moved(volume.group ? `has joined group ${volume.group}` : `has left group ${old.group}`)
+  else if (old.move?.isDissolving && !volume.home) yield moved('has no members any more')
   else if (isAdopted(old, volume)) {
     const what = volume.origin === VolumeOrigin.ORIGIN_COPY ? 'retired copy' : 'copy'
     yield {

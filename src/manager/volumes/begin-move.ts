@@ -23,7 +23,9 @@ import {
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isMissing, newerCopyNode, unavailability } from './availability.js'
 import { VOLUME_HOMES } from './contract.js'
+import { conversionOf, getsCopy, type MovePart, moveSource } from './conversion.js'
 import { lackOfSpace } from './free-space.js'
+import { requireGroupNode } from './groups.js'
 import {
   labelsOf,
   listOf,
@@ -40,7 +42,7 @@ import { HomePolicy } from './policy.js'
 import { currentCopy, needsConversion, requireSizeSupport, wantedSizeBytes } from './sizes.js'
 import { canTakeMove } from './standby-placement.js'
 import { objectionTo, tasksOf } from './target-checks.js'
-import { isSoleUser, volumeUses } from './uses.js'
+import { homeUses, isSoleUser } from './uses.js'
 import { VolumeIndex } from './volume-index.js'
 
 /**
@@ -60,41 +62,52 @@ export function beginMove(
   requireManagers(tx, VOLUME_HOMES, 'moving a volume')
   const index = new VolumeIndex(tx)
   const wanted = request.nodeId === '' ? null : afterMaintenance(tx, lookUp(tx, 'node', request.nodeId))
-  const first = volumeWithHome(tx, name, newId)
-  const move = requestedMove(first)
+  // Without a named node, as for a drain, every volume stays in its group.
+  const conversion = wanted && conversionOf(tx, index, name, newId)
+  const first = conversion ? conversion.parts[0]!.volume : volumeWithHome(tx, name, newId)
+  const move = requestedMove(first) ?? requestedMove(findVolume(tx, name) ?? first)
   if (move !== null && queuedId === undefined && (wanted === null || wanted.id === move.target)) {
-    const names = tx.list('volume').flatMap((v) => (requestedMove(v)?.id === move.id ? [volumeName(v)] : []))
+    const moving = tx.list('volume').filter((v) => requestedMove(v)?.id === move.id)
     return MoveVolumeResponse.create({
       id: move.id,
-      names,
-      sourceId: first.home,
+      names: shownNames(moving),
+      sourceId: (findVolume(tx, name) ?? first).home,
       targetId: move.target,
       isToStandby: move.isToStandby ?? false,
       waitingFor: moveBlocker(tx, first)?.message ?? '',
+      conversion: first.move && conversion ? conversion.description : '',
     })
   }
   requireNoOtherMove(tx, first, queuedId)
-  const source = requireSource(index, first)
-  const isConversion = wanted?.id === source.id && needsConversion(currentCopy(index, first), wantedSizeBytes(first))
-  const volumes = isConversion ? [first] : mountedTogether(tx, index, first, source, newId)
-  for (const volume of volumes.slice(1)) {
-    requireNoOtherMove(tx, volume, queuedId)
-    requireSource(index, volume)
-  }
-  if (wanted?.id === source.id && !isConversion)
+  const source = requireSource(index, moveSource(tx, first) ?? first)
+  const isResize =
+    !conversion && wanted?.id === source.id && needsConversion(currentCopy(index, first), wantedSizeBytes(first))
+  const own: readonly MovePart[] = conversion?.parts ?? [{ volume: first }]
+  const others = isResize ? [] : mountedTogether(tx, index, own, wanted, newId)
+  const parts: readonly MovePart[] = [...own, ...others.map((volume) => ({ volume }))]
+  const volumes = parts.map(({ volume }) => volume)
+  for (const volume of volumes.slice(1)) requireNoOtherMove(tx, volume, queuedId)
+  const sources = volumes.flatMap((volume) => moveSource(tx, volume) ?? []).map((from) => requireSource(index, from))
+  if (wanted?.id === source.id && !isResize && !conversion)
     throw conflict('volumeAtTarget', `volume ${name} is already on ${hostnameOf(source)}`)
   const target = wanted ?? chooseTarget(tx, index, volumes, source)
   requireVolumeNode(target)
+  if (volumes.some((volume) => volume.isGroup)) for (const node of [target, ...sources]) requireGroupNode(node)
   for (const volume of volumes) requireNoExternalVolume(index, volumeName(volume), target)
-  for (const volume of volumes) requireSizeSupport(target, wantedSizeBytes(volume))
-  const needsSuitableTarget = !request.force && !isConversion
-  const objection = needsSuitableTarget ? moveObjection(tx, index, volumes, target) : null
+  const copies = parts.filter(getsCopy).map(({ volume }) => volume)
+  for (const volume of copies) requireSizeSupport(target, wantedSizeBytes(volume))
+  const takesStandby = (volume: Volume): boolean => !conversion && canTakeMove(index, volume, target)
+  const needsSuitableTarget = !request.force && sources.some((node) => node.id !== target.id)
+  const objection =
+    needsSuitableTarget || (conversion && !request.force)
+      ? moveObjection(tx, index, { volumes, copies: copies.filter((v) => !takesStandby(v)) }, target)
+      : null
   if (objection !== null)
     throw conflict('unsuitableTarget', `cannot move volume ${name} to ${hostnameOf(target)}: ${objection}`)
   const id = queuedId ?? newId()
   const restore = canQueue(tx) ? restoreOf(tx, volumes) : undefined
-  const moving = volumes.map(
-    (volume): Volume =>
+  const moving = parts.map(
+    ({ volume, group, isDissolving }): Volume =>
       restore
         ? { ...volume, queuedMove: { id, name, target: target.id, force: request.force } }
         : {
@@ -105,8 +118,10 @@ export function beginMove(
               copyId: newId(),
               target: target.id,
               attempt: 1,
-              isToStandby: canTakeMove(index, volume, target),
+              isToStandby: takesStandby(volume),
               needsSuitableTarget: needsSuitableTarget && managersSupport(tx, 'operations'),
+              group: group ?? '',
+              isDissolving: isDissolving ?? false,
             }),
           },
   )
@@ -114,13 +129,18 @@ export function beginMove(
   if (!request.dryRun) for (const volume of moving) saveVolume(tx, volume)
   return MoveVolumeResponse.create({
     id,
-    names: volumes.map(volumeName),
+    names: shownNames(moving),
     sourceId: source.id,
     targetId: target.id,
-    isToStandby: canTakeMove(index, first, target),
+    isToStandby: takesStandby(first),
     waitingFor: blocker?.message ?? '',
+    conversion: conversion?.description ?? '',
   })
 }
+
+/** Clients follow the move by these, so they must exist whichever way it ends. */
+const shownNames = (volumes: readonly Volume[]): string[] =>
+  volumes.filter((v) => !v.isGroup || (v.home !== '' && !v.move?.isDissolving)).map(volumeName)
 
 const canQueue = (view: ReadView): boolean => managersSupport(view, 'operations')
 
@@ -155,20 +175,22 @@ function requireSource(index: VolumeIndex, volume: Volume): Node {
   return home
 }
 
-/** The volume, and all at the source that tasks mount together with it: they would otherwise wait, or start without. */
+/** The other volumes that tasks mount together with these, on the nodes that they leave: they would otherwise wait, or start without. */
 function mountedTogether(
   view: ReadView,
   index: VolumeIndex,
-  first: Volume,
-  source: Node,
+  parts: readonly MovePart[],
+  target: Node | null,
   newId: () => string,
 ): Volume[] {
   const policy = new HomePolicy(view, index)
-  const volumes = new Map([[volumeName(first), first]])
-  for (const name of volumes.keys())
+  const volumes = new Map(parts.map(({ volume }) => [volumeName(volume), volume]))
+  for (const [name, moving] of volumes) {
+    const source = view.get('node', moveSource(view, moving)?.home ?? '')
+    if (source === null || source.id === target?.id) continue
     for (const task of tasksOf(index, name)) {
       const service = view.get('service', task.serviceId)
-      for (const use of volumeUses(task)) {
+      for (const use of homeUses(view, task)) {
         if (volumes.has(use.name)) continue
         const known = findVolume(view, use.name)
         if (known?.home === source.id) volumes.set(use.name, known)
@@ -186,18 +208,23 @@ function mountedTogether(
         }
       }
     }
-  return [...volumes.values()]
+  }
+  return [...volumes.values()].slice(parts.length)
 }
 
-/** Why the volumes should not go to the node, with the remedy; null if they can. */
-function moveObjection(view: ReadView, index: VolumeIndex, volumes: readonly Volume[], node: Node): string | null {
+/** Why the volumes should not go to the node, with the remedy; null if they can. `copies` are those that need space there. */
+function moveObjection(
+  view: ReadView,
+  index: VolumeIndex,
+  { volumes, copies }: { readonly volumes: readonly Volume[]; readonly copies: readonly Volume[] },
+  node: Node,
+): string | null {
   const objection = objectionTo(view, index, volumes, node)
   if (objection) return [objection.cause, objection.remedy].filter(Boolean).join(': ')
-  const bytes = volumes.reduce(
-    (sum, volume) => sum + (canTakeMove(index, volume, node) ? 0 : wantedSizeBytes(volume)),
-    0,
+  const lack = lackOfSpace(
+    node,
+    copies.reduce((sum, volume) => sum + wantedSizeBytes(volume), 0),
   )
-  const lack = lackOfSpace(node, bytes)
   return lack && `${lack}: free some, or choose another node`
 }
 
@@ -212,9 +239,11 @@ function chooseTarget(view: ReadView, index: VolumeIndex, volumes: readonly Volu
   const ranked = others
     .map((node) => ({ node, load: volumes.some((v) => canTakeMove(index, v, node)) ? -1 : load(node) }))
     .sort((a, b) => a.load - b.load)
-  const best = ranked.find(({ node }) => moveObjection(view, index, volumes, node) === null)
+  const objection = (node: Node): string | null =>
+    moveObjection(view, index, { volumes, copies: volumes.filter((v) => !canTakeMove(index, v, node)) }, node)
+  const best = ranked.find(({ node }) => objection(node) === null)
   if (best) return best.node
-  const example = ranked[0] && moveObjection(view, index, volumes, ranked[0].node)
+  const example = ranked[0] && objection(ranked[0].node)
   throw conflict(
     'noTarget',
     `no other node can take volume ${listOf(volumes.map(volumeName))}${example ? `; on ${hostnameOf(ranked[0]!.node)}: ${example}` : ': add a node'}`,

@@ -1,10 +1,11 @@
-import { CopyState, type Node, type Volume, type VolumeCopy, VolumeOrigin, type VolumeRequest } from '#proto'
+import { type Node, type Volume, VolumeOrigin, type VolumeRequest } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
-import { conflict, forbidden, notFound } from '../../common/index.js'
-import { hasFeature, hostnameOf, isIncompleteCopy, isLostNode, lookUp, refused } from '../objects/index.js'
+import { conflict, forbidden } from '../../common/index.js'
+import { hasFeature, hostnameOf, isLostNode, refused } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
-import { hasCurrentCopy, isMissing, lostHomeRemedy } from './availability.js'
+import { isMissing, lostHomeRemedy } from './availability.js'
 import { VOLUME_HOMES } from './contract.js'
+import { requireNoMember } from './conversion.js'
 import {
   labelsOf,
   listOf,
@@ -12,15 +13,14 @@ import {
   noSuchVolume,
   requireHomeAllowed,
   requireNoMove,
-  requireVolumeNode,
   restartUsers,
   saveVolume,
   withNewCopy,
 } from './homes.js'
-import { findVolume, volumeName } from './lookup.js'
+import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
 import { withMoveEnded } from './move-plan.js'
 import { endQueuedMove } from './queued-moves.js'
-import { formerHome, nodesWithLaterCopy } from './reported-copies.js'
+import { formerHome } from './reported-copies.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
 
 /** Ends the move of the volume and of those that move with it. The home stays. @throws conflict `notMoving` */
@@ -34,49 +34,10 @@ export function cancelMove(tx: Transaction, name: string, nowMs: number): void {
   endQueuedMove(tx, id, 'cancelled', nowMs)
 }
 
-/** Makes a node's copy the volume's data. The reconciler replaces the tasks on other copies. */
-export function adoptVolume(tx: Transaction, { name, nodeId, retired }: VolumeRequest, newId: () => string): void {
-  const node = lookUp(tx, 'node', nodeId)
-  const host = hostnameOf(node)
-  const index = new VolumeIndex(tx)
-  requireVolumeNode(node)
-  requireHomeAllowed(tx, index, name, node)
-  const known = findVolume(tx, name)
-  if (known) requireNoMove(tx, known)
-  const copiesOn = (state: CopyState): VolumeCopy[] =>
-    index.copies(name, state).flatMap((c) => (c.node.id === node.id ? [c.copy] : []))
-  // The id of a retired copy begins with the time of its retirement.
-  const retiredCopies = copiesOn(CopyState.COPY_RETIRED).sort((a, b) => (a.id < b.id ? -1 : 1))
-  const newestRetired = (retiredCopies.findLast((copy) => !isIncompleteCopy(tx, copy)) ?? retiredCopies.at(-1))?.id
-  if (retired && newestRetired === undefined)
-    throw notFound(
-      'volumeNotFound',
-      `node ${host} has no retired copy of volume ${name}: see \`shoal volume ls --cluster\``,
-    )
-  if (!retired && copiesOn(CopyState.COPY_ACTIVE).length === 0)
-    throw notFound(
-      'volumeNotFound',
-      newestRetired === undefined
-        ? `node ${host} has no volume named ${name}: see \`shoal volume ls --cluster\``
-        : `node ${host} has only a retired copy of volume ${name}, which lacks all later writes: use it with --retired`,
-    )
-  for (const { task } of index.tasks(name)) if (task.dataLeftOn !== '') tx.update('task', { ...task, dataLeftOn: '' })
-  if (
-    !retired &&
-    known?.home === node.id &&
-    hasCurrentCopy(node, known) &&
-    nodesWithLaterCopy(index, known).length === 0
-  )
-    return
-  const next = retired
-    ? { origin: VolumeOrigin.ORIGIN_COPY, copyId: newestRetired! }
-    : { origin: VolumeOrigin.ORIGIN_EXISTING, copyId: newId() }
-  saveVolume(tx, withNewCopy(index, known ?? newVolume(newId(), name, labelsOf(index, name, node)), { node, ...next }))
-}
-
 /** Gives up data that cannot be reached: the next task starts on an empty volume. A copy that returns is retired. */
 export function abandonVolume(tx: Transaction, name: string, newId: () => string): void {
   const index = new VolumeIndex(tx)
+  requireNoMember(volumeObject(tx, name), (group) => `shoal volume abandon ${group}`)
   const known = findVolume(tx, name)
   if (known === null && index.copies(name).length === 0) throw noSuchVolume(name)
   if (known?.home === '') return
@@ -98,7 +59,11 @@ export function abandonVolume(tx: Transaction, name: string, newId: () => string
   )
 }
 
-/** Removes the Volume object, if there is one. `nodeId`, if given, must be its home. @throws conflict `volumeInUse` */
+/**
+ * Removes the Volume object, if there is one, and a group with its last member. `nodeId`, if given, must be its home.
+ *
+ * @throws conflict `volumeInUse`
+ */
 export function removeVolume(tx: Transaction, { name, nodeId }: VolumeRequest): void {
   const volume = findVolume(tx, name)
   if (volume === null) return
@@ -109,13 +74,18 @@ export function removeVolume(tx: Transaction, { name, nodeId }: VolumeRequest): 
   const services = servicesOf(index, name)
   if (services.length > 0)
     throw conflict('volumeInUse', `remove ${name}: volume is in use by service ${listOf(services)}`)
-  const former = formerHome(index, volume)
+  const members = memberNames(tx, volume)
+  if (volume.isGroup && name === volumeName(volume) && members.length > 0)
+    throw conflict('volumeInUse', `remove ${name}: it is a group: remove its members ${listOf(members)}`)
+  const isLast = members.length <= 1
+  const former = isLast ? formerHome(index, volume) : null
   if (former)
     throw conflict(
       'volumeInUse',
       `remove ${name}: its former home ${hostnameOf(former)} has an outdated copy, which a new service would get: start that host so that it retires the copy, or remove it with \`shoal node rm\``,
     )
-  tx.remove('volume', volume.id)
+  if (name !== volumeName(volume)) tx.remove('volume', volumeObject(tx, name)!.id)
+  if (isLast) tx.remove('volume', volume.id)
 }
 
 /** The names of the services that follow the volume to its home. */

@@ -43,6 +43,10 @@ export interface VolumeUse {
   readonly isWritable: boolean
   /** Whether each slot has a volume of its own: the name contains `{{.Task.Slot}}`. */
   readonly isPerSlot: boolean
+  /** The group that its label asks for, which it may not be in yet. "" for `none`; null without the label. */
+  readonly group: string | null
+  /** If `name` is that of a group (`homeUses`): the members that the task mounts. */
+  readonly members?: readonly string[]
 }
 
 /** A complete copy that a node has staged (`NodeVolumes.stage` in worker/volumes/contract.ts). */

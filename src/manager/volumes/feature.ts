@@ -1,6 +1,7 @@
-import { VolumeHomes } from '#proto'
+import { type Service, VolumeHomes } from '#proto'
 import { type Feature, forComponent, started } from '../feature/index.js'
 import { requireHomesFeature, requireNoHomesOn } from './commands.js'
+import { checkGroups, groupProblems, groupWarnings, requireGroupSupport } from './group-checks.js'
 import { volumeProblems } from './problems.js'
 import { VolumeReconciler } from './reconciler.js'
 import { checkVolumeMounts, missingVolumeWarnings, requireManagersFor, volumeWarnings } from './service-checks.js'
@@ -12,23 +13,29 @@ import { VolumeControl } from './volume-control.js'
 /** The homes of volumes, and their moves. */
 export const volumes: Feature<VolumeControl> = {
   admission: {
-    requireManagers: requireManagersFor,
+    requireManagers(view, spec) {
+      requireManagersFor(view, spec)
+      requireGroupSupport(view, spec.service)
+    },
     validateService(tx, { old, next, isRollback }) {
       if (isRollback) return
       checkVolumeMounts(tx, next.spec!)
+      const others = (): Service[] => tx.list('service').filter((s) => s.id !== next.id && !s.pendingDelete)
+      checkGroups(tx, { next, old }, { others, isComplete: false })
       checkSizeLabels(tx, next, old)
       checkStandbyMounts(tx, next, old)
     },
     serviceWarnings: (view, service) => [
       ...missingVolumeWarnings(view, service),
       ...volumeWarnings(view, service),
+      ...groupWarnings(view, service),
       ...sizeWarnings(view, service),
       ...standbyWarnings(view, service),
     ],
     validatePromotion: requireHomesFeature,
     validateNodeRemoval: requireNoHomesOn,
   },
-  problems: [volumeProblems, sizeProblems, standbyProblems, recentFailovers],
+  problems: [volumeProblems, groupProblems, sizeProblems, standbyProblems, recentFailovers],
   api: { service: VolumeHomes, create: (modules) => new VolumeControl(modules) },
   startLoops: (modules) => started(new VolumeReconciler(forComponent(modules, 'volumes'))),
 }

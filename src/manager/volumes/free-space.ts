@@ -22,7 +22,7 @@ export function lackOfSpace(node: Node, bytes: number, volumes: readonly Volume[
 function awaitsCopy({ id, description }: Node, volume: Volume): boolean {
   const { move, standby, origin } = volume
   const lacks = (...ids: string[]): boolean => !description?.volumes.some((c) => c.id !== '' && ids.includes(c.id))
-  if (move?.target === id && !move.isToStandby) return lacks(move.copyId)
+  if (move?.target === id && !move.isToStandby) return !move.group && !move.isDissolving && lacks(move.copyId)
   if (standby?.nodeId === id) return lacks(standby.copyId, standby.formerCopyId)
   if (volume.home !== id || volume.state !== VolumeState.VOLUME_PENDING || !lacks(volume.copyId)) return false
   return origin === VolumeOrigin.ORIGIN_EMPTY || !description?.volumes.some((c) => c.name === volumeName(volume))

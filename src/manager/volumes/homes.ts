@@ -15,7 +15,8 @@ import { conflict, notFound, type ShoalError } from '../../common/index.js'
 import { hasFeature, hostnameOf, isWanted, requireManagers, requireUnclaimed } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.js'
-import { findVolume, volumeName } from './lookup.js'
+import { agreedLabels } from './groups.js'
+import { findVolume, volumeName, volumeObject } from './lookup.js'
 import { laterCopies } from './reported-copies.js'
 import { withoutStandby } from './standby-state.js'
 import { VolumeIndex } from './volume-index.js'
@@ -54,6 +55,8 @@ export function labelsOf(index: VolumeIndex, name: string, home?: Node): Record<
 
 /** Null if no service gives the volume labels. Where services disagree, the oldest wins. */
 export function mountLabels(index: VolumeIndex, name: string): Record<string, string> | null {
+  const stored = volumeObject(index.view, name)
+  if (stored?.isGroup) return agreedLabels(index, stored)
   const labels = index.services(name).flatMap(({ use }) => Object.entries(use.labels))
   return labels.length > 0 ? Object.fromEntries(labels.reverse()) : null
 }

@@ -6,6 +6,6 @@ export { findVolume, listHomed, memberNames, volumeName, volumeObject } from './
 export { promoteStandby } from './promote-standby.js'
 export { isStandbyReady, standbyObstacle } from './standby-placement.js'
 export { standbyState, standbyStatus } from './standby-state.js'
-export { volumeUseOf, volumeUses } from './uses.js'
+export { homeUses, volumeUseOf, volumeUses, wantedHomeUses } from './uses.js'
 export { VolumeControl } from './volume-control.js'
 export { VolumeIndex } from './volume-index.js'

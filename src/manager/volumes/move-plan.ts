@@ -21,6 +21,8 @@ import {
   timestamp,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
+import { getsCopy, moveSource } from './conversion.js'
+import { asMember } from './groups.js'
 import { replaceTask, restartUsers, withNewCopy } from './homes.js'
 import { standbyStatus } from './standby-state.js'
 import { objectionTo } from './target-checks.js'
@@ -41,7 +43,12 @@ export function planMove(
 ): Write[] {
   const move = volumes[0]!.move!
   const target = view.get('node', move.target)
-  const source = move.isStaged ? null : view.get('node', volumes[0]!.home)
+  // In a conversion, the volumes come from several nodes.
+  const transfers = volumes.flatMap((volume) => {
+    const from = moveSource(view, volume)
+    return from ? [{ volume, source: view.get('node', from.home), hostname: from.homeHostname }] : []
+  })
+  const lost = transfers.find(({ source }) => isLostNode(source))
   const update = (change: (volume: Volume, move: VolumeMove) => Volume): Write => {
     const changed = volumes.map((volume) => change(volume, volume.move!))
     return (tx) => {
@@ -57,9 +64,9 @@ export function planMove(
   if (move.needsHome && home !== '' && isLostNode(view.get('node', home)))
     return fail(`node ${homeHostname} went down, and may still take writes: use --force to restore elsewhere`)
   const isCopied =
-    move.phase === MovePhase.MOVE_SWITCHING || volumes.every((volume) => transferOf(target, volume)?.isCaughtUp)
+    move.phase === MovePhase.MOVE_SWITCHING || transfers.every(({ volume }) => transferOf(target, volume)?.isCaughtUp)
   // A change that is undone during the copy does not matter. Without the source, the target has the only data within reach.
-  if (move.needsSuitableTarget && isCopied && !isLostNode(source)) {
+  if (move.needsSuitableTarget && isCopied && !lost) {
     const objection = objectionTo(view, index, volumes, target)
     if (objection) return fail(`node ${hostnameOf(target)} is no longer suitable: ${objection.cause}`)
   }
@@ -75,13 +82,16 @@ export function planMove(
     )
 
   // A move's copy is staged only after the source was sealed, so the source is not needed any more.
-  if (move.phase === MovePhase.MOVE_SWITCHING && volumes.every((volume) => hasAllData(index, target, volume))) {
+  if (
+    move.phase === MovePhase.MOVE_SWITCHING &&
+    volumes.every((volume) => !getsCopy(volume.move!) || hasAllData(index, target, volume))
+  ) {
     if (users.some((task) => !isLostNode(view.get('node', task.nodeId)))) return stopUsers
     return [update((volume) => withMoveCompleted(index, volume, { target, nowMs, newId }))]
   }
-  if (!move.isStaged && isLostNode(source)) return fail(`node ${homeHostname} went down`)
+  if (lost) return fail(`node ${lost.hostname} went down`)
 
-  const failures = [source, target].flatMap((node) =>
+  const failures = [...new Set([...transfers.map(({ source }) => source), target])].flatMap((node) =>
     volumes.flatMap((volume) => {
       const transfer = transferOf(node, volume)
       return node && transfer?.error ? [{ ...transfer, error: `node ${hostnameOf(node)}: ${transfer.error}` }] : []
@@ -97,13 +107,13 @@ export function planMove(
   if (move.phase === MovePhase.MOVE_SWITCHING) return stopUsers
 
   if (move.sourcePort === null) {
-    if (!volumes.every((volume) => transferOf(source, volume))) return []
-    const sourceAddress = directAddressOf(source)
+    if (!transfers.every(({ volume, source }) => transferOf(source, volume))) return []
     return [
-      update((volume, own) => ({
-        ...volume,
-        move: { ...own, sourceAddress, sourcePort: transferOf(source, volume)!.port },
-      })),
+      update((volume, own) => {
+        const source = transfers.find((transfer) => transfer.volume === volume)?.source ?? null
+        const sourcePort = transferOf(source, volume)?.port ?? 0
+        return { ...volume, move: { ...own, sourceAddress: directAddressOf(source), sourcePort } }
+      }),
     ]
   }
   return isCopied ? [(tx) => beginSwitch(tx, volumes)] : []
@@ -138,11 +148,19 @@ function withMoveCompleted(
   volume: Volume,
   { target, nowMs, newId }: { target: Node; nowMs: number; newId: () => string },
 ): Volume {
+  const { group } = volume.move!
+  if (!getsCopy(volume.move!)) {
+    // The later generation has the former home retire its copy.
+    const next = { node: null, origin: VolumeOrigin.ORIGIN_EMPTY, copyId: newId() }
+    const emptied = withNewCopy(index, withMoveEnded(volume, '', nowMs), next)
+    return group === '' ? emptied : asMember(emptied, group)
+  }
   const standby = volume.move!.isToStandby ? volume.standby : null
   const { copyId } = standby ?? volume.move!
   const ended = withMoveEnded({ ...volume, move: { ...volume.move!, copyId } }, '', nowMs)
   return {
     ...withNewCopy(index, ended, { node: target, origin: VolumeOrigin.ORIGIN_COPY, copyId }),
+    group: '',
     standby:
       standby &&
       VolumeStandby.create({

@@ -4,10 +4,12 @@ import { hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isOutdated, nodeUnavailability, type Unavailability, unavailability } from './availability.js'
 import type { VolumeUse } from './contract.js'
+import { groupConstraints } from './group-checks.js'
+import { isChangingGroup } from './groups.js'
 import { ambiguousMessage, labelsOf, newVolume, saveVolume, withNewCopy } from './homes.js'
 import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
-import { isSoleUser, volumeUses } from './uses.js'
+import { homeUses, isSoleUser, volumeUses } from './uses.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
 
 /** Where a task's volumes let it run. */
@@ -22,6 +24,8 @@ export type VolumeConstraint =
       readonly name: string
       readonly excluded: readonly Node[]
       readonly sizeBytes: number
+      /** For a group: the constraints of all its services. */
+      readonly groupConstraints?: readonly string[]
       /** All with a home, also those of this pass: they may take space that the nodes have not reported. */
       readonly volumes: readonly Volume[]
     }
@@ -52,6 +56,8 @@ export class VolumePlacement {
   constraintOf(task: Task): VolumeConstraint {
     if (volumeUses(task).length === 0) return NONE
     const service = this.view.get('service', task.serviceId)
+    const changing = volumeUses(task).find((use) => use.group !== null && isChangingGroup(this.#index, use.name))
+    if (changing) return wait(changing.name, { cause: 'is changing its group', remedy: '' })
     let found: VolumeConstraint = NONE
     for (const use of this.#homeUses(task, service)) {
       const next = this.#homeConstraint(task, use)
@@ -63,6 +69,7 @@ export class VolumePlacement {
           name,
           excluded: [...found.excluded, ...next.excluded],
           sizeBytes: found.sizeBytes + next.sizeBytes,
+          groupConstraints: found.groupConstraints?.concat(next.groupConstraints ?? []) ?? next.groupConstraints,
         }
       } else if (found.kind !== 'home') found = next
       else if (next.kind === 'home' && next.node.id !== found.node.id)
@@ -76,7 +83,7 @@ export class VolumePlacement {
 
   /** Records that the task goes to the node. */
   assign(task: Task, node: Node, newId: () => string): VolumeAssignment | null {
-    const uses = volumeUses(task)
+    const uses = homeUses(this.view, task)
     if (uses.length === 0) return null
     const service = this.view.get('service', task.serviceId)
     const homed = this.#homeUses(task, service).map((use) => this.#homeOn(use.name, node, newId))
@@ -84,7 +91,11 @@ export class VolumePlacement {
     const chosen = homed.flatMap((volume) => this.#chosen.get(volumeName(volume)) ?? [])
     return {
       fields: {
-        volumes: homed.map((volume) => ({ name: volumeName(volume), copyId: volume.copyId })),
+        volumes: homed.map((volume) => ({
+          name: volumeName(volume),
+          copyId: volume.copyId,
+          members: [...(uses.find((use) => use.name === volumeName(volume))?.members ?? [])],
+        })),
         dataLeftOn: this.#dataLeftOn(task, service, node, others),
       },
       write: (tx) => {
@@ -93,7 +104,10 @@ export class VolumePlacement {
         )
         const isCurrent = (volume: Volume): boolean => {
           const present = findVolume(tx, volumeName(volume))
-          if (present?.move?.phase === MovePhase.MOVE_SWITCHING) return false
+          if (present?.move?.phase === MovePhase.MOVE_SWITCHING || (present?.move && present.isGroup && !present.home))
+            return false
+          // The volume has joined a group.
+          if (present !== null && volumeName(present) !== volumeName(volume)) return false
           return (
             unwritten.some((c) => c.volume === volume) ||
             (present?.copyId === volume.copyId && present.home === node.id)
@@ -112,7 +126,7 @@ export class VolumePlacement {
 
   /** The task's mounts of volumes that have a home, or get one with this task. */
   #homeUses(task: Task, service: Service | null): readonly VolumeUse[] {
-    return volumeUses(task).filter((use) => {
+    return homeUses(this.view, task).filter((use) => {
       const volume = this.#find(use.name)
       if (isPerNode(service, use)) return volume !== null && volume.home === task.nodeId
       return volume !== null || this.#policy.wantsHome(service, use)
@@ -131,6 +145,7 @@ export class VolumePlacement {
         name,
         excluded,
         sizeBytes,
+        groupConstraints: volume?.isGroup ? groupConstraints(this.view, this.#index, name) : undefined,
         volumes: sizeBytes ? [...this.view.list('volume'), ...chosen] : [],
       }
     }
@@ -138,6 +153,7 @@ export class VolumePlacement {
       const unavailable = unavailability(this.#index, volume) ?? this.#previousUser(task, use, volume)
       if (unavailable !== null) return wait(name, unavailable)
       if (volume.home !== '') return { kind: 'home', node: this.view.get('node', volume.home)!, name }
+      if (volume.isGroup && volume.move) return wait(name, { cause: 'is being converted', remedy: '' })
       if (volume.origin === VolumeOrigin.ORIGIN_EMPTY) return newHome()
     }
     const last = this.view.get('node', task.lastNodeId)

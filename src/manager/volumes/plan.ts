@@ -1,9 +1,11 @@
 import { type Task, TaskEndReason, TaskState, TaskStatus, type Volume, VolumeOrigin, VolumeState } from '#proto'
 import { MAX_LOSS_LABEL, STANDBY_LABEL } from '../../common/index.js'
+import { memberLabels } from '../../common/volume-group.js'
 import { equal, holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isOutdated } from './availability.js'
 import { BACKUP_LABEL, HOME_LABEL, isBackupLabel } from './contract.js'
+import { planGroups, withLabels } from './groups.js'
 import { labelsOf, mountLabels, newVolume, replaceTask, withNewCopy } from './homes.js'
 import { findVolume, volumeName } from './lookup.js'
 import { planMove } from './move-plan.js'
@@ -24,7 +26,10 @@ export function planVolumes(
   newId: () => string,
   index: VolumeIndex = new VolumeIndex(view),
 ): VolumeWrite[] {
-  const writes = [...homesForRunningTasks(view, index, newId)]
+  const writes = [
+    ...planGroups(index, (name, labels) => newVolume(newId(), name, labels)),
+    ...homesForRunningTasks(view, index, newId),
+  ]
   const moves = new Map<string, Volume[]>()
   for (const volume of view.list('volume')) {
     const refreshed = withReportedState(index, volume)
@@ -35,7 +40,7 @@ export function planVolumes(
       continue
     }
     if (refreshed !== volume) writes.push((tx) => tx.update('volume', refreshed))
-    for (const task of index.users(volume).filter((user) => isOutdated(user, volume))) {
+    for (const task of index.users(volume).filter((user) => volume.group === '' && isOutdated(user, volume))) {
       if (isWanted(task) && task.replace === null) writes.push((tx) => replaceTask(tx, task))
       if (!isWanted(task) && isOnFailedCopy(view, task, volume)) writes.push((tx) => orphanTask(tx, task))
     }
@@ -100,6 +105,7 @@ function* homesForRunningTasks(view: ReadView, index: VolumeIndex, newId: () => 
 /** The volume with what nodes report and services say; the same object if nothing has changed. */
 function withReportedState(index: VolumeIndex, volume: Volume): Volume {
   const name = volumeName(volume)
+  if (volume.group !== '') return withMemberLabels(index, volume)
   let home = index.view.get('node', volume.home)
   // A host that joins again has another node id, but the same copy.
   if (volume.home !== '' && isLostNode(home) && volume.move === null) home = rejoinedHome(index, volume) ?? home
@@ -113,11 +119,19 @@ function withReportedState(index: VolumeIndex, volume: Volume): Volume {
   return equal(next, volume) ? volume : next
 }
 
+/** One that is leaving its group has all labels of its mount, since they describe its new copy. */
+function withMemberLabels(index: VolumeIndex, member: Volume): Volume {
+  if (member.move !== null) return member
+  const labels = mountLabels(index, volumeName(member)) ?? member.spec?.annotations?.labels ?? {}
+  const next = withLabels(member, memberLabels(labels))
+  return equal(next, member) ? member : next
+}
+
 /** For a volume that no mount has labels for. It keeps its own, except backup and standby labels that an update has just removed. */
 function remainingLabels(index: VolumeIndex, volume: Volume): Readonly<Record<string, string>> {
   const name = volumeName(volume)
   const labels = volume.spec?.annotations?.labels ?? {}
-  if (removableKeys(labels).length === 0) return labels
+  if (volume.isGroup || removableKeys(labels).length === 0) return labels
   const previousUses = index
     .services(name)
     .flatMap(({ service, task }) => volumeUses(sampleTask({ id: service.id, spec: service.previousSpec }, task.slot)))
@@ -133,6 +147,7 @@ const removableKeys = (labels: Readonly<Record<string, string>>): string[] =>
 /** The label `shoal.home=none` takes a home away, but not while the data is still on its way there. */
 const isReleased = (volume: Volume): boolean =>
   volume.spec?.annotations?.labels[HOME_LABEL] === 'none' &&
+  volume.group === '' &&
   volume.move === null &&
   volume.standby === null &&
   (volume.state === VolumeState.VOLUME_CREATED || volume.origin !== VolumeOrigin.ORIGIN_COPY)

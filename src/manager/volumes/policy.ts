@@ -1,5 +1,6 @@
 import { NodeRole, type Service, type Task, TaskState, type Volume } from '#proto'
 import { labelledSizeBytes, SIZE_LABEL } from '../../common/index.js'
+import { GROUP_LABEL } from '../../common/volume-group.js'
 import { autoscalePolicy, hasFeature, stateOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { Unavailability } from './availability.js'
@@ -34,6 +35,7 @@ export class HomePolicy {
     const label = this.index.label(use, HOME_LABEL)
     if (label === 'one') return `${HOME_LABEL}=one`
     if (label === 'none') return null
+    if (use.group) return GROUP_LABEL
     if (this.index.label(use, BACKUP_LABEL) !== '') return BACKUP_LABEL
     return labelledSizeBytes({ [SIZE_LABEL]: this.index.label(use, SIZE_LABEL) }) ? SIZE_LABEL : null
   }
@@ -49,7 +51,7 @@ export class HomePolicy {
         cause: `${start}: it has a plugin or driver options on ${hostnames(this.index.externalNodes(name))}`,
         remedy: 'remove the label, or give the service a volume with another name',
       }
-    if ([BACKUP_LABEL, SIZE_LABEL].includes(label) && hasAutoscaledWriters(service, use))
+    if ([BACKUP_LABEL, SIZE_LABEL, GROUP_LABEL].includes(label) && hasAutoscaledWriters(service, use))
       return {
         cause: `${start}: autoscaled replicas would all write to it at once`,
         remedy: 'use a fixed number of replicas, or put {{.Task.Slot}} in its name for a volume for each replica',

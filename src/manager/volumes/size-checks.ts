@@ -28,7 +28,7 @@ import { HOME_LABEL, type VolumeUse } from './contract.js'
 import { lackOfSpace } from './free-space.js'
 import { findVolume, volumeName } from './lookup.js'
 import { currentCopy, needsConversion, requireSizeSupport, sizeObstacle, wantedSizeBytes } from './sizes.js'
-import { sampleTask, volumeUses } from './uses.js'
+import { sampleTask, volumeUses, wantedHomeUses } from './uses.js'
 import { isPerNode, type NodeCopy, VolumeIndex } from './volume-index.js'
 
 const WARNING_PERCENT = 80
@@ -54,8 +54,8 @@ export function checkSizeLabels(view: ReadView, service: Service, old: Service |
       )
   }
   const index = new VolumeIndex(view)
-  const before = new Map(sizedUses(old).map(({ name, labels }) => [name, labelledSizeBytes(labels)]))
-  for (const { name, labels } of sizedUses(service)) {
+  const before = new Map(sizedUses(view, old).map(({ name, labels }) => [name, labelledSizeBytes(labels)]))
+  for (const { name, labels } of sizedUses(view, service)) {
     const sizeBytes = labelledSizeBytes(labels) ?? 0
     if (before.get(name) === sizeBytes) continue
     const found = dataCopy(view, index, name)
@@ -85,11 +85,13 @@ export function checkSizeLabels(view: ReadView, service: Service, old: Service |
   }
 }
 
-/** The service's volumes that have the label, in all slots. */
-function sizedUses(service: Service | null): VolumeUse[] {
+/** The service's volumes and groups that have the label, in all slots. */
+function sizedUses(view: ReadView, service: Service | null): VolumeUse[] {
   const inSlot = (slot: number): VolumeUse[] =>
     service
-      ? volumeUses(sampleTask(service, slot)).filter((use) => SIZE_LABEL in use.labels && (slot === 1 || use.isPerSlot))
+      ? wantedHomeUses(view, sampleTask(service, slot)).filter(
+          (use) => SIZE_LABEL in use.labels && (slot === 1 || use.isPerSlot),
+        )
       : []
   const slots = service && inSlot(2).length > 0 ? Math.min(SLOTS_MAX, desiredReplicas(service)) : 1
   return Array.from({ length: Math.max(1, slots) }, (_, i) => inSlot(i + 1)).flat()
@@ -103,9 +105,12 @@ function dataCopy(view: ReadView, index: VolumeIndex, name: string): NodeCopy | 
 /** Says which volumes a deploy leaves as they are. */
 export function sizeWarnings(view: ReadView, service: Service): string[] {
   const index = new VolumeIndex(view)
-  const uses = sizedUses(service)
-  const unlabelled = sizedUses({ ...service, spec: service.previousSpec }).filter(
-    ({ name }) => !uses.some((use) => use.name === name) && dataCopy(view, index, name)?.copy.size,
+  const uses = sizedUses(view, service)
+  const unlabelled = sizedUses(view, { ...service, spec: service.previousSpec }).filter(
+    ({ name, members }) =>
+      !members &&
+      !uses.some((use) => use.name === name || use.members?.includes(name)) &&
+      dataCopy(view, index, name)?.copy.size,
   )
   return [
     ...unlabelled.map(

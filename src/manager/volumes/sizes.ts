@@ -1,7 +1,9 @@
 // The size that a volume is to have, and the one that it has. Pure.
+
 import { type Node, type Volume, type VolumeCopy, VolumeOrigin, VolumeState } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, labelledSizeBytes, SIZE_LABEL, withSizeLabel } from '../../common/index.js'
+import { labelledGroup } from '../../common/volume-group.js'
 import { hasFeature, hostnameOf } from '../objects/index.js'
 import { VOLUME_SIZE } from './contract.js'
 import { mountLabels } from './homes.js'
@@ -17,9 +19,13 @@ export const wantedSizeBytes = (volume: Volume): number => labelledSizeBytes(vol
 export const currentCopy = (index: VolumeIndex, volume: Volume): VolumeCopy | undefined =>
   index.copies(volumeName(volume)).find(({ node, copy }) => node.id === volume.home && copy.id === volume.copyId)?.copy
 
-/** Unless a mount has a size label, a volume keeps the size that it has, also through moves and restores. */
+/**
+ * Unless a mount has a size label, a volume keeps the size that it has, also through moves and restores. So does one that is
+ * to join a group, whose size the label has.
+ */
 export function withKeptSize(index: VolumeIndex, volume: Volume, labels: Labels): Labels {
-  if (mountLabels(index, volumeName(volume))?.[SIZE_LABEL] !== undefined) return labels
+  const isJoining = !volume.isGroup && Boolean(labelledGroup(labels))
+  if (!isJoining && mountLabels(index, volumeName(volume))?.[SIZE_LABEL] !== undefined) return labels
   const copy = currentCopy(index, volume)
   if (copy && !copy.size?.mountError) return withSizeLabel(labels, copy.size?.sizeBytes ?? 0)
   // One that could not be created with its size has none to keep.

@@ -1,4 +1,5 @@
 // What a deploy says about the label shoal.standby.
+
 import type { Service } from '#proto'
 import {
   checkStandbyLabels,
@@ -10,6 +11,7 @@ import {
   standbyIntervalMs,
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { GROUP_LABEL } from '../../common/volume-group.js'
 import { badSpec, matchesConstraints, serviceConstraints } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from './contract.js'
@@ -17,7 +19,7 @@ import { lackOfSpace } from './free-space.js'
 import { mountLabels } from './homes.js'
 import { findVolume } from './lookup.js'
 import { secondVolume, standbySupportObstacle } from './standby-placement.js'
-import { sampleTask, volumeUses } from './uses.js'
+import { sampleTask, wantedHomeUses } from './uses.js'
 import { VolumeIndex } from './volume-index.js'
 
 /** @throws invalid `badSpec`; conflict `standbyUnsupported` */
@@ -28,16 +30,16 @@ export function checkStandbyMounts(view: ReadView, service: Service, old: Servic
     } catch (e) {
       throw badSpec(`volume ${printable(mount.source || `at ${mount.target}`)}: ${ShoalError.from(e).message}`)
     }
-  const use = standbyUse(service)
+  const use = standbyUse(view, service)
   if (!use) return
   const index = new VolumeIndex(view)
-  const other = secondVolume(view, index, sampleTask(service), use.name)
+  const other = secondVolume(view, index, wantedHomeUses(view, sampleTask(service)), use.name)
   if (other)
     throw badSpec(
-      `volume ${use.name} has the label ${STANDBY_LABEL}, but the task also mounts volume ${other.name}, and two volumes cannot fail over to the same moment: keep the data in one volume, or give a cache the label ${HOME_LABEL}=none`,
+      `volume ${use.name} has the label ${STANDBY_LABEL}, but the task also mounts volume ${other.name}, and two volumes cannot fail over to the same moment: give both the same label ${GROUP_LABEL}, or give a cache the label ${HOME_LABEL}=none`,
     )
   // Later deploys must work while a node is missing.
-  if (standbyUse(old)?.name === use.name || findVolume(view, use.name)?.standby) return
+  if (standbyUse(view, old)?.name === use.name || findVolume(view, use.name)?.standby) return
   const dataNodes = index.dataNodes(use.name)
   const obstacles = view
     .list('node')
@@ -56,10 +58,13 @@ export function checkStandbyMounts(view: ReadView, service: Service, old: Servic
 
 /** Says what an update has turned off by leaving out a label. */
 export function standbyWarnings(view: ReadView, service: Service): string[] {
-  const before = standbyUse({ ...service, spec: service.previousSpec })
-  if (!before || !volumeUses(sampleTask(service)).some(({ name }) => name === before.name)) return []
-  return droppedStandbyWarnings(before.name, before.labels, mountLabels(new VolumeIndex(view), before.name))
+  const before = standbyUse(view, { ...service, spec: service.previousSpec })
+  const now = before && wantedHomeUses(view, sampleTask(service)).find(({ name }) => name === before.name)
+  // A group keeps its labels if the mount no longer names it.
+  if (!now || (now.members && now.group === null)) return []
+  const after = now.members ? now.labels : mountLabels(new VolumeIndex(view), now.name)
+  return droppedStandbyWarnings(now.name, before.labels, after)
 }
 
-const standbyUse = (service: Service | null): VolumeUse | undefined =>
-  service ? volumeUses(sampleTask(service)).find((use) => standbyIntervalMs(use.labels) > 0) : undefined
+const standbyUse = (view: ReadView, service: Service | null): VolumeUse | undefined =>
+  service ? wantedHomeUses(view, sampleTask(service)).find((use) => standbyIntervalMs(use.labels) > 0) : undefined

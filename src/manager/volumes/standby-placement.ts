@@ -1,6 +1,6 @@
 // Which node can be a volume's standby, and whether it could take over. Pure.
 
-import { type Node, NodeState, type Task, type Volume, VolumeState } from '#proto'
+import { type Node, NodeState, type Volume, VolumeState } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { hasFeature, hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
@@ -12,7 +12,7 @@ import { HomePolicy } from './policy.js'
 import { currentCopy, needsConversion, sizeObstacle, wantedSizeBytes } from './sizes.js'
 import { standbyStatus } from './standby-state.js'
 import { affinityObstacle, objectionTo, tasksOf } from './target-checks.js'
-import { volumeUses } from './uses.js'
+import { homeUses } from './uses.js'
 import type { VolumeIndex } from './volume-index.js'
 
 /** A node, or why there is none. */
@@ -65,19 +65,22 @@ export function standbyObstacle(view: ReadView, index: VolumeIndex, volume: Volu
   const node = view.get('node', volume.standby?.nodeId ?? '')
   if (node === null || isLostNode(node)) return 'the node is down'
   const name = volumeName(volume)
-  const [other] = tasksOf(index, name).flatMap((task) => secondVolume(view, index, task, name) ?? [])
+  const [other] = tasksOf(index, name).flatMap((task) => secondVolume(view, index, homeUses(view, task), name) ?? [])
   if (other) return `a task also mounts volume ${other.name}, which would stay behind`
   return nodeObstacle(view, index, volume, node) ?? (standbyStatus(view, volume)?.imageError || null)
 }
 
 /** Another volume that keeps the task on its node, or whose data it would lose on the standby. */
-export function secondVolume(view: ReadView, index: VolumeIndex, task: Task, name: string): VolumeUse | undefined {
+export function secondVolume(
+  view: ReadView,
+  index: VolumeIndex,
+  uses: readonly VolumeUse[],
+  name: string,
+): VolumeUse | undefined {
   const policy = new HomePolicy(view, index)
   const hasHome = (use: VolumeUse): boolean =>
     findVolume(view, use.name) !== null || policy.requestingLabel(use) !== null
-  return volumeUses(task).find(
-    (use) => use.name !== name && policy.prefersData(use) && (use.isWritable || hasHome(use)),
-  )
+  return uses.find((use) => use.name !== name && policy.prefersData(use) && (use.isWritable || hasHome(use)))
 }
 
 /** Whether a move to the node can use its standby copy. Otherwise all files are copied. */

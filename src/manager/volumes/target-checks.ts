@@ -4,9 +4,10 @@ import { hostnameOf, isWanted } from '../objects/index.js'
 import { FILTERS, hasPlacementLabels, NodeInfo, PlacementPolicies, ServiceCounts } from '../placement/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { Unavailability } from './availability.js'
-import { volumeName } from './lookup.js'
+import { groupObstacle } from './groups.js'
+import { memberNames, volumeName, volumeObject } from './lookup.js'
 import { sizeObstacle, wantedSizeBytes } from './sizes.js'
-import { isPerNode, type VolumeIndex } from './volume-index.js'
+import { isPerNode, type NodeCopy, type VolumeIndex } from './volume-index.js'
 
 /** One task for each slot that follows the volume, with its service's current spec where that names the volume. */
 export function tasksOf(index: VolumeIndex, name: string): readonly Task[] {
@@ -30,12 +31,18 @@ export function objectionTo(
   node: Node,
 ): Unavailability | null {
   const host = hostnameOf(node)
+  // A volume that gets its home with this move has no id on its disk yet.
+  const isOwnData = ({ copy }: NodeCopy): boolean =>
+    volumes.some((v) => volumeName(v) === copy.name && v.home === node.id)
   for (const volume of volumes) {
-    const name = volumeName(volume)
-    const obstacle = sizeObstacle(node, wantedSizeBytes(volume))
+    const obstacle = (volume.isGroup ? groupObstacle(node) : null) ?? sizeObstacle(node, wantedSizeBytes(volume))
     if (obstacle !== null) return { cause: obstacle, remedy: '' }
     // An earlier generation is retired anyway.
-    if (index.copies(name).some((c) => c.node.id === node.id && c.copy.volumeId !== volume.id))
+    const name = [...new Set([volumeName(volume), ...memberNames(view, volume)])].find((own) => {
+      const id = own === volumeName(volume) ? volume.id : volumeObject(view, own)?.id
+      return index.copies(own).some((c) => c.node.id === node.id && c.copy.volumeId !== id && !isOwnData(c))
+    })
+    if (name !== undefined)
       return {
         cause: `${host} has another volume named ${name}`,
         remedy: 'remove it there, or use --force to keep it as a retired copy',

@@ -1,8 +1,12 @@
 import { type Mount, MountType, NodeDescription, type Service, type ServiceSpec, Task } from '#proto'
+import { STACK_LABEL } from '../../common/stack-label.js'
 import { expandTemplate } from '../../common/swarm-template.js'
 import { templateValues } from '../../common/task-template.js'
+import { groupLabels, labelledGroup } from '../../common/volume-group.js'
 import { isGlobal, maxReplicas } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
 import type { VolumeUse } from './contract.js'
+import { volumeObject } from './lookup.js'
 
 const NONE: readonly VolumeUse[] = []
 /** Objects of the store never change. */
@@ -18,12 +22,7 @@ export function volumeUses(task: Task): readonly VolumeUse[] {
     const byName = new Map<string, VolumeUse>()
     for (const use of mounts.filter(isNamedLocal).flatMap((mount) => useOf(mount, task) ?? [])) {
       const first = byName.get(use.name)
-      byName.set(
-        use.name,
-        first
-          ? { ...first, labels: { ...use.labels, ...first.labels }, isWritable: first.isWritable || use.isWritable }
-          : use,
-      )
+      byName.set(use.name, first ? merged(first, use) : use)
     }
     uses = [...byName.values()]
     usesByTask.set(task, uses)
@@ -31,7 +30,39 @@ export function volumeUses(task: Task): readonly VolumeUse[] {
   return uses
 }
 
-/** The same for one mount; null if it has no such volume. */
+/** The same by what has a home: all mounts of a group's members are one use of the group. */
+export function homeUses(view: Pick<ReadView, 'byName' | 'list'>, task: Task): readonly VolumeUse[] {
+  return byGroup(volumeUses(task), (use) => volumeObject(view, use.name)?.group ?? '')
+}
+
+/** The same as it will be when all volumes are in the groups that their labels ask for. */
+export function wantedHomeUses(view: Pick<ReadView, 'byName' | 'list'>, task: Task): readonly VolumeUse[] {
+  return byGroup(volumeUses(task), (use) => use.group ?? volumeObject(view, use.name)?.group ?? '')
+}
+
+/** A group has only the labels of mounts that name it. */
+function byGroup(uses: readonly VolumeUse[], groupOf: (use: VolumeUse) => string): readonly VolumeUse[] {
+  if (!uses.some(groupOf)) return uses
+  const byName = new Map<string, VolumeUse>()
+  for (const own of uses) {
+    const name = groupOf(own)
+    const labels = own.group === name ? groupLabels(own.labels) : {}
+    const use = name === '' ? own : { ...own, name, labels, members: [own.name] }
+    const first = byName.get(use.name)
+    byName.set(use.name, first ? merged(first, use) : use)
+  }
+  return [...byName.values()]
+}
+
+const merged = (first: VolumeUse, other: VolumeUse): VolumeUse => ({
+  ...first,
+  labels: { ...other.labels, ...first.labels },
+  group: first.group ?? other.group,
+  isWritable: first.isWritable || other.isWritable,
+  ...(first.members && { members: [...first.members, ...(other.members ?? [])] }),
+})
+
+/** As `volumeUses`, for one mount; null if it has no such volume. */
 export const volumeUseOf = (mount: Mount, task: Task): VolumeUse | null =>
   isNamedLocal(mount) ? useOf(mount, task) : null
 
@@ -92,6 +123,7 @@ function useOf(mount: Mount, task: Task): VolumeUse | null {
     return {
       name,
       labels: Object.fromEntries(labels),
+      group: labelledGroup(Object.fromEntries(labels), task.serviceAnnotations?.labels[STACK_LABEL] ?? ''),
       isWritable: !mount.readonly,
       isPerSlot: name !== expand(mount.source, 'a', task.slot + 1),
     }

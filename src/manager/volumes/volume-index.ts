@@ -12,8 +12,8 @@ import {
 } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { backupLabels, HOME_LABEL, isBackupLabel, VOLUME_HOMES, type VolumeUse } from './contract.js'
-import { volumeName } from './lookup.js'
-import { mountsNamedVolume, sampleTask, volumeUses } from './uses.js'
+import { memberNames, volumeName } from './lookup.js'
+import { homeUses, mountsNamedVolume, sampleTask, volumeUses } from './uses.js'
 
 /** A copy of a volume, and the node that reports it. */
 export interface NodeCopy {
@@ -46,7 +46,7 @@ export class VolumeIndex {
   #tasks: Map<string, TaskUse[]> | null = null
   readonly #nodesOfTasks = new Map<string, Set<string>>()
 
-  constructor(readonly view: Pick<ReadView, 'cluster' | 'get' | 'list' | 'tasksOfService'>) {}
+  constructor(readonly view: Pick<ReadView, 'byName' | 'cluster' | 'get' | 'list' | 'tasksOfService'>) {}
 
   /** Builds the tables that grow with the cluster, for a caller that must not block the event loop. */
   *load(): Steps {
@@ -150,7 +150,17 @@ export class VolumeIndex {
     return job.confirmed.nodeIds.includes(node.id) && equal(job.confirmed.labels, labels)
   }
 
+  /** For a group, each service that mounts a member is listed once. */
   services(name: string): readonly ServiceUse[] {
+    return this.allServices.get(name) ?? []
+  }
+
+  /** The mounts of a group's members, each with its own labels. */
+  memberServices(group: Volume): readonly ServiceUse[] {
+    return memberNames(this.view, group).flatMap((member) => this.services(member))
+  }
+
+  get allServices(): ReadonlyMap<string, readonly ServiceUse[]> {
     if (this.#services === null) {
       this.#services = new Map()
       for (const service of this.view.list('service')) {
@@ -161,12 +171,17 @@ export class VolumeIndex {
         const slots = replicated ? desiredReplicas(service) : (replicatedJob?.totalCompletions ?? 1) - 1
         for (let slot = 1; slot <= (isPerSlot ? Math.min(SLOTS_MAX, Math.max(1, slots)) : 1); slot++) {
           const task = sampleTask(service, slot)
-          for (const use of volumeUses(task))
+          for (const use of this.#uses(task))
             if (slot === 1 || use.isPerSlot) add(this.#services, use.name, { service, task, use })
         }
       }
     }
-    return this.#services.get(name) ?? []
+    return this.#services
+  }
+
+  /** A member counts under its own name and under that of its group. */
+  #uses(task: Task): readonly VolumeUse[] {
+    return [...volumeUses(task), ...homeUses(this.view, task).filter((use) => use.members)]
   }
 
   /** The tasks that may have a container, by volume name. */
@@ -179,7 +194,7 @@ export class VolumeIndex {
     for (const service of this.view.list('service')) {
       if (![service.spec, service.previousSpec, service.stableSpec].some(mountsNamedVolume)) continue
       for (const task of this.view.tasksOfService(service.id)) {
-        for (const use of holdsNode(task) ? volumeUses(task) : [])
+        for (const use of holdsNode(task) ? this.#uses(task) : [])
           add(tasks, use.name, { task, use, isPerNode: isPerNode(service, use) })
         yield
       }

@@ -19,6 +19,7 @@ import { retiredCopyId } from '../../common/retired-copy.js'
 import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
+import { LocalVolumeGroups, type VolumeGroups } from './groups.js'
 import { ImageSnapshots } from './image-snapshots.js'
 import { LocalVolumeSizes, type VolumeSizes } from './sizes.js'
 import { LocalVolumeSnapshots } from './snapshots.js'
@@ -44,11 +45,12 @@ export interface InactiveCopy {
 export interface VolumeCopies {
   readonly sizes: VolumeSizes
   readonly snapshots: VolumeSnapshots
-  /** The volumes that containers can name. No plugin is asked. */
+  readonly groups: VolumeGroups
+  /** The volumes that containers can name, with groups in place of their members. No plugin is asked. */
   active(): Iterable<VolumeRecord>
   get(name: string): VolumeRecord | null
   inactive(): Iterable<InactiveCopy>
-  /** Who has the volume mounted: container ids, with a suffix for `cp` and the like. */
+  /** Who has the volume, or a member of it, mounted: container ids, with a suffix for `cp` and the like. */
   mounts(name: string): readonly string[]
   /** Calls the listener after a change of copies or mounts. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void
@@ -71,7 +73,10 @@ export interface VolumeCopies {
   stagePartial(key: string, id: string): Promise<void>
   removePartial(key: string): Promise<void>
   /** Records a staged copy whose data is on disk. */
-  complete(id: string, record: Pick<VolumeRecord, 'name' | 'labels' | 'createdMs' | 'cluster'>): Promise<void>
+  complete(
+    id: string,
+    record: Pick<VolumeRecord, 'name' | 'labels' | 'createdMs' | 'cluster' | 'members'>,
+  ): Promise<void>
   /** Also for a standby copy. */
   retireStaged(id: string): Promise<void>
   /** Deletes an inactive or incomplete copy. */
@@ -109,6 +114,7 @@ export class LocalVolumeCopies implements VolumeCopies {
 
   readonly sizes: LocalVolumeSizes
   readonly snapshots: LocalVolumeSnapshots
+  readonly groups: LocalVolumeGroups
 
   constructor(private readonly table: VolumeTable) {
     const onGrown = (name: string, sizeBytes: number): Promise<void> => {
@@ -117,6 +123,7 @@ export class LocalVolumeCopies implements VolumeCopies {
     }
     this.sizes = new LocalVolumeSizes({ ...table, onGrown })
     this.snapshots = new LocalVolumeSnapshots({ ...table, copies: this })
+    this.groups = new LocalVolumeGroups({ ...table, save: (record) => this.#save(record) })
   }
 
   async start(): Promise<void> {
@@ -188,7 +195,9 @@ export class LocalVolumeCopies implements VolumeCopies {
       if (image) await new ImageSnapshots(image).promote()
       // A standby grows with its home.
       const labels = image ? withSizeLabel(stored.labels ?? {}, await image.fileBytes()) : stored.labels
-      const record = { ...stored, labels, cluster, mountpoint: join(to, '_data') }
+      // A standby has received members since its record was written.
+      const members = stored.members && { members: await this.groups.membersIn(stored.mountpoint, stored) }
+      const record = { ...stored, ...members, labels, cluster, mountpoint: join(to, '_data') }
       await replaceFile(join(from, 'volume.json'), stringifyWithChecksum(record))
       await this.#rename(from, to, async () => {
         await this.sizes.add(name)

@@ -19,7 +19,7 @@ export interface IncomingSnapshot {
   /** Whether the stream has only the changes since the copy's newest snapshot. */
   readonly isIncremental: boolean
   readonly sizeBytes: number
-  readonly record: Pick<VolumeRecord, 'name' | 'labels' | 'createdMs' | 'cluster'>
+  readonly record: Pick<VolumeRecord, 'name' | 'labels' | 'createdMs' | 'cluster' | 'members'>
   /** It throws unless it is complete. */
   readonly stream: AsyncIterable<Uint8Array>
 }

@@ -102,9 +102,9 @@ class Volumes implements VolumeService {
       ...{ clock: modules.clock, logger: modules.logger, root: this.#root, tool: this.#tool },
       records: this.#records,
       locks: this.#locks,
-      users: (name) => this.users(name),
+      users: (name) => (this.#records.get(name)?.members ? this.#groupUsers(name) : this.users(name)),
       create: (name, labels) =>
-        this.create({ name, driver: 'local', ...(Object.keys(labels).length > 0 && { labels }) }),
+        this.#create({ name, driver: 'local', ...(Object.keys(labels).length > 0 && { labels }) }),
     })
   }
 
@@ -164,7 +164,38 @@ class Volumes implements VolumeService {
     return this.#created.on(listener)
   }
 
+  /** Null if a volume of its own has the name. */
+  #member(name: string): VolumeRecord | null {
+    return this.#records.has(name) ? null : this.copies.groups.member(name)
+  }
+
+  /** A member is changed under its group's lock. `run` gets null for any other volume. */
+  async #withLock<T>(name: string, run: (member: VolumeRecord | null) => Promise<T>): Promise<T> {
+    for (;;) {
+      const group = this.#member(name)?.group
+      const done = await this.#locks.run(group ?? name, async () => {
+        const member = this.#member(name)
+        return member?.group === group ? { result: await run(member) } : null
+      })
+      if (done) return done.result
+    }
+  }
+
+  #groupUsers(group: string): string[] {
+    const mounts = [...this.#users.values()].flatMap((users) => [...users])
+    return [...new Set(mounts.flatMap(([id, path]) => (path.startsWith(`${this.#directory(group)}/`) ? [id] : [])))]
+  }
+
   async create(spec: Parameters<VolumeService['create']>[0]): Promise<VolumeRecord> {
+    const { name = '', driver, inherited } = spec
+    refuseGroup(this.#records.get(name), 'create')
+    const member = this.#member(name)
+    if (member && (inherited || (driver || 'local') !== 'local'))
+      throw conflict('volumeExists', `create ${name}: a volume with this name already exists`, { name })
+    return member ?? this.#create(spec)
+  }
+
+  async #create(spec: Parameters<VolumeService['create']>[0]): Promise<VolumeRecord> {
     const driver = this.modules.plugins?.canonical(spec.driver || 'local') ?? (spec.driver || 'local')
     const anonymous = !spec.name
     const name = spec.name || newHexId()
@@ -316,7 +347,7 @@ class Volumes implements VolumeService {
   }
 
   async get(name: string): Promise<VolumeRecord> {
-    const record = this.#records.get(name)
+    const record = this.#records.get(name) ?? this.#member(name)
     if (record) {
       const known = await this.#refresh(record)
       if (known) return known
@@ -353,7 +384,8 @@ class Volumes implements VolumeService {
   }
 
   async list(onWarning: (text: string) => void = () => {}): Promise<readonly VolumeRecord[]> {
-    const local = [...this.#records.values()].filter((r) => r.driver === 'local')
+    const own = [...this.#records.values()].filter((r) => r.driver === 'local' && !r.members)
+    const local = [...own, ...this.copies.groups.list()]
     const { names, warnings } = await this.#plugins()
     for (const w of warnings) onWarning(w)
     // Volumes of plugins that do not answer are not shown, but a warning says that some are missing.
@@ -379,8 +411,8 @@ class Volumes implements VolumeService {
   }
 
   async remove(name: string, options: Parameters<VolumeService['remove']>[1]): Promise<VolumeRecord | null> {
-    return this.#locks.run(name, async () => {
-      const record = this.#records.get(name) ?? (await this.#unrecorded(name))
+    return this.#withLock(name, async (member) => {
+      const record = member ?? this.#records.get(name) ?? (await this.#unrecorded(name))
       if (!record) {
         if (options.force) return null
         throw notFound('noSuchVolume', `get ${name}: no such volume`, { name })
@@ -388,6 +420,8 @@ class Volumes implements VolumeService {
       const users = options.users?.(name) ?? this.users(name)
       if (users.length > 0)
         throw conflict('volumeInUse', `remove ${name}: volume is in use - [${users.join(', ')}]`, { name, users })
+      if (member) return this.#removeMember(member)
+      if (Object.keys(record.members ?? {}).length > 0) refuseGroup(record, 'remove')
       if (record.driver === 'local') {
         // This comes before anything is removed: what is mounted there does not belong to us.
         if (await this.#staysMounted(this.#data(name)))
@@ -409,6 +443,14 @@ class Volumes implements VolumeService {
       if (this.#records.has(name)) await this.#deleteRecord(name)
       return record
     })
+  }
+
+  /** A group goes with its last member. */
+  async #removeMember(member: VolumeRecord): Promise<VolumeRecord> {
+    await this.copies.groups.remove(member)
+    if (Object.keys(this.#records.get(member.group!)?.members ?? {}).length === 0)
+      await this.#deleteRecord(member.group!)
+    return member
   }
 
   /** Removes a volume's directory with everything in it. */
@@ -457,8 +499,9 @@ class Volumes implements VolumeService {
   }
 
   async mount(name: string, containerId: string): Promise<string> {
-    return this.#locks.run(name, async () => {
-      const record = this.#records.get(name) ?? (await this.#adopted(name))
+    return this.#withLock(name, async (member) => {
+      const record = member ?? this.#records.get(name) ?? (await this.#adopted(name))
+      refuseGroup(record, 'mount')
       if (record.sealedBy !== undefined)
         throw conflict(
           'volumeSealed',
@@ -468,8 +511,10 @@ class Volumes implements VolumeService {
       const users = this.#users.get(name) ?? new Map<string, string>()
       this.#users.set(name, users)
       if (!isMounted(record)) {
-        const { sizes } = this.copies
-        const path = sizes.statuses().has(name) ? await sizes.mount(name) : record.mountpoint
+        const { sizes, groups } = this.copies
+        const copy = member?.group ?? name
+        const data = sizes.statuses().has(copy) ? await sizes.mount(copy) : this.#data(copy)
+        const path = member ? await groups.directory(data, member) : data
         users.set(containerId, path)
         if (record.cluster) this.copies.changed.emit()
         return path
@@ -529,12 +574,12 @@ class Volumes implements VolumeService {
   }
 
   async unmount(name: string, containerId: string): Promise<void> {
-    await this.#locks.run(name, () => this.#unmount(name, containerId))
+    await this.#withLock(name, () => this.#unmount(name, containerId))
   }
 
   async #unmount(name: string, containerId: string): Promise<void> {
     const users = this.#users.get(name)
-    const record = this.#records.get(name)
+    const record = this.#records.get(name) ?? this.#member(name)
     if (!record || !users?.delete(containerId)) return
     if (!record.anonymous) this.copies.changed.emit()
     if (!isMounted(record)) return
@@ -568,7 +613,7 @@ class Volumes implements VolumeService {
   }
 
   async usage(name: string): Promise<number> {
-    const record = this.#records.get(name)
+    const record = this.#records.get(name) ?? this.#member(name)
     if (record?.driver !== 'local') return -1
     return this.copies.sizes.statuses().get(name)?.sizeBytes ?? this.#tool.usage(record.mountpoint)
   }
@@ -584,6 +629,17 @@ class Volumes implements VolumeService {
   users(name: string): readonly string[] {
     return [...(this.#users.get(name)?.keys() ?? [])]
   }
+}
+
+/** @throws conflict `volumeIsGroup`, since it would reach the files of all members, whatever their labels allow */
+function refuseGroup(record: VolumeRecord | undefined, verb: string): void {
+  if (!record?.members) return
+  const { name, members } = record
+  throw conflict(
+    'volumeIsGroup',
+    `${verb} ${name}: it is a group: name a member (${Object.keys(members).join(', ')})`,
+    { name },
+  )
 }
 
 /** Whether the volume has to be mounted before use and unmounted afterwards. */

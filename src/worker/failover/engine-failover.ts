@@ -48,17 +48,19 @@ export function createFailoverAgent(
 }
 
 /** For the engine, which is created before the agent. */
-export const containerFences = (agent: () => FailoverAgent): ContainerFences => ({
-  // A task can arrive before its volume has the labels of its mount.
-  fencedVolume: (container) =>
-    volumesOf(container).find((name) => agent().needsFence(name)) ??
-    container.hostConfig.Mounts?.find((mount) => failoverMaxLossMs(mount.VolumeOptions?.Labels))?.Source ??
-    null,
-  validate: (container) => agent().validate(fencedContainer(container), volumesOf(container)),
-  admit: (container) => agent().admit(fencedContainer(container), volumesOf(container)),
-})
-
-const volumesOf = ({ mounts }: ContainerView): string[] => mounts.flatMap((m) => (m.type === 'volume' ? m.name : []))
+export function containerFences(agent: () => FailoverAgent): ContainerFences {
+  const volumesOf = ({ mounts }: ContainerView): string[] =>
+    mounts.flatMap((m) => (m.type === 'volume' ? agent().fenceName(m.name) : []))
+  return {
+    // A task can arrive before its volume has the labels of its mount.
+    fencedVolume: (container) =>
+      volumesOf(container).find((name) => agent().needsFence(name)) ??
+      container.hostConfig.Mounts?.find((mount) => failoverMaxLossMs(mount.VolumeOptions?.Labels))?.Source ??
+      null,
+    validate: (container) => agent().validate(fencedContainer(container), volumesOf(container)),
+    admit: (container) => agent().admit(fencedContainer(container), volumesOf(container)),
+  }
+}
 
 function fencedContainer({ name, networkMode, sandboxKey, hostConfig }: ContainerView): FencedContainer {
   const isShared = networkMode === 'host' || networkMode.startsWith('container:')

@@ -105,10 +105,16 @@ export class FailoverAgent {
     )
   }
 
+  /** A member has the fence of its group. */
+  fenceName(volume: string): string {
+    const { copies } = this.modules
+    return (copies.get(volume) ? null : copies.groups.member(volume)?.group) ?? volume
+  }
+
   /** `shoal volume unfence`. @throws conflict `notFenced`, `failedOver`; unavailable */
   unfence(name: string): Promise<void> {
     return this.#mutex.run(async () => {
-      await this.#apply([await this.#home.override(name)])
+      await this.#apply([await this.#home.override(this.fenceName(name))])
       this.modules.logger.warn('volume was unfenced by hand', { volume: name })
     })
   }

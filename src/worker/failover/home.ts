@@ -13,7 +13,7 @@ export interface HomeModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly state: VolumeState
-  readonly copies: Pick<VolumeCopies, 'get' | 'active'>
+  readonly copies: Pick<VolumeCopies, 'get' | 'active' | 'groups'>
   readonly fenceStore: RecordStore<FenceRecord>
   readonly containersOf: (name: string) => readonly FencedContainer[]
 }

@@ -76,7 +76,8 @@ export class PeerVolumeTransport implements VolumeTransport {
     const { copies, tool, server } = this.modules
     const { labels, createdMs, mountpoint } = job.record
     const header: Header = { labels, createdMs, bytes: await copies.allocatedBytes(job.record), canResume: true }
-    requireSizeForData(job.record.name, { sizeBytes: wantedSizeBytes(job.volume), dataBytes: header.bytes })
+    if (!job.volume.move!.group)
+      requireSizeForData(job.record.name, { sizeBytes: wantedSizeBytes(job.volume), dataBytes: header.bytes })
     const root = await realpath(mountpoint)
     const port = await server.listen(this.#swarm())
     const connection = await this.#accept(job, port, signal)
@@ -154,7 +155,7 @@ export class PeerVolumeTransport implements VolumeTransport {
       const presentBytes = await copies.allocatedBytes({ mountpoint: path })
       const free = presentBytes + (await copies.freeBytes())
       // A volume with a size has its space by now.
-      if (wantedSizeBytes(job.volume) === 0 && bytes + FREE_BYTES_MIN > free)
+      if (job.sizeBytes === 0 && bytes + FREE_BYTES_MIN > free)
         throw conflict(
           'noSpace',
           `not enough space: the volume needs ${humanSize(bytes + FREE_BYTES_MIN)}, and ${humanSize(free)} are free; free some, or choose another node`,

@@ -25,7 +25,11 @@ export function reportCopies(copies: Pick<VolumeCopies, 'active' | 'inactive'>):
   return all.sort((a, b) => (key(a) < key(b) ? -1 : 1)).slice(0, REPORTED_VOLUMES_MAX)
 }
 
-function reportOf({ name, driver, options, labels, cluster }: VolumeRecord, state: CopyState, id: string): VolumeCopy {
+function reportOf(
+  { name, driver, options, labels, cluster, members }: VolumeRecord,
+  state: CopyState,
+  id: string,
+): VolumeCopy {
   let chars = 0
   const own = Object.entries(labels ?? {}).filter(([key, value]) => {
     if (!key.startsWith('shoal.')) return false
@@ -36,6 +40,7 @@ function reportOf({ name, driver, options, labels, cluster }: VolumeRecord, stat
     ...{ name, state, id, volumeId: cluster?.volumeId ?? '', generation: cluster?.generation ?? 0 },
     isExternal: driver !== 'local' || Object.keys(options ?? {}).length > 0,
     labels: Object.fromEntries(own),
+    members: Object.keys(members ?? {}).sort(),
     driverKind: volumeDriverKind(driver, options ?? {}),
     stack: labels?.[STACK_LABEL]?.slice(0, LABEL_CHARS_MAX) ?? '',
   })

@@ -5,7 +5,7 @@ import type { VolumeCopies } from '../../runtime/index.js'
 import type { VolumeState } from './volume-state.js'
 
 export interface TaskGateModules {
-  readonly copies: Pick<VolumeCopies, 'get' | 'mounts'>
+  readonly copies: Pick<VolumeCopies, 'get' | 'groups' | 'mounts'>
   readonly state: VolumeState
   /** The task of a container that writes to the volume; null for any other user of a mount. */
   readonly writerTaskId: (user: string, name: string) => string | null
@@ -60,12 +60,16 @@ export class TaskGate {
 
   #hasCopies(task: Task): boolean {
     const { copies, state, errorOf } = this.modules
-    return task.volumes.every(({ name, copyId }) => {
+    return task.volumes.every(({ name, copyId, members }) => {
       const record = copies.get(name)
-      if (record?.cluster?.copyId === copyId) return record.sealedBy === undefined
+      const isCurrent = record?.cluster?.copyId === copyId
+      // The volume agent is about to create a member, or to retire a volume that hides it.
+      const isReady = (member: string): boolean => !copies.get(member) && copies.groups.member(member)?.group === name
+      if (isCurrent && members.every(isReady)) return record.sealedBy === undefined
       const volume = state.byName(name)
       const error = errorOf(name)
       if (error !== null) throw conflict('volumeFailed', `volume ${name}: ${error}`, { rejected: true })
+      if (isCurrent) return false
       // The volume agent is about to restore its identity.
       if (record?.isRebuilt && volume?.home === state.nodeId()) return false
       if (volume === null ? state.isSynced : volume.copyId === copyId && volume.state === CreationState.VOLUME_CREATED)
@@ -96,6 +100,6 @@ export class TaskGate {
 function writtenVolumes(task: Task): string[] {
   const { mounts } = expandContainerSpec(task, { id: task.nodeId, description: null })
   return task.volumes
-    .map(({ name }) => name)
+    .flatMap(({ name, members }) => (members.length > 0 ? members : name))
     .filter((name) => mounts.some((m) => m.type === MountType.VOLUME && m.source === name && !m.readonly))
 }

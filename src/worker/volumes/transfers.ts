@@ -1,10 +1,10 @@
 import { MovePhase, type Volume, VolumeTransfer } from '#proto'
 import { type Clock, conflict, isKind, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import type { VolumeCopies } from '../../runtime/index.js'
+import type { VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import { LIVE_PASSES_MAX, SHORT_PASS_MS } from './options.js'
 import type { Standbys } from './standby/standbys.js'
-import type { TransferProgress, VolumeTransport } from './transport.js'
+import type { ReceiveJob, TransferProgress, VolumeTransport } from './transport.js'
 import { identityOf, nameOf, type VolumeState, wantedSizeBytes } from './volume-state.js'
 
 export interface TransferModules {
@@ -30,6 +30,10 @@ interface Transfer {
   done: Promise<void>
   /** A seal may still be written after the transfer has failed. */
   sealing: Promise<void>
+  /** Of a group: the directory of its partial copy, which the joining volumes are received into too. */
+  directory?: Promise<string>
+  /** Of a volume that joins a group: all of its files are on the target. */
+  isReceived?: boolean
 }
 
 /** This node's part in moves, as source or target. A transfer lasts as long as its attempt is in the Volume object. */
@@ -70,12 +74,18 @@ export class Transfers {
   ensure(volume: Volume): void {
     const { copies, state } = this.modules
     const { move } = volume
-    if (move === null) return
-    const isStaged = [...copies.inactive()].some(({ id }) => id === move.copyId)
+    if (move === null || move.isDissolving) return
+    const stagedId = (state.byName(move.group) ?? volume).move?.copyId
+    const isStaged = [...copies.inactive()].some(({ id }) => id === stagedId)
     if (move.target === state.nodeId() && !isStaged && (move.isStaged || move.sourcePort !== null))
       this.#start(this.#receives, volume, (transfer) => this.#receive(volume, transfer))
-    if (volume.home === state.nodeId() && !move.isStaged)
+    if (this.#sourceOf(volume).home === state.nodeId() && !move.isStaged)
       this.#start(this.#sends, volume, (transfer) => this.#send(volume, transfer))
+  }
+
+  /** The object that has the volume's present copy. */
+  #sourceOf(volume: Volume): Volume {
+    return (volume.group && this.modules.state.byName(volume.group)) || volume
   }
 
   #start(transfers: Map<string, Transfer>, volume: Volume, run: (transfer: Transfer) => Promise<void>): void {
@@ -106,12 +116,15 @@ export class Transfers {
 
   async #send(volume: Volume, transfer: Transfer): Promise<void> {
     const { copies, state, transport } = this.modules
-    const { name, abort } = transfer
+    const { abort } = transfer
     const move = volume.move!
-    const record = copies.get(name)
-    if (record?.cluster?.copyId !== volume.copyId) throw conflict('volumeMissing', `volume ${name} is missing`)
+    // A member is sent from its group's copy, which is sealed as a whole.
+    const source = this.#sourceOf(volume)
+    const [name, sealId] = [nameOf(source), source.move!.copyId]
+    const record = volume.group ? copies.groups.member(transfer.name) : copies.get(name)
+    if (record?.cluster?.copyId !== source.copyId) throw conflict('volumeMissing', `volume ${transfer.name} is missing`)
     // The target may have all of the data already. If not, it reports the broken connection.
-    if (record.sealedBy === move.copyId) return
+    if (record.sealedBy === sealId) return
     if (move.sourcePort !== null) throw restarted()
     const size = copies.sizes.statuses().get(name)
     if (size?.mountError && size.usedBytes === 0) throw conflict('mountFailed', `volume ${name}: ${size.mountError}`)
@@ -123,7 +136,7 @@ export class Transfers {
           this.#requireOnlyTasks(name)
           return copies.mounts(name).length === 0
         }, abort.signal)
-      while (!(await copies.seal(name, move.copyId)))
+      while (!(await copies.seal(name, sealId)))
     }
     const job = {
       volume,
@@ -141,37 +154,93 @@ export class Transfers {
   }
 
   async #receive(volume: Volume, transfer: Transfer): Promise<void> {
-    const { copies, transport } = this.modules
+    const { copies } = this.modules
     const { name, abort } = transfer
-    const { copyId, isStaged, phase } = volume.move!
+    const { copyId, isStaged, phase, group } = volume.move!
     if (isStaged) throw conflict('noSuchCopy', `the staged copy of volume ${name} was removed`)
     if (phase === MovePhase.MOVE_SWITCHING) throw restarted()
     if (volume.move!.isToStandby) return this.#receiveAsStandby(volume, transfer)
+    if (group !== '') return this.#receiveIntoGroup(volume, transfer)
     const key = partialKey(volume)
+    const open = (): Promise<string> => copies.openPartial(key, wantedSizeBytes(volume))
+    if (volume.isGroup) transfer.directory = open()
+    // Its failure is thrown where the directory is awaited.
+    transfer.directory?.catch(() => {})
     try {
-      const received = await transport.receive(
-        {
-          volume,
-          directory: async (resumes) => {
-            if (!resumes) await copies.removePartial(key)
-            return copies.openPartial(key, wantedSizeBytes(volume))
-          },
-          onProgress: (progress) => {
-            transfer.progress = progress
-          },
-          onCaughtUp: () => this.#setStatus(volume, transfer, { isCaughtUp: true }),
-          // Aborted: the transfer ends anyway.
-          switching: this.#switching(volume, abort.signal).catch(() => {}),
-        },
-        abort.signal,
-      )
+      // A new group has no files but those of the joining volumes.
+      const received =
+        this.#sourceOf(volume).home === ''
+          ? { labels: volume.spec?.annotations?.labels ?? null, createdMs: this.modules.clock.now() }
+          : await this.#receiveFiles(volume, transfer, wantedSizeBytes(volume), async (resumes) => {
+              if (!resumes && !volume.isGroup) await copies.removePartial(key)
+              return transfer.directory ?? open()
+            })
+      const members = transfer.directory && {
+        members: await this.#assemble(volume, await transfer.directory, abort.signal),
+      }
+      // A volume that has left a group takes none of the group's labels along.
+      const labels = volume.group ? (volume.spec?.annotations?.labels ?? null) : received.labels
       await copies.stagePartial(key, copyId)
-      await copies.complete(copyId, { name, ...received, cluster: { ...identityOf(volume), copyId } })
+      await copies.complete(copyId, {
+        name,
+        ...received,
+        labels,
+        ...members,
+        cluster: { ...identityOf(volume), copyId },
+      })
     } catch (caught) {
       // An incomplete copy: the source still has all of the data.
+      await Promise.allSettled([transfer.directory])
       await copies.remove(copyId)
       throw caught
     }
+  }
+
+  #receiveFiles(
+    volume: Volume,
+    transfer: Transfer,
+    sizeBytes: number,
+    directory: ReceiveJob['directory'],
+  ): ReturnType<VolumeTransport['receive']> {
+    const { signal } = transfer.abort
+    const { home, homeHostname } = this.#sourceOf(volume)
+    return this.modules.transport.receive(
+      {
+        volume: { ...volume, home, homeHostname },
+        sizeBytes,
+        directory,
+        onProgress: (progress) => {
+          transfer.progress = progress
+        },
+        onCaughtUp: () => this.#setStatus(volume, transfer, { isCaughtUp: true }),
+        // Aborted: the transfer ends anyway.
+        switching: this.#switching(volume, signal).catch(() => {}),
+      },
+      signal,
+    )
+  }
+
+  async #receiveIntoGroup(volume: Volume, transfer: Transfer): Promise<void> {
+    const { copies, state } = this.modules
+    const group = state.byName(volume.move!.group)!
+    this.ensure(group)
+    const { directory } = this.#receives.get(group.move!.copyId)!
+    if (!directory) throw restarted()
+    await this.#receiveFiles(volume, transfer, wantedSizeBytes(group), async () =>
+      copies.groups.openIncoming(await directory, transfer.name),
+    )
+    transfer.isReceived = true
+    state.changed.emit()
+  }
+
+  /** Waits for the volumes that join the group. If one of them fails, the managers end the attempt. */
+  async #assemble(group: Volume, directory: string, signal: AbortSignal): Promise<VolumeRecord['members']> {
+    const { copies, state } = this.modules
+    const moving = [...state.volumes.values()].filter(({ move }) => move?.id === group.move!.id)
+    const joining = moving.filter(({ move }) => move!.group === nameOf(group))
+    const leaving = moving.filter((volume) => volume.group === nameOf(group))
+    await state.until(() => joining.every(({ move }) => this.#receives.get(move!.copyId)?.isReceived), signal)
+    return copies.groups.assemble(directory, { joining: joining.map(nameOf), leaving: leaving.map(nameOf) })
   }
 
   async #receiveAsStandby(volume: Volume, transfer: Transfer): Promise<void> {

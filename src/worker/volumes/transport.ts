@@ -28,7 +28,10 @@ export interface SendJob {
 }
 
 export interface ReceiveJob {
+  /** Its `home` is the source, also for a member. */
   readonly volume: Volume
+  /** Of the copy that it is received into; 0 for a plain directory. */
+  readonly sizeBytes: number
   /** Returns the directory to fill. If `resumes`, it has what earlier attempts of the move have received. */
   readonly directory: (resumes: boolean) => Promise<string>
   readonly onProgress: (progress: TransferProgress) => void

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util'
 import { type Assignments, VolumeState as CreationState, type NodeDescription, type Volume, VolumeOrigin } from '#proto'
 import { type Clock, Emitter, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -148,6 +149,8 @@ export class VolumeAgent implements NodeVolumes {
     const { isSynced, volumes } = this.#state
     const record = this.modules.copies.get(name)
     if (this.modules.nodeId() === '') return false
+    const group = record ? undefined : this.modules.copies.groups.member(name)?.group
+    if (group) return this.hasHome(group)
     if (this.#state.byName(name)?.home === this.modules.nodeId()) return true
     if (record?.cluster === undefined) return !isSynced && record?.isRebuilt === true
     return !isSynced || volumes.has(record.cluster.volumeId)
@@ -156,7 +159,9 @@ export class VolumeAgent implements NodeVolumes {
   /** Also true for a copy from a swarm that this host has left, since that swarm may still wait for it. */
   isProtected(name: string): boolean {
     const { copies, nodeId } = this.modules
-    return nodeId() === '' ? copies.get(name)?.cluster !== undefined : this.hasHome(name)
+    return nodeId() === ''
+      ? (copies.get(name) ?? copies.groups.member(name))?.cluster !== undefined
+      : this.hasHome(name)
   }
 
   /** The retired copies, and the staged ones that no volume waits for. */
@@ -256,7 +261,10 @@ export class VolumeAgent implements NodeVolumes {
     const name = nameOf(volume)
     const record = copies.get(name)
     const identity = record?.cluster
-    if (identity?.copyId === volume.copyId) return copies.sizes.grow(name, wantedSizeBytes(volume))
+    if (identity?.copyId === volume.copyId) {
+      if (volume.isGroup) await this.#reconcileMembers(volume)
+      return copies.sizes.grow(name, wantedSizeBytes(volume))
+    }
     if (volume.generation === 0) return
     const isOwn = identity?.volumeId === volume.id
     // The managers' state is older than this copy. The operator decides.
@@ -287,6 +295,21 @@ export class VolumeAgent implements NodeVolumes {
     if (replaces && record !== null && !(await retire())) return
     if (origin === VolumeOrigin.ORIGIN_COPY) await copies.activate(copyId, identityOf(volume))
     else await claim()
+  }
+
+  /** A volume of its own would hide the member from containers, so it is retired, as for any new copy. */
+  async #reconcileMembers(group: Volume): Promise<void> {
+    const { copies, logger } = this.modules
+    const members = this.#state.membersOf(group)
+    const recorded = copies.get(nameOf(group))?.members
+    if (
+      !recorded ||
+      Object.entries(members).some(([name, labels]) => !isDeepStrictEqual(recorded[name]?.labels, labels))
+    )
+      await copies.groups.addMembers(nameOf(group), members)
+    for (const name of Object.keys(members))
+      if (copies.get(name) !== null && (await copies.retire(name)))
+        logger.info('retired a volume that has the name of a member', { volume: name, group: nameOf(group) })
   }
 
   async #attempt(name: string, change: () => Promise<void>): Promise<void> {

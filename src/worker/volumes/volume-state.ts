@@ -1,6 +1,6 @@
 import { type Assignments, type Task, TaskState, type Volume } from '#proto'
 import { Emitter, labelledSizeBytes } from '../../common/index.js'
-import type { CopyIdentity } from '../../runtime/index.js'
+import type { CopyIdentity, MemberLabels } from '../../runtime/index.js'
 
 /** What the managers have told this node about volumes, and about the tasks that may mount them. */
 export class VolumeState {
@@ -37,6 +37,13 @@ export class VolumeState {
   byName(name: string): Volume | null {
     for (const volume of this.volumes.values()) if (nameOf(volume) === name) return volume
     return null
+  }
+
+  /** The labels of a group's members, with those that they share. */
+  membersOf(group: Volume): MemberLabels {
+    const members = [...this.volumes.values()].filter((volume) => volume.group === nameOf(group))
+    const shared = group.spec?.annotations?.labels
+    return Object.fromEntries(members.map((m) => [nameOf(m), { ...shared, ...m.spec?.annotations?.labels }]))
   }
 
   /** Resolves when the condition holds. It is evaluated after each change, and what it throws rejects the wait. */

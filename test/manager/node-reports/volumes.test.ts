@@ -11,8 +11,8 @@ import {
 import { endRun } from '../../../src/manager/backups/jobs.js'
 import { startBackup, startRestore } from '../../../src/manager/backups/requests.js'
 import { VolumeCatalog } from '../../../src/manager/backups/volume-catalog.js'
+import { adoptVolume } from '../../../src/manager/volumes/adopt.js'
 import { unavailability } from '../../../src/manager/volumes/availability.js'
-import { adoptVolume } from '../../../src/manager/volumes/commands.js'
 import { findVolume, VolumeIndex } from '../../../src/manager/volumes/index.js'
 import { EVERY_MINUTE, ReportingCluster } from './cluster.js'
 

@@ -3,13 +3,14 @@ import { type Clock, isKind, Mutex, ShoalError, standbyIntervalMs, type Timer } 
 import type { Logger } from '../../../common/log.js'
 import type { VolumeCopies } from '../../../runtime/index.js'
 import { RECEIVE_FAILURES_MAX, RETRY_MS, SNAPSHOT_RETRY_MS } from '../options.js'
-import { identityOf, nameOf } from '../volume-state.js'
+import { identityOf, nameOf, type VolumeState } from '../volume-state.js'
 import type { SnapshotSink, SnapshotTransport } from './transport.js'
 
 export interface ReceiverModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly copies: VolumeCopies
+  readonly state: Pick<VolumeState, 'membersOf'>
   readonly snapshotTransport: SnapshotTransport
   /** Called when what the node reports may have changed. */
   readonly onStatus: () => void
@@ -68,7 +69,7 @@ export class SnapshotReceiver {
   }
 
   async #request(sealedBy: string): Promise<void> {
-    const { clock, copies, snapshotTransport } = this.modules
+    const { clock, copies, snapshotTransport, state } = this.modules
     const { volume } = this
     const { copyId } = volume.standby!
     const newest = copies.snapshots.newest(copyId)
@@ -76,12 +77,19 @@ export class SnapshotReceiver {
     if (newest && newest.sealedBy === volume.move?.copyId) return
     const parentId = this.#storeFailures < RECEIVE_FAILURES_MAX ? (newest?.id ?? '') : ''
     const times = { requestedMs: clock.monotonic(), requestedWallMs: clock.now() }
+    const member = ([name, labels]: [string, Readonly<Record<string, string>>]) => [
+      name,
+      { labels, createdMs: clock.now() },
+    ]
+    const members = volume.isGroup && {
+      members: Object.fromEntries(Object.entries(state.membersOf(volume)).map(member)),
+    }
     const store: SnapshotSink = ({ id, labels, createdMs, ...header }, stream) =>
       copies.snapshots.receive(copyId, {
         snapshot: { id, sealedBy: String(header.sealedBy), ...times },
         isIncremental: header.isIncremental && parentId !== '',
         sizeBytes: Number(header.sizeBytes),
-        record: { name: nameOf(volume), labels, createdMs, cluster: { ...identityOf(volume), copyId } },
+        record: { name: nameOf(volume), labels, createdMs, ...members, cluster: { ...identityOf(volume), copyId } },
         stream,
       })
     await snapshotTransport.request(volume, { copyId, parentId, sealedBy }, store, this.#abort.signal)

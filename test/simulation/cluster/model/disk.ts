@@ -5,6 +5,19 @@ import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../../../src/r
 /** The contents of all directories of all hosts, by path. A copy keeps its path when it changes its state. */
 export type Directories = Map<string, number[]>
 
+/** Replaces a directory, and those of a group's members below it, by copies of another's. */
+export function copyDirectory(directories: Directories, from: string, to: string): void {
+  const copies = [...directories].filter(([path]) => isBelow(path, from))
+  removeDirectory(directories, to)
+  for (const [path, contents] of copies) directories.set(to + path.slice(from.length), [...contents])
+}
+
+export function removeDirectory(directories: Directories, root: string): void {
+  for (const path of [...directories.keys()]) if (isBelow(path, root)) directories.delete(path)
+}
+
+const isBelow = (path: string, root: string): boolean => path === root || path.startsWith(`${root}/`)
+
 /** A host's volumes. They outlive its daemons. */
 export class SimulatedDisk {
   readonly active = new Map<string, VolumeRecord>()
@@ -23,6 +36,25 @@ export class SimulatedDisk {
   create(name: string, path = `${this.host}/${++this.#ids}`): VolumeRecord {
     this.directories.set(path, this.directories.get(path) ?? [])
     return { name, driver: 'local', mountpoint: path, labels: null, options: null, createdMs: 0, anonymous: false }
+  }
+
+  member(name: string): VolumeRecord | null {
+    const { members, ...group } = [...this.active.values()].find((record) => record.members?.[name]) ?? {}
+    if (!members) return null
+    const { name: groupName, mountpoint } = group as VolumeRecord
+    return { ...(group as VolumeRecord), ...members[name], name, group: groupName, mountpoint: `${mountpoint}/${name}` }
+  }
+
+  /** What a container gets for the name. */
+  resolve(name: string): VolumeRecord | null {
+    return this.active.get(name) ?? this.member(name)
+  }
+
+  #membersIn(data: string): NonNullable<VolumeRecord['members']> {
+    const names = [...this.directories.keys()].flatMap((path) =>
+      path.startsWith(`${data}/`) ? [path.slice(data.length + 1)] : [],
+    )
+    return Object.fromEntries(names.map((name) => [name, { labels: {}, createdMs: 0 }]))
   }
 
   /** The disk as one daemon uses it. Each change is atomic, and comes after `io`, which never resolves if the daemon dies. */
@@ -50,6 +82,26 @@ export class SimulatedDisk {
         return true
       })
     return {
+      groups: {
+        member: (name) => this.member(name),
+        addMembers: (group, wanted) =>
+          change(() => {
+            const record = active.get(group)
+            if (!record || record.sealedBy !== undefined) return
+            const members = this.#membersIn(record.mountpoint)
+            const paths = Object.keys(wanted).map((name) => `${record.mountpoint}/${name}`)
+            for (const path of paths) this.directories.set(path, this.directories.get(path) ?? [])
+            const labelled = Object.entries(wanted).map(([name, labels]) => [name, { labels, createdMs: 0 }])
+            active.set(group, { ...record, members: { ...members, ...Object.fromEntries(labelled) } })
+          }),
+        openIncoming: (data, member) => change(() => `${data}-incoming/${member}`),
+        assemble: (data, { joining, leaving }) =>
+          change(() => {
+            for (const name of leaving) removeDirectory(this.directories, `${data}/${name}`)
+            for (const name of joining) copyDirectory(this.directories, `${data}-incoming/${name}`, `${data}/${name}`)
+            return this.#membersIn(data)
+          }),
+      },
       active: () => active.values(),
       get: (name) => active.get(name) ?? null,
       inactive: () => inactive.values(),
@@ -78,7 +130,8 @@ export class SimulatedDisk {
           const { record } = inactive.get(id)!
           if (active.has(record.name)) throw new Error(`volume ${record.name} exists`)
           inactive.delete(id)
-          active.set(record.name, { ...unsealed(record), cluster })
+          const members = record.members && { members: this.#membersIn(record.mountpoint) }
+          active.set(record.name, { ...unsealed(record), ...members, cluster })
         }),
       stage: (id) => change(() => `${this.host}/${id}`),
       partial: () => partial,
@@ -90,8 +143,8 @@ export class SimulatedDisk {
       stagePartial: (key, id) =>
         change(() => {
           partial.delete(key)
-          this.directories.set(`${this.host}/${id}`, this.directories.get(`${this.host}/partial-${key}`)!)
-          this.directories.delete(`${this.host}/partial-${key}`)
+          copyDirectory(this.directories, `${this.host}/partial-${key}`, `${this.host}/${id}`)
+          removeDirectory(this.directories, `${this.host}/partial-${key}`)
         }),
       removePartial: (key) => change(() => void partial.delete(key)),
       complete: (id, given) =>

@@ -138,7 +138,7 @@ function controller(host: Host, process: Process, task: Task, dependencies: Depe
     if (failure === 'pull' || (!host.images.has(image) && !sim.reaches(host, 'registry')))
       throw unavailable('pullFailed', `failed to pull ${image}`, { rejected: true })
     host.images.add(image)
-    for (const name of volumes) if (!disk.active.has(name)) disk.active.set(name, disk.create(name))
+    for (const name of volumes) if (!disk.resolve(name)) disk.active.set(name, disk.create(name))
     const values = secrets.map(({ secretId }) =>
       Buffer.from(dependencies.secret(secretId)?.spec?.data ?? []).toString(),
     )
@@ -146,9 +146,9 @@ function controller(host: Host, process: Process, task: Task, dependencies: Depe
     if (volumes.length > 0) disk.changed.emit()
   }
   const run = (container: Container): void => {
-    const records = volumes.map((name) => disk.active.get(name))
+    const records = volumes.map((name) => disk.resolve(name))
     if (failure === 'start') throw new Error('executable file not found')
-    if (records.some((r) => r === undefined || r.sealedBy !== undefined)) throw new Error('cannot mount a volume')
+    if (records.some((r) => r === null || r.sealedBy !== undefined)) throw new Error('cannot mount a volume')
     container.mounts = new Map(records.map((r) => [r!.name, sim.directories.get(r!.mountpoint)!]))
     container.isRunning = true
     const timers = [

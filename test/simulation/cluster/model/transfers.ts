@@ -1,6 +1,7 @@
 import { intBetween, unavailable } from '../../../../src/common/index.js'
 import type { SendJob, VolumeTransport } from '../../../../src/worker/volumes/transport.js'
 import type { Simulation } from '../simulation.js'
+import { copyDirectory } from './disk.js'
 import type { Process } from './process.js'
 
 interface End {
@@ -51,7 +52,7 @@ export class Transfers {
         }
         const path = await job.directory(true)
         const pass = async (maxMs: number): Promise<void> => {
-          directories.set(path, [...directories.get(connection.job.record.mountpoint)!])
+          copyDirectory(directories, connection.job.record.mountpoint, path)
           await during(process.sleep(intBetween(rng, 1, maxMs)))
         }
         await pass(10_000)

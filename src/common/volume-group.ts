@@ -1,0 +1,39 @@
+// The label shoal.group (docs/internals/volume-groups.md).
+import { STACK_LABEL } from './stack-label.js'
+
+/** The label that gives several volumes one home, standby and backup. */
+export const GROUP_LABEL = 'shoal.group'
+/** The name in `features.ts`. */
+export const VOLUME_GROUPS = 'volume-groups'
+
+type Labels = Readonly<Record<string, string>>
+
+const SUFFIX = '.group'
+const NAME = /^[a-z0-9][a-z0-9_.-]{0,62}$/
+const SHARED_KEY = /^shoal\.(size$|standby$|failover\.|backup($|\.))/
+
+/** Whether the label's value is `none` or the name of a group. It must be trimmed and in lower case. */
+export const isGroupValue = (value: string): boolean => NAME.test(value)
+
+/**
+ * The name of the group that a volume's labels ask for: `STACK_NAME.group`, or `NAME.group` outside a stack. "" for `none`,
+ * and null without a valid label.
+ */
+export function labelledGroup(labels: Labels, stack: string = labels[STACK_LABEL] ?? ''): string | null {
+  const value = labels[GROUP_LABEL]?.trim().toLowerCase() ?? ''
+  if (!isGroupValue(value)) return null
+  return value === 'none' ? '' : `${stack && `${stack}_`}${value}${SUFFIX}`
+}
+
+/** Whether all members of a group share this label. */
+export const isSharedLabel = (key: string): boolean => SHARED_KEY.test(key)
+
+/** Those of a member's labels that its group has. */
+export const groupLabels = (labels: Labels): Record<string, string> =>
+  Object.fromEntries(
+    Object.entries(labels).filter(([key]) => isSharedLabel(key) || key === GROUP_LABEL || key === STACK_LABEL),
+  )
+
+/** Those that a member keeps for itself. */
+export const memberLabels = (labels: Labels): Record<string, string> =>
+  Object.fromEntries(Object.entries(labels).filter(([key]) => !isSharedLabel(key)))

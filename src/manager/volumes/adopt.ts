@@ -1,0 +1,108 @@
+// `shoal volume adopt`.
+import {
+  CopyState,
+  type Node,
+  type Volume,
+  type VolumeCopy,
+  VolumeOrigin,
+  type VolumeRequest,
+  VolumeState,
+} from '#proto'
+import { notFound } from '../../common/index.js'
+import { hostnameOf, isIncompleteCopy, lookUp } from '../objects/index.js'
+import type { Transaction } from '../store/contract.js'
+import { hasCurrentCopy, isHomeWorking } from './availability.js'
+import { requireNoMember } from './conversion.js'
+import { asGroup, asMember, requireGroupNode } from './groups.js'
+import {
+  labelsOf,
+  newVolume,
+  requireHomeAllowed,
+  requireNoMove,
+  requireVolumeNode,
+  saveVolume,
+  withNewCopy,
+} from './homes.js'
+import { memberNames, volumeName, volumeObject } from './lookup.js'
+import { nodesWithLaterCopy } from './reported-copies.js'
+import { VolumeIndex } from './volume-index.js'
+
+/**
+ * Makes a node's copy the volume's data. The reconciler replaces the tasks on other copies. A member that adopts a copy from
+ * before it has joined leaves its group.
+ */
+export function adoptVolume(tx: Transaction, { name, nodeId, retired }: VolumeRequest, newId: () => string): void {
+  const node = lookUp(tx, 'node', nodeId)
+  const host = hostnameOf(node)
+  const index = new VolumeIndex(tx)
+  requireVolumeNode(node)
+  requireHomeAllowed(tx, index, name, node)
+  const known = volumeObject(tx, name)
+  const group = volumeObject(tx, known?.group ?? '')
+  for (const volume of [known, group]) if (volume) requireNoMove(tx, volume)
+  const copiesOn = (state: CopyState, of = name): VolumeCopy[] =>
+    index.copies(of, state).flatMap((c) => (c.node.id === node.id ? [c.copy] : []))
+  // The id of a retired copy begins with the time of its retirement.
+  const retiredCopies = copiesOn(CopyState.COPY_RETIRED).sort((a, b) => (a.id < b.id ? -1 : 1))
+  const newestRetired = retiredCopies.findLast((copy) => !isIncompleteCopy(tx, copy)) ?? retiredCopies.at(-1)
+  const copy = retired ? newestRetired : copiesOn(CopyState.COPY_ACTIVE)[0]
+  // A copy of the group that has the member is newer than any of its own.
+  if (
+    group &&
+    copiesOn(retired ? CopyState.COPY_RETIRED : CopyState.COPY_ACTIVE, known!.group).some((c) =>
+      c.members.includes(name),
+    )
+  )
+    requireNoMember(known, (of) => `shoal volume adopt ${retired ? '--retired ' : ''}${of} ${host}`)
+  if (copy === undefined)
+    throw notFound(
+      'volumeNotFound',
+      retired
+        ? `node ${host} has no retired copy of volume ${name}: see \`shoal volume ls --cluster\``
+        : newestRetired === undefined
+          ? `node ${host} has no volume named ${name}: see \`shoal volume ls --cluster\``
+          : `node ${host} has only a retired copy of volume ${name}, which lacks all later writes: use it with --retired`,
+    )
+  for (const { task } of index.tasks(name)) if (task.dataLeftOn !== '') tx.update('task', { ...task, dataLeftOn: '' })
+  if (
+    !retired &&
+    known?.home === node.id &&
+    hasCurrentCopy(node, known) &&
+    nodesWithLaterCopy(index, known).length === 0
+  )
+    return
+  const next = retired
+    ? { origin: VolumeOrigin.ORIGIN_COPY, copyId: copy.id }
+    : { origin: VolumeOrigin.ORIGIN_EXISTING, copyId: newId() }
+  const bare = known ?? newVolume(newId(), name, copy.members.length > 0 ? copy.labels : labelsOf(index, name, node))
+  const isGroup = known?.isGroup ?? copy.members.length > 0
+  if (isGroup) requireGroupNode(node)
+  const volume = saveVolume(
+    tx,
+    withNewCopy(index, { ...(isGroup ? asGroup(bare) : bare), group: '' }, { node, ...next }),
+  )
+  if (isGroup && copy.members.length > 0) matchMembers(tx, volume, { node, members: copy.members }, newId)
+}
+
+/**
+ * Makes the members of a group those that its new copy has. One that the copy lacks leaves, and its tasks wait for its data
+ * instead of starting without. One that has left since comes back only if its own data is lost.
+ */
+export function matchMembers(
+  tx: Transaction,
+  group: Volume,
+  { node, members }: { readonly node: Node; readonly members: readonly string[] },
+  newId: () => string,
+): void {
+  const index = new VolumeIndex(tx)
+  const next = (volume: Volume, home: Node | null): Volume =>
+    withNewCopy(index, volume, { node: home, origin: VolumeOrigin.ORIGIN_EMPTY, copyId: newId() })
+  for (const name of memberNames(tx, group).filter((member) => !members.includes(member)))
+    saveVolume(tx, { ...next(volumeObject(tx, name)!, node), group: '', state: VolumeState.VOLUME_CREATED })
+  for (const name of members) {
+    const own = volumeObject(tx, name)
+    if (own ? own.isGroup || own.group !== '' || own.move || isHomeWorking(index, own) : index.copies(name).length > 0)
+      continue
+    saveVolume(tx, asMember(own ? next(own, null) : newVolume(newId(), name, labelsOf(index, name)), volumeName(group)))
+  }
+}

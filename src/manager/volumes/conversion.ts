@@ -1,0 +1,76 @@
+// The move in which volumes join or leave groups (docs/internals/volume-groups.md). Pure.
+import type { Volume, VolumeMove } from '#proto'
+import { conflict } from '../../common/index.js'
+import type { ReadView } from '../store/contract.js'
+import { asGroup, type GroupChange, groupChange, groupChanges, withLabels } from './groups.js'
+import { listOf, newVolume, volumeWithHome } from './homes.js'
+import { memberNames, volumeName, volumeObject } from './lookup.js'
+import type { VolumeIndex } from './volume-index.js'
+
+/** A volume in a move, with its part in a conversion. */
+export interface MovePart extends Partial<Pick<VolumeMove, 'group' | 'isDissolving'>> {
+  readonly volume: Volume
+}
+
+export interface Conversion {
+  /** The named volume comes first. */
+  readonly parts: readonly MovePart[]
+  /** "shop_db and shop_files into group shop_data.group". */
+  readonly description: string
+}
+
+/**
+ * All changes that concern the same groups as that of the named volume, since each group gets one new copy. Null if the
+ * volume is where its label wants it.
+ */
+export function conversionOf(view: ReadView, index: VolumeIndex, name: string, newId: () => string): Conversion | null {
+  if (groupChange(index, name) === null) return null
+  const changes = connected(groupChanges(index), name)
+  if (changes.length === 0) return null
+  const groups = [...new Set(changes.flatMap(({ from, to }) => [from, to]))].filter(Boolean)
+  const volumes = changes.map(({ name, from, to, labels }): MovePart => {
+    const volume = from === '' ? volumeWithHome(view, name, newId) : volumeObject(view, name)!
+    return { volume: to === '' ? withLabels(volume, labels) : volume, group: to }
+  })
+  const groupParts = groups.map((group): MovePart => {
+    const joining = changes.find(({ to }) => to === group)
+    const volume = volumeObject(view, group) ?? asGroup(newVolume(newId(), group, joining!.labels))
+    const stays = memberNames(view, volume).some((member) => !changes.some((change) => change.name === member))
+    return { volume, isDissolving: !joining && !stays }
+  })
+  return { parts: [...volumes, ...groupParts], description: describe(changes) }
+}
+
+function connected(all: readonly GroupChange[], name: string): GroupChange[] {
+  const found = new Set(all.filter((change) => change.name === name))
+  for (const { from, to } of found)
+    for (const other of all)
+      if ([other.from, other.to].some((g) => g !== '' && (g === from || g === to))) found.add(other)
+  return [...found]
+}
+
+function describe(changes: readonly GroupChange[]): string {
+  const textOf = ({ from, to }: GroupChange): string => (to ? `into group ${to}` : `out of group ${from}`)
+  return [...new Set(changes.map(textOf))]
+    .map((text) => `${listOf(changes.flatMap((c) => (textOf(c) === text ? [c.name] : [])).sort())} ${text}`)
+    .join(', and ')
+}
+
+/** The object whose copy a moving volume is read from; null if it has no data, or none that is needed. */
+export function moveSource(view: Pick<ReadView, 'byName' | 'list'>, volume: Volume): Volume | null {
+  if (volume.move?.isStaged || volume.move?.isDissolving) return null
+  const source = volume.group === '' ? volume : volumeObject(view, volume.group)
+  return source?.isGroup && source.home === '' ? null : source
+}
+
+/** Whether the move gives the volume a copy of its own on the target. */
+export const getsCopy = (move: Pick<MovePart, 'group' | 'isDissolving'>): boolean => !move.group && !move.isDissolving
+
+/** @throws conflict `volumeInGroup` for a member, whose group has to be named instead */
+export function requireNoMember(volume: Volume | null, command: (group: string) => string): void {
+  if (!volume?.group) return
+  throw conflict(
+    'volumeInGroup',
+    `volume ${volumeName(volume)} is in group ${volume.group}, whose members change together: run \`${command(volume.group)}\``,
+  )
+}

@@ -1,0 +1,202 @@
+// What a deploy and `shoal status` say about the label shoal.group.
+import { type Node, type Service, type ServiceSpec, StepState } from '#proto'
+import { conflict, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { GROUP_LABEL, isSharedLabel, labelledGroup, VOLUME_GROUPS } from '../../common/volume-group.js'
+import {
+  badSpec,
+  hostnameOf,
+  isGlobal,
+  matchesConstraints,
+  requireManagers,
+  serviceConstraints,
+  stackOf,
+} from '../objects/index.js'
+import type { Problem, ProblemRule } from '../problems/contract.js'
+import type { ReadView } from '../store/contract.js'
+import { HOME_LABEL, type VolumeUse } from './contract.js'
+import { type GroupChange, groupChange, groupChanges, groupNameConflict, groupObstacle, hasNoData } from './groups.js'
+import { listOf } from './homes.js'
+import { findVolume, volumeName, volumeObject } from './lookup.js'
+import { sampleTask, volumeUseOf, volumeUses } from './uses.js'
+import { type ServiceUse, VolumeIndex } from './volume-index.js'
+
+type Mounter = Pick<ServiceUse, 'service' | 'use'>
+
+const nameOf = ({ spec }: Pick<Service, 'spec'>): string => spec?.annotations?.name ?? ''
+const usesOf = (service: Service | null): readonly VolumeUse[] => (service ? volumeUses(sampleTask(service)) : [])
+
+/** @throws conflict `managersTooOld` */
+export function requireGroupSupport(view: ReadView, spec: ServiceSpec | null | undefined): void {
+  if (spec?.task?.container?.mounts.some((mount) => labelledGroup(mount.volumeLabels)))
+    requireManagers(view, VOLUME_GROUPS, `the volume label ${GROUP_LABEL}`)
+}
+
+/**
+ * Checks a service's own mounts, and those with which it newly names a group against the other members. Other changes may
+ * disagree for a while, since services are updated one after the other.
+ *
+ * @param others the other services as they will be
+ * @param isComplete whether `others` has all changes of the deploy, so that no disagreement is temporary
+ * @throws invalid `badSpec`; conflict `groupUnsupported`
+ */
+export function checkGroups(
+  view: ReadView,
+  { next, old }: { readonly next: Service; readonly old: Service | null },
+  { others, isComplete }: { readonly others: () => readonly Service[]; readonly isComplete: boolean },
+): void {
+  requireGroupSupport(view, next.spec)
+  checkMounts(view, next)
+  const own = usesOf(next).filter((use) => use.group)
+  for (const group of new Set(own.map((use) => use.group!))) {
+    const mine = own.flatMap((use) => (use.group === group ? [{ service: next, use }] : []))
+    const isNew = mine.some(({ use }) => !usesOf(old).some((u) => u.name === use.name && u.group === group))
+    const theirs = others().flatMap((service) => usesOf(service).map((use) => ({ service, use })))
+    const members = [...mine, ...theirs.filter(({ use }) => use.group === group)]
+    const names = new Set(members.map(({ use }) => use.name))
+    const nameConflict = groupNameConflict(new VolumeIndex(view), group, stackOf(next.spec))
+    if (nameConflict) throw badSpec(`label ${GROUP_LABEL}: ${nameConflict}: choose another name for the group`)
+    const rival =
+      isNew || isComplete ? theirs.find(({ use }) => names.has(use.name) && use.group && use.group !== group) : null
+    if (rival && (isComplete || !usesOf(old).some((use) => use.name === rival.use.name)))
+      throw badSpec(
+        `volume ${rival.use.name} cannot be in group ${group}, since service ${nameOf(rival.service)} puts it in ${rival.use.group}: give both mounts the same ${GROUP_LABEL}`,
+      )
+    const difference = disagreement(isNew || isComplete ? members : mine)
+    if (difference) throw badSpec(`group ${group} ${difference}: give all members the same value`)
+    if (isNew || isComplete || serviceConstraints(next).join() !== (old && serviceConstraints(old).join()))
+      requireCommonNode(view, group, [next, ...theirs.flatMap((m) => (names.has(m.use.name) ? [m.service] : []))])
+  }
+}
+
+function checkMounts(view: ReadView, service: Service): void {
+  for (const mount of service.spec?.task?.container?.mounts ?? []) {
+    const refuse = (why: string): Error => badSpec(`volume ${printable(mount.source || `at ${mount.target}`)}: ${why}`)
+    const [use, inNextSlot] = [1, 2].map((slot) => volumeUseOf(mount, sampleTask(service, slot)))
+    if (use && volumeObject(view, use.name)?.isGroup) throw refuse('it is a group: mount its members by their names')
+    if (!use?.group && !labelledGroup(mount.volumeLabels)) continue
+    if (!use || isGlobal(service) || use.labels[HOME_LABEL] === 'none')
+      throw refuse(
+        `${GROUP_LABEL} needs a volume that can have a home: a named local one of a replicated service, without driver options or ${HOME_LABEL}=none`,
+      )
+    if (!use.isPerSlot && use.group !== inNextSlot?.group)
+      throw refuse(
+        `each slot has its own ${GROUP_LABEL}, but all mount this volume: put {{.Task.Slot}} in its name too`,
+      )
+  }
+}
+
+/** Follows "group NAME"; null if the mounts agree on all labels that a group has. */
+function disagreement([first, ...others]: readonly Mounter[]): string | null {
+  for (const other of others) {
+    const [a, b] = [first!.use.labels, other.use.labels]
+    const key = Object.keys({ ...a, ...b }).find((k) => isSharedLabel(k) && a[k] !== b[k])
+    if (key === undefined) continue
+    const side = ({ service, use }: Mounter): string =>
+      `${key in use.labels ? printable(JSON.stringify(use.labels[key]), 80) : 'not set'} on volume ${use.name} of service ${nameOf(service)}`
+    return `has one ${printable(key, 80)} for all members, but it is ${side(first!)}, and ${side(other)}`
+  }
+  return null
+}
+
+/** A service that fits nowhere by itself waits for a node, as it does without a group. */
+function requireCommonNode(view: ReadView, group: string, services: readonly Service[]): void {
+  const nodes = view.list('node').filter((node) => node.description !== null)
+  const fits = (service: Service, node: Node): boolean => matchesConstraints(serviceConstraints(service), node)
+  const placeable = [...new Set(services)].filter((service) => nodes.some((node) => fits(service, node)))
+  const common = nodes.filter((node) => placeable.every((service) => fits(service, node)))
+  if (nodes.length > 0 && common.length === 0) {
+    const constrained = placeable.filter((service) => serviceConstraints(service).length > 0)
+    throw badSpec(
+      `all services of group ${group} run on one node, but no node meets the constraints of ${listOf(constrained.map((s) => `${nameOf(s)} (${printable(serviceConstraints(s).join(', '), 200)})`))}: change them, or use separate groups`,
+    )
+  }
+  if (common[0] && common.every(groupObstacle))
+    throw conflict('groupUnsupported', `group ${group}: ${groupObstacle(common[0])}`)
+}
+
+/** The constraints that the home of a new group has to meet, also those of services that wait for their dependencies. */
+export function groupConstraints(view: ReadView, index: VolumeIndex, group: string): string[] {
+  const waiting = view
+    .list('deploymentStep')
+    .filter(({ state, spec }) => state === StepState.STEP_PENDING && spec !== null)
+    .filter((step) => volumeUses(sampleTask(step)).some((use) => use.group === group))
+  const lists = [
+    ...index.services(group).map(({ service }) => serviceConstraints(service)),
+    ...waiting.map(({ spec }) => spec?.task?.placement?.constraints ?? []),
+  ]
+  return lists.filter((constraints) => view.list('node').some((node) => matchesConstraints(constraints, node))).flat()
+}
+
+/** Says what a deploy leaves as it is, and suggests a group to a stack whose volumes would fail over one by one. */
+export function groupWarnings(view: ReadView, service: Service): string[] {
+  const index = new VolumeIndex(view)
+  const before = usesOf({ ...service, spec: service.previousSpec })
+  const ofUse = (use: VolumeUse): string[] => {
+    const change = groupChange(index, use.name)
+    if (change) {
+      const { cause, remedy } = pendingConversion(index, change)
+      return hasNoData(index, change) ? [] : [`volume ${use.name} ${cause}: ${remedy}`]
+    }
+    const group = volumeObject(view, use.name)?.group
+    const hadLabel = before.some((old) => old.name === use.name && old.group)
+    if (!group || use.group !== null || !(hadLabel || Object.keys(use.labels).some(isSharedLabel))) return []
+    return [
+      `volume ${use.name} stays in group ${group}, and keeps the group's size, standby and backups: restore its label ${GROUP_LABEL}, or take it out with ${GROUP_LABEL}=none`,
+    ]
+  }
+  return [...usesOf(service).flatMap(ofUse), ...groupSuggestion(index, service)]
+}
+
+function groupSuggestion(index: VolumeIndex, service: Service): string[] {
+  const stack = stackOf(service.spec)
+  const isSeparate = (use: VolumeUse): boolean =>
+    standbyIntervalMs(use.labels) > 0 &&
+    use.group === null &&
+    !use.isPerSlot &&
+    !volumeObject(index.view, use.name)?.group
+  if (stack === '' || !usesOf(service).some(isSeparate)) return []
+  const services = index.view.list('service').filter((s) => stackOf(s.spec) === stack && !s.pendingDelete)
+  const names = [...new Set(services.flatMap((s) => usesOf(s).flatMap((use) => (isSeparate(use) ? [use.name] : []))))]
+  if (names.length < 2) return []
+  return [
+    `volumes ${listOf(names.sort())} each have their own ${STANDBY_LABEL}, so they fail over to different moments: if their data must agree, give them the label ${GROUP_LABEL}=data (${GROUP_LABEL}=none if it need not)`,
+  ]
+}
+
+function pendingConversion(index: VolumeIndex, { name, from, to }: GroupChange): Pick<Problem, 'cause' | 'remedy'> {
+  const [dataNode] = index.dataNodes(name).flatMap((id) => index.view.get('node', id) ?? [])
+  const host =
+    findVolume(index.view, to)?.homeHostname ||
+    findVolume(index.view, name)?.homeHostname ||
+    (dataNode ? hostnameOf(dataNode) : 'NODE')
+  return {
+    cause: to === '' ? `is still in group ${from}` : `is not in group ${to} yet, since it has data`,
+    remedy: `convert it with \`shoal volume move ${name} ${host}\`, which restarts the tasks of the whole group`,
+  }
+}
+
+/** Volumes that wait for their conversion, and groups whose members disagree. */
+export const groupProblems: ProblemRule = (view) => {
+  const index = new VolumeIndex(view)
+  const problem = (name: string, text: Pick<Problem, 'cause' | 'remedy'>): Problem => ({
+    kind: 'volume_group_mismatch',
+    subject: { type: 'volume', name },
+    ...text,
+  })
+  const pending = groupChanges(index)
+    .filter((change) => !hasNoData(index, change) && !volumeObject(view, change.name)?.move)
+    .filter(({ name }) => index.services(name).length > 0)
+    .map((change) => problem(change.name, pendingConversion(index, change)))
+  const isDeploying = (stack: string): boolean =>
+    view.list('deploymentStep').some(({ state, spec }) => state === StepState.STEP_PENDING && stackOf(spec) === stack)
+  const disagreeing = view.list('volume').flatMap((group) => {
+    if (!group.isGroup || isDeploying(stackOf(group.spec))) return []
+    const name = volumeName(group)
+    const cause = disagreement(index.memberServices(group).filter(({ use }) => use.group === name))
+    return cause
+      ? [problem(name, { cause, remedy: 'give all members the same value; until then the earlier one counts' })]
+      : []
+  })
+  return [...pending, ...disagreeing]
+}

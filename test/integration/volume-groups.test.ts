@@ -1,0 +1,91 @@
+// Groups of volumes on two hosts, with real btrfs.
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import test from 'ava'
+import { requireBtrfs } from '../support/btrfs.js'
+import { daemonLogs, succeeds } from './backup-kit.js'
+import { type LabHost, lab, swarm, until, webImage } from './support.js'
+import { shoal } from './updates.js'
+
+test.before(requireBtrfs)
+
+test('volumes with data join a group, move and fail over with it, and leave it again', async (t) => {
+  t.timeout(900_000)
+  const l = await lab('ivgrp', '10.103.41', 1, 1)
+  const dir = mkdtempSync(join(tmpdir(), 'shoal-groups-'))
+  t.teardown(async () => {
+    if (!t.passed) t.log(daemonLogs(l).slice(-6000))
+    rmSync(dir, { recursive: true })
+    await l.down()
+  })
+  const [m1, w1] = l.plan.hosts as [LabHost, LabHost]
+  const run = (line: string, host = m1): Promise<string> => succeeds(host, line.split(' '))
+  const inspect = async (name: string) => JSON.parse(await run(`volume inspect --cluster ${name}`))[0]
+  await swarm(l)
+  const image = await webImage(l, m1)
+  const deploy = (volumes: Record<string, object>, pins: Record<string, string> = {}) => {
+    const service = (name: string) => ({
+      image,
+      command: 'sleep 9000',
+      stop_signal: 'KILL',
+      volumes: [`${name}:/data`],
+      deploy: { update_config: { monitor: '1s' }, placement: { constraints: pins[name] ? [pins[name]] : [] } },
+    })
+    const file = {
+      services: Object.fromEntries(Object.keys(volumes).map((name) => [name, service(name)])),
+      volumes: Object.fromEntries(Object.entries(volumes).map(([name, labels]) => [name, { labels }])),
+    }
+    writeFileSync(join(dir, 'stack.yaml'), JSON.stringify(file))
+    return shoal(m1, 'stack', 'deploy', '-c', join(dir, 'stack.yaml'), 'app')
+  }
+  const write = (name: string, text: string) =>
+    succeeds(m1, ['exec', `app_${name}.1`, 'sh', '-c', `echo ${text} >>/data/f`])
+  const read = async (name: string) => (await run(`exec app_${name}.1 cat /data/f`)).split(/\s+/).join(' ').trim()
+
+  const pins = { db: 'node.hostname==m1', files: 'node.hostname==w1' }
+  t.is((await deploy({ db: { 'shoal.size': '256M' }, files: { 'shoal.home': 'one' } }, pins)).status, 0)
+  await write('db', 'row1')
+  await write('files', 'file1')
+
+  const group = { 'shoal.group': 'data', 'shoal.size': '300M', 'shoal.standby': '2s' }
+  t.regex((await deploy({ db: group, files: group }, pins)).stderr, /no node meets the constraints of app_/)
+  const labelled = await deploy({ db: group, files: group })
+  t.is(labelled.status, 0, labelled.stderr)
+  t.regex(labelled.stderr, /app_files is not in group app_data\.group yet.*`shoal volume move app_files w1`/)
+  t.regex(await run('volume move app_files w1'), /app_db and app_files into group app_data\.group on w1/)
+  t.deepEqual([await read('db'), await read('files')], ['row1', 'file1'])
+  t.deepEqual((await run('volume ls -q', w1)).trim().split('\n').sort(), ['app_db', 'app_files'])
+  t.regex((await shoal(w1, 'run', '--rm', '-v', 'app_data.group:/d', image, 'true')).stderr, /it is a group/)
+
+  // A volume without data needs no conversion.
+  const grown = await deploy({ db: group, files: group, queue: group })
+  t.is(grown.status, 0, grown.stderr)
+  t.notRegex(grown.stderr, /WARNING/)
+  await write('queue', 'job1')
+  await until('the standby has a snapshot', 120, async () => (await inspect('app_db')).Standby?.State === 'ready')
+  t.regex(await run('volume move app_queue m1'), /w1 is the standby now/)
+  t.deepEqual([await read('db'), await read('files'), await read('queue')], ['row1', 'file1', 'job1'])
+
+  await deploy({ db: group, files: group, queue: { 'shoal.group': 'none' } })
+  t.regex(await run('volume move app_queue m1'), /app_queue out of group app_data\.group on m1/)
+  t.deepEqual([await read('db'), await read('files'), await read('queue')], ['row1', 'file1', 'job1'])
+  await run('volume move app_db w1')
+
+  await write('db', 'row2')
+  await write('files', 'file2')
+  const writtenMs = performance.now()
+  await until('the standby has a later snapshot', 120, async () => {
+    const elapsedS = (performance.now() - writtenMs) / 1000
+    return ((await inspect('app_db')).Standby?.AgeSeconds ?? Infinity) < elapsedS - 0.1
+  })
+  await l.kill(w1)
+  // It would be down only after the tests' long heartbeat timeout.
+  await run('node rm --force w1')
+  await run('volume failover --force app_files')
+  t.deepEqual([await read('db'), await read('files')], ['row1 row2', 'file1 file2'])
+
+  await run('stack rm --volumes --force app')
+  t.is((await run('volume ls -q')).trim(), '')
+  await until('no copy is left', 60, async () => (await run('volume ls --cluster -q')).trim() === '')
+})
