@@ -23,6 +23,7 @@ test('volumes with data join a group, move and fail over with it, and leave it a
   const run = (line: string, host = m1): Promise<string> => succeeds(host, line.split(' '))
   const inspect = async (name: string) => JSON.parse(await run(`volume inspect --cluster ${name}`))[0]
   await swarm(l)
+  await run('swarm update --volume-homes')
   const image = await webImage(l, m1)
   const deploy = (volumes: Record<string, object>, pins: Record<string, string> = {}) => {
     const service = (name: string) => ({
@@ -44,12 +45,13 @@ test('volumes with data join a group, move and fail over with it, and leave it a
   const read = async (name: string) => (await run(`exec app_${name}.1 cat /data/f`)).split(/\s+/).join(' ').trim()
 
   const pins = { db: 'node.hostname==m1', files: 'node.hostname==w1' }
-  t.is((await deploy({ db: { 'shoal.size': '256M' }, files: { 'shoal.home': 'one' } }, pins)).status, 0)
+  t.is((await deploy({ db: { 'shoal.size': '256M' }, files: {} }, pins)).status, 0)
   await write('db', 'row1')
   await write('files', 'file1')
 
   const group = { 'shoal.group': 'data', 'shoal.size': '300M', 'shoal.standby': '2s' }
-  t.regex((await deploy({ db: group, files: group }, pins)).stderr, /no node meets the constraints of app_/)
+  const plain = { 'shoal.group': 'data' }
+  t.regex((await deploy({ db: plain, files: plain }, pins)).stderr, /no node meets the constraints of app_/)
   const labelled = await deploy({ db: group, files: group })
   t.is(labelled.status, 0, labelled.stderr)
   t.regex(labelled.stderr, /app_files is not in group app_data\.group yet.*`shoal volume move app_files w1`/)
