@@ -1,3 +1,4 @@
+import { GROUP_LABEL } from '../common/volume-group.js'
 import { statfsSync } from 'node:fs'
 import { systemClock as clock } from '../common/clock.js'
 import { SIZE_LABEL } from '../common/volume-size.js'
@@ -11,19 +12,22 @@ import { until } from './wait.js'
 import { BUSYBOX, isStatic } from './web-image.js'
 
 const PORT = 8081
-const VOLUME = '/shoal/volumes/data'
+const VOLUME = '/shoal/volumes/app.group'
 /** For both copies, and what a host keeps free. */
 const FREE_BYTES_MIN = 2 ** 30
+const MISSING = 'is missing'
 const WAIT = { timeoutS: 180 }
-/** Each task adds a line to the file that it serves. */
-const SCRIPT = 'echo "written on $NODE" >>/data/index.html && exec httpd -f -p 80 -h /data'
+/** Each task saves an upload and its row, and serves the rows with their files. */
+const SCRIPT = `echo "$NODE.jpg" >>/db/rows && touch "/uploads/$NODE.jpg" && mkdir -p /page &&
+  for name in $(cat /db/rows); do [ -e "/uploads/$name" ] && echo "$name" || echo "$name ${MISSING}"; done >/page/index.html &&
+  exec httpd -f -p 80 -h /page`
 
 interface VolumeJson {
   readonly Home: { readonly Hostname: string }
   readonly Standby: StandbyJson | null
 }
 
-/** The demonstration's service with a volume, which has a standby and fails over. */
+/** The demonstration's service with a group of two volumes, which has a standby and fails over. */
 export class FailoverDemo {
   #contents = ''
 
@@ -33,14 +37,14 @@ export class FailoverDemo {
     private readonly print: (line: string) => void,
   ) {}
 
-  /** Resolves with the volume's home once the standby has its data, or with null if this machine cannot show it. */
+  /** Resolves with the group's home once the standby has its data, or with null if this machine cannot show it. */
   async create(manager: LabHost, image: string): Promise<LabHost | null> {
     const obstacle = this.#obstacle()
     if (obstacle) {
       this.print(`    skipped: ${obstacle}`)
       return null
     }
-    const Labels = { [SIZE_LABEL]: '256M', [STANDBY_LABEL]: '2s' }
+    const Labels = { [GROUP_LABEL]: 'app', [SIZE_LABEL]: '256M', [STANDBY_LABEL]: '2s' }
     await call(manager.socket, 'POST', '/services/create', {
       body: {
         Name: 'files',
@@ -49,7 +53,7 @@ export class FailoverDemo {
             Image: image,
             Args: ['sh', '-c', SCRIPT],
             Env: ['NODE={{.Node.Hostname}}'],
-            Mounts: [{ Type: 'volume', Source: 'data', Target: '/data', VolumeOptions: { Labels } }],
+            Mounts: ['db', 'uploads'].map((name) => ({ Type: 'volume', Source: name, Target: `/${name}`, VolumeOptions: { Labels } })),
             StopGracePeriod: 1e9,
           },
           RestartPolicy: { Condition: 'any', Delay: 1e9 },
@@ -57,7 +61,7 @@ export class FailoverDemo {
         EndpointSpec: { Ports: [{ Protocol: 'tcp', TargetPort: 80, PublishedPort: PORT }] },
       },
     })
-    await this.#showFile(manager)
+    await this.#showRows(manager)
     const writtenMs = clock.monotonic()
     const copied = async (): Promise<VolumeJson | false> => {
       const elapsedMs = clock.monotonic() - writtenMs
@@ -65,7 +69,7 @@ export class FailoverDemo {
       const { State, AgeSeconds } = volume.Standby ?? {}
       return State === 'ready' && (AgeSeconds ?? Infinity) * 1000 < elapsedMs && volume
     }
-    const { Home, Standby } = await until('the standby has the file', clock, copied, WAIT)
+    const { Home, Standby } = await until('the standby has the data', clock, copied, WAIT)
     this.print(`    home: ${Home.Hostname}; standby: ${standbyText(Standby!)}`)
     return this.lab.host(Home.Hostname)
   }
@@ -79,18 +83,20 @@ export class FailoverDemo {
       return false
     }
     await until('the standby is the home', clock, promoted, WAIT)
-    await this.#showFile(manager)
+    await this.#showRows(manager)
   }
 
-  /** The file must have kept its lines, and have a new one. */
-  async #showFile(host: LabHost): Promise<void> {
+  /** The page must have kept its rows and have a new one, and each row must have its file. */
+  async #showRows(host: LabHost): Promise<void> {
     const read = async (): Promise<string> => {
       const text = await this.client.get(`http://${host.address}:${PORT}/`)
       if (text === this.#contents || !text.startsWith(this.#contents)) throw new Error(`it has "${text.trim()}"`)
       return text
     }
-    this.#contents = await until('the file is served', clock, read, WAIT)
-    this.print(`    its file has: ${this.#contents.trim().replaceAll('\n', ', ')}`)
+    this.#contents = await until('the rows are served', clock, read, WAIT)
+    const rows = this.#contents.trim().replaceAll('\n', ', ')
+    if (rows.includes(MISSING)) throw new Error(`the volumes disagree: ${rows}`)
+    this.print(`    rows in "db", each with its file in "uploads": ${rows}`)
   }
 
   #obstacle(): string {

@@ -164,13 +164,13 @@ class Demo {
         this.#killLeader(leader, apiHost, scaled),
       )
       const failover = new FailoverDemo(this.lab, this.#client, this.print)
-      const home = await this.steps.run('volume: the service "files" writes to "data", which has a standby', () =>
+      const home = await this.steps.run('volumes: the service "files" writes to "db" and "uploads", a group with a standby', () =>
         failover.create(apiHost, this.#image),
       )
       const worker = home ?? this.lab.host('w2')
       await this.steps.run(`worker: ${worker.name} is switched off`, () => this.#killWorker(worker, apiHost))
       if (home)
-        await this.steps.run('failover: "shoal volume failover data" makes the standby the home', () =>
+        await this.steps.run('failover: "shoal volume failover app.group" makes the standby the home of both', () =>
           failover.failOver(apiHost, home),
         )
       await this.steps.run('the cluster now', () => this.#showNodes(apiHost))

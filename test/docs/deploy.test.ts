@@ -1,4 +1,5 @@
 // Runs docs/manual/deploy.md, in its variant without a public domain.
+import { requireBtrfs } from '../support/btrfs.js'
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import test from 'ava'
@@ -17,6 +18,7 @@ const RECEIVER = `require('http').createServer((request, response) => {
 let app: ApplicationLab
 test.before(async () => {
   requireProgram('haproxy')
+  requireBtrfs()
   app = await ApplicationLab.up('mdeploy', SUBNET, ['docs/manual/deploy.md'])
   await app.pushPostgres()
 })
@@ -26,7 +28,7 @@ const curl = (address: string): string => `curl --noproxy '*' --cacert root.pem 
 const webImage = (): Promise<string> =>
   app.shell('m1', "shoal service ps --filter desired-state=running --format '{{.Image}}' shop_web")
 
-test('an application gets HTTPS, a restore, an alert, an update, a rollback and two more hosts', async (t) => {
+test('an application gets HTTPS, a restore, an alert, an update, a rollback, two more hosts and a standby', async (t) => {
   t.timeout(900_000)
   const { lab } = app.manual
   const receiver = spawn('nsenter', [`--net=/run/netns/${lab.plan.switchNetns}`, process.execPath, '-e', RECEIVER])
@@ -59,5 +61,9 @@ test('an application gets HTTPS, a restore, an alert, an update, a rollback and 
     await until(`${name} serves the domain`, 120, () =>
       app.shell('client', `${curl(address)} -fsS https://shop.internal/`),
     )
+
+  await app.shell('m1', "sed -i 's/size: 10G/size: 256M/' compose.yaml")
+  await app.run('Survive the loss of a host')
+  t.is(await app.shell('m1', "shoal exec shop_db.1 psql -U postgres -tAc 'SELECT * FROM trial'"), '42')
   t.deepEqual(app.remainingSections, [])
 })
