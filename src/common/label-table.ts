@@ -185,6 +185,13 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'A path that each gateway requests every 10 s. Three failures in a row are a problem',
     usage: { default: 'no check', example: '/health' },
   },
+  'shoal.failover.after': {
+    places: ['volume'],
+    role: 'deployer',
+    meaning: 'How long its standby waits before it takes over: `20s` to `1m`. It needs `shoal.failover.max-loss`',
+    usage: { default: '`1m`', example: '20s' },
+    syntax: durationSyntax('30s'),
+  },
   'shoal.failover.max-loss': {
     places: ['volume'],
     role: 'deployer',

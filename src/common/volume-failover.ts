@@ -4,6 +4,10 @@ import { shortCapability } from './capabilities.js'
 export const LEASE_PORT = 7946
 /** How long a home may answer clients after a request that was granted, in ms. */
 export const LEASE_MS = 15_000
+/** After this long without a grant, the standby claims the volume, in ms. A quicker reboot of the home loses nothing. */
+export const CLAIM_AFTER_MS = 60_000
+/** The shortest such wait, which `shoal volume failover` has: the lease, and a margin for clock drift and queued packets. */
+export const CLAIM_AFTER_MS_MIN = LEASE_MS + 5_000
 
 /** With these, a process can change the fence, leave its network namespace, or send by a packet socket. */
 const BYPASSING_CAPABILITIES = ['ALL', 'NET_ADMIN', 'NET_RAW', 'SYS_ADMIN']

@@ -1,5 +1,6 @@
 import test from 'ava'
 import { standbyWarnings } from '../../src/cli/stack/label-warnings.js'
+import { droppedStandbyWarnings } from '../../src/common/volume-standby.js'
 import type { ServiceStep } from '../../src/compose/stack/index.js'
 
 test('a dry run names each label of a standby that the file leaves out', (t) => {
@@ -14,4 +15,13 @@ test('a dry run names each label of a standby that the file leaves out', (t) => 
   ])
   t.deepEqual(warnings(armed), [])
   t.deepEqual(warnings({ 'shoal.standby': 'none' }), [])
+  const before = { ...armed, 'shoal.failover.after': '20s' }
+  t.deepEqual(droppedStandbyWarnings('db', before, armed), [
+    'volume db loses its shorter wait before a failover: to keep that, restore the label shoal.failover.after=20s',
+  ])
+  t.regex(
+    droppedStandbyWarnings('db', before, { 'shoal.standby': '10s' }).join(),
+    /automatic failover: .*=2m and .*=20s/,
+  )
+  t.deepEqual(droppedStandbyWarnings('db', before, { ...armed, 'shoal.failover.max-loss': 'none' }), [])
 })

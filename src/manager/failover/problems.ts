@@ -1,7 +1,8 @@
 import type { Volume } from '#proto'
-import { MAX_LOSS_LABEL } from '../../common/index.js'
+import { versionNeededFor } from '../../common/features.js'
+import { FAILOVER_AFTER, FAILOVER_AFTER_LABEL, failoverAfterMs, MAX_LOSS_LABEL } from '../../common/index.js'
 import { LEASE_PORT } from '../../common/volume-failover.js'
-import { isLostNode } from '../objects/index.js'
+import { hasFeature, hostnameOf, isLostNode } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
@@ -11,7 +12,9 @@ import { fenceReport, reportedText } from './reports.js'
 
 /** Volumes that do not fail over, or would not. A standby that is missing or still copying has problems of its own. */
 export const failoverProblems: ProblemRule = (view) =>
-  view.list('volume').flatMap((volume) => refused(view, volume) ?? unarmed(view, volume) ?? [])
+  view
+    .list('volume')
+    .flatMap((volume) => refused(view, volume) ?? unarmed(view, volume) ?? ignoredWait(view, volume) ?? [])
 
 function refused(view: ReadView, volume: Volume): Problem | null {
   const { lease, isArmed, home, homeHostname } = volume
@@ -41,5 +44,17 @@ function unarmed(view: ReadView, volume: Volume): Problem | null {
       ? 'correct that, or wait until the standby is replaced'
       : `it needs a quorum that survives the loss of either copy's node, port ${LEASE_PORT}/udp open between them, and containers that can be fenced; or remove the label ${MAX_LOSS_LABEL}`,
     causedBy: [standby!.nodeId, ...unreachableManagers(view).map((node) => node.id)].flatMap(nodeFailure),
+  }
+}
+
+/** The volume stays armed, since a later failover is better than none. */
+function ignoredWait(view: ReadView, volume: Volume): Problem | null {
+  const standby = view.get('node', volume.standby?.nodeId ?? '')
+  if (!standby || !failoverAfterMs(volume.spec?.annotations?.labels) || hasFeature(standby, FAILOVER_AFTER)) return null
+  return {
+    kind: 'label_ignored',
+    subject: { type: 'volume', name: volumeName(volume) },
+    cause: `label ${FAILOVER_AFTER_LABEL} has no effect on its standby ${hostnameOf(standby)}, which waits a minute`,
+    remedy: `upgrade ${hostnameOf(standby)} to ${versionNeededFor(FAILOVER_AFTER)}`,
   }
 }

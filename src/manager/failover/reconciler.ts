@@ -1,9 +1,10 @@
 import { randomBytes } from 'node:crypto'
 import type { Volume } from '#proto'
 import type { LoopModules } from '../feature/index.js'
-import { WorkLoop } from '../objects/index.js'
+import { isWanted, WorkLoop } from '../objects/index.js'
 import type { Commit, ReadView } from '../store/contract.js'
 import { promoteStandby, volumeName } from '../volumes/index.js'
+import { fencedTasks, orphanFencedTask } from './fenced-tasks.js'
 import { type FailoverStep, planFailover } from './plan.js'
 
 const KEY_BYTES = 32
@@ -11,8 +12,8 @@ const KEY_BYTES = 32
 /** Arms, disarms and fails over volumes on the leader. */
 export class FailoverReconciler {
   readonly #loop: WorkLoop
-  /** A refusal can also end with a change of services or tasks. */
-  #hasRefusals = false
+  /** While there are refusals or fenced tasks, which can also end with a change of services or tasks. */
+  #followsTasks = false
 
   constructor(private readonly modules: LoopModules) {
     this.#loop = new WorkLoop(() => this.#pass(), modules)
@@ -23,7 +24,7 @@ export class FailoverReconciler {
       this.modules.store,
       () => this.#loop.kick(),
       ({ events }: Commit) => {
-        if (this.#hasRefusals || events.some(({ kind }) => kind === 'volume' || kind === 'node' || kind === 'cluster'))
+        if (this.#followsTasks || events.some(({ kind }) => kind === 'volume' || kind === 'node' || kind === 'cluster'))
           this.#loop.kick()
       },
     )
@@ -38,10 +39,14 @@ export class FailoverReconciler {
   }
 
   async #pass(): Promise<void> {
-    const view = this.modules.store.view()
-    this.#hasRefusals = view.list('volume').some((volume) => volume.lease?.refusal)
+    const { store } = this.modules
+    const view = store.view()
+    const fenced = fencedTasks(view)
+    this.#followsTasks = fenced.length > 0 || view.list('volume').some((volume) => volume.lease?.refusal)
     const due = view.list('volume').filter((volume) => this.#plan(view, volume) !== null)
     await Promise.all(due.map((volume) => this.#apply(volume.id, volumeName(volume))))
+    // Only after the orchestrator has replaced it: a task that has ended gets a restart delay.
+    for (const task of fenced) if (!isWanted(task)) await store.update((tx) => orphanFencedTask(tx, task.id))
   }
 
   async #apply(id: string, name: string): Promise<void> {

@@ -1,5 +1,5 @@
 import { type Mount, type Node, type Service, type Task, type TaskSpec, TaskState } from '#proto'
-import { labelledSizeBytes, SIZE_LABEL, STANDBY_LABEL } from '../../common/index.js'
+import { FAILOVER_AFTER_LABEL, labelledSizeBytes, SIZE_LABEL, STANDBY_LABEL } from '../../common/index.js'
 import { usesReadiness } from '../../common/readiness.js'
 import { isEquivalent } from '../../common/spec-normal-form.js'
 import { matchesConstraints, matchesPlatforms } from './constraints.js'
@@ -27,10 +27,18 @@ function isSameSpec(want: TaskSpec, have: TaskSpec): boolean {
   return isSame
 }
 
-/** A volume grows, and gets or loses a standby, while its task runs. So all values of these labels count as the same. */
+/** A change of these labels takes effect while the task runs, so all their values count as the same. */
 const withoutSize = (mount: Mount): Mount =>
   labelledSizeBytes(mount.volumeLabels)
-    ? { ...mount, volumeLabels: { ...mount.volumeLabels, [SIZE_LABEL]: 'any', [STANDBY_LABEL]: 'any' } }
+    ? {
+        ...mount,
+        volumeLabels: {
+          ...mount.volumeLabels,
+          [SIZE_LABEL]: 'any',
+          [STANDBY_LABEL]: 'any',
+          [FAILOVER_AFTER_LABEL]: 'any',
+        },
+      }
     : mount
 
 const sizesOf = (spec: TaskSpec): number[] =>

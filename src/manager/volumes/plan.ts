@@ -1,5 +1,5 @@
 import { type Task, TaskEndReason, TaskState, TaskStatus, type Volume, VolumeOrigin, VolumeState } from '#proto'
-import { MAX_LOSS_LABEL, STANDBY_LABEL } from '../../common/index.js'
+import { MAX_LOSS_LABEL, STANDBY_LABEL, FAILOVER_AFTER_LABEL } from '../../common/index.js'
 import { memberLabels } from '../../common/volume-group.js'
 import { equal, holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
@@ -142,7 +142,9 @@ function remainingLabels(index: VolumeIndex, volume: Volume): Readonly<Record<st
 }
 
 const removableKeys = (labels: Readonly<Record<string, string>>): string[] =>
-  Object.keys(labels).filter((key) => isBackupLabel(key) || key === STANDBY_LABEL || key === MAX_LOSS_LABEL)
+  Object.keys(labels).filter(
+    (key) => isBackupLabel(key) || [STANDBY_LABEL, MAX_LOSS_LABEL, FAILOVER_AFTER_LABEL].includes(key),
+  )
 
 /** The label `shoal.home=none` takes a home away, but not while the data is still on its way there. */
 const isReleased = (volume: Volume): boolean =>

@@ -1,13 +1,9 @@
-// All in ms. The duration of a lease is LEASE_MS in common/volume-failover.ts.
+// All in ms. The duration of a lease and the wait before a claim are in common/volume-failover.ts.
 
 /** How often a home renews its lease. */
 export const RENEW_MS = 2_000
 /** After this long without a grant, the home asks to disarm. That has to be committed in the rest of the lease. */
 export const DISARM_AFTER_MS = 5_000
-/** After this long without a grant, the standby claims the volume. A quicker reboot of the home loses nothing. */
-export const CLAIM_AFTER_MS = 60_000
-/** The same for `shoal volume failover`: the lease, and a margin for clock drift and queued packets. */
-export const MANUAL_CLAIM_AFTER_MS = 20_000
 /** How long the lease has to work before the home asks to arm, so that a bad link does not arm and disarm all the time. */
 export const ARM_AFTER_MS = 5_000
 /** How long a home waits for the check of its disk before it follows the leader's wish to disarm. */

@@ -1,9 +1,8 @@
 // What a home and a standby decide. The numbers are those of docs/internals/failover.md, "Rules". Pure.
 import { FailoverRequest, type Volume } from '#proto'
-import { failoverMaxLossMs, MAX_LOSS_LABEL, secondsText } from '../../common/index.js'
-import { LEASE_MS } from '../../common/volume-failover.js'
+import { failoverAfterMs, failoverMaxLossMs, MAX_LOSS_LABEL, secondsText } from '../../common/index.js'
+import { CLAIM_AFTER_MS, CLAIM_AFTER_MS_MIN, LEASE_MS } from '../../common/volume-failover.js'
 import type { FenceRecord, GrantRecord, LeaseStatus } from './contract.js'
-import { CLAIM_AFTER_MS, MANUAL_CLAIM_AFTER_MS } from './options.js'
 
 /** Before the epoch in which it is armed, a home answers without a lease. So an earlier grant proves nothing. */
 export const isGrantOf = (epoch: number, status: LeaseStatus): boolean => status.grantedEpoch === epoch
@@ -47,13 +46,14 @@ export interface ClaimDecision {
  */
 export function decideClaim(volume: Volume, status: LeaseStatus, snapshotAgeMs: number | null): ClaimDecision {
   const isManual = volume.lease?.request === FailoverRequest.FAILOVER_MANUAL
-  if (!volume.isArmed || status.sinceGrantMs < (isManual ? MANUAL_CLAIM_AFTER_MS : CLAIM_AFTER_MS))
-    return { isAllowed: false, lossMs: null, refusal: '' }
+  const labels = volume.spec?.annotations?.labels
+  const waitMs = isManual ? CLAIM_AFTER_MS_MIN : failoverAfterMs(labels) || CLAIM_AFTER_MS
+  if (!volume.isArmed || status.sinceGrantMs < waitMs) return { isAllowed: false, lossMs: null, refusal: '' }
   const lossMs =
     snapshotAgeMs !== null && isGrantOf(volume.failoverEpoch, status)
       ? Math.max(0, Math.ceil((snapshotAgeMs - status.sinceGrantMs + LEASE_MS) / 1000) * 1000)
       : null
-  const refusal = isManual ? '' : refusalOf(lossMs, failoverMaxLossMs(volume.spec?.annotations?.labels))
+  const refusal = isManual ? '' : refusalOf(lossMs, failoverMaxLossMs(labels))
   return { isAllowed: refusal === '', lossMs, refusal }
 }
 

@@ -25,6 +25,8 @@ export interface ClusterOptions {
   readonly hasWorkers?: boolean
   /** Leaves out the label for automatic failover. */
   readonly isManual?: boolean
+  /** The label shoal.failover.after. */
+  readonly after?: string
 }
 
 /** Three hosts with the service `db`, whose volume `data` has a standby. */
@@ -44,6 +46,7 @@ export class Cluster {
     const { lab, options, stores } = this
     await formSwarm(lab, lab.plan, this.log)
     const labels = ['size=512M', 'standby=10s', ...(options.isManual ? [] : ['failover.max-loss=1m'])]
+    if (options.after) labels.push(`failover.after=${options.after}`)
     await this.shoal(`alert add soak --webhook ${this.webhook.url}/alerts`)
     await succeeds(this.manager, [
       ...['service', 'create', '--detach', '--name', 'db', '--publish', `${PORT}:8000`],

@@ -66,6 +66,13 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
       await r.expectFailover()
     },
   },
+  'home-dies-shortest-wait': {
+    after: '20s',
+    async run(r) {
+      await r.powerOff(r.home)
+      await r.expectFailover()
+    },
+  },
   'home-frozen': {
     async run(r, lab) {
       await lab.freeze(r.home)

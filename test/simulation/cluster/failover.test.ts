@@ -2,12 +2,22 @@
 import test, { type ExecutionContext } from 'ava'
 import { HostOptions, VolumeCopy } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
+import { isLostNode } from '../../../src/manager/objects/index.js'
 import { createService, type ServiceOptions, updateService } from './commands.js'
 import { runStep, simulate } from './run.js'
 import type { Simulation } from './simulation.js'
 import { alerts } from './workloads/alerts.js'
 import { application } from './workloads/application.js'
-import { CARTS, carts, FAILOVER_LABELS, failover, HARMLESS_FAULTS, pairOf, untilArmed } from './workloads/failover.js'
+import {
+  CARTS,
+  carts,
+  FAILOVER_LABELS,
+  failover,
+  HARMLESS_FAULTS,
+  pairOf,
+  setWait,
+  untilArmed,
+} from './workloads/failover.js'
 import { failOver } from './workloads/standby.js'
 
 const MANAGERS = ['m1', 'm2', 'm3']
@@ -55,21 +65,87 @@ for (const hosts of [MANAGERS, WORKERS])
     hosts,
   )
 
-scenario('when the home is lost, the standby serves within 90 s, and an alert has the bound', async (t, sim) => {
-  for (const name of ['home power-off', 'home isolation', 'home freeze during renewal', 'read-only volume']) {
-    const { standby } = pairOf(sim)
-    const sent = sim.receiver.notifications.length
-    const fault = runStep(sim, { name })
-    await sim.until(`the standby serves after: ${name}`, () => serving(sim)?.host === standby, 90_000)
-    await fault
-    await sim.clock.sleep(60_000)
-    const firing = sim.receiver.notifications.slice(sent).filter(({ status }) => status === 'firing')
-    t.regex(firing.map(({ cause }) => cause).join('\n'), /automatically .* at most \d+s/, name)
+scenario(
+  'when the home is lost, the standby serves within 35 s at the shortest wait, and an alert has the bound',
+  async (t, sim) => {
+    for (const name of ['home power-off', 'home isolation', 'home freeze during renewal', 'read-only volume']) {
+      const { standby } = pairOf(sim)
+      const sent = sim.receiver.notifications.length
+      const fault = runStep(sim, { name })
+      await sim.until(`the standby serves after: ${name}`, () => serving(sim)?.host === standby, 35_000)
+      await fault
+      await sim.clock.sleep(60_000)
+      const firing = sim.receiver.notifications.slice(sent).filter(({ status }) => status === 'firing')
+      t.regex(firing.map(({ cause }) => cause).join('\n'), /automatically .* at most \d+s/, name)
+      await untilArmed(sim)
+    }
+  },
+)
+
+scenario('the wait changes without a restart, and is a minute without the label', async (t, sim) => {
+  for (const [wait, waitMs] of [
+    ['40s', 40_000],
+    [null, 60_000],
+  ] as const) {
+    await keepsServing(t, sim, `a wait of ${wait}`, setWait(sim, wait))
+    const { home, standby } = pairOf(sim)
+    const off = home.powerOff(90_000)
+    // The last renewal was up to 2 s earlier.
+    await sim.clock.sleep(waitMs - 3000)
+    t.is(carts(sim).home, home.nodeId)
+    await sim.until('the standby serves', () => serving(sim)?.host === standby, 18_000)
+    await off
     await untilArmed(sim)
   }
 })
 
+scenario('a home that returns around the end of the wait never answers beside the standby', async (t, sim) => {
+  const homes = new Set<string>()
+  for (let durationS = 0; durationS < 7; durationS++) {
+    await runStep(sim, { name: 'home returns as the wait ends', durationS })
+    await sim.clock.sleep(30_000)
+    await untilArmed(sim)
+    t.is(serving(sim)?.host, pairOf(sim).home)
+    homes.add(carts(sim).home)
+  }
+  t.true(homes.size > 1)
+})
+
+scenario(
+  'a failover does not wait until the home counts as down',
+  async (t, sim) => {
+    await sim.leaderStore().update((tx) => {
+      const cluster = tx.cluster()!
+      tx.update('cluster', { ...cluster, spec: { ...cluster.spec!, dispatcherHeartbeatPeriod: 60e9 } })
+    })
+    const { home, standby } = pairOf(sim)
+    const off = home.powerOff(90_000)
+    await sim.until('the standby serves', () => serving(sim)?.host === standby, 35_000)
+    t.false(isLostNode(sim.view().get('node', home.nodeId)))
+    await off
+    await untilArmed(sim)
+    await sim.until('the old container has ended', () => sim.containers(CARTS).length === 1, 60_000)
+  },
+  WORKERS,
+)
+
+scenario(
+  'a wait that an older node would ignore is refused, or reported if that node is the standby already',
+  async (t, sim) => {
+    const { standby } = pairOf(sim)
+    standby.describe({ features: FEATURES.filter((name) => name !== 'failover-after') })
+    await sim.until('it is reported', () => causeOf(sim, 'label_ignored'), 60_000)
+    t.regex(causeOf(sim, 'label_ignored'), /shoal.failover.after has no effect on its standby w\d/)
+    t.true(carts(sim).isArmed)
+    await setWait(sim, null)
+    await t.throwsAsync(setWait(sim, '30s'), { message: /needs Shoal 0.4.0 or later on all nodes .*: upgrade w\d/ })
+    standby.describe({})
+  },
+  WORKERS,
+)
+
 scenario('a stale standby takes over only by command', async (t, sim) => {
+  await setWait(sim, null)
   const { home, standby } = pairOf(sim)
   void home.killDaemon(600_000)
   await sim.clock.sleep(70_000)
@@ -133,7 +209,10 @@ scenario(
     await untilArmed(sim)
     await updateService(sim, CARTS, (spec) => {
       const next = structuredClone(spec)
-      Object.assign(next.task!.container!.mounts[0]!.volumeLabels, { 'shoal.failover.max-loss': 'none' })
+      Object.assign(next.task!.container!.mounts[0]!.volumeLabels, {
+        'shoal.failover.max-loss': 'none',
+        'shoal.failover.after': 'none',
+      })
       return next
     })
     await sim.clock.sleep(30_000)
@@ -154,6 +233,12 @@ scenario('a service that cannot be fenced is refused', async (t, sim) => {
   await refused({ container: { host: HostOptions.create({ privileged: true }) } }, /is privileged/)
   await refused({ volumes: [CARTS], volumeLabels: {}, networks: ['host'] }, /volume carts: .* host's network/)
   await refused({ volumeLabels: { ...FAILOVER_LABELS, 'shoal.failover.max-loss': '59s' } }, /from 1m/)
+  for (const wait of ['19s', '61s', '20'])
+    await refused({ volumeLabels: { ...FAILOVER_LABELS, 'shoal.failover.after': wait } }, /from 20s to 1m/)
+  await refused(
+    { volumeLabels: { ...FAILOVER_LABELS, 'shoal.failover.max-loss': 'none' } },
+    /after=20s: allow an automatic/,
+  )
 })
 
 scenario(

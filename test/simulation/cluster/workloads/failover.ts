@@ -11,7 +11,13 @@ import { eventCheck } from './tasks.js'
 
 /** The service and its volume. */
 export const CARTS = 'carts'
-export const FAILOVER_LABELS = { 'shoal.size': '1G', 'shoal.standby': '10s', 'shoal.failover.max-loss': '1m' }
+/** With the shortest wait, at which the rules have the least margin. */
+export const FAILOVER_LABELS = {
+  'shoal.size': '1G',
+  'shoal.standby': '10s',
+  'shoal.failover.max-loss': '1m',
+  'shoal.failover.after': '20s',
+}
 const MAX_LOSS_MS = 60_000
 /** Long enough for a failover. */
 const OUTAGE_MS = 80_000
@@ -19,6 +25,16 @@ const OUTAGE_MS = 80_000
 export const carts = (sim: Simulation): Volume => sim.view().byName('volume', CARTS)!
 export const untilArmed = (sim: Simulation): Promise<void> =>
   sim.until('the volume is armed', () => carts(sim).isArmed, 300_000)
+
+/** Null removes the label. */
+export const setWait = (sim: Simulation, wait: string | null): Promise<unknown> =>
+  updateService(sim, CARTS, (spec) => {
+    const next = structuredClone(spec)
+    const labels = next.task!.container!.mounts[0]!.volumeLabels as Record<string, string>
+    if (wait) labels['shoal.failover.after'] = wait
+    else delete labels['shoal.failover.after']
+    return next
+  })
 
 export interface Pair {
   readonly sim: Simulation
@@ -70,6 +86,7 @@ const FAULTS: Record<string, Fault> = {
   ...HARMLESS_FAULTS,
   'home power-off': ({ home }, ms) => home.powerOff(OUTAGE_MS + ms),
   'home isolation': ({ home }, ms) => home.isolate(OUTAGE_MS + ms),
+  'home returns as the wait ends': ({ home }, ms) => home.isolate(17_000 + (ms % 7000)),
   'read-only volume': ({ sim, home }, ms) => during(home, 'readOnly', sim.clock.sleep(OUTAGE_MS + ms)),
   'home loss with stale standby': ({ sim, home }) =>
     Promise.all([home.killDaemon(OUTAGE_MS), sim.clock.sleep(70_000).then(() => home.powerOff(OUTAGE_MS))]),
@@ -191,6 +208,7 @@ export const failover: Workload = {
       run: ({ sim }) =>
         updateService(sim, CARTS, (s) => ({ ...s, task: { ...s.task!, forceUpdate: sim.next(CARTS) } })),
     },
+    { name: 'change failover wait', run: ({ sim }) => setWait(sim, sim.next('failover wait') % 2 ? null : '20s') },
     {
       name: 'move armed volume',
       run: ({ sim }) =>
