@@ -16,8 +16,10 @@ export function humanDuration(ms: number): string {
   return `${Math.floor(h / 24 / 365)} years`
 }
 
-/** The units of Go's durations, in nanoseconds. Microseconds are written with the micro sign or the Greek letter. */
-export const DURATION_UNITS: Readonly<Record<string, number>> = {
+const DAY_NANOS = 24 * 3600e9
+
+/** In nanoseconds: Go's units, and min, d, w and y. Microseconds are written with the micro sign or the Greek letter. */
+const UNITS: Readonly<Record<string, number>> = {
   ns: 1,
   us: 1e3,
   µs: 1e3,
@@ -25,29 +27,33 @@ export const DURATION_UNITS: Readonly<Record<string, number>> = {
   ms: 1e6,
   s: 1e9,
   m: 60e9,
+  min: 60e9,
   h: 3600e9,
+  d: DAY_NANOS,
+  w: 7 * DAY_NANOS,
+  y: 365 * DAY_NANOS,
 }
 
-/** Parses "1h2m3.5s" as Go's time.ParseDuration does. On failure, `unit` is the unknown unit, or "" for a missing one. */
-export function scanDuration(text: string, units = DURATION_UNITS): { nanos: number } | { unit: string | null } {
+/** Parses "1d2h3.5s" by the grammar of Go's time.ParseDuration. On failure, `unit` is the unknown unit, or "" for a missing one. */
+export function scanDuration(text: string): { nanos: number } | { unit: string | null } {
   let rest = text.replace(/^[-+]/, '')
   if (rest === '0') return { nanos: 0 }
   let nanos = 0
   do {
     const [part, whole = '', fraction = '', unit = ''] = /^(\d*)(?:\.(\d*))?([^\d.]*)/.exec(rest)!
     if (whole === '' && fraction === '') return { unit: null }
-    if (!Object.hasOwn(units, unit)) return { unit }
+    if (!Object.hasOwn(UNITS, unit)) return { unit }
     const digits = fraction.slice(0, 18)
-    nanos += Number(whole) * units[unit]! + Math.trunc(Number(digits) * (units[unit]! / 10 ** digits.length))
+    nanos += Number(whole) * UNITS[unit]! + Math.trunc(Number(digits) * (UNITS[unit]! / 10 ** digits.length))
     rest = rest.slice(part.length)
   } while (rest !== '')
   if (nanos > 2 ** 63) return { unit: null }
   return { nanos: text.startsWith('-') ? 0 - nanos : nanos }
 }
 
-/** A Go duration in nanoseconds; null if it is invalid. */
-export function parseDuration(text: string, units = DURATION_UNITS): number | null {
-  const result = scanDuration(text, units)
+/** A duration in nanoseconds; null if it is invalid. */
+export function parseDuration(text: string): number | null {
+  const result = scanDuration(text)
   return 'nanos' in result ? result.nanos : null
 }
 

@@ -1,6 +1,6 @@
-/** Parses "64m", "1.5 GiB" or "512" in powers of 1024, like RAMInBytes of docker/go-units; null if it is invalid. */
+/** Parses "64m", "1.5 GiB", "10Gi" or "512" in powers of 1024, as Docker reads memory sizes; null if it is invalid. */
 export function parseSize(text: string): number | null {
-  const m = /^(\d+(?:\.\d*)?|\.\d+)\s*(?:b|([kmgtp])(?:i?b)?)?$/i.exec(text)
+  const m = /^(\d+(?:\.\d*)?|\.\d+)\s*(?:b|([kmgtp])i?b?)?$/i.exec(text)
   return m && Math.floor(Number(m[1]) * 1024 ** 'bkmgtp'.indexOf(m[2]?.toLowerCase() ?? 'b'))
 }
 

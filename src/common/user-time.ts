@@ -1,5 +1,5 @@
 import { millisOf, nanosOf } from './clock.js'
-import { DURATION_UNITS, parseDuration } from './duration.js'
+import { parseNonNegativeDuration } from './duration.js'
 
 /** A point in time since 1970. */
 export interface UserTime {
@@ -8,7 +8,6 @@ export interface UserTime {
 }
 
 const DAY_MS = 24 * 3_600_000
-const UNITS = { ...DURATION_UNITS, d: DAY_MS * 1e6, w: 7 * DAY_MS * 1e6 }
 const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec']
 
 const CLOCK = String.raw`(?<hour>\d\d?)(?::(?<minute>\d\d)(?::(?<second>\d\d)(?<fraction>\.\d+)?)?)?`
@@ -28,7 +27,7 @@ const FORMS = [
 
 /**
  * Reads the time of a flag or filter: a date with an optional time and zone, seconds since 1970, or a duration before
- * `nowMs`, which may have days and weeks. Without a zone it is local time. Null if it is none of these, or does not exist.
+ * `nowMs`. Without a zone it is local time. Null if it is none of these, or does not exist.
  */
 export function parseUserTime(given: string, nowMs: number): UserTime | null {
   const text = given.trim().replace(/\s+/g, ' ')
@@ -36,7 +35,7 @@ export function parseUserTime(given: string, nowMs: number): UserTime | null {
   if (fields) return calendarTime(fields)
   const [, seconds, fraction = ''] = /^(\d+)(\.\d+)?$/.exec(text) ?? []
   if (seconds) return { seconds: Number(seconds), nanos: nanosOf(fraction) }
-  const agoNanos = text.startsWith('-') ? null : parseDuration(text, UNITS)
+  const agoNanos = parseNonNegativeDuration(text)
   if (agoNanos === null) return null
   const ms = nowMs - agoNanos / 1e6
   const whole = Math.floor(ms / 1000)

@@ -26,4 +26,3 @@ export {
   stepText,
 } from './steps.js'
 export { DocumentPath, isMapping, type Mapping, shown, type Tree } from './tree.js'
-export { parseDuration } from './units.js'

@@ -1,9 +1,10 @@
-import { goDuration } from '../common/duration.js'
+import { goDuration, parseDuration } from '../common/duration.js'
+import { parseSize } from '../common/size.js'
 import { numberText, scalarText } from './scalar.js'
 import { byText, jsonText, kind, naturalOrder, type Schema } from './schema.js'
 import { shellWords } from './shell-words.js'
 import { type DocumentPath, isMapping, type Tree } from './tree.js'
-import { parseBytes, parseDuration, singlePrecision } from './units.js'
+import { singlePrecision } from './units.js'
 
 const scalar = <T extends string | number | boolean>(read: (v: Tree, at: DocumentPath) => T, zero: T): Schema<T> => ({
   read,
@@ -74,7 +75,7 @@ export const whole = scalar((v, at): number => {
 /** A size in bytes, such as 512m. -1 means no limit. */
 export const size: Schema<number> = {
   read: (v, at) => {
-    const n = typeof v === 'string' ? (v === '-1' ? -1 : parseBytes(v)) : v
+    const n = typeof v === 'string' ? (v === '-1' ? -1 : parseSize(v)) : v
     return typeof n === 'number' && Number.isFinite(n)
       ? Math.trunc(n)
       : at.fail(`must be a size such as 512m or 2g, not ${kind(v)}`)

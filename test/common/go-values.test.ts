@@ -2,6 +2,8 @@
 import { BlockList, isIP } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import { extract } from 'tar-stream'
+import { ServiceSpec } from '#proto'
+import { duration, size } from '../../src/cli/command.js'
 import {
   binarySize,
   goDuration,
@@ -11,8 +13,12 @@ import {
   parseSize,
   seededRng,
   tarHeader,
+  volumeSizeBytes,
 } from '../../src/common/index.js'
 import { contains, formatCidr, formatIp, lastOf, parseCidr, parseIp } from '../../src/common/ip.js'
+import { malformedLabels } from '../../src/common/known-labels.js'
+import { parseUserTimeMs } from '../../src/common/user-time.js'
+import { hasExtendedUnit, jobTimeoutMs } from '../../src/manager/objects/index.js'
 import { testSeed } from '../support/seed.js'
 
 const SEED = testSeed()
@@ -29,7 +35,7 @@ function property(title: string, check: (t: ExecutionContext, below: (n: number)
 test('durations follow the grammar of time.ParseDuration', (t) => {
   const valid = { '0': 0, '-0': 0, '.5s': 5e8, '5.s': 5e9, '+1m': 60e9, '-1.5h': -5400e9, '1μs1µs1us': 3e3, '1.9ns': 1 }
   for (const [text, nanos] of Object.entries(valid)) t.is(parseDuration(text), nanos, text)
-  for (const text of ['', '-', '5', '.s', 's', '1d', '1 s', '1s ', '1h-1m', '1e3s', '1constructor', '2562048h'])
+  for (const text of ['', '-', '5', '.s', 's', '1day', '1 s', '1s ', '1h-1m', '1e3s', '1constructor', '2562048h'])
     t.is(parseDuration(text), null, text)
   t.is(parseNonNegativeDuration('-1s'), null)
   t.deepEqual([60e9 + 1, 3600e9, 10e9, -1500].map(goDuration), ['1m0.000000001s', '1h0m0s', '10s', '-1.5µs'])
@@ -45,11 +51,36 @@ property('a duration is the sum of its parts, in any order', (t, below) => {
   t.is(parseDuration(`${ms}ms${h}h${s}.25s`), h * 3600e9 + ms * 1e6 + s * 1e9 + 25e7)
 })
 
+property('min, d, w and y are multiples of the units of Go, alone and in a sum', (t, below) => {
+  const [n, s] = [below(200), below(1e4)]
+  for (const [unit, minutes] of Object.entries({ min: 1, d: 1440, w: 7 * 1440, y: 365 * 1440 })) {
+    t.is(parseDuration(`${n}${unit}`), parseDuration(`${n * minutes}m`))
+    t.is(parseDuration(`-0.5${unit}${s}s`), -(minutes * 30 + s) * 1e9)
+    for (const bad of [unit, `${n} ${unit}`, `${n}${unit}s`, `${n}${unit}${s + 1}`]) t.is(parseDuration(bad), null, bad)
+  }
+})
+
+property('a flag, a label and a time read the same text alike', (t, below) => {
+  const time = `${1 + below(50)}${['s', 'm', 'min', 'h', 'd', 'w'][below(6)]}`
+  const nanos = parseDuration(time)!
+  t.is(duration(time), nanos)
+  t.is(parseUserTimeMs(time, 0), -nanos / 1e6)
+  t.is(
+    jobTimeoutMs(ServiceSpec.create({ annotations: { name: '', labels: { 'shoal.job.timeout': time } } })),
+    nanos / 1e6,
+  )
+  const bytes = `${1 + below(500)}${['g', 'GB', 'Gi', ' GiB'][below(4)]}`
+  t.is(size(bytes), parseSize(bytes)!)
+  t.is(volumeSizeBytes({ 'shoal.size': bytes }), parseSize(bytes)!)
+  t.deepEqual(malformedLabels({ 'shoal.size': bytes, 'shoal.standby': time }, 'volume'), [])
+  t.deepEqual([time, bytes].map(hasExtendedUnit), [/min|d|w/.test(time), bytes.endsWith('Gi')])
+})
+
 property('sizes are binary with any suffix and case, as in RAMInBytes', (t, below) => {
   const [n, power] = [below(7), 1 + below(5)]
-  const text = `${n || ''}.5${below(2) ? ' ' : ''}${'bkmgtp'[power]}${['', 'b', 'ib'][below(3)]}`
+  const text = `${n || ''}.5${below(2) ? ' ' : ''}${'bkmgtp'[power]}${['', 'b', 'i', 'ib'][below(4)]}`
   t.is(parseSize(below(2) ? text.toUpperCase() : text), (n + 0.5) * 1024 ** power)
-  for (const bad of [`-${text}`, `${text}x`, `${n}bb`, '']) t.is(parseSize(bad), null)
+  for (const bad of [`-${text}`, `${text}x`, `${n}bb`, `${n}i`, `${n}bi`, `${n},5g`, '']) t.is(parseSize(bad), null)
 })
 
 property('formatted sizes have four significant digits', (t, below) => {

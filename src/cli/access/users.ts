@@ -1,5 +1,5 @@
 import { InvalidArgumentError } from 'commander'
-import { DURATION_UNITS, parseDuration } from '../../common/duration.js'
+import { parseDuration } from '../../common/duration.js'
 import { type Cli, type Command, collect, Exit, forEach, type ListFlags, printList } from '../command.js'
 import { type IssuedJson, writeContextFile } from './context-file.js'
 import { supported } from './supported.js'
@@ -12,8 +12,6 @@ const COLUMNS = {
   Expires: 'EXPIRES',
   SSHName: 'SSH NAME',
 }
-const DAY_NANOS = 86_400e9
-const LIFETIME_UNITS = { ...DURATION_UNITS, d: DAY_NANOS, w: 7 * DAY_NANOS, y: 365 * DAY_NANOS }
 
 interface UserJson {
   readonly Name: string
@@ -126,7 +124,7 @@ export function registerUser(parent: Command, cli: Cli): void {
 
 function lifetime(text: string): number {
   if (text.toLowerCase() === 'never') return 0
-  const nanos = parseDuration(text.toLowerCase(), LIFETIME_UNITS)
+  const nanos = parseDuration(text.toLowerCase())
   if (nanos === null || nanos <= 0) throw new InvalidArgumentError('give a duration such as 12h, 90d or 1y, or "never"')
   return Math.ceil(nanos / 1e9)
 }

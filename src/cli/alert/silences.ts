@@ -1,9 +1,8 @@
-import { DURATION_UNITS, parseDuration } from '../../common/duration.js'
+import { parseDuration } from '../../common/duration.js'
 import { type Cli, type Command, collect, Exit, forEach, type ListFlags, printList } from '../command.js'
 import { supported } from './supported.js'
 
 const PATH = '/shoal/silences'
-const UNITS = { ...DURATION_UNITS, d: 86_400e9 }
 const COLUMNS = { ID: 'ID', Covers: 'COVERS', Expires: 'EXPIRES', Comment: 'COMMENT' }
 
 interface Silence {
@@ -36,7 +35,7 @@ export function registerSilences(parent: Command, cli: Cli): void {
     .option('--service <service>', 'problems of this service, and errors of its domains', collect)
     .option('--stack <stack>', 'the same for all services of this stack', collect)
     .action(async (f: SilenceFlags) => {
-      const nanos = parseDuration(f.duration, UNITS)
+      const nanos = parseDuration(f.duration)
       if (nanos === null)
         throw new Exit(1, `invalid --duration ${JSON.stringify(f.duration)}: give one such as 30m, 2h or 3d`)
       const body = {

@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { parseDuration } from '../../common/duration.js'
 import { findImage, type Image } from '../../compose/executor/engine.js'
 import {
   COMPOSE_VERSION,
@@ -9,7 +10,6 @@ import {
   LABEL,
   mountedImages,
   type Project,
-  parseDuration,
   type Service,
 } from '../../compose/index.js'
 import type { Api } from '../api.js'

@@ -48,7 +48,7 @@ export function registerTimeline(parent: Command, cli: Cli): void {
       const { json, format, ...filters } = flags
       if (json && format) throw new Exit(1, 'conflicting options: use either --json or --format')
       const template = format === 'json' ? JSON.stringify : format && format !== 'table' ? compile(format) : null
-      const query = { ...filters, since: timeOf(flags.since), until: timeOf(flags.until) }
+      const query = { ...filters, since: timestamp(flags.since), until: timestamp(flags.until) }
       const { Entries, Truncated } = await (await cli.api())
         .get<TimelineJson>('/shoal/timeline', query)
         .catch((e: unknown) => {
@@ -62,10 +62,6 @@ export function registerTimeline(parent: Command, cli: Cli): void {
         cli.err(`Only the newest ${Entries.length} entries are shown: use --until, a filter or a higher --limit.\n`)
     })
 }
-
-/** Go's durations have no days. */
-const timeOf = (value: string | undefined): string | undefined =>
-  timestamp(value?.replace(/^(\d+)d(?=\d|$)/, (_, days) => `${days * 24}h`))
 
 /** A longer subject does not widen its column. */
 const COLUMN_WIDTH_MAX = 40

@@ -1,6 +1,6 @@
+import { parseSize } from '../../common/size.js'
 import type { Project } from '../project.js'
 import type { Mount } from '../service-fields.js'
-import { parseBytes } from '../units.js'
 import { type Json, STACK } from './types.js'
 
 /**
@@ -66,7 +66,7 @@ export function tmpfsMount(entry: string): Json {
   for (const option of list.split(',').filter(Boolean)) {
     const [name, value = ''] = option.split('=')
     if (option === 'ro' || option === 'rw') ReadOnly = option === 'ro' || undefined
-    else if (name === 'size' && parseBytes(value)) SizeBytes = parseBytes(value)!
+    else if (name === 'size' && parseSize(value)) SizeBytes = parseSize(value)!
     else if (name === 'mode' && /^0*[1-7][0-7]{0,3}$/.test(value)) Mode = Number.parseInt(value, 8)
     else Options.push(option.split('='))
   }

@@ -3,11 +3,14 @@ import { invalid } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { Feature } from '../feature/index.js'
 import {
+  EXTENDED_UNITS,
   isJob,
+  isJobTimeoutIgnored,
   JOB_TIMEOUT,
   JOB_TIMEOUT_LABEL,
   jobTimeoutLabel,
   jobTimeoutMs,
+  managersSupport,
   requireManagers,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -26,6 +29,10 @@ export const jobs: Feature = {
         throw refuse('give a duration of at least 1s, such as 90s, 30m or 2h, or remove the label for no limit')
       if (!isJob(next)) throw refuse('it is for services of the modes replicated-job and global-job')
       requireSupport(tx, next.spec)
+    },
+    mutateService(view, { next }) {
+      const applies = isJobTimeoutIgnored(next) && managersSupport(view, EXTENDED_UNITS)
+      return { service: applies ? { ...next, appliesExtendedTimeout: true } : next, warnings: [] }
     },
   },
   problems: [blockedJobProblems],

@@ -2,13 +2,14 @@
 // exists, and this refuses such a manager once the feature is in use.
 
 import { versionNeededFor } from '../../common/features.js'
-import { conflict, labelledSizeBytes } from '../../common/index.js'
+import { conflict, labelledSizeBytes, FAILOVER_AFTER, failoverAfterMs } from '../../common/index.js'
 import { usesReadiness } from '../../common/readiness.js'
 import type { ReadView } from '../store/index.js'
 import { activeBackupRun, hasReplicasLabel } from './backup-jobs.js'
 import { hasMinAvailable } from './disruption-budget.js'
 import { JOB_TIMEOUT, jobTimeoutMs } from './job-timeout.js'
 import { isDeploying } from './stack.js'
+import { EXTENDED_UNITS, extendedUnitLabels } from './extended-units.js'
 
 interface StoredFeature {
   /** The name in `common/features.ts`. */
@@ -76,6 +77,17 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: 'volume-groups',
     what: 'the groups of volumes',
     isInUse: (view) => view.list('volume').some((volume) => volume.isGroup),
+  },
+  {
+    feature: FAILOVER_AFTER,
+    what: 'the label shoal.failover.after of volumes',
+    isInUse: (view) => view.list('volume').some((volume) => failoverAfterMs(volume.spec?.annotations?.labels)),
+  },
+  {
+    feature: EXTENDED_UNITS,
+    what: 'sizes and durations with units such as Gi, min and d',
+    isInUse: (view) =>
+      view.list('service').some(({ spec }) => Object.values(extendedUnitLabels(spec)).flat().length > 0),
   },
   {
     feature: 'restore-into',

@@ -1,6 +1,13 @@
 import { TaskState } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { clusterMs, JOB_TIMEOUT, jobTimeoutMs, managersSupport, stateOf } from '../objects/index.js'
+import {
+  clusterMs,
+  isJobTimeoutIgnored,
+  JOB_TIMEOUT,
+  jobTimeoutMs,
+  managersSupport,
+  stateOf,
+} from '../objects/index.js'
 import type { Outcome } from './scheduled-jobs.js'
 import type { PlanView, ServiceDraft } from './service-draft.js'
 
@@ -9,7 +16,7 @@ export function* planWithinTimeout(draft: ServiceDraft, view: PlanView, plan: ()
   const { spec, jobStatus } = draft.service
   if (!jobStatus?.timedOut) {
     const outcome = yield* plan()
-    const timeoutMs = jobTimeoutMs(spec)
+    const timeoutMs = isJobTimeoutIgnored(draft.service) ? null : jobTimeoutMs(spec)
     if (outcome !== 'open' || timeoutMs === null || !jobStatus?.lastExecution) return outcome
     const deadlineMs = clusterMs(jobStatus.lastExecution) + timeoutMs
     draft.wakeAt(deadlineMs)

@@ -11,6 +11,7 @@ import {
   ServiceMode,
   type ServiceSpec,
 } from '#proto'
+import { FEATURES } from '../../../src/common/features.js'
 import { ignoredLabels } from '../../../src/common/known-labels.js'
 import type { LabelPlace } from '../../../src/common/label-table.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
@@ -82,6 +83,9 @@ test('what an earlier version has stored can be scaled and rolled back with a wa
     labelled({ 'shoal.autoscale': 'yes' }),
     labelled({ 'shoal.job.timeout': '1h' }),
     spec({}, { mounts: [mount({ 'shoal.size': '1M' })] }),
+    labelled({ 'shoal.job.timeout': '30min' }),
+    spec({}, { mounts: [mount({ 'shoal.size': '10Gi', 'shoal.standby': '1d' })] }),
+    spec({}, { mounts: [mount({ 'shoal.size': '10Gi', 'shoal.standby': 'yes' })] }),
     spec({}, { labels: { 'shoal.rebalance': 'false' } }),
     spec({}, { mounts: [mount({ 'shoal.backup': 'nightly' })] }),
     spec({}, { mounts: [mount({}, MountType.CLUSTER_VOLUME)] }),
@@ -138,6 +142,22 @@ test('a stored invalid shoal.min-available is no minimum, and needs no upgrade o
   t.throws(() => admit('majority'), { code: 'managersTooOld' })
   t.notThrows(() => admit('50%'))
   t.false(hasMinAvailable({ ...service, spec: withMinimum('50%') }))
+})
+
+test('a unit that an older node would ignore is refused, unless the service has that value already', async (t) => {
+  const sized = (size: string): ServiceSpec => spec({}, { mounts: [mount({ 'shoal.size': size })] })
+  for (const [role, code] of [
+    [NodeRole.MANAGER, 'managersTooOld'],
+    [NodeRole.WORKER, 'nodeTooOld'],
+  ] as const) {
+    const lab = await ControlLab.create()
+    const { id } = await lab.service(sized('10Gi'))
+    await lab.node({ role }, { features: FEATURES.filter((name) => name !== 'extended-units') })
+    const update = (size: string) => lab.update(ObjectKind.KIND_SERVICE, id, { service: sized(size) })
+    await update('10Gi')
+    await t.throwsAsync(update('20Gi'), { code, message: /shoal.size=20Gi needs Shoal 0.4.0/ })
+    await update('20GiB')
+  }
 })
 
 /** A service whose spec is in the store without having been validated. Returns a function that updates it. */

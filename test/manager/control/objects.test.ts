@@ -57,6 +57,7 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         scopedNames: [],
         ownVolumes: [],
         quotaConstraints: [],
+        appliesExtendedTimeout: false,
       })
     })
   await put('abc111', 'one')
