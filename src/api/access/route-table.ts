@@ -124,6 +124,7 @@ const FOR_DEPLOYERS: Rules = {
   'POST /shoal/stacks/:name/revisions/end': { target: stackInPath },
   'POST /shoal/stacks/:name/deployments': { target: stackInPath },
   'POST /shoal/stacks/:name/deployments/cancel': { target: stackInPath },
+  'POST /shoal/stacks/:name/deployments/dry-run': { target: stackInPath },
   'POST /shoal/stacks/:name/check': { target: stackInPath },
   'POST /containers/:id/exec': { target: containerInPath },
   // container-entry.ts admits only the user who has created the exec.

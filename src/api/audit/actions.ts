@@ -30,6 +30,7 @@ const NOT_AUDITED = new Set([
   'POST /shoal/images/recognise',
   'POST /shoal/networks/examine',
   'POST /shoal/stacks/:name/check',
+  'POST /shoal/stacks/:name/deployments/dry-run',
   'POST /shoal/stacks/:name/revisions/begin',
   'POST /shoal/stacks/:name/revisions/end',
 ])

@@ -1,4 +1,4 @@
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import {
   type DeployedService,
   type Deployment,
@@ -91,20 +91,16 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
     return { ...deploymentJson(deployment), Services }
   })
 
-  app.post<P>('/shoal/stacks/:name/deployments', async ({ params, body, caller }, reply) => {
-    const own: string[] = []
-    const request = {
-      ...(await requestFrom(m, params.name, strictObject<Body>(body, BODY, 'deployment'), own)),
-      caller,
-    }
-    const bytes = DeployRequest.encode(request).length
-    if (bytes > MESSAGE_BYTES_MAX)
-      throw invalid(
-        'limitExceeded',
-        `the deployment has ${bytes} bytes, more than the limit of ${MESSAGE_BYTES_MAX}: create large configs first, and declare them as external`,
-      )
-    const Warnings = [...(await stacks().deploy(request)), ...own]
+  app.post<P>('/shoal/stacks/:name/deployments', async (http, reply) => {
+    const { request, found } = await readRequest(m, http)
+    const Warnings = [...(await stacks().deploy(request)), ...found]
     return reply.code(201).send({ ID: request.id, Warnings })
+  })
+
+  app.post<P>('/shoal/stacks/:name/deployments/dry-run', async (http) => {
+    const { request, found } = await readRequest(m, http)
+    const ofLeader = await stacks().dryRun(request)
+    return { Validated: ofLeader !== null, Warnings: [...(ofLeader ?? []), ...found] }
   })
 
   app.post<P>('/shoal/stacks/:name/deployments/cancel', async ({ params, caller }, reply) => {
@@ -121,6 +117,25 @@ const deploymentJson = ({ id, meta, author, state, error, rollbackError }: Deplo
   Error: error,
   RollbackError: rollbackError,
 })
+
+/** `found` are warnings. */
+async function readRequest(
+  m: ApiModules,
+  { params, body, caller }: FastifyRequest<P>,
+): Promise<{ request: DeployRequest; found: string[] }> {
+  const found: string[] = []
+  const request = {
+    ...(await requestFrom(m, params.name, strictObject<Body>(body, BODY, 'deployment'), found)),
+    caller,
+  }
+  const bytes = DeployRequest.encode(request).length
+  if (bytes > MESSAGE_BYTES_MAX)
+    throw invalid(
+      'limitExceeded',
+      `the deployment has ${bytes} bytes, more than the limit of ${MESSAGE_BYTES_MAX}: create large configs first, and declare them as external`,
+    )
+  return { request, found }
+}
 
 /** Adds the warnings about services to `found`. */
 async function requestFrom(m: ApiModules, stack: string, body: Body, found: string[]): Promise<DeployRequest> {

@@ -19,7 +19,14 @@ import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
 import { buildMissingImages } from './build.js'
-import { cancelDeployment, listDeployments, requestedServices, startDeployment } from './deployment.js'
+import {
+  cancelDeployment,
+  dryRunDeployment,
+  listDeployments,
+  requestedServices,
+  startDeployment,
+  unvalidatedWarning,
+} from './deployment.js'
 import { deployFromClient } from './fallback/deploy.js'
 import { ImageResolver, type Resolve } from './images.js'
 import { labelWarnings, standbyWarnings } from './label-warnings.js'
@@ -44,7 +51,7 @@ export interface DeployFlags {
   readonly withRegistryAuth?: boolean
 }
 
-/** Deploys a stack, or with `dryRun` only prints the plan. */
+/** Deploys a stack, or with `dryRun` validates it and prints the plan. */
 export async function deploy(context: Context, declared: Project, f: DeployFlags, progress: Progress): Promise<void> {
   const api = await context.api()
   const existing = await fetchExisting(api, declared.name)
@@ -80,17 +87,9 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
     warn(warning)
   for (const { warning } of files) if (warning) warn(warning)
   if (f.prune) for (const warning of inactiveProfileWarnings(p, existing)) warn(warning)
-  if (f.dryRun) {
-    for (const warning of standbyWarnings(plan.services)) warn(warning)
-    return context.cli.out(lines(p, plan, files, f.prune ?? false))
-  }
 
-  if (plan.services.some((s) => s.do === 'create')) await waitForPredecessors(api, p.name, progress)
-  const fromClient = (chosen: readonly FileStep[]): Promise<void> =>
-    deployFromClient({ api, p, progress, flags: f, warn }, { existing, files: chosen, pin: images.pin })
-  if (!hasDeployments) return fromClient(files)
   const written = files.filter((s) => s.id === null)
-  const request = {
+  const request = hasDeployments && {
     Services: requestedServices(plan.services, p, f.withRegistryAuth),
     Networks: plan.networks.map((key) => networkBody(stackNetwork(p, key))),
     Secrets: written.filter((s) => s.kind === 'secret').map((s) => s.body),
@@ -100,11 +99,22 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
     RollbackOnFailure: f.rollbackOnFailure,
     TimeoutSeconds: f.waitTimeout,
   }
-  const warning = sizeWarning(p, request)
-  if (warning) {
+  const tooLarge = request ? sizeWarning(p, request) : ''
+  if (tooLarge) warn(tooLarge)
+  if (f.dryRun) {
+    const isValidated = request && !tooLarge && (await dryRunDeployment(api, p.name, request, warn))
+    if (!isValidated)
+      for (const warning of [...standbyWarnings(plan.services), unvalidatedWarning(tooLarge !== '')]) warn(warning)
+    return context.cli.out(lines(p, plan, files, f.prune ?? false))
+  }
+
+  if (plan.services.some((s) => s.do === 'create')) await waitForPredecessors(api, p.name, progress)
+  const fromClient = (chosen: readonly FileStep[]): Promise<void> =>
+    deployFromClient({ api, p, progress, flags: f, warn }, { existing, files: chosen, pin: images.pin })
+  if (!request) return fromClient(files)
+  if (tooLarge) {
     // A deployment in progress could overwrite a service that this deploy keeps.
     await cancelDeployment(api, p.name)
-    warn(warning)
     return fromClient(await chooseFiles(api, p, used, existing.services))
   }
   const id = await startDeployment(api, p.name, request, warn)

@@ -1,6 +1,7 @@
 // Hands a deploy or rollback to the leader.
 import { randomUUID } from 'node:crypto'
 import type { DeploymentJson } from '../../common/deployment.js'
+import { isUnknownRoute } from '../../common/engine-client.js'
 import type { Project } from '../../compose/index.js'
 import { deployedSpec, isJob, replacing, type ServiceStep, STACK } from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'
@@ -37,11 +38,48 @@ export async function startDeployment(
   warn: (text: string) => void,
 ): Promise<string> {
   const body = { ID: randomUUID(), ...request }
-  const poller = new Poller({ get: (path) => api.post(path, { body }) }, warn)
+  await submit((path) => api.post(path, { body }), `${stackPath(stack)}/deployments`, warn)
+  return body.ID
+}
+
+/**
+ * Fails and warns as `startDeployment` would, and changes nothing. The route is another one, so that an older daemon cannot take
+ * it for a deploy. False if the daemon or the leader has no dry run.
+ */
+export async function dryRunDeployment(
+  api: Api,
+  stack: string,
+  body: object,
+  warn: (text: string) => void,
+): Promise<boolean> {
+  const post = (path: string): Promise<Answer> =>
+    api.post<Answer>(path, { body }).catch((e: unknown) => {
+      if (isUnknownRoute(e)) return { Warnings: [] }
+      throw e
+    })
+  return (await submit(post, `${stackPath(stack)}/deployments/dry-run`, warn)).Validated ?? false
+}
+
+/** The warning of a dry run that the managers have not validated. */
+export const unvalidatedWarning = (isTooLarge = false): string =>
+  `the dry run has not checked what only the managers can, such as the values of labels, published ports and the nodes for volumes: ${
+    isTooLarge ? 'the stack is too large for that' : 'that needs Shoal 0.4.0 or later on the managers'
+  }`
+
+interface Answer {
+  readonly Warnings: readonly string[]
+  readonly Validated?: boolean
+}
+
+async function submit(
+  post: (path: string) => Promise<Answer>,
+  path: string,
+  warn: (text: string) => void,
+): Promise<Answer> {
   try {
-    const { Warnings } = await poller.get<{ Warnings: string[] }>(`${stackPath(stack)}/deployments`)
-    for (const warning of Warnings) warn(warning)
-    return body.ID
+    const answer = await new Poller({ get: post as Api['get'] }, warn).get<Answer>(path)
+    for (const warning of answer.Warnings) warn(warning)
+    return answer
   } catch (e) {
     throw e instanceof ApiError ? new Exit(1, `${e.message}\nNo service was removed or changed.`) : e
   }

@@ -30,7 +30,7 @@ export function labelWarnings(p: Project, specs: readonly ServiceSpec[]): string
   return [...ofServices, ...ofOthers.map(labelWarning)]
 }
 
-/** For a dry run: the managers' warnings about volumes that would lose their standby. */
+/** For a dry run with older managers: their warnings about volumes that would lose their standby. */
 export function standbyWarnings(steps: readonly Pick<ServiceStep, 'old' | 'spec'>[]): string[] {
   const mountsOf = (spec?: ServiceSpec): Mount[] => (spec?.TaskTemplate.ContainerSpec.Mounts ?? []) as Mount[]
   return steps.flatMap(({ old, spec }) =>

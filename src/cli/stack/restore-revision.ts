@@ -12,7 +12,14 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
-import { cancelDeployment, listDeployments, requestedServices, startDeployment } from './deployment.js'
+import {
+  cancelDeployment,
+  dryRunDeployment,
+  listDeployments,
+  requestedServices,
+  startDeployment,
+  unvalidatedWarning,
+} from './deployment.js'
 import { rollBackFromClient } from './fallback/deploy.js'
 import { fetchRevisions, type Revision, stackPath } from './history.js'
 import { authHeader } from './images.js'
@@ -49,31 +56,45 @@ export async function restoreRevision(
   const plan = planRollback(services, revision.Services)
   await checkPermissions(api, stack, { Services: changedSpecs(plan.services) })
   await checkReferences(api, plan, revision)
-  if (f.dryRun || !isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
+  if (!isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
   await checkImages(api, stack, plan, f)
-  if (f.dryRun) return context.cli.out(planText(plan))
+  const request = (): object => rollbackRequest(plan, services, revision, f)
+  const isEmpty = plan.services.length + plan.orphans.length === 0
+  if (isEmpty) context.warn(`nothing to roll back: the services of ${stack} are those of revision ${revision.Revision}`)
+  if (f.dryRun) {
+    if (!isEmpty && !(isRunByLeader && (await dryRunDeployment(api, stack, request(), context.warn)))) {
+      if (isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
+      context.warn(unvalidatedWarning())
+    }
+    return context.cli.out(planText(plan))
+  }
 
   for (const name of plan.skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
-  if (plan.services.length + plan.orphans.length === 0) {
-    await cancelDeployment(api, stack)
-    return context.warn(`nothing to roll back: the services of ${stack} are those of revision ${revision.Revision}`)
-  }
+  if (isEmpty) return cancelDeployment(api, stack)
   if (!isRunByLeader)
     return rollBackFromClient({ api, progress, flags: f, warn: context.warn }, { stack, plan, revision, services })
+  const id = await startDeployment(api, stack, request(), context.warn)
+  await followDeployment(new Poller(api, context.warn), { stack, id, detach: f.detach }, progress)
+}
+
+function rollbackRequest(
+  plan: RollbackPlan,
+  services: readonly Service[],
+  revision: Revision,
+  f: RollbackFlags,
+): object {
   // A deployment that is still in progress may update these before it is superseded.
   const changed = new Set([...plan.services.map((s) => s.old), ...plan.orphans])
   const kept = services
     .filter((s) => !changed.has(s) && !isJob(s.Spec.Mode))
     .map((old): ServiceStep => ({ service: old.Spec.Name, do: 'keep', spec: old.Spec, old, changes: [] }))
-  const request = {
+  return {
     Services: requestedServices([...plan.services, ...kept], { services: {} }, f.withRegistryAuth),
     Prune: true,
     Retain: revision.Services.map((spec) => spec.Name),
     RollbackTo: revision.Revision,
     TimeoutSeconds: f.waitTimeout,
   }
-  const id = await startDeployment(api, stack, request, context.warn)
-  await followDeployment(new Poller(api, context.warn), { stack, id, detach: f.detach }, progress)
 }
 
 function chooseRevision(stack: string, revisions: readonly Revision[], number: string | undefined): Revision {

@@ -25,7 +25,7 @@ import {
 } from '#proto'
 import { type Clock, isKind, newObjectId, unimplemented } from '../../common/index.js'
 import { timestamp } from '../ca/index.js'
-import type { Admission, AdmittedService, ServiceChange } from '../feature/index.js'
+import type { Admission, AdmittedService, PlannedSpecs, ServiceChange } from '../feature/index.js'
 import {
   badSpec,
   checkUnlessStored,
@@ -99,6 +99,7 @@ export class ServiceControl {
     tx: Transaction,
     { id, given, ...options }: CreateOptions & { readonly id: string; readonly given: ServiceSpec },
     caller: Caller | null,
+    planned?: PlannedSpecs,
   ): string[] {
     checkServiceSpec(given, null, this.clock.now())
     if (options.completed && !isJob(given.mode)) throw badSpec('only a job can be created as completed')
@@ -115,7 +116,7 @@ export class ServiceControl {
       jobStatus: isJob(spec.mode) ? firstIteration(tx, spec, tx.now, options.completed === true) : null,
       halt: options.stopped ? Halt.create({ all: true, untilUpdate: options.untilUpdate ?? false }) : null,
     })
-    const admitted = this.#admit(tx, { old: null, next, isRollback: false, caller, nowMs: this.clock.now() })
+    const admitted = this.#admit(tx, { old: null, next, isRollback: false, caller }, planned)
     this.beforeChange(tx, { from: null, to: spec }, caller)
     if (!options.dryRun) tx.create('service', admitted.service)
     return [...warningsFor(given, null), ...admitted.warnings]
@@ -133,7 +134,7 @@ export class ServiceControl {
   }
 
   /** Returns the warnings about the specification. */
-  updateIn(tx: Transaction, request: UpdateRequest, caller: Caller | null): string[] {
+  updateIn(tx: Transaction, request: UpdateRequest, caller: Caller | null, planned?: PlannedSpecs): string[] {
     const service = tx.get('service', request.id)
     if (!service || service.pendingDelete) throw objectNotFound('service', request.id)
     authorizeService(tx, caller, service.spec!, request.rollback ? 'roll back' : 'update')
@@ -160,13 +161,7 @@ export class ServiceControl {
       ? rolledBack(tx, { ...service, ...target }, tx.now, caller)
       : this.#updated(tx, service, request, caller)
     checkServiceLimits(tx, next.spec!, service.spec)
-    const admitted = this.#admit(tx, {
-      old: service,
-      next,
-      isRollback: request.rollback,
-      caller,
-      nowMs: this.clock.now(),
-    })
+    const admitted = this.#admit(tx, { old: service, next, isRollback: request.rollback, caller }, planned)
     this.beforeChange(tx, { from: service.spec, to: admitted.service.spec }, caller)
     // Admissions may have changed the specification.
     const stored = hasStableSpec(admitted.service) ? withStableSpec(admitted.service) : admitted.service
@@ -196,7 +191,12 @@ export class ServiceControl {
     tx.updateAsRead('service', next, request.version)
   }
 
-  #admit(tx: Transaction, change: ServiceChange): AdmittedService {
+  #admit(
+    tx: Transaction,
+    given: Omit<ServiceChange, 'nowMs' | 'otherServices'>,
+    planned?: PlannedSpecs,
+  ): AdmittedService {
+    const change = { ...given, nowMs: this.clock.now(), otherServices: () => otherServices(tx, given.next, planned) }
     let service = change.next
     const stored = change.old?.spec ?? null
     const validated = specToValidate(service.spec!, stored)
@@ -277,6 +277,15 @@ export class ServiceControl {
     this.beforeChange(tx, { from: service.spec, to: null }, caller)
     tx.update('service', { ...service, pendingDelete: true, author: caller?.user ?? '' })
   }
+}
+
+function otherServices(view: ReadView, own: Service, planned: PlannedSpecs = new Map()): Service[] {
+  const nameOf = ({ spec }: Service): string => spec?.annotations?.name ?? ''
+  const unchanged = view.list('service').filter((service) => !service.pendingDelete && !planned.has(nameOf(service)))
+  const changed = [...planned].flatMap(([name, spec]) =>
+    spec ? { ...(view.byName('service', name) ?? Service.create({ id: name })), spec } : [],
+  )
+  return [...unchanged, ...changed].filter((service) => nameOf(service) !== nameOf(own))
 }
 
 /** A deployer could otherwise get back what an administrator has taken away, by an update that fails and is rolled back. */

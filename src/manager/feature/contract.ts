@@ -11,6 +11,7 @@ import type {
   Secret,
   Service,
   ServiceLogsResponse,
+  ServiceSpec,
   Task,
   TunnelEndpoint,
 } from '#proto'
@@ -59,7 +60,15 @@ export interface ServiceChange {
   /** Null for a request without a user. */
   readonly caller: Caller | null
   readonly nowMs: number
+  /**
+   * The cluster's other services, without removed ones. In a deployment they are as they will be at its end, so a check across
+   * services gets the same answer at acceptance and at each step. One that is not created yet has only a spec, and its name as id.
+   */
+  readonly otherServices: () => readonly Service[]
 }
+
+/** The specifications that a deployment gives its services, by name. Null for a service that it removes. */
+export type PlannedSpecs = ReadonlyMap<string, ServiceSpec | null>
 
 /** The service as it is stored, with the warnings for the client. */
 export interface AdmittedService {

@@ -2,7 +2,7 @@ import type * as grpc from '@grpc/grpc-js'
 import type { Method } from '#proto'
 import { SHOAL_0_2_0 } from '../../common/features.js'
 import { callUnary, type Peer, peerOf, unary } from '../../common/grpc/index.js'
-import { conflict, isKind, unavailable } from '../../common/index.js'
+import { conflict, isKind, ShoalError, unavailable } from '../../common/index.js'
 import type { LeaderConnection } from './connection.js'
 
 /** How long the leader may take for a forwarded call, in ms. */
@@ -18,6 +18,9 @@ type ResponseOf<M> = M extends Method<infer _, infer S> ? S : never
 type Implementation<Service> = {
   readonly [K in keyof Service]: (request: RequestOf<Service[K]>) => Promise<ResponseOf<Service[K]>>
 }
+
+/** Whether a call has failed because the leader is too old to have its method. */
+export const isUnknownMethod = (e: unknown): boolean => e instanceof ShoalError && 'unknownMethod' in e.fields
 
 /** A gRPC service of unary methods that the leader serves, and that only managers may call. */
 export class LeaderCalls<Service extends object> {
@@ -56,7 +59,9 @@ export class LeaderCalls<Service extends object> {
       )
     } catch (e) {
       if (!isKind(e, 'unimplemented')) throw e
-      throw conflict('managersTooOld', `this needs ${this.neededVersion} on the leader: upgrade all managers`)
+      throw conflict('managersTooOld', `this needs ${this.neededVersion} on the leader: upgrade all managers`, {
+        unknownMethod: name,
+      })
     }
   }
 

@@ -16,7 +16,7 @@ import { checkQuotas } from '../quotas/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { ServiceBatch } from './apply.js'
-import type { DeploymentModules, Resource } from './contract.js'
+import type { DeploymentModules, Resource, StackWriter } from './contract.js'
 import { keepStep } from './convergence.js'
 import { interrupt } from './end.js'
 import { record, snapshotOf, specsOf, unrecordedAuthors } from './revisions.js'
@@ -33,12 +33,11 @@ export async function acceptDeployment(modules: DeploymentModules, request: Depl
   const { store, writer } = modules
   const { id, stack, options, caller } = request
   requireStack(caller, stack)
-  checkRequest(request)
+  checkId(id)
   const known = store.view().get('deployment', id)
   if (known?.stack === stack) return []
   if (known) throw conflict('exists', `another stack has a deployment ${id}: choose another ID`)
-  requireManagers(store.view(), 'deployments', 'a deployment')
-  const warnings = await dryRun(modules, request)
+  const warnings = await validateDeployment(modules, request)
 
   const createdIds: string[] = []
   for (const resource of resourcesOf(store.view(), request))
@@ -74,12 +73,16 @@ export async function acceptDeployment(modules: DeploymentModules, request: Depl
 const recordPresent = (tx: Transaction, stack: string): number =>
   record(tx, { ...snapshotOf(tx, stack), description: '', authors: unrecordedAuthors(tx, stack), countsReplicas: true })
 
-function checkRequest({ id, stack, services, networks, secrets, configs }: DeployRequest): void {
-  const refuse = (message: string): never => {
-    throw invalid('badDeployment', printable(message, 500))
-  }
+function refuse(message: string): never {
+  throw invalid('badDeployment', printable(message, 500))
+}
+
+function checkId(id: string): void {
   if (!/^[\w-]{1,64}$/.test(id) || id === 'current')
     refuse(`invalid deployment ID "${id}": use up to 64 random letters, digits, _ and -`)
+}
+
+function checkRequest({ stack, services, networks, secrets, configs }: DeployRequest): void {
   checkStackSize(stack, services.length, networks.length + secrets.length + configs.length)
   for (const spec of [...services.map((s) => s.spec), ...networks, ...secrets, ...configs])
     if (stack === '' || stackOf(spec) !== stack) refuse(`${nameOf(spec)} needs the label ${STACK_LABEL}=${stack}`)
@@ -101,10 +104,22 @@ function checkRequest({ id, stack, services, networks, secrets, configs }: Deplo
   services.forEach(visit)
 }
 
-/** Makes all changes in a transaction that is not proposed. Returns warnings. */
-async function dryRun({ store, clock, writer }: DeploymentModules, request: DeployRequest): Promise<string[]> {
+/** Refuses what an older manager would drop or ignore. A follower checks that too, since the leader may be the older one. */
+export function requireFeatures(view: ReadView, writer: StackWriter, { services }: DeployRequest): void {
+  requireManagers(view, 'deployments', 'a deployment')
+  for (const { spec, unchangedAt } of services) if (spec && !unchangedAt) writer.requireManagers(view, spec)
+}
+
+/** Makes all changes in a transaction that is not proposed. This is all that a dry run does. Returns warnings. */
+export async function validateDeployment(
+  { store, clock, writer }: DeploymentModules,
+  request: DeployRequest,
+): Promise<string[]> {
   const { stack, caller } = request
+  requireStack(caller, stack)
+  checkRequest(request)
   const tx = store.dryRun()
+  requireFeatures(tx, writer, request)
   const check = checker(clock)
   const warnings: string[] = []
   const checkService = async ({ name }: DeploymentStep, run: () => readonly string[]): Promise<unknown> =>
@@ -112,7 +127,7 @@ async function dryRun({ store, clock, writer }: DeploymentModules, request: Depl
   for (const resource of resourcesOf(tx, request))
     await check(`${resource.kind} ${nameOf(resource.spec)}`, () => writer.put(tx, resource, caller))
   const steps = stepsFor(tx, request)
-  const batch = new ServiceBatch(tx, { writer, stack, caller }, steps)
+  const batch = new ServiceBatch(tx, { writer, stack, caller }, { all: steps, written: steps })
   for (const step of steps) await checkService(step, () => batch.write(step))
   const changes = steps
     .filter(({ action }) => action !== StepAction.STEP_KEEP)

@@ -9,6 +9,7 @@ import {
   StepState,
 } from '#proto'
 import { ShoalError } from '../../common/index.js'
+import type { PlannedSpecs } from '../feature/index.js'
 import { isGlobal } from '../objects/index.js'
 import type { Kind, Transaction } from '../store/index.js'
 import type { StackWriter } from './contract.js'
@@ -24,19 +25,21 @@ export interface WriteContext {
 
 /**
  * Writes several services in one transaction. The checks of each do not see those that are still to be written, so only
- * the final state has to be free of conflicts.
+ * the final state has to be free of conflicts. `all` are the steps of the deployment, whose specifications the checks get too.
  */
 export class ServiceBatch {
   readonly #unwritten: Set<string>
+  readonly #planned: PlannedSpecs
   readonly #tx: Transaction
 
   constructor(
     tx: Transaction,
     private readonly context: WriteContext,
-    steps: readonly DeploymentStep[],
+    { all, written }: Record<'all' | 'written', readonly DeploymentStep[]>,
   ) {
-    const changed = steps.filter((step) => step.action !== StepAction.STEP_KEEP)
-    this.#unwritten = new Set(changed.map((step) => step.name))
+    const isChange = (step: DeploymentStep): boolean => step.action !== StepAction.STEP_KEEP
+    this.#unwritten = new Set(written.filter(isChange).map((step) => step.name))
+    this.#planned = new Map(all.filter(isChange).map((step) => [step.name, step.spec]))
     const isVisible = (service: Service): boolean => !this.#unwritten.has(nameOf(service.spec))
     const overrides = {
       list: (kind: Kind) => (kind === 'service' ? tx.list(kind).filter(isVisible) : tx.list(kind)),
@@ -73,10 +76,11 @@ export class ServiceBatch {
     if (service && action === StepAction.STEP_UPDATE) {
       // The service may have been restarted since the deployment began.
       const forceUpdate = service.spec!.task!.forceUpdate + Number(isForced)
-      return writer.updateService(tx, service, { ...spec!, task: spec!.task && { ...spec!.task, forceUpdate } }, caller)
+      const next = { ...spec!, task: spec!.task && { ...spec!.task, forceUpdate } }
+      return writer.updateService(tx, service, next, caller, this.#planned)
     }
     if (service) writer.removeService(tx, service, caller)
-    return spec ? writer.createService(tx, spec, caller) : []
+    return spec ? writer.createService(tx, spec, caller, this.#planned) : []
   }
 }
 
@@ -105,7 +109,7 @@ export function applySteps(
   const now = new Claims(written)
   const later = new Claims([...releasing, ...others.filter((step) => !isApplied(step))])
   const holders = others.filter((step) => now.takenFrom(specOf(step), step).length > 0)
-  const batch = new ServiceBatch(tx, context, [...holders, ...ready])
+  const batch = new ServiceBatch(tx, context, { all, written: [...holders, ...ready] })
 
   const write = (step: DeploymentStep): unknown => {
     const old = specOf(step)

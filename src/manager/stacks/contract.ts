@@ -1,12 +1,21 @@
 import type { Caller, ConfigSpec, NetworkSpec, SecretSpec, Service, ServiceSpec } from '#proto'
 import type { Clock } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import type { PlannedSpecs } from '../feature/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 
 /** The changes of the control API that a deployment makes, with all their checks. Lists of strings are warnings. */
 export interface StackWriter {
-  createService(tx: Transaction, spec: ServiceSpec, caller: Caller | null): readonly string[]
-  updateService(tx: Transaction, service: Service, spec: ServiceSpec, caller: Caller | null): readonly string[]
+  /** @throws conflict if an older manager would drop or ignore a part of the specification */
+  requireManagers(view: ReadView, spec: ServiceSpec): void
+  createService(tx: Transaction, spec: ServiceSpec, caller: Caller | null, planned: PlannedSpecs): readonly string[]
+  updateService(
+    tx: Transaction,
+    service: Service,
+    spec: ServiceSpec,
+    caller: Caller | null,
+    planned: PlannedSpecs,
+  ): readonly string[]
   /** Takes only the registry credentials from `spec`. */
   storeLogin(tx: Transaction, service: Service, spec: ServiceSpec, caller: Caller | null): void
   removeService(tx: Transaction, service: Service, caller: Caller | null): void

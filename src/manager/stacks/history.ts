@@ -13,10 +13,11 @@ import {
 import { invalid, runInSlices, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { Loop } from '../feature/index.js'
-import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
+import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { requireManagers } from '../objects/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
+import { requireFeatures, validateDeployment } from './accept.js'
 import type { DeploymentModules } from './contract.js'
 import { interrupt } from './end.js'
 import { RevisionRecorder } from './recorder.js'
@@ -50,6 +51,11 @@ export class StackHistory {
         return Empty.create()
       },
       Deploy: async (request) => ({ warnings: await this.#leader().runner.accept(request) }),
+      DryRunDeploy: async (request) => {
+        // Only then has this manager applied all earlier commits.
+        this.#leader()
+        return { warnings: await validateDeployment(modules, request) }
+      },
       CancelDeployment: async ({ stack, caller }) => {
         requireStack(caller, stack)
         await modules.store.update((tx) =>
@@ -86,8 +92,19 @@ export class StackHistory {
 
   /** Starts a deployment, and returns warnings. */
   async deploy(request: DeployRequest): Promise<readonly string[]> {
-    await this.#viewOfDeployments()
+    requireFeatures(await this.#view(), this.modules.writer, request)
     return (await this.#calls.call('Deploy', request)).warnings
+  }
+
+  /** Returns or throws what `deploy` would, and changes nothing. Null if the leader is too old for that. */
+  async dryRun(request: DeployRequest): Promise<readonly string[] | null> {
+    requireFeatures(await this.#view(), this.modules.writer, request)
+    try {
+      return (await this.#calls.read('DryRunDeploy', request)).warnings
+    } catch (e) {
+      if (isUnknownMethod(e)) return null
+      throw e
+    }
   }
 
   async cancelDeployment(stack: string, caller: Caller | null): Promise<void> {

@@ -48,7 +48,7 @@ const FOR_DEPLOYERS = [
     /shoal/services/:id/start /networks/create /secrets/create /secrets/:id/update /shoal/secrets/:id/update
     /shoal/secrets/:id/rollback /configs/create /configs/:id/update /shoal/configs/:id/update
     /shoal/configs/:id/rollback /shoal/stacks/:name/revisions/begin /shoal/stacks/:name/revisions/end
-    /shoal/stacks/:name/deployments /shoal/stacks/:name/deployments/cancel
+    /shoal/stacks/:name/deployments /shoal/stacks/:name/deployments/cancel /shoal/stacks/:name/deployments/dry-run
     /shoal/stacks/:name/check /containers/:id/exec /exec/:id/start /exec/:id/resize`,
   ),
 ]

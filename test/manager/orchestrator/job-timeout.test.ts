@@ -1,9 +1,12 @@
 import test, { type ExecutionContext } from 'ava'
-import { JobResult, Overlap, Schedule, ServiceAction } from '#proto'
+import { AnySpec, JobResult, Overlap, Schedule, ServiceAction, UpdateRequest } from '#proto'
 import { runAtOnce } from '../../../src/common/index.js'
 import { ignoredLabels } from '../../../src/common/known-labels.js'
+import { ServiceControl } from '../../../src/manager/control/services.js'
+import { ADMISSIONS } from '../../../src/manager/features.js'
 import { jobs } from '../../../src/manager/jobs/index.js'
 import { blockedJobProblems } from '../../../src/manager/jobs/problems.js'
+import { labelProblems } from '../../../src/manager/labels/problems.js'
 import { serviceCondition } from '../../../src/manager/objects/index.js'
 import { RUNS, type ServiceOptions, startCluster } from '../support/cluster.js'
 
@@ -52,6 +55,23 @@ test('the time for which a job was stopped does not count, and a complete job st
   t.is(condition().reason, 'completed')
 })
 
+test('a limit with a unit that an earlier version has ignored stops no job until the service is updated', async (t) => {
+  const { c, id, condition } = await job(t, { spec: limit('2min') })
+  const ignored = () => labelProblems(c.store.view(), 0).map((p) => p.cause)
+  await c.clock.advance(5 * MINUTE)
+  t.is(c.running(id).length, 1)
+  t.deepEqual(ignored(), ['label shoal.job.timeout has no effect'])
+
+  const { meta, spec } = c.service(id)
+  const request = UpdateRequest.create({ id, version: meta!.version, spec: AnySpec.create({ service: spec }) })
+  await new ServiceControl(c.store, c.clock, ADMISSIONS).update(request)
+  t.deepEqual(ignored(), [])
+  await c.clock.advance(115_000)
+  t.is(c.running(id).length, 1)
+  await c.clock.advance(MINUTE)
+  t.regex(condition().message, /longer than its shoal.job.timeout/)
+})
+
 test('after a run has timed out, the schedule goes on', async (t) => {
   const { c, id } = await job(t, { spec: { ...limit('20s'), schedule: Schedule.create({ cron: '* * * * *' }) } })
   await c.clock.advance(3 * MINUTE)
@@ -87,7 +107,14 @@ test('an hourly job is a problem at its first skipped run', async (t) => {
 test('an invalid, misplaced or misspelt limit is not ignored', async (t) => {
   const validate = async (options: ServiceOptions) => {
     const { c, id } = await job(t, options)
-    const change = { old: null, next: c.service(id), isRollback: false, caller: null, nowMs: 0 }
+    const change = {
+      old: null,
+      next: c.service(id),
+      isRollback: false,
+      caller: null,
+      nowMs: 0,
+      otherServices: () => [],
+    }
     await c.store.update((tx) => jobs.admission!.validateService!(tx, change))
   }
   await validate({ spec: limit('1H30m') })

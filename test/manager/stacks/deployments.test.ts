@@ -17,8 +17,10 @@ import {
   User,
   UserRole,
 } from '#proto'
+import type { Admission } from '../../../src/manager/feature/index.js'
+import { ADMISSIONS } from '../../../src/manager/features.js'
 import { RoutingTable } from '../../../src/manager/gateway/routing-table.js'
-import { isDeploying, rollbackRevision, withDeploymentsCancelled } from '../../../src/manager/objects/index.js'
+import { badSpec, isDeploying, rollbackRevision, withDeploymentsCancelled } from '../../../src/manager/objects/index.js'
 import { RUNS } from '../support/cluster.js'
 import { annotations, type StackFile, TestStack } from './stack.js'
 
@@ -57,6 +59,27 @@ test('services follow their dependencies, and an election does not split the rev
   t.is(await s.finish(), 'succeeded')
   await s.clock.advance(20_000)
   t.deepEqual(s.history(), ['deploy: succeeded', 'deploy: succeeded'])
+})
+
+test('a check across services sees the result of the deployment, at acceptance and while services wait', async (t) => {
+  const sameColour: Admission = {
+    validateService(_, { next, otherServices }) {
+      const colours = new Set([next, ...otherServices()].map(({ spec }) => spec!.annotations!.labels.colour))
+      if (colours.size > 1) throw badSpec('the colours differ')
+    },
+  }
+  const file = (api: string, web = api, image = 'v1'): StackFile => ({
+    api: { image: api, labels: { colour: api } },
+    web: { image, labels: { colour: web }, needs: { api: 'healthy' } },
+  })
+  const s = await TestStack.create(1, [...ADMISSIONS, sameColour])
+  await t.throwsAsync(s.begin(file('red', 'blue')), { message: 'service s_api: the colours differ' })
+  t.is(await s.deploy({ ...file('red'), pruned: { labels: { colour: 'red' } } }), 'succeeded')
+  t.is(await s.deploy(file('blue')), 'succeeded')
+  // The service web is unchanged.
+  await t.throwsAsync(s.begin(file('green', 'blue')), { message: /the colours differ/ })
+  t.is(await s.deploy(file('green', 'green', 'bad'), ROLLBACK), 'rolled_back')
+  t.deepEqual(s.images(), { api: 'blue', web: 'v1' })
 })
 
 test('a request that is invalid anywhere writes nothing, and neither does a repeated one', async (t) => {

@@ -40,13 +40,13 @@ export class TestStack extends TestCluster {
   readonly client = new ServiceControl(this.store, this.clock, ADMISSIONS)
   #runner!: DeploymentRunner
 
-  static async create(seed = 1): Promise<TestStack> {
+  static async create(seed = 1, admissions = ADMISSIONS): Promise<TestStack> {
     const s = new TestStack(seed)
     const modules = {
       store: s.store,
       clock: s.clock,
       logger: nullLogger,
-      writer: stackWriter(s.store, s.clock, ADMISSIONS),
+      writer: stackWriter(s.store, s.clock, admissions),
     }
     s.features.push({
       startLoops() {
