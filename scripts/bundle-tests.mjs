@@ -6,10 +6,10 @@ import { pathToFileURL } from 'node:url'
 import { build } from 'esbuild'
 
 /** They look for files beside their own modules. */
-const EXTERNAL = ['level', 'playwright-core']
+const EXTERNAL = ['esbuild', 'level', 'playwright-core']
 const SHARED_PROCESS = new URL('shared-process.mjs', import.meta.url).href
 
-const projectModules = {
+const projectModules = (locationOf) => ({
   name: 'project-modules',
   setup(build) {
     build.onResolve({ filter: /^ava$/ }, () => ({ path: SHARED_PROCESS, external: true }))
@@ -23,12 +23,12 @@ const projectModules = {
       const source = await readFile(path, 'utf8')
       return {
         // A module finds programs and data relative to its own path, so it keeps that path in a bundle.
-        contents: source.replaceAll('import.meta.url', JSON.stringify(pathToFileURL(path).href)),
+        contents: source.replaceAll('import.meta.url', JSON.stringify(pathToFileURL(locationOf(path)).href)),
         pluginData: path.endsWith('.test.js') ? relative('.', path) : pluginData,
       }
     })
   },
-}
+})
 
 /** In a chunk of its own, a CommonJS library would have no named exports. */
 const keepLazyLibraries = {
@@ -38,8 +38,11 @@ const keepLazyLibraries = {
   },
 }
 
-/** Writes each file's bundle to the same path below `outdir`, and the chunks that they share. */
-export async function bundleTests(files, outdir, cwd = process.cwd()) {
+/**
+ * Writes each file's bundle to the same path below `outdir`, and the chunks that they share. `locationOf` gives the path
+ * that a module sees as its own.
+ */
+export async function bundleTests(files, outdir, cwd = process.cwd(), locationOf = (path) => path) {
   await build({
     absWorkingDir: cwd,
     entryPoints: files,
@@ -51,7 +54,7 @@ export async function bundleTests(files, outdir, cwd = process.cwd()) {
     platform: 'node',
     target: 'node20',
     external: EXTERNAL,
-    plugins: [projectModules, keepLazyLibraries],
+    plugins: [projectModules(locationOf), keepLazyLibraries],
     // For the CommonJS libraries in a chunk.
     banner: {
       js: "import { createRequire as __createRequire } from 'node:module'; const require = __createRequire(import.meta.url);",

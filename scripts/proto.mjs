@@ -1,4 +1,5 @@
 // Compiles proto/*.proto into build/proto/shoal.js and shoal.d.ts, and each folder of proto/ into a module of its name.
+// An argument names another output directory.
 //
 // protobufjs parses the files and does the wire format; this adds what its own static target lacks: plain, complete
 // objects (every field is an own property, absent messages and optionals are null) that can be spread, frozen, compared
@@ -10,7 +11,7 @@ import protobuf from 'protobufjs'
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '..')
 const protoDir = join(top, 'proto')
-const outDir = join(top, 'build/proto')
+const outDir = process.argv[2] ?? join(top, 'build/proto')
 const mtime = (f) => statSync(f, { throwIfNoEntry: false })?.mtimeMs ?? 0
 
 function compile(folder, module) {

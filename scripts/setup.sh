@@ -1,6 +1,7 @@
 #!/bin/sh
 # Everything Shoal needs on a fresh Debian 12 (or Ubuntu) host with Node 20.19 or newer: system packages, npm packages,
 # native and TypeScript build. Does nothing when that is done already. --quiet prints only what takes time.
+# --npm-only installs only the npm packages, which needs no root.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -21,7 +22,7 @@ missing=''
 while read -r file package _; do
   [ -e "$file" ] || missing="$missing $package"
 done <scripts/packages.txt
-if [ -n "$missing" ]; then
+if [ -n "$missing" ] && [ "${1-}" != --npm-only ]; then
   if [ "$(id -u)" != 0 ]; then say "Shoal needs root to install:$missing"; exit 1; fi
   if ! command -v apt-get >/dev/null; then say "Shoal installs its packages with apt-get, which is not here; install by hand:$missing"; exit 1; fi
   say "installing system packages:$missing"
@@ -44,6 +45,7 @@ if [ ! -e node_modules/.package-lock.json ] || [ package-lock.json -nt node_modu
   npm ci --no-audit --no-fund --loglevel=error >&2
   touch node_modules/.package-lock.json
 fi
+[ "${1-}" != --npm-only ] || exit 0
 
 if [ ! -e "$stamp" ] || [ -n "$(find src test native proto scripts bench package-lock.json tsconfig.base.json tsconfig.json -newer "$stamp" -type f -print 2>/dev/null | head -1)" ]; then
   say "building"

@@ -7,6 +7,7 @@ import ava from 'ava'
 import Runner from '../node_modules/ava/lib/runner.js'
 import serializeError from '../node_modules/ava/lib/serialize-error.js'
 import channel from '../node_modules/ava/lib/worker/channel.cjs'
+import { recordInputsOf } from './test-inputs.mjs'
 import { recordTime } from './test-time.mjs'
 
 /** The `test` function of the file that is running. */
@@ -21,6 +22,7 @@ export async function runFiles(files) {
   for (const file of files) {
     channel.send({ type: 'file-started', startedFile: file })
     await idle() // the message is sent before the file can end the process
+    recordInputsOf(file)
     await runFile(file).catch((error) => report('uncaught-exception', error))
     for (const reason of unhandled.values()) report('unhandled-rejection', reason)
     unhandled.clear()

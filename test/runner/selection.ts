@@ -1,4 +1,4 @@
-// Which test files need root or a daemon, which share a process, and in which order files start.
+// Which test files need root or a daemon, which are pure, which share a process, and in which order files start.
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 
@@ -39,6 +39,76 @@ function testModules(file: string): Map<string, string> {
 /** Whether a compiled test file needs root or a daemon, as its imports show. All others are unit tests. */
 export function isSystemTest(file: string): boolean {
   return [...testModules(file).keys()].some((module) => SYSTEM_MODULE.test(module))
+}
+
+/** Code in test/ that starts processes, real managers or timers, or that loads modules that no bundle contains. */
+const NOT_PURE_CODE = [
+  /["']node:(child_process|worker_threads)["']/,
+  /\b(systemClock|systemRng|setTimeout|setInterval)\b/,
+  /\bimport\([^"']/,
+]
+/** Files that reach a child process, the native addon or build/ in a way that those patterns do not show. */
+const NOT_PURE = [
+  'cli/dial',
+  'common/small-files',
+  'compose/docker-compose-version',
+  'daemon/boundaries',
+  'engine/files/dockerd-layout',
+  'integration/operations/generator',
+  'overlay/encryption/wireguard-tools',
+  'runner/import-graph',
+  'worker/maintenance/systemd-host',
+]
+/** Pure files that take over two seconds of CPU time, by build/fast/test-times. A missing entry only costs time. */
+const SLOW = [
+  'api/request-fields',
+  'build/frontend/text',
+  'cli/bake-limits',
+  'common/damage',
+  'compose/invalid-files',
+  'compose/limits',
+  'compose/normal-form',
+  'docs/commands',
+  'docs/links',
+  'manager/alerts/incidents',
+  'manager/allocator/allocator',
+  'manager/allocator/ingress-size',
+  'manager/autoscale/autoscaler',
+  'manager/dispatcher/large-messages',
+  'manager/history/timeline',
+  'manager/node-reports/arbitrary-reports',
+  'manager/node-reports/limits',
+  'manager/orchestrator/clock-steps',
+  'manager/orchestrator/failed-updates',
+  'manager/orchestrator/large-services',
+  'manager/orchestrator/paused-update',
+  'manager/orchestrator/replicated',
+  'manager/orchestrator/stop-first',
+  'manager/orchestrator/update-outcomes',
+  'manager/problems/monitor',
+  'manager/rebalance/plan',
+  'manager/stacks/deployment-simulation',
+  'manager/stacks/deployments',
+  'manager/stacks/recorder',
+  'migrate/swarm-steps',
+  'migrate/swarm-tasks',
+  'overlay/encryption/encrypted-networks',
+  'raft/core/random',
+  'raft/core/testdata',
+]
+
+/** Whether `npm run test:fast` runs a compiled test file. `modules` has the code of all that it loads, by path. */
+export function isFastTest(file: string, modules: ReadonlyMap<string, string>): boolean {
+  if ([...LONGEST, ...SLOW, ...NOT_PURE].some((name) => file.endsWith(`/${name}.test.js`))) return false
+  return [...modules].every(
+    ([path, code]) =>
+      !path.startsWith('build/test/') ||
+      !(
+        SYSTEM_MODULE.test(path) ||
+        path.startsWith('build/test/simulation/') ||
+        NOT_PURE_CODE.some((p) => p.test(code))
+      ),
+  )
 }
 
 /** Divides unit test files among processes, in the order in which they start. Neighbours load the same modules. */
