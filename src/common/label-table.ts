@@ -338,6 +338,14 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     usage: { default: '`none`', example: '10s' },
     syntax: durationSyntax('10s'),
   },
+  'shoal.writers': {
+    places: ['volume'],
+    role: 'deployer',
+    meaning:
+      'Its [writers](volumes.md#writers): `one` container at a time, or `shared` by several, which allows `start-first`',
+    usage: { default: 'any number, but no second PostgreSQL or Redis', example: 'one' },
+    syntax: { matches: (value) => ['one', 'shared'].includes(value), remedy: 'use one or shared' },
+  },
 }
 
 /** The definition of a label, by its name or its alias. */

@@ -5,7 +5,15 @@ export const CONDITION_REASONS = {
   /** There is nothing to wait for. */
   available: ['stable', 'completed', 'scheduled', 'stopped'],
   /** It cannot proceed until something else changes. */
-  blocked: ['unschedulable', 'no_address', 'node_unavailable', 'tasks_failing', 'min_available', 'not_ready'],
+  blocked: [
+    'unschedulable',
+    'no_address',
+    'node_unavailable',
+    'tasks_failing',
+    'min_available',
+    'not_ready',
+    'volume_in_use',
+  ],
   /** The specification that was last sent does not work. After `rolled_back`, the earlier one runs. */
   failed: ['task_failed', 'crash_loop', 'update_paused', 'rollback_paused', 'rolled_back'],
 } as const

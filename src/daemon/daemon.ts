@@ -198,9 +198,10 @@ export class Daemon {
       networks,
       plugins,
       fences: containerFences(() => failover),
+      clusterVolumeLabels: (name) => volumeState.byName(name)?.spec?.annotations?.labels,
     })
     // Containers that start with the daemon need their fences, before the node knows its swarm.
-    const volumeState = new VolumeState(() => cluster.membership()?.nodeId ?? '')
+    const volumeState: VolumeState = new VolumeState(() => cluster.membership()?.nodeId ?? '')
     const failover: FailoverAgent = createFailoverAgent(
       { dataRoot: o.dataRoot, execRoot, nativeDir },
       { ...modules('failover'), engine, state: volumeState },

@@ -396,6 +396,8 @@ export interface EngineModules {
   readonly networks: NetworkService
   readonly plugins: import('../runtime/index.js').Plugins
   readonly fences?: ContainerFences
+  /** The labels that the swarm has for a volume with a home. They may be newer than those that it was created with. */
+  readonly clusterVolumeLabels?: (name: string) => Readonly<Record<string, string>> | undefined
 }
 
 /** Fences the containers of volumes with automatic failover (docs/internals/failover.md). */

@@ -57,6 +57,8 @@ export interface TaskController {
   /**
    * Resolves with true when the container runs and, if it has a health check, is healthy; with false if it exited
    * before that, and `wait` then returns its exit code. `runs` is called if it runs but is not healthy yet.
+   *
+   * @throws conflict `volumeHasWriter`, after which it is called again
    */
   start(signal: AbortSignal, runs: () => Promise<void>, onReadiness?: ReadinessListener): Promise<boolean>
   /** Resolves when the container has ended by itself. @throws `unhealthy` if its liveness check failed */

@@ -73,6 +73,9 @@ export const HANDOVER_MS = 500
 /** The least time between two requests for the complete network state, in ms. Each needs a new session. */
 export const RESYNC_MS = 30_000
 
+/** How often a task tries to start while another container has its volume, in ms. */
+export const VOLUME_RETRY_MS = 1_000
+
 /** How long a task stays in a state before RUNNING until that state is reported to the managers, in ms. */
 export const TRANSIENT_STATUS_DELAY_MS = 1_000
 

@@ -1,3 +1,4 @@
+import { BLOCKED_TIMEOUT_MS } from '../../common/deployment.js'
 import { printable } from '../../common/printable.js'
 import type { ConditionReason } from '../../common/service-condition.js'
 import { isJob } from '../../compose/stack/index.js'
@@ -63,6 +64,9 @@ export async function waitForConvergence(
       `overall progress: ${isJob(Mode) ? Completed : Running} out of ${Desired} ${isJob(Mode) ? 'complete' : 'tasks'}`,
     )
     if (Reason === 'task_failed') throw failure(`service ${Name}: ${Message}`)
+    // Jobs may take turns with a volume.
+    if (Reason === 'volume_in_use' && !isJob(Mode) && poll.blockedMs > BLOCKED_TIMEOUT_MS)
+      throw failure(`service ${Name}: ${Message}. The change stays, and the task waits`)
     const down = poll.blockedMs >= DOWN_NODE_TIMEOUT_MS ? await poller.downNodes() : []
     if (down.length > 0)
       throw failure(

@@ -21,6 +21,10 @@ export class Container {
   /** Held while the container starts and while the daemon writes to its rootfs; both at once would mount it twice. */
   readonly rootfsLock = new Mutex()
   live: LiveContainer | null = null
+  /** True from the beginning of a start until it has failed, or `live` is set. */
+  isLaunching = false
+  /** During a start: the container in the runtime, once that exists. */
+  created: LiveContainer | null = null
   sandbox: Sandbox | null = null
   health: { view(): ContainerState['health']; stop(): void; setPaused(paused: boolean): void } | null = null
   /** The wait before the next restart. */
@@ -145,6 +149,11 @@ export class Container {
 
   get isRunning(): boolean {
     return this.record.status === 'running' || this.record.status === 'paused'
+  }
+
+  /** Whether it can write to its mounts, or is about to. */
+  get isActive(): boolean {
+    return this.isRunning || this.isLaunching
   }
 
   #state(): ContainerState {

@@ -7,12 +7,14 @@ import type { ContainerConfig } from '../api-types.js'
 import type { Container } from '../container/container.js'
 import { sharedWith } from '../container/record.js'
 import type { EngineContext } from '../context.js'
+import { refuseSecondServer } from '../databases/second-server.js'
 import { requestedDeviceEdits } from '../devices/device-requests.js'
 import { deviceNumber, hostDevices, mappedDevices } from '../host-info.js'
 import { shimLog } from '../logs/drivers.js'
 import { releaseShm, shmSource } from '../mounts/shared-memory.js'
 import { releaseSubpaths } from '../mounts/volume-subpath.js'
 import { emitMountEvents, mountAll, unmountAll } from '../mounts/volumes.js'
+import { claimVolumes } from '../mounts/writers.js'
 import { disconnectNetworks, hostnameOf, joinNetworks, openSandbox, runningContainer } from '../network/endpoints.js'
 import { linkEnvironment, refreshLinks } from '../network/links.js'
 import { runtimeProgram } from '../process/oci-runtime.js'
@@ -33,6 +35,7 @@ import { NO_LABELS } from '../spec/selinux-labels.js'
 export async function launch(ctx: EngineContext, container: Container): Promise<LiveContainer> {
   const { record } = container
   const undo = new UndoList(ctx.logger, { containerId: container.id })
+  claimVolumes(ctx, container)
   prepareForFence(ctx, container)
   const { config, hostConfig } = record
   const security = parseSecurity(hostConfig, ctx.options.defaults)
@@ -136,6 +139,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
       joinNetworks(ctx, container),
     ])
     container.sandbox = joined
+    await refuseSecondServer(ctx, container, live)
     emitMountEvents(ctx, container)
     await refreshLinks(
       ctx,

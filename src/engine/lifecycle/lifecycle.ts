@@ -1,4 +1,5 @@
 import { conflict, isKind, ShoalError } from '../../common/index.js'
+import { VOLUME_HAS_WRITER } from '../../common/volume-writers.js'
 import type { ExitRecord, LiveContainer } from '../../runtime/index.js'
 import type { Container } from '../container/container.js'
 import { containerEvent } from '../container/container-events.js'
@@ -45,7 +46,12 @@ type Retry = (error: ShoalError) => boolean
 
 /** Starts the process. The caller holds the lock, and has checked the state. */
 const run = (ctx: EngineContext, container: Container, retry?: Retry): Promise<void> =>
-  container.rootfsLock.run(() => runLocked(ctx, container, retry))
+  container.rootfsLock.run(() => runLocked(ctx, container, retry).finally(() => endLaunch(container)))
+
+function endLaunch(container: Container): void {
+  container.isLaunching = false
+  container.created = null
+}
 
 async function runLocked(ctx: EngineContext, container: Container, retry?: Retry): Promise<void> {
   const { record } = container
@@ -56,6 +62,7 @@ async function runLocked(ctx: EngineContext, container: Container, retry?: Retry
   try {
     live = await launch(ctx, container)
   } catch (caught) {
+    endLaunch(container)
     const error = startError(caught, record.path)
     record.exitCode = Number(error.fields.exitCode ?? EXIT_START_FAILED)
     record.error = error.message
@@ -223,16 +230,22 @@ export async function startWithDaemon(ctx: EngineContext, container: Container, 
   })
 }
 
-/** Errors of a start that disappear once another container runs, or the host has an address from DHCP or a VPN. */
-const DEPENDENCY_ERRORS: ReadonlySet<string> = new Set(['joinNotRunning', 'linkNotRunning', 'noSuchHostAddress'])
+/** Errors of a start that disappear once another container runs or has stopped, or the host has an address from DHCP or a VPN. */
+const DEPENDENCY_ERRORS: ReadonlySet<string> = new Set([
+  'joinNotRunning',
+  'linkNotRunning',
+  'noSuchHostAddress',
+  VOLUME_HAS_WRITER,
+])
 
 /** Not retried: the container would take the port or address while its present owner is being restarted. */
 const FINAL_ERRORS: ReadonlySet<string> = new Set(['portInUse', 'addressInUse'])
 
 /**
  * Starts a container by its restart policy. It retries while a dependency is unavailable: a swarm network until a
- * manager responds, a container whose namespace it joins, or the address of a published port. Other errors count like an
- * exit, since a file server or a log server may come up later than this host.
+ * manager responds, a container whose namespace it joins, the address of a published port, or a volume with another
+ * writer. Other errors count like an exit,
+ * since a file server or a log server may come up later than this host.
  */
 async function startByPolicy(ctx: EngineContext, container: Container): Promise<void> {
   const { record } = container

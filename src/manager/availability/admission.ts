@@ -20,6 +20,7 @@ import type { ReadView } from '../store/index.js'
 import { HomePolicy } from '../volumes/policy.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { VolumeIndex } from '../volumes/volume-index.js'
+import { declaredWriters } from '../volumes/writers.js'
 
 export function requireManagersFor(view: ReadView, spec: AnySpec | null): void {
   const annotations = spec?.service?.annotations
@@ -52,8 +53,12 @@ export function checkMinAvailable(view: ReadView, service: Service): void {
 
 function startsFirst(view: ReadView, service: Service): boolean {
   if (replacementOrder(service) !== UpdateOrder.START_FIRST) return false
-  const policy = new HomePolicy(view, new VolumeIndex(view))
-  return !volumeUses(sampleTask(service)).some((use) => use.isWritable && policy.wantsHome(service, use))
+  const index = new VolumeIndex(view)
+  const policy = new HomePolicy(view, index)
+  return volumeUses(sampleTask(service)).every((use) => {
+    const writers = declaredWriters(view, index, use)
+    return !use.isWritable || writers === 'shared' || (writers === null && !policy.wantsHome(service, use))
+  })
 }
 
 export function checkHealthLabel(view: ReadView, service: Service): void {

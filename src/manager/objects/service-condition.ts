@@ -33,6 +33,7 @@ import {
   isStable,
   isUnready,
   isUnschedulable,
+  isWaitingForVolume,
 } from './task-health.js'
 
 const STATE_NAMES = new Map(
@@ -182,7 +183,8 @@ class SlotSummary {
       newest && this.runsToCompletion && stateOf(newest) === TaskState.TASK_COMPLETE && this.#isCurrent(newest)
     if (isComplete) this.completed++
     if (isComplete || current.some((t) => isStable(t) && !isUnready(t))) this.stable++
-    if (isComplete || current.some((t) => stateOf(t) >= TaskState.TASK_STARTING)) this.started++
+    if (isComplete || current.some((t) => stateOf(t) >= TaskState.TASK_STARTING && !isWaitingForVolume(t)))
+      this.started++
     if (isComplete || current.some(isReady)) this.running++
     else if (newest) this.#explain(slot, current.at(-1))
   }
@@ -207,6 +209,9 @@ class SlotSummary {
     const { state, err } = next.status
     const name = STATE_NAMES.get(state)!
     this.starting[name] = (this.starting[name] ?? 0) + 1
+    // A task of its own slot is about to be stopped for it.
+    const isBlockedBy = (t: Task): boolean => t.status?.container?.containerId === next.status!.blockingContainerId
+    if (isWaitingForVolume(next) && !slot.some(isBlockedBy)) this.blocked ??= ['volume_in_use', err]
     if (isUnready(next)) this.blocked ??= ['not_ready', `a task is ${err}`]
     if (isUnschedulable(next)) this.blocked ??= [state === TaskState.TASK_NEW ? 'no_address' : 'unschedulable', err]
   }

@@ -10,6 +10,7 @@ import { hasMinAvailable } from './disruption-budget.js'
 import { JOB_TIMEOUT, jobTimeoutMs } from './job-timeout.js'
 import { isDeploying } from './stack.js'
 import { EXTENDED_UNITS, extendedUnitLabels } from './extended-units.js'
+import { VOLUME_WRITERS, WRITERS_LABEL, writersOf } from '../../common/volume-writers.js'
 
 interface StoredFeature {
   /** The name in `common/features.ts`. */
@@ -88,6 +89,12 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     what: 'sizes and durations with units such as Gi, min and d',
     isInUse: (view) =>
       view.list('service').some(({ spec }) => Object.values(extendedUnitLabels(spec)).flat().length > 0),
+  },
+  {
+    feature: VOLUME_WRITERS,
+    what: `the checks of the volume label ${WRITERS_LABEL}`,
+    isInUse: (view) =>
+      view.list('service').some(({ spec }) => spec?.task?.container?.mounts.some((m) => writersOf(m.volumeLabels))),
   },
   {
     feature: 'restore-into',

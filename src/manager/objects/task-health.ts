@@ -35,6 +35,10 @@ export function isFromEarlierBoot(task: Task, node: Node | null): boolean {
 /** Whether the task has found no address or no node. */
 export const isUnschedulable = (task: Task): boolean => stateOf(task) < TaskState.TASK_ASSIGNED && !!task.status?.err
 
+/** Whether its node cannot start the task, because another container writes to its volume. */
+export const isWaitingForVolume = (task: Task): boolean =>
+  stateOf(task) === TaskState.TASK_STARTING && !!task.status?.blockingContainerId
+
 /** Why the task has ended; END_UNSPECIFIED if it has not. */
 export function endReason(task: Task): TaskEndReason {
   if (!isTerminal(task)) return TaskEndReason.END_UNSPECIFIED

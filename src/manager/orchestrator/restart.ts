@@ -14,6 +14,7 @@ import {
   isReady,
   isStable,
   isTerminal,
+  isWaitingForVolume,
   isWanted,
   NANOS_PER_MS,
   stateOf,
@@ -141,6 +142,7 @@ export function* planPromotions(draft: ServiceDraft): Steps {
   const wantedState = isJob(draft.service) ? TaskState.TASK_COMPLETE : TaskState.TASK_RUNNING
   for (const [key, slot] of draft.slots) {
     yield
+    stopBlockingPredecessor(draft, slot)
     for (const task of slot) {
       if (task.desiredState !== TaskState.TASK_READY || isTerminal(task)) continue
       const startAfterMs = clusterMs(task.startAfter)
@@ -154,7 +156,7 @@ export function* planPromotions(draft: ServiceDraft): Steps {
       if (predecessor) continue
       const stopping = draft.stopping(key)
       // A second writer is worse than a slot that waits.
-      if (stopping.some((t) => draft.writesAtHome(t))) continue
+      if (stopping.some((t) => draft.isExclusiveWriter(t))) continue
       // A predecessor is stopped only after the pull, however long that took.
       const sinceMs = Math.max(createdMs(task), ...stopping.map((t) => clusterMs(t.meta?.updatedAt)))
       const giveUpMs = sinceMs + Math.max(0, ...stopping.map(graceMs)) + PREDECESSOR_TIMEOUT_MS
@@ -162,6 +164,18 @@ export function* planPromotions(draft: ServiceDraft): Steps {
       else draft.setDesired(task, wantedState)
     }
   }
+}
+
+/**
+ * Only a node knows that two tasks cannot run beside each other, as two database servers cannot. A start-first successor
+ * would then wait for ever.
+ */
+function stopBlockingPredecessor(draft: ServiceDraft, slot: readonly Task[]): void {
+  const successor = slot.findLast(isWanted)
+  if (!successor || !isWaitingForVolume(successor) || isPaused(draft.service)) return
+  const old = slot.find((t) => t.status?.container?.containerId === successor.status!.blockingContainerId)
+  if (old && isWanted(old) && !draft.stops.request(old, 'the replacement'))
+    draft.setDesired(old, TaskState.TASK_SHUTDOWN)
 }
 
 const graceMs = (task: Task): number => {

@@ -46,6 +46,7 @@ import { matchesConstraints } from '../placement/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasLease, inheritedLocation, usesAtHome } from '../volumes/policy.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
+import { isSharedInUpdate, isSoleWriter } from '../volumes/writers.js'
 import { asOfTask, newTask, withRecoveryOf } from './new-task.js'
 import { hasDependencies, lastWorkingTask, missingDependencies, needsRetry } from './paused-update.js'
 import { PlannedStops } from './planned-stops.js'
@@ -85,7 +86,7 @@ export class ServiceDraft {
   readonly #otherUnits: Unit[] = []
   #serviceChange: ((service: Service) => Service) | null = null
   #removeService = false
-  #hasWriterAtHome = false
+  #hasExclusiveWriter = false
   /** While an update is paused: a running task of the old version. */
   #oldTask: Task | undefined
   /** Of a replicated job: a task of an earlier run that may still be running. */
@@ -122,7 +123,7 @@ export class ServiceDraft {
     for (const task of this.view.iterateTasksOfService(service.id)) {
       this.storedCount++
       this.#add(this.#keyOf(task), task)
-      if (mayOverlap) this.#hasWriterAtHome ||= this.writesAtHome(task)
+      if (mayOverlap) this.#hasExclusiveWriter ||= this.isExclusiveWriter(task)
       if (isPaused(service) && !this.#oldTask && isRunning(task) && this.isDirty(task)) this.#oldTask = task
       if (service.spec?.mode?.replicatedJob && isOfEarlierRun(task, service) && this.#mayRun(task))
         this.#earlierRunTask = task
@@ -176,15 +177,25 @@ export class ServiceDraft {
     return this.stopping(key).length > 0
   }
 
-  /** Whether the task writes to a volume at its home, so that no successor may run beside it. */
+  /** Whether the task writes to a volume at its home. */
   writesAtHome(task: Task): boolean {
     return holdsNode(task) && usesAtHome(this.view, task).some((use) => use.isWritable)
   }
 
-  /** The rules of the service's update or rollback. The writers of a volume with a home are stopped first. */
+  /** Whether no successor may run beside the task: its volume is for one writer, or has a home and is not shared. */
+  isExclusiveWriter(task: Task): boolean {
+    const { view, service } = this
+    if (!holdsNode(task)) return false
+    return (
+      isSoleWriter(task) ||
+      usesAtHome(view, task).some((use) => use.isWritable && !isSharedInUpdate(view, service, task, use))
+    )
+  }
+
+  /** The rules of the service's update or rollback. Exclusive writers are stopped first. */
   updateRules(isRollback: boolean): UpdateRules {
     const rules = rulesFor(this.service, isRollback)
-    if (this.#hasWriterAtHome) return { ...rules, order: UpdateOrder.STOP_FIRST }
+    if (this.#hasExclusiveWriter) return { ...rules, order: UpdateOrder.STOP_FIRST }
     return this.#needsAllReplicas() ? { ...rules, order: replacementOrder(this.service) } : rules
   }
 
@@ -251,7 +262,7 @@ export class ServiceDraft {
     const node = this.node(task.nodeId)
     if (holdsNode(task) && isLostNode(node))
       return node !== null && task.replace === null && hasLease(this.view, task) ? null : UpdateOrder.STOP_FIRST
-    if (task.replace !== null) return this.writesAtHome(task) ? UpdateOrder.STOP_FIRST : task.replace
+    if (task.replace !== null) return this.isExclusiveWriter(task) ? UpdateOrder.STOP_FIRST : task.replace
     if (!holdsNode(task)) return null
     const violatesQuota = !isJob(this.service) && !matchesConstraints(this.service.quotaConstraints, node!)
     if (!(isDrained(node) || violatesQuota || this.#violatesConstraints(task, node!))) return null

@@ -1,7 +1,10 @@
 import type { Task } from '#proto'
 import { MountType, NodeAvailability, NodeState, PortProtocol } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
+import { VOLUME_WRITERS, WRITERS_LABEL, writersOf } from '../../common/volume-writers.js'
 import {
   constraintValue,
+  hasFeature,
   hasFullDisk,
   matchesConstraints,
   matchesPlatforms,
@@ -253,6 +256,18 @@ const maxTasks: Filter = {
     node.totalTasks < NODE_TASKS_MAX ? '' : `${node.totalTasks} of at most ${NODE_TASKS_MAX} tasks`,
 }
 
+const lacksWriters = (task: Task, { node }: NodeInfo): boolean =>
+  !!task.spec?.container?.mounts.some((mount) => writersOf(mount.volumeLabels)) && !hasFeature(node, VOLUME_WRITERS)
+
+const version: Filter = {
+  name: 'version',
+  fits: (task, node) => !lacksWriters(task, node),
+  explain: on(`Shoal too old for the volume label ${WRITERS_LABEL}`),
+  requested: () => '',
+  compare: (task, node) =>
+    lacksWriters(task, node) ? `${WRITERS_LABEL} needs ${versionNeededFor(VOLUME_WRITERS)}` : '',
+}
+
 /**
  * The filters in the order in which they are asked. The first one that refuses a node is the reason that is counted for
  * it.
@@ -268,6 +283,7 @@ export const FILTERS: readonly Filter[] = [
   maxReplicas,
   maxTasks,
   disk,
+  version,
 ]
 
 /** `FILTERS`, and after them those for the affinity labels of the task's service. */

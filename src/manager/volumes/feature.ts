@@ -9,6 +9,7 @@ import { checkSizeLabels, sizeProblems, sizeWarnings } from './size-checks.js'
 import { checkStandbyMounts, standbyWarnings } from './standby-checks.js'
 import { recentFailovers, standbyProblems } from './standby-problems.js'
 import { VolumeControl } from './volume-control.js'
+import { checkWriters, writersWarnings } from './writers.js'
 
 /** The homes of volumes, and their moves. */
 export const volumes: Feature<VolumeControl> = {
@@ -24,6 +25,7 @@ export const volumes: Feature<VolumeControl> = {
       checkGroups(tx, { next, old }, { others, isComplete: false })
       checkSizeLabels(tx, next, old)
       checkStandbyMounts(tx, next, old)
+      checkWriters(tx, next, old)
     },
     serviceWarnings: (view, service) => [
       ...missingVolumeWarnings(view, service),
@@ -31,6 +33,7 @@ export const volumes: Feature<VolumeControl> = {
       ...groupWarnings(view, service),
       ...sizeWarnings(view, service),
       ...standbyWarnings(view, service),
+      ...writersWarnings(view, service),
     ],
     validatePromotion: requireHomesFeature,
     validateNodeRemoval: requireNoHomesOn,

@@ -11,6 +11,7 @@ import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
 import { homeUses, isSoleUser, volumeUses } from './uses.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
+import { writersAtHome } from './writers.js'
 
 /** Where a task's volumes let it run. */
 export type VolumeConstraint =
@@ -166,11 +167,12 @@ export class VolumePlacement {
   }
 
   /**
-   * Waits for tasks on other copies, and for writers that are being stopped. A task with the desired state READY may be
-   * prepared beside those, since the orchestrator lets it start only after them.
+   * Waits for tasks on other copies, and for writers that are being stopped, unless the volume is shared. A task with the
+   * desired state READY may be prepared beside those, since the orchestrator lets it start only after them.
    */
   #previousUser(task: Task, use: VolumeUse, volume: Volume): Unavailability | null {
-    const mayStart = use.isWritable && task.desiredState > TaskState.TASK_READY
+    const mayStart =
+      use.isWritable && task.desiredState > TaskState.TASK_READY && writersAtHome(this.view, use) !== 'shared'
     const isWriter = (t: Task): boolean => volumeUses(t).some((u) => u.name === use.name && u.isWritable)
     for (const user of this.#index.users(volume)) {
       const node = this.view.get('node', user.nodeId)

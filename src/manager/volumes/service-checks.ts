@@ -1,5 +1,6 @@
 import { AnySpec, MountType, type Node, NodeAvailability, type Service, type ServiceSpec, UpdateOrder } from '#proto'
 import { labelledSizeBytes, SIZE_LABEL, STACK_LABEL, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
+import { WRITERS_LABEL } from '../../common/volume-writers.js'
 import { badSpec, equal, matchesConstraints, requireManagers, serviceConstraints } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, VOLUME_HOMES, VOLUME_SIZE, VOLUME_STANDBY, type VolumeUse } from './contract.js'
@@ -8,6 +9,7 @@ import { findVolume } from './lookup.js'
 import { HomePolicy } from './policy.js'
 import { isSoleUser, sampleTask, volumeUses } from './uses.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
+import { declaredWriters, requireManagersForWriters } from './writers.js'
 
 /** @throws invalid `badSpec` for a mount that cannot be honoured; conflict `managersTooOld` */
 export function checkVolumeMounts(view: ReadView, spec: ServiceSpec): void {
@@ -41,6 +43,7 @@ export function requireManagersFor(view: ReadView, spec: AnySpec | null): void {
     requireManagers(view, VOLUME_SIZE, `the volume label ${SIZE_LABEL}`)
   if (spec?.service?.task?.container?.mounts.some((mount) => standbyIntervalMs(mount.volumeLabels)))
     requireManagers(view, VOLUME_STANDBY, `the volume label ${STANDBY_LABEL}`)
+  requireManagersForWriters(view, spec)
   if (spec?.cluster?.volumeHomes && !view.cluster()?.spec?.volumeHomes)
     requireManagers(view, VOLUME_HOMES, '--volume-homes')
   if (spec?.service?.task?.container?.mounts.some((mount) => mount.volumeLabels[HOME_LABEL] === 'one'))
@@ -90,22 +93,24 @@ export function volumeWarnings(view: ReadView, service: Service): string[] {
   const warningsFor = (use: VolumeUse): string[] => {
     const volume = `volume ${use.name}${use.isPerSlot ? ' (and that of each other slot)' : ''}`
     const isShared = !isPerNode(service, use) && !isSoleUser(service, use)
-    if (!isPerNode(service, use) && (findVolume(view, use.name) !== null || policy.wantsHome(service, use)))
+    const writers = declaredWriters(view, index, use)
+    const hasHome = !isPerNode(service, use) && (findVolume(view, use.name) !== null || policy.wantsHome(service, use))
+    const orderWarning = (): string => {
+      if (writers === 'one') return `${volume} has the label ${WRITERS_LABEL}=one: the update order is stop-first`
+      return hasHome
+        ? `${volume} has a home, and two tasks must not write to it at once: the update order is stop-first; if they may, give it the label ${WRITERS_LABEL}=shared`
+        : `${volume}: with the order start-first, the old and the new task write to it at once; use stop-first for a database`
+    }
+    const warnings = isStartFirst && writers !== 'shared' ? [orderWarning()] : []
+    if (hasHome)
       return [
-        ...(isStartFirst
-          ? [`${volume} has a home, and two tasks must not write to it at once: the update order is stop-first`]
-          : []),
-        ...(isShared && isNew(use) && !isAcknowledged(use)
+        ...warnings,
+        ...(isShared && writers !== 'shared' && isNew(use) && !isAcknowledged(use)
           ? [
               `${volume} has a home: all replicas run on that node and write to it at once; for a volume for each replica, put {{.Task.Slot}} in its name`,
             ]
           : []),
       ]
-    const warnings = isStartFirst
-      ? [
-          `${volume}: with the order start-first, the old and the new task write to it at once; use stop-first for a database`,
-        ]
-      : []
     if (!isNew(use) || isPinned || isPerNode(service, use)) return warnings
     return [
       ...warnings,

@@ -14,6 +14,7 @@ import { type Clock, isKind, millisOf, ShoalError, type SingleFlight } from '../
 import type { Logger } from '../../common/log.js'
 import { usesReadiness } from '../../common/readiness.js'
 import { hasLogin } from '../../common/registry-login.js'
+import { VOLUME_HAS_WRITER } from '../../common/volume-writers.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
 import type { Dependencies, ReadinessListener, TaskController, TaskExit } from '../contract.js'
@@ -31,6 +32,9 @@ import { withChosenDevices } from './task-devices.js'
 
 /** The kinds of errors that would occur again if this node tried once more. */
 const REJECTED_KINDS = new Set(['invalid', 'notFound', 'forbidden', 'conflict'])
+
+/** After this long, in ms, a refused start is tried again although the other writer runs: a label may have changed. */
+const REFUSAL_VALID_MS = 60_000
 
 const rejected = (e: unknown): ShoalError => {
   const s = ShoalError.from(e)
@@ -72,6 +76,8 @@ export class ContainerController implements TaskController {
   #containerId = ''
   /** False for a container that an earlier daemon has created. */
   #hasCreated = false
+  /** The engine's last refusal of the start because of another writer, and when that was by the monotonic clock. */
+  #refusal: { readonly error: ShoalError; readonly atMs: number } | null = null
   private readonly engine: Engine
   private readonly logger: Logger
 
@@ -208,6 +214,7 @@ export class ContainerController implements TaskController {
   }
 
   async start(signal: AbortSignal, runs: () => Promise<void>, onReadiness?: ReadinessListener): Promise<boolean> {
+    this.#repeatRefusal()
     if (!this.#container()) await this.#createAgain(signal)
     const c = this.#requireContainer()
     if (!this.#hasCreated && !isUp(c)) {
@@ -225,6 +232,8 @@ export class ContainerController implements TaskController {
     const first = iterator.next()
     try {
       await this.engine.containers.start(c.id).catch((e: unknown) => {
+        const error = ShoalError.from(e)
+        if (error.code === VOLUME_HAS_WRITER) this.#refusal = { error, atMs: this.modules.clock.monotonic() }
         if (!isKind(e, 'notModified')) throw e
       })
       const isRunning = (): boolean => isUp(this.#requireContainer())
@@ -250,6 +259,16 @@ export class ContainerController implements TaskController {
       events.abort()
       await iterator.return?.(undefined)
     }
+  }
+
+  /** Spares the engine a start while the other writer still runs. One that a backup has stopped keeps its volume too. */
+  #repeatRefusal(): void {
+    if (this.#refusal === null) return
+    const { error, atMs } = this.#refusal
+    const id = String(error.fields.containerId)
+    const isRecent = this.modules.clock.monotonic() - atMs < REFUSAL_VALID_MS
+    if (this.modules.stoppedForBackup?.isStopped(id)) throw error
+    if (isRecent && this.engine.containers.list().some((c) => c.id === id && isUp(c))) throw error
   }
 
   /** The container was removed while the task waited for its start, or `prepare` has not created it. */

@@ -50,7 +50,7 @@ const END_REASONS: Readonly<Partial<Record<TaskState, TaskEndReason>>> = {
 
 /** What changes in a task's status beside its state. */
 export type StatusChange = Partial<
-  Pick<TaskStatus, 'err' | 'container' | 'ports' | 'isInterrupted' | 'endReason' | 'bootId'>
+  Pick<TaskStatus, 'err' | 'container' | 'ports' | 'isInterrupted' | 'endReason' | 'bootId' | 'blockingContainerId'>
 >
 
 /** The task with a new observed state; null if that would be a step back. */
@@ -62,6 +62,7 @@ export function withState(task: Task, state: TaskState, change: StatusChange, no
     status: {
       ...before,
       err: '',
+      blockingContainerId: '',
       readiness: TaskReadiness.READINESS_OK,
       isStable: before.isStable || (state === TaskState.TASK_RUNNING && task.monitor === 0),
       endReason: change.isInterrupted ? TaskEndReason.END_HOST_DOWN : (END_REASONS[state] ?? before.endReason),

@@ -11,8 +11,16 @@ import type { Clock, Timer } from '../../common/index.js'
 import { ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { MONITOR_MAX_MS } from '../../common/service-condition.js'
+import { VOLUME_HAS_WRITER } from '../../common/volume-writers.js'
 import type { ReadinessListener, TaskController, TaskExit } from '../contract.js'
-import { CLEANUP_MAX_MS, CLEANUP_MIN_MS, HANDOVER_MS, STABLE_BATCH_MS, TRANSIENT_STATUS_DELAY_MS } from '../options.js'
+import {
+  CLEANUP_MAX_MS,
+  CLEANUP_MIN_MS,
+  HANDOVER_MS,
+  STABLE_BATCH_MS,
+  TRANSIENT_STATUS_DELAY_MS,
+  VOLUME_RETRY_MS,
+} from '../options.js'
 import { nextStep, type StatusChange, withState } from './state-machine.js'
 
 /** What a runner needs of the set of tasks. */
@@ -212,7 +220,7 @@ export class TaskRunner {
     }
     let isRunning = false
     const isDone = await this.#call(async (c, signal) => {
-      isRunning = await c.start(signal, onRunning, this.#setReadiness)
+      isRunning = await this.#whenVolumesAreFree(() => c.start(signal, onRunning, this.#setReadiness), signal)
       // Never reported as running: a start-first update would stop the old task for it.
       if (!isRunning) await this.#handleExit(await c.wait(signal))
     })
@@ -221,6 +229,24 @@ export class TaskRunner {
         ...(await this.#containerStatus()),
         bootId: this.modules.bootId(),
       })
+  }
+
+  /** Repeats a start that the engine refuses because of another writer. The task's status names that container. */
+  async #whenVolumesAreFree(start: () => Promise<boolean>, signal: AbortSignal): Promise<boolean> {
+    for (;;) {
+      try {
+        return await start()
+      } catch (caught) {
+        const { code, message, fields } = ShoalError.from(caught)
+        if (code !== VOLUME_HAS_WRITER) throw caught
+        const blockingContainerId = String(fields.containerId)
+        if (this.#task.status?.blockingContainerId !== blockingContainerId) {
+          await this.#transition(TaskState.TASK_STARTING, { err: message, blockingContainerId })
+          this.#reportStatus()
+        }
+      }
+      await this.modules.clock.sleep(VOLUME_RETRY_MS, signal)
+    }
   }
 
   /** A daemon that restarts within the period starts it again: nobody has checked the task's health meanwhile. */

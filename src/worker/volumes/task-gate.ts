@@ -1,8 +1,9 @@
-import { VolumeState as CreationState, MountType, type Task } from '#proto'
+import { VolumeState as CreationState, MountType, type Task, type Mount } from '#proto'
 import { conflict, notFound } from '../../common/index.js'
 import { expandContainerSpec } from '../../common/task-template.js'
 import type { VolumeCopies } from '../../runtime/index.js'
 import type { VolumeState } from './volume-state.js'
+import { writersOf } from '../../common/volume-writers.js'
 
 export interface TaskGateModules {
   readonly copies: Pick<VolumeCopies, 'get' | 'groups' | 'mounts'>
@@ -36,7 +37,8 @@ export class TaskGate {
       // After a boot, a task's record may be older than a failover or a restore on another node.
       if (!state.wantedTasks.has(task.id) && written.some((name) => !this.#writers(name).includes(task.id)))
         return false
-      if (written.some((name) => this.#writers(name).some((id) => this.#isReplacedBy(id, task)))) return false
+      const exclusive = written.filter((name) => !this.#isShared(task, name))
+      if (exclusive.some((name) => this.#writers(name).some((id) => this.#isReplacedBy(id, task)))) return false
       this.#starting.set(task.id, written)
       return true
     }, signal)
@@ -82,6 +84,12 @@ export class TaskGate {
     })
   }
 
+  #isShared(task: Task, name: string): boolean {
+    const { copies, state } = this.modules
+    const ofMounts = writableMounts(task).flatMap((mount) => (mount.source === name ? [mount.volumeLabels] : []))
+    return writersOf(...ofMounts, state.byName(name)?.spec?.annotations?.labels, copies.get(name)?.labels) === 'shared'
+  }
+
   #writers(name: string): string[] {
     const { copies, writerTaskId } = this.modules
     const starting = [...this.#starting].flatMap(([id, names]) => (names.includes(name) ? [id] : []))
@@ -98,8 +106,11 @@ export class TaskGate {
 
 /** Those of the task's volumes with a home that it writes to. Their names do not depend on the node. */
 function writtenVolumes(task: Task): string[] {
-  const { mounts } = expandContainerSpec(task, { id: task.nodeId, description: null })
-  return task.volumes
-    .flatMap(({ name, members }) => (members.length > 0 ? members : name))
-    .filter((name) => mounts.some((m) => m.type === MountType.VOLUME && m.source === name && !m.readonly))
+  const mounts = writableMounts(task)
+  return task.volumes.flatMap(({ name, members }) => (members.length > 0 ? members : name)).filter((name) => mounts.some((m) => m.source === name))
 }
+
+const writableMounts = (task: Task): Mount[] =>
+  expandContainerSpec(task, { id: task.nodeId, description: null }).mounts.filter(
+    (mount) => mount.type === MountType.VOLUME && !mount.readonly,
+  )

@@ -132,6 +132,7 @@ const CONDITION_STATUSES: Readonly<Record<string, Status>> = {
   completed: { tone: 'neutral', label: 'complete' },
   stopped: { tone: 'neutral', label: 'stopped' },
   unschedulable: { tone: 'error', label: 'unschedulable' },
+  volume_in_use: { tone: 'error', label: 'volume in use' },
   task_failed: { tone: 'error', label: 'failed' },
   crash_loop: { tone: 'error', label: 'crash loop' },
 }

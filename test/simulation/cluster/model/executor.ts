@@ -3,11 +3,12 @@ import { FEATURES } from '../../../../src/common/features.js'
 import { Emitter, intBetween, ShoalError, unavailable, unimplemented } from '../../../../src/common/index.js'
 import { UNHEALTHY_ERROR } from '../../../../src/common/unhealthy.js'
 import { USAGE_INTERVAL_MS } from '../../../../src/common/usage.js'
-import { volumeUses } from '../../../../src/manager/volumes/index.js'
+import { volumeUses, volumeName } from '../../../../src/manager/volumes/index.js'
 import type { FencedContainer } from '../../../../src/worker/failover/contract.js'
 import type { Dependencies, Executor, TaskController, TaskExit } from '../../../../src/worker/index.js'
 import type { Host } from './host.js'
 import type { Process } from './process.js'
+import { secondWriterError, writersOnNode } from '../../../../src/common/volume-writers.js'
 
 /** What the containers of an image do. By default they run until they are stopped. */
 export interface Behaviour {
@@ -19,6 +20,8 @@ export interface Behaviour {
   readonly exitCode?: number
   readonly stopMs?: number
   readonly cpus?: number
+  /** The engine starts no second one on its volume. */
+  readonly isDatabase?: boolean
   /** What the nodes that have the image report for it. */
   readonly digest?: string
 }
@@ -125,6 +128,26 @@ export function createExecutor(host: Host, process: Process): Executor {
   }
 }
 
+function requireSoleWriter(container: Container, name: string): void {
+  const { containers, disk, daemon, sim } = container.host
+  const useOf = ({ task }: Container) => volumeUses(task).find((use) => use.name === name)
+  const users = [...containers.values()].filter(useOf)
+  const writer = users.find((c) => c.isRunning && useOf(c)!.isWritable)
+  if (!writer || !useOf(container)!.isWritable) return
+  const writers = writersOnNode(
+    users.map((c) => ({
+      labels: useOf(c)!.labels,
+      serviceId: c.task.serviceId,
+      isActive: c.isRunning || c === container,
+    })),
+    daemon!.volumes.volumes().find((volume) => volumeName(volume) === name)?.spec?.annotations?.labels,
+    disk.active.get(name)?.labels,
+  )
+  const areDatabases = [container, writer].every(({ image }) => sim.images.get(image)?.isDatabase)
+  if (writers === 'one' || (writers === null && areDatabases))
+    throw secondWriterError(name, { id: writer.task.id, name: writer.service })
+}
+
 /** Like the engine, it creates a volume that is missing, and refuses to mount one that is sealed. */
 function controller(host: Host, process: Process, task: Task, dependencies: Dependencies): TaskController {
   const { sim, disk, containers } = host
@@ -149,6 +172,7 @@ function controller(host: Host, process: Process, task: Task, dependencies: Depe
     const records = volumes.map((name) => disk.resolve(name))
     if (failure === 'start') throw new Error('executable file not found')
     if (records.some((r) => r === null || r.sealedBy !== undefined)) throw new Error('cannot mount a volume')
+    for (const name of volumes) requireSoleWriter(container, name)
     container.mounts = new Map(records.map((r) => [r!.name, sim.directories.get(r!.mountpoint)!]))
     container.isRunning = true
     const timers = [

@@ -1,4 +1,5 @@
 // The stack of the operations soak, and its clients. Each write appends a number to a volume.
+
 import {
   EndpointSpec,
   NetworkSpec,
@@ -8,6 +9,7 @@ import {
   UpdateFailureAction,
   UpdateOrder,
 } from '#proto'
+import { writersOf } from '../../../../src/common/volume-writers.js'
 import { checkReads, checkRestores } from '../../../integration/operations/data-checks.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { VOLUMES } from '../../../integration/operations/observations.js'
@@ -89,12 +91,13 @@ export const application: Workload = {
       name: 'single-writer',
       start(sim, fail) {
         sim.containerStarted.on((started) => {
+          const isShared = started.task.spec?.container?.mounts.some((m) => writersOf(m.volumeLabels) === 'shared')
           for (const volume of started.mounts.keys())
             for (const other of sim.containers(started.service))
               if (
                 other !== started &&
                 other.mounts.has(volume) &&
-                (other.host === started.host || !(other.isFenced || started.isFenced))
+                (other.host === started.host ? !isShared : !(other.isFenced || started.isFenced))
               )
                 fail(`${volume} has two writers, on ${other.host.name} and ${started.host.name}`)
         })

@@ -24,6 +24,7 @@ import { tasks } from './tasks.js'
 import { teams } from './teams.js'
 import { timeline } from './timeline.js'
 import { falseReports, volumes } from './volumes.js'
+import { writers } from './writers.js'
 
 /** These take part in every scenario. */
 export const ALWAYS: readonly Workload[] = [tasks, networks, recovery, alerts, application, timeline]
@@ -53,4 +54,5 @@ export const WORKLOADS: readonly Workload[] = [
   teams,
   timeline,
   volumes,
+  writers,
 ]
