@@ -6,6 +6,7 @@ import {
   type ClusterStatus,
   diskProblems,
   fileSystemProblems,
+  listProtection,
   missingAddressProblem,
   type Problem,
   problemKey,
@@ -15,13 +16,20 @@ import type { ApiModules } from './contract.js'
 import { statusText } from './convert/container.js'
 import { serviceJson } from './convert/service.js'
 import { nodeJson } from './convert/swarm.js'
+import { protectionJson } from './convert/volume-protection.js'
 
 const EMPTY = { Nodes: [], Services: [], RunningTasks: {} } as const
 
 /** The response of `GET /shoal/status` on a manager (docs/api.md). With `stack`, only what belongs to that stack. */
 export function clusterReport(m: ApiModules, status: ClusterStatus, stack: string): object {
   const services = status.services.filter((s) => !stack || s.service.spec?.annotations?.labels[STACK_LABEL] === stack)
-  const problems = stack && status.isCurrent ? status.problems.filter((p) => concerns(p, services)) : status.problems
+  const names = new Set(services.map((s) => s.service.spec?.annotations?.name))
+  const volumes = (stack && status.store ? listProtection(status.store) : []).filter((v) =>
+    v.services.some((name) => names.has(name)),
+  )
+  const isOfStack = (p: Problem): boolean =>
+    concerns(p, services) || (p.subject.type === 'volume' && volumes.some(({ name }) => name === p.subject.name))
+  const problems = stack && status.isCurrent ? status.problems.filter(isOfStack) : status.problems
   // Without a quorum, the store does not have this node's report.
   const own = status.isCurrent ? [] : hostAddressProblems(m)
   const RunningTasks: Record<string, number> = {}
@@ -34,6 +42,9 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
     Nodes: status.nodes.map(nodeJson),
     Services: services.map((s) => serviceJson(s.service, s.status)),
     RunningTasks,
+    ...(stack && {
+      Volumes: volumes.map((v) => ({ Name: v.name, Members: v.members, Protection: protectionJson(v.protection) })),
+    }),
   }
 }
 

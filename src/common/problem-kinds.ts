@@ -412,11 +412,18 @@ const DEFINITIONS = {
     meaning: 'It is not in the group that its `shoal.group` names, or the members of a group disagree on a label',
     remedy: 'Convert it with `shoal volume move VOLUME NODE`, or give all members the same labels',
   },
+  protection_lost: {
+    subjects: ['volume'],
+    severity: 'critical',
+    meaning:
+      'It has less [protection](failover.md#protection) than its labels ask for: it has no usable standby, or would not fail over automatically',
+    remedy: 'Correct the cause that the message names. The other problems of its incident have the details',
+  },
   standby_behind: {
     subjects: ['volume'],
     severity: 'warning',
     meaning:
-      'Its [standby](standby.md) is down, cannot get its first snapshot, or has none from the last minute and the last three intervals',
+      'Its [standby](standby.md) is down, cannot get its first snapshot, has none from the last minute and the last three intervals, or is too far behind for an automatic failover',
     remedy: 'Correct the cause that the message names. Until then, a failover loses more',
   },
   standby_missing: {

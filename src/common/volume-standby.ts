@@ -3,6 +3,7 @@ import { invalid } from './errors.js'
 import { printable } from './printable.js'
 import { CLAIM_AFTER_MS, CLAIM_AFTER_MS_MIN } from './volume-failover.js'
 import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
+import { isAutomatic, type ProtectionJson } from './volume-protection.js'
 
 /** The label that asks for a standby, with the interval of its snapshots. */
 export const STANDBY_LABEL = 'shoal.standby'
@@ -109,7 +110,8 @@ export interface FailoverJson {
 }
 
 /** "w2, 7s behind, armed". */
-export function standbyText({ Hostname, State, AgeSeconds, Armed }: StandbyJson): string {
+export function standbyText(standby: StandbyJson, protection?: ProtectionJson | null): string {
+  const { Hostname, State, AgeSeconds, Armed } = standby
   const age = AgeSeconds === null ? State : `${secondsText(AgeSeconds * 1000)} behind`
-  return `${Hostname}, ${age}${Armed ? ', armed' : ''}`
+  return `${Hostname}, ${age}${isAutomatic(standby, protection) ? ', armed' : Armed ? ', no automatic failover' : ''}`
 }

@@ -1,10 +1,10 @@
 import { X509Certificate } from 'node:crypto'
 import { Counter, Gauge, type Registry } from 'prom-client'
 import { NodeState, TaskState } from '#proto'
-import { NODE_STATES, stateName } from '../api/index.js'
+import { NODE_STATES, PROTECTION_CONDITIONS, stateName } from '../api/index.js'
 import { printable } from '../common/printable.js'
 import { PROBLEM_KINDS, PROBLEMS } from '../common/problem-kinds.js'
-import { type ClusterStatus, incidentsOf, type ServiceSummary } from '../manager/index.js'
+import { type ClusterStatus, incidentsOf, listProtection, type ServiceSummary } from '../manager/index.js'
 
 /** Adds a manager's status to the registry of one scrape, so that removed services leave no series. */
 export function collectCluster(status: ClusterStatus, registry: Registry): void {
@@ -37,6 +37,19 @@ export function collectCluster(status: ClusterStatus, registry: Registry): void 
   const nodes = gauge('shoal_nodes', 'Nodes by state', 'state')
   for (const state of Object.values(NODE_STATES)) nodes.set({ state }, 0)
   for (const node of status.nodes) nodes.inc({ state: NODE_STATES[node.status?.state ?? NodeState.NODE_UNKNOWN] })
+
+  const conditions = gauge(
+    'shoal_volume_protection',
+    'Whether a group or a volume with a home is in this condition (1) or not (0)',
+    'volume',
+    'condition',
+  )
+  for (const { name, protection } of status.store ? listProtection(status.store) : [])
+    for (const condition of Object.values(PROTECTION_CONDITIONS))
+      conditions.set(
+        { volume: printable(name), condition },
+        Number(condition === PROTECTION_CONDITIONS[protection.state]),
+      )
 
   const tasks = gauge('shoal_service_tasks', 'Current tasks of a service by observed state', 'service', 'state')
   const desired = gauge('shoal_service_desired_tasks', 'Tasks that a service should run now', 'service')

@@ -11,6 +11,7 @@ import { labels } from './labels/index.js'
 import { maintenance } from './maintenance/index.js'
 import { nodeReports } from './node-reports/index.js'
 import { operations } from './operations/index.js'
+import { protection } from './protection/index.js'
 import { quotas } from './quotas/index.js'
 import { rebalance } from './rebalance/index.js'
 import { registries } from './registries/index.js'
@@ -27,6 +28,7 @@ const BY_NAME = {
   gateway,
   volumes,
   failover,
+  protection,
   availability,
   backups,
   jobs,

@@ -255,7 +255,35 @@ const shopEngine = (): Record<string, unknown> => ({
         ...{ Home: { NodeID: 'w1', Hostname: 'w1' }, Copies: [], Move: null, LastMove: null },
         Standby: { NodeID: 'm1', Hostname: 'm1', State: 'ready', AgeSeconds: 6.2, Armed: true, Error: '' },
         LastFailover: { Time: timestamp(300), From: 'w2', To: 'w1', MaxLossSeconds: 23, Automatic: true },
+        Protection: {
+          Condition: 'protected',
+          Reason: 'it would fail over to m1 automatically',
+          Since: timestamp(200),
+          Lost: false,
+        },
       },
+      ...['database', 'attachments'].map((name) => ({
+        ...{
+          Name: `tracker_${name}`,
+          Status: 'ready',
+          Services: [`tracker_${name === 'database' ? 'postgres' : 'web'}`],
+        },
+        ...{ Group: 'tracker_data.group', Members: ['tracker_attachments', 'tracker_database'] },
+        ...{ Home: { NodeID: 'm1', Hostname: 'm1' }, Move: null, LastMove: null, LastBackup: timestamp(300) },
+        Copies: [
+          {
+            NodeID: 'm1',
+            State: 'active',
+            FileSystem: { Size: 40 * 2 ** 30, Used: 37 * 2 ** 30, Available: 3 * 2 ** 30 },
+          },
+        ],
+        Standby: { NodeID: 'w1', Hostname: 'w1', State: 'behind', AgeSeconds: 148, Armed: true, Error: '' },
+        Protection: {
+          ...{ Condition: 'manual', Since: timestamp(100), Lost: true },
+          Reason:
+            'the standby is further behind than shoal.failover.max-loss=2m0s allows: the volume is too full for snapshots',
+        },
+      })),
     ],
   },
   '/shoal/backups/runs': [

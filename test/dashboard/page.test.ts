@@ -440,6 +440,20 @@ pageTest('a volume shows both copies, and its last failover', shop, async (t, { 
   t.regex(text, /Failed over from w2 .*: at most 23s of writes were lost/)
 })
 
+pageTest(
+  'a group is one row with its usage and its protection, and no name breaks within a word',
+  shop,
+  async (t, { tab, page }) => {
+    await tab.show('volumes', '[aria-label="Volumes"]')
+    const row = page.locator('tbody tr', { hasText: 'tracker_data.group' })
+    const text = await row.innerText()
+    t.regex(text, /tracker_attachments\s+tracker_database\s+Manual.*further behind.*92%\s+37 GiB of 40 GiB/s)
+    t.regex(text, /2m28s behind, no automatic failover\s+tracker_postgres\s+tracker_web/)
+    for (const name of await page.locator('[aria-label="Volumes"] :is(.name, .volume-name)').all())
+      t.true((await name.boundingBox())!.height < 30, await name.innerText())
+  },
+)
+
 pageTest('a service shows its volumes, networks, secrets and revisions', shop, async (t, { tab, page }) => {
   await tab.show('services/shop_web', '.facts :text("shop_front")')
   t.regex(await page.locator('.facts').innerText(), /shop_uploads:\/srv\/uploads.*shop_front.*session_key/s)

@@ -88,8 +88,9 @@ export const networks = (list: readonly NetworkJson[], scope: Scope): object[] =
 
 interface VolumeJson {
   readonly Name: string
-  readonly Labels: Labels
+  readonly Labels?: Labels
   readonly Services?: readonly string[]
+  readonly Members?: readonly string[]
 }
 
 /** The volumes of this host, or those of the cluster. */
@@ -98,6 +99,7 @@ export function volumes(json: { readonly Volumes: readonly VolumeJson[] }, scope
   const Volumes = json.Volumes.filter((v) => isVisible(v.Name) || scope.sees(stackIn(v.Labels))).map((v) => ({
     ...forRole(v, scope, stackIn(v.Labels)),
     ...(v.Services && { Services: v.Services.filter((name) => scope.seesServiceNamed(name)) }),
+    ...(v.Members && { Members: v.Members.filter(isVisible) }),
   }))
   return { ...json, Volumes }
 }
@@ -184,9 +186,18 @@ export function problems(list: readonly ProblemJson[], scope: Scope): ProblemJso
 }
 
 export const status = (
-  json: { readonly Problems: readonly ProblemJson[]; readonly Services: readonly SpecJson[] },
+  json: {
+    readonly Problems: readonly ProblemJson[]
+    readonly Services: readonly SpecJson[]
+    readonly Volumes?: readonly VolumeJson[]
+  },
   scope: Scope,
-): object => ({ ...json, Problems: problems(json.Problems, scope), Services: specObjects(json.Services, scope) })
+): object => ({
+  ...json,
+  Problems: problems(json.Problems, scope),
+  Services: specObjects(json.Services, scope),
+  ...(json.Volumes && volumes({ Volumes: json.Volumes }, scope)),
+})
 
 /** A line of `GET /shoal/stats`. */
 export const stats = (json: { readonly Tasks?: readonly { readonly ServiceID: string }[] }, scope: Scope): object => ({

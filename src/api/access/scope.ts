@@ -101,7 +101,7 @@ export class Scope {
       ({ name, labels, services }) =>
         this.sees(labels[STACK_LABEL]) || services.some((s) => this.seesServiceNamed(s)) || isOwn(name),
     )
-    const names = new Set(visible.map((volume) => volume.name))
+    const names = new Set(visible.flatMap(({ name, group }) => [name, group?.name ?? name]))
     return (name) => name !== '' && (names.has(name) || this.sees(undefined))
   }
 

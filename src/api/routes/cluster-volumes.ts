@@ -7,18 +7,28 @@ import {
   NodeState,
   type VolumeFailover,
   VolumeMove,
+  type VolumeProtection,
   VolumeRequest,
 } from '#proto'
 import { type FailoverJson, notFound, rfc3339, ShoalError, type StandbyJson, unavailable } from '../../common/index.js'
 import { retirementMs } from '../../common/retired-copy.js'
-import type { ClusterVolume, FeatureApis, NodeProxy } from '../../manager/index.js'
+import {
+  type ClusterVolume,
+  type FeatureApis,
+  listVolumes,
+  type NodeProxy,
+  protectionContext,
+  protectionOf,
+} from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { sizeJson } from '../convert/volume.js'
+import { formerCopyJson, protectionJson } from '../convert/volume-protection.js'
 import { requestJsonLines } from '../node-proxy/json-lines.js'
 import { bool, list, type Query, text } from '../query.js'
 import type { NodeCopiesJson } from './volume-copies.js'
 
 type P = { Params: { name: string } }
+type Listed = ClusterVolume & { readonly protection: VolumeProtection | null }
 
 /** How long a node may take to measure its volumes, and to remove some, in ms. */
 const MEASURE_TIMEOUT_MS = 20_000
@@ -57,16 +67,20 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
       return answer as T
     throw unavailable('nodeSilent', `node ${hostname(nodeId)} did not answer`)
   }
-  const find = async (name: string): Promise<ClusterVolume> => {
-    const found = (await volumes().list()).find((v) => v.name === name)
+  const listAll = async (): Promise<Listed[]> => {
+    const context = protectionContext(await volumes().read())
+    return listVolumes(context.view).map((v) => ({ ...v, protection: v.volume && protectionOf(context, v.volume) }))
+  }
+  const find = async (name: string): Promise<Listed> => {
+    const found = (await listAll()).find((v) => v.name === name)
     if (!found)
       throw notFound('volumeNotFound', `no node has a volume named ${name}: see \`shoal volume ls --cluster\``)
     return found
   }
   /** Sizes, progress and ages are not stored, but asked of the nodes. One that does not answer has none. */
-  const toJson = async (volumes: readonly ClusterVolume[], size: boolean, only = ''): Promise<object[]> => {
+  const toJson = async (volumes: readonly Listed[], size: boolean, only = ''): Promise<object[]> => {
     const targets = volumes.flatMap((v) => v.volume?.move?.target ?? [])
-    const holders = size ? volumes.flatMap((v) => v.copies.map((c) => c.node.id)) : []
+    const holders = size ? volumes.flatMap((v) => [...v.groupCopies, ...v.copies].map((c) => c.node.id)) : []
     const standbys = volumes.flatMap((v) => v.volume?.standby?.nodeId ?? [])
     const timeoutMs = (id: string): number =>
       [...targets, ...holders].includes(id) ? MEASURE_TIMEOUT_MS : AGE_TIMEOUT_MS
@@ -83,13 +97,16 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     return volumes.map((v) => clusterVolumeJson(v, new Map(answers), hostname))
   }
 
-  app.get('/shoal/volumes', async (request) => ({
-    Volumes: await toJson(await volumes().list(), bool(request.query as Query, 'size')),
-  }))
+  app.get('/shoal/volumes', async (request) => {
+    // A group is listed as its members.
+    const rows = (await listAll()).filter(({ name, group }) => group?.name !== name || group.members.length === 0)
+    return { Volumes: await toJson(rows, bool(request.query as Query, 'size')) }
+  })
 
   app.get<P>('/shoal/volumes/:name', async (request) => {
-    const { name } = request.params
-    return (await toJson([await find(name)], bool(request.query as Query, 'size'), name))[0]
+    const found = await find(request.params.name)
+    const [only, other] = new Set([...found.groupCopies, ...found.copies].map(({ copy }) => copy.name))
+    return (await toJson([found], bool(request.query as Query, 'size'), other ? '' : (only ?? found.name)))[0]
   })
 
   app.post<P>('/shoal/volumes/:name/move', async (request) => {
@@ -180,12 +197,17 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
   app.post('/shoal/volumes/prune-retired', async (request) => {
     const names = list(request.query as Query, 'name')
     const result = { Deleted: [] as object[], SpaceReclaimed: 0, Warnings: [] as string[] }
-    for (const { name, status, volume, copies } of await volumes().list()) {
+    for (const { name, status, volume, group, copies, groupCopies } of await volumes().list()) {
+      const isNamedAlone = group && names.includes(name) && !names.includes(group.name)
+      if (isNamedAlone && groupCopies.some(({ copy }) => copy.state === CopyState.COPY_RETIRED))
+        result.Warnings.push(
+          `kept the retired copies of the group of volume ${name}: remove them with --filter name=${group.name}`,
+        )
       const inactive = copies.filter(
         ({ copy }) => copy.state !== CopyState.COPY_ACTIVE && copy.state !== CopyState.COPY_STANDBY,
       )
       if (inactive.length === 0 || (names.length > 0 && !names.includes(name))) continue
-      const isAvailable = copies.some(
+      const isAvailable = [...groupCopies, ...copies].some(
         ({ node, copy }) =>
           node.id === volume?.home &&
           copy.id === volume.copyId &&
@@ -217,10 +239,11 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
 }
 
 function clusterVolumeJson(
-  { name, labels, volume, services, copies, status, moveBlocked, lastBackupMs, standby }: ClusterVolume,
+  listed: Listed,
   answers: ReadonlyMap<string, NodeCopiesJson | null>,
   hostname: (id: string) => string,
 ): object {
+  const { name, labels, volume, group, services, status, moveBlocked, lastBackupMs, standby, protection } = listed
   const { queuedMove: queued, lastMove } = volume ?? {}
   const move = queued ? VolumeMove.create({ id: queued.id, target: queued.target, attempt: 1 }) : volume?.move
   const { nodeId = '', copyId } = volume?.standby ?? {}
@@ -237,19 +260,23 @@ function clusterVolumeJson(
     Name: name,
     Labels: labels,
     Status: status,
+    Protection: protection && protectionJson(protection),
+    Group: group?.name ?? null,
+    Members: group?.members ?? [],
     Home: volume?.home ? { NodeID: volume.home, Hostname: volume.homeHostname } : null,
     Generation: volume?.generation ?? 0,
     Services: services,
     LastBackup: lastBackupMs === null ? null : rfc3339(lastBackupMs),
-    Copies: copies.map(({ node, copy }) => ({
+    Copies: [...listed.groupCopies, ...listed.copies].map(({ node, copy }) => ({
       NodeID: node.id,
       Hostname: hostname(node.id),
       State: COPY_STATES[copy.state],
       Generation: copy.generation,
       ...(copy.state === CopyState.COPY_RETIRED && { RetiredAt: retiredAt(copy.id) }),
       ...(copy.size && { FileSystem: sizeJson(copy.size) }),
-      Size: answers.get(node.id)?.Copies.find((c) => c.Name === name && c.ID === copy.id)?.Size ?? -1,
+      Size: answers.get(node.id)?.Copies.find((c) => c.Name === copy.name && c.ID === copy.id)?.Size ?? -1,
     })),
+    FormerCopies: listed.formerCopies.map(formerCopyJson),
     Move: move
       ? {
           ID: move.id,
@@ -257,7 +284,7 @@ function clusterVolumeJson(
           Phase: move.phase === MovePhase.MOVE_COPYING ? 'copying' : 'switching',
           Attempt: move.attempt,
           ...(moveBlocked && { Blocked: moveBlocked }),
-          Progress: answers.get(move.target)?.Transfers.find((t) => t.Name === name) ?? null,
+          Progress: answers.get(move.target)?.Transfers.find((t) => t.Name === (group?.name ?? name)) ?? null,
         }
       : null,
     Standby,

@@ -1,4 +1,5 @@
 import type { Severity } from '../../common/problem-kinds.js'
+import type { ProtectionJson } from '../../common/volume-protection.js'
 
 /** The response of `GET /shoal/status`, as far as the command reads it. */
 export interface StatusReport {
@@ -9,6 +10,12 @@ export interface StatusReport {
   readonly Problems: readonly ReportedProblem[]
   readonly Nodes: readonly NodeState[]
   readonly Services: readonly ServiceState[]
+  /** Only for a stack: its groups, and its other volumes that have a home. */
+  readonly Volumes?: readonly {
+    readonly Name: string
+    readonly Members: readonly string[]
+    readonly Protection: ProtectionJson
+  }[]
   /** By node id. */
   readonly RunningTasks: Readonly<Record<string, number>>
   /** Only on a host without a swarm. */

@@ -44,6 +44,11 @@ export function statusText(report: StatusReport, { showAll = false, stack = '' }
     State: serviceState(s, problemsOf(s)),
     hasProblem: problemsOf(s).length > 0,
   }))
+  const volumes = (report.Volumes ?? []).map(({ Name, Members, Protection }) => ({
+    Volume: printable(Members.length > 0 ? `${Name} (${Members.join(', ')})` : Name),
+    Protection: printable(`${Protection.Condition}: ${Protection.Reason}`),
+    hasProblem: Problems.some(({ Subject }) => Subject.Type === 'volume' && Subject.Name === Name),
+  }))
   const problems = groupIntoIncidents(Problems.map(memberOf)).map((incident) =>
     incidentText(incident, Date.parse(report.Time), showAll),
   )
@@ -55,6 +60,7 @@ export function statusText(report: StatusReport, { showAll = false, stack = '' }
       showAll,
     ),
     table(services, { Service: 'SERVICE', Running: 'RUNNING', State: 'STATE' }, showAll),
+    table(volumes, { Volume: 'VOLUME', Protection: 'PROTECTION' }, showAll),
     problems.length > 0
       ? `Problems:\n${cut(problems, showAll).join('\n')}${more(problems, showAll)}\n`
       : 'No problems found.\n',

@@ -59,7 +59,7 @@ export async function showStatus(cli: Cli, f: StatusFlags, stack = ''): Promise<
 }
 
 /** `Wrong` is the earlier form of `Problems`, which scripts read. */
-export function statusJson({ Nodes, Services, Problems }: StatusReport): string {
+export function statusJson({ Nodes, Services, Problems, Volumes }: StatusReport): string {
   const Wrong = Problems.map((p) => ({
     kind: p.Subject.Type,
     name: p.Subject.Name,
@@ -68,7 +68,7 @@ export function statusJson({ Nodes, Services, Problems }: StatusReport): string 
     taskId: p.TaskID,
     log: p.Log,
   }))
-  return `${JSON.stringify({ Nodes, Services, Wrong, Problems })}\n`
+  return `${JSON.stringify({ Nodes, Services, Wrong, Problems, Volumes })}\n`
 }
 
 /** Prints each new status until the command is interrupted, also across restarts of the daemon. */

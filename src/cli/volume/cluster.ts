@@ -1,4 +1,5 @@
 import { printable } from '../../common/printable.js'
+import { type FormerCopyJson, type ProtectionJson, protectionText } from '../../common/volume-protection.js'
 import { type FailoverJson, type StandbyJson, standbyIntervalMs, standbyText } from '../../common/volume-standby.js'
 import { type Cli, confirm, Exit, filters, type ListFlags, labels, printList } from '../command.js'
 import { ago, humanSize } from '../format/units.js'
@@ -35,6 +36,11 @@ export interface ClusterVolumeJson {
   /** Both are absent before 0.3.0. */
   readonly Standby?: StandbyJson | null
   readonly LastFailover?: FailoverJson | null
+  /** These are absent before 0.4.0. */
+  readonly Protection?: ProtectionJson | null
+  readonly FormerCopies?: readonly FormerCopyJson[]
+  readonly Group?: string | null
+  readonly Members?: readonly string[]
   readonly LastMove: { readonly ID: string; readonly Error: string } | null
 }
 
@@ -51,6 +57,8 @@ const COLUMNS = {
   Status: 'STATUS',
   Generation: 'GENERATION',
   Labels: 'LABELS',
+  Group: 'GROUP',
+  Protection: 'PROTECTION',
 }
 
 /** The size of the copies that tasks use, in bytes; −1 if a node did not answer. */
@@ -60,12 +68,16 @@ export function sizeOf({ Home, Copies }: ClusterVolumeJson): number {
 }
 
 /** The status, followed by the nodes that have other copies than the home's. */
-export function statusOf({ Status, Home, Copies, LastFailover }: ClusterVolumeJson): string {
+export function statusOf({ Status, Home, Copies, FormerCopies, LastFailover }: ClusterVolumeJson): string {
   const on = (what: string, copies: ClusterVolumeJson['Copies']): string[] =>
     copies.length === 0 ? [] : [`${what} ${[...new Set(copies.map((c) => c.Hostname))].sort().join(', ')}`]
   const others = Copies.filter((c) => c.State === 'active' && c.NodeID !== Home?.NodeID)
-  // A home that is down has not retired its copy yet.
-  const former = others.filter((c) => c.Hostname === LastFailover?.From && c.Generation > 0)
+  // A home that is down has not retired its copy yet. An older manager does not list former copies.
+  const former = others.filter((c) =>
+    FormerCopies
+      ? FormerCopies.some((f) => f.NodeID === c.NodeID && f.Reason === 'failover' && !f.Retired)
+      : c.Hostname === LastFailover?.From && c.Generation > 0,
+  )
   return [
     Status,
     ...on(
@@ -91,20 +103,43 @@ export async function listClusterVolumes(cli: Cli, flags: ListFlags): Promise<vo
     Home: printable(v.Home?.Hostname ?? '-'),
     Size: sizeOf(v) < 0 ? 'N/A' : humanSize(sizeOf(v)),
     Usage: usageText(v.Copies.find((c) => c.FileSystem && (v.Home === null || c.NodeID === v.Home.NodeID))?.FileSystem),
-    Standby: v.Standby ? printable(standbyText(v.Standby)) : standbyIntervalMs(v.Labels) ? 'missing' : '-',
+    Standby: v.Standby
+      ? printable(standbyText(v.Standby, v.Protection))
+      : standbyIntervalMs(v.Labels)
+        ? 'missing'
+        : '-',
     Services: v.Services.join(', ') || '-',
     LastBackup: v.LastBackup ? ago(Date.now() - Date.parse(v.LastBackup)) : '-',
     Status: printable(statusOf(v)),
     Generation: String(v.Generation),
     ...labels(v.Labels),
+    Group: printable(v.Group ?? '-'),
+    Protection: v.Protection ? printable(protectionText(v.Protection)) : '-',
   }))
   const standbyColumn = rows.some((row) => row.Standby !== '-') ? (['Standby'] as const) : []
+  // These come last, so that the other columns keep their places.
+  const added = [
+    ...(rows.some((row) => row.Group !== '-') ? (['Group'] as const) : []),
+    ...(rows.some((row) => row.Protection !== '-' && (row.Protection !== 'unprotected' || row.Standby !== '-'))
+      ? (['Protection'] as const)
+      : []),
+  ]
   printList(
     cli,
     rows,
     {
       columns: COLUMNS,
-      shown: ['Name', 'Home', 'Size', ...usageColumn(rows), ...standbyColumn, 'Services', 'LastBackup', 'Status'],
+      shown: [
+        'Name',
+        'Home',
+        'Size',
+        ...usageColumn(rows),
+        ...standbyColumn,
+        'Services',
+        'LastBackup',
+        'Status',
+        ...added,
+      ],
       id: 'Name',
     },
     flags,

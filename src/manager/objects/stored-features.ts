@@ -97,6 +97,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
       view.list('service').some(({ spec }) => spec?.task?.container?.mounts.some((m) => writersOf(m.volumeLabels))),
   },
   {
+    feature: 'former-copies',
+    what: 'the former copies of volumes',
+    isInUse: (view) => view.list('volume').some((volume) => volume.formerCopies.length > 0),
+  },
+  {
     feature: 'restore-into',
     what: 'a restore in progress',
     isInUse: (view) => view.list('backupJob').some((job) => activeBackupRun(job)?.restore?.mayReplace),

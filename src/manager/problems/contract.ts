@@ -1,4 +1,4 @@
-import type { Node, Service, ServiceStatus, TaskState } from '#proto'
+import type { Node, Service, ServiceStatus, TaskState, Timestamp } from '#proto'
 import type { IncidentOf } from '../../common/incidents.js'
 import type { ProblemKind, Severity, SubjectType } from '../../common/problem-kinds.js'
 import type { ReadView } from '../store/index.js'
@@ -90,6 +90,8 @@ export interface ClusterStatus {
   readonly services: readonly ServiceSummary[]
   /** Those of the swarm come first, then those of nodes, services and other components. */
   readonly problems: readonly ActiveProblem[]
+  /** What was evaluated, if it is current. */
+  readonly store?: { readonly view: ReadView; readonly now: Timestamp }
 }
 
 /** The one source of problems for `shoal status`, metrics and alerts. Each manager evaluates its own replica. */

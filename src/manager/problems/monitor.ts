@@ -113,7 +113,14 @@ export class StatusMonitor implements StatusSource {
       ...evaluated.flatMap((s) => s.problems),
       ...this.modules.rules.flatMap((rule) => this.#runRule(rule, view, now)),
     ])
-    return { hasLeader: !lost, isCurrent: true, nodes, services, problems: withSilences(problems, view, now) }
+    return {
+      hasLeader: !lost,
+      isCurrent: true,
+      nodes,
+      services,
+      problems: withSilences(problems, view, now),
+      store: { view, now },
+    }
   }
 
   async read(): Promise<ClusterStatus> {

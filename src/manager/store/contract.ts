@@ -91,9 +91,9 @@ export interface Transaction extends ReadView {
   create<K extends Kind>(kind: K, object: Tables[K]): void
   /**
    * @throws conflict `outOfSequence` ("update out of sequence") unless meta.version is the stored one; notFound if the
-   * object is gone
+   * object is gone. `keepsUpdatedAt` is for a status that is derived from other objects
    */
-  update<K extends Kind>(kind: K, object: Tables[K]): void
+  update<K extends Kind>(kind: K, object: Tables[K], options?: { readonly keepsUpdatedAt: boolean }): void
   /**
    * The same for a client, by the version that it has read. What only managers have written since does not matter, but
    * another specification does.

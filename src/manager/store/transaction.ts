@@ -34,7 +34,7 @@ export class StagedTransaction implements Transaction {
     this.#put('create', kind, object, this.now)
   }
 
-  update<K extends Kind>(kind: K, object: Tables[K]): void {
+  update<K extends Kind>(kind: K, object: Tables[K], options?: { readonly keepsUpdatedAt: boolean }): void {
     const stored = this.state.get(kind, object.id)
     if (!stored) throw notFound(`${kind}NotFound`, `${kind} ${object.id} not found`, { kind, id: object.id })
     if (stored.meta?.version?.index !== object.meta?.version?.index)
@@ -45,7 +45,8 @@ export class StagedTransaction implements Transaction {
         given: object.meta?.version?.index,
       })
     this.#nameIsFree(kind, object)
-    this.#put('update', kind, object, stored.meta?.createdAt ?? this.now)
+    const updatedAt = options?.keepsUpdatedAt ? stored.meta?.updatedAt : null
+    this.#put('update', kind, object, stored.meta?.createdAt ?? this.now, updatedAt ?? this.now)
   }
 
   updateAsRead<K extends Specified>(kind: K, object: Tables[K], read: Version | null): void {
@@ -61,8 +62,14 @@ export class StagedTransaction implements Transaction {
     this.state = this.state.drop(kind, id, this.#edit)
   }
 
-  #put<K extends Kind>(action: 'create' | 'update', kind: K, object: Tables[K], createdAt: Timestamp): void {
-    const meta = Meta.create({ version: Version.create({ index: this.provisional }), createdAt, updatedAt: this.now })
+  #put<K extends Kind>(
+    action: 'create' | 'update',
+    kind: K,
+    object: Tables[K],
+    createdAt: Timestamp,
+    updatedAt = this.now,
+  ): void {
+    const meta = Meta.create({ version: Version.create({ index: this.provisional }), createdAt, updatedAt })
     const stored = withMeta(kind, object, meta)
     this.changes.push({ action, kind, object: stored })
     this.state = this.state.put(kind, stored, this.#edit)

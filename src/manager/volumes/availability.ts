@@ -1,12 +1,12 @@
 import {
   CopyState,
+  type FormerCopy,
   MovePhase,
   type Node,
   NodeAvailability,
   NodeState,
   type Task,
   type Volume,
-  type VolumeCopy,
   VolumeOrigin,
   VolumeState,
 } from '#proto'
@@ -22,8 +22,9 @@ import {
   volumeJobId,
 } from '../objects/index.js'
 import { VOLUME_HOMES } from './contract.js'
+import { latestRetiredCopy } from './former-copies.js'
 import { volumeName } from './lookup.js'
-import { claimants, latestRetiredCopy, nodesWithLaterCopy } from './reported-copies.js'
+import { claimants, nodesWithLaterCopy } from './reported-copies.js'
 import { standbyStatus } from './standby-state.js'
 import { copyIdFor, type VolumeIndex } from './volume-index.js'
 
@@ -124,24 +125,20 @@ function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
   const restore = hasBackup
     ? `restore a backup${backupMs ? lacksWritesSince(backupMs) : ''} with \`shoal volume restore ${flags}${name}\`, or `
     : ''
-  const isRestored = job?.runs.some((run) => run.id === volume?.copyId)
-  const movedMs = former && !isRestored && movedOffMs(volume!, former.copy)
   const adopt = former
-    ? `go back to a retired copy${movedMs ? lacksWritesSince(movedMs) : ' of unknown age'} with \`shoal volume adopt --retired ${name} ${hostnameOf(former.node)}\`, or `
+    ? `go back to a retired copy${ageOf(former.former)} with \`shoal volume adopt --retired ${name} ${hostnameOf(former.node)}\`, or `
     : ''
   return `if the data is lost, ${restore}${adopt}start empty with \`shoal volume abandon ${name}\``
 }
 
 const lacksWritesSince = (ms: number): string => `, which lacks all writes since ${timeText(ms)},`
 
-/**
- * Until when the copy has the volume's writes, in ms since 1970; null unless the last move has left it. The time of its
- * retirement does not say so: a home that was down retires its copy when it returns.
- */
-function movedOffMs({ lastMove, copyId, generation }: Volume, copy: VolumeCopy): number | null {
-  // The switch to a restored copy has the id of that copy.
-  const isMoved = lastMove?.copyId === copyId && lastMove.id !== copyId && lastMove.error === ''
-  return isMoved && copy.generation === generation - 1 ? millis(lastMove.ended) : null
+function ageOf({ writesUntil, isComplete }: FormerCopy): string {
+  if (writesUntil === null) return ' of unknown age'
+  const ms = millis(writesUntil)
+  return isComplete
+    ? lacksWritesSince(ms)
+    : `, which has what was flushed until its home failed at about ${timeText(ms)},`
 }
 
 /** Whether the node reports the volume's current copy. */

@@ -22,6 +22,7 @@
 export const VOLUME_HOMES = 'volume-homes'
 export const VOLUME_SIZE = 'volume-size'
 export const VOLUME_STANDBY = 'volume-standby'
+export const FORMER_COPIES = 'former-copies'
 
 /** The volume label that overrides the cluster's setting: `one` (always a home) or `none` (never). */
 export const HOME_LABEL = 'shoal.home'

@@ -1,15 +1,4 @@
-import {
-  MovePhase,
-  type Node,
-  NodeState,
-  type Task,
-  UpdateOrder,
-  Volume,
-  VolumeMove,
-  VolumeOrigin,
-  VolumeSpec,
-  VolumeState,
-} from '#proto'
+import { MovePhase, type Node, NodeState, type Task, UpdateOrder, Volume, VolumeMove, VolumeOrigin, VolumeSpec, VolumeState, FormerCopyReason } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, notFound, type ShoalError } from '../../common/index.js'
 import { hasFeature, hostnameOf, isWanted, requireManagers, requireUnclaimed } from '../objects/index.js'
@@ -20,20 +9,27 @@ import { findVolume, volumeName, volumeObject } from './lookup.js'
 import { laterCopies } from './reported-copies.js'
 import { withoutStandby } from './standby-state.js'
 import { VolumeIndex } from './volume-index.js'
+import { isHomeWorking } from './availability.js'
+import { type Replacement, withFormerCopy } from './former-copies.js'
 
 /** A volume without a home or generation. */
 export const newVolume = (id: string, name: string, labels: Readonly<Record<string, string>>): Volume =>
   Volume.create({ id, spec: VolumeSpec.create({ annotations: { name, labels: { ...labels } } }) })
 
-/** The volume's next generation, which is above any that a node reports. `node` is null if the scheduler chooses it. */
+/**
+ * The volume's next generation, which is above any that a node reports. `node` is null if the scheduler chooses it.
+ * `replacement` is for a volume that may have a home already.
+ */
 export function withNewCopy(
   index: VolumeIndex,
   volume: Volume,
   next: { readonly node: Node | null; readonly origin: VolumeOrigin; readonly copyId: string },
+  replacement?: Replacement,
 ): Volume {
   const reported = laterCopies(index, volume)
+  const hasFailed = replacement?.reason === FormerCopyReason.FORMER_FAILOVER || !isHomeWorking(index, volume)
   return {
-    ...withoutStandby(volume),
+    ...withoutStandby(replacement ? withFormerCopy(index, volume, { ...replacement, hasFailed }) : volume),
     home: next.node?.id ?? '',
     homeHostname: next.node ? hostnameOf(next.node) : '',
     generation: Math.max(volume.generation, ...reported.map(({ copy }) => copy.generation)) + 1,

@@ -10,24 +10,32 @@ import {
 } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { unavailability } from './availability.js'
+import { formerCopies, type ReportedFormerCopy } from './former-copies.js'
 import { mountLabels } from './homes.js'
-import { findVolume, volumeName } from './lookup.js'
+import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
 import { standbyObstacle } from './standby-placement.js'
 import { standbyState, standbyStatus } from './standby-state.js'
 import { tasksOf } from './target-checks.js'
 import { type NodeCopy, VolumeIndex } from './volume-index.js'
 
-/** A named local volume as `shoal volume ls --cluster` shows it. */
+/** A named local volume or a group, as `shoal volume ls --cluster` shows it. */
 export interface ClusterVolume {
   readonly name: string
   readonly labels: Readonly<Record<string, string>>
-  /** Null if it has no home: each node's volume of this name is then a volume of its own. */
+  /** Of a member, its group's. Null if it has no home: each node's volume of this name is then a volume of its own. */
   readonly volume: Volume | null
+  /** Of a group and of each of its members: the group's name, and all members. */
+  readonly group: { readonly name: string; readonly members: readonly string[] } | null
   /** The names of the services that mount it. */
   readonly services: readonly string[]
   /** With a standby: the slots of replicated services that follow it. */
   readonly replicas: readonly { readonly service: string; readonly slot: number }[]
+  /** Those with its own name. No other entry has them. */
   readonly copies: readonly NodeCopy[]
+  /** Of a member: the copies of its group. */
+  readonly groupCopies: readonly NodeCopy[]
+  /** A member has its group's, and then its own from before it joined. */
+  readonly formerCopies: readonly ReportedFormerCopy[]
   /** A few words: "ready", "no home", "moving to w3", "on w2, which is down". */
   readonly status: string
   /** Why its move waits, with the remedy; "" if it does not. */
@@ -38,18 +46,28 @@ export interface ClusterVolume {
   readonly lastBackupMs: number | null
 }
 
-/** All volumes that have a home or that a node reports, except those of plugins and with driver options, by name. */
+/** All groups, and all volumes that have a home or that a node reports, except those of plugins and with driver options, by name. */
 export function listVolumes(view: ReadView): ClusterVolume[] {
   const index = new VolumeIndex(view)
   const reported = [...index.allCopies].flatMap(([name, copies]) =>
     copies.some(({ copy }) => !copy.isExternal) ? [name] : [],
   )
+  const copiesOf = (name: string): NodeCopy[] =>
+    (index.allCopies.get(name) ?? []).filter(({ copy }) => !copy.isExternal)
   return [...new Set([...view.list('volume').map(volumeName), ...reported])].sort().map((name) => {
-    const volume = findVolume(view, name)
+    const [volume, own] = [findVolume(view, name), volumeObject(view, name)]
+    const group = volume?.isGroup ? { name: volumeName(volume), members: memberNames(view, volume) } : null
+    const homedName = group?.name ?? name
     return {
       name,
-      labels: volume?.spec?.annotations?.labels ?? mountLabels(index, name) ?? index.copies(name)[0]?.copy.labels ?? {},
+      labels:
+        (own?.group ? mountLabels(index, name) : null) ??
+        own?.spec?.annotations?.labels ??
+        mountLabels(index, name) ??
+        index.copies(name)[0]?.copy.labels ??
+        {},
       volume,
+      group,
       moveBlocked: volume ? whyMoveWaits(view, volume) : '',
       standby: volume?.standby
         ? {
@@ -57,15 +75,14 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
             error: standbyObstacle(view, index, volume) ?? standbyStatus(view, volume)?.error ?? '',
           }
         : null,
-      lastBackupMs: lastBackupMs(view, name),
-      services: index
-        .services(name)
-        .map(({ service }) => service.spec?.annotations?.name ?? service.id)
-        .sort(),
-      replicas: (volume?.standby ? tasksOf(index, name) : [])
+      lastBackupMs: lastBackupMs(view, homedName),
+      services: serviceNames(index, own?.isGroup ? group!.members : [name]),
+      replicas: (volume?.standby ? tasksOf(index, homedName) : [])
         .filter((task) => view.get('service', task.serviceId)?.spec?.mode?.replicated)
         .map(({ serviceAnnotations, slot }) => ({ service: serviceAnnotations?.name ?? '', slot })),
-      copies: (index.allCopies.get(name) ?? []).filter(({ copy }) => !copy.isExternal),
+      copies: copiesOf(name),
+      groupCopies: homedName === name ? [] : copiesOf(homedName),
+      formerCopies: [...new Set([volume, own])].flatMap((object) => (object ? formerCopies(index, object) : [])),
       status: volume
         ? statusOf(index, volume)
         : index.copies(name, CopyState.COPY_ACTIVE).length > 0
@@ -73,6 +90,12 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
           : 'removed',
     }
   })
+}
+
+/** The services that mount one of the volumes, sorted. */
+export function serviceNames(index: VolumeIndex, volumes: readonly string[]): string[] {
+  const services = volumes.flatMap((name) => index.services(name).map(({ service }) => service))
+  return [...new Set(services)].map((service) => service.spec?.annotations?.name ?? service.id).sort()
 }
 
 function whyMoveWaits(view: VolumeIndex['view'], volume: Volume): string {

@@ -1,25 +1,5 @@
-import {
-  CopyState,
-  MovePhase,
-  type Node,
-  UpdateOrder,
-  type Volume,
-  type VolumeMove,
-  VolumeOrigin,
-  VolumeStandby,
-  type VolumeTransfer,
-} from '#proto'
-import {
-  blockedStop,
-  directAddressOf,
-  equal,
-  hostnameOf,
-  isLostNode,
-  isWanted,
-  moveBlocker,
-  stopRefusal,
-  timestamp,
-} from '../objects/index.js'
+import { CopyState, MovePhase, type Node, UpdateOrder, type Volume, type VolumeMove, VolumeOrigin, VolumeStandby, type VolumeTransfer, FormerCopyReason } from '#proto'
+import { blockedStop, directAddressOf, equal, hostnameOf, isLostNode, isWanted, moveBlocker, stopRefusal, timestamp } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { getsCopy, moveSource } from './conversion.js'
 import { asMember } from './groups.js'
@@ -158,8 +138,10 @@ function withMoveCompleted(
   const standby = volume.move!.isToStandby ? volume.standby : null
   const { copyId } = standby ?? volume.move!
   const ended = withMoveEnded({ ...volume, move: { ...volume.move!, copyId } }, '', nowMs)
+  const reason = volume.move!.isStaged ? FormerCopyReason.FORMER_RESTORE : FormerCopyReason.FORMER_MOVE
+  const replacement = { reason, time: timestamp(nowMs) }
   return {
-    ...withNewCopy(index, ended, { node: target, origin: VolumeOrigin.ORIGIN_COPY, copyId }),
+    ...withNewCopy(index, ended, { node: target, origin: VolumeOrigin.ORIGIN_COPY, copyId }, replacement),
     group: '',
     standby:
       standby &&

@@ -11,10 +11,11 @@ import { findVolume, volumeName } from './lookup.js'
 import { planMove } from './move-plan.js'
 import { HomePolicy } from './policy.js'
 import { planQueuedMoves } from './queued-moves.js'
-import { formerHome, rejoinedHome } from './reported-copies.js'
+import { rejoinedHome } from './reported-copies.js'
 import { withKeptSize } from './sizes.js'
 import { sampleTask, volumeUses } from './uses.js'
 import { copyIdFor, VolumeIndex } from './volume-index.js'
+import { formerHome } from './former-copies.js'
 
 /** One transaction. It fails with `outOfSequence` if a volume has changed since the plan was made. */
 export type VolumeWrite = (tx: Transaction) => void

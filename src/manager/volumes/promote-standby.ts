@@ -1,6 +1,7 @@
 import {
   FailoverRequest,
   type FailoverVolumeRequest,
+  FormerCopyReason,
   type Node,
   type Volume,
   VolumeFailover,
@@ -46,7 +47,10 @@ export function promoteStandby(
   const next = { node, origin: VolumeOrigin.ORIGIN_COPY, copyId: volume.standby!.copyId }
   const earlierFailovers = volume.earlierFailovers.concat(volume.lastFailover ?? []).slice(-EARLIER_FAILOVERS_MAX)
   return saveVolume(tx, {
-    ...withNewCopy(new VolumeIndex(tx), tx.get('volume', volume.id)!, next),
+    ...withNewCopy(new VolumeIndex(tx), tx.get('volume', volume.id)!, next, {
+      reason: FormerCopyReason.FORMER_FAILOVER,
+      time: tx.now,
+    }),
     lastFailover,
     earlierFailovers,
   })

@@ -1,6 +1,6 @@
 // When the managers believe a node that reports a copy of a volume with a home. A former home knows all the ids.
 import { CopyState, type Node, type Volume } from '#proto'
-import { clusterMs, isIncompleteCopy, isLostNode, isManager } from '../objects/index.js'
+import { clusterMs, isLostNode, isManager } from '../objects/index.js'
 import { volumeName } from './lookup.js'
 import type { NodeCopy, VolumeIndex } from './volume-index.js'
 
@@ -38,24 +38,3 @@ export const laterCopies = (index: VolumeIndex, volume: Volume): readonly NodeCo
 /** The nodes whose volume in use claims a later generation than the store's. */
 export const nodesWithLaterCopy = (index: VolumeIndex, volume: Volume): readonly Node[] =>
   laterCopies(index, volume).flatMap(({ node, copy }) => (copy.state === CopyState.COPY_ACTIVE ? [node] : []))
-
-/**
- * The node that the volume has failed over from, until it has retired its copy; null after that. Only the Volume object says
- * that this copy is outdated, so the object has to stay.
- */
-export function formerHome(index: VolumeIndex, volume: Volume): Node | null {
-  if (volume.lastFailover === null) return null
-  const isOutdated = ({ node, copy }: NodeCopy): boolean =>
-    node.id !== volume.home && copy.volumeId === volume.id && copy.generation < volume.generation
-  return index.copies(volumeName(volume)).find(isOutdated)?.node ?? null
-}
-
-/** The latest complete copy that the volume has retired on a node that is up; null if there is none. */
-export function latestRetiredCopy(index: VolumeIndex, volume: Volume): NodeCopy | null {
-  const [latest] = index
-    .copies(volumeName(volume), CopyState.COPY_RETIRED)
-    .filter(({ copy }) => copy.volumeId === volume.id && copy.generation < volume.generation)
-    .filter(({ node, copy }) => !isLostNode(node) && !isIncompleteCopy(index.view, copy))
-    .sort((a, b) => b.copy.generation - a.copy.generation)
-  return latest ?? null
-}

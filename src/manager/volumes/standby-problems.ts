@@ -7,7 +7,8 @@ import { nodeFailure } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { isHomeWorking } from './availability.js'
 import { VOLUME_STANDBY } from './contract.js'
-import { volumeName } from './lookup.js'
+import { formerCopies } from './former-copies.js'
+import { listHomed, volumeName } from './lookup.js'
 import { chooseStandby, type StandbyChoice, standbyObstacle } from './standby-placement.js'
 import { STANDBY_REPLACE_MS } from './standby-plan.js'
 import { failoverText, standbyStatus, wantsStandby } from './standby-state.js'
@@ -23,22 +24,26 @@ type Finding = Omit<Problem, 'subject'>
 /** Standbys that are missing or behind. */
 export const standbyProblems: ProblemRule = (view) => {
   const index = new VolumeIndex(view)
-  return view.list('volume').flatMap((volume): Problem[] => {
-    const found = wantsStandby(volume) && (volume.standby ? ofStandby : withoutNode)(view, index, volume)
-    const subject = { type: 'volume', name: volumeName(volume) } as const
-    return found ? [{ ...found, subject, cause: printable(found.cause, CAUSE_CHARS_MAX) }] : []
-  })
+  return listHomed(view).flatMap((volume) => standbyProblem(view, index, volume) ?? [])
+}
+
+export function standbyProblem(view: ReadView, index: VolumeIndex, volume: Volume): Problem | null {
+  const found = wantsStandby(volume) ? (volume.standby ? ofStandby : withoutNode)(view, index, volume) : null
+  const subject = { type: 'volume', name: volumeName(volume) } as const
+  return found && { ...found, subject, cause: printable(found.cause, CAUSE_CHARS_MAX) }
 }
 
 /** A rule of its own, since only rules that ignore the time are cached between commits. */
-export const recentFailovers: ProblemRule = (view, nowMs, clusterNowMs = nowMs) =>
-  view
-    .list('volume')
-    .flatMap((volume) =>
-      [...volume.earlierFailovers, volume.lastFailover].flatMap((failover) =>
-        recentFailover(volume, failover, clusterNowMs),
-      ),
-    )
+export const recentFailovers: ProblemRule = (view, nowMs, clusterNowMs = nowMs) => {
+  const index = new VolumeIndex(view)
+  return listHomed(view).flatMap((volume) =>
+    [...volume.earlierFailovers, volume.lastFailover].flatMap((failover) =>
+      failover && clusterNowMs - clusterMs(failover.time) < FAILOVER_NOTICE_MS
+        ? failedOver(index, volume, failover)
+        : [],
+    ),
+  )
+}
 
 function withoutNode(view: ReadView, index: VolumeIndex, volume: Volume): Finding | null {
   if (volume.move || volume.state !== VolumeState.VOLUME_CREATED || !isHomeWorking(index, volume)) return null
@@ -64,11 +69,13 @@ function ofStandby(view: ReadView, index: VolumeIndex, volume: Volume): Finding 
   const behind = { kind: 'standby_behind', causedBy: [...nodeFailure(node.id), ...nodeFailure(volume.home)] } as const
   if (isLostNode(node))
     return { ...behind, cause: `has its standby on ${host}, which is down`, remedy: `bring ${host} back; ${REPLACED}` }
-  if (status?.isBehind || (status?.error && !status.hasSnapshot)) {
+  const wouldRefuse = status?.failoverRefusal && isHomeWorking(index, volume)
+  if (status && (status.isBehind || wouldRefuse || (status.error && !status.hasSnapshot))) {
     const limit = secondsText(standbyAgeMaxMs(volume.spec?.annotations?.labels))
+    const lag = status.isBehind ? `is more than ${limit} behind` : 'is too far behind for an automatic failover'
     return {
       ...behind,
-      cause: `has a standby on ${host} that ${status.hasSnapshot ? `is more than ${limit} behind` : 'has no snapshot'}: ${status.error || 'the transfer takes too long'}`,
+      cause: `has a standby on ${host} that ${status.hasSnapshot ? lag : 'has no snapshot'}: ${status.error || 'the transfer takes too long'}`,
       remedy: `${status.error ? 'correct that' : 'check the write rate, the disks and the network'}; \`shoal volume ls --cluster\` shows its age`,
     }
   }
@@ -81,17 +88,17 @@ function ofStandby(view: ReadView, index: VolumeIndex, volume: Volume): Finding 
   }
 }
 
-function recentFailover(volume: Volume, failover: VolumeFailover | null, clusterNowMs: number): Problem[] {
-  if (!failover || clusterNowMs - clusterMs(failover.time) >= FAILOVER_NOTICE_MS) return []
-  const [name, sinceMs] = [volumeName(volume), millis(failover.time)]
-  return [
-    {
-      kind: 'volume_failed_over',
-      // Each failover has its own alert.
-      subject: { type: 'volume', name, id: `${name}/${Math.floor(sinceMs)}` },
-      cause: failoverText(failover),
-      remedy: `check the application's data; when ${failover.fromHostname} is back, its retired copy has those writes`,
-      sinceMs,
-    },
-  ]
+function failedOver(index: VolumeIndex, volume: Volume, failover: VolumeFailover): Problem {
+  const [name, sinceMs, host] = [volumeName(volume), millis(failover.time), failover.fromHostname]
+  const hasCopy = formerCopies(index, volume).some(({ former }) => former.hostname === host)
+  const command = `shoal volume cp --retired --node ${host} ${volume.isGroup ? 'VOLUME' : name}:PATH DEST`
+  const recovery = `; the copy on ${host} may have those of the lost writes that were flushed to its disk: when ${host} is back, read them with \`${command}\``
+  return {
+    kind: 'volume_failed_over',
+    // Each failover has its own alert.
+    subject: { type: 'volume', name, id: `${name}/${Math.floor(sinceMs)}` },
+    cause: failoverText(failover),
+    remedy: `check the application's data${hasCopy ? recovery : ''}`,
+    sinceMs,
+  }
 }

@@ -1,17 +1,10 @@
 import type * as grpc from '@grpc/grpc-js'
-import {
-  Empty,
-  type FailoverVolumeRequest,
-  type MoveVolumeRequest,
-  type MoveVolumeResponse,
-  VolumeHomes,
-  type VolumeRequest,
-} from '#proto'
+import { Empty, type FailoverVolumeRequest, type MoveVolumeRequest, type MoveVolumeResponse, VolumeHomes, type VolumeRequest, type Timestamp } from '#proto'
 import { peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, forbidden, newObjectId } from '../../common/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { requireManagers } from '../objects/index.js'
-import type { Store, Transaction } from '../store/index.js'
+import type { Store, Transaction, ReadView } from '../store/index.js'
 import { adoptVolume } from './adopt.js'
 import { beginMove } from './begin-move.js'
 import { abandonVolume, cancelMove, removeVolume } from './commands.js'
@@ -46,8 +39,14 @@ export class VolumeControl {
   }
 
   async list(): Promise<readonly ClusterVolume[]> {
-    await this.modules.readBarrier(AbortSignal.timeout(READ_TIMEOUT_MS))
-    return listVolumes(this.modules.store.view())
+    return listVolumes((await this.read()).view)
+  }
+
+  /** The store with everything that was committed before the call. */
+  async read(): Promise<{ view: ReadView; now: Timestamp }> {
+    const { readBarrier, store } = this.modules
+    await readBarrier(AbortSignal.timeout(READ_TIMEOUT_MS))
+    return { view: store.view(), now: store.now() }
   }
 
   move = async (request: MoveVolumeRequest): Promise<MoveVolumeResponse> => this.#leader().call('Move', request)

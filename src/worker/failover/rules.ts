@@ -1,7 +1,7 @@
 // What a home and a standby decide. The numbers are those of docs/internals/failover.md, "Rules". Pure.
 import { FailoverRequest, type Volume } from '#proto'
-import { failoverAfterMs, failoverMaxLossMs, MAX_LOSS_LABEL, secondsText } from '../../common/index.js'
-import { CLAIM_AFTER_MS, CLAIM_AFTER_MS_MIN, LEASE_MS } from '../../common/volume-failover.js'
+import { failoverAfterMs, failoverMaxLossMs } from '../../common/index.js'
+import { CLAIM_AFTER_MS, CLAIM_AFTER_MS_MIN, lossBoundMs, lossRefusal } from '../../common/volume-failover.js'
 import type { FenceRecord, GrantRecord, LeaseStatus } from './contract.js'
 
 /** Before the epoch in which it is armed, a home answers without a lease. So an earlier grant proves nothing. */
@@ -51,15 +51,8 @@ export function decideClaim(volume: Volume, status: LeaseStatus, snapshotAgeMs: 
   if (!volume.isArmed || status.sinceGrantMs < waitMs) return { isAllowed: false, lossMs: null, refusal: '' }
   const lossMs =
     snapshotAgeMs !== null && isGrantOf(volume.failoverEpoch, status)
-      ? Math.max(0, Math.ceil((snapshotAgeMs - status.sinceGrantMs + LEASE_MS) / 1000) * 1000)
+      ? lossBoundMs(snapshotAgeMs - status.sinceGrantMs)
       : null
-  const refusal = isManual ? '' : refusalOf(lossMs, failoverMaxLossMs(labels))
+  const refusal = isManual ? '' : lossRefusal(lossMs, failoverMaxLossMs(labels))
   return { isAllowed: refusal === '', lossMs, refusal }
-}
-
-function refusalOf(lossMs: number | null, limitMs: number): string {
-  if (limitMs === 0) return `its label ${MAX_LOSS_LABEL} was removed`
-  if (lossMs === null) return 'the standby has restarted since, and cannot tell how much it lacks'
-  if (lossMs <= limitMs) return ''
-  return `the standby may lack the last ${secondsText(lossMs)} of writes, and ${MAX_LOSS_LABEL} is ${secondsText(limitMs)}`
 }

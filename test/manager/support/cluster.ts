@@ -34,6 +34,7 @@ import type { Feature, Loop } from '../../../src/manager/feature/index.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
 import { isRunning, isTerminal, isWanted, nextDue, stateOf, timestamp } from '../../../src/manager/objects/index.js'
 import { objectIdFrom } from '../../../src/manager/orchestrator/index.js'
+import { protection } from '../../../src/manager/protection/index.js'
 import { rebalance } from '../../../src/manager/rebalance/index.js'
 import { type Commit, createStore } from '../../../src/manager/store/index.js'
 import type { ReplicatedStore } from '../../../src/manager/store/store.js'
@@ -132,7 +133,7 @@ export class TestCluster {
   /** False if the test has nodes of its own. */
   imitatesNodes = true
   /** The features whose loops run. These loops do not use their features' APIs. */
-  readonly features: Feature[] = [volumes, rebalance]
+  readonly features: Feature[] = [volumes, protection, rebalance]
   #loops: Loop[] = []
   /** Nodes that do not answer: what they do is not seen, what is sent to them is lost. */
   readonly #silent = new Set<string>()

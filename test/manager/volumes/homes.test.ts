@@ -218,6 +218,24 @@ test('a host that joins again under another node id is the home again', async (t
   t.is((await settled(c, db)).nodeId, 'again')
 })
 
+test('that host may also join before its former node is down, which changes the condition of the volume', async (t) => {
+  const c = await cluster(t, true)
+  const db = await c.createService('db', using([mount('data')]))
+  const { nodeId } = await settled(c, db)
+  await reportHome(c, 'data')
+  await c.clock.advance(1000)
+  await c.addNode('again', { features: [...FEATURES] })
+  await c.clock.advance(1000)
+  await c.lose(nodeId)
+  await c.clock.advance(1000)
+  t.regex(c.store.view().byName('volume', 'data')!.protection!.reason, /which is down/)
+  await c.store.update((tx) => {
+    const [node, { volumes }] = [tx.get('node', 'again')!, tx.get('node', nodeId)!.description!]
+    tx.update('node', { ...node, description: { ...node.description!, volumes } })
+  })
+  t.is((await settled(c, db)).nodeId, 'again')
+})
+
 test('turning homes on takes the nodes where tasks run, and only for volumes with one writer and data on the node', async (t) => {
   const c = await cluster(t, false)
   await report(c, 'n1', { name: 'nfs', isExternal: true })

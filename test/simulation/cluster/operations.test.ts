@@ -300,6 +300,7 @@ test.serial('if the target of a move is lost, the remedy names the latest retire
 test.serial('the remedy does not date a copy by the return of its host', (t) =>
   withBackups(async (sim, [a]) => {
     const former = sim.host(volumeOf(sim).home)!
+    const failedMs = sim.clock.now()
     const formerOff = former.powerOff(120_000)
     await sim.clock.sleep(60_000)
     const request = StartRestoreRequest.create({ volume: 'files', node: a!.name, force: true })
@@ -310,7 +311,11 @@ test.serial('the remedy does not date a copy by the return of its host', (t) =>
     const off = a!.powerOff(120_000)
     await sim.clock.sleep(60_000)
     const { remedy } = unavailability(new VolumeIndex(sim.view()), volumeOf(sim))!
-    t.true(remedy.includes(`copy of unknown age with \`shoal volume adopt --retired files ${former.name}\``), remedy)
+    const [, time] =
+      new RegExp(`its home failed at about (\\S+), with \`shoal volume adopt --retired files ${former.name}\``).exec(
+        remedy,
+      ) ?? []
+    t.true(Math.abs(Date.parse(time!) - failedMs) < 30_000, remedy)
     await off
   }),
 )

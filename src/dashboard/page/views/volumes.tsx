@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import { goDuration } from '../../../common/duration.js'
+import { isAutomatic, type ProtectionCondition, type ProtectionJson } from '../../../common/volume-protection.js'
 import type { FailoverJson, StandbyJson, StandbyState } from '../../../common/volume-standby.js'
 import { Empty, Page, Result } from '../components/layout.js'
 import { Table } from '../components/table.js'
@@ -14,18 +15,38 @@ interface NodeName {
   readonly Hostname: string
 }
 
+/** In bytes. */
+interface FileSystem {
+  readonly Size: number
+  readonly Used: number
+  readonly Available: number
+  readonly Error?: string
+}
+
 interface Volume {
   readonly Name: string
   readonly Status: string
   readonly Home: NodeName | null
   readonly Services: readonly string[]
   readonly LastBackup: string | null
-  readonly Copies: readonly (NodeName & { readonly State: string })[]
+  readonly Copies: readonly (NodeName & { readonly State: string; readonly FileSystem?: FileSystem })[]
   readonly Move: { readonly Progress: { readonly ReceivedBytes: number; readonly TotalBytes: number } | null } | null
   readonly LastMove: { readonly Error: string } | null
-  /** Both are missing in the response of an older manager. */
+  /** These are missing in the response of an older manager. */
   readonly Standby?: StandbyJson | null
   readonly LastFailover?: FailoverJson | null
+  readonly Protection?: ProtectionJson | null
+  readonly Group?: string | null
+  readonly Members?: readonly string[]
+}
+
+const PROTECTION_TONES: Readonly<Record<ProtectionCondition, Tone>> = {
+  protected: 'ok',
+  manual: 'neutral',
+  'backup only': 'neutral',
+  unprotected: 'neutral',
+  'failing over': 'progress',
+  'needs an operator': 'error',
 }
 
 const STANDBY_TONES: Readonly<Record<StandbyState, Tone>> = {
@@ -50,11 +71,13 @@ export function VolumesPage({ cluster }: { cluster: Cluster }): VNode {
           ) : (
             <Table
               label="Volumes"
-              rows={Volumes}
+              rows={withGroups(Volumes)}
               keyOf={(volume) => volume.Name}
               columns={{
-                Name: (volume) => <strong>{volume.Name}</strong>,
+                Name: nameCell,
+                ...(Volumes.some((volume) => volume.Protection) && { Protection: protectionCell }),
                 Status: statusCell,
+                ...(Volumes.some(fileSystemOf) && { Usage: usageCell }),
                 Node: nodesCell,
                 ...(Volumes.some((volume) => volume.Standby) && { Standby: standbyCell }),
                 'Used by': (volume) => <ServiceLinks names={volume.Services} />,
@@ -65,6 +88,75 @@ export function VolumesPage({ cluster }: { cluster: Cluster }): VNode {
         }
       </Result>
     </Page>
+  )
+}
+
+/** One row for each group, in place of those of its members. */
+function withGroups(volumes: readonly Volume[]): Volume[] {
+  const rows = new Map<string, Volume>()
+  for (const volume of volumes) {
+    const Name = volume.Group ?? volume.Name
+    rows.set(Name, {
+      ...volume,
+      Name,
+      Services: [...new Set([...(rows.get(Name)?.Services ?? []), ...volume.Services])],
+    })
+  }
+  return [...rows.values()]
+}
+
+const Name = ({ name }: { name: string }): VNode => <bdi class="volume-name">{name}</bdi>
+
+const nameCell = (volume: Volume): VNode => (
+  <>
+    <strong>
+      <Name name={volume.Name} />
+    </strong>
+    {volume.Members?.map((member) => (
+      <span key={member} class="detail muted">
+        <Name name={member} />
+      </span>
+    ))}
+  </>
+)
+
+function protectionCell({ Protection }: Volume): VNode {
+  if (!Protection) return <None />
+  const { Condition, Reason, Since, Lost } = Protection
+  return (
+    <>
+      <span class="inline-list">
+        <Badge status={{ tone: Lost ? 'error' : PROTECTION_TONES[Condition], label: Condition }} />
+        {Since && (
+          <span class="muted small">
+            <Time at={Since} />
+          </span>
+        )}
+      </span>
+      <span class="detail muted">{capitalized(Reason)}</span>
+    </>
+  )
+}
+
+const fileSystemOf = ({ Home, Copies }: Volume): FileSystem | undefined =>
+  Copies.find((copy) => copy.FileSystem && (Home === null || copy.NodeID === Home.NodeID))?.FileSystem
+
+function usageCell(volume: Volume): VNode {
+  const fileSystem = fileSystemOf(volume)
+  if (!fileSystem) return <None />
+  const { Size, Used, Available } = fileSystem
+  if (fileSystem.Error) return <Badge status={{ tone: 'error', label: 'failed' }} />
+  const percent = Math.floor((100 * Used) / Math.max(1, Used + Available))
+  return (
+    <>
+      <span class="task-meter">
+        <Meter value={percent} max={100} tone={percent >= 80 ? 'warning' : 'ok'} />
+        {percent}%
+      </span>
+      <span class="detail muted volume-size">
+        {bytesText(Used)} of {bytesText(Size)}
+      </span>
+    </>
   )
 }
 
@@ -93,9 +185,9 @@ const lossText = ({ MaxLossSeconds }: FailoverJson): string =>
     ? 'no bound on the loss is known'
     : `at most ${secondsText(MaxLossSeconds)} of writes were lost`
 
-function standbyCell({ Standby }: Volume): VNode {
+function standbyCell({ Standby, Protection }: Volume): VNode {
   if (!Standby) return <None />
-  const { NodeID, Hostname, State, AgeSeconds, Armed } = Standby
+  const { NodeID, Hostname, State, AgeSeconds } = Standby
   return (
     <>
       <span class="inline-list">
@@ -104,9 +196,11 @@ function standbyCell({ Standby }: Volume): VNode {
       </span>
       <span class="detail muted">
         {AgeSeconds !== null && `${secondsText(AgeSeconds)} behind, `}
-        {Armed ? 'automatic failover is armed' : 'no automatic failover'}
+        {isAutomatic(Standby, Protection) ? 'automatic failover is armed' : 'no automatic failover'}
       </span>
-      {Standby.Error && <span class="detail muted">{capitalized(Standby.Error)}</span>}
+      {Standby.Error && !Protection?.Reason.includes(Standby.Error) && (
+        <span class="detail muted">{capitalized(Standby.Error)}</span>
+      )}
     </>
   )
 }

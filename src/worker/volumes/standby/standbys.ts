@@ -1,9 +1,21 @@
 import { VolumeState as CreationState, StandbyStatus, type Volume } from '#proto'
-import { standbyAgeMaxMs, standbyIntervalMs, unavailable } from '../../../common/index.js'
+import {
+  failoverMaxLossMs,
+  standbyAgeMaxMs,
+  standbyIntervalMs,
+  type Timer,
+  unavailable,
+} from '../../../common/index.js'
+import { expectedRefusal } from '../../../common/volume-failover.js'
 import { nameOf } from '../volume-state.js'
 import { type StandbyImageModules, StandbyImages } from './images.js'
 import { type ReceiverModules, SnapshotReceiver } from './receiver.js'
 import { type SenderModules, SnapshotSender } from './sender.js'
+
+/** How often a standby compares its age with `shoal.failover.max-loss`, in ms. */
+const AGE_CHECK_MS = 1000
+/** It reports a refusal this much earlier, in ms, so that the managers have stored it by the time it applies. */
+const REPORT_LEAD_MS = 3000
 
 /** How long ago a standby on this node requested its newest snapshot. */
 export interface StandbyAge {
@@ -18,6 +30,7 @@ export class Standbys {
   readonly #images: StandbyImages
   /** By copy id. */
   readonly #receivers = new Map<string, SnapshotReceiver>()
+  #ageCheck: Timer | null = null
 
   constructor(private readonly modules: SenderModules & ReceiverModules & StandbyImageModules) {
     this.#sender = new SnapshotSender(modules)
@@ -32,6 +45,10 @@ export class Standbys {
     this.#images.keep(volumes.flatMap(({ standby }) => (standby?.nodeId === nodeId ? standby.images : [])))
     for (const [copyId, receiver] of [...this.#receivers])
       if (!copyIds.has(copyId) && this.#receivers.delete(copyId)) await receiver.stop()
+    if (this.#receivers.size === 0) {
+      this.#ageCheck?.cancel()
+      this.#ageCheck = null
+    }
     await this.#sender.retain(copyIds)
   }
 
@@ -46,6 +63,7 @@ export class Standbys {
     // A former home's copy is first retired, or becomes the standby copy.
     if (!known && copies.get(nameOf(volume))?.cluster?.volumeId !== volume.id)
       this.#receivers.set(standby.copyId, new SnapshotReceiver(volume, this.modules))
+    this.#ageCheck ??= this.#checkAges()
   }
 
   /** Call it whenever the volumes were measured. Never rejects. */
@@ -88,8 +106,32 @@ export class Standbys {
         error: error?.message ?? '',
         isHomeError: error?.code === 'homeFailed',
         sealedBy: copies.snapshots.newest(copyId)?.sealedBy ?? '',
+        failoverRefusal: volume ? this.#failoverRefusal(volume) : null,
         imageError: this.#images.errorOf(volume?.standby?.images ?? []),
       })
+    })
+  }
+
+  /** Null if the question does not arise. */
+  #failoverRefusal({ spec, standby }: Volume): string | null {
+    const { clock, copies } = this.modules
+    const [limitMs, newest] = [
+      failoverMaxLossMs(spec?.annotations?.labels),
+      copies.snapshots.newest(standby?.copyId ?? ''),
+    ]
+    if (limitMs === 0 || newest === null) return null
+    const { requestedMs } = newest
+    return expectedRefusal(requestedMs === null ? null : clock.monotonic() - requestedMs + REPORT_LEAD_MS, limitMs)
+  }
+
+  /** A transfer that hangs causes no other report. */
+  #checkAges(): Timer {
+    const { clock, state, onStatus } = this.modules
+    let last = ''
+    return clock.every(AGE_CHECK_MS, () => {
+      const refusals = JSON.stringify([...state.volumes.values()].map((volume) => this.#failoverRefusal(volume)))
+      if (refusals !== last) onStatus()
+      last = refusals
     })
   }
 

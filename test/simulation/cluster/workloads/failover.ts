@@ -1,5 +1,5 @@
 // A writer whose volume fails over automatically, and the faults of docs/reference/failover.md.
-import { MoveVolumeRequest, Placement, type Volume } from '#proto'
+import { MoveVolumeRequest, Placement, type Volume, ProtectionState } from '#proto'
 import { equal, isLostNode } from '../../../../src/manager/objects/index.js'
 import { createService, untilAvailable, updateService } from '../commands.js'
 import type { Check, Workload } from '../contract.js'
@@ -8,6 +8,7 @@ import type { LeaseEvent } from '../model/leases.js'
 import type { Simulation } from '../simulation.js'
 import { failOver } from './standby.js'
 import { eventCheck } from './tasks.js'
+import { Snapshots } from '../model/snapshots.js'
 
 /** The service and its volume. */
 export const CARTS = 'carts'
@@ -70,6 +71,18 @@ async function during({ leases }: Host, fault: 'blocked' | 'readOnly', time: Pro
   leases[fault]--
 }
 
+/** The failures of a home whose volume was protected, after which it has not failed over. */
+class MissedFailovers {
+  readonly times: { readonly beganMs: number; readonly endedMs: number }[] = []
+}
+
+async function failHome(sim: Simulation, fail: () => Promise<unknown>): Promise<void> {
+  const [{ protection, generation }, beganMs] = [carts(sim), sim.clock.now()]
+  await fail()
+  if (protection?.state === ProtectionState.PROTECTION_PROTECTED && carts(sim).generation === generation)
+    sim.state(MissedFailovers).times.push({ beganMs, endedMs: sim.clock.now() })
+}
+
 type Fault = (pair: Pair, ms: number) => Promise<unknown>
 
 /** None of these may stop the writer. */
@@ -84,9 +97,15 @@ export const HARMLESS_FAULTS: Record<string, Fault> = {
 
 const FAULTS: Record<string, Fault> = {
   ...HARMLESS_FAULTS,
-  'home power-off': ({ home }, ms) => home.powerOff(OUTAGE_MS + ms),
-  'home isolation': ({ home }, ms) => home.isolate(OUTAGE_MS + ms),
+  'home power-off': ({ home }, ms) => failHome(home.sim, () => home.powerOff(OUTAGE_MS + ms)),
+  'home isolation': ({ home }, ms) => failHome(home.sim, () => home.isolate(OUTAGE_MS + ms)),
   'home returns as the wait ends': ({ home }, ms) => home.isolate(17_000 + (ms % 7000)),
+  async 'home loss with full volume'({ sim, home }, ms) {
+    sim.state(Snapshots).usage.set(CARTS, 92)
+    await sim.clock.sleep(30_000 + ms)
+    await failHome(sim, () => home.powerOff(OUTAGE_MS))
+    sim.state(Snapshots).usage.delete(CARTS)
+  },
   'read-only volume': ({ sim, home }, ms) => during(home, 'readOnly', sim.clock.sleep(OUTAGE_MS + ms)),
   'home loss with stale standby': ({ sim, home }) =>
     Promise.all([home.killDaemon(OUTAGE_MS), sim.clock.sleep(70_000).then(() => home.powerOff(OUTAGE_MS))]),
@@ -193,8 +212,19 @@ const available: Check = {
     }),
 }
 
+const failsOverIfProtected: Check = {
+  name: 'protected',
+  end(sim, fail) {
+    const { faults, commands } = sim.observations
+    for (const { beganMs, endedMs } of sim.state(MissedFailovers).times) {
+      const steps = [...faults, ...commands].filter((s) => s.beganMs <= endedMs && s.endedMs > beganMs - 10_000)
+      if (steps.length <= 1) fail('the volume was protected, but has not failed over when its home alone failed')
+    }
+  },
+}
+
 export const failover: Workload = {
-  features: ['failover'],
+  features: ['failover', 'protection'],
   async setUp(sim) {
     // A copy on the only manager is not armed.
     const placement = Placement.create({ constraints: sim.host('m2') ? [] : ['node.hostname!=m1'] })
@@ -226,6 +256,7 @@ export const failover: Workload = {
     fenced,
     withinBound,
     available,
+    failsOverIfProtected,
     {
       name: 'armed-again',
       end(sim, fail) {
@@ -237,5 +268,5 @@ export const failover: Workload = {
   explains: (sim, { kind, subject }) =>
     subject.name === CARTS &&
     (['volume_failed_over', 'crash_loop'].includes(kind) ||
-      (kind === 'failover_unarmed' && sim.raft.members.length < 3)),
+      (['failover_unarmed', 'protection_lost'].includes(kind) && sim.raft.members.length < 3)),
 }

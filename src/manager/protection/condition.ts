@@ -1,0 +1,184 @@
+// What would happen to a volume's data if its home failed now. The rules are those of ../volumes and ../failover. Pure.
+
+import { FailoverRequest, type Node, ProtectionState, type Timestamp, type Volume, VolumeProtection } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
+import { failoverMaxLossMs, MAX_LOSS_LABEL, standbyAgeMaxMs } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { expectedRefusal } from '../../common/volume-failover.js'
+import { armingObstacle, wantsFailover } from '../failover/obstacles.js'
+import { fenceReport, reportedText } from '../failover/reports.js'
+import { claimHolders, clusterMs, hostnameOf, isLostNode, lastBackupMs, managersSupport } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
+import { isHomeWorking, newerCopyNode, unavailability } from '../volumes/availability.js'
+import { standbyObstacle, standbyStatus, VolumeIndex, volumeName } from '../volumes/index.js'
+import { standbyProblem } from '../volumes/standby-problems.js'
+import { wantsStandby } from '../volumes/standby-state.js'
+
+/** The name in `common/features.ts`. */
+const VOLUME_PROTECTION = 'volume-protection'
+
+/** A home whose lease has not expired this long after it went down still runs, in ms. */
+const FAILOVER_MAX_MS = 3 * 60_000
+/** How long a new standby may take for the writes that were made during its first copy, in ms. */
+const CATCH_UP_MS = 30 * 60_000
+/** After this long, in ms, a loss of protection lasts until the protection is back, and not only its cause. */
+const LASTING_LOSS_MS = 30_000
+/** How late a standby of Shoal 0.3.0 reports that it is behind, in ms. */
+const OLD_REPORT_DELAY_MS = 10_000
+const REASON_CHARS_MAX = 500
+
+const {
+  PROTECTION_PROTECTED: PROTECTED,
+  PROTECTION_MANUAL: MANUAL,
+  PROTECTION_BACKUP_ONLY: BACKUP_ONLY,
+  PROTECTION_UNPROTECTED: UNPROTECTED,
+  PROTECTION_FAILING_OVER: FAILING_OVER,
+  PROTECTION_NEEDS_OPERATOR: NEEDS_OPERATOR,
+} = ProtectionState
+
+interface Verdict {
+  readonly state: ProtectionState
+  /** It has no age or other figure that changes by itself, since each change is a write. */
+  readonly reason: string
+  /** Whether something prevents what the labels ask for. Not set while that is only being set up. */
+  readonly isPrevented?: boolean
+}
+
+interface Context {
+  readonly view: ReadView
+  readonly index: VolumeIndex
+  readonly now: Timestamp
+  /** False until an upgrade is finalized, and while a manager would drop the condition. */
+  readonly isStored: boolean
+}
+
+export const protectionContext = ({ view, now }: Pick<Context, 'view' | 'now'>): Context => ({
+  view,
+  now,
+  index: new VolumeIndex(view),
+  isStored: managersSupport(view, VOLUME_PROTECTION),
+})
+
+/** For readers: the stored condition. If there is none, it is decided here, without `since`. */
+export const protectionOf = (context: Context, volume: Volume): VolumeProtection =>
+  (context.isStored && volume.protection) || { ...decideProtection(context, volume), since: null }
+
+/** The condition that the leader stores; null if it may not store one yet. */
+export const protectionToStore = (context: Context, volume: Volume): VolumeProtection | null =>
+  volume.group === '' && context.isStored ? decideProtection(context, volume) : null
+
+function decideProtection(context: Context, volume: Volume): VolumeProtection {
+  const { view, now } = context
+  const last = volume.protection
+  const { state, reason, isPrevented } = afterFailure(context, volume) ?? beforeFailure(context, volume)
+  const isAsLabelled = !wantsStandby(volume) || state === PROTECTED || (state === MANUAL && !wantsFailover(volume))
+  const hasLasted = last?.lostSince && clusterMs(now) - clusterMs(last.lostSince) >= LASTING_LOSS_MS
+  const isLost = !isAsLabelled && (hasLasted || (isPrevented && !isInMaintenance(view, volume)))
+  return VolumeProtection.create({
+    state,
+    reason: printable(reason, REASON_CHARS_MAX),
+    since: last?.state === state ? last.since : now,
+    lostSince: isLost ? (last?.lostSince ?? now) : null,
+  })
+}
+
+/** Null while the home works. */
+function afterFailure({ view, index, now }: Context, volume: Volume): Verdict | null {
+  const { lease, homeHostname } = volume
+  const needsOperator = (reason: string): Verdict => ({ state: NEEDS_OPERATOR, reason })
+  if (volume.home === '') return null
+  if (lease?.refusal) return needsOperator(`it does not fail over from ${homeHostname}: ${lease.refusal}`)
+  const standby = standbyWithSnapshot(view, volume)
+  if (standby && lease && lease.request !== FailoverRequest.FAILOVER_NONE)
+    return { state: FAILING_OVER, reason: `${hostnameOf(standby)} is taking over from ${homeHostname}` }
+  const [isWorking, hasNewerCopy] = [isHomeWorking(index, volume), newerCopyNode(index, volume) !== null]
+  if (isWorking && !hasNewerCopy) return null
+  const failure = `it ${unavailability(index, volume)?.cause ?? `has a failed file system on ${homeHostname}`}`
+  if (!standby || isWorking) return needsOperator(failure)
+  if (!volume.isArmed)
+    return needsOperator(`${failure}; \`shoal volume failover ${volumeName(volume)}\` uses its standby`)
+  const obstacle = standbyObstacle(view, index, volume)
+  if (obstacle) return needsOperator(`${failure}; its tasks could not run on ${hostnameOf(standby)}: ${obstacle}`)
+  const home = view.get('node', volume.home)
+  const downMs = clusterMs(home && isLostNode(home) ? home.meta?.updatedAt : now)
+  // The snapshot also ages after the failure, which does not count.
+  const lostSince = volume.protection?.lostSince
+  const refusal =
+    lostSince && downMs - clusterMs(lostSince) >= LASTING_LOSS_MS && standbyStatus(view, volume)!.failoverRefusal
+  if (refusal) return needsOperator(`${failure}; ${reportedText(refusal)}`)
+  if (clusterMs(now) - downMs > FAILOVER_MAX_MS)
+    return needsOperator(`${failure}, but still renews its lease: check its shoald`)
+  return { state: FAILING_OVER, reason: `${failure}; ${hostnameOf(standby)} can take over when the lease has expired` }
+}
+
+function beforeFailure(context: Context, volume: Volume): Verdict {
+  const { view, index } = context
+  const standby = standbyWithSnapshot(view, volume)
+  const problem = standbyProblem(view, index, volume)
+  if (standby === null)
+    return {
+      state: lastBackupMs(view, volumeName(volume)) === null ? UNPROTECTED : BACKUP_ONLY,
+      reason: problem ? `it ${problem.cause}` : whyNoSnapshot(view, volume),
+      isPrevented: problem !== null,
+    }
+  if (!wantsFailover(volume))
+    return { state: MANUAL, reason: problem ? `it ${problem.cause}` : `it has no label ${MAX_LOSS_LABEL}` }
+  return (
+    failoverObstacle(context, volume, standby) ?? {
+      state: PROTECTED,
+      reason: `it would fail over to ${hostnameOf(standby)} automatically`,
+    }
+  )
+}
+
+function whyNoSnapshot(view: ReadView, volume: Volume): string {
+  if (!wantsStandby(volume)) return 'it has no standby'
+  const node = view.get('node', volume.standby?.nodeId ?? '')
+  if (node === null) return 'it has no standby yet'
+  return `its standby on ${hostnameOf(node)} ${isLostNode(node) ? 'is down' : 'has no snapshot yet'}`
+}
+
+/** Why the standby would not take over by itself; null if it would. */
+function failoverObstacle({ view, index, now }: Context, volume: Volume, standby: Node): Verdict | null {
+  const manual = (reason: string, isPrevented = true): Verdict => ({ state: MANUAL, reason, isPrevented })
+  const host = hostnameOf(standby)
+  const unfit = standbyObstacle(view, index, volume)
+  if (unfit) return manual(`its tasks could not run on ${host}: ${unfit}`, volume.move === null)
+  const unarmed = armingObstacle(view, volume) || reportedText(fenceReport(view, volume)?.obstacle ?? '')
+  if (unarmed) return manual(unarmed)
+  const { failoverRefusal, isBehind, error } = standbyStatus(view, volume)!
+  if (failoverRefusal) {
+    const last = volume.protection
+    const isCatchingUp =
+      error === '' &&
+      last !== null &&
+      last.state !== PROTECTED &&
+      last.lostSince === null &&
+      clusterMs(now) - clusterMs(last.since) < CATCH_UP_MS
+    const reason = reportedText(error ? `${failoverRefusal}: ${error}` : failoverRefusal)
+    return manual(reason, !isCatchingUp && volume.move === null)
+  }
+  if (!volume.isArmed) return manual('it is being armed', false)
+  if (failoverRefusal === '') return null
+  // An older standby reports only whether it is behind.
+  const labels = volume.spec?.annotations?.labels
+  if (!isBehind && !expectedRefusal(standbyAgeMaxMs(labels) + OLD_REPORT_DELAY_MS, failoverMaxLossMs(labels)))
+    return null
+  return manual(
+    `${host} does not report whether it is within ${MAX_LOSS_LABEL}, which needs ${versionNeededFor(VOLUME_PROTECTION)}`,
+    isBehind,
+  )
+}
+
+/** The standby's node, if `shoal volume failover` could use it. */
+function standbyWithSnapshot(view: ReadView, volume: Volume): Node | null {
+  const node = view.get('node', volume.standby?.nodeId ?? '')
+  return !isLostNode(node) && standbyStatus(view, volume)?.hasSnapshot ? node : null
+}
+
+/** Whether a reboot or an upgrade has a node that the failover needs. It reports a node that does not return. */
+function isInMaintenance(view: ReadView, { home, standby }: Volume): boolean {
+  const managers = view.list('node').flatMap((node) => (node.managerStatus ? node.id : []))
+  const claims = [home, standby?.nodeId ?? home, ...managers].map((id) => `node/${id}` as const)
+  return claimHolders(view, 'move', claims).length > 0
+}

@@ -1,0 +1,26 @@
+import type { Timestamp, VolumeProtection } from '#proto'
+import type { ReadView } from '../store/contract.js'
+import { listHomed, memberNames, volumeName } from '../volumes/index.js'
+import { serviceNames } from '../volumes/listing.js'
+import { protectionContext, protectionOf } from './condition.js'
+
+/** A group, or a volume that has a home and is in none. */
+export interface ProtectionSummary {
+  readonly name: string
+  /** Empty unless it is a group. */
+  readonly members: readonly string[]
+  /** The names of the services that mount it. */
+  readonly services: readonly string[]
+  readonly protection: VolumeProtection
+}
+
+/** For `shoal stack status` and metrics. */
+export function listProtection({ view, now }: { view: ReadView; now: Timestamp }): ProtectionSummary[] {
+  const context = protectionContext({ view, now })
+  return listHomed(view).map((volume) => ({
+    name: volumeName(volume),
+    members: volume.isGroup ? memberNames(view, volume) : [],
+    services: serviceNames(context.index, memberNames(view, volume)),
+    protection: protectionOf(context, volume),
+  }))
+}
