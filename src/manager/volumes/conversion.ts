@@ -2,7 +2,7 @@
 import type { Volume, VolumeMove } from '#proto'
 import { conflict } from '../../common/index.js'
 import type { ReadView } from '../store/contract.js'
-import { asGroup, type GroupChange, groupChange, groupChanges, withLabels } from './groups.js'
+import { asGroup, type GroupChange, groupChange, groupChanges, hasNoData, withLabels } from './groups.js'
 import { listOf, newVolume, volumeWithHome } from './homes.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
 import type { VolumeIndex } from './volume-index.js'
@@ -25,7 +25,10 @@ export interface Conversion {
  */
 export function conversionOf(view: ReadView, index: VolumeIndex, name: string, newId: () => string): Conversion | null {
   if (groupChange(index, name) === null) return null
-  const changes = connected(groupChanges(index), name)
+  const changes = connected(
+    groupChanges(index).filter((change) => !hasNoData(index, change)),
+    name,
+  )
   if (changes.length === 0) return null
   const groups = [...new Set(changes.flatMap(({ from, to }) => [from, to]))].filter(Boolean)
   const volumes = changes.map(({ name, from, to, labels }): MovePart => {

@@ -69,18 +69,22 @@ export function isChangingGroup(index: VolumeIndex, name: string): boolean {
   return change !== null && hasNoData(index, change) && managersSupport(index.view, VOLUME_GROUPS)
 }
 
+/** A group that is being dissolved gets no new copy, so what a new member wrote meanwhile would be lost. */
+const canChangeAtOnce = (index: VolumeIndex, change: GroupChange): boolean =>
+  hasNoData(index, change) && !volumeObject(index.view, change.to)?.move?.isDissolving
+
 /** Adds the volumes without data to their groups, and removes the groups that have no members. */
 export function* planGroups(
   index: VolumeIndex,
   newVolume: (name: string, labels: Labels) => Volume,
 ): Iterable<(tx: Transaction) => void> {
-  const changes = groupChanges(index).filter((change) => hasNoData(index, change))
+  const changes = groupChanges(index).filter((change) => canChangeAtOnce(index, change))
   if (changes.length > 0)
     yield (tx) => {
       const present = new VolumeIndex(tx)
       for (const { name } of changes) {
         const change = groupChange(present, name)
-        if (change && hasNoData(present, change)) changeGroup(tx, change, newVolume)
+        if (change && canChangeAtOnce(present, change)) changeGroup(tx, change, newVolume)
       }
     }
   for (const group of index.view.list('volume'))
