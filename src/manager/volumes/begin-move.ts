@@ -65,8 +65,10 @@ export function beginMove(
   // Without a named node, as for a drain, every volume stays in its group.
   const conversion = wanted && conversionOf(tx, index, name, newId)
   const first = conversion ? conversion.parts[0]!.volume : volumeWithHome(tx, name, newId)
-  const move = requestedMove(first) ?? requestedMove(findVolume(tx, name) ?? first)
-  if (move !== null && queuedId === undefined && (wanted === null || wanted.id === move.target)) {
+  const move = requestedMove(first)
+  // One that has begun before the label was changed leaves the volume in its group.
+  const isSameKind = !conversion || !first.move || first.move.group === conversion.parts[0]!.group
+  if (move !== null && isSameKind && queuedId === undefined && (wanted === null || wanted.id === move.target)) {
     const moving = tx.list('volume').filter((v) => requestedMove(v)?.id === move.id)
     return MoveVolumeResponse.create({
       id: move.id,
