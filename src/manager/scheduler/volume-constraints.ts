@@ -1,13 +1,13 @@
-import { type Node, NodeState, type Task } from '#proto'
+import { NodeState, type Task } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
-import { hasFeature, holdsNode, hostnameOf, isLostNode, isWanted, matchesConstraints } from '../objects/index.js'
+import { hasFeature, holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
 import type { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { placeGroup } from '../placement/placement.js'
 import type { ReadView } from '../store/contract.js'
 import { VOLUME_HOMES } from '../volumes/contract.js'
 import { lackOfSpace } from '../volumes/free-space.js'
-import { groupObstacle } from '../volumes/groups.js'
+import { groupHomeObstacle } from '../volumes/groups.js'
 import type { VolumeConstraint } from '../volumes/placement.js'
 import { sizeObstacle } from '../volumes/sizes.js'
 
@@ -75,11 +75,6 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
       return preferred(task, constraint, state) ?? bestOf(all, task, state)
   }
 }
-
-const groupHomeObstacle = (node: Node, constraints: readonly string[]): string | null =>
-  matchesConstraints(constraints, node)
-    ? groupObstacle(node)
-    : `${hostnameOf(node)} does not meet the constraints of the group's other services`
 
 /** Null if the task has to leave its data. */
 function preferred(

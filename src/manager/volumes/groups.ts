@@ -3,7 +3,7 @@ import { CopyState, type Node, type Volume, VolumeOrigin } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, labelledSizeBytes, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
 import { groupLabels, labelledGroup, memberLabels, VOLUME_GROUPS } from '../../common/volume-group.js'
-import { hasFeature, hostnameOf, managersSupport, stackOf } from '../objects/index.js'
+import { hasFeature, hostnameOf, managersSupport, matchesConstraints, stackOf } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
@@ -159,6 +159,12 @@ export const groupObstacle = (node: Node): string | null =>
   hasFeature(node, VOLUME_GROUPS)
     ? null
     : `${hostnameOf(node)} runs a Shoal without volume groups: upgrade it to ${versionNeededFor(VOLUME_GROUPS)}`
+
+/** The same for the home of a new group, whose services have these constraints. */
+export const groupHomeObstacle = (node: Node, constraints: readonly string[]): string | null =>
+  matchesConstraints(constraints, node)
+    ? groupObstacle(node)
+    : `${hostnameOf(node)} does not meet the constraints of the group's other services`
 
 /** @throws conflict `nodeTooOld` */
 export function requireGroupNode(node: Node): void {

@@ -5,7 +5,7 @@ import type { ReadView, Transaction } from '../store/contract.js'
 import { isOutdated, nodeUnavailability, type Unavailability, unavailability } from './availability.js'
 import type { VolumeUse } from './contract.js'
 import { groupConstraints } from './group-checks.js'
-import { isChangingGroup } from './groups.js'
+import { groupHomeObstacle, isChangingGroup } from './groups.js'
 import { ambiguousMessage, labelsOf, newVolume, saveVolume, withNewCopy } from './homes.js'
 import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
@@ -60,8 +60,8 @@ export class VolumePlacement {
     const changing = volumeUses(task).find((use) => use.group !== null && isChangingGroup(this.#index, use.name))
     if (changing) return wait(changing.name, { cause: 'is changing its group', remedy: '' })
     let found: VolumeConstraint = NONE
-    for (const use of this.#homeUses(task, service)) {
-      const next = this.#homeConstraint(task, use)
+    const constraints = this.#homeUses(task, service).map((use) => this.#homeConstraint(task, use))
+    for (const next of constraints) {
       if (next.kind === 'wait') return next
       if (found.kind === 'newHome' && next.kind === 'newHome') {
         const name: string = found.excluded.length > 0 ? found.name : next.name
@@ -79,6 +79,7 @@ export class VolumePlacement {
           remedy: `bring them together with \`shoal volume move ${next.name} ${hostnameOf(found.node)}\``,
         })
     }
+    if (found.kind === 'home') return newGroupObstacle(constraints, found) ?? found
     return found.kind === 'none' ? this.#preference(task, service) : found
   }
 
@@ -221,6 +222,20 @@ export class VolumePlacement {
     const external = new Set(this.#index.externalNodes(name).map((node) => node.id))
     return this.#index.dataNodes(name).flatMap((id) => (external.has(id) ? [] : (this.view.get('node', id) ?? [])))
   }
+}
+
+/** A new group gets the home of the task's other volume, so that node has to suit it. */
+function newGroupObstacle(
+  constraints: readonly VolumeConstraint[],
+  home: { readonly node: Node; readonly name: string },
+): VolumeConstraint | null {
+  for (const group of constraints) {
+    if (group.kind !== 'newHome' || !group.groupConstraints) continue
+    const obstacle = groupHomeObstacle(home.node, group.groupConstraints)
+    if (obstacle)
+      return wait(group.name, { cause: `has to be on the node of volume ${home.name}, but ${obstacle}`, remedy: '' })
+  }
+  return null
 }
 
 const wait = (name: string, { cause, remedy }: Unavailability): VolumeConstraint => ({
