@@ -8,7 +8,7 @@ import {
   type VolumeRequest,
   VolumeState,
 } from '#proto'
-import { notFound } from '../../common/index.js'
+import { conflict, notFound } from '../../common/index.js'
 import { hostnameOf, isIncompleteCopy, lookUp } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isHomeWorking } from './availability.js'
@@ -16,6 +16,7 @@ import { requireNoMember } from './conversion.js'
 import { asGroup, asMember, requireGroupNode } from './groups.js'
 import {
   labelsOf,
+  listOf,
   newVolume,
   requireHomeAllowed,
   requireNoMove,
@@ -23,8 +24,9 @@ import {
   saveVolume,
   withNewCopy,
 } from './homes.js'
-import { memberNames, volumeName, volumeObject } from './lookup.js'
+import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
 import { nodesWithLaterCopy } from './reported-copies.js'
+import { standbyStatus } from './standby-state.js'
 import { VolumeIndex } from './volume-index.js'
 
 /**
@@ -46,13 +48,9 @@ export function adoptVolume(tx: Transaction, { name, nodeId, retired }: VolumeRe
   const retiredCopies = copiesOn(CopyState.COPY_RETIRED).sort((a, b) => (a.id < b.id ? -1 : 1))
   const newestRetired = retiredCopies.findLast((copy) => !isIncompleteCopy(tx, copy)) ?? retiredCopies.at(-1)
   const copy = retired ? newestRetired : copiesOn(CopyState.COPY_ACTIVE)[0]
-  // A copy of the group that has the member is newer than any of its own.
-  if (
-    group &&
-    copiesOn(retired ? CopyState.COPY_RETIRED : CopyState.COPY_ACTIVE, known!.group).some((c) =>
-      c.members.includes(name),
-    )
-  )
+  const hasNewerData = ({ id, members }: VolumeCopy): boolean =>
+    members.includes(name) && (!retired || id > (copy?.id ?? ''))
+  if (group && copiesOn(retired ? CopyState.COPY_RETIRED : CopyState.COPY_ACTIVE, known!.group).some(hasNewerData))
     requireNoMember(known, (of) => `shoal volume adopt ${retired ? '--retired ' : ''}${of} ${host}`)
   if (copy === undefined)
     throw notFound(
@@ -82,11 +80,26 @@ export function adoptVolume(tx: Transaction, { name, nodeId, retired }: VolumeRe
     withNewCopy(index, { ...(isGroup ? asGroup(bare) : bare), group: '' }, { node, ...next }),
   )
   if (isGroup && copy.members.length > 0) matchMembers(tx, volume, { node, members: copy.members }, newId)
+  if (isGroup && memberNames(tx, volume).length === 0)
+    throw conflict(
+      'groupWithoutMembers',
+      `the members of that copy of ${name} (${listOf(copy.members)}) have left the group, and their later data is not lost: see \`shoal volume ls --cluster\``,
+    )
+  if (group) dissolveIfEmpty(tx, group, newId)
+}
+
+/** Its home retires the copy, and the group can be formed again while that node is down. */
+function dissolveIfEmpty(tx: Transaction, group: Volume, newId: () => string): void {
+  if (memberNames(tx, group).length > 0) return
+  saveVolume(
+    tx,
+    withNewCopy(new VolumeIndex(tx), group, { node: null, origin: VolumeOrigin.ORIGIN_EMPTY, copyId: newId() }),
+  )
 }
 
 /**
  * Makes the members of a group those that its new copy has. One that the copy lacks leaves, and its tasks wait for its data
- * instead of starting without. One that has left since comes back only if its own data is lost.
+ * instead of starting without. One that has left since comes back only if its later data is lost.
  */
 export function matchMembers(
   tx: Transaction,
@@ -100,9 +113,13 @@ export function matchMembers(
   for (const name of memberNames(tx, group).filter((member) => !members.includes(member)))
     saveVolume(tx, { ...next(volumeObject(tx, name)!, node), group: '', state: VolumeState.VOLUME_CREATED })
   for (const name of members) {
-    const own = volumeObject(tx, name)
-    if (own ? own.isGroup || own.group !== '' || own.move || isHomeWorking(index, own) : index.copies(name).length > 0)
+    const [own, homed] = [volumeObject(tx, name), findVolume(tx, name)]
+    if (own?.isGroup || homed?.id === group.id || (homed ? hasData(index, homed) : index.copies(name).length > 0))
       continue
     saveVolume(tx, asMember(own ? next(own, null) : newVolume(newId(), name, labelsOf(index, name)), volumeName(group)))
+    if (homed?.isGroup) dissolveIfEmpty(tx, homed, newId)
   }
 }
+
+const hasData = (index: VolumeIndex, volume: Volume): boolean =>
+  volume.move !== null || isHomeWorking(index, volume) || Boolean(standbyStatus(index.view, volume)?.hasSnapshot)

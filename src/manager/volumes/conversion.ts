@@ -37,7 +37,10 @@ export function conversionOf(view: ReadView, index: VolumeIndex, name: string, n
   })
   const groupParts = groups.map((group): MovePart => {
     const joining = changes.find(({ to }) => to === group)
-    const volume = volumeObject(view, group) ?? asGroup(newVolume(newId(), group, joining!.labels))
+    const stored = volumeObject(view, group)
+    // A dissolved group keeps its object until its former home has retired the copy.
+    const volume =
+      joining && !stored?.home ? asGroup(withLabels(stored ?? newVolume(newId(), group, {}), joining.labels)) : stored!
     const stays = memberNames(view, volume).some((member) => !changes.some((change) => change.name === member))
     return { volume, isDissolving: !joining && !stays }
   })
