@@ -2,6 +2,7 @@
 import type { Volume, VolumeMove } from '#proto'
 import { conflict } from '../../common/index.js'
 import type { ReadView } from '../store/contract.js'
+import { labelDisagreement } from './group-checks.js'
 import { asGroup, type GroupChange, groupChange, groupChanges, hasNoData, withLabels } from './groups.js'
 import { listOf, newVolume, volumeWithHome } from './homes.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
@@ -36,7 +37,7 @@ export function conversionOf(view: ReadView, index: VolumeIndex, name: string, n
     return { volume: to === '' ? withLabels(volume, labels) : volume, group: to }
   })
   const groupParts = groups.map((group): MovePart => {
-    const joining = changes.find(({ to }) => to === group)
+    const joining = decidingChange(changes, group)
     const stored = volumeObject(view, group)
     // A dissolved group keeps its object until its former home has retired the copy.
     const volume =
@@ -45,6 +46,20 @@ export function conversionOf(view: ReadView, index: VolumeIndex, name: string, n
     return { volume, isDissolving: !joining && !stays }
   })
   return { parts: [...volumes, ...groupParts], description: describe(changes) }
+}
+
+/**
+ * The joining volume whose labels a new group gets. Mounts decide if there are any, since a volume has its own size.
+ *
+ * @throws conflict `groupMismatch`
+ */
+function decidingChange(changes: readonly GroupChange[], group: string): GroupChange | undefined {
+  const joining = changes.filter(({ to }) => to === group)
+  const mounted = joining.filter(({ isFromMount }) => isFromMount)
+  const deciding = mounted.length > 0 ? mounted : joining
+  const difference = labelDisagreement(deciding)
+  if (difference) throw conflict('groupMismatch', `group ${group} ${difference}: give their mounts the same labels`)
+  return deciding[0]
 }
 
 function connected(all: readonly GroupChange[], name: string): GroupChange[] {

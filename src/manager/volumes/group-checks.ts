@@ -22,6 +22,7 @@ import { sampleTask, volumeUseOf, volumeUses } from './uses.js'
 import { type ServiceUse, VolumeIndex } from './volume-index.js'
 
 type Mounter = Pick<ServiceUse, 'service' | 'use'>
+type Labelled = Pick<VolumeUse, 'name' | 'labels'>
 
 const nameOf = ({ spec }: Pick<Service, 'spec'>): string => spec?.annotations?.name ?? ''
 const usesOf = (service: Service | null): readonly VolumeUse[] => (service ? volumeUses(sampleTask(service)) : [])
@@ -86,14 +87,19 @@ function checkMounts(view: ReadView, service: Service): void {
   }
 }
 
-/** Follows "group NAME"; null if the mounts agree on all labels that a group has. */
-function disagreement([first, ...others]: readonly Mounter[]): string | null {
+const disagreement = (mounts: readonly Mounter[]): string | null =>
+  labelDisagreement(
+    mounts.map(({ service, use }) => ({ name: `${use.name} of service ${nameOf(service)}`, labels: use.labels })),
+  )
+
+/** Follows "group NAME"; null if the volumes agree on all labels that a group has. */
+export function labelDisagreement([first, ...others]: readonly Labelled[]): string | null {
   for (const other of others) {
-    const [a, b] = [first!.use.labels, other.use.labels]
+    const [a, b] = [first!.labels, other.labels]
     const key = Object.keys({ ...a, ...b }).find((k) => isSharedLabel(k) && a[k] !== b[k])
     if (key === undefined) continue
-    const side = ({ service, use }: Mounter): string =>
-      `${key in use.labels ? printable(JSON.stringify(use.labels[key]), 80) : 'not set'} on volume ${use.name} of service ${nameOf(service)}`
+    const side = ({ name, labels }: Labelled): string =>
+      `${key in labels ? printable(JSON.stringify(labels[key]), 80) : 'not set'} on volume ${name}`
     return `has one ${printable(key, 80)} for all members, but it is ${side(first!)}, and ${side(other)}`
   }
   return null

@@ -17,6 +17,7 @@ export interface GroupChange {
   readonly to: string
   /** Those of the mount or volume that asks for it. */
   readonly labels: Labels
+  readonly isFromMount: boolean
 }
 
 /**
@@ -34,7 +35,7 @@ export function groupChange(index: VolumeIndex, name: string): GroupChange | nul
     : (own?.spec?.annotations?.labels ?? {})
   const to = mount || from === '' ? labelledGroup(labels) : null
   if (to === null || to === from || (to !== '' && groupNameConflict(index, to, labels[STACK_LABEL]))) return null
-  return { name, from, to, labels }
+  return { name, from, to, labels, isFromMount: mount !== undefined }
 }
 
 /** A group belongs to the stack of its services, whatever their mounts say. */
