@@ -1,6 +1,6 @@
 import { NodeRole, type Service, type Task, TaskState, type Volume } from '#proto'
 import { labelledSizeBytes, SIZE_LABEL } from '../../common/index.js'
-import { GROUP_LABEL } from '../../common/volume-group.js'
+import { GROUP_LABEL, labelledGroup } from '../../common/volume-group.js'
 import { autoscalePolicy, hasFeature, stateOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { Unavailability } from './availability.js'
@@ -35,7 +35,7 @@ export class HomePolicy {
     const label = this.index.label(use, HOME_LABEL)
     if (label === 'one') return `${HOME_LABEL}=one`
     if (label === 'none') return null
-    if (use.group) return GROUP_LABEL
+    if (labelledGroup({ [GROUP_LABEL]: this.index.label(use, GROUP_LABEL) })) return GROUP_LABEL
     if (this.index.label(use, BACKUP_LABEL) !== '') return BACKUP_LABEL
     return labelledSizeBytes({ [SIZE_LABEL]: this.index.label(use, SIZE_LABEL) }) ? SIZE_LABEL : null
   }
