@@ -45,6 +45,8 @@ export class VolumeAgent implements NodeVolumes {
   readonly #standbys: Standbys
   /** The standby copies of volumes that an operator has removed. */
   readonly #removedStandbys = new Set<string>()
+  /** By the id of a group: the members that its copy has had. */
+  readonly #createdMembers = new Map<string, ReadonlySet<string>>()
   /** Why the last change of a volume failed, by name. */
   readonly #errors = new Map<string, string>()
   readonly #reportChanged = new Emitter<void>()
@@ -108,6 +110,7 @@ export class VolumeAgent implements NodeVolumes {
     // A changed volume is tried again, so its last error must not reject a new task.
     for (const { volume } of assignments.upserts) if (volume) this.#errors.delete(nameOf(volume))
     for (const id of assignments.removedVolumes) {
+      this.#createdMembers.delete(id)
       const standby = this.#state.volumes.get(id)?.standby
       if (standby?.nodeId === this.modules.nodeId()) this.#removedStandbys.add(standby.copyId)
     }
@@ -300,8 +303,19 @@ export class VolumeAgent implements NodeVolumes {
   /** A volume of its own would hide the member from containers, so it is retired, as for any new copy. */
   async #reconcileMembers(group: Volume): Promise<void> {
     const { copies, logger } = this.modules
-    const members = this.#state.membersOf(group)
     const recorded = copies.get(nameOf(group))?.members
+    const members = { ...this.#state.membersOf(group) }
+    // `volume rm` can delete a member here before the assignments say so. It must not be created again.
+    const created = new Set<string>()
+    for (const member of this.volumes().filter((volume) => volume.group === nameOf(group))) {
+      const key = `${group.copyId}/${member.id}`
+      if (recorded?.[nameOf(member)]) created.add(key)
+      else if (this.#createdMembers.get(group.id)?.has(key)) {
+        created.add(key)
+        delete members[nameOf(member)]
+      }
+    }
+    this.#createdMembers.set(group.id, created)
     if (
       !recorded ||
       Object.entries(members).some(([name, labels]) => !isDeepStrictEqual(recorded[name]?.labels, labels))
