@@ -13,8 +13,11 @@ export type MemberLabels = Readonly<Record<string, Readonly<Record<string, strin
 export interface VolumeGroups {
   /** The member of this name in an active copy. Containers get it unless a volume of its own has the name. */
   member(name: string): VolumeRecord | null
-  /** Makes the active copy a group that has at least these members. Those that it lacks are created empty. */
-  addMembers(group: string, members: MemberLabels): Promise<void>
+  /**
+   * Makes the active copy a group that has at least these members. Those that it lacks are created empty. The `foreign` ones
+   * belong to another group on this host: their directories stay, but are no members.
+   */
+  addMembers(group: string, members: MemberLabels, foreign?: readonly string[]): Promise<void>
   /** Returns a directory for the files of a joining volume. `data` is the directory of a group's partial copy. */
   openIncoming(data: string, member: string): Promise<string>
   /** Makes those directories members, deletes the leaving ones, and flushes. Returns the members that the copy then has. */
@@ -54,7 +57,7 @@ export class LocalVolumeGroups implements VolumeGroups {
     )
   }
 
-  addMembers(group: string, wanted: MemberLabels): Promise<void> {
+  addMembers(group: string, wanted: MemberLabels, foreign: readonly string[] = []): Promise<void> {
     const { locks, records, save } = this.modules
     return locks.run(group, async () => {
       const record = records.get(group)
@@ -67,6 +70,7 @@ export class LocalVolumeGroups implements VolumeGroups {
       const members = { ...(await this.membersIn(record.mountpoint, record)), ...record.members }
       for (const [name, labels] of Object.entries(wanted))
         members[name] = { labels, createdMs: members[name]?.createdMs ?? record.createdMs }
+      for (const name of foreign) delete members[name]
       await save({ ...record, members })
     })
   }

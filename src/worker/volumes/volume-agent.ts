@@ -303,6 +303,8 @@ export class VolumeAgent implements NodeVolumes {
   /** A volume of its own would hide the member from containers, so it is retired, as for any new copy. */
   async #reconcileMembers(group: Volume): Promise<void> {
     const { copies, logger } = this.modules
+    // The members may be those of its next copy by now.
+    if (this.#state.volumes.get(group.id)?.copyId !== group.copyId) return
     const recorded = copies.get(nameOf(group))?.members
     const members = { ...this.#state.membersOf(group) }
     // `volume rm` can delete a member here before the assignments say so. It must not be created again.
@@ -316,11 +318,17 @@ export class VolumeAgent implements NodeVolumes {
       }
     }
     this.#createdMembers.set(group.id, created)
+    // An adopted copy can have the earlier files of a volume that is in another group now.
+    const foreign = Object.keys(recorded ?? {}).filter((name) => {
+      const other = this.#state.byName(this.#state.byName(name)?.group ?? '')
+      return other?.home === group.home && other.id !== group.id
+    })
     if (
       !recorded ||
+      foreign.length > 0 ||
       Object.entries(members).some(([name, labels]) => !isDeepStrictEqual(recorded[name]?.labels, labels))
     )
-      await copies.groups.addMembers(nameOf(group), members)
+      await copies.groups.addMembers(nameOf(group), members, foreign)
     for (const name of Object.keys(members))
       if (copies.get(name) !== null && (await copies.retire(name)))
         logger.info('retired a volume that has the name of a member', { volume: name, group: nameOf(group) })

@@ -5,12 +5,23 @@ import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../../../src/r
 /** The contents of all directories of all hosts, by path. A copy keeps its path when it changes its state. */
 export type Directories = Map<string, number[]>
 
-/** Replaces a directory, and those of a group's members below it, by copies of another's. */
-export function copyDirectory(directories: Directories, from: string, to: string): void {
-  const copies = [...directories].filter(([path]) => isBelow(path, from))
-  removeDirectory(directories, to)
-  for (const [path, contents] of copies) directories.set(to + path.slice(from.length), [...contents])
+/** A copy of a directory and of the members of a group below it, by the rest of their paths: "" and "/MEMBER". */
+export type Tree = Readonly<Record<string, readonly number[]>>
+
+export const readTree = (directories: Directories, root: string): Tree =>
+  Object.fromEntries(
+    [...directories].flatMap(([path, contents]) =>
+      isBelow(path, root) ? [[path.slice(root.length), [...contents]]] : [],
+    ),
+  )
+
+export function writeTree(directories: Directories, root: string, tree: Tree): void {
+  removeDirectory(directories, root)
+  for (const [path, contents] of Object.entries(tree)) directories.set(root + path, [...contents])
 }
+
+export const copyDirectory = (directories: Directories, from: string, to: string): void =>
+  writeTree(directories, to, readTree(directories, from))
 
 export function removeDirectory(directories: Directories, root: string): void {
   for (const path of [...directories.keys()]) if (isBelow(path, root)) directories.delete(path)
@@ -84,11 +95,12 @@ export class SimulatedDisk {
     return {
       groups: {
         member: (name) => this.member(name),
-        addMembers: (group, wanted) =>
+        addMembers: (group, wanted, foreign = []) =>
           change(() => {
             const record = active.get(group)
             if (!record || record.sealedBy !== undefined) return
-            const members = this.#membersIn(record.mountpoint)
+            const members = { ...this.#membersIn(record.mountpoint) }
+            for (const name of foreign) delete members[name]
             const paths = Object.keys(wanted).map((name) => `${record.mountpoint}/${name}`)
             for (const path of paths) this.directories.set(path, this.directories.get(path) ?? [])
             const labelled = Object.entries(wanted).map(([name, labels]) => [name, { labels, createdMs: 0 }])
