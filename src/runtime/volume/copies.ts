@@ -258,6 +258,21 @@ export class LocalVolumeCopies implements VolumeCopies {
     await this.#rename(directory, this.#directory('standby', id), () => this.#add('standby', id, record))
   }
 
+  /** The managers go by these if the copy is retired and adopted. */
+  async setStandbyMembers(id: string, members: NonNullable<VolumeRecord['members']>): Promise<void> {
+    const { record } = this.#require(id)
+    if (
+      Object.keys(record.members ?? {})
+        .sort()
+        .join() === Object.keys(members).sort().join()
+    )
+      return
+    const next = { ...record, members }
+    await replaceFile(join(this.#directory('standby', id), 'volume.json'), stringifyWithChecksum(next))
+    this.#add('standby', id, next)
+    this.changed.emit()
+  }
+
   demote(name: string, id: string): Promise<void> {
     return this.table.locks.run(name, async () => {
       const record = this.#plain(name)

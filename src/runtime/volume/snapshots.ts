@@ -22,6 +22,7 @@ export interface SnapshotModules extends Pick<RuntimeModules, 'clock' | 'logger'
     standbyDirectory(id: string): string | null
     /** Makes the directory a standby copy. */
     addStandby(id: string, directory: string, record: IncomingSnapshot['record']): Promise<void>
+    setStandbyMembers(id: string, members: NonNullable<IncomingSnapshot['record']['members']>): Promise<void>
     demote(name: string, id: string): Promise<void>
     readonly sizes: { unmount(directory: string): Promise<void> }
   }
@@ -74,8 +75,11 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
   }
 
   async receive(copyId: string, incoming: IncomingSnapshot): Promise<void> {
-    if (!incoming.isIncremental) return this.#receiveIntoNewFile(copyId, incoming)
-    const { snapshot, sizeBytes, stream } = incoming
+    await (incoming.isIncremental ? this.#receiveChanges(copyId, incoming) : this.#receiveIntoNewFile(copyId, incoming))
+    if (incoming.record.members) await this.modules.copies.setStandbyMembers(copyId, incoming.record.members)
+  }
+
+  async #receiveChanges(copyId: string, { snapshot, sizeBytes, stream }: IncomingSnapshot): Promise<void> {
     const snapshots = this.#in(this.modules.copies.standbyDirectory(copyId)!)
     try {
       await snapshots.image.mount()
