@@ -75,7 +75,9 @@ export async function removeStackVolumes(
     v.labels[STACK_LABEL] === stack || v.copies.some(({ copy }) => copy.stack === stack)
   const names = new Set([...listed.Volumes.map((v) => v.Name), ...known.filter(isOfStack).map((v) => v.name)])
   const result = { Removed: [] as string[], Errors: [] as string[] }
-  for (const name of [...names].sort())
+  // A group goes with its last member, which leaves only its retired copies.
+  const isGroup = (name: string): number => Number(known.some((v) => v.group?.name === name))
+  for (const name of [...names].sort().sort((a, b) => isGroup(a) - isGroup(b)))
     try {
       const volume = known.find((v) => v.name === name)
       // Anonymous volumes go with their containers.
@@ -107,7 +109,7 @@ async function removeEverywhere(
   const home = volume?.volume?.spec?.annotations?.labels[STACK_LABEL] === stack ? volume.volume : null
   const copies = volume?.copies.filter(({ copy }) => copy.stack === stack || copy.volumeId === home?.id) ?? []
   const silent = listed.Unreachable.find((hostname) =>
-    copies.some(({ node }) => node.description?.hostname === hostname),
+    [...copies, ...(volume?.groupCopies ?? [])].some(({ node }) => node.description?.hostname === hostname),
   )
   if (silent)
     throw unavailable(

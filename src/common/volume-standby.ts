@@ -2,8 +2,8 @@ import { goDuration, parseNonNegativeDuration } from './duration.js'
 import { invalid } from './errors.js'
 import { printable } from './printable.js'
 import { CLAIM_AFTER_MS, CLAIM_AFTER_MS_MIN } from './volume-failover.js'
-import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
 import { isAutomatic, type ProtectionJson } from './volume-protection.js'
+import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
 
 /** The label that asks for a standby, with the interval of its snapshots. */
 export const STANDBY_LABEL = 'shoal.standby'

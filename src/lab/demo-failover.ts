@@ -1,6 +1,6 @@
-import { GROUP_LABEL } from '../common/volume-group.js'
 import { statfsSync } from 'node:fs'
 import { systemClock as clock } from '../common/clock.js'
+import { GROUP_LABEL } from '../common/volume-group.js'
 import { SIZE_LABEL } from '../common/volume-size.js'
 import { STANDBY_LABEL, type StandbyJson, standbyText } from '../common/volume-standby.js'
 import { hostObstacle } from '../runtime/volume/volume-image.js'
@@ -53,7 +53,12 @@ export class FailoverDemo {
             Image: image,
             Args: ['sh', '-c', SCRIPT],
             Env: ['NODE={{.Node.Hostname}}'],
-            Mounts: ['db', 'uploads'].map((name) => ({ Type: 'volume', Source: name, Target: `/${name}`, VolumeOptions: { Labels } })),
+            Mounts: ['db', 'uploads'].map((name) => ({
+              Type: 'volume',
+              Source: name,
+              Target: `/${name}`,
+              VolumeOptions: { Labels },
+            })),
             StopGracePeriod: 1e9,
           },
           RestartPolicy: { Condition: 'any', Delay: 1e9 },

@@ -164,8 +164,9 @@ class Demo {
         this.#killLeader(leader, apiHost, scaled),
       )
       const failover = new FailoverDemo(this.lab, this.#client, this.print)
-      const home = await this.steps.run('volumes: the service "files" writes to "db" and "uploads", a group with a standby', () =>
-        failover.create(apiHost, this.#image),
+      const home = await this.steps.run(
+        'volumes: the service "files" writes to "db" and "uploads", a group with a standby',
+        () => failover.create(apiHost, this.#image),
       )
       const worker = home ?? this.lab.host('w2')
       await this.steps.run(`worker: ${worker.name} is switched off`, () => this.#killWorker(worker, apiHost))

@@ -1,9 +1,10 @@
 // Runs docs/manual/deploy.md, in its variant without a public domain.
-import { requireBtrfs } from '../support/btrfs.js'
+
 import { spawn } from 'node:child_process'
 import { join } from 'node:path'
 import test from 'ava'
 import { until } from '../integration/support.js'
+import { requireBtrfs } from '../support/btrfs.js'
 import { requireProgram } from '../support/skip.js'
 import { presetElectionTimeout, TEST_TIMEOUTS } from '../support/timeouts.js'
 import { ApplicationLab } from './application-lab.js'

@@ -175,7 +175,8 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
   app.delete<P>('/shoal/volumes/:name', async (request, reply) => {
     const isKnown = (await volumes().list()).some((v) => v.name === request.params.name)
     if (!isKnown && bool(request.query as Query, 'force')) return reply.code(204).send()
-    const { name, volume, copies } = await find(request.params.name)
+    const { name, volume, group, ...listed } = await find(request.params.name)
+    const copies = [...listed.groupCopies, ...listed.copies]
     if (volume === null)
       throw notFound(
         'volumeWithoutHome',
@@ -187,7 +188,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     if (home?.status?.state === NodeState.NODE_DOWN)
       throw unavailable(
         'nodeDown',
-        `volume ${name} is on ${volume.homeHostname}, which is down: bring it back, or run \`shoal volume abandon ${name}\` first`,
+        `volume ${name} is on ${volume.homeHostname}, which is down: bring it back, or run \`shoal volume abandon ${group?.name ?? name}\` first`,
       )
     if (home) await ask(home.id, 'POST', `/remove?name=${encodeURIComponent(name)}`, REMOVE_TIMEOUT_MS)
     else await volumes().remove(VolumeRequest.create({ name }))

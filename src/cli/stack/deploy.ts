@@ -3,24 +3,40 @@ import { MESSAGE_BYTES_MAX } from '../../common/grpc/parts.js'
 import { binarySize } from '../../common/size.js'
 import { networkBody } from '../../compose/executor/engine.js'
 import type { Project } from '../../compose/index.js'
-import { type Existing, inactiveProfileWarnings, networkName, planStack, type Service, type StackPlan, serviceText, withDeployedVolumes } from '../../compose/stack/index.js'
+import {
+  type Existing,
+  inactiveProfileWarnings,
+  networkName,
+  planStack,
+  type Service,
+  type StackPlan,
+  serviceText,
+  withDeployedVolumes,
+} from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
 import { buildMissingImages } from './build.js'
-import { cancelDeployment, dryRunDeployment, listDeployments, requestedServices, startDeployment, unvalidatedWarning } from './deployment.js'
+import {
+  cancelDeployment,
+  dryRunDeployment,
+  listDeployments,
+  requestedServices,
+  startDeployment,
+  unvalidatedWarning,
+} from './deployment.js'
 import { deployFromClient } from './fallback/deploy.js'
 import { ImageResolver, type Resolve } from './images.js'
 import { labelWarnings, standbyWarnings } from './label-warnings.js'
+import { orphanWriterWarnings } from './orphan-writers.js'
 import { checkPermissions, plannedChanges, stackNetwork } from './permissions.js'
 import { checkDefinitions } from './preflight.js'
 import { stackFilter, tasksOf } from './queries.js'
 import { waitForPredecessors } from './removed-tasks.js'
 import { chooseFiles, type FileStep, fileLabel, finder } from './secrets-configs.js'
 import { followDeployment } from './wait.js'
-import { orphanWriterWarnings } from './orphan-writers.js'
 
 /** The flags of `stack deploy`. */
 export interface DeployFlags {

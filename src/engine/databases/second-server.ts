@@ -56,7 +56,8 @@ async function refuseOverlap(ctx: EngineContext, [own, server]: Use, [other, use
   const [ours, theirs] = [await own.locate(server.directory), await other.locate(used.directory)]
   if (!ours || !theirs?.ids.some((id) => ours.ids.includes(id))) return
   const { type, name, source } = ours.mount
-  if (type === 'volume' && volumeWriters(ctx, name) === 'shared') return
+  // Caches can share a directory. Two PostgreSQL servers never can, and a label is easily copied to all volumes.
+  if (server.kind === 'Redis' && type === 'volume' && volumeWriters(ctx, name) === 'shared') return
   throw conflict(
     VOLUME_HAS_WRITER,
     `${type === 'volume' ? `volume ${name}` : source} is in use by ${used.kind} in container ${other.container.name}, and a second server would destroy the data in ${printable(server.directory)}: stop that container or its service, or give each server its own directory`,

@@ -32,7 +32,12 @@ export function volumeWriters(ctx: EngineContext, name: string): Writers | null 
       serviceId: (isReplaceable && config.Labels?.[SERVICE_LABEL]) || null,
       isActive,
     }))
-  return writersOnNode(containers, ctx.clusterVolumeLabels?.(name), ctx.volumes.copies.get(name)?.labels)
+  const { copies } = ctx.volumes
+  return writersOnNode(
+    containers,
+    ctx.clusterVolumeLabels?.(name),
+    (copies.get(name) ?? copies.groups.member(name))?.labels,
+  )
 }
 
 const mountsOf = ({ record }: Container, name: string): Container['record']['mounts'] =>

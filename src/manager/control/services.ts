@@ -196,7 +196,12 @@ export class ServiceControl {
     given: Omit<ServiceChange, 'nowMs' | 'otherServices'>,
     planned?: PlannedSpecs,
   ): AdmittedService {
-    const change = { ...given, nowMs: this.clock.now(), otherServices: () => otherServices(tx, given.next, planned) }
+    const change = {
+      ...given,
+      nowMs: this.clock.now(),
+      otherServices: () => otherServices(tx, given.next, planned?.specs),
+      deployment: planned,
+    }
     let service = change.next
     const stored = change.old?.spec ?? null
     const validated = specToValidate(service.spec!, stored)
@@ -279,7 +284,7 @@ export class ServiceControl {
   }
 }
 
-function otherServices(view: ReadView, own: Service, planned: PlannedSpecs = new Map()): Service[] {
+function otherServices(view: ReadView, own: Service, planned: PlannedSpecs['specs'] = new Map()): Service[] {
   const nameOf = ({ spec }: Service): string => spec?.annotations?.name ?? ''
   const unchanged = view.list('service').filter((service) => !service.pendingDelete && !planned.has(nameOf(service)))
   const changed = [...planned].flatMap(([name, spec]) =>

@@ -54,7 +54,7 @@ function requireFences(view: ReadView, next: Service): void {
 
 /** Any node that can run the service may become the standby. Later updates must work after an older node has joined. */
 function requireNodesForWait(view: ReadView, next: Service, old: Service | null): void {
-  const added = volumesWithWait(next).find((name) => !old || !volumesWithWait(old).includes(name))
+  const added = volumesWithWait(view, next).find((name) => !old || !volumesWithWait(view, old).includes(name))
   if (!added) return
   requireManagers(view, FAILOVER_AFTER, `the volume label ${FAILOVER_AFTER_LABEL}`)
   const older = view
@@ -67,8 +67,8 @@ function requireNodesForWait(view: ReadView, next: Service, old: Service | null)
     )
 }
 
-const volumesWithWait = (service: Service): string[] =>
-  volumeUses(sampleTask(service)).flatMap((use) => (failoverAfterMs(use.labels) ? use.name : []))
+const volumesWithWait = (view: ReadView, service: Service): string[] =>
+  wantedHomeUses(view, sampleTask(service)).flatMap((use) => (failoverAfterMs(use.labels) ? use.name : []))
 
 const obstacleOf = ({ spec }: Service): string =>
   fenceObstacle({

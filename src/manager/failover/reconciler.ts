@@ -3,8 +3,8 @@ import type { Volume } from '#proto'
 import type { LoopModules } from '../feature/index.js'
 import { isWanted, WorkLoop } from '../objects/index.js'
 import type { Commit, ReadView } from '../store/contract.js'
-import { promoteStandby, volumeName } from '../volumes/index.js'
-import { fencedTasks, orphanFencedTask } from './fenced-tasks.js'
+import { orphanTask, promoteStandby, volumeName } from '../volumes/index.js'
+import { fencedTasks } from './fenced-tasks.js'
 import { type FailoverStep, planFailover } from './plan.js'
 
 const KEY_BYTES = 32
@@ -46,7 +46,8 @@ export class FailoverReconciler {
     const due = view.list('volume').filter((volume) => this.#plan(view, volume) !== null)
     await Promise.all(due.map((volume) => this.#apply(volume.id, volumeName(volume))))
     // Only after the orchestrator has replaced it: a task that has ended gets a restart delay.
-    for (const task of fenced) if (!isWanted(task)) await store.update((tx) => orphanFencedTask(tx, task.id))
+    for (const task of fenced)
+      if (!isWanted(task)) await store.update((tx) => orphanTask(tx, task, 'its volume has failed over'))
   }
 
   async #apply(id: string, name: string): Promise<void> {

@@ -65,10 +65,17 @@ export interface ServiceChange {
    * services gets the same answer at acceptance and at each step. One that is not created yet has only a spec, and its name as id.
    */
   readonly otherServices: () => readonly Service[]
+  /** Absent outside a deployment. */
+  readonly deployment?: Pick<PlannedSpecs, 'isNewFile'>
 }
 
-/** The specifications that a deployment gives its services, by name. Null for a service that it removes. */
-export type PlannedSpecs = ReadonlyMap<string, ServiceSpec | null>
+/** What a deployment does to its services. */
+export interface PlannedSpecs {
+  /** By name. Null for a service that it removes. */
+  readonly specs: ReadonlyMap<string, ServiceSpec | null>
+  /** Whether a stack file is being accepted. False at each later step, and for a rollback, which leaves jobs as they are. */
+  readonly isNewFile: boolean
+}
 
 /** The service as it is stored, with the warnings for the client. */
 export interface AdmittedService {

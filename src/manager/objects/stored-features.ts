@@ -2,15 +2,15 @@
 // exists, and this refuses such a manager once the feature is in use.
 
 import { versionNeededFor } from '../../common/features.js'
-import { conflict, labelledSizeBytes, FAILOVER_AFTER, failoverAfterMs } from '../../common/index.js'
+import { conflict, FAILOVER_AFTER, failoverAfterMs, labelledSizeBytes } from '../../common/index.js'
 import { usesReadiness } from '../../common/readiness.js'
+import { VOLUME_WRITERS, WRITERS_LABEL, writersOf } from '../../common/volume-writers.js'
 import type { ReadView } from '../store/index.js'
 import { activeBackupRun, hasReplicasLabel } from './backup-jobs.js'
 import { hasMinAvailable } from './disruption-budget.js'
+import { EXTENDED_UNITS, extendedUnitLabels } from './extended-units.js'
 import { JOB_TIMEOUT, jobTimeoutMs } from './job-timeout.js'
 import { isDeploying } from './stack.js'
-import { EXTENDED_UNITS, extendedUnitLabels } from './extended-units.js'
-import { VOLUME_WRITERS, WRITERS_LABEL, writersOf } from '../../common/volume-writers.js'
 
 interface StoredFeature {
   /** The name in `common/features.ts`. */

@@ -1,10 +1,10 @@
 // What would happen to a volume's data if its home failed now. The rules are those of ../volumes and ../failover. Pure.
 
 import { FailoverRequest, type Node, ProtectionState, type Timestamp, type Volume, VolumeProtection } from '#proto'
+import { expectedRefusal } from '../../common/failover-loss.js'
 import { versionNeededFor } from '../../common/features.js'
 import { failoverMaxLossMs, MAX_LOSS_LABEL, standbyAgeMaxMs } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { expectedRefusal } from '../../common/volume-failover.js'
 import { armingObstacle, wantsFailover } from '../failover/obstacles.js'
 import { fenceReport, reportedText } from '../failover/reports.js'
 import { claimHolders, clusterMs, hostnameOf, isLostNode, lastBackupMs, managersSupport } from '../objects/index.js'

@@ -127,7 +127,11 @@ export async function validateDeployment(
   for (const resource of resourcesOf(tx, request))
     await check(`${resource.kind} ${nameOf(resource.spec)}`, () => writer.put(tx, resource, caller))
   const steps = stepsFor(tx, request)
-  const batch = new ServiceBatch(tx, { writer, stack, caller }, { all: steps, written: steps })
+  const batch = new ServiceBatch(
+    tx,
+    { writer, stack, caller },
+    { all: steps, written: steps, isNewFile: !request.options?.rollbackTo },
+  )
   for (const step of steps) await checkService(step, () => batch.write(step))
   const changes = steps
     .filter(({ action }) => action !== StepAction.STEP_KEEP)

@@ -35,11 +35,11 @@ export class ServiceBatch {
   constructor(
     tx: Transaction,
     private readonly context: WriteContext,
-    { all, written }: Record<'all' | 'written', readonly DeploymentStep[]>,
+    { all, written, isNewFile = false }: Record<'all' | 'written', readonly DeploymentStep[]> & { isNewFile?: boolean },
   ) {
     const isChange = (step: DeploymentStep): boolean => step.action !== StepAction.STEP_KEEP
     this.#unwritten = new Set(written.filter(isChange).map((step) => step.name))
-    this.#planned = new Map(all.filter(isChange).map((step) => [step.name, step.spec]))
+    this.#planned = { specs: new Map(all.filter(isChange).map((step) => [step.name, step.spec])), isNewFile }
     const isVisible = (service: Service): boolean => !this.#unwritten.has(nameOf(service.spec))
     const overrides = {
       list: (kind: Kind) => (kind === 'service' ? tx.list(kind).filter(isVisible) : tx.list(kind)),

@@ -1,6 +1,8 @@
 // `shoal volume adopt`.
+
 import {
   CopyState,
+  FormerCopyReason,
   type Node,
   type Volume,
   type VolumeCopy,
@@ -13,6 +15,7 @@ import { hostnameOf, isIncompleteCopy, lookUp } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isHomeWorking } from './availability.js'
 import { requireNoMember } from './conversion.js'
+import type { Replacement } from './former-copies.js'
 import { asGroup, asMember, requireGroupNode } from './groups.js'
 import {
   labelsOf,
@@ -77,7 +80,7 @@ export function adoptVolume(tx: Transaction, { name, nodeId, retired }: VolumeRe
   if (isGroup) requireGroupNode(node)
   const volume = saveVolume(
     tx,
-    withNewCopy(index, { ...(isGroup ? asGroup(bare) : bare), group: '' }, { node, ...next }),
+    withNewCopy(index, { ...(isGroup ? asGroup(bare) : bare), group: '' }, { node, ...next }, adoption(tx)),
   )
   if (isGroup && copy.members.length > 0) matchMembers(tx, volume, { node, members: copy.members }, newId)
   if (isGroup && memberNames(tx, volume).length === 0)
@@ -93,7 +96,12 @@ function dissolveIfEmpty(tx: Transaction, group: Volume, newId: () => string): v
   if (memberNames(tx, group).length > 0) return
   saveVolume(
     tx,
-    withNewCopy(new VolumeIndex(tx), group, { node: null, origin: VolumeOrigin.ORIGIN_EMPTY, copyId: newId() }),
+    withNewCopy(
+      new VolumeIndex(tx),
+      group,
+      { node: null, origin: VolumeOrigin.ORIGIN_EMPTY, copyId: newId() },
+      adoption(tx),
+    ),
   )
 }
 
@@ -109,7 +117,7 @@ export function matchMembers(
 ): void {
   const index = new VolumeIndex(tx)
   const next = (volume: Volume, home: Node | null): Volume =>
-    withNewCopy(index, volume, { node: home, origin: VolumeOrigin.ORIGIN_EMPTY, copyId: newId() })
+    withNewCopy(index, volume, { node: home, origin: VolumeOrigin.ORIGIN_EMPTY, copyId: newId() }, adoption(tx))
   for (const name of memberNames(tx, group).filter((member) => !members.includes(member)))
     saveVolume(tx, { ...next(volumeObject(tx, name)!, node), group: '', state: VolumeState.VOLUME_CREATED })
   for (const name of members) {
@@ -123,3 +131,5 @@ export function matchMembers(
 
 const hasData = (index: VolumeIndex, volume: Volume): boolean =>
   volume.move !== null || isHomeWorking(index, volume) || Boolean(standbyStatus(index.view, volume)?.hasSnapshot)
+
+const adoption = (tx: Transaction): Replacement => ({ reason: FormerCopyReason.FORMER_ADOPT, time: tx.now })

@@ -1,4 +1,4 @@
-import { type Node, type Volume, VolumeOrigin, type VolumeRequest, FormerCopyReason } from '#proto'
+import { FormerCopyReason, type Node, type Volume, VolumeOrigin, type VolumeRequest } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, forbidden } from '../../common/index.js'
 import { hasFeature, hostnameOf, isLostNode, refused } from '../objects/index.js'
@@ -6,12 +6,22 @@ import type { ReadView, Transaction } from '../store/contract.js'
 import { isMissing, lostHomeRemedy } from './availability.js'
 import { VOLUME_HOMES } from './contract.js'
 import { requireNoMember } from './conversion.js'
-import { labelsOf, listOf, newVolume, noSuchVolume, requireHomeAllowed, requireNoMove, restartUsers, saveVolume, withNewCopy } from './homes.js'
+import { formerHome } from './former-copies.js'
+import {
+  labelsOf,
+  listOf,
+  newVolume,
+  noSuchVolume,
+  requireHomeAllowed,
+  requireNoMove,
+  restartUsers,
+  saveVolume,
+  withNewCopy,
+} from './homes.js'
 import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
 import { withMoveEnded } from './move-plan.js'
 import { endQueuedMove } from './queued-moves.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
-import { formerHome } from './former-copies.js'
 
 /** Ends the move of the volume and of those that move with it. The home stays. @throws conflict `notMoving` */
 export function cancelMove(tx: Transaction, name: string, nowMs: number): void {

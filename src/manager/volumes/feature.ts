@@ -1,4 +1,4 @@
-import { type Service, VolumeHomes } from '#proto'
+import { VolumeHomes } from '#proto'
 import { type Feature, forComponent, started } from '../feature/index.js'
 import { requireHomesFeature, requireNoHomesOn } from './commands.js'
 import { checkGroups, groupProblems, groupWarnings, requireGroupSupport } from './group-checks.js'
@@ -18,11 +18,11 @@ export const volumes: Feature<VolumeControl> = {
       requireManagersFor(view, spec)
       requireGroupSupport(view, spec.service)
     },
-    validateService(tx, { old, next, isRollback }) {
+    validateService(tx, change) {
+      const { old, next, isRollback } = change
       if (isRollback) return
       checkVolumeMounts(tx, next.spec!)
-      const others = (): Service[] => tx.list('service').filter((s) => s.id !== next.id && !s.pendingDelete)
-      checkGroups(tx, { next, old }, { others, isComplete: false })
+      checkGroups(tx, change)
       checkSizeLabels(tx, next, old)
       checkStandbyMounts(tx, next, old)
       checkWriters(tx, next, old)

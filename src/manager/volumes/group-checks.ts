@@ -1,8 +1,10 @@
 // What a deploy and `shoal status` say about the label shoal.group.
+
 import { type Node, type Service, type ServiceSpec, StepState } from '#proto'
 import { conflict, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { GROUP_LABEL, isSharedLabel, labelledGroup, VOLUME_GROUPS } from '../../common/volume-group.js'
+import type { ServiceChange } from '../feature/index.js'
 import {
   badSpec,
   hostnameOf,
@@ -35,17 +37,13 @@ export function requireGroupSupport(view: ReadView, spec: ServiceSpec | null | u
 
 /**
  * Checks a service's own mounts, and those with which it newly names a group against the other members. Other changes may
- * disagree for a while, since services are updated one after the other.
+ * disagree for a while, since services are updated one after the other. A stack file has all changes, so it must agree.
  *
- * @param others the other services as they will be
- * @param isComplete whether `others` has all changes of the deploy, so that no disagreement is temporary
  * @throws invalid `badSpec`; conflict `groupUnsupported`
  */
-export function checkGroups(
-  view: ReadView,
-  { next, old }: { readonly next: Service; readonly old: Service | null },
-  { others, isComplete }: { readonly others: () => readonly Service[]; readonly isComplete: boolean },
-): void {
+export function checkGroups(view: ReadView, { next, old, otherServices, deployment }: ServiceChange): void {
+  const isComplete = deployment?.isNewFile ?? false
+  const others = deployment && !isComplete ? (): Service[] => [] : otherServices
   requireGroupSupport(view, next.spec)
   checkMounts(view, next)
   const own = usesOf(next).filter((use) => use.group)
@@ -64,7 +62,10 @@ export function checkGroups(
         `volume ${rival.use.name} cannot be in group ${group}, since service ${nameOf(rival.service)} puts it in ${rival.use.group}: give both mounts the same ${GROUP_LABEL}`,
       )
     const difference = disagreement(isNew || isComplete ? members : mine)
-    if (difference) throw badSpec(`group ${group} ${difference}: give all members the same value`)
+    if (difference)
+      throw badSpec(
+        `group ${group} ${difference}: give all members the same value${isComplete ? ', or remove a service that has left the file with --prune' : ''}`,
+      )
     if (isNew || isComplete || serviceConstraints(next).join() !== (old && serviceConstraints(old).join()))
       requireCommonNode(view, group, [next, ...theirs.flatMap((m) => (names.has(m.use.name) ? [m.service] : []))])
   }

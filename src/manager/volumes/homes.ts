@@ -1,16 +1,31 @@
-import { MovePhase, type Node, NodeState, type Task, UpdateOrder, Volume, VolumeMove, VolumeOrigin, VolumeSpec, VolumeState, FormerCopyReason } from '#proto'
+import {
+  FormerCopyReason,
+  MovePhase,
+  type Node,
+  NodeState,
+  type Task,
+  TaskEndReason,
+  TaskState,
+  TaskStatus,
+  UpdateOrder,
+  Volume,
+  VolumeMove,
+  VolumeOrigin,
+  VolumeSpec,
+  VolumeState,
+} from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, notFound, type ShoalError } from '../../common/index.js'
-import { hasFeature, hostnameOf, isWanted, requireManagers, requireUnclaimed } from '../objects/index.js'
+import { hasFeature, holdsNode, hostnameOf, isWanted, requireManagers, requireUnclaimed } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
+import { isHomeWorking } from './availability.js'
 import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.js'
+import { type Replacement, withFormerCopy } from './former-copies.js'
 import { agreedLabels } from './groups.js'
 import { findVolume, volumeName, volumeObject } from './lookup.js'
 import { laterCopies } from './reported-copies.js'
 import { withoutStandby } from './standby-state.js'
 import { VolumeIndex } from './volume-index.js'
-import { isHomeWorking } from './availability.js'
-import { type Replacement, withFormerCopy } from './former-copies.js'
 
 /** A volume without a home or generation. */
 export const newVolume = (id: string, name: string, labels: Readonly<Record<string, string>>): Volume =>
@@ -146,6 +161,20 @@ export function replaceTask(tx: Transaction, { id }: Task): void {
   const task = tx.get('task', id)
   if (task !== null && isWanted(task) && task.replace !== UpdateOrder.STOP_FIRST)
     tx.update('task', { ...task, replace: UpdateOrder.STOP_FIRST })
+}
+
+/** Ends a task that can no longer reach the volume's data, without waiting for its node. */
+export function orphanTask(tx: Transaction, { id }: Task, cause: string): void {
+  const task = tx.get('task', id)
+  if (task === null || !holdsNode(task)) return
+  const status = TaskStatus.create({
+    ...task.status,
+    state: TaskState.TASK_ORPHANED,
+    endReason: TaskEndReason.END_EVICTED,
+    timestamp: tx.now,
+    message: `orphaned: ${cause}`,
+  })
+  tx.update('task', { ...task, status })
 }
 
 /**

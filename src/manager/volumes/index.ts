@@ -1,6 +1,6 @@
 export * from './contract.js'
 export { volumes } from './feature.js'
-export { ensureHome, restartUsers, switchToStagedCopy } from './homes.js'
+export { ensureHome, orphanTask, restartUsers, switchToStagedCopy } from './homes.js'
 export { type ClusterVolume, listVolumes } from './listing.js'
 export { findVolume, listHomed, memberNames, volumeName, volumeObject } from './lookup.js'
 export { promoteStandby } from './promote-standby.js'

@@ -1,5 +1,26 @@
-import { CopyState, MovePhase, type Node, UpdateOrder, type Volume, type VolumeMove, VolumeOrigin, VolumeStandby, type VolumeTransfer, FormerCopyReason } from '#proto'
-import { blockedStop, directAddressOf, equal, hostnameOf, isLostNode, isWanted, moveBlocker, stopRefusal, timestamp } from '../objects/index.js'
+import {
+  CopyState,
+  FormerCopyReason,
+  MovePhase,
+  type Node,
+  UpdateOrder,
+  type Volume,
+  type VolumeMove,
+  VolumeOrigin,
+  VolumeStandby,
+  type VolumeTransfer,
+} from '#proto'
+import {
+  blockedStop,
+  directAddressOf,
+  equal,
+  hostnameOf,
+  isLostNode,
+  isWanted,
+  moveBlocker,
+  stopRefusal,
+  timestamp,
+} from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { getsCopy, moveSource } from './conversion.js'
 import { asMember } from './groups.js'
@@ -128,18 +149,18 @@ function withMoveCompleted(
   volume: Volume,
   { target, nowMs, newId }: { target: Node; nowMs: number; newId: () => string },
 ): Volume {
-  const { group } = volume.move!
+  const { group, isStaged } = volume.move!
+  const reason = isStaged ? FormerCopyReason.FORMER_RESTORE : FormerCopyReason.FORMER_MOVE
+  const replacement = { reason, time: timestamp(nowMs) }
   if (!getsCopy(volume.move!)) {
     // The later generation has the former home retire its copy.
     const next = { node: null, origin: VolumeOrigin.ORIGIN_EMPTY, copyId: newId() }
-    const emptied = withNewCopy(index, withMoveEnded(volume, '', nowMs), next)
+    const emptied = withNewCopy(index, withMoveEnded(volume, '', nowMs), next, replacement)
     return group === '' ? emptied : asMember(emptied, group)
   }
   const standby = volume.move!.isToStandby ? volume.standby : null
   const { copyId } = standby ?? volume.move!
   const ended = withMoveEnded({ ...volume, move: { ...volume.move!, copyId } }, '', nowMs)
-  const reason = volume.move!.isStaged ? FormerCopyReason.FORMER_RESTORE : FormerCopyReason.FORMER_MOVE
-  const replacement = { reason, time: timestamp(nowMs) }
   return {
     ...withNewCopy(index, ended, { node: target, origin: VolumeOrigin.ORIGIN_COPY, copyId }, replacement),
     group: '',

@@ -172,9 +172,13 @@ export class VolumePlacement {
    * desired state READY may be prepared beside those, since the orchestrator lets it start only after them.
    */
   #previousUser(task: Task, use: VolumeUse, volume: Volume): Unavailability | null {
-    const mayStart =
-      use.isWritable && task.desiredState > TaskState.TASK_READY && writersAtHome(this.view, use) !== 'shared'
-    const isWriter = (t: Task): boolean => volumeUses(t).some((u) => u.name === use.name && u.isWritable)
+    const mayStart = task.desiredState > TaskState.TASK_READY
+    const exclusive = volumeUses(task)
+      .filter(
+        (u) => (use.members ?? [use.name]).includes(u.name) && u.isWritable && writersAtHome(this.view, u) !== 'shared',
+      )
+      .map(({ name }) => name)
+    const isWriter = (t: Task): boolean => volumeUses(t).some((u) => exclusive.includes(u.name) && u.isWritable)
     for (const user of this.#index.users(volume)) {
       const node = this.view.get('node', user.nodeId)
       if (user.id === task.id || node === null || isLostNode(node)) continue

@@ -1,12 +1,13 @@
-import { type Task, TaskEndReason, TaskState, TaskStatus, type Volume, VolumeOrigin, VolumeState } from '#proto'
-import { MAX_LOSS_LABEL, STANDBY_LABEL, FAILOVER_AFTER_LABEL } from '../../common/index.js'
+import { type Task, type Volume, VolumeOrigin, VolumeState } from '#proto'
+import { FAILOVER_AFTER_LABEL, MAX_LOSS_LABEL, STANDBY_LABEL } from '../../common/index.js'
 import { memberLabels } from '../../common/volume-group.js'
-import { equal, holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
+import { equal, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isOutdated } from './availability.js'
 import { BACKUP_LABEL, HOME_LABEL, isBackupLabel } from './contract.js'
+import { formerHome } from './former-copies.js'
 import { planGroups, withLabels } from './groups.js'
-import { labelsOf, mountLabels, newVolume, replaceTask, withNewCopy } from './homes.js'
+import { labelsOf, mountLabels, newVolume, orphanTask, replaceTask, withNewCopy } from './homes.js'
 import { findVolume, volumeName } from './lookup.js'
 import { planMove } from './move-plan.js'
 import { HomePolicy } from './policy.js'
@@ -15,7 +16,6 @@ import { rejoinedHome } from './reported-copies.js'
 import { withKeptSize } from './sizes.js'
 import { sampleTask, volumeUses } from './uses.js'
 import { copyIdFor, VolumeIndex } from './volume-index.js'
-import { formerHome } from './former-copies.js'
 
 /** One transaction. It fails with `outOfSequence` if a volume has changed since the plan was made. */
 export type VolumeWrite = (tx: Transaction) => void
@@ -43,7 +43,8 @@ export function planVolumes(
     if (refreshed !== volume) writes.push((tx) => tx.update('volume', refreshed))
     for (const task of index.users(volume).filter((user) => volume.group === '' && isOutdated(user, volume))) {
       if (isWanted(task) && task.replace === null) writes.push((tx) => replaceTask(tx, task))
-      if (!isWanted(task) && isOnFailedCopy(view, task, volume)) writes.push((tx) => orphanTask(tx, task))
+      if (!isWanted(task) && isOnFailedCopy(view, task, volume))
+        writes.push((tx) => orphanTask(tx, task, 'the file system of its volume has failed'))
     }
     if (volume.move !== null) moves.set(volume.move.id, [...(moves.get(volume.move.id) ?? []), volume])
   }
@@ -55,27 +56,14 @@ export function planVolumes(
   return writes
 }
 
-function isOnFailedCopy(view: ReadView, task: Task, volume: Volume): boolean {
-  const copyId = copyIdFor(task, volumeName(volume))
-  const copies = view.get('node', task.nodeId)?.description?.volumes ?? []
-  return copies.some((copy) => copy.id === copyId && copy.size?.mountError)
-}
-
 /**
  * A node whose disk has failed stays ready, but cannot record that a task has stopped, and so never reports it. The task
  * cannot write either, so its successor need not wait.
  */
-function orphanTask(tx: Transaction, { id }: Task): void {
-  const task = tx.get('task', id)
-  if (task === null || !holdsNode(task)) return
-  const status = TaskStatus.create({
-    ...task.status,
-    state: TaskState.TASK_ORPHANED,
-    endReason: TaskEndReason.END_EVICTED,
-    timestamp: tx.now,
-    message: 'orphaned: the file system of its volume has failed',
-  })
-  tx.update('task', { ...task, status })
+function isOnFailedCopy(view: ReadView, task: Task, volume: Volume): boolean {
+  const copyId = copyIdFor(task, volumeName(volume))
+  const copies = view.get('node', task.nodeId)?.description?.volumes ?? []
+  return copies.some((copy) => copy.id === copyId && copy.size?.mountError)
 }
 
 /** When homes are turned on, or a label is added, the node where the tasks run becomes the home. */

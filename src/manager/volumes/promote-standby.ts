@@ -17,8 +17,8 @@ import { withMoveEnded } from './move-plan.js'
 import { standbyStatus } from './standby-state.js'
 import { VolumeIndex } from './volume-index.js'
 
-/** Automatic failovers are over a minute apart, and each is a problem for 15 minutes. */
-const EARLIER_FAILOVERS_MAX = 15
+/** Automatic failovers are about half a minute apart at least, and each is a problem for 15 minutes. */
+const EARLIER_FAILOVERS_MAX = 30
 
 /**
  * Makes the standby the home, with its newest snapshot, and replaces the tasks. The volume is then unarmed, in a later

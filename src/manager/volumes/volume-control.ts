@@ -1,10 +1,18 @@
 import type * as grpc from '@grpc/grpc-js'
-import { Empty, type FailoverVolumeRequest, type MoveVolumeRequest, type MoveVolumeResponse, VolumeHomes, type VolumeRequest, type Timestamp } from '#proto'
+import {
+  Empty,
+  type FailoverVolumeRequest,
+  type MoveVolumeRequest,
+  type MoveVolumeResponse,
+  type Timestamp,
+  VolumeHomes,
+  type VolumeRequest,
+} from '#proto'
 import { peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, forbidden, newObjectId } from '../../common/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { requireManagers } from '../objects/index.js'
-import type { Store, Transaction, ReadView } from '../store/index.js'
+import type { ReadView, Store, Transaction } from '../store/index.js'
 import { adoptVolume } from './adopt.js'
 import { beginMove } from './begin-move.js'
 import { abandonVolume, cancelMove, removeVolume } from './commands.js'

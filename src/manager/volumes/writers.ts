@@ -89,7 +89,7 @@ export function checkWriters(view: ReadView, service: Service, old: Service | nu
 
 /** A volume for one writer that several of the service's tasks would write to at once. */
 function crowdedVolume(view: ReadView, service: Service): string | undefined {
-  if (isSoleUser(service, { name: '', labels: {}, isWritable: true, isPerSlot: false })) return undefined
+  if (isSoleUser(service, { name: '', labels: {}, group: null, isWritable: true, isPerSlot: false })) return undefined
   const index = new VolumeIndex(view)
   const hasOnePerNode = isGlobal(service) || service.spec?.task?.placement?.maxReplicas === 1
   const local = volumeUses(sampleTask(service)).find((use) => {

@@ -1,9 +1,9 @@
-import { VolumeState as CreationState, MountType, type Task, type Mount } from '#proto'
+import { VolumeState as CreationState, type Mount, MountType, type Task } from '#proto'
 import { conflict, notFound } from '../../common/index.js'
 import { expandContainerSpec } from '../../common/task-template.js'
+import { writersOf } from '../../common/volume-writers.js'
 import type { VolumeCopies } from '../../runtime/index.js'
 import type { VolumeState } from './volume-state.js'
-import { writersOf } from '../../common/volume-writers.js'
 
 export interface TaskGateModules {
   readonly copies: Pick<VolumeCopies, 'get' | 'groups' | 'mounts'>
@@ -107,7 +107,9 @@ export class TaskGate {
 /** Those of the task's volumes with a home that it writes to. Their names do not depend on the node. */
 function writtenVolumes(task: Task): string[] {
   const mounts = writableMounts(task)
-  return task.volumes.flatMap(({ name, members }) => (members.length > 0 ? members : name)).filter((name) => mounts.some((m) => m.source === name))
+  return task.volumes
+    .flatMap(({ name, members }) => (members.length > 0 ? members : name))
+    .filter((name) => mounts.some((m) => m.source === name))
 }
 
 const writableMounts = (task: Task): Mount[] =>

@@ -124,7 +124,7 @@ scenario('a second PostgreSQL is refused on the same directory only, however tha
   const bind = { Type: 'bind', Source: join(lab.root, 'bound'), Target: '/v' }
   mkdirSync(bind.Source)
   t.is(await startAll(Array(2).fill(body(['postgres'], [bind]))), 1)
-  t.is(await startAll(Array(2).fill(body(['postgres'], [mount('declared', 'shared')]))), 2)
+  t.is(await startAll(Array(2).fill(body(['postgres'], [mount('declared', 'shared')]))), 1)
 })
 
 scenario('a script that chooses by a variable starts no second server, but does start a backup', async (t) => {

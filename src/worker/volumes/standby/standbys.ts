@@ -1,4 +1,5 @@
 import { VolumeState as CreationState, StandbyStatus, type Volume } from '#proto'
+import { expectedRefusal } from '../../../common/failover-loss.js'
 import {
   failoverMaxLossMs,
   standbyAgeMaxMs,
@@ -6,7 +7,6 @@ import {
   type Timer,
   unavailable,
 } from '../../../common/index.js'
-import { expectedRefusal } from '../../../common/volume-failover.js'
 import { nameOf } from '../volume-state.js'
 import { type StandbyImageModules, StandbyImages } from './images.js'
 import { type ReceiverModules, SnapshotReceiver } from './receiver.js'

@@ -3,12 +3,12 @@ import { FEATURES } from '../../../../src/common/features.js'
 import { Emitter, intBetween, ShoalError, unavailable, unimplemented } from '../../../../src/common/index.js'
 import { UNHEALTHY_ERROR } from '../../../../src/common/unhealthy.js'
 import { USAGE_INTERVAL_MS } from '../../../../src/common/usage.js'
-import { volumeUses, volumeName } from '../../../../src/manager/volumes/index.js'
+import { secondWriterError, writersOnNode } from '../../../../src/common/volume-writers.js'
+import { volumeName, volumeUses } from '../../../../src/manager/volumes/index.js'
 import type { FencedContainer } from '../../../../src/worker/failover/contract.js'
 import type { Dependencies, Executor, TaskController, TaskExit } from '../../../../src/worker/index.js'
 import type { Host } from './host.js'
 import type { Process } from './process.js'
-import { secondWriterError, writersOnNode } from '../../../../src/common/volume-writers.js'
 
 /** What the containers of an image do. By default they run until they are stopped. */
 export interface Behaviour {

@@ -1,14 +1,14 @@
 // A writer whose volume fails over automatically, and the faults of docs/reference/failover.md.
-import { MoveVolumeRequest, Placement, type Volume, ProtectionState } from '#proto'
+import { MoveVolumeRequest, Placement, ProtectionState, type Volume } from '#proto'
 import { equal, isLostNode } from '../../../../src/manager/objects/index.js'
 import { createService, untilAvailable, updateService } from '../commands.js'
 import type { Check, Workload } from '../contract.js'
 import type { Host } from '../model/host.js'
 import type { LeaseEvent } from '../model/leases.js'
+import { Snapshots } from '../model/snapshots.js'
 import type { Simulation } from '../simulation.js'
 import { failOver } from './standby.js'
 import { eventCheck } from './tasks.js'
-import { Snapshots } from '../model/snapshots.js'
 
 /** The service and its volume. */
 export const CARTS = 'carts'
