@@ -87,7 +87,7 @@ test('volumes with data join a group, move and fail over with it, and leave it a
   await run('volume failover --force app_files')
   t.deepEqual([await read('db'), await read('files')], ['row1 row2', 'file1 file2'])
 
-  await run('stack rm --volumes --force app')
+  await run('stack rm --volumes app')
   t.is((await run('volume ls -q')).trim(), '')
   await until('no copy is left', 60, async () => (await run('volume ls --cluster -q')).trim() === '')
 })
