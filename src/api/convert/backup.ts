@@ -7,6 +7,7 @@ import {
   JobResult,
   type Timestamp,
 } from '#proto'
+import { repositoryName } from '../../common/backup-members.js'
 import { millisOf, rfc3339 } from '../../common/index.js'
 import {
   backupId,
@@ -31,23 +32,27 @@ export const targetJson = (target: BackupTarget, isFirst: boolean): object => ({
 })
 
 export function snapshotsJson({ volume, target, snapshots }: BackupListing, jobs: readonly BackupJob[]): object[] {
-  const job = jobs.find(({ id }) => id === (volume === '' ? stateJobId(target) : volumeJobId(volume))) ?? null
-  const [last, success] = [lastVerification(job), job?.verification?.lastSuccess].map((run) =>
-    run?.target === target ? run : null,
-  )
-  return snapshots.map((s) => ({
-    ID: backupId(s),
-    Volume: volume,
-    Target: target,
-    CreatedAt: rfc3339(s.timeMs),
-    Size: s.sizeBytes,
-    Mode: s.mode,
-    Node: s.hostname,
-    Manual: s.isManual,
-    Pinned: s.isPinned,
-    LastVerified: time(success?.ended ?? null),
-    VerificationError: last?.error || undefined,
-  }))
+  return snapshots.map((s) => {
+    const name = repositoryName(s, volume)
+    const job = jobs.find(({ id }) => id === (name === '' ? stateJobId(target) : volumeJobId(name))) ?? null
+    const [last, success] = [lastVerification(job), job?.verification?.lastSuccess].map((run) =>
+      run?.target === target ? run : null,
+    )
+    return {
+      ID: backupId(s),
+      Volume: name,
+      Members: s.group === '' ? undefined : s.members,
+      Target: target,
+      CreatedAt: rfc3339(s.timeMs),
+      Size: s.sizeBytes,
+      Mode: s.mode,
+      Node: s.hostname,
+      Manual: s.isManual,
+      Pinned: s.isPinned,
+      LastVerified: time(success?.ended ?? null),
+      VerificationError: last?.error || undefined,
+    }
+  })
 }
 
 export const jobJson = (job: BackupJob): object => ({
@@ -95,6 +100,7 @@ export const runJson = (run: BackupRun, volume = ''): object => ({
   Snapshot: run.snapshot
     ? { ID: backupId(run.snapshot), CreatedAt: rfc3339(run.snapshot.timeMs), Size: run.snapshot.sizeBytes }
     : undefined,
+  Members: run.restore?.members.length ? run.restore.members.map(({ name }) => name) : undefined,
   Added: run.addedBytes,
   Paused: run.suspendedMs * 1e6,
   Images: run.imageCount || undefined,

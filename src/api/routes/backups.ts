@@ -7,6 +7,7 @@ import {
   checkOtherClusters,
   chooseSnapshot,
   imageRepository,
+  isCombined,
   misdatedWarnings,
   parseCredentials,
   parseKey,
@@ -119,8 +120,13 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
 
   app.get('/shoal/backups/runs', async (request) => {
     const volume = text(request.query as Query, 'volume')
-    const { jobs } = await manager().status()
-    return jobs.filter((job) => volume === '' || volumeOfJob(job.id) === volume).map(jobJson)
+    const { jobs, groups } = await manager().status()
+    // That of a member may only record the backups of its group.
+    const shown = jobs.filter(
+      (job) => job.groupBackups.length === 0 || job.runs.length > 0 || job.schedule || job.error || job.verification,
+    )
+    if (volume === '') return shown.map(jobJson)
+    return [groups[volume], volume].flatMap((name) => shown.filter((job) => volumeOfJob(job.id) === name)).map(jobJson)
   })
 
   app.get('/shoal/backups/archive', async (request, reply) => {
@@ -203,7 +209,11 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       },
     })
     const { runs, downHostname, warnings } = await backups.startRestore(wanted)
-    if (wanted.dryRun) return { ...runJson(runs[0]!.run!), DownNode: downHostname, Warnings: warnings }
+    if (wanted.dryRun) {
+      const run = runs[0]!.run!
+      const Combined = isCombined(run, wanted.volume) || undefined
+      return { ...runJson(run), DownNode: downHostname, Warnings: warnings, Combined }
+    }
     // Reading the target takes time, in which `backup cancel` finds nothing. Data is not replaced for a client that gave up then.
     if (request.raw.socket.destroyed) {
       await backups.cancelRun({ name: wanted.newName || wanted.volume })

@@ -7,6 +7,8 @@ interface BackupJson {
   readonly ID: string
   /** "" for the swarm's state. */
   readonly Volume: string
+  /** Of a group: the volumes that the backup has. */
+  readonly Members?: readonly string[]
   readonly Target: string
   readonly CreatedAt: string
   readonly Size: number
@@ -42,6 +44,7 @@ const BACKUP_COLUMNS = {
   Target: 'TARGET',
   Retention: 'RETENTION',
   LastVerified: 'LAST VERIFIED',
+  Members: 'MEMBERS',
 }
 const RUN_COLUMNS = {
   Volume: 'VOLUME',
@@ -87,13 +90,14 @@ export function registerLists(parent: Command, cli: Cli): void {
         ...b,
         ID: b.ID.slice(0, ID_CHARS),
         Volume: b.Volume || STATE_NAME,
+        Members: b.Members?.join(',') ?? '',
         CreatedAt: time(b.CreatedAt),
         Size: humanSize(b.Size, 3),
         Retention: b.Pinned ? 'pinned' : b.Manual ? 'manual' : 'scheduled',
         LastVerified: b.VerificationError ? 'failed' : time(b.LastVerified) || 'never',
       }))
-      if (rows.length > 0 || Errors.length === 0)
-        printList(cli, rows, { columns: BACKUP_COLUMNS, shown: Object.keys(BACKUP_COLUMNS), id: 'ID' }, f)
+      const shown = Object.keys(BACKUP_COLUMNS).filter((key) => key !== 'Members' || rows.some((row) => row.Members))
+      if (rows.length > 0 || Errors.length === 0) printList(cli, rows, { columns: BACKUP_COLUMNS, shown, id: 'ID' }, f)
       if (Errors.length > 0) throw new Exit(1, Errors.join('\n'))
     })
   parent

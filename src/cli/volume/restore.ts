@@ -26,6 +26,8 @@ interface PlanJson {
   /** The node that has the volume now, if it is down. */
   readonly DownNode: string
   readonly Warnings?: readonly string[]
+  /** A group's members come from several backups, so no one ID stands for the plan. */
+  readonly Combined?: boolean
 }
 
 const PATH = '/shoal/backups/restore'
@@ -34,7 +36,7 @@ const PATH = '/shoal/backups/restore'
 export function registerRestore(parent: Command, cli: Cli): void {
   parent
     .command('restore')
-    .description('Restore a volume from a backup; its present data is kept as a retired copy')
+    .description('Restore a volume or a group from a backup; its present data is kept as a retired copy')
     .argument('<volume>')
     .option('--as <name>', 'restore into a new volume of this name')
     .option('--at <time>', AT_HELP)
@@ -55,13 +57,8 @@ export function registerRestore(parent: Command, cli: Cli): void {
       if (!f.force && !f.as) {
         const plan = await waitForTarget(cli, api.post<PlanJson>(PATH, { query: { ...query, dryRun: true } }))
         if (process.stdin.isTTY || plan.DownNode) await confirmRestore(cli, volume, plan)
-        query = {
-          ...query,
-          at: undefined,
-          snapshot: plan.Snapshot.ID,
-          target: plan.Target,
-          force: plan.DownNode !== '',
-        }
+        const backup = plan.Combined ? {} : { at: undefined, snapshot: plan.Snapshot.ID }
+        query = { ...query, ...backup, target: plan.Target, force: plan.DownNode !== '' }
       }
       const poller = pollerFor(api, cli)
       const replicas = f.detach || f.as ? [] : await runningReplicas(poller, volume)

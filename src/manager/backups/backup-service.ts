@@ -20,13 +20,17 @@ import {
   type StartVerificationRequest,
   type UpdateBackupTargetRequest,
 } from '#proto'
+import { repositoryName } from '../../common/backup-members.js'
 import { conflict, invalid, Limiter, newObjectId, notFound, ShoalError, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { Loop } from '../feature/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { lookUp, requireManagers, volumeJobId } from '../objects/index.js'
+import { lastBackupOf, lookUp, requireManagers } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
+import { volumeName, volumeObject } from '../volumes/lookup.js'
 import { BackupCoordinator, type CoordinatorModules } from './coordinator.js'
+import { fromRepository, groupsInStates, groupsOf, volumeBackups } from './group-backups.js'
+import { chooseMembers } from './group-restores.js'
 import { backupId, chooseSnapshot, hasId, jobOf, stateJobId, volumeOfJob } from './jobs.js'
 import { callNode } from './node-client.js'
 import { LISTINGS_MAX, RECONNECT_DELAY_MS, RESTIC_CALL_MS, STATE_WAIT_MS, TARGETS_MAX } from './options.js'
@@ -133,8 +137,10 @@ export class BackupService {
 
   /** The backup that a restore would use, for this manager's own restic to read. */
   async locate(choice: BackupChoice): Promise<{ repository: BackupRepository; snapshot: BackupSnapshot }> {
-    const { target, snapshot } = await this.#chooseBackup(choice)
-    return { repository: volumeRepository(accessOf(this.modules.store.view(), target), choice.volume), snapshot }
+    const { target, snapshots } = await this.#candidates(choice)
+    const snapshot = this.#chooseBackup(choice, target, snapshots)
+    const access = accessOf(this.modules.store.view(), target)
+    return { repository: volumeRepository(access, repositoryName(snapshot, choice.volume)), snapshot }
   }
 
   handlers(): grpc.UntypedServiceImplementation {
@@ -210,6 +216,7 @@ export class BackupService {
     return {
       targets: targets.map((target) => BackupTarget.create({ ...target, key: '' })),
       jobs: view.list('backupJob').map((job) => coordinator.withProgress(this.#verifier?.withProgress(job) ?? job)),
+      groups: Object.fromEntries(view.list('volume').flatMap((v) => (v.group ? [[volumeName(v), v.group]] : []))),
     }
   }
 
@@ -235,18 +242,28 @@ export class BackupService {
   async #startRestore(request: StartRestoreRequest): Promise<StartedRuns> {
     const { store } = this.modules
     if (request.newName !== '') checkVolumeName(request.newName)
-    const { target, snapshot } = await this.#chooseBackup(request)
-    return store.update((tx) => startRestore(tx, this.#leader().context(), { ...request, target: target.id }, snapshot))
+    const { volume, newName, atMs, snapshot: id, force: isForced } = request
+    const { target, snapshots: backups } = await this.#candidates(request)
+    const isGroup = volumeObject(store.view(), volume)?.isGroup ?? backups.at(-1)?.group === volume
+    const choice = { group: volume, target, backups, atMs, id, isForced }
+    const members = isGroup && newName === '' ? await chooseMembers(store.view(), choice, this.#volumeBackups) : []
+    const snapshot = members[0]?.snapshot ?? this.#chooseBackup(request, target, backups)
+    const chosen = { ...request, target: target.id }
+    return store.update((tx) => startRestore(tx, this.#leader().context(), chosen, snapshot, members))
   }
 
-  async #chooseBackup(request: BackupChoice): Promise<{ target: BackupTarget; snapshot: BackupSnapshot }> {
+  async #candidates(request: BackupChoice): Promise<{ target: BackupTarget; snapshots: BackupSnapshot[] }> {
     const { store } = this.modules
     const { volume, atMs, snapshot: id } = request
     checkVolumeName(volume)
     if (atMs !== 0 && id !== '') throw invalid('conflictingOptions', 'give either a time or a snapshot')
     const target = sourceTarget(store.view(), volume, request.target)
-    const snapshots = await this.#backups(target, volume)
-    const view = store.view()
+    return { target, snapshots: await this.#volumeBackups(target, volume) }
+  }
+
+  #chooseBackup(request: BackupChoice, target: BackupTarget, snapshots: readonly BackupSnapshot[]): BackupSnapshot {
+    const { volume, atMs, snapshot: id } = request
+    const view = this.modules.store.view()
     const other = snapshots.length === 0 ? replicaWithLaterBackup(new VolumeCatalog(view).index, volume) : null
     if (other !== null)
       throw notFound(
@@ -256,13 +273,14 @@ export class BackupService {
     const nodeId = request.node === '' ? '' : lookUp(view, 'node', request.node).id
     const candidates = id === '' ? new VolumeCatalog(view).ownBackups(volume, snapshots, nodeId) : snapshots
     const scope = candidates.length < snapshots.length ? " (those of other nodes' volumes need --snapshot)" : ''
-    const snapshot = chooseSnapshot(candidates, { atMs, id }, `volume ${volume} on target ${target.id}${scope}`)
-    return { target, snapshot }
+    return chooseSnapshot(candidates, { atMs, id }, `volume ${volume} on target ${target.id}${scope}`)
   }
 
   #startVerification(request: StartVerificationRequest): Promise<StartedRuns> {
     const list = async (repository: BackupRepository) => (await this.#callSelf(repository, { list: {} })).snapshots
-    return startVerification({ store: this.modules.store, context: () => this.#leader().context(), list }, request)
+    const { store } = this.modules
+    const backups = this.#volumeBackups
+    return startVerification({ store, context: () => this.#leader().context(), list, backups }, request)
   }
 
   async #cancelRun({ name }: BackupNameRequest): Promise<Empty> {
@@ -292,10 +310,11 @@ export class BackupService {
     }
     const { listing, backup } = found
     const access = accessOf(store.view(), writableTarget(store.view(), listing.target))
-    const repository = listing.volume === '' ? stateRepository(access, '') : volumeRepository(access, listing.volume)
-    await this.#afterStateBackup(async () => requireNoRun(store.view(), listing.volume, listing.target))
+    const name = repositoryName(backup, listing.volume)
+    const repository = name === '' ? stateRepository(access, '') : volumeRepository(access, name)
+    await this.#afterStateBackup(async () => requireNoRun(store.view(), name, listing.target))
     await this.#callSelf(repository, { pin: { snapshotId: backupId(backup), isPinned } })
-    await store.update((tx) => acknowledgeShrinkage(tx, listing.volume, backup))
+    await store.update((tx) => acknowledgeShrinkage(tx, name, backup))
     return Empty.create()
   }
 
@@ -305,7 +324,9 @@ export class BackupService {
     const first = findTarget(view, target)
     const targets = target === '' ? targetsOf(view) : [first]
     const listings = await Promise.all(
-      targets.map(async (t) => (volume === '' ? this.#listTarget(view, t) : [await this.#listing(t, volume)])),
+      targets.map(async (t) =>
+        volume === '' ? this.#listTarget(view, t) : [await this.#listing(t, volume, this.#volumeBackups)],
+      ),
     )
     return { listings: listings.flat() }
   }
@@ -322,27 +343,37 @@ export class BackupService {
     return [...(await Promise.all([...volumes].sort().map((volume) => this.#listing(target, volume)))), state]
   }
 
-  async #listing(target: BackupTarget, volume: string): Promise<BackupListing> {
+  async #listing(target: BackupTarget, volume: string, list = this.#backups): Promise<BackupListing> {
     const listing = BackupListing.create({ volume, target: target.id })
     try {
       if (volume !== '') checkVolumeName(volume)
-      return { ...listing, snapshots: await this.#listings.run(() => this.#backups(target, volume)) }
+      return { ...listing, snapshots: await this.#listings.run(() => list(target, volume)) }
     } catch (e) {
       return { ...listing, error: ShoalError.from(e).message }
     }
   }
 
-  /** Oldest first. `volume`: "" for the swarm's state. */
-  async #backups(target: BackupTarget, volume: string): Promise<BackupSnapshot[]> {
+  /** With those of its groups. If this cluster has made none, the saved states of others may name such groups. */
+  readonly #volumeBackups = async (target: BackupTarget, volume: string): Promise<BackupSnapshot[]> => {
+    const view = this.modules.store.view()
+    const isKnown = lastBackupOf(view, volume)?.target === target.id
+    // Damage to the repository of the states does not keep volumes from being restored.
+    const states = isKnown ? [] : await this.#backups(target, '').catch(() => [])
+    const groups = [...groupsOf(view, volume), ...groupsInStates(states, volume)]
+    return volumeBackups(view, { volume, groups, nowMs: this.modules.clock.now() }, (name) =>
+      this.#backups(target, name),
+    )
+  }
+
+  /** Those of one repository, oldest first. `volume`: "" for the swarm's state. */
+  readonly #backups = async (target: BackupTarget, volume: string): Promise<BackupSnapshot[]> => {
     const { store, clock } = this.modules
     const access = accessOf(store.view(), target)
     const repository = volume === '' ? stateRepository(access, '') : volumeRepository(access, volume)
     const { snapshots } = await this.#callSelf(repository, { list: {} })
-    return inJobOrder(
-      snapshots,
-      jobOf(store.view(), volume === '' ? stateJobId(target.id) : volumeJobId(volume)),
-      clock.now(),
-    )
+    return volume === ''
+      ? inJobOrder(snapshots, jobOf(store.view(), stateJobId(target.id)), clock.now())
+      : fromRepository(store.view(), volume, snapshots, clock.now())
   }
 
   /** Runs restic on this manager's node. Errors name it, since the user may have asked another manager. */

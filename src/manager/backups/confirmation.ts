@@ -49,6 +49,7 @@ function needsConfirmation(view: ReadView, index: VolumeIndex, reported: NodeCop
   if (view.get('backupJob', volumeJobId(copy.name))?.isScheduledByService) return false
   const volume = findVolume(view, copy.name)
   if (volume === null) return !index.isConfirmed(reported)
+  if (volume.isGroup) return false
   const stored = Object.entries(volume.spec?.annotations?.labels ?? {})
   const isFromCopy = stored.every(([key, value]) => copy.labels[key] === value)
   return volume.home === node.id && isFromCopy && !stored.some(([key]) => isBackupLabel(key))

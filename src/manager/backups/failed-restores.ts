@@ -38,18 +38,25 @@ const withoutEmptied = (run: BackupRun): BackupRun =>
 export function afterRestore(tx: Transaction, name: string, job: BackupJob, nowMs: number): BackupJob {
   const run = job.runs.at(-1)!
   if (run.result === JobResult.RUN_COMPLETE)
-    return { ...job, partlyLoadedCopyId: '', shrinkage: isShrunken(job, run.snapshot) ? job.shrinkage : null }
-  let volume = findVolume(tx, name)
+    return { ...job, partlyLoadedCopyId: '', shrinkage: endsShrinkage(job, run, name) ? null : job.shrinkage }
+  const volume = findVolume(tx, name)
   if (volume?.copyId === run.id) {
     if (!run.restore?.isEmptied) return { ...job, partlyLoadedCopyId: '' }
     const incompleteCopies = [...job.incompleteCopies, copyKey(volume.id, volume.generation)]
     return { ...job, partlyLoadedCopyId: run.id, incompleteCopies: incompleteCopies.slice(-INCOMPLETE_COPIES_MAX) }
   }
-  if (volume?.move?.copyId === run.id) volume = saveVolume(tx, withMoveEnded(volume, run.error, nowMs))
+  for (const moving of tx.list('volume'))
+    if (moving.move?.id === run.id) saveVolume(tx, withMoveEnded(moving, run.error, nowMs))
   // The object was created for the switch. Without a home, it would let the next task start on an empty volume.
-  if (volume?.generation === 0 && volume.lastMove?.copyId === run.id) tx.remove('volume', volume.id)
+  // A group stays as long as it has members.
+  const isCreated = volume?.generation === 0 && [volume.move?.copyId, volume.lastMove?.copyId].includes(run.id)
+  if (isCreated && !volume.isGroup) tx.remove('volume', volume.id)
   return { ...job, runs: job.runs.with(-1, withoutEmptied(run)) }
 }
+
+/** The restore of one member may leave the one that has shrunk as it is. */
+const endsShrinkage = (job: BackupJob, { snapshot, restore }: BackupRun, name: string): boolean =>
+  !isShrunken(job, snapshot) && (restore?.members.length === 0 || restore?.volume === name)
 
 /** Whether the backup is the one that has shrunk, or a later one. */
 export const isShrunken = ({ shrinkage }: BackupJob, backup: BackupSnapshot | null): boolean =>

@@ -1,6 +1,7 @@
 export { BackupService } from './backup-service.js'
 export { isPartlyLoaded } from './failed-restores.js'
 export { backups } from './feature.js'
+export { isCombined } from './group-restores.js'
 export { backupId, chooseSnapshot, shortId, stateJobId, volumeOfJob } from './jobs.js'
 export { misdatedWarnings } from './order.js'
 export { checkOtherClusters } from './other-clusters.js'

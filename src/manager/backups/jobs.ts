@@ -1,7 +1,8 @@
 import { BackupJob, type BackupRun, type BackupSnapshot, ConfirmedLabels, JobResult } from '#proto'
+import { repositoryName } from '../../common/backup-members.js'
 import { invalid, notFound, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { activeBackupRun as activeRun, equal, millis, timestamp, VOLUME_JOB } from '../objects/index.js'
+import { activeBackupRun as activeRun, equal, millis, timestamp, VOLUME_JOB, volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { afterRestore } from './failed-restores.js'
 import { ATTEMPTS_MAX, LOCK_EXPIRY_MS, RETRY_DELAY_MS, RUNS_KEPT } from './options.js'
@@ -26,7 +27,15 @@ export const isOnNode = (run: BackupRun | null): boolean => run !== null && run.
 
 /** Whether a restore reads the volume's repository, from which a backup's retention would remove data. */
 export const isRestoreSource = (view: ReadView, volume: string): boolean =>
-  view.list('backupJob').some((job) => activeRun(job)?.restore?.volume === volume)
+  view.list('backupJob').some((job) => restoreSources(activeRun(job)).includes(volume))
+
+/** The volumes and groups whose repositories a run restores from. */
+export function restoreSources(run: Pick<BackupRun, 'restore' | 'snapshot'> | null): string[] {
+  if (!run?.restore) return []
+  const { volume, members } = run.restore
+  const sources = members.length > 0 ? members : [{ volume, snapshot: run.snapshot }]
+  return sources.map((source) => repositoryName(source.snapshot, source.volume))
+}
 
 /** The ID of a backup as users see it. It does not change with a pin. */
 export const backupId = ({ id, firstId }: BackupSnapshot): string => firstId || id
@@ -94,6 +103,7 @@ export function endRun(tx: Transaction, jobId: string, runId: string, outcome: O
   }
   if (!outcome.error) {
     saveJob(tx, { ...job, lastBackup: run, shrinkage: shrinkageAfter(job, run) })
+    recordMembers(tx, run)
     if (volumeOfJob(jobId) !== null) requestStateBackup(tx, run.target, nowMs)
     return
   }
@@ -101,6 +111,14 @@ export function endRun(tx: Transaction, jobId: string, runId: string, outcome: O
   const retryMs = nowMs + RETRY_DELAY_MS
   if (isRetryable && run.due && failures < ATTEMPTS_MAX && (job.next === null || retryMs < millis(job.next)))
     saveJob(tx, { ...job, next: timestamp(retryMs) })
+}
+
+function recordMembers(tx: Transaction, run: BackupRun): void {
+  const { group = '', members = [] } = run.snapshot ?? {}
+  for (const member of group === '' ? [] : members) {
+    const job = jobOf(tx, volumeJobId(member))
+    saveJob(tx, { ...job, groupBackups: [...job.groupBackups.filter((r) => r.snapshot?.group !== group), run] })
+  }
 }
 
 /** Further backups of the small size do not end the report, and a further drop still names the largest one. */

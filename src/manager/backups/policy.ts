@@ -2,6 +2,7 @@ import { Schedule, type ServiceSpec } from '#proto'
 import { goDuration, invalid, parseNonNegativeDuration, ShoalError } from '../../common/index.js'
 import { labelGroup } from '../../common/label-table.js'
 import { printable } from '../../common/printable.js'
+import { GROUP_LABEL } from '../../common/volume-group.js'
 import { BACKUP_REPLICAS_LABEL, checkSchedule } from '../objects/index.js'
 import { backupLabels, HOME_LABEL } from '../volumes/contract.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
@@ -102,6 +103,20 @@ export function parsePolicy(labels: Labels, nowMs: number): Policy {
   }
 }
 
+/** For the labels of a group or a member. @throws invalid `badBackupLabel` */
+export function checkGroupLabels(labels: Labels): void {
+  if (labels[`${LABEL}.command`]?.trim())
+    throw invalid(
+      'badBackupLabel',
+      `a group's backup has the files of all members at one instant, which the output of ${LABEL}.command would not be: remove that label, or set ${GROUP_LABEL}=none`,
+    )
+  if (labels[BACKUP_REPLICAS_LABEL]?.trim().toLowerCase() === 'one')
+    throw invalid(
+      'badBackupLabel',
+      `a group cannot be restored from that of another replica: remove ${BACKUP_REPLICAS_LABEL}=one, or set ${GROUP_LABEL}=none`,
+    )
+}
+
 /** As in a Dockerfile: a JSON array is run as it is, anything else by the shell. Null if the array is invalid. */
 function parseCommand(text: string): string[] | null {
   if (text === '') return []
@@ -165,6 +180,7 @@ export function checkBackupLabels(spec: ServiceSpec, nowMs: number): boolean {
       throw refuse(`${BACKUP_REPLICAS_LABEL} needs a volume for each replica: put {{.Task.Slot}} in its name`)
     try {
       parsePolicy(backupLabels(use.labels), nowMs)
+      if (use.group) checkGroupLabels(use.labels)
     } catch (e) {
       throw refuse(ShoalError.from(e).message)
     }

@@ -1,9 +1,11 @@
 import { type BackupJob, type BackupRun, JobResult } from '#proto'
 import { timeText } from '../../common/index.js'
-import { millis } from '../objects/index.js'
+import { lastBackupOf, millis } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
 import { nodeFailure, serviceOutage } from '../problems/problem-key.js'
+import { homeName } from '../volumes/lookup.js'
 import { isPartlyLoaded } from './failed-restores.js'
+import { isCombined } from './group-restores.js'
 import { activeRun, shortId, volumeOfJob } from './jobs.js'
 import { FAILURE_SHOWN_MS, OVERDUE_MS, SLOW_LOAD_MS } from './options.js'
 import { replicaWithLaterBackup } from './replicas.js'
@@ -15,10 +17,13 @@ export const backupProblems: ProblemRule = (view, nowMs) => {
   const catalog = new VolumeCatalog(view)
   return view.list('backupJob').flatMap((job) => {
     const volume = volumeOfJob(job.id)
-    const ofRuns = problemOf(job, nowMs)
+    if (volume !== null && homeName(view, volume) !== volume) return []
+    const last = volume === null ? job.lastBackup : lastBackupOf(view, volume)
+    const ofRuns = problemOf({ ...job, lastBackup: last }, nowMs)
     const isSuperseded = ({ kind, sinceMs }: Problem): boolean =>
       ['backup_failed', 'backup_unreliable'].includes(kind) &&
-      replicaWithLaterBackup(catalog.index, volume ?? '', sinceMs) !== null
+      (replicaWithLaterBackup(catalog.index, volume ?? '', sinceMs) !== null ||
+        (last !== job.lastBackup && millis(last!.ended) > (sinceMs ?? 0)))
     const problems = [ofRuns ? withCauses(ofRuns, job, catalog) : [], dataProblems(job, nowMs)]
       .flat()
       .filter((p) => !isSuperseded(p))
@@ -72,8 +77,10 @@ const snapshotFlag = (restore: BackupRun | undefined): string =>
   restore?.snapshot ? `--snapshot ${shortId(restore.snapshot)} ` : ''
 
 function restoreArguments(run: BackupRun | undefined, name: string): string {
-  const { volume = name, mayReplace = false } = run?.restore ?? {}
-  return `${snapshotFlag(run)}${volume}${volume === name ? '' : ` ${mayReplace ? '--into' : '--as'} ${name}`}`
+  if (run && isCombined(run, name)) return name
+  const { volume = name, mayReplace = false, members = [] } = run?.restore ?? {}
+  const destination = volume === name ? name : (members[0]?.name ?? name)
+  return `${snapshotFlag(run)}${volume}${volume === destination ? '' : ` ${mayReplace ? '--into' : '--as'} ${destination}`}`
 }
 
 function problemOf(job: BackupJob, nowMs: number): Problem | null {

@@ -12,11 +12,11 @@ import {
   VolumeState,
 } from '#proto'
 import { conflict } from '../../common/index.js'
-import { equal, hostnameOf, timestamp } from '../objects/index.js'
+import { equal, hostnameOf, lastBackupOf, timestamp, volumeJobId } from '../objects/index.js'
 import { newVolume } from '../volumes/homes.js'
-import { volumeName } from '../volumes/lookup.js'
+import { homeName, memberNames, volumeName } from '../volumes/lookup.js'
 import { VolumeIndex } from '../volumes/volume-index.js'
-import { activeRun, volumeOfJob, withRun } from './jobs.js'
+import { activeRun, jobOf, volumeOfJob, withRun } from './jobs.js'
 import { replicaWithLaterBackup } from './replicas.js'
 import { savedImages } from './service-images.js'
 import { shrinkageRemedy, shrinkageText } from './shrinkage.js'
@@ -83,20 +83,31 @@ export function planRebuild(
       null) as VolumeIndex['view']['byName'],
     get: ((kind: string, id: string) =>
       (kind === 'backupJob' && state.backupJobs.find((job) => job.id === id)) || null) as VolumeIndex['view']['get'],
-    list: ((kind: string) => (kind === 'service' ? state.services : [])) as VolumeIndex['view']['list'],
+    list: ((kind: string) =>
+      kind === 'service' ? state.services : kind === 'volume' ? state.volumes : []) as VolumeIndex['view']['list'],
     tasksOfService: (id) => state.tasks.filter((task) => task.serviceId === id),
   })
   const volumes = new Map(
     state.volumes.map((v): [string, Volume] => [volumeName(v), { ...v, move: null, queuedMove: null }]),
   )
-  const withoutBackup = new Set(volumes.keys())
+  const { view } = index
+  const withoutBackup = new Set([...volumes.keys()].filter((name) => homeName(view, name) === name))
+  // A group that was formed after its members' last backups is restored from those, and may have no job yet.
+  const lastOf = (name: string): BackupRun | undefined => {
+    const group = volumes.get(name)
+    return [name, ...(group ? memberNames(view, group) : [])].flatMap((n) => lastBackupOf(view, n) ?? [])[0]
+  }
+  const newJobs = [...withoutBackup]
+    .filter((name) => view.get('backupJob', volumeJobId(name)) === null && lastOf(name))
+    .map((name) => ({ ...jobOf(view, volumeJobId(name)), meta: volumes.get(name)!.meta }))
   const restores: { jobId: string; run: BackupRun }[] = []
   const unused: string[] = []
   const warnings: string[] = []
-  const backupJobs = state.backupJobs.map((job): BackupJob => {
+  const backupJobs = [...state.backupJobs, ...newJobs].map((job): BackupJob => {
     const name = volumeOfJob(job.id)
-    const last = job.lastBackup
-    if (name === null || last === null) return job
+    if (name === null || homeName(view, name) !== name) return job
+    const last = lastOf(name)
+    if (!last) return job
     withoutBackup.delete(name)
     const later = replicaWithLaterBackup(index, name)
     if (later !== null && volumes.get(name)?.home) {

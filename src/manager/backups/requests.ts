@@ -3,6 +3,7 @@ import {
   type BackupTarget,
   type Node,
   NodeState,
+  RestoredMember,
   RestoreSource,
   type StartBackupRequest,
   type StartedRun,
@@ -10,8 +11,10 @@ import {
   type StartRestoreRequest,
   type UpdateBackupTargetRequest,
 } from '#proto'
+import { repositoryName } from '../../common/backup-members.js'
 import { conflict, invalid, notFound, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { VOLUME_GROUPS } from '../../common/volume-group.js'
 import {
   afterMaintenance,
   hostnameOf,
@@ -22,12 +25,14 @@ import {
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
+import { requireGroupNode } from '../volumes/groups.js'
 import { listOf, requireHomeAllowed, requireNoMove, requireVolumeNode } from '../volumes/homes.js'
-import { findVolume } from '../volumes/lookup.js'
+import { findVolume, homeName, volumeObject } from '../volumes/lookup.js'
 import { requireSizeSupport } from '../volumes/sizes.js'
 import { commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
 import { confirmLabels } from './confirmation.js'
 import { isShrunken, withRepairedCopy } from './failed-restores.js'
+import { groupWarnings, isDump, memberWarnings, otherMembers, requireOthersKept } from './group-restores.js'
 import {
   activeRun,
   backupId,
@@ -35,6 +40,7 @@ import {
   isOnNode,
   isRestoreSource,
   jobOf,
+  restoreSources,
   saveJob,
   stateJobId,
   updateRun,
@@ -72,7 +78,8 @@ const stateInProgress = (): ShoalError =>
   conflict('runInProgress', "the swarm's state is being saved: try again in a moment", { isState: true })
 
 /** `backup run`. Without any volume, it saves the swarm's state alone. Pure. */
-export function startBackup(tx: Transaction, ctx: PlanContext, request: StartBackupRequest): StartedRuns {
+export function startBackup(tx: Transaction, ctx: PlanContext, given: StartBackupRequest): StartedRuns {
+  const request = { ...given, volumes: given.volumes.map((name) => homeName(tx, name)) }
   const catalog = new VolumeCatalog(tx)
   const { removeLocks, includesAllImages } = request
   if (includesAllImages) requireManagers(tx, BACKUP_IMAGES, '--all-images')
@@ -157,17 +164,26 @@ export function sourceTarget(view: ReadView, volume: string, name: string): Back
   return name === '' && last ? last : findTarget(view, name)
 }
 
-/** `volume restore`, once the backup is chosen. With `dryRun` it writes nothing. Pure. */
+/**
+ * `volume restore`, once the backup is chosen. With `dryRun` it writes nothing. Pure.
+ *
+ * @param allMembers for the restore of a whole group
+ */
 export function startRestore(
   tx: Transaction,
   ctx: PlanContext,
   request: StartRestoreRequest,
   snapshot: BackupSnapshot,
+  allMembers: readonly RestoredMember[] = [],
 ): StartedRuns {
   const catalog = new VolumeCatalog(tx)
   const { volume, newName, mayReplace } = request
-  const name = newName || volume
+  const destination = newName || volume
+  // A member is restored in a new copy of its group.
+  const name = homeName(tx, destination)
   const jobId = volumeJobId(name)
+  if (mayReplace && (snapshot.group === volume || volumeObject(tx, destination)?.isGroup))
+    throw invalid('badVolumeName', '--into works on one volume, not on a group: name a member, and repeat it for each')
   if (mayReplace && !catalog.exists(name) && catalog.index.services(name).length === 0)
     throw notFound('volumeNotFound', `there is no volume ${name}: deploy its service first, or create it with --as`)
   if (newName !== '' && !mayReplace && catalog.exists(newName))
@@ -175,16 +191,27 @@ export function startRestore(
       'volumeExists',
       `volume ${newName} exists already: choose another name for --as, or replace its data with --into`,
     )
+  const target = sourceTarget(tx, volume, request.target).id
+  const isMember = name !== destination
+  const members = isMember ? [RestoredMember.create({ name: destination, volume, target, snapshot })] : [...allMembers]
+  const hasGroup = members.length > 0 || snapshot.group !== ''
+  if (hasGroup) requireManagers(tx, VOLUME_GROUPS, "restoring a group's backup")
+  if (allMembers.length > 0 && catalog.exists(name) && !volumeObject(tx, name)?.isGroup)
+    throw conflict('volumeExists', `${name} is a volume, and its backup is a group's: remove the volume, or use --as`)
+  const sources = restoreSources({ snapshot, restore: RestoreSource.create({ volume, members }) })
   // A restore or backup that still waits is replaced by this one.
-  for (const v of new Set([name, volume])) if (isOnNode(activeRun(jobOf(tx, volumeJobId(v))))) throw inProgress(v)
+  for (const v of new Set([name, ...sources])) if (isOnNode(activeRun(jobOf(tx, volumeJobId(v))))) throw inProgress(v)
   const known = findVolume(tx, name)
   if (known) requireNoMove(tx, known)
   else requireHomeAllowed(tx, catalog.index, name)
-  if (snapshot.mode === 'command' && (newName === '' || mayReplace)) {
-    requireRestoreCommand(catalog, name, ctx.nowMs, volume)
+  const others = otherMembers(tx, name, members, request.force)
+  if (isMember) requireOthersKept(name, destination, others)
+  const replaced = members.length > 0 ? members : newName === '' || mayReplace ? [{ name, volume, snapshot }] : []
+  for (const loaded of replaced.filter(isDump)) {
+    requireRestoreCommand(catalog, loaded.name, ctx.nowMs, loaded.volume)
     // In the wrong container, the command may succeed and leave the volume empty.
-    const ambiguity = commandAmbiguity(catalog.index, name, RESTORE_COMMAND_LABEL)
-    if (ambiguity !== null) throw conflict('commandAmbiguous', `volume ${name}: ${ambiguity}`)
+    const ambiguity = commandAmbiguity(catalog.index, loaded.name, RESTORE_COMMAND_LABEL)
+    if (ambiguity !== null) throw conflict('commandAmbiguous', `volume ${loaded.name}: ${ambiguity}`)
   }
 
   const current = catalog.dataNodes(name).flatMap((id) => tx.get('node', id) ?? [])
@@ -199,22 +226,28 @@ export function startRestore(
       'homeDown',
       `volume ${name} is on ${hostnameOf(down)}, which is down and may have newer data: use --force to restore it elsewhere`,
     )
-  const destination = mayReplace ? { ...request, volume: name, newName: '' } : request
-  const chosen =
-    request.node === '' ? defaultNode(tx, catalog, destination, snapshot) : lookUp(tx, 'node', request.node)
+  const placed = mayReplace || isMember ? { ...request, volume: name, newName: '' } : request
+  const chosen = request.node === '' ? defaultNode(tx, catalog, placed, snapshot) : lookUp(tx, 'node', request.node)
   const node = afterMaintenance(tx, chosen)
   requireVolumeNode(node)
   requireBackupNode(node)
+  if (hasGroup) requireGroupNode(node)
   requireSizeSupport(node, catalog.sizeBytes(name))
   const warnings = [...checkRestorePlacement(tx, catalog, name, node), ...misdatedWarnings(snapshot, ctx.nowMs)]
-  const source = jobOf(tx, volumeJobId(volume))
+  if (members.length > 0)
+    warnings.push(...(isMember ? memberWarnings(name, destination, others) : groupWarnings(name, members, others)))
+  else if (newName === '' && snapshot.group !== '' && !catalog.exists(snapshot.group) && !catalog.exists(name))
+    warnings.push(
+      `only ${name} is restored, outside its former group. To restore all members: shoal volume restore ${snapshot.group}`,
+    )
+  const source = jobOf(tx, volumeJobId(repositoryName(snapshot, volume)))
   if (isShrunken(source, snapshot))
     warnings.push(`the backup ${shrinkageText(source.shrinkage!)}: --snapshot restores that one`)
   const later = request.atMs === 0 && request.snapshot === '' ? replicaWithLaterBackup(catalog.index, volume) : null
   if (later !== null) warnings.push(`another replica has a later backup: ${restoreFromReplica(later, name)}`)
 
-  const target = sourceTarget(tx, volume, request.target).id
-  const restore = RestoreSource.create({ volume, mayReplace, needsHome: !request.force && current.length > 0 })
+  const needsHome = !request.force && current.length > 0
+  const restore = RestoreSource.create({ volume, mayReplace, needsHome, members })
   const run = newRun(ctx, node, { target, snapshot, restore })
   if (!request.dryRun) {
     const waiting = activeRun(jobOf(tx, jobId))
@@ -263,10 +296,11 @@ function defaultNode(
 }
 
 /** `backup cancel`. A restore that has not replaced the data yet leaves it as it is. */
-export function cancelRun(tx: Transaction, volume: string, nowMs: number): void {
+export function cancelRun(tx: Transaction, named: string, nowMs: number): void {
+  const volume = homeName(tx, named)
   const jobId = volumeJobId(volume)
   const run = activeRun(jobOf(tx, jobId))
-  if (!run && cancelVerification(tx, jobId, nowMs)) return
+  if (!run && [jobId, volumeJobId(named)].some((id) => cancelVerification(tx, id, nowMs))) return
   if (!run) throw notFound('noRun', `no backup or restore of volume ${printable(volume, 255)} is in progress`)
   const hasSwitched = run.restore !== null && findVolume(tx, volume)?.copyId === run.id
   if (hasSwitched && !run.restore?.isEmptied)
@@ -308,13 +342,16 @@ export function removeTarget(tx: Transaction, name: string): void {
   if (name === '') throw invalid('noTarget', 'a target name is required')
   const { id } = findTarget(tx, name)
   for (const job of tx.list('backupJob')) {
-    if (activeRun(job)?.target !== id) continue
+    const run = activeRun(job)
+    if (run?.target !== id && !run?.restore?.members.some((member) => member.target === id)) continue
     const volume = volumeOfJob(job.id)
     throw volume ? inProgress(volume) : stateInProgress()
   }
   tx.remove('backupTarget', id)
   forgetVerifications(tx, id)
   if (tx.get('backupJob', stateJobId(id))) tx.remove('backupJob', stateJobId(id))
-  for (const job of tx.list('backupJob'))
-    if (job.lastBackup?.target === id) saveJob(tx, { ...job, lastBackup: null, shrinkage: null })
+  for (const job of tx.list('backupJob')) {
+    const groupBackups = job.groupBackups.filter((run) => run.target !== id)
+    saveJob(tx, { ...job, groupBackups, ...(job.lastBackup?.target === id && { lastBackup: null, shrinkage: null }) })
+  }
 }

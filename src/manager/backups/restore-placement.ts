@@ -4,7 +4,7 @@ import { hostnameOf, isLostNode } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { findVolume } from '../volumes/lookup.js'
 import { HomePolicy } from '../volumes/policy.js'
-import { isSoleUser, volumeUses } from '../volumes/uses.js'
+import { homeUses, isSoleUser } from '../volumes/uses.js'
 import { isPerNode, type ServiceUse } from '../volumes/volume-index.js'
 import type { VolumeCatalog } from './volume-catalog.js'
 
@@ -37,7 +37,7 @@ function obstaclesTo(view: ReadView, catalog: VolumeCatalog, serviceUse: Service
   const host = hostnameOf(node)
   const obstacles: string[] = []
   const policy = new HomePolicy(view, catalog.index)
-  for (const other of volumeUses(task)) {
+  for (const other of homeUses(view, task)) {
     if (other.name === use.name) continue
     // Without a home, the task would start, but on a new and empty volume.
     const isNeeded = findVolume(view, other.name) || (policy.prefersData(other) && isSoleUser(service, other))

@@ -8,25 +8,32 @@ import {
   type BackupRun,
   type BackupSnapshot,
   BackupStateOperation,
+  type BackupTarget,
   BackupVolumeOperation,
   CopyState,
   LoadDumpOperation,
+  MovePhase,
+  type RestoredMember,
   StageVolumeOperation,
   type Task,
   TaskEndReason,
   VolumeState,
 } from '#proto'
 import { imageKey } from '../../common/backup-images.js'
+import { memberIn, repositoryName } from '../../common/backup-members.js'
 import { SHOAL_0_2_0 } from '../../common/features.js'
-import { conflict, newObjectId, ShoalError, unavailable, withSizeLabel } from '../../common/index.js'
+import { conflict, newObjectId, ShoalError, STACK_LABEL, unavailable, withSizeLabel } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { findPipelines } from '../../common/shell-pipeline.js'
 import { endReason, hostnameOf, isLostNode, isWanted, restoreBlocker } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
+import { requireGroupNode } from '../volumes/groups.js'
 import { switchToStagedCopy } from '../volumes/homes.js'
-import { findVolume } from '../volumes/lookup.js'
+import { findVolume, homeName, volumeObject } from '../volumes/lookup.js'
 import { copyIdFor } from '../volumes/volume-index.js'
 import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL, stoppedText } from './command-service.js'
+import { fromRepository, groupsOf, stateMembers, volumeBackups } from './group-backups.js'
+import { chooseMembers, groupWarnings, isDump, otherMembers, requireOthersKept } from './group-restores.js'
 import {
   activeRun,
   chooseSnapshot,
@@ -39,7 +46,6 @@ import {
 } from './jobs.js'
 import { callNode, type NodeAccess } from './node-client.js'
 import { STATE_KEEP, SWITCH_TIMEOUT_MS, TASK_START_TIMEOUT_MS } from './options.js'
-import { inJobOrder } from './order.js'
 import { type Policy, widestKeep } from './policy.js'
 import { requireRestoreCommand } from './requests.js'
 import { checkRestorePlacement } from './restore-placement.js'
@@ -98,14 +104,15 @@ export class RunExecutor {
 
   /** Ends whatever the node does for this run. */
   async cancelOnNode(signal: AbortSignal): Promise<void> {
-    for (const id of [this.run.id, this.#loadId]) {
+    const loads = Math.max(1, this.run.restore?.members.filter(isDump).length ?? 0)
+    for (const id of [this.run.id, ...Array.from({ length: loads }, (_, i) => this.#loadId(i))]) {
       const operation = (): BackupOperation => BackupOperation.create({ id, cancel: {} })
       await callNode(this.modules, { nodeId: this.run.nodeId, operation, signal })
     }
   }
 
-  get #loadId(): string {
-    return `${this.run.id}-load`
+  #loadId(position: number): string {
+    return `${this.run.id}-load${position || ''}`
   }
 
   #removesLocks(): boolean {
@@ -134,16 +141,25 @@ export class RunExecutor {
     })
     const tasks = catalog.runningTasks(volume, nodeId, mode === 'command' ? COMMAND_LABEL : '')
     const ambiguity = mode === 'command' ? commandAmbiguity(catalog.index, volume, COMMAND_LABEL) : null
+    const members = catalog.members(volume)
     const backupVolume = BackupVolumeOperation.create({
+      members,
+      stack: members.length > 0 ? (catalog.labels(volume)[STACK_LABEL] ?? '') : '',
       ...{ volume, mode, retention, command: [...command], suspendMaxMs, removeLocks },
       taskIds: tasks.map((t) => t.id),
       stopTimeoutSeconds: Math.ceil(stopGraceMs(tasks) / 1000),
     })
     const repository = volumeRepository(this.#access(), volume)
-    const result = await this.#call(() => ({ repository, backupVolume })).catch((e: unknown) => {
+    const answer = await this.#call(() => ({ repository, backupVolume })).catch((e: unknown) => {
       const { code, message } = ShoalError.from(e)
       throw ambiguity !== null && code === 'commandFailed' ? unavailable(code, `${message}; ${ambiguity}`) : e
     })
+    const snapshots = answer.snapshots.map((backup) => ({
+      ...backup,
+      group: members.length > 0 ? volume : '',
+      members: backup.members.filter((name) => members.includes(name)),
+    }))
+    const result = { ...answer, snapshots }
     const warnings = ambiguity === null ? [] : [ambiguity]
     if (!isOfOlderNode(result)) return { ...result, dataWarnings: [...result.dataWarnings, ...warnings] }
     const { scriptIndex, hasNested } = findPipelines(command)
@@ -179,6 +195,7 @@ export class RunExecutor {
     const backupState = BackupStateOperation.create({
       state,
       volumes,
+      members: stateMembers(view, this.run.target),
       images: images.map(imageKey),
       retention,
       removeLocks,
@@ -232,28 +249,27 @@ export class RunExecutor {
 
   async #restore(name: string, source: string): Promise<Outcome> {
     const { store, clock } = this.modules
-    const { id: copyId, nodeId } = this.run
-    const repository = (): BackupRepository => volumeRepository(this.#access(), source)
+    const { id: copyId, nodeId, target } = this.run
     await this.#until((view) => this.#isUnclaimed(view, name))
-    const snapshot = this.run.snapshot ?? (await this.#chooseSnapshot(repository, source))
+    if (!this.run.snapshot) await this.#chooseBackups(source)
+    const snapshot = this.run.snapshot!
+    const { members, mayReplace } = this.run.restore!
     const catalog = new VolumeCatalog(store.view())
     // In a new volume, the output of a command is restored as a file.
-    const isLoaded = snapshot.mode === 'command' && (name === source || this.run.restore!.mayReplace)
-    const command = isLoaded ? requireRestoreCommand(catalog, name, clock.now(), source) : []
-    const labels = withSizeLabel(catalog.labels(name), catalog.sizeBytes(name))
+    const own = name === source || mayReplace ? [{ name, volume: source, target, snapshot }] : []
+    const dumps = (members.length > 0 ? members : own)
+      .filter(isDump)
+      .map((dump) => ({ ...dump, command: requireRestoreCommand(catalog, dump.name, clock.now(), dump.volume) }))
+    const labels = {
+      // A deploy accepts only a group of its own stack.
+      ...(members.length > 0 && !catalog.exists(name) && snapshot.stack !== '' && { [STACK_LABEL]: snapshot.stack }),
+      ...withSizeLabel(catalog.labels(name), catalog.sizeBytes(name)),
+    }
 
     const volume = findVolume(store.view(), name)
     const isStaged = catalog.index.copies(name, CopyState.COPY_STAGED).some(({ copy }) => copy.id === copyId)
-    if (!isStaged && ![volume?.copyId, volume?.move?.copyId, volume?.lastMove?.copyId].includes(copyId)) {
-      const stageVolume = StageVolumeOperation.create({
-        volume: name,
-        labels,
-        snapshot: isLoaded ? null : snapshot,
-        dump: isLoaded ? snapshot : null,
-      })
-      const { dataWarnings } = await this.#call(() => ({ repository: repository(), stageVolume }))
-      if (dataWarnings.length > 0) await this.#save({ dataWarnings })
-    }
+    if (!isStaged && ![volume?.copyId, volume?.move?.copyId, volume?.lastMove?.copyId].includes(copyId))
+      await this.#stage(name, labels, dumps.length > 0)
 
     await this.#until((view) => this.#isUnclaimed(view, name))
     this.#step('Replacing the data')
@@ -264,31 +280,96 @@ export class RunExecutor {
       // The task's volumes may have been moved since the restore began.
       if (node && !stored?.move && stored?.copyId !== copyId)
         checkRestorePlacement(tx, new VolumeCatalog(tx), name, node)
-      const { needsHome } = this.run.restore!
-      if (stored?.copyId !== copyId) switchToStagedCopy(tx, { name, labels, nodeId, copyId, needsHome }, newObjectId)
+      if (stored?.copyId !== copyId) {
+        const { needsHome } = this.run.restore!
+        const others = otherMembers(tx, name, members, !needsHome)
+        if (members[0] && name !== source) requireOthersKept(name, members[0].name, others)
+        const kept = members.length > 0 && { keptMembers: others.kept }
+        switchToStagedCopy(tx, { name, labels, nodeId, copyId, needsHome, ...kept }, newObjectId)
+      }
       // From the switch on, the volume is empty until the command has run.
-      if (isLoaded) updateRun(tx, this.jobId, copyId, { restore: { ...this.run.restore!, isEmptied: true } })
+      if (dumps.length > 0) updateRun(tx, this.jobId, copyId, { restore: { ...this.run.restore!, isEmptied: true } })
     })
+    await this.#until((view) => this.#hasCopiedOthers(view, name))
     await this.#until((view) => this.#hasSwitched(view, name), {
       ms: SWITCH_TIMEOUT_MS + stopGraceMs(catalog.index.tasks(name).map(({ task }) => task)),
       error: () =>
         unavailable('switchTimeout', `timed out (${this.progress?.step}): see "shoal status" and the node's log`),
     })
-    return isLoaded ? { dataWarnings: await this.#load(name, { repository, snapshot, command }) } : {}
+    const wasSent = this.run.restore!.isLoading
+    const dataWarnings = [...this.run.dataWarnings]
+    for (const [i, dump] of dumps.entries())
+      dataWarnings.push(...(await this.#load({ ...dump, id: this.#loadId(i), wasSent })))
+    return { dataWarnings }
   }
 
-  async #chooseSnapshot(repository: () => BackupRepository, source: string): Promise<BackupSnapshot> {
-    const id = newObjectId()
+  async #stage(name: string, labels: Readonly<Record<string, string>>, isLoaded: boolean): Promise<void> {
+    const { nodeId, target } = this.run
+    const snapshot = this.run.snapshot!
+    const { volume, members } = this.run.restore!
+    const node = this.modules.store.view().get('node', nodeId)
+    // An older node would restore all of a group's backup.
+    if (node && snapshot.group !== '') requireGroupNode(node)
+    const staged = members.map((member) => ({
+      name: member.name,
+      repository: this.#repositoryOf(member),
+      snapshot: member.snapshot,
+      member: memberIn(member.snapshot!, member.volume),
+    }))
+    const own = isLoaded ? { dump: snapshot } : { snapshot, member: memberIn(snapshot, volume) }
+    const stageVolume = StageVolumeOperation.create({
+      volume: name,
+      labels,
+      ...(staged[0] ? { members: staged } : own),
+    })
+    const repository = staged[0]?.repository ?? this.#repositoryOf({ volume, target, snapshot })
+    const { dataWarnings } = await this.#call(() => ({ repository, stageVolume }))
+    if (dataWarnings.length > 0) await this.#save({ dataWarnings: [...this.run.dataWarnings, ...dataWarnings] })
+  }
+
+  /** For the restores of a rebuild, which begin without a backup. */
+  async #chooseBackups(source: string): Promise<void> {
     const { store, clock } = this.modules
-    const listed = await this.#call(() => ({ id, repository: repository(), list: {} }))
-    const snapshots = inJobOrder(listed.snapshots, jobOf(store.view(), this.jobId), clock.now())
-    const what = `volume ${source} on target ${this.run.target}`
+    const list = (from: BackupTarget, volume: string): Promise<BackupSnapshot[]> =>
+      volumeBackups(
+        store.view(),
+        { volume, groups: groupsOf(store.view(), volume), nowMs: clock.now() },
+        async (name) => {
+          const [id, repository] = [newObjectId(), volumeRepository(accessOf(store.view(), from), name)]
+          const { snapshots } = await this.#call(() => ({ id, repository, list: {} }))
+          return fromRepository(store.view(), name, snapshots, clock.now())
+        },
+      )
+    const target = findTarget(store.view(), this.run.target)
+    const backups = await list(target, source)
     const { atMs } = this.run.restore!
-    const own = new VolumeCatalog(store.view()).ownBackups(source, snapshots, '')
+    if (volumeObject(store.view(), source)?.isGroup) {
+      const members = await chooseMembers(
+        store.view(),
+        { group: source, target, backups, atMs, id: '', isForced: true },
+        list,
+      )
+      const dataWarnings = groupWarnings(source, members, otherMembers(store.view(), source, members, true))
+      return this.#save({ snapshot: members[0]!.snapshot, restore: { ...this.run.restore!, members }, dataWarnings })
+    }
+    const own = new VolumeCatalog(store.view()).ownBackups(source, backups, '')
     const hasOwn = own.some((backup) => isMadeUpTo(backup, atMs))
-    const snapshot = chooseSnapshot(hasOwn ? own : snapshots, { atMs }, what)
-    await this.#save({ snapshot })
-    return snapshot
+    return this.#save({
+      snapshot: chooseSnapshot(hasOwn ? own : backups, { atMs }, `volume ${source} on target ${target.id}`),
+    })
+  }
+
+  #repositoryOf({ volume, target, snapshot }: Omit<RestoredMember, 'name'>): BackupRepository {
+    const view = this.modules.store.view()
+    return volumeRepository(accessOf(view, findTarget(view, target)), repositoryName(snapshot, volume))
+  }
+
+  /** The members that keep their data are copied while their tasks run, for as long as that takes. */
+  #hasCopiedOthers(view: ReadView, name: string): true | null {
+    const move = findVolume(view, name)?.move
+    if (move?.id !== this.run.id || move.phase !== MovePhase.MOVE_COPYING) return true
+    this.#step('Copying the other members of the group')
+    return null
   }
 
   #isUnclaimed(view: ReadView, name: string): true | null {
@@ -322,24 +403,24 @@ export class RunExecutor {
     const { id, nodeId } = this.run
     const catalog = new VolumeCatalog(view)
     const running = catalog.runningTasks(name, nodeId, RESTORE_COMMAND_LABEL)
-    const tasks = running.filter((task) => copyIdFor(task, name) === id)
+    const home = homeName(view, name)
+    const tasks = running.filter((task) => copyIdFor(task, home) === id)
     if (tasks.length > 0) return tasks
     if (isLostNode(view.get('node', nodeId)))
       throw unavailable('nodeLost', 'the node went down before the restore command could run: restore the volume again')
     const [use] = catalog.index.services(name)
     if (!use) throw conflict('noRunningTask', 'the service was removed before the restore command could run')
     const { service } = use
-    const cause = stoppedText(service) ?? startError(view.tasksOfService(service.id), name, id)
+    const cause = stoppedText(service) ?? startError(view.tasksOfService(service.id), home, id)
     this.#step(`Waiting for a task of ${service.spec?.annotations?.name} to start${cause && `: ${cause}`}`)
     return null
   }
 
   /** Returns the node's warnings. */
   async #load(
-    name: string,
-    dump: { repository: () => BackupRepository; snapshot: BackupSnapshot; command: readonly string[] },
+    dump: RestoredMember & { readonly id: string; readonly command: readonly string[]; readonly wasSent: boolean },
   ): Promise<BackupResult['dataWarnings']> {
-    const tasks = await this.#until((view) => this.#tasksToLoad(view, name), {
+    const tasks = await this.#until((view) => this.#tasksToLoad(view, dump.name), {
       ms: TASK_START_TIMEOUT_MS,
       error: () =>
         unavailable(
@@ -347,16 +428,15 @@ export class RunExecutor {
           `no task has started for the restore command: fix the service, and restore again (${this.progress?.step})`,
         ),
     })
-    const wasSent = this.run.restore!.isLoading
     await this.#save({ restore: { ...this.run.restore!, isEmptied: true, isLoading: true } })
     const { dataWarnings } = await this.#call((isRepeated) => ({
-      id: this.#loadId,
-      repository: dump.repository(),
+      id: dump.id,
+      repository: this.#repositoryOf(dump),
       loadDump: LoadDumpOperation.create({
-        snapshotId: dump.snapshot.id,
+        snapshotId: dump.snapshot!.id,
         taskIds: tasks.map((t) => t.id),
         command: [...dump.command],
-        isResumed: wasSent || isRepeated,
+        isResumed: dump.wasSent || isRepeated,
       }),
     }))
     return dataWarnings

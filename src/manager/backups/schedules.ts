@@ -12,6 +12,7 @@ import { conflict, ShoalError } from '../../common/index.js'
 import { correctedDue, equal, hostnameOf, millis, nextDue, timestamp, volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { BACKUP_LABEL } from '../volumes/contract.js'
+import { homeName } from '../volumes/lookup.js'
 import { admit, reconcileAdmissions } from './admission.js'
 import { withConfirmedCopies } from './confirmation.js'
 import { followPartialLoad, isPartlyLoaded, partlyLoadedMessage } from './failed-restores.js'
@@ -120,8 +121,10 @@ export function requireComplete(view: ReadView, volume: string): void {
  */
 export function reconcileJobs(tx: Transaction, ctx: PlanContext): void {
   const catalog = new VolumeCatalog(tx)
+  const jobs = tx.list('backupJob').flatMap((job) => volumeOfJob(job.id) ?? [])
+  const stored = jobs.filter((volume) => catalog.hasOwnBackups(volume))
+  for (const volume of jobs) if (!catalog.hasOwnBackups(volume)) stopJob(tx, volume, ctx.nowMs)
   reconcileAdmissions(tx, catalog, ctx.nowMs)
-  const stored = tx.list('backupJob').flatMap((job) => volumeOfJob(job.id) ?? [])
   for (const volume of new Set([...catalog.names().filter((name) => catalog.hasBackupLabels(name)), ...stored])) {
     placeRestore(tx, catalog, volume)
     followSchedule(tx, catalog, ctx, volume)
@@ -129,6 +132,18 @@ export function reconcileJobs(tx: Transaction, ctx: PlanContext): void {
   for (const target of tx.list('backupTarget')) scheduleStateBackup(tx, ctx, target)
   for (const job of tx.list('backupJob')) if (volumeOfJob(job.id) === null) beginStateBackup(tx, ctx, job)
   removeOldJobs(tx)
+}
+
+/** The job of a member only records its backups. */
+function stopJob(tx: Transaction, volume: string, nowMs: number): void {
+  const [id, group] = [volumeJobId(volume), homeName(tx, volume)]
+  const run = activeRun(jobOf(tx, id))
+  if (run && group !== volume) {
+    const command = run.restore ? `shoal volume restore ${volume}` : `shoal backup run ${group}`
+    endRun(tx, id, run.id, { error: `the volume has joined group ${group} meanwhile: run "${command}"` }, nowMs)
+  }
+  const unscheduled = { schedule: null, next: null, error: '', isScheduledByService: false, isSuspended: false }
+  saveJob(tx, { ...jobOf(tx, id), ...unscheduled, shrinkage: null })
 }
 
 function followSchedule(tx: Transaction, catalog: VolumeCatalog, ctx: PlanContext, volume: string): void {
@@ -212,13 +227,17 @@ function beginStateBackup(tx: Transaction, ctx: PlanContext, job: BackupJob): vo
 }
 
 function removeOldJobs(tx: Transaction): void {
-  const lastMs = (job: BackupJob): number => millis(job.runs.at(-1)?.started ?? null)
+  const lastMs = ({ runs, groupBackups }: BackupJob): number =>
+    Math.max(...[runs, groupBackups].map((all) => millis(all.at(-1)?.started ?? null)))
   const unscheduled = tx
     .list('backupJob')
     .filter((job) => volumeOfJob(job.id) !== null && !job.schedule && job.error === '' && !activeRun(job))
     .filter((job) => !job.isScheduledByService && !job.isSuspended && !isPartlyLoaded(job))
     .sort((a, b) => lastMs(b) - lastMs(a))
   for (const [i, job] of unscheduled.entries())
-    if ((job.runs.length === 0 && !job.verification?.runs.length) || i >= UNSCHEDULED_JOBS_MAX)
+    if (
+      (job.runs.length + job.groupBackups.length === 0 && !job.verification?.runs.length) ||
+      i >= UNSCHEDULED_JOBS_MAX
+    )
       tx.remove('backupJob', job.id)
 }

@@ -12,6 +12,7 @@ import { newObjectId, notFound, ShoalError, type Timer, timeText, unavailable } 
 import { millis, WorkLoop } from '../objects/index.js'
 import type { Commit, ReadView } from '../store/index.js'
 import { type CoordinatorModules, concernsBackups } from './coordinator.js'
+import { fromRepository } from './group-backups.js'
 import { backupId, chooseSnapshot, jobOf, volumeOfJob } from './jobs.js'
 import { callNode } from './node-client.js'
 import { RECONNECT_DELAY_MS, SCHEDULE_POLL_MS } from './options.js'
@@ -138,7 +139,10 @@ export class VerificationCoordinator {
     const last = job.lastBackup?.target === run.target ? job.lastBackup : null
     const { snapshots } = await this.#call(run, { id: newObjectId(), repository, list: {} }, signal)
     const what = `${volume === null ? "the swarm's state" : `volume ${volume}`} on target ${run.target}`
-    const ordered = inJobOrder(snapshots, job, clock.now())
+    const ordered =
+      volume === null
+        ? inJobOrder(snapshots, job, clock.now())
+        : fromRepository(store.view(), volume, snapshots, clock.now())
     const snapshot = chooseSnapshot(ordered, { atMs: 0, id: run.snapshot ? backupId(run.snapshot) : '' }, what)
     const lastMs = last?.snapshot?.timeMs ?? 0
     // An older backup must not pass in place of the last one.
@@ -166,13 +170,26 @@ export class VerificationCoordinator {
   }
 }
 
-/** The verify command runs in the image of the service that has its label. A volume without a service has no image. */
+/** In a group's backup, each member has its own verify command. */
 function volumeVerification(view: ReadView, volume: string, snapshot: BackupSnapshot, nowMs: number): VerifyOperation {
   const catalog = new VolumeCatalog(view)
+  const memberCommands = snapshot.members.flatMap((member) => {
+    const command = verifyCommandOf(catalog, member, nowMs)
+    return command ? { member, ...command } : []
+  })
+  const own = snapshot.group === '' ? verifyCommandOf(catalog, volume, nowMs) : null
+  return VerifyOperation.create({ snapshot, memberCommands, ...own })
+}
+
+/** The verify command runs in the image of the service that has its label. A volume without a service has no image. */
+function verifyCommandOf(
+  catalog: VolumeCatalog,
+  volume: string,
+  nowMs: number,
+): Pick<VerifyOperation, 'command' | 'image' | 'user'> | null {
   const { verifyCommand } = catalog.policy(volume, nowMs)
-  if (verifyCommand.length === 0) return VerifyOperation.create({ snapshot })
   const uses = catalog.index.services(volume)
   const container = (uses.find(({ use }) => VERIFY_COMMAND_LABEL in use.labels) ?? uses[0])?.task.spec?.container
-  if (!container) return VerifyOperation.create({ snapshot })
-  return VerifyOperation.create({ snapshot, command: [...verifyCommand], image: container.image, user: container.user })
+  if (verifyCommand.length === 0 || !container) return null
+  return { command: [...verifyCommand], image: container.image, user: container.user }
 }

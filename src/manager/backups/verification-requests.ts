@@ -1,11 +1,13 @@
 import { type BackupRepository, type BackupSnapshot, StartedRuns, type StartVerificationRequest } from '#proto'
+import { memberIn, repositoryName } from '../../common/backup-members.js'
 import { invalid, notFound } from '../../common/index.js'
-import { lookUp, requireManagers, volumeJobId } from '../objects/index.js'
+import { lastBackupOf, lookUp, requireManagers, volumeJobId } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
+import type { BackupLister } from './group-backups.js'
 import { chooseSnapshot, jobOf, stateJobId, volumeOfJob } from './jobs.js'
 import { checkVolumeName, sourceTarget } from './requests.js'
 import type { PlanContext } from './schedules.js'
-import { accessOf, findTarget, stateRepository, volumeRepository } from './targets.js'
+import { accessOf, findTarget, stateRepository } from './targets.js'
 import { BACKUP_VERIFY } from './verification-policy.js'
 import { activeVerification, beginVerification } from './verifications.js'
 
@@ -14,6 +16,8 @@ export interface VerificationRequestModules {
   readonly store: Store
   readonly context: () => PlanContext
   readonly list: (repository: BackupRepository) => Promise<readonly BackupSnapshot[]>
+  /** Also those of the volume's groups. */
+  readonly backups: BackupLister
 }
 
 interface Wanted {
@@ -37,7 +41,10 @@ export async function startVerification(
     throw invalid('noVolume', '--at and --snapshot need the name of one volume')
   const nodeId = request.node === '' ? '' : lookUp(store.view(), 'node', request.node).id
   const wanted = volumes.length === 0 ? await allBackups(modules, request.target) : []
-  for (const volume of volumes) wanted.push(await backupOf(modules, volume, request))
+  for (const volume of volumes) {
+    const backup = await backupOf(modules, volume, request)
+    if (!wanted.some(({ jobId }) => jobId === backup.jobId)) wanted.push(backup)
+  }
 
   return store.update((tx) => {
     const runs = wanted.map(({ jobId, target, snapshot }) => {
@@ -53,19 +60,30 @@ export async function startVerification(
 }
 
 async function backupOf(
-  { store, list }: VerificationRequestModules,
+  { store, backups }: VerificationRequestModules,
   volume: string,
   { target: name, atMs, snapshot: id }: StartVerificationRequest,
 ): Promise<Wanted> {
   checkVolumeName(volume)
   const target = sourceTarget(store.view(), volume, name)
-  const wanted = { jobId: volumeJobId(volume), target: target.id, snapshot: null }
+  const latestLike = (backup: BackupSnapshot | null): Wanted => ({
+    jobId: volumeJobId(repositoryName(backup, volume)),
+    target: target.id,
+    snapshot: null,
+  })
   const isLatest = atMs === 0 && id === ''
   // If this backup has disappeared from the target, the verification has to fail.
-  if (isLatest && jobOf(store.view(), wanted.jobId).lastBackup?.target === target.id) return wanted
-  const all = await list(volumeRepository(accessOf(store.view(), target), volume))
+  const last = lastBackupOf(store.view(), volume)
+  if (isLatest && last?.target === target.id) {
+    const wanted = latestLike(last.snapshot)
+    // The later backups of a group that it has left do not have it.
+    return jobOf(store.view(), wanted.jobId).lastBackup?.id === last.id
+      ? wanted
+      : { ...wanted, snapshot: last.snapshot }
+  }
+  const all = await backups(target, volume)
   const snapshot = chooseSnapshot(all, { atMs, id }, `volume ${volume} on target ${target.id}`)
-  return isLatest ? wanted : { ...wanted, snapshot }
+  return { ...latestLike(snapshot), snapshot: isLatest && memberIn(snapshot, volume) === '' ? null : snapshot }
 }
 
 /** The last backups of all jobs. If there are none, the target may have those of another cluster. */
@@ -84,7 +102,10 @@ async function allBackups({ store, list }: VerificationRequestModules, name: str
 function lastBackups(view: ReadView): Wanted[] {
   const targets = new Map<string, string>()
   const jobs = view.list('backupJob').flatMap(({ id, lastBackup }) => (lastBackup ? [{ id, lastBackup }] : []))
-  for (const { id, lastBackup } of jobs) if (volumeOfJob(id) !== null) targets.set(id, lastBackup.target)
+  for (const { id, lastBackup } of jobs) {
+    const volume = volumeOfJob(id)
+    if (volume !== null && lastBackupOf(view, volume)?.id === lastBackup.id) targets.set(id, lastBackup.target)
+  }
   for (const { lastBackup } of jobs) targets.set(stateJobId(lastBackup.target), lastBackup.target)
   return [...targets].map(([jobId, target]) => ({ jobId, target, snapshot: null }))
 }

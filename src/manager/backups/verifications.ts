@@ -6,6 +6,7 @@ import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import { equal, hasFeature, hostnameOf, millis, nextDue, timestamp } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
+import { requireGroupNode } from '../volumes/groups.js'
 import { activeRun, backupId, isOnNode, jobOf, saveJob, stateJobId, volumeOfJob } from './jobs.js'
 import { RUNS_KEPT, STATE_VERIFY_INTERVAL_MS, VERIFY_ATTEMPTS_MAX } from './options.js'
 import { newRun, type PlanContext, storedDue } from './schedules.js'
@@ -63,6 +64,7 @@ export function beginVerification(
       `a verification of ${volume === null ? "the swarm's state" : `volume ${volume}`} is in progress: see "shoal backup runs"`,
     )
   if (node) requireVerifyNode(node)
+  if (node && (fields.snapshot ?? job.lastBackup?.snapshot)?.group) requireGroupNode(node)
   const run = newRun(ctx, node ?? defaultNode(tx, ctx, volume), { ...fields, isVerification: true })
   save(tx, jobId, { runs: [...(job.verification?.runs ?? []), run].slice(-RUNS_KEPT) })
   return run
@@ -115,7 +117,7 @@ function scheduleOf(
   nowMs: number,
 ): BackupVerification['schedule'] {
   try {
-    return job.isSuspended ? null : catalog.policy(volume, nowMs).verifySchedule
+    return job.isSuspended || !catalog.hasOwnBackups(volume) ? null : catalog.policy(volume, nowMs).verifySchedule
   } catch {
     // The job has the label's error, which is a problem in `shoal status`.
     return null

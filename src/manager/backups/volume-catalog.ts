@@ -25,13 +25,14 @@ import {
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { BACKUP_LABEL, backupLabels } from '../volumes/contract.js'
+import { groupObstacle } from '../volumes/groups.js'
 import { labelsOf, listOf, mountLabels } from '../volumes/homes.js'
-import { findVolume, volumeName } from '../volumes/lookup.js'
+import { findVolume, homeName, memberNames, volumeName, volumeObject } from '../volumes/lookup.js'
 import { sizeObstacle } from '../volumes/sizes.js'
-import { sampleTask, volumeUses } from '../volumes/uses.js'
+import { homeUses, sampleTask, volumeUses } from '../volumes/uses.js'
 import { type ServiceUse, VolumeIndex } from '../volumes/volume-index.js'
 import { activeRun, jobOf } from './jobs.js'
-import { type Policy, parsePolicy } from './policy.js'
+import { checkGroupLabels, type Policy, parsePolicy } from './policy.js'
 
 /** The name in `common/features.ts`. */
 export const BACKUPS = 'backups'
@@ -61,11 +62,24 @@ export class VolumeCatalog {
     this.index = new VolumeIndex(view)
   }
 
-  /** The volumes that have a home, that nodes report, or that tasks mount. */
+  /** The volumes that have a home, that nodes report, or that tasks mount. A group stands for its members. */
   names(): string[] {
     const { allCopies, allTasks } = this.index
     const reported = [...allCopies.keys()].filter((name) => this.index.copies(name).length > 0)
-    return [...new Set([...this.view.list('volume').map(volumeName), ...reported, ...allTasks.keys()])].sort()
+    const names = new Set([...this.view.list('volume').map(volumeName), ...reported, ...allTasks.keys()])
+    return [...names].filter((name) => this.hasOwnBackups(name)).sort()
+  }
+
+  /** False for a member, and for a group without members: one that is being formed, or that all have left. */
+  hasOwnBackups(name: string): boolean {
+    const volume = volumeObject(this.view, name)
+    return volume === null || (volume.group === '' && memberNames(this.view, volume).length > 0)
+  }
+
+  /** Empty unless it is a group. */
+  members(name: string): string[] {
+    const volume = volumeObject(this.view, name)
+    return volume?.isGroup ? memberNames(this.view, volume) : []
   }
 
   exists(name: string): boolean {
@@ -74,13 +88,16 @@ export class VolumeCatalog {
 
   /** All labels. Those in services' mounts come first, since a volume's own cannot be changed. */
   labels(name: string): Record<string, string> {
-    const stored = findVolume(this.view, name)?.spec?.annotations?.labels
+    const stored = volumeObject(this.view, name)?.spec?.annotations?.labels
     return mountLabels(this.index, name) ?? (stored ? { ...stored } : labelsOf(this.index, name))
   }
 
   /** The size of a restored copy; 0 for a plain directory. */
   sizeBytes(name: string): number {
-    const labels = { ...this.labels(name), ...findVolume(this.view, name)?.spec?.annotations?.labels }
+    const stored = findVolume(this.view, name)?.spec?.annotations?.labels
+    // The mounts of a volume that is to join a group have the size of that group.
+    const isJoining = this.exists(name) && this.index.services(name).some(({ use }) => use.group)
+    const labels = { ...(isJoining ? {} : this.labels(name)), ...stored }
     return labelledSizeBytes(labels) ?? this.index.localCopies(name)[0]?.copy.size?.sizeBytes ?? 0
   }
 
@@ -90,7 +107,9 @@ export class VolumeCatalog {
 
   /** @throws invalid `badBackupLabel` */
   policy(name: string, nowMs: number): Policy {
-    return parsePolicy(backupLabels(this.labels(name)), nowMs)
+    const labels = backupLabels(this.labels(name))
+    if (volumeObject(this.view, name)?.isGroup) checkGroupLabels(labels)
+    return parsePolicy(labels, nowMs)
   }
 
   /** Whether a service's mount has the volume's schedule. */
@@ -215,7 +234,8 @@ export class VolumeCatalog {
       .list('node')
       .filter((n) => isReady(n) && n.spec?.availability === NodeAvailability.ACTIVE && hasFeature(n, BACKUPS))
       .filter((n) => uses.every((use) => this.canRun(use, n)) && !sizeObstacle(n, this.sizeBytes(name)))
-    const siblings = uses.flatMap(({ task }) => volumeUses(task).filter((use) => use.name !== name))
+      .filter((n) => !volumeObject(this.view, name)?.isGroup || !groupObstacle(n))
+    const siblings = uses.flatMap(({ task }) => homeUses(this.view, task).filter((use) => use.name !== name))
     const shared = new Set(siblings.map((use) => this.placeOf(use.name)))
     return (
       nodes.find((n) => shared.has(n.id)) ?? nodes.find((n) => hostnameOf(n) === formerHostname) ?? nodes[0] ?? null
@@ -235,7 +255,7 @@ export class VolumeCatalog {
 
   /** The volume's home, or the node that it is being moved to or restored on; "" if there is none. */
   placeOf(name: string): string {
-    const run = activeRun(this.view.get('backupJob', volumeJobId(name)))
+    const run = activeRun(this.view.get('backupJob', volumeJobId(homeName(this.view, name))))
     const volume = findVolume(this.view, name)
     return (run?.restore && run.nodeId) || (volume?.move?.target ?? volume?.home ?? '')
   }

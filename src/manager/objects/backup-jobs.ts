@@ -1,13 +1,17 @@
 import { type BackupJob, type BackupRun, JobResult, type ServiceSpec, type VolumeCopy } from '#proto'
+import { millisOf } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
 
 export const VOLUME_JOB = 'volume/'
 
 export const volumeJobId = (volume: string): string => VOLUME_JOB + volume
 
-/** The last backup of a volume that succeeded; null if there is none. */
-export const lastBackupOf = (view: Pick<ReadView, 'get'>, volume: string): BackupRun | null =>
-  view.get('backupJob', volumeJobId(volume))?.lastBackup ?? null
+/** The last backup that has the volume, its own or a group's; null if there is none. */
+export function lastBackupOf(view: Pick<ReadView, 'get'>, volume: string): BackupRun | null {
+  const { lastBackup = null, groupBackups = [] } = view.get('backupJob', volumeJobId(volume)) ?? {}
+  const endedMs = ({ ended }: BackupRun): number => (ended ? millisOf(ended.seconds, ended.nanos) : 0)
+  return groupBackups.reduce((last, run) => (last && endedMs(last) > endedMs(run) ? last : run), lastBackup)
+}
 
 /** The time of the data in that backup, in ms since 1970; null if there is none. */
 export const lastBackupMs = (view: Pick<ReadView, 'get'>, volume: string): number | null =>

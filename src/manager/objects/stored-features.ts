@@ -102,6 +102,12 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => view.list('volume').some((volume) => volume.formerCopies.length > 0),
   },
   {
+    feature: 'volume-groups',
+    what: 'the backups of groups of volumes',
+    isInUse: (view) =>
+      view.list('backupJob').some((job) => job.groupBackups.length > 0 || activeBackupRun(job)?.snapshot?.group),
+  },
+  {
     feature: 'restore-into',
     what: 'a restore in progress',
     isInUse: (view) => view.list('backupJob').some((job) => activeBackupRun(job)?.restore?.mayReplace),

@@ -1,11 +1,12 @@
 // Which volumes a deployer may back up, restore and remove.
 import type { Caller, ServiceSpec } from '#proto'
 import { forbidden, STACK_LABEL } from '../../common/index.js'
+import { backedUpMembers } from '../backups/group-backups.js'
 import { sourceTarget } from '../backups/requests.js'
 import { VolumeCatalog } from '../backups/volume-catalog.js'
 import { stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume } from '../volumes/lookup.js'
+import { findVolume, homeName } from '../volumes/lookup.js'
 import { VolumeIndex } from '../volumes/volume-index.js'
 import { authorizeService } from './authorize.js'
 import { isRestricted, mayDeploy } from './caller.js'
@@ -31,7 +32,10 @@ export function authorizeBackup(view: ReadView, caller: Caller, access: BackupAc
   const catalog = new VolumeCatalog(view)
   const { index } = catalog
   const target = access.target || defaultTarget(view, catalog, access)
-  for (const name of new Set([volume, destination || volume])) {
+  // A group may have, or have had, a volume that its stack was only granted.
+  const readsData = verb === 'restore' || verb === 'read the backups of'
+  const members = readsData ? [...catalog.members(volume), ...backedUpMembers(view, volume)] : []
+  for (const name of new Set([volume, destination || volume, ...members])) {
     const stack = requireOwnVolume(view, caller, name)
     const object = `volume ${shown(name)}`
     const denials = checkBackupTarget(target, new StackScope(view, stack))
@@ -47,7 +51,7 @@ export function authorizeBackup(view: ReadView, caller: Caller, access: BackupAc
     throw forbidden('adminRequired', `no service mounts volume ${shown(volume)}: only an admin may back it up`)
   if (verb !== 'restore') return
   // A restore stops the tasks of these services, and may run a command in one.
-  const name = destination || volume
+  const name = homeName(view, destination || volume)
   for (const spec of usersOf(index, name)) {
     if (!mayDeploy(caller, stackOf(spec)))
       throw forbidden(
@@ -60,7 +64,7 @@ export function authorizeBackup(view: ReadView, caller: Caller, access: BackupAc
 
 function defaultTarget(view: ReadView, catalog: VolumeCatalog, { verb, volume }: BackupAccess): string {
   if (verb === 'back up' || verb === 'cancel the backup or restore of')
-    return catalog.labels(volume)[TARGET_LABEL]?.trim() ?? ''
+    return catalog.labels(homeName(view, volume))[TARGET_LABEL]?.trim() ?? ''
   return view.list('backupTarget').length > 0 ? sourceTarget(view, volume, '').id : ''
 }
 

@@ -1,29 +1,9 @@
-import {
-  CopyState,
-  type FormerCopy,
-  MovePhase,
-  type Node,
-  NodeAvailability,
-  NodeState,
-  type Task,
-  type Volume,
-  VolumeOrigin,
-  VolumeState,
-} from '#proto'
+import { CopyState, type FormerCopy, MovePhase, type Node, NodeAvailability, NodeState, type Task, type Volume, VolumeOrigin, VolumeState } from '#proto'
 import { timeText } from '../../common/index.js'
-import {
-  hasFeature,
-  hasMinAvailable,
-  hostnameOf,
-  isLostNode,
-  isManager,
-  lastBackupMs,
-  millis,
-  volumeJobId,
-} from '../objects/index.js'
+import { hasFeature, hasMinAvailable, hostnameOf, isLostNode, isManager, lastBackupMs, millis, volumeJobId, lastBackupOf } from '../objects/index.js'
 import { VOLUME_HOMES } from './contract.js'
 import { latestRetiredCopy } from './former-copies.js'
-import { volumeName } from './lookup.js'
+import { volumeName, memberNames } from './lookup.js'
 import { claimants, nodesWithLaterCopy } from './reported-copies.js'
 import { standbyStatus } from './standby-state.js'
 import { copyIdFor, type VolumeIndex } from './volume-index.js'
@@ -113,8 +93,11 @@ function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
   if (volume && standbyStatus(view, volume)?.hasSnapshot)
     return `or use its standby, without the last writes: \`shoal volume failover ${name}\``
   const job = view.get('backupJob', volumeJobId(name))
+  const names = [name, ...(volume ? memberNames(view, volume) : [])]
   const hasBackup =
-    job?.lastBackup || job?.rebuiltMs || job?.runs.some((run) => run.restore?.volume === name && run.snapshot)
+    names.some((n) => lastBackupOf(view, n)) ||
+    job?.rebuiltMs ||
+    job?.runs.some((run) => run.restore?.volume === name && run.snapshot)
   // A member of a cluster that returns with old data can harm the others.
   const isMember = index.services(name).some(({ service, use }) => use.isPerSlot && hasMinAvailable(service))
   if (hasBackup && isMember)
@@ -173,6 +156,13 @@ export function newerCopyNode(index: VolumeIndex, volume: Volume): Node | null {
   return (
     nodesWithLaterCopy(index, volume).find((node) => isPlausible || node.id === volume.home || isManager(node)) ?? null
   )
+}
+
+/** Whether a restore can keep the present data of the group's members. */
+export function hasGroupData(index: VolumeIndex, group: Volume, home = index.view.get('node', group.home)): boolean {
+  if (home === null || isLostNode(home) || isMissing(group, home)) return false
+  const size = home.description?.volumes.find((copy) => copy.id === group.copyId)?.size
+  return !(size?.mountError && size.usedBytes === 0)
 }
 
 /** Whether a user of the volume is on another copy than the current one. */

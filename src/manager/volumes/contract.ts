@@ -61,4 +61,6 @@ export interface StagedCopyReference {
   readonly copyId: string
   /** The switch fails if the volume's home goes down before its tasks have stopped. */
   readonly needsHome?: boolean
+  /** For a copy of a group: the members that it lacks, whose present data is copied into it before the switch. */
+  readonly keptMembers?: readonly string[]
 }

@@ -7,6 +7,7 @@ import { asGroup, type GroupChange, groupChange, groupChanges, hasNoData, withLa
 import { listOf, newVolume, volumeWithHome } from './homes.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
 import type { VolumeIndex } from './volume-index.js'
+import { partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 
 /** A volume in a move, with its part in a conversion. */
 export interface MovePart extends Partial<Pick<VolumeMove, 'group' | 'isDissolving'>> {
@@ -32,6 +33,7 @@ export function conversionOf(view: ReadView, index: VolumeIndex, name: string, n
   )
   if (changes.length === 0) return null
   const groups = [...new Set(changes.flatMap(({ from, to }) => [from, to]))].filter(Boolean)
+  for (const change of changes) requireLoaded(view, change.from || change.name)
   const volumes = changes.map(({ name, from, to, labels }): MovePart => {
     const volume = from === '' ? volumeWithHome(view, name, newId) : volumeObject(view, name)!
     return { volume: to === '' ? withLabels(volume, labels) : volume, group: to }
@@ -62,6 +64,16 @@ function decidingChange(changes: readonly GroupChange[], group: string): GroupCh
   return deciding[0]
 }
 
+/** The job that suspends the backups and the traffic of such a volume would not be that of its new copy. */
+function requireLoaded(view: ReadView, name: string): void {
+  const job = view.get('backupJob', volumeJobId(name))
+  if (!job || partlyLoadedCopyId(job) === '') return
+  throw conflict(
+    'volumePartlyLoaded',
+    `a failed restore has left volume ${name} incomplete: first restore it again, or repair its data and run \`shoal backup run --resume ${name}\``,
+  )
+}
+
 function connected(all: readonly GroupChange[], name: string): GroupChange[] {
   const found = new Set(all.filter((change) => change.name === name))
   for (const { from, to } of found)
@@ -79,7 +91,7 @@ function describe(changes: readonly GroupChange[]): string {
 
 /** The object whose copy a moving volume is read from; null if it has no data, or none that is needed. */
 export function moveSource(view: Pick<ReadView, 'byName' | 'list'>, volume: Volume): Volume | null {
-  if (volume.move?.isStaged || volume.move?.isDissolving) return null
+  if ((volume.move?.isStaged && volume.move.group === '') || volume.move?.isDissolving) return null
   const source = volume.group === '' ? volume : volumeObject(view, volume.group)
   return source?.isGroup && source.home === '' ? null : source
 }

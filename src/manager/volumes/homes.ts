@@ -1,19 +1,4 @@
-import {
-  FormerCopyReason,
-  MovePhase,
-  type Node,
-  NodeState,
-  type Task,
-  TaskEndReason,
-  TaskState,
-  TaskStatus,
-  UpdateOrder,
-  Volume,
-  VolumeMove,
-  VolumeOrigin,
-  VolumeSpec,
-  VolumeState,
-} from '#proto'
+import { FormerCopyReason, MovePhase, type Node, NodeState, type Task, TaskEndReason, TaskState, TaskStatus, UpdateOrder, Volume, VolumeMove, VolumeOrigin, VolumeSpec, VolumeState } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, notFound, type ShoalError } from '../../common/index.js'
 import { hasFeature, holdsNode, hostnameOf, isWanted, requireManagers, requireUnclaimed } from '../objects/index.js'
@@ -21,7 +6,7 @@ import type { ReadView, Transaction } from '../store/contract.js'
 import { isHomeWorking } from './availability.js'
 import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.js'
 import { type Replacement, withFormerCopy } from './former-copies.js'
-import { agreedLabels } from './groups.js'
+import { agreedLabels, asGroup } from './groups.js'
 import { findVolume, volumeName, volumeObject } from './lookup.js'
 import { laterCopies } from './reported-copies.js'
 import { withoutStandby } from './standby-state.js'
@@ -180,22 +165,28 @@ export function orphanTask(tx: Transaction, { id }: Task, cause: string): void {
 /**
  * Begins to make a staged copy the volume's data. Does nothing if that has begun or ended already.
  *
- * @throws conflict `volumeMoving`, `nodeDown`, `nodeTooOld`, `volumeWithoutHome`; notFound `nodeNotFound`
+ * @throws conflict `volumeMoving`, `nodeDown`, `nodeTooOld`, `volumeWithoutHome`, `groupChanged`; notFound
+ * `nodeNotFound`
  */
 export function switchToStagedCopy(tx: Transaction, staged: StagedCopyReference, newId: () => string): void {
-  const { name, copyId, nodeId, needsHome = false } = staged
+  const { name, copyId, nodeId, needsHome = false, keptMembers } = staged
   const node = tx.get('node', nodeId)
   if (node === null) throw notFound('nodeNotFound', `node ${nodeId} not found`)
   const known = findVolume(tx, name)
   if (known?.move?.copyId === copyId || known?.lastMove?.copyId === copyId) return
+  if (known && known.isGroup !== (keptMembers !== undefined))
+    throw conflict('groupChanged', `${name} has joined or left a group meanwhile: restore it again`)
   requireVolumeNode(node)
   const index = new VolumeIndex(tx)
   if (known === null) requireHomeAllowed(tx, index, name)
   else requireNoMove(tx, known)
   requireNoExternalVolume(index, name, node)
-  const phase = MovePhase.MOVE_SWITCHING
+  const phase = keptMembers?.length ? MovePhase.MOVE_COPYING : MovePhase.MOVE_SWITCHING
   const move = VolumeMove.create({ id: copyId, copyId, target: nodeId, phase, isStaged: true, needsHome, attempt: 1 })
-  saveVolume(tx, { ...(known ?? newVolume(newId(), name, staged.labels)), move })
+  const volume = known ?? newVolume(newId(), name, staged.labels)
+  saveVolume(tx, { ...(keptMembers && !known ? asGroup(volume) : volume), move })
+  for (const member of keptMembers ?? [])
+    saveVolume(tx, { ...volumeObject(tx, member)!, move: { ...move, copyId: newId(), group: name } })
 }
 
 /** "a", "a and b", "a, b and c". Long lists are cut. */

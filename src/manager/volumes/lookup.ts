@@ -19,6 +19,9 @@ export function volumeObject(view: VolumeView, name: string): Volume | null {
   return view.list('volume').find((v) => volumeName(v) === name) ?? null
 }
 
+/** The name of a member's group, or else the name itself. */
+export const homeName = (view: VolumeView, name: string): string => volumeObject(view, name)?.group || name
+
 /** The groups, and the volumes that are in none. Only these have a home, a standby and backups. */
 export const listHomed = (view: Pick<ReadView, 'list'>): Volume[] => view.list('volume').filter((v) => v.group === '')
 

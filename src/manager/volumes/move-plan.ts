@@ -5,6 +5,7 @@ import {
   type Node,
   UpdateOrder,
   type Volume,
+  type VolumeCopy,
   type VolumeMove,
   VolumeOrigin,
   VolumeStandby,
@@ -22,9 +23,12 @@ import {
   timestamp,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
+import { matchMembers } from './adopt.js'
+import { hasGroupData } from './availability.js'
 import { getsCopy, moveSource } from './conversion.js'
 import { asMember } from './groups.js'
 import { replaceTask, restartUsers, withNewCopy } from './homes.js'
+import { memberNames, volumeName } from './lookup.js'
 import { standbyStatus } from './standby-state.js'
 import { objectionTo } from './target-checks.js'
 import { VolumeIndex } from './volume-index.js'
@@ -85,10 +89,21 @@ export function planMove(
   // A move's copy is staged only after the source was sealed, so the source is not needed any more.
   if (
     move.phase === MovePhase.MOVE_SWITCHING &&
-    volumes.every((volume) => !getsCopy(volume.move!) || hasAllData(index, target, volume))
+    volumes.every((volume) => !getsCopy(volume.move!) || hasAllData(index, target, volume, volumes))
   ) {
     if (users.some((task) => !isLostNode(view.get('node', task.nodeId)))) return stopUsers
-    return [update((volume) => withMoveCompleted(index, volume, { target, nowMs, newId }))]
+    const complete = update((volume) => withMoveCompleted(index, volume, { target, nowMs, newId }))
+    const group = volumes.find((volume) => volume.isGroup && move.isStaged)
+    if (!group) return [complete]
+    const { members } = stagedCopy(target, group)!
+    const late = memberNames(view, group).find((name) => !members.includes(name))
+    if (late && hasGroupData(index, group)) return fail(`volume ${late} has joined the group meanwhile`)
+    return [
+      (tx) => {
+        complete(tx)
+        matchMembers(tx, group, { node: target, members }, newId)
+      },
+    ]
   }
   if (lost) return fail(`node ${lost.hostname} went down`)
 
@@ -98,7 +113,8 @@ export function planMove(
       return node && transfer?.error ? [{ ...transfer, error: `node ${hostnameOf(node)}: ${transfer.error}` }] : []
     }),
   )
-  const fatal = failures.find((f) => !f.isRetryable)
+  // A restore's staged copy does not outlast an attempt.
+  const fatal = failures.find((f) => !f.isRetryable || move.isStaged)
   if (fatal) return fail(fatal.error)
   if (failures[0] && move.attempt >= MOVE_ATTEMPTS_MAX) return fail(`${failures[0].error} (${move.attempt} attempts)`)
   if (failures[0]) {
@@ -123,10 +139,8 @@ export function planMove(
 /** Stops the volumes' tasks, or records why they have to keep running. */
 function beginSwitch(tx: Transaction, volumes: readonly Volume[]): void {
   const index = new VolumeIndex(tx)
-  const refusal = stopRefusal(
-    tx,
-    volumes.flatMap((volume) => index.users(volume)),
-  )
+  const users = volumes.flatMap((volume) => index.users(volume))
+  const refusal = volumes[0]!.move!.isStaged ? null : stopRefusal(tx, users)
   for (const volume of volumes) {
     const move: VolumeMove = refusal
       ? { ...volume.move!, blockedStop: blockedStop('the move', refusal, volume.move!.blockedStop?.since ?? tx.now) }
@@ -176,13 +190,16 @@ function withMoveCompleted(
   }
 }
 
-const hasAllData = (index: VolumeIndex, target: Node, volume: Volume): boolean =>
-  volume.move!.isToStandby
-    ? standbyStatus(index.view, volume)?.sealedBy === volume.move!.copyId
-    : hasStagedCopy(target, volume)
+/** A restored copy of a group is staged before the members that keep their data are added to it. */
+function hasAllData(index: VolumeIndex, target: Node, volume: Volume, moving: readonly Volume[]): boolean {
+  if (volume.move!.isToStandby) return standbyStatus(index.view, volume)?.sealedBy === volume.move!.copyId
+  const copy = stagedCopy(target, volume)
+  const added = moving.filter(({ move }) => move!.group === volumeName(volume))
+  return copy !== undefined && added.every((member) => copy.members.includes(volumeName(member)))
+}
 
-const hasStagedCopy = (node: Node, { move }: Volume): boolean =>
-  node.description?.volumes.some((c) => c.state === CopyState.COPY_STAGED && c.id === move?.copyId) ?? false
+const stagedCopy = (node: Node, { move }: Volume): VolumeCopy | undefined =>
+  node.description?.volumes.find((c) => c.state === CopyState.COPY_STAGED && c.id === move?.copyId)
 
 const transferOf = (node: Node | null, { move }: Volume): VolumeTransfer | undefined =>
   node?.description?.volumeTransfers.find((t) => t.copyId === move?.copyId)

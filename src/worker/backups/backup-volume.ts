@@ -1,6 +1,6 @@
 import { existsSync } from 'node:fs'
 import { lstat, realpath, stat } from 'node:fs/promises'
-import { basename, dirname } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import type { BackupResult, BackupSnapshot, BackupVolumeOperation } from '#proto'
 import {
   type Clock,
@@ -63,6 +63,7 @@ export async function backUpVolume(ctx: OperationContext, operation: BackupVolum
   ctx.onProgress('Opening the repository')
   if (operation.removeLocks) await repository.removeLocks()
   const latest = await repository.prepare()
+  const present = await membersIn(dir, operation.members)
   const {
     snapshot,
     firstPass,
@@ -74,13 +75,23 @@ export async function backUpVolume(ctx: OperationContext, operation: BackupVolum
     if (ShoalError.from(e).code === 'targetFull') await repository.removeUnusedData()
     throw e
   })
-  const result = await commitBackup(ctx, { saved: snapshot, mode, retention: retentionOf(operation) })
+  const members = await membersIn(dir, present)
+  const missing = operation.members
+    .filter((name) => !members.includes(name))
+    .map((name) => `it lacks volume ${name}, which has no directory in the group: restore that from an earlier backup`)
+  const { stack } = operation
+  const result = await commitBackup(ctx, { saved: snapshot, mode, members, stack, retention: retentionOf(operation) })
   return {
     ...result,
     addedBytes: snapshot.addedBytes + (firstPass?.addedBytes ?? 0),
     suspendedMs: Math.round(suspendedMs),
-    dataWarnings: warnings,
+    dataWarnings: [...missing, ...warnings],
   }
+}
+
+async function membersIn(dir: string, names: readonly string[]): Promise<string[]> {
+  const entries = await Promise.all(names.map((name) => lstat(join(dir, name)).catch(() => null)))
+  return names.filter((_, i) => entries[i]?.isDirectory())
 }
 
 async function save(
@@ -283,8 +294,11 @@ class FileBackup {
   }
 
   #writableMounts(container: ContainerView): string[] {
-    const { volume } = this.operation
-    return container.mounts.filter((m) => m.type === 'volume' && m.name === volume && m.rw).map((m) => m.destination)
+    return container.mounts.filter((m) => m.type === 'volume' && this.#saves(m.name) && m.rw).map((m) => m.destination)
+  }
+
+  #saves(volume: string): boolean {
+    return volume === this.operation.volume || this.operation.members.includes(volume)
   }
 
   #users(): ContainerView[] {
@@ -300,7 +314,7 @@ class FileBackup {
       const binds = (hostConfig.Binds ?? []).map((bind) => bind.split(':')[1] ?? bind)
       return hiddenPaths(mounts, [...binds, ...(hostConfig.Mounts ?? []).map((m) => m.Target ?? '')])
     })
-    return [...new Set(hidden.filter(({ volume }) => volume === this.operation.volume).map(hiddenPathText))]
+    return [...new Set(hidden.filter(({ volume }) => this.#saves(volume)).map(hiddenPathText))]
   }
 
   #hasWritten(sinceMs: number): boolean {

@@ -15,6 +15,8 @@ export interface NewBackup {
   readonly mode: string
   readonly volumes?: readonly string[]
   readonly images?: readonly string[]
+  readonly members?: readonly string[]
+  readonly stack?: string
   readonly retention: BackupRetention
 }
 
@@ -26,7 +28,7 @@ export const retentionOf = (operation: {
 
 /** Makes a saved snapshot a backup, and removes the backups that expire with it. */
 export async function commitBackup(ctx: CommitContext, backup: NewBackup): Promise<BackupResult> {
-  const { saved, mode, volumes = [], images = [], retention } = backup
+  const { saved, mode, volumes = [], images = [], members = [], stack = '', retention } = backup
   const { isManual, nodeId, hasHome } = retention
   const about = BackupSnapshot.create({
     sizeBytes: saved.sizeBytes,
@@ -34,6 +36,8 @@ export async function commitBackup(ctx: CommitContext, backup: NewBackup): Promi
     hostname: hostname(),
     volumes: [...volumes],
     images: [...images],
+    members: [...members],
+    stack,
     isManual,
     nodeId,
     hasHome,

@@ -27,6 +27,7 @@ import { type ArchiveSource, readArchive } from './read-archive.js'
 import { Repository } from './repository.js'
 import type { ResticHost } from './restic.js'
 import { killRecordedProcesses } from './restic-processes.js'
+import { stageGroup } from './restore-group.js'
 import { loadDump, stageVolume } from './restore-volume.js'
 import { ScratchSpace } from './scratch-space.js'
 import { Suspensions } from './suspensions.js'
@@ -220,6 +221,10 @@ export class NodeBackups {
       const snapshots = await ctx.repository.list()
       return BackupResult.create({ snapshots: snapshots ?? [], isMissing: snapshots === null })
     }
+    if (request.stageVolume?.members.length) {
+      const open = (location: BackupRepository): Repository => new Repository(this.#host, location, ctx.signal)
+      return stageGroup({ ...ctx, open }, this.modules.volumes, request.id, request.stageVolume)
+    }
     if (request.init) await ctx.repository.init()
     else if (request.pin) await ctx.repository.setPinned(request.pin.snapshotId, request.pin.isPinned)
     else if (request.stageVolume) return stageVolume(ctx, this.modules.volumes, request.id, request.stageVolume)
@@ -257,6 +262,6 @@ async function backUpState(ctx: OperationContext, operation: BackupStateOperatio
   if (operation.removeLocks) await repository.removeLocks()
   await repository.prepare()
   const saved = await repository.save({ name: STATE_FILE, content: [operation.state] }, () => {})
-  const { volumes, images } = operation
-  return commitBackup(ctx, { saved, mode: 'swarm', volumes, images, retention: retentionOf(operation) })
+  const { volumes, images, members } = operation
+  return commitBackup(ctx, { saved, mode: 'swarm', volumes, images, members, retention: retentionOf(operation) })
 }

@@ -3,6 +3,7 @@ import { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { Header, Pack } from 'tar-stream'
 import type { BackupSnapshot } from '#proto'
+import { memberIn } from '../../common/backup-members.js'
 import { invalid, notFound, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { DATA_DIR, DUMP_FILE } from './backup-volume.js'
@@ -63,7 +64,7 @@ async function find(repository: Repository, { volume, snapshot, path }: ArchiveS
     throw invalid('badPath', `invalid path "${shown}": give a path from the root of the volume, without ".."`)
   const isDump = snapshot.mode === 'command'
   const relative = posix.resolve('/', path).slice(1)
-  const wanted = isDump ? `/${relative || DUMP_FILE}` : posix.join('/', DATA_DIR, relative)
+  const wanted = isDump ? `/${relative || DUMP_FILE}` : posix.join('/', DATA_DIR, memberIn(snapshot, volume), relative)
   let root: SnapshotFile | undefined
   const omitted = new Set<string>()
   await repository.walk(snapshot.id, wanted, (file) => {

@@ -230,9 +230,10 @@ export class Repository {
     }
   }
 
-  /** Writes a snapshot's files below `dir`, and reads them back. Needs no write access to the target. */
-  async restore(id: string, dir: string): Promise<void> {
-    await this.#run({ args: ['restore', '--no-lock', '--verify', '--target', dir, id] })
+  /** Writes a snapshot's files below `dir`, all or those in `paths`, and reads them back. Needs no write access to the target. */
+  async restore(id: string, dir: string, paths: readonly string[] = []): Promise<void> {
+    const included = paths.flatMap((path) => ['--include', path])
+    await this.#run({ args: ['restore', '--no-lock', '--verify', ...included, '--target', dir, id] })
   }
 
   /** Visits `path` and all that is below it. */
@@ -315,6 +316,8 @@ function tagsOf(backup: BackupSnapshot): string[] {
     `node=${backup.hostname.replaceAll(',', '')}`,
     ...backup.volumes.map((name) => `volume=${name}`),
     ...backup.images.map((key) => `image=${key}`),
+    ...backup.members.map((name) => `member=${name}`),
+    backup.stack && `stack=${backup.stack}`,
     backup.nodeId && `node-id=${backup.nodeId}`,
     backup.firstId && `id=${backup.firstId}`,
     backup.sequenceMin > 0 ? `sequence=${backup.sequenceMin}` : '',
@@ -342,6 +345,8 @@ function snapshotOf({ id, time, hostname, tags = [] }: SnapshotJson): BackupSnap
     hostname: values('node')[0] ?? hostname,
     volumes: values('volume'),
     images: values('image'),
+    members: values('member'),
+    stack: values('stack')[0] ?? '',
     nodeId: values('node-id')[0] ?? '',
     firstId: values('id')[0] ?? '',
     clusterId: values('mode')[0] === 'swarm' ? hostname : '',

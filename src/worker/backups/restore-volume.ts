@@ -19,28 +19,58 @@ import { DATA_DIR, DUMP_FILE, type OperationContext } from './backup-volume.js'
 import { checkRestoredLinks } from './link-targets.js'
 import { withPipefail } from './pipefail.js'
 import { readAll } from './read-all.js'
+import type { Repository } from './repository.js'
 import { discardOutput, runInTask } from './task-command.js'
+
+/** What a staged copy is made of. */
+export interface CopyContents {
+  readonly dataBytes: number
+  /** For a copy of a group. */
+  readonly members?: readonly string[]
+  readonly fill: (path: string) => Promise<void>
+}
 
 /** Restores a snapshot into a staged copy. The volume itself does not change, and a failure leaves nothing. */
 export async function stageVolume(
   ctx: OperationContext,
   volumes: Pick<NodeVolumes, 'stage'>,
   copyId: string,
-  { volume, snapshot, dump, labels }: StageVolumeOperation,
+  operation: StageVolumeOperation,
 ): Promise<BackupResult> {
+  const { volume, snapshot, dump, member } = operation
   requireNoStandaloneUser(ctx, volume)
   // The restore command runs only after the volume has been emptied, which is too late to find damage.
   if (dump) await readAll(ctx, ctx.repository, dump, { name: DUMP_FILE, shown: 'the backup' })
+  const members = member === '' ? [] : [member]
+  return stageCopy(ctx, volumes, copyId, operation, {
+    dataBytes: snapshot ? await restoredBytes(ctx.repository, snapshot, members) : 0,
+    async fill(path) {
+      if (snapshot?.mode === 'command') await ctx.repository.restore(snapshot.id, path)
+      else if (snapshot) await restoreFiles(ctx.repository, snapshot, path, [{ member, path }])
+    },
+  })
+}
+
+/** Creates, fills and completes a staged copy, or leaves nothing. */
+export async function stageCopy(
+  ctx: OperationContext,
+  volumes: Pick<NodeVolumes, 'stage'>,
+  copyId: string,
+  { volume, labels }: StageVolumeOperation,
+  { dataBytes, members, fill }: CopyContents,
+): Promise<BackupResult> {
   const sizeBytes = labelledSizeBytes(labels) ?? 0
-  requireSizeForData(volume, { sizeBytes, dataBytes: snapshot?.sizeBytes ?? 0 })
+  requireSizeForData(volume, { sizeBytes, dataBytes })
   const copy = await volumes.stage(volume, copyId, sizeBytes)
   try {
-    if (snapshot) await fill(ctx, copy.path, snapshot)
+    await requireSpace(copy.path, dataBytes)
+    ctx.onProgress('Restoring')
+    await fill(copy.path)
     const dataWarnings = await checkRestoredLinks(copy.path, ctx.signal)
     ctx.signal.throwIfAborted()
-    requireNoStandaloneUser(ctx, volume)
+    requireNoStandaloneUser(ctx, volume, members !== undefined)
     const replaced = await ctx.engine.volumes.get(volume).catch(() => null)
-    await copy.complete({ ...replaced?.labels, ...labels })
+    await copy.complete({ ...replaced?.labels, ...labels }, members)
     return BackupResult.create({ dataWarnings })
   } catch (e) {
     await copy.discard()
@@ -56,11 +86,13 @@ export async function stageVolume(
 }
 
 /** The data is replaced when no container has it mounted, and the managers stop only tasks. */
-function requireNoStandaloneUser({ engine }: OperationContext, volume: string): void {
+export function requireNoStandaloneUser({ engine }: OperationContext, volume: string, isGroup = false): void {
+  const isReplaced = (name: string): boolean =>
+    isGroup ? engine.volumes.copies.groups.member(name)?.group === volume : name === volume
   const user = engine.containers
     .list()
     .filter((c) => ['running', 'paused', 'restarting'].includes(c.state.status) && !c.config.Labels?.[TASK_LABEL])
-    .find((c) => c.mounts.some((m) => m.type === 'volume' && m.name === volume))
+    .find((c) => c.mounts.some((m) => m.type === 'volume' && isReplaced(m.name)))
   if (user)
     throw conflict(
       'volumeInUse',
@@ -68,21 +100,60 @@ function requireNoStandaloneUser({ engine }: OperationContext, volume: string): 
     )
 }
 
-async function fill(ctx: OperationContext, path: string, snapshot: BackupSnapshot): Promise<void> {
+async function requireSpace(path: string, dataBytes: number): Promise<void> {
   const { bavail, bsize } = await statfs(path)
-  if (bavail * bsize < snapshot.sizeBytes)
+  if (bavail * bsize < dataBytes)
     throw unavailable(
       'notEnoughSpace',
-      `the backup needs ${humanSize(snapshot.sizeBytes)}, and the data root has ${humanSize(bavail * bsize)} free: free some space, or use another node`,
+      `the backup needs ${humanSize(dataBytes)}, and the data root has ${humanSize(bavail * bsize)} free: free some space, or use another node`,
     )
-  ctx.onProgress('Restoring')
-  if (snapshot.mode === 'command') return ctx.repository.restore(snapshot.id, path)
-  // The snapshot has the volume's directory itself, with its owner and mode.
-  const parent = `${path}.restore`
+}
+
+const memberPath = (member: string): string => `/${DATA_DIR}/${member}`
+
+/** The size of some members in a group's backup. Without any, that of the whole backup. */
+export async function restoredBytes(
+  repository: Repository,
+  snapshot: BackupSnapshot,
+  members: readonly string[],
+): Promise<number> {
+  if (members.length === 0 || snapshot.members.every((name) => members.includes(name))) return snapshot.sizeBytes
+  let bytes = 0
+  for (const member of members)
+    await repository.walk(snapshot.id, memberPath(member), ({ size = 0 }) => {
+      bytes += size
+    })
+  return bytes
+}
+
+/**
+ * Restores the volume's directory (`member` is "") or those of a group's members, with their owners and modes.
+ *
+ * @param copyPath the staged copy, beside which restic writes
+ */
+export async function restoreFiles(
+  repository: Repository,
+  snapshot: BackupSnapshot,
+  copyPath: string,
+  wanted: readonly { readonly member: string; readonly path: string }[],
+): Promise<void> {
+  const parent = `${copyPath}.restore`
   await mkdir(parent, { mode: 0o700 })
-  await ctx.repository.restore(snapshot.id, parent)
-  await rename(await restoredData(parent), path)
+  const included = wanted.flatMap(({ member }) => (member === '' ? [] : memberPath(member)))
+  await repository.restore(snapshot.id, parent, included)
+  for (const { member, path } of wanted)
+    await rename(member === '' ? await restoredData(parent) : await restoredMember(parent, member), path)
   await rm(parent, { recursive: true })
+}
+
+/** A member's directory in a group's snapshot that was restored to `parent`. */
+export async function restoredMember(parent: string, member: string): Promise<string> {
+  const path = await restoredData(parent).then(
+    (data) => join(data, member),
+    () => '',
+  )
+  if ((await lstat(path).catch(() => null))?.isDirectory()) return path
+  throw conflict('memberMissing', `the backup has no directory for volume ${member}: use another backup`)
 }
 
 /** The volume's directory in a snapshot that was restored to `parent`. */

@@ -46,6 +46,9 @@ export function expiredBackups(
     const newestOfEach = newestFirst.filter((s) => !seen.has(periodOf(s)) && seen.add(periodOf(s)))
     for (const backup of newestOfEach.slice(0, counts[name])) kept.add(backup)
   }
+  // The last backup of a former member stays, as that of a removed volume does.
+  const all = added.mode === 'swarm' ? [] : [...others, added]
+  for (const last of new Map(all.flatMap((s) => s.members.map((name) => [name, s] as const))).values()) kept.add(last)
   return newestFirst.filter((s) => !kept.has(s) && (s.firstId || s.id) !== verifiedId)
 }
 
@@ -68,7 +71,8 @@ export function shrunkFrom(
   // The size of a dump says nothing about the size of the files.
   const isDump = ({ mode }: BackupSnapshot): boolean => mode === 'command'
   const previous = others.findLast((s) => isOfSameVolume(s, added) && isDump(s) === isDump(added))
-  if (!previous) return null
+  // A group is smaller without a member that has left it.
+  if (!previous || previous.members.some((name) => !added.members.includes(name))) return null
   return added.sizeBytes * 100 < previous.sizeBytes * (100 - maxShrinkPercent) ? previous : null
 }
 

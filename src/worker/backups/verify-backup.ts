@@ -2,12 +2,12 @@ import { chmod, mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type BackupRepository, BackupResult, type VerifyOperation } from '#proto'
 import { findImageBackup, parseImageKey, shownImage } from '../../common/backup-images.js'
-import { unavailable } from '../../common/index.js'
+import { ShoalError, unavailable } from '../../common/index.js'
 import { IMAGE_FILE } from './backup-images.js'
 import { checkRestoredLinks } from './link-targets.js'
 import { readAll } from './read-all.js'
 import type { Repository } from './repository.js'
-import { restoredData } from './restore-volume.js'
+import { restoredData, restoredMember } from './restore-volume.js'
 import type { ScratchSpace } from './scratch-space.js'
 import { runVerifyCommand, type VerifyCommandContext } from './verify-command.js'
 
@@ -40,6 +40,15 @@ export function verifyVolume(
     if (operation.command.length > 0) {
       ctx.onProgress('Running the verify command')
       dataWarnings.push(...(await runVerifyCommand(ctx, operation, path)))
+    }
+    for (const { member, ...check } of operation.memberCommands) {
+      ctx.onProgress(`Running the verify command of ${member}`)
+      const files = await restoredMember(restored, member)
+      const warnings = await runVerifyCommand(ctx, { ...operation, ...check }, files).catch((e: unknown) => {
+        const { kind, code, message } = ShoalError.from(e)
+        throw new ShoalError(kind, code, `volume ${member}: ${message}`)
+      })
+      dataWarnings.push(...warnings)
     }
     return BackupResult.create({ snapshots: [snapshot], dataWarnings })
   })

@@ -42,7 +42,12 @@ export interface NodeVolumes {
 export interface StagedCopy {
   /** Becomes the volume's root directory, with its owner and mode. It may be replaced by a rename. */
   readonly path: string
-  /** Flushes the copy to disk, and reports it to the managers. `labels`: those of the local volume that it becomes. */
-  complete(labels: Readonly<Record<string, string>>): Promise<void>
+  /**
+   * Flushes the copy to disk, and reports it to the managers.
+   *
+   * @param labels those of the local volume that it becomes
+   * @param members for a copy of a group: the directories in `path`
+   */
+  complete(labels: Readonly<Record<string, string>>, members?: readonly string[]): Promise<void>
   discard(): Promise<void>
 }

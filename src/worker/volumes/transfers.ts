@@ -72,15 +72,30 @@ export class Transfers {
 
   /** Starts this node's part in the volume's move, if it has one and that is due. */
   ensure(volume: Volume): void {
-    const { copies, state } = this.modules
+    const { state } = this.modules
     const { move } = volume
     if (move === null || move.isDissolving) return
-    const stagedId = (state.byName(move.group) ?? volume).move?.copyId
-    const isStaged = [...copies.inactive()].some(({ id }) => id === stagedId)
-    if (move.target === state.nodeId() && !isStaged && (move.isStaged || move.sourcePort !== null))
+    const isRestored = move.isStaged && move.group === ''
+    const isComplete = this.#isComplete(state.byName(move.group) ?? volume)
+    if (move.target === state.nodeId() && !isComplete && (isRestored || move.sourcePort !== null))
       this.#start(this.#receives, volume, (transfer) => this.#receive(volume, transfer))
-    if (this.#sourceOf(volume).home === state.nodeId() && !move.isStaged)
+    if (this.#sourceOf(volume).home === state.nodeId() && !isRestored)
       this.#start(this.#sends, volume, (transfer) => this.#send(volume, transfer))
+  }
+
+  #stagedCopy({ move }: Volume): VolumeRecord | undefined {
+    return [...this.modules.copies.inactive()].find(({ id }) => id === move?.copyId)?.record
+  }
+
+  /** A restored copy of a group is staged before the members that keep their data are added to it. */
+  #isComplete(volume: Volume): boolean {
+    const record = this.#stagedCopy(volume)
+    return record !== undefined && this.#joining(volume).every((v) => Object.hasOwn(record.members ?? {}, nameOf(v)))
+  }
+
+  #joining(group: Volume): Volume[] {
+    const all = [...this.modules.state.volumes.values()]
+    return all.filter(({ move }) => move?.id === group.move?.id && move?.group === nameOf(group))
   }
 
   /** The object that has the volume's present copy. */
@@ -157,8 +172,10 @@ export class Transfers {
     const { copies } = this.modules
     const { name, abort } = transfer
     const { copyId, isStaged, phase, group } = volume.move!
-    if (isStaged) throw conflict('noSuchCopy', `the staged copy of volume ${name} was removed`)
+    const restored = isStaged && group === '' ? this.#stagedCopy(volume) : null
+    if (restored === undefined) throw conflict('noSuchCopy', `the staged copy of volume ${name} was removed`)
     if (phase === MovePhase.MOVE_SWITCHING) throw restarted()
+    if (restored) return this.#addKeptMembers(volume, transfer, restored)
     if (volume.move!.isToStandby) return this.#receiveAsStandby(volume, transfer)
     if (group !== '') return this.#receiveIntoGroup(volume, transfer)
     const key = partialKey(volume)
@@ -191,6 +208,21 @@ export class Transfers {
     } catch (caught) {
       // An incomplete copy: the source still has all of the data.
       await Promise.allSettled([transfer.directory])
+      await copies.remove(copyId)
+      throw caught
+    }
+  }
+
+  async #addKeptMembers(group: Volume, transfer: Transfer, restored: VolumeRecord): Promise<void> {
+    const { copies } = this.modules
+    const { copyId } = group.move!
+    const { name, labels, createdMs, mountpoint } = restored
+    transfer.directory = Promise.resolve(mountpoint)
+    try {
+      const members = await this.#assemble(group, mountpoint, transfer.abort.signal)
+      await copies.complete(copyId, { name, labels, createdMs, members })
+    } catch (caught) {
+      // It would be retired, and could then be adopted without those members.
       await copies.remove(copyId)
       throw caught
     }
@@ -237,7 +269,7 @@ export class Transfers {
   async #assemble(group: Volume, directory: string, signal: AbortSignal): Promise<VolumeRecord['members']> {
     const { copies, state } = this.modules
     const moving = [...state.volumes.values()].filter(({ move }) => move?.id === group.move!.id)
-    const joining = moving.filter(({ move }) => move!.group === nameOf(group))
+    const joining = this.#joining(group)
     const leaving = moving.filter((volume) => volume.group === nameOf(group))
     await state.until(() => joining.every(({ move }) => this.#receives.get(move!.copyId)?.isReceived), signal)
     return copies.groups.assemble(directory, { joining: joining.map(nameOf), leaving: leaving.map(nameOf) })

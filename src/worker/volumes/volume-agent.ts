@@ -200,9 +200,11 @@ export class VolumeAgent implements NodeVolumes {
     const { copies, clock } = this.modules
     return {
       path: await copies.stage(copyId, sizeBytes),
-      complete: async (labels) => {
+      complete: async (labels, names = []) => {
         await copies.flush()
-        await copies.complete(copyId, { name, labels, createdMs: clock.now() })
+        const createdMs = clock.now()
+        const members = Object.fromEntries(names.map((member) => [member, { labels: {}, createdMs }]))
+        await copies.complete(copyId, { name, labels, createdMs, ...(names.length > 0 && { members }) })
         this.#reportNow()
       },
       discard: () => copies.remove(copyId),

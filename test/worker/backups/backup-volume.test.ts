@@ -1,5 +1,5 @@
 // What happens to a volume's containers during a backup, with a fake engine and a repository that the test controls.
-import { mkdtempSync, readdirSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { PassThrough } from 'node:stream'
@@ -114,6 +114,26 @@ for (const [mode, suspended] of Object.entries({ pause: 'paused paused running',
     t.deepEqual(calls, [])
   })
 }
+
+test('the writers of all members of a group are paused together, and the backup has those with a directory', async (t) => {
+  const { ctx, dir, all, pass, states } = setUp(t)
+  all[1]!.mounts[0]!.name = 'files'
+  all.push({ ...container('stranger'), mounts: [{ type: 'volume', name: 'logs', rw: true, destination: '/d' }] })
+  for (const name of ['db', 'files']) mkdirSync(join(dir, name))
+  const repository = { ...ctx.repository, commit: async (_: SavedSnapshot, about: BackupSnapshot) => about }
+  const members = ['db', 'files', 'gone']
+  const done = backUpVolume(
+    { ...ctx, repository, signal: new AbortController().signal } as unknown as OperationContext,
+    BackupVolumeOperation.create({ volume: 'data.group', members, mode: 'pause', suspendMaxMs: 60_000 }),
+  )
+  ;(await pass(1)).succeed()
+  const second = await pass(2)
+  t.is(states(), 'paused paused running running')
+  second.succeed()
+  const { snapshots, dataWarnings } = await done
+  t.deepEqual(snapshots[0]!.members, ['db', 'files'])
+  t.regex(dataWarnings.join(), /lacks volume gone/)
+})
 
 test('a container that starts during the second pass makes the backup fail', async (t) => {
   const { begin, pass, all, calls } = setUp(t)

@@ -20,6 +20,8 @@ export interface StoredBackup {
   /** "" for the swarm's state. */
   readonly volume: string
   readonly contents: readonly number[]
+  /** Of a group: the contents of its members. */
+  readonly members?: Readonly<Record<string, readonly number[]>>
   /** When they were read, in true time. */
   readonly createdMs: number
 }
@@ -117,8 +119,8 @@ export class BackupNode {
       await process.sleep(intBetween(sim.rng, 100, Math.min(maxMs, this.#shared.transferMaxMs)), signal)
       if (!sim.reaches(host, 'target')) throw unavailable('targetUnreachable', `no answer from ${url}`)
     }
-    const find = (id: string): StoredBackup => {
-      const found = sim.repositories.get(url)?.find((b) => b.snapshot.id === id)
+    const find = (id: string, from = url): StoredBackup => {
+      const found = sim.repositories.get(from)?.find((b) => b.snapshot.id === id)
       if (!found) throw notFound('noBackup', `backup ${id} is missing from the target`)
       return found
     }
@@ -136,12 +138,22 @@ export class BackupNode {
       await transfer(5000)
       return { snapshots: [find(request.verify.snapshot!.id).snapshot] }
     } else if (request.stageVolume) {
-      const { volume, snapshot, labels } = request.stageVolume
+      const { volume, snapshot, labels, member, members } = request.stageVolume
+      const read = (backup: StoredBackup, name: string): number[] => [
+        ...(name ? backup.members![name]! : backup.contents),
+      ]
       const copy = await volumes.stage(volume, request.id)
       try {
         await transfer(20_000)
-        sim.directories.set(copy.path, snapshot ? [...find(snapshot.id).contents] : [])
-        await copy.complete(labels)
+        sim.directories.set(copy.path, snapshot ? read(find(snapshot.id), member) : [])
+        for (const m of members) {
+          const backup = find(m.snapshot!.id, m.repository!.url)
+          sim.directories.set(`${copy.path}/${m.name}`, m.snapshot!.mode === 'command' ? [] : read(backup, m.member))
+        }
+        await copy.complete(
+          labels,
+          members.map(({ name }) => name),
+        )
       } catch (error) {
         await copy.discard()
         throw error
@@ -153,11 +165,17 @@ export class BackupNode {
   async #backUp(request: BackupOperation, transfer: (maxMs: number) => Promise<void>): Promise<BackupResult> {
     const { host, process } = this.daemon
     const { sim } = host
-    const { volume = '', mode = 'swarm' } = request.backupVolume ?? {}
+    const { volume = '', mode = 'swarm', stack = '' } = request.backupVolume ?? {}
     const path = host.disk.active.get(volume)?.mountpoint
     if (volume !== '' && !path) throw notFound('noSuchVolume', `this node has no volume ${volume}`)
     await transfer(8000)
     const [timeMs, createdMs, contents] = [process.now(), sim.clock.now(), [...(sim.directories.get(path ?? '') ?? [])]]
+    const members = Object.fromEntries(
+      (request.backupVolume?.members ?? []).flatMap((name) => {
+        const files = sim.directories.get(`${path}/${name}`)
+        return files ? [[name, [...files]]] : []
+      }),
+    )
     await transfer(1000)
     if (sim.isDown('target space')) throw unavailable('targetFull', 'no space left on the target')
     if (host.disk.active.get(volume)?.mountpoint !== path)
@@ -170,9 +188,10 @@ export class BackupNode {
         const sequenceMin = sequenceOf(all().at(-1)?.snapshot) + 1
         const clusterId = volume === '' ? sim.clusterId : ''
         const snapshot = BackupSnapshot.create({ ...about, id, timeMs, sequenceMin, clusterId, hostname: host.name })
-        sim.repositories.set(url, [...all(), { snapshot, volume, contents, createdMs }])
-        if (volume !== '')
-          sim.observations.backups.push({ volume, id, createdMs, result: { ids: contents, damaged: [] } })
+        sim.repositories.set(url, [...all(), { snapshot, volume, contents, members, createdMs }])
+        const saved = request.backupVolume?.members.length ? members : volume === '' ? {} : { [volume]: contents }
+        for (const [name, ids] of Object.entries(saved))
+          sim.observations.backups.push({ volume: name, id, createdMs, result: { ids, damaged: [] } })
         return snapshot
       },
       forget: async (ids) =>
@@ -185,7 +204,14 @@ export class BackupNode {
     const saved = { id: newHexId(), sizeBytes: 1e6, addedBytes: 1000 }
     return commitBackup(
       { repository: repository as Repository, onProgress() {} },
-      { saved, mode, retention, volumes: request.backupState?.volumes ?? [] },
+      {
+        saved,
+        mode,
+        retention,
+        stack,
+        volumes: request.backupState?.volumes ?? [],
+        members: request.backupState?.members ?? Object.keys(members),
+      },
     )
   }
 }
