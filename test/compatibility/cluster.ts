@@ -24,7 +24,7 @@ export interface ClusterOptions {
   readonly workers: number
 }
 
-const shoaldOf = (checkout: string): string =>
+export const shoaldOf = (checkout: string): string =>
   resolve(checkout) === process.cwd() ? SHOALD : resolve(checkout, 'bin/shoald')
 
 export class Cluster {

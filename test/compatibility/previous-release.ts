@@ -4,10 +4,15 @@ import { existsSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 import { compareVersions, recordedVersions } from './interface-list.js'
 
-/** The git revision of the newest recorded release before this build. Those without a tag are named by their commit. */
-export function previousRevision(): string {
+/** The newest recorded release before this build. */
+export function previousVersion(): string {
   const { version } = JSON.parse(readFileSync('build/src/version.json', 'utf8')) as { version: string }
-  const previous = recordedVersions().findLast((other) => compareVersions(other, version) < 0)!
+  return recordedVersions().findLast((other) => compareVersions(other, version) < 0)!
+}
+
+/** Its git revision. Releases without a tag are named by their commit. */
+export function previousRevision(): string {
+  const previous = previousVersion()
   return /\.g([0-9a-f]+)$/.exec(previous)?.[1] ?? `v${previous}`
 }
 
