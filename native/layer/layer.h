@@ -286,6 +286,16 @@ int command_umount(const char *target);
 int command_loop_mount(const char *source, const char *target);
 int command_loop_grow(const char *source);
 int command_loop_remove(const char *device);
+int command_loop_trim(const char *source);
+int command_loop_view(const char *source);
+struct snapshot_options {
+	const char *source, *parent, *name;
+	bool is_read_only;
+	/* The directories of the cgroups to freeze, and for how long at most. */
+	char **cgroups;
+	int n_cgroups, timeout_ms;
+};
+int command_snapshot(const struct snapshot_options *o);
 int command_list(const char *root);
 int command_sync(const char *root);
 /* fsyncs files and directories. Those that do not exist are skipped. */

@@ -1,22 +1,25 @@
-/* loop-mount, loop-grow, loop-remove: the loop device of a volume with a size (docs/internals/volumes.md, "Sized volumes"). */
+/* loop-mount, loop-grow, loop-trim, loop-view, loop-remove: the loop device of a volume with a size (docs/internals/volumes.md, "Sized volumes"). */
 #include "layer.h"
 
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <linux/loop.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
-#include <sys/mount.h>
+#include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "../runtime/kernel.h"
+
 /* Far above the devices that losetup hands out. No others are ever opened or removed. */
 enum { NUMBER_MIN = 20000, NUMBER_MAX = 30000 };
-enum { SECTOR_BYTES = 4096, PATH_BYTES = 80, BUSY_ATTEMPTS = 100, BUSY_PAUSE_US = 50000 };
+enum { SECTOR_BYTES = 4096, PATH_BYTES = 80, BUSY_ATTEMPTS = 100, DETACH_ATTEMPTS = 4, BUSY_PAUSE_US = 50000 };
 
 struct path {
 	char text[PATH_BYTES];
@@ -150,25 +153,90 @@ static int report_success(void)
 	return fputs("{}\n", stderr) < 0;
 }
 
-int command_loop_mount(const char *source, const char *target)
+/*
+ * Opens a device for the image: a new one, or with `may_share` the one that it has. Two devices for one image would destroy
+ * it. The lock lasts as long as the attachment, which another mount namespace can keep.
+ */
+static int open_only_device(const char *source, bool may_share, int *number)
 {
-	int image = open_image(source), number = -1, device = -1;
-	/* Two devices for one image would destroy it. The lock lasts as long as the attachment, which another mount namespace can keep. */
+	int image = open_image(source), device = -1;
 	for (int attempt = 0; device < 0; attempt++) {
 		if (attempt == BUSY_ATTEMPTS)
 			report_fail(EBUSY, source, "another program has locked the image");
 		if (attempt > 0)
 			usleep(BUSY_PAUSE_US);
-		device = flock(image, LOCK_EX | LOCK_NB) == 0 ? attach(image, &number) : find_device(image, &number);
+		if (flock(image, LOCK_EX | LOCK_NB) == 0)
+			device = attach(image, number);
+		else if (may_share)
+			device = find_device(image, number);
 	}
+	close(image);
+	return device;
+}
+
+int command_loop_mount(const char *source, const char *target)
+{
+	int number = -1, device = open_only_device(source, true, &number);
 	struct path node = path_of("/dev", number, "");
 	bool is_prepared = disable_discard(number) == 0;
-	if (is_prepared && mount(node.text, target, "btrfs", MS_NOATIME, "nodiscard") == 0)
+	if (is_prepared && k_mount(node.text, target, "btrfs", MS_NOATIME, "nodiscard") == 0)
 		return report_success();
 	int saved = errno;
 	close(device);
 	(void)remove_device(number);
 	report_fail(saved, source, "%s", is_prepared ? "cannot mount btrfs" : "cannot turn off discards in /sys/block");
+}
+
+/* Opens the top directory in a mount that is in no mount table, and ends with its last descriptor. -1 with errno. */
+static int open_detached(int number, bool is_read_only)
+{
+	struct path node = path_of("/dev", number, "");
+	int context = k_fsopen("btrfs"), tree = -1;
+	if (context >= 0 && k_fsconfig(context, FSCONFIG_SET_STRING, "source", node.text, 0) == 0 &&
+	    k_fsconfig(context, FSCONFIG_SET_FLAG, is_read_only ? "ro" : "nodiscard", NULL, 0) == 0 &&
+	    k_fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0) == 0)
+		tree = k_fsmount(context, MOUNT_ATTR_NODEV | MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC | (is_read_only ? MOUNT_ATTR_RDONLY : 0));
+	int top = tree < 0 ? -1 : openat(tree, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), saved = errno;
+	close(tree);
+	close(context);
+	errno = saved;
+	return top;
+}
+
+/* A device that stays attached has another user, who removes it. */
+static void release(int top, int device, int number)
+{
+	close(top);
+	close(device);
+	struct path attachment = path_of("/sys/block", number, "/loop");
+	for (int attempt = 0; attempt < DETACH_ATTEMPTS && access(attachment.text, F_OK) == 0; attempt++)
+		usleep(BUSY_PAUSE_US);
+	if (access(attachment.text, F_OK) != 0)
+		(void)remove_device(number);
+}
+
+/* The loop device turns discards into holes in the image. */
+int command_loop_trim(const char *source)
+{
+	int number = -1, device = open_only_device(source, false, &number), top = open_detached(number, false);
+	int error = top >= 0 && ioctl(top, FITRIM, &(struct fstrim_range){ .len = UINT64_MAX }) == 0 ? 0 : errno;
+	release(top, device, number);
+	if (error)
+		report_fail(error, source, "cannot %s btrfs", top < 0 ? "mount" : "trim");
+	return report_success();
+}
+
+int command_loop_view(const char *source)
+{
+	/* The daemon's exit closes stdin, after which this process still has to remove the device. */
+	(void)prctl(PR_SET_PDEATHSIG, 0);
+	int number = -1, device = open_only_device(source, true, &number), top = open_detached(number, true), error = errno;
+	if (top >= 0 && dprintf(STDOUT_FILENO, "{\"root\":%d}\n", top) > 0)
+		(void)hold_until_eof();
+	release(top, device, number);
+	if (top < 0)
+		report_fail(error, source, "cannot mount btrfs");
+	return 0;
 }
 
 int command_loop_grow(const char *source)

@@ -10,7 +10,7 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 
-enum option_id { ROOT = 1, PATH, NAME, BLOB, IMPLIED, RESUME, RECOMPRESS, PLAIN, NO_OWNER, NO_OVERWRITE_DIR, BYTES_MAX, ENTRIES_MAX, OVERLAY, GZIP, LOWER, UPPER, WORK, LIST, SOURCE, TYPE, OPTIONS_TEXT, OWNER, NO_TIMES, FLATTEN, CONTAIN, FROM, TO, PATTERNS, EXCLUDE, INCLUDE, PARENTS, LINKS, MODE, KNOWN, STILL, UIDS, GIDS, ZSTD, OLDEST, NEWEST, ANSWER, IDLE, MAKE, EXPECT, KEEP, CONTENTS, MOUNT_NAMESPACE, KEEP_TARGET };
+enum option_id { ROOT = 1, PATH, NAME, BLOB, IMPLIED, RESUME, RECOMPRESS, PLAIN, NO_OWNER, NO_OVERWRITE_DIR, BYTES_MAX, ENTRIES_MAX, OVERLAY, GZIP, LOWER, UPPER, WORK, LIST, SOURCE, TYPE, OPTIONS_TEXT, OWNER, NO_TIMES, FLATTEN, CONTAIN, FROM, TO, PATTERNS, EXCLUDE, INCLUDE, PARENTS, LINKS, MODE, KNOWN, STILL, UIDS, GIDS, ZSTD, OLDEST, NEWEST, ANSWER, IDLE, MAKE, EXPECT, KEEP, CONTENTS, MOUNT_NAMESPACE, KEEP_TARGET, READ_ONLY, TIMEOUT };
 
 static const struct option OPTIONS[] = {
 	{ "root", 1, NULL, ROOT }, { "path", 1, NULL, PATH }, { "name", 1, NULL, NAME }, { "blob", 1, NULL, BLOB },
@@ -26,7 +26,8 @@ static const struct option OPTIONS[] = {
 	{ "zstd", 0, NULL, ZSTD }, { "oldest", 1, NULL, OLDEST }, { "newest", 1, NULL, NEWEST },
 	{ "answer", 1, NULL, ANSWER }, { "idle", 1, NULL, IDLE }, { "make", 0, NULL, MAKE }, { "expect", 1, NULL, EXPECT },
 	{ "keep", 1, NULL, KEEP }, { "contents", 0, NULL, CONTENTS },
-	{ "mount-namespace", 1, NULL, MOUNT_NAMESPACE }, { "keep-target", 0, NULL, KEEP_TARGET }, { 0 },
+	{ "mount-namespace", 1, NULL, MOUNT_NAMESPACE }, { "keep-target", 0, NULL, KEEP_TARGET },
+	{ "read-only", 0, NULL, READ_ONLY }, { "timeout", 1, NULL, TIMEOUT }, { 0 },
 };
 
 static uint64_t parse_number(const char *text)
@@ -71,6 +72,7 @@ static int run(int argc, char **argv)
 	struct pack_options pack = { .path = "", .oldest = INT64_MIN, .newest = INT64_MAX };
 	struct overlayfs overlay = { 0 }, from = { 0 };
 	struct copy_options copy = { .base = &overlay, .from = &from, .to = "/", .sources.parents = -1 };
+	struct snapshot_options snapshot = { .timeout_ms = INT32_MAX };
 	const char *known = NULL, *mount_namespace = NULL;
 	const char *source = "", *type = "", *options = "";
 	const char *list = NULL, *command = argc > 1 ? argv[1] : "";
@@ -129,6 +131,8 @@ static int run(int argc, char **argv)
 		case CONTENTS: copy.contents = true; break;
 		case MOUNT_NAMESPACE: mount_namespace = optarg; break;
 		case KEEP_TARGET: apply.keeps_target = true; break;
+		case READ_ONLY: snapshot.is_read_only = true; break;
+		case TIMEOUT: snapshot.timeout_ms = (int)parse_number(optarg); break;
 		case STILL: pack.is_immutable = true; break;
 		case MODE: copy.mode = optarg; break;
 		case KNOWN: known = optarg; break;
@@ -208,6 +212,18 @@ static int run(int argc, char **argv)
 		return command_loop_grow(source);
 	if (strcmp(command, "loop-remove") == 0)
 		return command_loop_remove(source);
+	if (strcmp(command, "loop-trim") == 0)
+		return command_loop_trim(source);
+	if (strcmp(command, "loop-view") == 0)
+		return command_loop_view(source);
+	if (strcmp(command, "snapshot") == 0) {
+		snapshot.source = source;
+		snapshot.parent = need(apply.root, "root");
+		snapshot.name = need(pack.name, "name");
+		snapshot.cgroups = argv + optind;
+		snapshot.n_cgroups = argc - optind;
+		return command_snapshot(&snapshot);
+	}
 	if (strcmp(command, "sync") == 0)
 		return command_sync(need(apply.root, "root"));
 	if (strcmp(command, "flush") == 0)

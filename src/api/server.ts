@@ -62,6 +62,7 @@ import { registerTimeline } from './routes/timeline.js'
 import { registerUsage } from './routes/usage.js'
 import { registerUsers } from './routes/users.js'
 import { registerVolumeCopies } from './routes/volume-copies.js'
+import { registerVolumeFiles } from './routes/volume-files.js'
 import { registerVolumes } from './routes/volumes.js'
 import { atLeast } from './streams.js'
 import { unknownPath } from './unknown-path.js'
@@ -245,6 +246,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerStackVolumes(app, modules)
   registerClusterVolumes(app, modules)
   registerVolumeCopies(app, modules)
+  registerVolumeFiles(app, modules)
   registerImagePreload(app, modules)
   registerRegistries(app, modules)
   registerGateway(app, modules)

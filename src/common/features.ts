@@ -58,6 +58,7 @@ const SINCE_0_4_0: readonly string[] = [
   'former-copies',
   'failover-after',
   'extended-units',
+  'volume-files',
 ]
 
 /** The features by the release that added them, the oldest first. */

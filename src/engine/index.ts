@@ -19,6 +19,7 @@ export { generateName } from './container/name-generator.js'
 export type { HostMounts } from './context.js'
 export * from './contract.js'
 export { checkDeviceRequests } from './devices/device-requests.js'
+export { archiveInTree, listInTree, statInTree, type Tree } from './files/tree-files.js'
 export { UPDATABLE_FIELDS } from './lifecycle/update.js'
 export { checkLogDriver, LOG_DRIVERS } from './logs/drivers.js'
 export { resolveInRoot } from './mounts/resolve-in-root.js'
@@ -84,6 +85,7 @@ export function createEngine(options: EngineOptions, modules: EngineModules): En
     runtime: createContainerRuntime(shimOptions(options, options.execRoot), {
       clock: modules.clock,
       logger: modules.logger.child({ component: 'shims' }),
+      freezer: modules.volumes.freezer,
       native: calls,
     }),
     mounts: calls,

@@ -1,6 +1,8 @@
 import type { Readable } from 'node:stream'
 import type { UserMaps } from '../common/index.js'
+import type { Freezer } from './freezer.js'
 import type { CopyIdentity, VolumeCopies } from './volume/copies.js'
+import type { RetiredCopies } from './volume/retired-copies.js'
 
 /** `sha256:` and 64 hexadecimal digits. */
 export type Digest = string
@@ -387,7 +389,9 @@ export interface MigratedVolume {
 
 /** The volumes of this host. */
 export interface VolumeService {
-  readonly copies: VolumeCopies
+  readonly copies: VolumeCopies & { readonly retired: RetiredCopies }
+  /** The container runtime needs it, so that a volume's writers can be frozen for its snapshots. */
+  readonly freezer: Freezer
   start(): Promise<void>
   /**
    * Creates a volume, or returns the existing one if name and driver agree. An empty name gives an anonymous volume with

@@ -155,16 +155,31 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
 
   for (const [path, command] of [
     ['cancel-move', 'cancelMove'],
-    ['adopt', 'adopt'],
     ['abandon', 'abandon'],
   ] as const)
     app.post<P>(`/shoal/volumes/:name/${path}`, async (request, reply) => {
-      const q = request.query as Query
-      await volumes()[command](
-        VolumeRequest.create({ name: request.params.name, nodeId: text(q, 'node'), retired: bool(q, 'retired') }),
-      )
+      await volumes()[command](VolumeRequest.create({ name: request.params.name }))
       return reply.code(204).send()
     })
+
+  app.post<P>('/shoal/volumes/:name/adopt', async (request, reply) => {
+    const q = request.query as Query
+    const adopt = VolumeRequest.create({
+      name: request.params.name,
+      nodeId: text(q, 'node'),
+      retired: bool(q, 'retired'),
+    })
+    const node = proxy()
+      .nodes()
+      .find((n) => n.isReady && (n.nodeId.startsWith(adopt.nodeId) || n.hostname === adopt.nodeId))
+    // The free space in a node's description may be out of date. One that does not answer waits for space by itself.
+    const space =
+      adopt.retired && node
+        ? await ask<NodeCopiesJson>(node.nodeId, 'GET', '', MEASURE_TIMEOUT_MS).catch(() => null)
+        : null
+    await volumes().adopt({ ...adopt, freeBytes: space?.FreeBytes ?? null, releasedBytes: space?.ReleasedBytes ?? {} })
+    return reply.code(204).send()
+  })
 
   // For this node's own copy, and without the managers.
   app.post<P>('/shoal/volumes/:name/unfence', async (request, reply) => {
@@ -273,7 +288,7 @@ function clusterVolumeJson(
       Hostname: hostname(node.id),
       State: COPY_STATES[copy.state],
       Generation: copy.generation,
-      ...(copy.state === CopyState.COPY_RETIRED && { RetiredAt: retiredAt(copy.id) }),
+      ...(copy.state === CopyState.COPY_RETIRED && { ID: copy.id, RetiredAt: retiredAt(copy.id) }),
       ...(copy.size && { FileSystem: sizeJson(copy.size) }),
       Size: answers.get(node.id)?.Copies.find((c) => c.Name === copy.name && c.ID === copy.id)?.Size ?? -1,
     })),

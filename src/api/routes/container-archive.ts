@@ -7,12 +7,20 @@ import { atLeast, bodyOf } from '../streams.js'
 
 type Params = { id: string }
 
+export function setPathStat(reply: FastifyReply, stat: object): void {
+  reply.header('X-Docker-Container-Path-Stat', Buffer.from(JSON.stringify(stat)).toString('base64'))
+}
+
+export function archivePath(q: Query): string {
+  const path = text(q, 'path')
+  if (path === '') throw invalid('pathMissing', 'missing path: name the file with ?path=')
+  if (path.includes('\0')) throw invalid('badPath', 'path: a path cannot have a NUL byte in it')
+  return path
+}
+
 /** The calls behind `docker cp`. */
 export function registerArchive(app: FastifyInstance, m: ApiModules): void {
   const { containers } = m.engine
-  const stat = (reply: FastifyReply, s: object): void => {
-    reply.header('X-Docker-Container-Path-Stat', Buffer.from(JSON.stringify(s)).toString('base64'))
-  }
   /** Names the container in an error about a missing file as the client did. */
   const inContainer = async <T>(id: string, work: Promise<T>): Promise<T> => {
     try {
@@ -22,28 +30,22 @@ export function registerArchive(app: FastifyInstance, m: ApiModules): void {
       throw notFound(e.code, `Could not find the file ${e.fields.path} in container ${id}`, e.fields, { cause: e })
     }
   }
-  const path = (q: Query): string => {
-    const p = text(q, 'path')
-    if (p === '') throw invalid('pathMissing', 'missing path: name the file with ?path=')
-    if (p.includes('\0')) throw invalid('badPath', 'path: a path cannot have a NUL byte in it')
-    return p
-  }
   app.head<{ Params: Params }>('/containers/:id/archive', async (request, reply) => {
     const { id } = request.params
-    stat(reply, await inContainer(id, containers.statPath(id, path(request.query as Query))))
+    setPathStat(reply, await inContainer(id, containers.statPath(id, archivePath(request.query as Query))))
     return reply.code(200).send()
   })
   app.get<{ Params: Params }>('/containers/:id/archive', async (request, reply) => {
     const { id } = request.params
-    const { stat: s, tar } = await inContainer(id, containers.getArchive(id, path(request.query as Query)))
-    stat(reply, s)
+    const { stat: s, tar } = await inContainer(id, containers.getArchive(id, archivePath(request.query as Query)))
+    setPathStat(reply, s)
     reply.type('application/x-tar')
     return reply.send(tar)
   })
   app.put<{ Params: Params }>('/containers/:id/archive', async (request, reply) => {
     const q = request.query as Query
     const { id } = request.params
-    const put = containers.putArchive(id, path(q), bodyOf(request), {
+    const put = containers.putArchive(id, archivePath(q), bodyOf(request), {
       noOverwriteDirNonDir: bool(q, 'noOverwriteDirNonDir'),
       copyUidGid: bool(q, 'copyUIDGID'),
     })

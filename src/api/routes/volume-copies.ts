@@ -13,6 +13,8 @@ export interface NodeCopiesJson {
   /** Absent before 0.3.0. */
   readonly Standbys?: readonly { readonly ID: string; readonly AgeMs: number }[]
   readonly FreeBytes: number
+  /** By the id of a retired copy: the space that adopting it would reserve. Absent before 0.4.0. */
+  readonly ReleasedBytes?: Readonly<Record<string, number>>
 }
 
 /** The calls about this node's copies of volumes, which managers make through a tunnel. */
@@ -37,7 +39,8 @@ export function registerVolumeCopies(app: FastifyInstance, m: ApiModules): void 
       TotalBytes: t.totalBytes,
     }))
     const Standbys = (m.volumeHomes?.standbyAges() ?? []).map((s) => ({ ID: s.copyId, AgeMs: s.ageMs }))
-    return { Copies, Transfers, Standbys, FreeBytes: await copies.freeBytes() }
+    const ReleasedBytes = await copies.retired.releasedBytes()
+    return { Copies, Transfers, Standbys, ReleasedBytes, FreeBytes: await copies.freeBytes() }
   })
 
   // With `name`, a volume that has a home; with `id`, an inactive copy. The node's other volumes are not the managers'.

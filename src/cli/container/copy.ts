@@ -56,13 +56,19 @@ export async function copy(cli: Cli, from: string, to: string, f: CopyFlags): Pr
   if (!source && !target) throw new Exit(1, 'must specify at least one container source')
   const api = await cli.api()
   const bytes = source
-    ? await copyOut(api, source, to, f)
+    ? await copyOut(api, { archive: archive(source.container), path: source.path }, to, f)
     : await copyIn(api, from, target as { container: string; path: string }, f)
   if (!f.quiet && process.stderr.isTTY && to !== '-')
     cli.err(`Successfully copied ${humanSize(bytes, 3)} to ${source ? resolve(to) : to}\n`)
 }
 
-const archive = (container: string): string => `/containers/${encodeURIComponent(container)}/archive`
+/** A route that answers HEAD and GET for a `path` as a container's archive does. */
+interface ArchiveRoute {
+  readonly url: string
+  readonly query?: Readonly<Record<string, string>>
+}
+
+const archive = (container: string): ArchiveRoute => ({ url: `/containers/${encodeURIComponent(container)}/archive` })
 
 /** The absolute path in a container. It keeps / or /. at its end, which mean a directory. */
 function inContainer(path: string): string {
@@ -71,22 +77,23 @@ function inContainer(path: string): string {
   return contentOnly(absolute) ? `${posix.join(clean, '/')}.` : clean
 }
 
-async function statPath(api: Api, container: string, path: string): Promise<PathStat> {
+async function statPath(api: Api, { url, query }: ArchiveRoute, path: string): Promise<PathStat> {
   // A HEAD response has no body, so the error message is fetched with GET.
   try {
-    const headers = await api.head(archive(container), { path })
+    const headers = await api.head(url, { ...query, path })
     return JSON.parse(Buffer.from(headers['x-docker-container-path-stat'] ?? '', 'base64').toString('utf8')) as PathStat
   } catch (e) {
-    if ((e as { status?: number }).status !== 404) throw e
-    const stream = await api.stream('GET', archive(container), { query: { path } })
+    if ((e as { status?: number }).status === undefined) throw e
+    const stream = await api.stream('GET', url, { query: { ...query, path } })
     stream.destroy()
     throw e
   }
 }
 
-async function copyOut(
+/** Returns the size of the files, or 0 for "-". */
+export async function copyOut(
   api: Api,
-  source: { container: string; path: string },
+  source: { archive: ArchiveRoute; path: string },
   to: string,
   f: CopyFlags,
 ): Promise<number> {
@@ -96,16 +103,16 @@ async function copyOut(
     throw new Exit(1, `invalid output path: directory "${resolve(parent)}" does not exist`)
   let path = inContainer(source.path)
   if (f.followLink) {
-    const s = await statPath(api, source.container, path)
+    const s = await statPath(api, source.archive, path)
     if (s.mode & GO_SYMLINK) path = s.linkTarget
   }
-  const stream = await api.stream('GET', archive(source.container), { query: { path } })
+  const stream = await api.stream('GET', source.archive.url, { query: { ...source.archive.query, path } })
   if (to === '-') {
     if (process.stdout.isTTY) throw new Exit(1, 'cannot copy a tar archive to a terminal: redirect the output')
     await pipeline(stream, process.stdout, { end: false })
     return 0
   }
-  if (!exists && to.endsWith('/') && !((await statPath(api, source.container, path)).mode & GO_DIRECTORY))
+  if (!exists && to.endsWith('/') && !((await statPath(api, source.archive, path)).mode & GO_DIRECTORY))
     throw new Exit(1, 'no such directory')
   const intoDirectory = exists?.isDirectory() ?? false
   return unpack(stream, {
@@ -228,10 +235,10 @@ async function statDestination(
   let path = inContainer(to.path)
   let stat: PathStat | null = null
   try {
-    stat = await statPath(api, to.container, path)
+    stat = await statPath(api, archive(to.container), path)
     if (stat.mode & GO_SYMLINK) {
       path = stat.linkTarget
-      stat = await statPath(api, to.container, path)
+      stat = await statPath(api, archive(to.container), path)
     }
   } catch (e) {
     if ((e as { status?: number }).status !== 404 || /No such container/.test((e as Error).message)) throw e
@@ -268,7 +275,7 @@ export async function copyArchive(
   const stream = await source.open(isDirectory ? ownName : basename(path))
   try {
     if (remote)
-      await api.put(archive(remote.container), {
+      await api.put(archive(remote.container).url, {
         query: { path: base, noOverwriteDirNonDir: true },
         stream,
         headers: { 'Content-Type': 'application/x-tar' },
@@ -292,7 +299,7 @@ async function copyIn(api: Api, from: string, to: { container: string; path: str
   const { path, stat, isDirectory } = await statDestination(api, to)
   if (from === '-') {
     if (stat && !isDirectory) throw new Exit(1, `destination "${to.container}:${to.path}" must be a directory`)
-    await api.put(archive(to.container), {
+    await api.put(archive(to.container).url, {
       query: { path, noOverwriteDirNonDir: true, ...(f.archive ? { copyUIDGID: true } : {}) },
       stream: process.stdin,
       headers: { 'Content-Type': 'application/x-tar' },
@@ -316,7 +323,7 @@ async function copyIn(api: Api, from: string, to: { container: string; path: str
     () => tar.finalize(),
     (e: Error) => tar.destroy(e),
   )
-  await api.put(archive(to.container), {
+  await api.put(archive(to.container).url, {
     query: { path: into, noOverwriteDirNonDir: true, ...(f.archive ? { copyUIDGID: true } : {}) },
     stream,
     headers: { 'Content-Type': 'application/x-tar' },

@@ -17,6 +17,7 @@ import {
 import { humanSize } from '../format/units.js'
 import { abandonVolume, adoptVolume, listClusterVolumes, pruneRetired, volumePath } from './cluster.js'
 import { type FailoverFlags, failOverVolume } from './failover.js'
+import { registerFiles } from './files.js'
 import { type MoveFlags, moveVolume } from './move.js'
 import { registerRestore } from './restore.js'
 import { unfenceVolume } from './unfence.js'
@@ -109,6 +110,7 @@ export function registerVolume(parent: Command, cli: Cli): void {
       await inspectAll(cli, names, get, f.format)
     })
   registerRestore(parent, cli)
+  registerFiles(parent, cli)
   parent
     .command('rm')
     .alias('remove')

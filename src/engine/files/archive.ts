@@ -47,7 +47,7 @@ const KERNEL_DIRECTORIES = ['dev', 'proc', 'sys']
 
 const isWithin = (path: string, dir: string): boolean => dir === '/' || path === dir || path.startsWith(`${dir}/`)
 
-const missing = (container: Container, path: string, cause?: unknown): Error =>
+const missing = (container: Pick<Container, 'id'>, path: string, cause?: unknown): Error =>
   notFound('noSuchPath', `Could not find the file ${path} in container ${container.id}`, { path }, { cause })
 
 const mountFailed = (path: string, { destination, errno }: FileView['failedMounts'][number]): Error =>
@@ -63,9 +63,9 @@ interface FoundFile {
   readonly stats: Stats
 }
 
-async function findFile(
-  container: Container,
-  view: FileView,
+export async function findFile(
+  container: Pick<Container, 'id'>,
+  view: Pick<FileView, 'root' | 'failedMounts'>,
   path: string,
   followLast = followsLast(path),
 ): Promise<FoundFile> {
@@ -82,7 +82,11 @@ async function findFile(
   }
 }
 
-async function pathStat(view: FileView, path: string, { inside, stats }: FoundFile): Promise<PathStat> {
+export async function pathStat(
+  view: Pick<FileView, 'root'>,
+  path: string,
+  { inside, stats }: FoundFile,
+): Promise<PathStat> {
   if (followsLast(path) && !stats.isDirectory())
     throw invalid('notADirectory', `lstat ${path}: not a directory`, { path })
   return {
@@ -95,7 +99,7 @@ async function pathStat(view: FileView, path: string, { inside, stats }: FoundFi
 }
 
 /** The end of a chain of links. A link of a loop can be copied; its target is a path that fails with the reason. */
-const finalTarget = (view: FileView, link: string): Promise<string> =>
+const finalTarget = (view: Pick<FileView, 'root'>, link: string): Promise<string> =>
   resolveLinks(view.root, link).catch((caught: unknown) => {
     if (caught instanceof ShoalError && caught.code === 'tooManyLinks') return `${link}/`
     throw caught
@@ -156,7 +160,7 @@ export async function exportTree(ctx: EngineContext, container: Container): Prom
  * Resolves with the packer's output as soon as it runs. `hold` keeps the tree in place until the packer is done. A
  * failure meanwhile ends the stream with that error.
  */
-function streamed<T extends object>(
+export function streamed<T extends object>(
   hold: (use: (extra: T, packer: ReturnType<LayerTool['packTree']>) => Promise<void>) => Promise<void>,
 ): Promise<T & { readonly tar: Readable }> {
   return new Promise((resolve, reject) => {

@@ -1,5 +1,6 @@
 // `shoal volume adopt`.
 
+import { requireSpaceToAdopt } from './free-space.js'
 import {
   CopyState,
   FormerCopyReason,
@@ -36,7 +37,8 @@ import { VolumeIndex } from './volume-index.js'
  * Makes a node's copy the volume's data. The reconciler replaces the tasks on other copies. A member that adopts a copy from
  * before it has joined leaves its group.
  */
-export function adoptVolume(tx: Transaction, { name, nodeId, retired }: VolumeRequest, newId: () => string): void {
+export function adoptVolume(tx: Transaction, request: VolumeRequest, newId: () => string): void {
+  const { name, nodeId, retired } = request
   const node = lookUp(tx, 'node', nodeId)
   const host = hostnameOf(node)
   const index = new VolumeIndex(tx)
@@ -64,6 +66,7 @@ export function adoptVolume(tx: Transaction, { name, nodeId, retired }: VolumeRe
           ? `node ${host} has no volume named ${name}: see \`shoal volume ls --cluster\``
           : `node ${host} has only a retired copy of volume ${name}, which lacks all later writes: use it with --retired`,
     )
+  if (retired) requireSpaceToAdopt(node, copy.id, request, tx.list('volume'))
   for (const { task } of index.tasks(name)) if (task.dataLeftOn !== '') tx.update('task', { ...task, dataLeftOn: '' })
   if (
     !retired &&

@@ -1,6 +1,6 @@
 // Whether a node has the space for a volume with a size. Pure.
-import { type Node, type Volume, VolumeOrigin, VolumeState } from '#proto'
-import { binarySize, HOST_FREE_BYTES_MIN } from '../../common/index.js'
+import { type Node, type Volume, VolumeOrigin, type VolumeRequest, VolumeState } from '#proto'
+import { binarySize, conflict, HOST_FREE_BYTES_MIN } from '../../common/index.js'
 import { hostnameOf } from '../objects/index.js'
 import { volumeName } from './lookup.js'
 import { wantedSizeBytes } from './sizes.js'
@@ -17,6 +17,22 @@ export function lackOfSpace(node: Node, bytes: number, volumes: readonly Volume[
   return needed <= free
     ? null
     : `it needs ${binarySize(needed)} of free space, and ${hostnameOf(node)} has ${binarySize(free)}`
+}
+
+/** @throws conflict `noSpace` if the node cannot reserve the whole size of a retired copy again */
+export function requireSpaceToAdopt(
+  node: Node,
+  copyId: string,
+  request: VolumeRequest,
+  volumes: readonly Volume[],
+): void {
+  const description = node.description && { ...node.description, volumeFreeBytes: request.freeBytes }
+  const lack = lackOfSpace({ ...node, description }, request.releasedBytes[copyId] ?? 0, volumes)
+  if (lack)
+    throw conflict(
+      'noSpace',
+      `the retired copy of volume ${request.name} cannot reserve its size again: ${lack}. Free some, or copy its files with \`shoal volume cp --retired\``,
+    )
 }
 
 function awaitsCopy({ id, description }: Node, volume: Volume): boolean {

@@ -3,6 +3,7 @@ import { Socket } from 'node:net'
 import { join } from 'node:path'
 import { internal, ShoalError, unavailable } from '../../common/index.js'
 import type { ContainerRuntime, ExitRecord, LaunchSpec, LiveContainer } from '../contract.js'
+import { Freezer, thawAfterSnapshot } from '../freezer.js'
 import { destroyCgroup } from './cgroup.js'
 import { type NativeFailure, nativeError, ShimConnection } from './connection.js'
 import {
@@ -34,7 +35,7 @@ export function createContainerRuntime(
   options: ContainerRuntimeOptions,
   modules: ContainerRuntimeModules,
 ): ContainerRuntime {
-  return new ShimRuntime(options, modules)
+  return new ShimRuntime(options, { ...modules, freezer: modules.freezer ?? new Freezer(modules.logger) })
 }
 
 class ShimRuntime implements ContainerRuntime {
@@ -43,12 +44,16 @@ class ShimRuntime implements ContainerRuntime {
 
   constructor(
     private readonly options: ContainerRuntimeOptions,
-    private readonly modules: ContainerRuntimeModules,
+    private readonly modules: Required<ContainerRuntimeModules>,
   ) {
     this.#root = join(options.execRoot, 'containers')
   }
 
-  async create(launch: LaunchSpec): Promise<LiveContainer> {
+  create(launch: LaunchSpec): Promise<LiveContainer> {
+    return this.modules.freezer.request(launch.id, () => this.#create(launch))
+  }
+
+  async #create(launch: LaunchSpec): Promise<LiveContainer> {
     const dir = new RunDir(this.#root, launch.id)
     dir.write(launch, this.options.dataRoot ?? null)
     let shim: { readonly pid: number; readonly ticks: number | null } | null = null
@@ -104,6 +109,7 @@ class ShimRuntime implements ContainerRuntime {
     if (exit) return exit
     const state = await dir.state()
     if (!state) return null
+    await thawAfterSnapshot({ cgroup: state.cgroupPath, runDirectory: dir.path })
     if (await isAlive(state.shimPid, state.shimStartTicks)) {
       try {
         const connection = await ShimConnection.connect(dir.socket, this.modules.clock, id)
@@ -145,6 +151,7 @@ class ShimRuntime implements ContainerRuntime {
       // This reads exit.json, so it has to be done before the directory is removed.
       await live.exited
       this.#live.delete(id)
+      this.modules.freezer.delete(id)
     } else if (state) {
       if (await isAlive(state.shimPid, state.shimStartTicks))
         await this.#requestDelete(dir, state.shimPid, state.shimStartTicks)
@@ -171,6 +178,7 @@ class ShimRuntime implements ContainerRuntime {
 
   #remember(live: ShimContainer): void {
     this.#live.set(live.id, live)
+    this.modules.freezer.add(live.id, live)
   }
 
   async #requestDelete(dir: RunDir, shimPid: number, ticks: number): Promise<void> {

@@ -1,5 +1,6 @@
 import type { Clock } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import type { Freezer } from '../freezer.js'
 
 /** Where containers run, and whose they are. */
 export interface ContainerRuntimeOptions {
@@ -34,6 +35,8 @@ export interface ContainerRuntimeModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly native: ProcessCalls
+  /** That of the volumes which the containers mount. */
+  readonly freezer?: Freezer
 }
 
 /** How long a shim may take until `created`, in ms. That includes mounting slow volumes. */

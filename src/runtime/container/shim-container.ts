@@ -1,6 +1,7 @@
 import { type Clock, Emitter, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { AttachedStreams, AttachRequest, ExecHandle, ExecSpec, ExitRecord, LiveContainer } from '../contract.js'
+import type { Freezer } from '../freezer.js'
 import { ShimConnection, type ShimEvent } from './connection.js'
 import {
   type ProcessCalls,
@@ -18,6 +19,7 @@ export interface LiveModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly native: ProcessCalls
+  readonly freezer: Freezer
 }
 
 interface Identity {
@@ -82,6 +84,10 @@ export class ShimContainer implements LiveContainer {
     return this.#isPaused
   }
 
+  get runDirectory(): string {
+    return this.dir.path
+  }
+
   get shimStartTicks(): number {
     return this.identity.shimStartTicks
   }
@@ -92,7 +98,7 @@ export class ShimContainer implements LiveContainer {
 
   async start(): Promise<void> {
     const [response] = await Promise.all([
-      this.connection.request('start', {}, SLOW_REQUEST_TIMEOUT_MS),
+      this.#betweenSnapshots(() => this.connection.request('start', {}, SLOW_REQUEST_TIMEOUT_MS)),
       this.handshake,
     ])
     // The shim's own time is used, since a daemon that adopts the container will read that one too.
@@ -119,10 +125,12 @@ export class ShimContainer implements LiveContainer {
     let pid: number
     try {
       await this.#thawed
-      const response = await this.connection.request(
-        'exec',
-        { exec: spec.id, process: spec.process, tty: spec.tty, stdin: spec.stdin },
-        SLOW_REQUEST_TIMEOUT_MS,
+      const response = await this.#betweenSnapshots(() =>
+        this.connection.request(
+          'exec',
+          { exec: spec.id, process: spec.process, tty: spec.tty, stdin: spec.stdin },
+          SLOW_REQUEST_TIMEOUT_MS,
+        ),
       )
       pid = Number(response.pid)
     } catch (caught) {
@@ -149,7 +157,9 @@ export class ShimContainer implements LiveContainer {
         dropSpare()
         try {
           await this.#thawed
-          await this.connection.request('execStart', { exec: spec.id }, SLOW_REQUEST_TIMEOUT_MS)
+          await this.#betweenSnapshots(() =>
+            this.connection.request('execStart', { exec: spec.id }, SLOW_REQUEST_TIMEOUT_MS),
+          )
         } catch (caught) {
           this.#execExits.delete(spec.id)
           throw caught
@@ -175,12 +185,14 @@ export class ShimContainer implements LiveContainer {
   async pause(): Promise<void> {
     this.#holdExecs()
     try {
-      await this.connection.request('pause')
+      await this.#betweenSnapshots(async () => {
+        await this.connection.request('pause')
+        this.#isPaused = true
+      })
     } catch (caught) {
       this.#thaw()
       throw caught
     }
-    this.#isPaused = true
   }
 
   async connectLog(fifo: string): Promise<void> {
@@ -188,9 +200,15 @@ export class ShimContainer implements LiveContainer {
   }
 
   async resume(): Promise<void> {
-    await this.connection.request('resume')
-    this.#isPaused = false
+    await this.#betweenSnapshots(async () => {
+      await this.connection.request('resume')
+      this.#isPaused = false
+    })
     this.#thaw()
+  }
+
+  #betweenSnapshots<T>(send: () => Promise<T>): Promise<T> {
+    return this.modules.freezer.request(this.id, send)
   }
 
   /** A process that is started in a frozen group cannot answer the shim, which would wait for it for ever. */

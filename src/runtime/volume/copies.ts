@@ -2,19 +2,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import {
-  conflict,
-  Emitter,
-  invalid,
-  type KeyedMutex,
-  notFound,
-  parseWithChecksum,
-  replaceFile,
-  stringifyWithChecksum,
-  syncDirectory,
-  withoutInvalidSize,
-  withSizeLabel,
-} from '../../common/index.js'
+import { conflict, Emitter, invalid, type KeyedMutex, notFound, parseWithChecksum, replaceFile, stringifyWithChecksum, syncDirectory, withoutInvalidSize, withSizeLabel } from '../../common/index.js'
 import { retiredCopyId } from '../../common/retired-copy.js'
 import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
@@ -24,7 +12,8 @@ import { ImageSnapshots } from './image-snapshots.js'
 import { LocalVolumeSizes, type VolumeSizes } from './sizes.js'
 import { LocalVolumeSnapshots } from './snapshots.js'
 import type { VolumeSnapshots } from './standby-contract.js'
-import { hasVolumeImage, VolumeImage } from './volume-image.js'
+import { hasVolumeImage, VolumeImage, type WithWriters } from './volume-image.js'
+import { LocalRetiredCopies } from './retired-copies.js'
 
 /** Which generation of which of the swarm's volumes a copy is. */
 export interface CopyIdentity {
@@ -83,7 +72,7 @@ export interface VolumeCopies {
   remove(id: string): Promise<void>
   /** Flushes the file system that has the volumes. */
   flush(): Promise<void>
-  /** The space that a copy's files take, in bytes. Of an image that is not mounted, its whole size. */
+  /** The space that a copy's files take, in bytes. Of an image that is not mounted, that of its file. */
   allocatedBytes(record: Pick<VolumeRecord, 'mountpoint'>): Promise<number>
   freeBytes(): Promise<number>
 }
@@ -95,6 +84,7 @@ export interface VolumeTable extends Pick<RuntimeModules, 'clock' | 'logger'> {
   readonly records: Map<string, VolumeRecord>
   readonly locks: KeyedMutex
   readonly users: (name: string) => readonly string[]
+  readonly writersOf: (name: string) => WithWriters
   readonly create: (name: string, labels: Readonly<Record<string, string>>) => Promise<unknown>
 }
 
@@ -115,6 +105,7 @@ export class LocalVolumeCopies implements VolumeCopies {
   readonly sizes: LocalVolumeSizes
   readonly snapshots: LocalVolumeSnapshots
   readonly groups: LocalVolumeGroups
+  readonly retired: LocalRetiredCopies
 
   constructor(private readonly table: VolumeTable) {
     const onGrown = (name: string, sizeBytes: number): Promise<void> => {
@@ -124,6 +115,7 @@ export class LocalVolumeCopies implements VolumeCopies {
     this.sizes = new LocalVolumeSizes({ ...table, onGrown })
     this.snapshots = new LocalVolumeSnapshots({ ...table, copies: this })
     this.groups = new LocalVolumeGroups({ ...table, save: (record) => this.#save(record) })
+    this.retired = new LocalRetiredCopies({ ...table, inactive: this.#inactive })
   }
 
   async start(): Promise<void> {
@@ -184,7 +176,10 @@ export class LocalVolumeCopies implements VolumeCopies {
     await this.#retire(this.#require(id).record, () => this.#inactive.delete(id))
   }
 
-  async activate(id: string, cluster: CopyIdentity): Promise<void> {
+  activate = (id: string, cluster: CopyIdentity): Promise<void> =>
+    this.retired.adopt(id, () => this.#activate(id, cluster))
+
+  async #activate(id: string, cluster: CopyIdentity): Promise<void> {
     const { sealedBy: _, isRebuilt: __, ...stored } = this.#require(id).record
     const { name } = stored
     await this.table.locks.run(name, async () => {
@@ -298,7 +293,9 @@ export class LocalVolumeCopies implements VolumeCopies {
     return record
   }
 
-  async remove(id: string): Promise<void> {
+  remove = (id: string): Promise<void> => this.retired.withoutReaders(id, () => this.#remove(id))
+
+  async #remove(id: string): Promise<void> {
     const directory = this.#directory(this.#inactive.get(id)?.state ?? 'staged', id)
     // The next start removes what is left under this name.
     const doomed = join(this.table.root, `.tmp-${randomBytes(12).toString('hex')}`)
@@ -319,7 +316,7 @@ export class LocalVolumeCopies implements VolumeCopies {
 
   async allocatedBytes({ mountpoint }: Pick<VolumeRecord, 'mountpoint'>): Promise<number> {
     const image = await this.#imageIn(dirname(mountpoint))
-    if (image && !existsSync(image.data)) return image.fileBytes().catch(() => 0)
+    if (image && !existsSync(image.data)) return image.allocatedBytes().catch(() => 0)
     const { bytes } = (await this.table.tool.run('allocated', [image?.data ?? mountpoint])) as {
       bytes: (number | null)[]
     }
@@ -348,6 +345,7 @@ export class LocalVolumeCopies implements VolumeCopies {
 
   #add(state: InactiveCopy['state'], id: string, record: VolumeRecord): void {
     this.#inactive.set(id, { id, state, record: { ...record, mountpoint: join(this.#directory(state, id), '_data') } })
+    if (state === 'retired') void this.retired.trim(id)
   }
 
   #require(id: string): InactiveCopy {

@@ -4,7 +4,7 @@ import { lstat, mkdir, readdir, readFile, rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { conflict, invalid, isObjectId, replaceFile, ShoalError } from '../../common/index.js'
 import { run, startProgram } from './programs.js'
-import type { VolumeImage } from './volume-image.js'
+import type { VolumeImage, WithWriters } from './volume-image.js'
 
 /** Names the newest complete snapshot. A failed receive leaves a subvolume too, so nothing else counts. */
 export interface Mark {
@@ -16,15 +16,21 @@ export interface Mark {
   readonly bootId: string
 }
 
+const SNAPSHOTS = 'snapshots/standby'
+const MARK = 'snapshots/standby.json'
+
+/** The directory with the files of an image that is mounted on `top`. A standby has them only in a snapshot. */
+export async function dataDirectoryIn(top: string): Promise<string> {
+  return requireData(existsSync(join(top, 'live')) ? join(top, 'live') : await markedSnapshotIn(top))
+}
+
 /** The image has to be mounted. */
 export class ImageSnapshots {
   readonly #directory: string
-  readonly #markFile: string
   readonly #live: string
 
   constructor(readonly image: VolumeImage) {
-    this.#directory = join(image.top, 'snapshots/standby')
-    this.#markFile = join(image.top, 'snapshots/standby.json')
+    this.#directory = join(image.top, SNAPSHOTS)
     this.#live = dirname(image.data)
   }
 
@@ -32,10 +38,10 @@ export class ImageSnapshots {
     return existsSync(this.#directory) ? readdir(this.#directory) : []
   }
 
-  async take(id: string): Promise<void> {
+  async take(id: string, withWriters: WithWriters): Promise<void> {
     const path = this.#path(id)
     await mkdir(this.#directory, { recursive: true })
-    await this.image.snapshotTo(path, '-r').catch(async (caught: unknown) => {
+    await this.image.snapshotTo(path, { isReadOnly: true, withWriters }).catch(async (caught: unknown) => {
       await removeSubvolume(path)
       throw caught
     })
@@ -73,20 +79,18 @@ export class ImageSnapshots {
     } finally {
       await receiver.kill()
     }
-    await this.#requireData(mark.id)
+    await requireData(this.#path(mark.id))
     await this.image.flush()
     await this.mark(mark)
   }
 
   mark(mark: Mark): Promise<void> {
-    return replaceFile(this.#markFile, JSON.stringify(mark))
+    return replaceFile(join(this.image.top, MARK), JSON.stringify(mark))
   }
 
   /** Null if there is no complete snapshot. */
-  async readMark(): Promise<Mark | null> {
-    if (!existsSync(this.#markFile)) return null
-    const mark = JSON.parse(await readFile(this.#markFile, 'utf8')) as Mark
-    return existsSync(this.#path(mark.id)) ? mark : null
+  readMark(): Promise<Mark | null> {
+    return readMarkIn(this.image.top)
   }
 
   async prune(keptId = ''): Promise<void> {
@@ -96,18 +100,10 @@ export class ImageSnapshots {
   /** Gives a standby's image the subvolume that containers mount. Any other image has it already. */
   async promote(): Promise<void> {
     if (existsSync(this.#live)) return
-    const mark = await this.readMark()
-    if (mark === null) throw conflict('noSnapshot', 'the copy has no complete snapshot')
-    await this.#requireData(mark.id)
+    const snapshot = await markedSnapshotIn(this.image.top)
+    await requireData(snapshot)
     await this.#remount('dev')
-    await run('btrfs', 'subvolume', 'snapshot', this.#path(mark.id), this.#live)
-  }
-
-  /** With a symbolic link, another node could make a container mount any directory of this host. */
-  async #requireData(id: string): Promise<void> {
-    for (const path of [this.#path(id), join(this.#path(id), '_data')])
-      if (!(await lstat(path).catch(() => null))?.isDirectory())
-        throw conflict('receiveFailed', 'the snapshot has no directory _data')
+    await run('btrfs', 'subvolume', 'snapshot', snapshot, this.#live)
   }
 
   async #remount(option: 'dev' | 'nodev'): Promise<void> {
@@ -115,9 +111,34 @@ export class ImageSnapshots {
   }
 
   #path(id: string): string {
-    if (!isObjectId(id)) throw invalid('badSnapshotId', 'invalid id of a snapshot')
-    return join(this.#directory, id)
+    return snapshotIn(this.image.top, id)
   }
+}
+
+function snapshotIn(top: string, id: string): string {
+  if (!isObjectId(id)) throw invalid('badSnapshotId', 'invalid id of a snapshot')
+  return join(top, SNAPSHOTS, id)
+}
+
+async function readMarkIn(top: string): Promise<Mark | null> {
+  if (!existsSync(join(top, MARK))) return null
+  const mark = JSON.parse(await readFile(join(top, MARK), 'utf8')) as Mark
+  return existsSync(snapshotIn(top, mark.id)) ? mark : null
+}
+
+async function markedSnapshotIn(top: string): Promise<string> {
+  const mark = await readMarkIn(top)
+  if (mark === null) throw conflict('noSnapshot', 'the copy has no complete snapshot')
+  return snapshotIn(top, mark.id)
+}
+
+/** Returns its `_data`. With a symbolic link, another node could make a container mount any directory of this host. */
+async function requireData(subvolume: string): Promise<string> {
+  const data = join(subvolume, '_data')
+  for (const path of [subvolume, data])
+    if (!(await lstat(path).catch(() => null))?.isDirectory())
+      throw conflict('receiveFailed', 'the snapshot has no directory _data')
+  return data
 }
 
 async function removeSubvolume(path: string): Promise<void> {

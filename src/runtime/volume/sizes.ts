@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { type KeyedMutex, ShoalError } from '../../common/index.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
-import { hasVolumeImage, hostObstacle, VolumeImage } from './volume-image.js'
+import { hasVolumeImage, hostObstacle, VolumeImage, type WithWriters } from './volume-image.js'
 
 /** The file system of a volume with a size. Used and available space are counted as by `df`. */
 export interface SizeStatus {
@@ -35,6 +35,7 @@ export interface SizeModules extends Pick<RuntimeModules, 'clock' | 'logger'> {
   readonly root: string
   readonly tool: LayerTool
   readonly locks: KeyedMutex
+  readonly writersOf: (name: string) => WithWriters
   /** Called with the volume's lock. */
   readonly onGrown: (name: string, sizeBytes: number) => Promise<void>
 }
@@ -67,8 +68,17 @@ export class LocalVolumeSizes implements VolumeSizes {
       await this.mount(name)
       await this.#image(name).removeSnapshot()
     } catch (e) {
-      this.modules.logger.error('failed to mount volume', { name, error: ShoalError.from(e).message })
+      return this.modules.logger.error('failed to mount volume', { name, error: ShoalError.from(e).message })
     }
+    // 0.3.0 adopts a retired copy without reserving its space again.
+    await this.#image(name)
+      .reserve()
+      .catch((e: unknown) =>
+        this.modules.logger.error('failed to reserve the size of a volume', {
+          name,
+          error: ShoalError.from(e).message,
+        }),
+      )
   }
 
   delete(name: string): void {
@@ -126,12 +136,12 @@ export class LocalVolumeSizes implements VolumeSizes {
   }
 
   async withSnapshot<T>(name: string, read: (directory: string) => Promise<T>): Promise<T> {
-    const { locks, clock } = this.modules
+    const { locks, clock, writersOf } = this.modules
     const image = this.#image(name)
     try {
       const directory = await locks.run(name, async () => {
         if (this.#statuses.has(name)) await this.mount(name)
-        return image.snapshot(clock.now())
+        return image.snapshot(clock.now(), writersOf(name))
       })
       return await read(directory)
     } finally {

@@ -8,13 +8,14 @@ import { bootId } from '../snapshot/boot-id.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 import { ImageSnapshots, type Mark } from './image-snapshots.js'
 import type { IncomingSnapshot, StandbySnapshot, VolumeSnapshots } from './standby-contract.js'
-import { VolumeImage } from './volume-image.js'
+import { VolumeImage, type WithWriters } from './volume-image.js'
 
 export interface SnapshotModules extends Pick<RuntimeModules, 'clock' | 'logger'> {
   readonly root: string
   readonly tool: LayerTool
   readonly locks: KeyedMutex
   readonly records: ReadonlyMap<string, VolumeRecord>
+  readonly writersOf: (name: string) => WithWriters
   readonly copies: {
     stage(id: string, sizeBytes: number): Promise<string>
     remove(id: string): Promise<void>
@@ -38,13 +39,12 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
   send: VolumeSnapshots['send'] = (name, ids, signal) => this.#ofVolume(name).send(ids, signal)
 
   take(name: string, id: string): Promise<string> {
-    const { clock, locks, records } = this.modules
+    const { clock, locks, records, writersOf } = this.modules
     return locks.run(name, async () => {
       const snapshots = this.#ofVolume(name)
       const sealedBy = records.get(name)?.sealedBy ?? ''
       const mark = this.#markOf({ id, sealedBy, requestedMs: clock.monotonic(), requestedWallMs: clock.now() })
-      if (sealedBy !== '') await snapshots.image.flush()
-      await snapshots.take(id)
+      await snapshots.take(id, writersOf(name))
       // If the move succeeds, this copy goes on as the standby.
       if (sealedBy !== '') await snapshots.mark(mark)
       return sealedBy

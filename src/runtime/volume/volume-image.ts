@@ -2,7 +2,7 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { mkdir, open, readlink, realpath, rmdir, stat, statfs, symlink, truncate } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import {
   binarySize,
   conflict,
@@ -14,6 +14,7 @@ import {
   syncDirectory,
 } from '../../common/index.js'
 import { volumeLoopDevices } from '../../common/mount-table.js'
+import { heldTree } from '../snapshot/detached-mount.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 import { hasProgram, run } from './programs.js'
 
@@ -21,6 +22,11 @@ import { hasProgram, run } from './programs.js'
 const DATA = 'fs/live/_data'
 /** Each fsync writes several nodes of the metadata, so small ones in one copy raise a database's throughput. */
 const LAYOUT = ['--metadata', 'single', '--sectorsize', '4096', '--nodesize', '4096']
+/** For how long the writers of a volume may be frozen for one snapshot. */
+const FROZEN_MS_MAX = 30_000
+
+/** Calls `snapshot` with the cgroup directories of the processes that write to the device. */
+export type WithWriters = <T>(device: string, snapshot: (cgroups: readonly string[]) => Promise<T>) => Promise<T>
 
 /** Why this host cannot have such volumes; "" if it can. A module that is loaded on demand has its device node already. */
 export const hostObstacle = (): string =>
@@ -95,7 +101,32 @@ export class VolumeImage {
     await this.tool.run('sync', ['--root', this.top])
   }
 
+  /** Mounts it read-only, outside all mount tables. `top` is valid until `close`, or until this process exits. */
+  async openReadOnly(): Promise<{ readonly top: string; readonly close: () => Promise<unknown> }> {
+    const view = this.tool.start('loop-view', ['--source', this.file])
+    return { top: (await heldTree(view)).root, close: () => view.finish() }
+  }
+
+  /** Punches holes into the file where the file system has no data. It must not be mounted. */
+  async trim(): Promise<void> {
+    await this.tool.run('loop-trim', ['--source', this.file])
+  }
+
+  /** Undoes `trim`. @throws conflict `noSpace` */
+  async reserve(): Promise<void> {
+    if ((await this.releasedBytes()) > 0) await this.#allocate(await this.fileBytes())
+  }
+
   /** The space that it takes on the host. */
+  async allocatedBytes(): Promise<number> {
+    return (await stat(this.file)).blocks * 512
+  }
+
+  async releasedBytes(): Promise<number> {
+    return Math.max(0, (await this.fileBytes()) - (await this.allocatedBytes()))
+  }
+
+  /** The size of the file system. */
   async fileBytes(): Promise<number> {
     return (await stat(this.file)).size
   }
@@ -110,9 +141,10 @@ export class VolumeImage {
   async #allocate(sizeBytes: number): Promise<void> {
     const file = await open(this.file, 'a', 0o600)
     try {
-      const [{ size }, { bavail, bsize }] = [await file.stat(), await statfs(this.directory)]
-      const neededBytes = sizeBytes - size + HOST_FREE_BYTES_MIN
-      if (sizeBytes > size && neededBytes > bavail * bsize)
+      const [{ size, blocks }, { bavail, bsize }] = [await file.stat(), await statfs(this.directory)]
+      const missingBytes = sizeBytes - Math.min(size, blocks * 512)
+      const neededBytes = missingBytes + HOST_FREE_BYTES_MIN
+      if (missingBytes > 0 && neededBytes > bavail * bsize)
         throw conflict(
           'noSpace',
           `a ${SIZE_LABEL} of ${binarySize(sizeBytes)} needs ${binarySize(neededBytes)} of free space, and the data root has ${binarySize(bavail * bsize)}: free some, or give a smaller size`,
@@ -128,28 +160,42 @@ export class VolumeImage {
   }
 
   /** Takes the snapshot for a backup, and returns its directory `_data`. @throws conflict `nestedSubvolume` */
-  async snapshot(nowMs: number): Promise<string> {
+  async snapshot(nowMs: number, withWriters: WithWriters): Promise<string> {
     await this.removeSnapshot()
-    await this.snapshotTo(this.#snapshot)
+    await this.snapshotTo(this.#snapshot, { isReadOnly: false, withWriters })
     // Of a write during the snapshot, it may have the time without the data. The next backup would take that file for
     // unchanged, so the file gets another ctime here.
     const since = `@${Math.floor(nowMs / 1000) - 1}`
     await run('find', this.#snapshot, '-type', 'f', '-newerct', since, '-exec', 'touch', '-a', '-c', '{}', '+').catch(
-      throwVolumeFull,
+      throwSnapshotError,
     )
     return join(this.#snapshot, '_data')
   }
 
-  /** @throws conflict `volumeFull`; conflict `nestedSubvolume`, after which the caller deletes the snapshot */
-  async snapshotTo(path: string, ...flags: string[]): Promise<void> {
+  /**
+   * Returns for how many ms the writers were frozen. After an error, the caller deletes the snapshot.
+   * @throws conflict `volumeFull`, `nestedSubvolume`, `snapshotTimeout`
+   */
+  async snapshotTo(
+    path: string,
+    o: { readonly isReadOnly: boolean; readonly withWriters: WithWriters },
+  ): Promise<number> {
     const live = dirname(this.data)
-    await run('btrfs', 'subvolume', 'snapshot', ...flags, live, path).catch(throwVolumeFull)
+    const [device = ''] = volumeLoopDevices([await realpath(this.top)])
+    const args = ['--source', live, '--root', dirname(path), '--name', basename(path), '--timeout', `${FROZEN_MS_MAX}`]
+    if (o.isReadOnly) args.push('--read-only')
+    // Most data is written while the writers still run.
+    await this.flush().catch(throwSnapshotError)
+    const { pausedMs } = await o
+      .withWriters(device, (cgroups) => this.tool.run('snapshot', [...args, '--', ...cgroups]))
+      .catch(throwSnapshotError)
     const [, nested] = / path (?:.*?_data\/)?(.*)/.exec(await run('btrfs', 'subvolume', 'list', '-o', live)) ?? []
     if (nested)
       throw conflict(
         'nestedSubvolume',
         `${nested} is a btrfs subvolume, which a snapshot leaves out: make it a directory`,
       )
+    return Number(pausedMs)
   }
 
   async removeSnapshot(): Promise<void> {
@@ -161,8 +207,13 @@ export class VolumeImage {
   }
 }
 
-/** Converts a lack of space, and rethrows anything else. */
-function throwVolumeFull(caught: unknown): never {
+/** Converts a timeout and a lack of space, and rethrows anything else. */
+function throwSnapshotError(caught: unknown): never {
+  if (ShoalError.from(caught).fields.errno === 'ETIMEDOUT')
+    throw conflict(
+      'snapshotTimeout',
+      `a snapshot took more than ${FROZEN_MS_MAX / 1000} s, so the containers were resumed: check the load of the host's disk`,
+    )
   if (!isOutOfSpace(caught)) throw caught
   throw conflict('volumeFull', `the volume is too full for a snapshot: raise its label ${SIZE_LABEL}, or delete files`)
 }

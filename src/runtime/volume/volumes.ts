@@ -3,24 +3,7 @@ import { lookup } from 'node:dns/promises'
 import { mkdir, readdir, readFile, realpath, rename, rmdir, unlink, writeFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { basename, dirname, isAbsolute, join } from 'node:path'
-import {
-  conflict,
-  Emitter,
-  internal,
-  invalid,
-  isKind,
-  KeyedMutex,
-  newHexId,
-  notFound,
-  parseWithChecksum,
-  replaceFile,
-  ShoalError,
-  SIZE_LABEL,
-  stringifyWithChecksum,
-  syncDirectory,
-  volumeSizeBytes,
-  writeSynced,
-} from '../../common/index.js'
+import { conflict, Emitter, internal, invalid, isKind, KeyedMutex, newHexId, notFound, parseWithChecksum, replaceFile, ShoalError, SIZE_LABEL, stringifyWithChecksum, syncDirectory, volumeSizeBytes, writeSynced } from '../../common/index.js'
 import { labelsToValidate } from '../../common/known-labels.js'
 import { mountTable } from '../../common/mount-table.js'
 import type { VolumeRecord, VolumeService } from '../contract.js'
@@ -31,6 +14,7 @@ import { LayerTool } from '../snapshot/layer-tool.js'
 import { isCopyDirectory, LocalVolumeCopies } from './copies.js'
 import { PluginDriver, type PluginVolume, VOLUME_DRIVER } from './plugin-driver.js'
 import { VolumeImage } from './volume-image.js'
+import { Freezer } from '../freezer.js'
 
 /** Where volumes are kept. */
 export interface VolumeOptions {
@@ -80,6 +64,7 @@ const directoryName = (name: string): string => encodeURIComponent(name)
  */
 class Volumes implements VolumeService {
   readonly copies: LocalVolumeCopies
+  readonly freezer: Freezer
   readonly #root: string
   readonly #tool: LayerTool
   readonly #records = new Map<string, VolumeRecord>()
@@ -98,11 +83,13 @@ class Volumes implements VolumeService {
       throw invalid('badOptions', `the volume root must be an absolute path, not "${options.root}"`)
     this.#root = options.root
     this.#tool = new LayerTool(options.layerTool ?? defaultLayerTool())
+    this.freezer = new Freezer(modules.logger)
     this.copies = new LocalVolumeCopies({
       ...{ clock: modules.clock, logger: modules.logger, root: this.#root, tool: this.#tool },
       records: this.#records,
       locks: this.#locks,
-      users: (name) => (this.#records.get(name)?.members ? this.#groupUsers(name) : this.users(name)),
+      users: (name) => this.#usersOfCopy(name),
+      writersOf: (name) => (device, snapshot) => this.freezer.withWriters(this.#usersOfCopy(name), device, snapshot),
       create: (name, labels) =>
         this.#create({ name, driver: 'local', ...(Object.keys(labels).length > 0 && { labels }) }),
     })
@@ -181,9 +168,11 @@ class Volumes implements VolumeService {
     }
   }
 
-  #groupUsers(group: string): string[] {
+  /** For a group, the users of all its members. */
+  #usersOfCopy(name: string): readonly string[] {
+    if (!this.#records.get(name)?.members) return this.users(name)
     const mounts = [...this.#users.values()].flatMap((users) => [...users])
-    return [...new Set(mounts.flatMap(([id, path]) => (path.startsWith(`${this.#directory(group)}/`) ? [id] : [])))]
+    return [...new Set(mounts.flatMap(([id, path]) => (path.startsWith(`${this.#directory(name)}/`) ? [id] : [])))]
   }
 
   async create(spec: Parameters<VolumeService['create']>[0]): Promise<VolumeRecord> {

@@ -205,7 +205,7 @@ class FileBackup {
     return this.#secondPass(await this.#pass('Copying', parent, { isFirst: true }))
   }
 
-  /** Pauses nothing. The mode `stop` stops the tasks only until the snapshot is taken. */
+  /** The mode `stop` stops the tasks only until the snapshot is taken. */
   async #saveSnapshot(sizes: VolumeSizes, parent: string | null): Promise<Saved> {
     const { clock, suspensions } = this.ctx
     const { volume, mode, stopTimeoutSeconds } = this.operation

@@ -1,0 +1,130 @@
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
+import { CopyState, type Node, NodeState } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
+import { conflict, newHexId, notFound, rfc3339, unavailable } from '../../common/index.js'
+import { retirementMs } from '../../common/retired-copy.js'
+import { archiveInTree, listInTree, statInTree, type Tree } from '../../engine/index.js'
+import type { ClusterVolume } from '../../manager/index.js'
+import { defaultLayerTool, LayerTool } from '../../runtime/index.js'
+import type { ApiModules } from '../contract.js'
+import { forward } from '../node-proxy/forward.js'
+import { type Query, text } from '../query.js'
+import { clientGone } from '../streams.js'
+import { archivePath, setPathStat } from './container-archive.js'
+
+type P = { Params: { name: string } }
+
+/** The name in `common/features.ts`. */
+const VOLUME_FILES = 'volume-files'
+
+/** The calls behind `volume cp` and `volume files`. `?copy=ID` names a retired copy; without it, the home's is read. */
+export function registerVolumeFiles(app: FastifyInstance, m: ApiModules): void {
+  const volumes = (): Promise<readonly ClusterVolume[]> => m.cluster.features().volumes.list()
+
+  app.get<P>('/shoal/volumes/:name/retired-copies', async ({ params: { name } }) =>
+    retiredCopies(await volumes(), name).map(({ node, copy }) => {
+      const retiredMs = retirementMs(copy.id)
+      return {
+        ID: copy.id,
+        NodeID: node.id,
+        Hostname: hostnameOf(node),
+        RetiredAt: retiredMs === null ? null : rfc3339(retiredMs),
+        Group: copy.name === name ? '' : copy.name,
+      }
+    }),
+  )
+
+  const toNode = (call: string) => async (request: FastifyRequest<P>, reply: FastifyReply) => {
+    const [q, { name }] = [request.query as Query, request.params]
+    const [path, copy] = [archivePath(q), text(q, 'copy')]
+    const node = holderOf(await volumes(), name, copy)
+    const proxy = m.cluster.nodeProxy()
+    if (proxy === null) throw unavailable('starting', 'this manager is starting; try again')
+    const connection = await proxy.connect(node.id, clientGone(request))
+    const url = `/shoal/node/volume-files/${encodeURIComponent(name)}/${call}?${new URLSearchParams({ path, copy })}`
+    await forward(m, request, reply, connection, { path: url, isStream: false }).catch((caught: unknown) => {
+      connection.destroy()
+      throw caught
+    })
+    return reply
+  }
+  app.head<P>('/shoal/volumes/:name/archive', toNode('archive'))
+  app.get<P>('/shoal/volumes/:name/archive', toNode('archive'))
+  app.get<P>('/shoal/volumes/:name/files', toNode('files'))
+
+  const fileOf = ({ params, query }: FastifyRequest<P>): [Tree, string] => [
+    treeOf(m, params.name, text(query as Query, 'copy')),
+    archivePath(query as Query),
+  ]
+  app.head<P>('/shoal/node/volume-files/:name/archive', async (request, reply) => {
+    setPathStat(reply, await statInTree(...fileOf(request)))
+    return reply.code(200).send()
+  })
+  app.get<P>('/shoal/node/volume-files/:name/archive', async (request, reply) => {
+    const { stat, tar } = await archiveInTree(...fileOf(request), new LayerTool(defaultLayerTool()))
+    setPathStat(reply, stat)
+    return reply.type('application/x-tar').send(tar)
+  })
+  app.get<P>('/shoal/node/volume-files/:name/files', (request) => listInTree(...fileOf(request)))
+}
+
+const hostnameOf = (node: Node): string => node.description?.hostname || node.id
+
+/** Those of that name, and those of groups that had it as a member. The newest is first. */
+export function retiredCopies(volumes: readonly ClusterVolume[], name: string): ClusterVolume['copies'] {
+  const found = volumes
+    .flatMap(({ copies }) => copies)
+    .filter(({ copy }) => copy.state === CopyState.COPY_RETIRED && [copy.name, ...copy.members].includes(name))
+  // A host that has joined again is listed twice, and one of its nodes is down.
+  const downFirst = found.toSorted((a, b) => Number(isDown(b.node)) - Number(isDown(a.node)))
+  return [...new Map(downFirst.map((c) => [c.copy.id, c])).values()].sort((a, b) => (a.copy.id < b.copy.id ? 1 : -1))
+}
+
+const isDown = (node: Node): boolean => node.status?.state === NodeState.NODE_DOWN
+
+function holderOf(volumes: readonly ClusterVolume[], name: string, copyId: string): Node {
+  const node = copyId
+    ? retiredCopies(volumes, name).find(({ copy }) => copy.id === copyId)?.node
+    : homeOf(volumes, name)
+  if (!node) throw notFound('noSuchCopy', `volume ${name} has no retired copy ${copyId}`)
+  const host = hostnameOf(node)
+  if (isDown(node)) throw unavailable('nodeDown', `that copy of volume ${name} is on ${host}, which is down`)
+  if (!node.description?.features.includes(VOLUME_FILES))
+    throw conflict(
+      'nodeTooOld',
+      `node ${host} runs a Shoal that cannot read copies of volumes: upgrade it to ${versionNeededFor(VOLUME_FILES)}`,
+    )
+  return node
+}
+
+function homeOf(volumes: readonly ClusterVolume[], name: string): Node {
+  const found = volumes.find((v) => v.name === name)
+  if (!found) throw notFound('volumeNotFound', `no node has a volume named ${name}: see \`shoal volume ls --cluster\``)
+  const home = volumes.flatMap(({ copies }) => copies).find(({ node }) => node.id === found.volume?.home)
+  if (home) return home.node
+  throw notFound(
+    'volumeWithoutHome',
+    `volume ${name} has no home: use --retired for a retired copy, or \`shoal cp\` with a container that mounts it`,
+  )
+}
+
+function treeOf({ engine: { volumes }, volumeHomes }: ApiModules, name: string, id: string): Tree {
+  if (id !== '') {
+    const copy = [...volumes.copies.inactive()].find((c) => c.id === id)
+    const member = copy?.record.name === name ? '' : name
+    return {
+      description: `the retired copy ${id} of volume ${name}`,
+      hold: (read) => volumes.copies.retired.read({ id, member }, read),
+    }
+  }
+  // The node's other volumes are not the managers'.
+  if (!volumeHomes?.hasHome(name)) throw notFound('volumeWithoutHome', `volume ${name} has no home on this node`)
+  return {
+    description: `volume ${name}`,
+    async hold(read) {
+      const user = `volume cp ${newHexId()}`
+      const root = await volumes.mount(name, user)
+      return read(root).finally(() => volumes.unmount(name, user))
+    },
+  }
+}

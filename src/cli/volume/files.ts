@@ -1,0 +1,123 @@
+import { printable } from '../../common/printable.js'
+import type { Api } from '../api.js'
+import { type Cli, type Command, Exit, type ListFlags, printList } from '../command.js'
+import { ago, humanSize } from '../format/units.js'
+import { getNode } from '../node-reference.js'
+import { type NodeName, volumePath } from './cluster.js'
+
+interface SourceFlags {
+  readonly retired?: boolean
+  readonly node?: string
+  readonly copy?: string
+}
+
+interface RetiredCopyJson extends NodeName {
+  readonly ID: string
+  readonly RetiredAt: string | null
+}
+
+/** `mode` has the bits of Go's os.FileMode. */
+interface FileJson {
+  readonly name: string
+  readonly size: number
+  readonly mode: number
+  readonly mtime: string
+  readonly linkTarget: string
+}
+
+const COLUMNS = { Mode: 'MODE', Size: 'SIZE', Modified: 'MODIFIED', Name: 'NAME', LinkTarget: 'LINK TARGET' }
+/** The letters of `ls -l`, by the bit of os.FileMode. A character device also has the bit of a device. */
+const TYPES = { d: 31, l: 27, c: 21, b: 26, p: 25, s: 24 }
+
+const sourceFlags = (command: Command): Command =>
+  command
+    .option('--retired', 'read the newest retired copy instead of the current one')
+    .option('--node <node>', 'with --retired: only consider the copies on this node')
+    .option('--copy <id>', 'with --retired: read the copy with this ID')
+
+/** `volume cp` and `volume files`. */
+export function registerFiles(parent: Command, cli: Cli): void {
+  sourceFlags(parent.command('cp').description('Copy a file or directory out of a volume or a retired copy'))
+    .argument('<source>', "VOLUME:PATH, from the volume's root")
+    .argument('<destination>', 'a local path, or "-" for a tar archive on standard output')
+    .option('-a, --archive', 'keep the owners of the files')
+    .option('-L, --follow-link', 'follow a symbolic link in the source')
+    .action((from: string, to: string, f: SourceFlags & { archive?: boolean; followLink?: boolean }) =>
+      copyFromVolume(cli, from, to, f),
+    )
+  sourceFlags(parent.command('files').description('List a directory of a volume or a retired copy'))
+    .argument('<source>', 'VOLUME or VOLUME:PATH')
+    .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
+    .option('-q, --quiet', 'only display names')
+    .action((source: string, f: SourceFlags & ListFlags) => listFiles(cli, source, f))
+}
+
+async function copyFromVolume(
+  cli: Cli,
+  from: string,
+  to: string,
+  flags: SourceFlags & { archive?: boolean; followLink?: boolean },
+): Promise<void> {
+  const { copyOut, splitReference } = await import('../container/copy.js')
+  const source = splitReference(from)
+  if (!source) throw new Exit(1, `invalid source "${printable(from)}": give VOLUME:PATH`)
+  if (to === '' || splitReference(to))
+    throw new Exit(
+      1,
+      `invalid destination "${printable(to)}": give a local path, or "-" and pipe it into \`shoal cp - CONTAINER:PATH\``,
+    )
+  const { container: name, path } = source
+  const api = await cli.api()
+  const archive = { url: `${volumePath(name)}/archive`, query: { copy: await chooseCopy(cli, api, name, flags) } }
+  await copyOut(api, { archive, path }, to, flags).catch((caught: NodeJS.ErrnoException) => {
+    if (caught.code !== 'ECONNRESET') throw caught
+    throw new Exit(1, `not all files were copied: the copy of ${name} was adopted or removed, or its node has failed`)
+  })
+}
+
+async function listFiles(cli: Cli, source: string, flags: SourceFlags & ListFlags): Promise<void> {
+  const [name = '', path = ''] = source.split(/:(.*)/s)
+  if (name === '') throw new Exit(1, `invalid source "${printable(source)}": give VOLUME or VOLUME:PATH`)
+  const api = await cli.api()
+  const copy = await chooseCopy(cli, api, name, flags)
+  const files = await api.get<FileJson[]>(`${volumePath(name)}/files`, { path: path || '/', copy })
+  const rows = files.map((file) => ({
+    Mode: modeText(file.mode),
+    Size: humanSize(file.size),
+    Modified: file.mtime.replace(/\.\d+Z$/, 'Z'),
+    Name: printable(file.name),
+    LinkTarget: printable(file.linkTarget),
+  }))
+  const link = rows.some((row) => row.LinkTarget !== '') ? (['LinkTarget'] as const) : []
+  printList(cli, rows, { columns: COLUMNS, shown: ['Mode', 'Size', 'Modified', 'Name', ...link], id: 'Name' }, flags)
+}
+
+function modeText(mode: number): string {
+  const [type = '-'] = Object.entries(TYPES).find(([, bit]) => (mode >>> bit) & 1) ?? []
+  return type + [...'rwxrwxrwx'].map((letter, i) => (mode & (0o400 >> i) ? letter : '-')).join('')
+}
+
+/** The id of the retired copy that the flags mean; "" for the current copy. Others that they fit are named. */
+async function chooseCopy(cli: Cli, api: Api, name: string, flags: SourceFlags): Promise<string> {
+  if (!flags.retired) {
+    if (flags.node !== undefined || flags.copy !== undefined) throw new Exit(1, '--node and --copy need --retired')
+    return ''
+  }
+  const node = flags.node === undefined ? null : await getNode(api, flags.node)
+  const all = await api.get<RetiredCopyJson[]>(`${volumePath(name)}/retired-copies`)
+  if (all.length === 0)
+    throw new Exit(1, `no node has a retired copy of volume ${printable(name)}: see \`shoal volume ls --cluster\``)
+  const [chosen, ...older] = all.filter((c) => c.NodeID === (node?.ID ?? c.NodeID) && c.ID === (flags.copy ?? c.ID))
+  if (!chosen) {
+    const wanted = [flags.copy, node && `on ${node.Description.Hostname}`].filter(Boolean).join(' ')
+    throw new Exit(1, printable(`volume ${name} has no retired copy ${wanted}: it has ${all.map(copyText).join(', ')}`))
+  }
+  if (older.length > 0)
+    cli.err(
+      `${printable(`Reading the copy ${copyText(chosen)}. Use --copy for an older one: ${older.map(copyText).join(', ')}`)}\n`,
+    )
+  return chosen.ID
+}
+
+const copyText = ({ ID, Hostname, RetiredAt }: RetiredCopyJson): string =>
+  `${ID} (on ${Hostname}${RetiredAt ? `, retired ${ago(Date.now() - Date.parse(RetiredAt))}` : ''})`
