@@ -1,4 +1,4 @@
-// Bugs that the operations soak has found, and violations of the failover rules, to show that the simulation finds them.
+// Bugs that the operations soak has found, and violations of the rules of failovers and groups, to show that the simulation finds them.
 // This module is also the loader hook that puts them into the built code.
 // Each is active while its name is in `globalThis.plantedBugs`.
 import type { LoadHook } from 'node:module'
@@ -138,6 +138,30 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
     steps: ['update armed writer', 'late claim'],
     file: 'manager/failover/plan.js',
     replace: ['volume.isArmed && grant.expiredEpoch === volume.failoverEpoch', 'BUG || $&'],
+  },
+  earlyStaging: {
+    bug: "a group's copy is staged before the joining volumes have arrived",
+    check: 'data',
+    steps: ['join group', 'source daemon crash'],
+    file: 'worker/volumes/transfers.js',
+    replace: ['joining.every(', '(BUG ? [] : joining).every('],
+  },
+  emptyMember: {
+    bug: 'a member that an adopted copy lacks is created empty',
+    check: 'group-mounts',
+    steps: ['join group', 'adopt after lost target', 'election'],
+    file: 'manager/volumes/adopt.js',
+    replace: ['!members.includes(member)', '!BUG && $&'],
+  },
+  twoInstants: {
+    bug: "a snapshot has one member's earlier state",
+    check: 'group-instant',
+    steps: ['move group', 'group home power-off'],
+    file: '../test/simulation/cluster/model/snapshots.js',
+    replace: [
+      'readTree(sim.directories, mountpoint)',
+      "Object.fromEntries(Object.entries($&).map(([path, ids]) => [path, BUG && !sealedBy && path.endsWith('_db') ? ids.slice(0, -1) : ids]))",
+    ],
   },
 }
 

@@ -56,10 +56,8 @@ export class Daemon {
     this.process = clock
     this.#logger = logger
     this.#dir = `${ROOT}/${host.name}`
-    const mounts = (name: string): string[] => {
-      const isOf = (mounted: string): boolean => mounted === name || host.disk.resolve(mounted)?.group === name
-      return host.running().flatMap((c) => ([...c.mounts.keys()].some(isOf) ? c.task.id : []))
-    }
+    const mounts = (name: string): string[] =>
+      host.running().flatMap((c) => (c.mounts.has(name) || c.groups.includes(name) ? c.task.id : []))
     const copies = {
       ...host.disk.open(() => clock.sleep(intBetween(sim.rng, 1, 40)), mounts),
       sizes: sizesOf(host),

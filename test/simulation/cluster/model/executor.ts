@@ -36,6 +36,8 @@ export class Container {
   exit: TaskExit | null = null
   /** The contents of its volumes, by name. */
   mounts = new Map<string, number[]>()
+  /** The groups that these were in when it started. */
+  groups: readonly string[] = []
   readonly exited = new Emitter<void>()
   /** Whether its readiness check fails. */
   isUnready = false
@@ -174,6 +176,7 @@ function controller(host: Host, process: Process, task: Task, dependencies: Depe
     if (records.some((r) => r === null || r.sealedBy !== undefined)) throw new Error('cannot mount a volume')
     for (const name of volumes) requireSoleWriter(container, name)
     container.mounts = new Map(records.map((r) => [r!.name, sim.directories.get(r!.mountpoint)!]))
+    container.groups = records.flatMap((r) => r!.group ?? [])
     container.isRunning = true
     const timers = [
       sim.clock.after(startMs, () => Object.assign(container, { isHealthy: failure === undefined })),
@@ -192,10 +195,11 @@ function controller(host: Host, process: Process, task: Task, dependencies: Depe
       if (!container.isRunning) {
         container.fences.clear()
         container.isStarting = true
-        if (volumes.some((name) => host.daemon!.failover.needsFence(name))) {
+        const fenceNames = volumes.map((name) => host.daemon!.failover.fenceName(name))
+        if (fenceNames.some((name) => host.daemon!.failover.needsFence(name))) {
           host.leases.events.emit('container start')
           await process.sleep(1)
-          await host.daemon!.failover.admit(container.forFence, volumes)
+          await host.daemon!.failover.admit(container.forFence, fenceNames)
         }
         container.isStarting = false
         run(container)

@@ -1,4 +1,5 @@
 // btrfs as standbys use it, and their connections.
+import { isDeepStrictEqual } from 'node:util'
 import {
   conflict,
   intBetween,
@@ -10,12 +11,13 @@ import {
 import type { SizeStatus, StandbySnapshot, VolumeSizes, VolumeSnapshots } from '../../../../src/runtime/index.js'
 import type { SnapshotSink, SnapshotTransport } from '../../../../src/worker/volumes/standby/transport.js'
 import type { Simulation } from '../simulation.js'
+import { readTree, type Tree, writeTree } from './disk.js'
 import type { Host } from './host.js'
 import type { Process } from './process.js'
 
 /** What a copy has beside its contents. */
 interface FileSystem {
-  readonly snapshots: Map<string, readonly number[]>
+  readonly snapshots: Map<string, Tree>
   /** Its `requestedMs` is in the simulation's time. */
   mark?: StandbySnapshot & { readonly boots: number }
 }
@@ -66,13 +68,14 @@ export function snapshotsOf(host: Host, process: Process): VolumeSnapshots {
     async take(name, id) {
       await io()
       const { mountpoint, sealedBy = '' } = disk.active.get(name)!
-      of(name).snapshots.set(id, [...sim.directories.get(mountpoint)!])
+      of(name).snapshots.set(id, readTree(sim.directories, mountpoint))
       if (sealedBy) of(name).mark = { id, sealedBy, boots, requestedMs: sim.time.now, requestedWallMs: process.now() }
       return sealedBy
     },
     send(name, { id, parentId }) {
       const { snapshots } = of(name)
-      const added = snapshots.get(id)!.slice(parentId ? snapshots.get(parentId)!.length : 0)
+      const parent = parentId ? snapshots.get(parentId)! : {}
+      const added = Object.entries(snapshots.get(id)!).map(([path, ids]) => [path, ids.slice(parent[path]?.length)])
       return (async function* () {
         yield Buffer.from(JSON.stringify(added))
       })()
@@ -88,17 +91,21 @@ export function snapshotsOf(host: Host, process: Process): VolumeSnapshots {
     },
     async receive(id, { snapshot, isIncremental, stream, ...incoming }) {
       const record = disk.inactive.get(id)?.record ?? { ...disk.create(incoming.record.name), ...incoming.record }
-      const contents = isIncremental ? [...sim.directories.get(record.mountpoint)!] : []
-      for await (const chunk of stream) contents.push(...JSON.parse(Buffer.from(chunk).toString()))
+      const parent = isIncremental ? readTree(sim.directories, record.mountpoint) : {}
+      const tree: Record<string, number[]> = {}
+      for await (const chunk of stream)
+        for (const [path, added] of JSON.parse(Buffer.from(chunk).toString()))
+          tree[path] = [...(parent[path] ?? []), ...added]
       await io()
       const fs = state.at(record.mountpoint)
       fs.snapshots.clear()
-      fs.snapshots.set(snapshot.id, [...contents])
+      fs.snapshots.set(snapshot.id, tree)
       fs.mark = { ...snapshot, boots, requestedMs: snapshot.requestedMs! + startedMs }
-      sim.directories.set(record.mountpoint, contents)
-      if (isIncremental) return
-      state.fullCopies++
-      disk.inactive.set(id, { id, state: 'standby', record })
+      writeTree(sim.directories, record.mountpoint, tree)
+      const { members } = incoming.record
+      if (isIncremental && isDeepStrictEqual(Object.keys(members ?? {}), Object.keys(record.members ?? {}))) return
+      if (!isIncremental) state.fullCopies++
+      disk.inactive.set(id, { id, state: 'standby', record: { ...record, ...(members && { members }) } })
       disk.changed.emit()
     },
     async demote(name, id) {

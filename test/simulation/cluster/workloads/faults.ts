@@ -59,6 +59,7 @@ export const TASK_FAULTS = [
   'dead registry',
   'isolation',
   'home isolation',
+  'group home isolation',
   'home reboot during task start',
   'late claim',
   'standby reboot after claim',

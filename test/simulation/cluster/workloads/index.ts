@@ -6,6 +6,7 @@ import { backups } from './backups.js'
 import { failover } from './failover.js'
 import { faults } from './faults.js'
 import { gateway } from './gateway.js'
+import { groups } from './groups.js'
 import { hungJobs } from './hung-jobs.js'
 import { incidents } from './incidents.js'
 import { maintenance } from './maintenance.js'
@@ -38,6 +39,7 @@ export const WORKLOADS: readonly Workload[] = [
   falseReports,
   faults,
   gateway,
+  groups,
   hungJobs,
   replicaBackups,
   incidents,
