@@ -58,7 +58,10 @@ test('a mounted member keeps the group from being sealed or retired, and a seal 
   const { root, data, volumes, copies } = await withGroup(t)
   await Promise.all(['db', 'files'].map((name) => volumes.mount(name, 'c1')))
   await volumes.unmount('db', 'c1')
-  t.deepEqual([copies.mounts(GROUP), await copies.seal(GROUP, 'move'), await copies.retire(GROUP)], [['c1'], false, false])
+  t.deepEqual(
+    [copies.mounts(GROUP), await copies.seal(GROUP, 'move'), await copies.retire(GROUP)],
+    [['c1'], false, false],
+  )
   await volumes.unmount('files', 'c1')
   t.true(await copies.seal(GROUP, 'move'))
 

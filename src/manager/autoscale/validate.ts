@@ -1,8 +1,8 @@
-import { WRITERS_LABEL, writersOf } from '../../common/volume-writers.js'
 import { type AnySpec, NodeState, type ServiceSpec } from '#proto'
 import { AUTOSCALE_LABEL, type AutoscalePolicy, parseAutoscale, SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
+import { WRITERS_LABEL, writersOf } from '../../common/volume-writers.js'
 import { badSpec, hasFeature, hostnameOf, requireManagers, reservedCpus } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { HOME_LABEL } from '../volumes/contract.js'
@@ -36,7 +36,12 @@ export function checkAutoscale(view: ReadView, spec: ServiceSpec): void {
       `autoscaling needs a CPU reservation, of which cpu=${policy.cpuPercent} is a percentage: add --reserve-cpu, or deploy.resources.reservations.cpus in a stack file`,
     )
   for (const use of policy.max > 1 ? volumeUses(sampleTask({ id: '', spec })) : [])
-    if (use.isWritable && !use.isPerSlot && writersOf(use.labels) !== 'shared' && (use.labels[HOME_LABEL] === 'one' || use.group || findVolume(view, use.name)))
+    if (
+      use.isWritable &&
+      !use.isPerSlot &&
+      writersOf(use.labels) !== 'shared' &&
+      (use.labels[HOME_LABEL] === 'one' || use.group || findVolume(view, use.name))
+    )
       throw badSpec(
         `volume ${use.name} has a home, and autoscaled replicas would all write to it at once: mount it read-only, put {{.Task.Slot}} in its name for a volume for each replica, give it the label ${WRITERS_LABEL}=shared, or remove ${AUTOSCALE_LABEL}`,
       )

@@ -1,6 +1,5 @@
 // `shoal volume adopt`.
 
-import { requireSpaceToAdopt } from './free-space.js'
 import {
   CopyState,
   FormerCopyReason,
@@ -17,6 +16,7 @@ import type { Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isHomeWorking } from './availability.js'
 import { requireNoMember } from './conversion.js'
 import type { Replacement } from './former-copies.js'
+import { requireSpaceToAdopt } from './free-space.js'
 import { asGroup, asMember, requireGroupNode } from './groups.js'
 import {
   labelsOf,

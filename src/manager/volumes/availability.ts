@@ -1,9 +1,30 @@
-import { CopyState, type FormerCopy, MovePhase, type Node, NodeAvailability, NodeState, type Task, type Volume, VolumeOrigin, VolumeState } from '#proto'
+import {
+  CopyState,
+  type FormerCopy,
+  MovePhase,
+  type Node,
+  NodeAvailability,
+  NodeState,
+  type Task,
+  type Volume,
+  VolumeOrigin,
+  VolumeState,
+} from '#proto'
 import { timeText } from '../../common/index.js'
-import { hasFeature, hasMinAvailable, hostnameOf, isLostNode, isManager, lastBackupMs, millis, volumeJobId, lastBackupOf } from '../objects/index.js'
+import {
+  hasFeature,
+  hasMinAvailable,
+  hostnameOf,
+  isLostNode,
+  isManager,
+  lastBackupMs,
+  lastBackupOf,
+  millis,
+  volumeJobId,
+} from '../objects/index.js'
 import { VOLUME_HOMES } from './contract.js'
 import { latestRetiredCopy } from './former-copies.js'
-import { volumeName, memberNames } from './lookup.js'
+import { memberNames, volumeName } from './lookup.js'
 import { claimants, nodesWithLaterCopy } from './reported-copies.js'
 import { standbyStatus } from './standby-state.js'
 import { copyIdFor, type VolumeIndex } from './volume-index.js'

@@ -7,7 +7,17 @@ import { isMissing, lostHomeRemedy } from './availability.js'
 import { VOLUME_HOMES } from './contract.js'
 import { requireNoMember } from './conversion.js'
 import { formerHome } from './former-copies.js'
-import { labelsOf, listOf, newVolume, noSuchVolume, requireHomeAllowed, requireNoMove, restartUsers, saveVolume, withNewCopy } from './homes.js'
+import {
+  labelsOf,
+  listOf,
+  newVolume,
+  noSuchVolume,
+  requireHomeAllowed,
+  requireNoMove,
+  restartUsers,
+  saveVolume,
+  withNewCopy,
+} from './homes.js'
 import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
 import { withMoveEnded } from './move-plan.js'
 import { endQueuedMove } from './queued-moves.js'

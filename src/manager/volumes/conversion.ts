@@ -1,13 +1,13 @@
 // The move in which volumes join or leave groups (docs/internals/volume-groups.md). Pure.
 import type { Volume, VolumeMove } from '#proto'
 import { conflict } from '../../common/index.js'
+import { partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { labelDisagreement } from './group-checks.js'
 import { asGroup, type GroupChange, groupChange, groupChanges, hasNoData, withLabels } from './groups.js'
 import { listOf, newVolume, volumeWithHome } from './homes.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
 import type { VolumeIndex } from './volume-index.js'
-import { partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 
 /** A volume in a move, with its part in a conversion. */
 export interface MovePart extends Partial<Pick<VolumeMove, 'group' | 'isDissolving'>> {

@@ -1,4 +1,19 @@
-import { FormerCopyReason, MovePhase, type Node, NodeState, type Task, TaskEndReason, TaskState, TaskStatus, UpdateOrder, Volume, VolumeMove, VolumeOrigin, VolumeSpec, VolumeState } from '#proto'
+import {
+  FormerCopyReason,
+  MovePhase,
+  type Node,
+  NodeState,
+  type Task,
+  TaskEndReason,
+  TaskState,
+  TaskStatus,
+  UpdateOrder,
+  Volume,
+  VolumeMove,
+  VolumeOrigin,
+  VolumeSpec,
+  VolumeState,
+} from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, notFound, type ShoalError } from '../../common/index.js'
 import { hasFeature, holdsNode, hostnameOf, isWanted, requireManagers, requireUnclaimed } from '../objects/index.js'

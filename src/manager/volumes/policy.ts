@@ -1,7 +1,7 @@
-import { writersOf } from '../../common/volume-writers.js'
 import { NodeRole, type Service, type Task, TaskState, type Volume } from '#proto'
 import { labelledSizeBytes, SIZE_LABEL } from '../../common/index.js'
 import { GROUP_LABEL, labelledGroup } from '../../common/volume-group.js'
+import { writersOf } from '../../common/volume-writers.js'
 import { autoscalePolicy, hasFeature, stateOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { Unavailability } from './availability.js'
@@ -81,7 +81,11 @@ export class HomePolicy {
 }
 
 const hasAutoscaledWriters = (service: Service | null, use: VolumeUse): boolean =>
-  service !== null && autoscalePolicy(service) !== null && use.isWritable && !isSoleUser(service, use) && writersOf(use.labels) !== 'shared'
+  service !== null &&
+  autoscalePolicy(service) !== null &&
+  use.isWritable &&
+  !isSoleUser(service, use) &&
+  writersOf(use.labels) !== 'shared'
 
 /** The task's mounts of volumes whose home is the task's node. */
 export const usesAtHome = (view: Pick<ReadView, 'byName' | 'list'>, task: Task): readonly VolumeUse[] =>

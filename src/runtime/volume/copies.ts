@@ -2,18 +2,30 @@ import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
 import { mkdir, readdir, readFile, rename, statfs } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import { conflict, Emitter, invalid, type KeyedMutex, notFound, parseWithChecksum, replaceFile, stringifyWithChecksum, syncDirectory, withoutInvalidSize, withSizeLabel } from '../../common/index.js'
+import {
+  conflict,
+  Emitter,
+  invalid,
+  type KeyedMutex,
+  notFound,
+  parseWithChecksum,
+  replaceFile,
+  stringifyWithChecksum,
+  syncDirectory,
+  withoutInvalidSize,
+  withSizeLabel,
+} from '../../common/index.js'
 import { retiredCopyId } from '../../common/retired-copy.js'
 import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 import { LocalVolumeGroups, type VolumeGroups } from './groups.js'
 import { ImageSnapshots } from './image-snapshots.js'
+import { LocalRetiredCopies } from './retired-copies.js'
 import { LocalVolumeSizes, type VolumeSizes } from './sizes.js'
 import { LocalVolumeSnapshots } from './snapshots.js'
 import type { VolumeSnapshots } from './standby-contract.js'
 import { hasVolumeImage, VolumeImage, type WithWriters } from './volume-image.js'
-import { LocalRetiredCopies } from './retired-copies.js'
 
 /** Which generation of which of the swarm's volumes a copy is. */
 export interface CopyIdentity {

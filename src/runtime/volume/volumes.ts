@@ -3,18 +3,35 @@ import { lookup } from 'node:dns/promises'
 import { mkdir, readdir, readFile, realpath, rename, rmdir, unlink, writeFile } from 'node:fs/promises'
 import { isIP } from 'node:net'
 import { basename, dirname, isAbsolute, join } from 'node:path'
-import { conflict, Emitter, internal, invalid, isKind, KeyedMutex, newHexId, notFound, parseWithChecksum, replaceFile, ShoalError, SIZE_LABEL, stringifyWithChecksum, syncDirectory, volumeSizeBytes, writeSynced } from '../../common/index.js'
+import {
+  conflict,
+  Emitter,
+  internal,
+  invalid,
+  isKind,
+  KeyedMutex,
+  newHexId,
+  notFound,
+  parseWithChecksum,
+  replaceFile,
+  ShoalError,
+  SIZE_LABEL,
+  stringifyWithChecksum,
+  syncDirectory,
+  volumeSizeBytes,
+  writeSynced,
+} from '../../common/index.js'
 import { labelsToValidate } from '../../common/known-labels.js'
 import { mountTable } from '../../common/mount-table.js'
 import type { VolumeRecord, VolumeService } from '../contract.js'
 import { copyTree } from '../copy-tree.js'
+import { Freezer } from '../freezer.js'
 import { defaultLayerTool, type RuntimeModules } from '../options.js'
 import type { Plugins } from '../plugin/registry.js'
 import { LayerTool } from '../snapshot/layer-tool.js'
 import { isCopyDirectory, LocalVolumeCopies } from './copies.js'
 import { PluginDriver, type PluginVolume, VOLUME_DRIVER } from './plugin-driver.js'
 import { VolumeImage } from './volume-image.js'
-import { Freezer } from '../freezer.js'
 
 /** Where volumes are kept. */
 export interface VolumeOptions {

@@ -93,7 +93,10 @@ class Shop extends ScriptedCluster {
 
   /** The members, by group. */
   groups(): Record<string, string[]> {
-    const groups = this.sim.view().list('volume').filter((volume) => volume.isGroup)
+    const groups = this.sim
+      .view()
+      .list('volume')
+      .filter((volume) => volume.isGroup)
     return Object.fromEntries(groups.map((group) => [volumeName(group), memberNames(this.sim.view(), group)]))
   }
 
@@ -107,11 +110,20 @@ class Shop extends ScriptedCluster {
   }
 
   async untilMoved(): Promise<void> {
-    await this.sim.until('the move has ended', () => this.sim.view().list('volume').every(({ move }) => !move))
+    await this.sim.until('the move has ended', () =>
+      this.sim
+        .view()
+        .list('volume')
+        .every(({ move }) => !move),
+    )
     await this.settle()
   }
 
-  async command(verb: 'adopt' | 'abandon' | 'remove' | 'cancelMove', name: string, fields: Partial<VolumeRequest> = {}) {
+  async command(
+    verb: 'adopt' | 'abandon' | 'remove' | 'cancelMove',
+    name: string,
+    fields: Partial<VolumeRequest> = {},
+  ) {
     await this.sim.call(({ features }) => features.volumes[verb](VolumeRequest.create({ name, ...fields })))
     await this.settle()
   }
@@ -161,13 +173,20 @@ scripted('a deploy that is refused names the cause and changes nothing', async (
     refuses(t, shop, message, () => shop.put('files', labels, options))
   const mounts = (...all: Mount[]) => ({ container: { mounts: all } })
   const noHome = /shoal.group needs a volume that can have a home/
-  await refused(/one shoal.size .* "2G" on volume shop_files .* "1G" on volume shop_db/, { ...PLAIN, 'shoal.size': '2G' })
+  await refused(/one shoal.size .* "2G" on volume shop_files .* "1G" on volume shop_db/, {
+    ...PLAIN,
+    'shoal.size': '2G',
+  })
   await refused(/one shoal.standby .* "10s" on volume shop_files .* not set on volume shop_db/, STANDBY)
   await refused(/no node meets the constraints of shop_files \(.*w2\) and shop_db \(.*w1\)/, SIZED, on('w2'))
   await refused(/shop_big.group cannot have a size of 50.*free some/, { 'shoal.group': 'big', 'shoal.size': '50G' })
   await refused(noHome, SIZED, { mode: { global: {} } })
   await refused(noHome, { ...SIZED, 'shoal.home': 'none' })
-  await refused(noHome, {}, mounts(mount('shop_files', PLAIN, { volumeDriver: { name: '', options: { type: 'nfs' } } })))
+  await refused(
+    noHome,
+    {},
+    mounts(mount('shop_files', PLAIN, { volumeDriver: { name: '', options: { type: 'nfs' } } })),
+  )
   await refused(noHome, {}, mounts(mount('', PLAIN, { target: '/data' })))
   await refused(/"a\/b".*up to 63 letters/, { 'shoal.group': 'a/b' })
   await refused(/a volume named shop_taken.group exists/, { 'shoal.group': 'taken' })
@@ -183,7 +202,9 @@ scripted('an older manager or node gets no group', async (t, shop) => {
   await refuses(t, shop, /shoal.group.*m1/, () => shop.put('db', PLAIN))
   await shop.describe('m1', {})
   for (const host of ['w1', 'w2']) await shop.describe(host, OLD)
-  await refuses(t, shop, /w1 runs a Shoal without volume groups: upgrade it to Shoal 0.4.0/, () => shop.put('db', PLAIN, on('w1')))
+  await refuses(t, shop, /w1 runs a Shoal without volume groups: upgrade it to Shoal 0.4.0/, () =>
+    shop.put('db', PLAIN, on('w1')),
+  )
   await shop.start('db', STANDBY)
   t.like(shop.volume(), { home: 'w3', standby: null })
   await refuses(t, shop, /w1 runs a Shoal without volume groups/, () => shop.move('shop_db', 'w1'))
@@ -199,7 +220,10 @@ scripted("a new group does not follow its task's other volume to an older node",
   await shop.sim.clock.sleep(10_000)
   t.is(shop.volume().home, '')
   const { id } = shop.sim.service('shop_db')!
-  const statuses = shop.sim.view().tasksOfService(id).map(({ status }) => status)
+  const statuses = shop.sim
+    .view()
+    .tasksOfService(id)
+    .map(({ status }) => status)
   t.regex(JSON.stringify(statuses), /w1 runs a Shoal without volume groups/)
   await shop.describe('w1', {})
   await untilAvailable(shop.sim, 'shop_db')
@@ -221,18 +245,21 @@ scripted('a group keeps a label until all services agree, but grows at once', as
   t.deepEqual([shop.labels()['shoal.size'], shop.volume().standby], ['1G', null])
 })
 
-scripted('the home of a new group meets the constraints of services that wait for their dependencies', async (t, shop) => {
-  for (const host of ['w1', 'w2', 'w3']) {
-    const labels = { 'shoal.group': host }
-    const dependencies = [StepDependency.create({ name: `shop_db${host}`, condition: 'service_healthy' })]
-    const services = [
-      DeployedService.create({ spec: spec(`db${host}`, labels) }),
-      DeployedService.create({ spec: spec(`app${host}`, labels, on(host)), dependencies }),
-    ]
-    t.is((await deployStack(shop.sim, 'shop', [], { services })).error, '')
-    t.deepEqual([...shop.hostsOf(`shop_db${host}`), ...shop.hostsOf(`shop_app${host}`)], [host, host])
-  }
-})
+scripted(
+  'the home of a new group meets the constraints of services that wait for their dependencies',
+  async (t, shop) => {
+    for (const host of ['w1', 'w2', 'w3']) {
+      const labels = { 'shoal.group': host }
+      const dependencies = [StepDependency.create({ name: `shop_db${host}`, condition: 'service_healthy' })]
+      const services = [
+        DeployedService.create({ spec: spec(`db${host}`, labels) }),
+        DeployedService.create({ spec: spec(`app${host}`, labels, on(host)), dependencies }),
+      ]
+      t.is((await deployStack(shop.sim, 'shop', [], { services })).error, '')
+      t.deepEqual([...shop.hostsOf(`shop_db${host}`), ...shop.hostsOf(`shop_app${host}`)], [host, host])
+    }
+  },
+)
 
 scripted('each slot can have a group, and a task mounts both of its members', async (t, shop) => {
   const options = { volumes: ['shop_db{{.Task.Slot}}', 'shop_wal{{.Task.Slot}}'] }
@@ -260,7 +287,9 @@ scripted('volumes that were created by hand with the label join by a conversion,
   await byHand('db', 'w1', PLAIN)
   await byHand('files', 'w2', SIZED)
   t.regex(await shop.problem('volume_group_mismatch'), /is not in group data.group yet/)
-  await refuses(t, shop, /one shoal.size .* not set on volume shop_db.*"1G.*shop_files/, () => shop.move('shop_db', 'w3'))
+  await refuses(t, shop, /one shoal.size .* not set on volume shop_db.*"1G.*shop_files/, () =>
+    shop.move('shop_db', 'w3'),
+  )
   await shop.put('files', NONE)
   await byHand('queue', 'w2', PLAIN)
   await shop.move('shop_db', 'w3')
@@ -268,26 +297,29 @@ scripted('volumes that were created by hand with the label join by a conversion,
   t.deepEqual([shop.data('db'), shop.data('queue'), shop.hostsOf('shop_queue')], [[1], [1], ['w3']])
 })
 
-scripted('a volume keeps its size and standby until its conversion, and after one that is cancelled', async (t, shop) => {
-  await shop.start('db', { 'shoal.size': '1G', 'shoal.standby': '10s' })
-  await shop.untilStandby('shop_db')
-  const state = () => {
-    const { copyId, standby } = shop.volume('shop_db')
-    return [copyId, standby?.copyId, shop.host(shop.volume('shop_db').home).disk.active.get('shop_db')?.labels]
-  }
-  const before = state()
-  const warning = await shop.put('db', { ...STANDBY, 'shoal.size': '5G' })
-  t.regex(warning, /^volume shop_db is not in group shop_data.group yet.*`shoal volume move shop_db w\d`[^\n]*$/)
-  await shop.beginMove('shop_db', 'w3')
-  await shop.sim.until('it switches', () => shop.volume('shop_db').move?.phase === MovePhase.MOVE_SWITCHING)
-  await shop.command('cancelMove', 'shop_db')
-  await untilAvailable(shop.sim, 'shop_db')
-  t.deepEqual([state(), shop.groups(), shop.data('db')], [before, {}, [1]])
-  t.regex(shop.labels('shop_db')['shoal.size']!, /^1(G|073741824)/)
-  await shop.move('shop_db', 'w3')
-  await shop.untilStandby()
-  t.deepEqual([shop.labels()['shoal.size'], shop.volume().home, shop.data('db')], ['5G', 'w3', [1]])
-})
+scripted(
+  'a volume keeps its size and standby until its conversion, and after one that is cancelled',
+  async (t, shop) => {
+    await shop.start('db', { 'shoal.size': '1G', 'shoal.standby': '10s' })
+    await shop.untilStandby('shop_db')
+    const state = () => {
+      const { copyId, standby } = shop.volume('shop_db')
+      return [copyId, standby?.copyId, shop.host(shop.volume('shop_db').home).disk.active.get('shop_db')?.labels]
+    }
+    const before = state()
+    const warning = await shop.put('db', { ...STANDBY, 'shoal.size': '5G' })
+    t.regex(warning, /^volume shop_db is not in group shop_data.group yet.*`shoal volume move shop_db w\d`[^\n]*$/)
+    await shop.beginMove('shop_db', 'w3')
+    await shop.sim.until('it switches', () => shop.volume('shop_db').move?.phase === MovePhase.MOVE_SWITCHING)
+    await shop.command('cancelMove', 'shop_db')
+    await untilAvailable(shop.sim, 'shop_db')
+    t.deepEqual([state(), shop.groups(), shop.data('db')], [before, {}, [1]])
+    t.regex(shop.labels('shop_db')['shoal.size']!, /^1(G|073741824)/)
+    await shop.move('shop_db', 'w3')
+    await shop.untilStandby()
+    t.deepEqual([shop.labels()['shoal.size'], shop.volume().home, shop.data('db')], ['5G', 'w3', [1]])
+  },
+)
 
 scripted('a move that has begun before the label is not taken for the conversion', async (t, shop) => {
   await shop.start('db', ALONE, on('w1'))
@@ -446,7 +478,9 @@ scripted('a drain and a reboot move the group to its standby, without a full cop
   for (const name of ['db', 'files']) await shop.start(name, STANDBY)
   const drain = (name: string) => updateNode(shop.sim, shop.host(name), { availability: NodeAvailability.DRAIN })
   const reboot = async (name: string) => {
-    await shop.features.maintenance.start(StartMaintenanceRequest.create({ kind: MaintenanceKind.KIND_REBOOT, nodes: [name] }))
+    await shop.features.maintenance.start(
+      StartMaintenanceRequest.create({ kind: MaintenanceKind.KIND_REBOOT, nodes: [name] }),
+    )
     const operation = () => shop.sim.view().cluster()!.maintenance!.operation!
     await shop.sim.until('it has ended', () => operation().state !== OperationState.OPERATION_RUNNING)
   }

@@ -39,7 +39,10 @@ function* mountDefects(sim: Simulation, { host, task, mounts, service }: Contain
   for (const { name, copyId, members } of task.volumes) {
     const copy = host.disk.active.get(name)
     for (const member of members)
-      if (copy?.cluster?.copyId !== copyId || mounts.get(member) !== sim.directories.get(`${copy.mountpoint}/${member}`))
+      if (
+        copy?.cluster?.copyId !== copyId ||
+        mounts.get(member) !== sim.directories.get(`${copy.mountpoint}/${member}`)
+      )
         yield `${service} runs on another ${member} than that of ${name}`
   }
   for (const [name, contents] of mounts)

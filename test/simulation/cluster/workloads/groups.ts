@@ -61,7 +61,12 @@ const servicesIn = (sim: Simulation, ...groups: Group[]): string[] =>
 /** A host that the services may run on, and that is up if any is. */
 function anyTarget({ sim, rng }: StepContext): Host {
   const allowed = sim.hosts.filter(({ name }) => name !== 'm1' || sim.host('m2'))
-  return pick(rng, allowed.filter(({ daemon }) => daemon)) ?? allowed[0]!
+  return (
+    pick(
+      rng,
+      allowed.filter(({ daemon }) => daemon),
+    ) ?? allowed[0]!
+  )
 }
 
 async function move(context: StepContext, name: string, nodeId: string): Promise<void> {
