@@ -188,13 +188,13 @@ scripted('a deploy that is refused names the cause and changes nothing', async (
     mounts(mount('shop_files', PLAIN, { volumeDriver: { name: '', options: { type: 'nfs' } } })),
   )
   await refused(noHome, {}, mounts(mount('', PLAIN, { target: '/data' })))
-  await refused(/"a\/b".*up to 63 letters/, { 'shoal.group': 'a/b' })
   await refused(/a volume named shop_taken.group exists/, { 'shoal.group': 'taken' })
   await refused(/shop_data.group: it is a group/, {}, { volumes: [GROUP] })
   await refused(/shop_db puts it in shop_data.group/, { 'shoal.group': 'other' }, { volumes: ['shop_db'] })
   await refused(/put \{\{.Task.Slot\}\} in its name too/, { 'shoal.group': 'g{{.Task.Slot}}' })
   const two = mounts(mount('shop_a', { ...STANDBY, 'shoal.group': 'a' }), mount('shop_b', { 'shoal.group': 'b' }))
   await refused(/also mounts volume shop_b.group.*the same label shoal.group/, {}, two)
+  t.regex(await shop.put('files', { 'shoal.group': 'a/b' }), /has no effect: give a name of up to 63 letters/)
 })
 
 scripted('an older manager or node gets no group', async (t, shop) => {

@@ -16,5 +16,6 @@ test.serial('volumes join, change and leave groups, and a group fails over, whil
     await sim.until('the group is armed', () => safe().isArmed, 300_000)
     await runStep(sim, { name: 'group home isolation', durationS: 0 })
     t.like(safe().lastFailover, { isAutomatic: true })
+    await sim.until('the former home has stopped its tasks', () => !sim.containers().some((c) => c.isFenced), 60_000)
   })
 })

@@ -153,7 +153,11 @@ async function adoptAfterLostTarget(context: StepContext): Promise<void> {
     await sim.until('the old copies are retired', () => isReady() || sim.clock.now() > beganMs + OUTAGE_MS / 2)
     if (!isReady()) throw conflict('notLost', 'the target is not down, or a source has not retired its copy')
     // A volume that has joined has to leave its group first.
-    for (const source of sources.sort((a, b) => Number(b.isGroup) - Number(a.isGroup))) await adopt(context, source)
+    for (const source of sources.sort((a, b) => Number(b.isGroup) - Number(a.isGroup))) {
+      await adopt(context, source)
+      // Tasks may start before the operator's next command.
+      await sim.clock.sleep(8000)
+    }
   } finally {
     await off
     state.isAdopting = false
