@@ -1,4 +1,4 @@
-import { realpath } from 'node:fs/promises'
+import { lstat, realpath } from 'node:fs/promises'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
 import type { Volume } from '#proto'
@@ -74,10 +74,13 @@ export class PeerVolumeTransport implements VolumeTransport {
 
   async send(job: SendJob, signal: AbortSignal): Promise<void> {
     const { copies, tool, server } = this.modules
-    const { labels, createdMs, mountpoint } = job.record
+    const { name, group, labels, createdMs, mountpoint } = job.record
+    // Another node may have sent a link in place of a member.
+    if (group && !(await lstat(mountpoint).catch(() => null))?.isDirectory())
+      throw conflict('memberMissing', `volume ${name} has no directory in its group ${group}: restore it from a backup`)
     const header: Header = { labels, createdMs, bytes: await copies.allocatedBytes(job.record), canResume: true }
     if (!job.volume.move!.group)
-      requireSizeForData(job.record.name, { sizeBytes: wantedSizeBytes(job.volume), dataBytes: header.bytes })
+      requireSizeForData(name, { sizeBytes: wantedSizeBytes(job.volume), dataBytes: header.bytes })
     const root = await realpath(mountpoint)
     const port = await server.listen(this.#swarm())
     const connection = await this.#accept(job, port, signal)
