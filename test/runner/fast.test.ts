@@ -17,6 +17,9 @@ import { run } from '../support/run.js'
 const testOf = (imports: string, condition: string): string =>
   `import test from 'ava'\n${imports}\ntest('it', (t) => t.true(${condition}))`
 
+/** In two parts, since the bundler replaces that text in this file too. */
+const OWN_URL = ['import.meta', 'url'].join('.')
+
 const SOURCES = {
   'package-lock.json': '{}',
   'proto/a.proto': 'syntax = "proto3"; enum Kind { NONE = 0; ONE = 1; }',
@@ -32,7 +35,7 @@ const SOURCES = {
   ),
   'test/data.test.ts': testOf(
     "import { readdirSync, readFileSync } from 'node:fs'",
-    "readFileSync(new URL('../../data/word', import.meta.url), 'utf8') === 'yes' && readdirSync('data').length === 1",
+    `readFileSync(new URL('../../data/word', ${OWN_URL}), 'utf8') === 'yes' && readdirSync('data').length === 1`,
   ),
   'test/timer.test.ts': testOf('', '!setTimeout'),
 }
