@@ -1,5 +1,5 @@
 // Groups of volumes on two hosts, with real btrfs.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
@@ -86,6 +86,15 @@ test('volumes with data join a group, move and fail over with it, and leave it a
   await run('node rm --force w1')
   await run('volume failover --force app_files')
   t.deepEqual([await read('db'), await read('files')], ['row1 row2', 'file1 file2'])
+
+  // The files of a removed member are gone, so a new volume of its name is empty.
+  await run('service rm app_files')
+  await until(
+    'the member is removed',
+    60,
+    async () => (await shoal(m1, 'volume', 'rm', '--cluster', 'app_files')).status === 0,
+  )
+  t.deepEqual(readdirSync(join(m1.dataRoot, 'volumes/app_data.group/_data')), ['app_db'])
 
   await run('stack rm --volumes app')
   t.is((await run('volume ls -q')).trim(), '')

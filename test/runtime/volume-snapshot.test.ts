@@ -30,7 +30,8 @@ test.serial.before(requireBtrfs)
 
 const sizeOf = (path: string): number => statSync(path, { throwIfNoEntry: false })?.size ?? 0
 
-async function setUp(t: ExecutionContext) {
+/** With `member`, db is a group, and the application writes to that volume of it. */
+async function setUp(t: ExecutionContext, member?: string) {
   t.timeout(300_000)
   const dir = mkdtempSync('/var/tmp/volume-snapshot-')
   const hierarchy = (await freezerHierarchy())!
@@ -41,7 +42,8 @@ async function setUp(t: ExecutionContext) {
   const volumes = createVolumeService({ root, layerTool: LAYER_TOOL }, { clock, rng: systemRng, logger: nullLogger })
   await volumes.start()
   await volumes.create({ name: 'db', labels: { 'shoal.size': '1G' } })
-  const data = await volumes.mount('db', 'c1')
+  if (member) await volumes.copies.groups.addMembers('db', { [member]: {} })
+  const data = await volumes.mount(member ?? 'db', 'c1')
   const application = spawn(process.execPath, ['-e', APPLICATION], { cwd: data, stdio: 'ignore' })
   const exited = once(application, 'exit')
   t.teardown(async () => {
@@ -81,6 +83,22 @@ test.serial('each row in a snapshot has the file that was closed before it, for 
     await writes()
     t.deepEqual(await volumes.copies.sizes.withSnapshot('db', async (data) => rowsWithoutUpload(data)), [])
   }
+})
+
+test.serial('the snapshot of a group freezes the writers of its members', async (t) => {
+  const { volumes, writes } = await setUp(t, 'uploads')
+  const frozen = volumes.freezer.withWriters.bind(volumes.freezer)
+  const asked: (readonly string[])[] = []
+  volumes.freezer.withWriters = (ids, ...rest) => {
+    asked.push(ids)
+    return frozen(ids, ...rest)
+  }
+  await writes()
+  t.deepEqual(
+    await volumes.copies.sizes.withSnapshot('db', async (data) => rowsWithoutUpload(join(data, 'uploads'))),
+    [],
+  )
+  t.deepEqual(asked, [['c1']])
 })
 
 test.serial('a paused container stays paused, and requests wait for a snapshot as it waits for them', async (t) => {

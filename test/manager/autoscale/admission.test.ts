@@ -87,6 +87,8 @@ test('autoscaling that cannot work is refused with the remedy', async (t) => {
   ]
   for (const [service, message] of cases) await t.throwsAsync(lab.service(service), { message })
   await t.notThrowsAsync(lab.service(fileSpec(POLICY, 1, { mounts: [{ ...home, readonly: true }] })))
+  const shared = { ...home, volumeLabels: { 'shoal.group': 'data', 'shoal.writers': 'shared' } }
+  await t.notThrowsAsync((await ControlLab.create()).service(fileSpec(POLICY, 1, { mounts: [shared] })))
 })
 
 test('a count outside the limits, a target above the CPU limit and local volumes get warnings', async (t) => {

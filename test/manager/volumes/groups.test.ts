@@ -2,6 +2,7 @@
 import test, { type ExecutionContext } from 'ava'
 import {
   DeployedService,
+  DeploymentOptions,
   MaintenanceKind,
   Mount,
   MountType,
@@ -14,6 +15,8 @@ import {
   type ServiceSpec,
   StartMaintenanceRequest,
   StepDependency,
+  UpdateConfig,
+  UpdateOrder,
   UpdateQuotaRequest,
   VolumeRequest,
 } from '#proto'
@@ -526,4 +529,36 @@ scripted('a stack with two standbys gets the suggestion of the label, unless it 
   t.is(await shop.put('db', separate), '')
   t.regex(await shop.put('files', separate), /volumes shop_db and shop_files each have .* shoal.group=data/)
   t.is(await shop.put('files', { ...separate, ...NONE }), '')
+})
+
+scripted(
+  'a stack file changes a label of all members or of none, but a rollback may leave one behind',
+  async (t, shop) => {
+    const larger = { ...SIZED, 'shoal.size': '2G' }
+    const deploy = (db: Labels, files: Labels, fields = {}) =>
+      deployStack(shop.sim, 'shop', [spec('db', db), spec('files', files)], fields)
+    t.is((await deploy(SIZED, SIZED)).error, '')
+    await shop.settle()
+    await refuses(t, shop, /"2G" on volume shop_db .* "1G" on volume shop_files/, () => deploy(larger, SIZED))
+    t.is((await deploy(larger, larger)).error, '')
+    t.is(shop.labels()['shoal.size'], '2G')
+    t.is((await deploy(SIZED, larger, { options: DeploymentOptions.create({ rollbackTo: 1 }) })).error, '')
+  },
+)
+
+scripted('each member has its own writers', async (t, shop) => {
+  const update = UpdateConfig.create({ parallelism: 1, order: UpdateOrder.START_FIRST })
+  const overlap = async (name: string, writers: string): Promise<number> => {
+    const labels = { ...STANDBY, 'shoal.writers': writers }
+    await shop.start(name, labels, { spec: { update } })
+    let most = 0
+    shop.sim.containerStarted.on(() => {
+      most = Math.max(most, shop.sim.containers(`shop_${name}`).length)
+    })
+    await shop.put(name, labels, { spec: { update }, image: 'app:2' })
+    await shop.sim.until('it is updated', () => most > 0)
+    return most
+  }
+  t.deepEqual([await overlap('db', 'one'), await overlap('files', 'shared')], [1, 2])
+  t.deepEqual(shop.groups(), { [GROUP]: ['shop_db', 'shop_files'] })
 })
