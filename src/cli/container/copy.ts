@@ -151,8 +151,9 @@ async function unpack(from: Readable, o: Unpack): Promise<number> {
   const directories: [string, Header][] = []
   const reader = extract()
   const done = pipeline(from, reader)
-  // The loop may throw before this is awaited.
-  done.catch(() => {})
+  // An entry does not end if the archive broke off before it was read. The loop may also throw before this is awaited.
+  const broken = done.then(() => new Promise<never>(() => {}))
+  broken.catch(() => {})
   for await (const entry of reader) {
     const h = entry.header
     const where = await target(base, h.name, o.rename)
@@ -191,7 +192,7 @@ async function unpack(from: Readable, o: Unpack): Promise<number> {
     if (h.type === 'fifo') {
       execFileSync('mkfifo', [where])
       entry.resume()
-    } else await pipeline(entry, createWriteStream(where, { mode: h.mode }))
+    } else await Promise.race([pipeline(entry, createWriteStream(where, { mode: h.mode })), broken])
     await attributes(where, h, o.owner)
   }
   await done

@@ -23,6 +23,8 @@ export class Tunnel extends Duplex {
   #receivedEof = false
   /** Whether nothing more is read here. */
   #isClosed = false
+  /** Whether the other side reads nothing more. */
+  #isPeerClosed = false
   readonly #isClient: boolean
 
   constructor(private readonly call: TunnelCall) {
@@ -44,6 +46,7 @@ export class Tunnel extends Duplex {
     if (frame.data.length > 0 && !this.push(frame.data)) this.call.pause()
     if (!frame.end) return
     this.#receivedEof = true
+    this.#isPeerClosed = frame.closed
     this.push(null)
     this.call.resume()
     // Wait until everything was read, because a write that comes too late destroys the stream.
@@ -82,6 +85,23 @@ export class Tunnel extends Duplex {
     this.#isClosed = true
     this.end()
     this.resume()
+  }
+
+  /**
+   * Joins two tunnels. Each direction ends by itself; if one side breaks off, so does the other. A side that closes is no
+   * failure: the other still delivers what it has, however slowly that is read.
+   */
+  join(other: Tunnel): void {
+    for (const [from, to] of [
+      [this, other],
+      [other, this],
+    ] as const) {
+      from.pipe(to, { end: false })
+      from.once('end', () => (from.#isPeerClosed ? to.destroySoon() : to.end()))
+      const onClose = (): unknown => (from.readableEnded && from.writableFinished ? to.resume() : to.destroy(broken()))
+      if (from.destroyed) onClose()
+      else from.once('close', onClose)
+    }
   }
 
   setNoDelay(): this {

@@ -1,5 +1,3 @@
-import type { Duplex } from 'node:stream'
-import { pipeline } from 'node:stream'
 import type * as grpc from '@grpc/grpc-js'
 import {
   type LocateNodeRequest,
@@ -32,6 +30,7 @@ import {
   type ShoalError,
   type Timer,
   unavailable,
+  unlessAborted,
 } from '../../common/index.js'
 import type { Dispatcher } from '../dispatcher/index.js'
 import type { LeaderConnection } from '../leader/index.js'
@@ -75,7 +74,7 @@ export class TunnelBroker {
   constructor(private readonly modules: TunnelBrokerModules) {}
 
   /** `callerId`: the node that wants the stream. @throws unavailable if the node cannot be reached now */
-  async open(nodeId: string, endpoint: TunnelEndpoint, callerId: string): Promise<Duplex> {
+  async open(nodeId: string, endpoint: TunnelEndpoint, callerId: string): Promise<Tunnel> {
     if (!this.modules.store.view().get('node', nodeId)) throw notFound('nodeNotFound', `node ${nodeId} not found`)
     if (this.modules.dispatcher.holds(nodeId)) return this.#call(nodeId, endpoint, callerId)
     const client = (this.modules.dial ?? dialGrpc)({
@@ -103,12 +102,18 @@ export class TunnelBroker {
     endpoint: TunnelEndpoint,
     callerId: string,
     signal: AbortSignal,
-  ): Promise<Duplex> {
+  ): Promise<Tunnel> {
     const deadlineMs = this.modules.clock.monotonic() + RECONNECT_TIMEOUT_MS
     for (;;) {
+      // A connection to a manager that is cut off fails only after minutes.
+      const opening = this.open(nodeId, endpoint, callerId)
       try {
-        return await this.open(nodeId, endpoint, callerId)
+        return await unlessAborted(opening, signal)
       } catch (e) {
+        if (signal.aborted) {
+          opening.then((tunnel) => tunnel.destroy()).catch(() => {})
+          throw e
+        }
         const isDown = this.modules.store.view().get('node', nodeId)?.status?.state === NodeState.NODE_DOWN
         if (!isKind(e, 'unavailable') || isDown || this.modules.clock.monotonic() >= deadlineMs) throw e
       }
@@ -137,7 +142,7 @@ export class TunnelBroker {
     return unavailable('nodeDown', `node ${name} is not connected to any manager now: see \`docker node ls\``)
   }
 
-  async #call(nodeId: string, endpoint: TunnelEndpoint, callerId: string): Promise<Duplex> {
+  async #call(nodeId: string, endpoint: TunnelEndpoint, callerId: string): Promise<Tunnel> {
     if (this.#open >= TUNNELS_MAX)
       throw unavailable(
         'tooManyTunnels',
@@ -200,7 +205,7 @@ export class TunnelBroker {
       return
     }
     call.write(ReachFrame.create())
-    join(new Tunnel(call), node)
+    new Tunnel(call).join(node)
   }
 
   #handleAnswer(call: Call, first: ReachFrame): void {
@@ -209,13 +214,6 @@ export class TunnelBroker {
     if (called?.nodeId !== peer.nodeId) throw notFound('noSuchCall', 'no pending tunnel request for this stream')
     called.take(new Tunnel(call))
   }
-}
-
-/** Joins two streams in both directions. Each direction ends by itself; if one side breaks off, so does the other. */
-export function join(a: Duplex, b: Duplex): void {
-  const done = (): void => {}
-  pipeline(a, b, done)
-  pipeline(b, a, done)
 }
 
 /**

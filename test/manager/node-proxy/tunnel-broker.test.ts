@@ -57,3 +57,15 @@ test('a request that is lost with its session is sent again', async (t) => {
   for (let second = 0; second < 11; second++) await clock.advance(1_000)
   t.is(await opened, 'called')
 })
+
+test('a caller stops waiting for a manager that does not answer', async (t) => {
+  const clock = new FakeClock()
+  const { store } = leadingStore(clock)
+  await store.update((tx) => tx.create('node', Node.create({ id: 'n1' })))
+  const modules = { store, clock, dispatcher: { holds: () => false }, link: { read: () => new Promise(() => {}) } }
+  const abort = new AbortController()
+  const broker = new TunnelBroker(modules as unknown as TunnelBrokerModules)
+  const opened = broker.openWithRetry('n1', TunnelEndpoint.ENDPOINT_TASKS, 'm1', abort.signal)
+  abort.abort(conflict('timeout', 'the time is up'))
+  await t.throwsAsync(opened, { code: 'timeout' })
+})
