@@ -66,6 +66,10 @@ test('volumes with data join a group, move and fail over with it, and leave it a
   t.notRegex(grown.stderr, /WARNING/)
   await write('queue', 'job1')
   await until('the standby has a snapshot', 120, async () => (await inspect('app_db')).Standby?.State === 'ready')
+  t.regex(
+    (await shoal(m1, 'run', '--rm', '-v', 'app_db:/d', image, 'true')).stderr,
+    /has only the standby of its group/,
+  )
   t.regex(await run('volume move app_queue m1'), /w1 is the standby now/)
   t.deepEqual([await read('db'), await read('files'), await read('queue')], ['row1', 'file1', 'job1'])
 

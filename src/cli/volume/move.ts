@@ -152,7 +152,8 @@ export const isActiveAtHome = ({ Home, Copies, Generation }: ClusterVolumeJson):
   Copies.some((c) => c.NodeID === Home?.NodeID && c.State === 'active' && c.Generation === Generation)
 
 /** A restore that the move has waited for may have given it another source than it had when it was requested. */
-const formerHomeOf = ({ Copies, Generation }: ClusterVolumeJson): NodeName | undefined =>
+const formerHomeOf = ({ Copies, FormerCopies, Generation }: ClusterVolumeJson): NodeName | undefined =>
+  FormerCopies?.find((f) => f.Reason === 'move' && f.Generation === Generation - 1) ??
   Copies.find((c) => (c.State === 'active' || c.State === 'retired') && c.Generation === Generation - 1)
 
 /** Prints the move's progress until the target has the volumes. The move does not depend on this command. */

@@ -5,7 +5,7 @@ import { expectedRefusal } from '../../common/failover-loss.js'
 import { versionNeededFor } from '../../common/features.js'
 import { failoverMaxLossMs, MAX_LOSS_LABEL, standbyAgeMaxMs } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { armingObstacle, wantsFailover } from '../failover/obstacles.js'
+import { armingObstacle, unreachableManagers, wantsFailover } from '../failover/obstacles.js'
 import { fenceReport, reportedText } from '../failover/reports.js'
 import { claimHolders, clusterMs, hostnameOf, isLostNode, lastBackupMs, managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
@@ -92,6 +92,12 @@ function afterFailure({ view, index, now }: Context, volume: Volume): Verdict | 
   if (standby && lease && lease.request !== FailoverRequest.FAILOVER_NONE)
     return { state: FAILING_OVER, reason: `${hostnameOf(standby)} is taking over from ${homeHostname}` }
   const [isWorking, hasNewerCopy] = [isHomeWorking(index, volume), newerCopyNode(index, volume) !== null]
+  // Raft notices the loss of a manager before its node is down. If it still runs, it has the volume disarmed.
+  if (isWorking && standby && volume.isArmed && unreachableManagers(view).some(({ id }) => id === volume.home))
+    return {
+      state: FAILING_OVER,
+      reason: `${homeHostname} is unreachable; ${hostnameOf(standby)} can take over when the lease has expired`,
+    }
   if (isWorking && !hasNewerCopy) return null
   const failure = `it ${unavailability(index, volume)?.cause ?? `has a failed file system on ${homeHostname}`}`
   if (!standby || isWorking) return needsOperator(failure)

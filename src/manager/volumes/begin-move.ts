@@ -63,7 +63,7 @@ export function beginMove(
   const index = new VolumeIndex(tx)
   const wanted = request.nodeId === '' ? null : afterMaintenance(tx, lookUp(tx, 'node', request.nodeId))
   // Without a named node, as for a drain, every volume stays in its group.
-  const conversion = wanted && conversionOf(tx, index, name, newId)
+  const conversion = wanted && conversionOf(tx, index, { name, targetId: wanted.id }, newId)
   const first = conversion ? conversion.parts[0]!.volume : volumeWithHome(tx, name, newId)
   const move = requestedMove(first)
   // One that has begun before the label was changed leaves the volume in its group.

@@ -25,7 +25,12 @@ export interface Conversion {
  * All changes that concern the same groups as that of the named volume, since each group gets one new copy. Null if the
  * volume is where its label wants it.
  */
-export function conversionOf(view: ReadView, index: VolumeIndex, name: string, newId: () => string): Conversion | null {
+export function conversionOf(
+  view: ReadView,
+  index: VolumeIndex,
+  { name, targetId }: { readonly name: string; readonly targetId: string },
+  newId: () => string,
+): Conversion | null {
   if (groupChange(index, name) === null) return null
   const changes = connected(
     groupChanges(index).filter((change) => !hasNoData(index, change)),
@@ -47,7 +52,7 @@ export function conversionOf(view: ReadView, index: VolumeIndex, name: string, n
     const stays = memberNames(view, volume).some((member) => !changes.some((change) => change.name === member))
     return { volume, isDissolving: !joining && !stays }
   })
-  return { parts: [...volumes, ...groupParts], description: describe(changes) }
+  return { parts: [...volumes, ...groupParts], description: describe(changes) + movedText(groupParts, targetId) }
 }
 
 /**
@@ -80,6 +85,14 @@ function connected(all: readonly GroupChange[], name: string): GroupChange[] {
     for (const other of all)
       if ([other.from, other.to].some((g) => g !== '' && (g === from || g === to))) found.add(other)
   return [...found]
+}
+
+/** The other members move too, which the changes do not show. */
+function movedText(groups: readonly MovePart[], targetId: string): string {
+  const moved = groups.flatMap(({ volume, isDissolving }) =>
+    isDissolving || ['', targetId].includes(volume.home) ? [] : `${volumeName(volume)} leaves ${volume.homeHostname}`,
+  )
+  return moved.length > 0 ? ` (all of ${listOf(moved)})` : ''
 }
 
 function describe(changes: readonly GroupChange[]): string {

@@ -4,7 +4,13 @@ import { requireHomesFeature, requireNoHomesOn } from './commands.js'
 import { checkGroups, groupProblems, groupWarnings, requireGroupSupport } from './group-checks.js'
 import { volumeProblems } from './problems.js'
 import { VolumeReconciler } from './reconciler.js'
-import { checkVolumeMounts, missingVolumeWarnings, requireManagersFor, volumeWarnings } from './service-checks.js'
+import {
+  checkVolumeMounts,
+  homeConstraintWarnings,
+  missingVolumeWarnings,
+  requireManagersFor,
+  volumeWarnings,
+} from './service-checks.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from './size-checks.js'
 import { checkStandbyMounts, standbyWarnings } from './standby-checks.js'
 import { recentFailovers, standbyProblems } from './standby-problems.js'
@@ -30,6 +36,7 @@ export const volumes: Feature<VolumeControl> = {
     serviceWarnings: (view, service) => [
       ...missingVolumeWarnings(view, service),
       ...volumeWarnings(view, service),
+      ...homeConstraintWarnings(view, service),
       ...groupWarnings(view, service),
       ...sizeWarnings(view, service),
       ...standbyWarnings(view, service),

@@ -1,6 +1,6 @@
 // What a deploy and `shoal status` say about the label shoal.group.
 
-import { type Node, type Service, type ServiceSpec, StepState } from '#proto'
+import { type Node, type Service, type ServiceSpec, StepState, type Volume } from '#proto'
 import { conflict, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { GROUP_LABEL, isSharedLabel, labelledGroup, VOLUME_GROUPS } from '../../common/volume-group.js'
@@ -25,6 +25,8 @@ import { type ServiceUse, VolumeIndex } from './volume-index.js'
 
 type Mounter = Pick<ServiceUse, 'service' | 'use'>
 type Labelled = Pick<VolumeUse, 'name' | 'labels'>
+
+const AGREEMENT_REMEDY = 'give all members the same value; until then the earlier one counts, or the larger size'
 
 const nameOf = ({ spec }: Pick<Service, 'spec'>): string => spec?.annotations?.name ?? ''
 const usesOf = (service: Service | null): readonly VolumeUse[] => (service ? volumeUses(sampleTask(service)) : [])
@@ -152,8 +154,16 @@ export function groupWarnings(view: ReadView, service: Service): string[] {
       `volume ${use.name} stays in group ${group}, and keeps the group's size, standby and backups: restore its label ${GROUP_LABEL}, or take it out with ${GROUP_LABEL}=none`,
     ]
   }
-  return [...usesOf(service).flatMap(ofUse), ...groupSuggestion(index, service)]
+  const differences = [...new Set(usesOf(service).flatMap(({ group }) => group || []))].flatMap((name) => {
+    const group = volumeObject(view, name)
+    const cause = group && memberDisagreement(index, group)
+    return cause ? `group ${name} ${cause}: ${AGREEMENT_REMEDY}` : []
+  })
+  return [...usesOf(service).flatMap(ofUse), ...differences, ...groupSuggestion(index, service)]
 }
+
+const memberDisagreement = (index: VolumeIndex, group: Volume): string | null =>
+  disagreement(index.memberServices(group).filter(({ use }) => use.group === volumeName(group)))
 
 function groupSuggestion(index: VolumeIndex, service: Service): string[] {
   const stack = stackOf(service.spec)
@@ -200,10 +210,8 @@ export const groupProblems: ProblemRule = (view) => {
   const disagreeing = view.list('volume').flatMap((group) => {
     if (!group.isGroup || isDeploying(stackOf(group.spec))) return []
     const name = volumeName(group)
-    const cause = disagreement(index.memberServices(group).filter(({ use }) => use.group === name))
-    return cause
-      ? [problem(name, { cause, remedy: 'give all members the same value; until then the earlier one counts' })]
-      : []
+    const cause = memberDisagreement(index, group)
+    return cause ? [problem(name, { cause, remedy: AGREEMENT_REMEDY })] : []
   })
   return [...pending, ...disagreeing]
 }

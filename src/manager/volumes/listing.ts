@@ -75,7 +75,7 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
             error: standbyObstacle(view, index, volume) ?? standbyStatus(view, volume)?.error ?? '',
           }
         : null,
-      lastBackupMs: lastBackupMs(view, homedName),
+      lastBackupMs: lastBackupMs(view, name) ?? lastBackupMs(view, homedName),
       services: serviceNames(index, own?.isGroup ? group!.members : [name]),
       replicas: (volume?.standby ? tasksOf(index, homedName) : [])
         .filter((task) => view.get('service', task.serviceId)?.spec?.mode?.replicated)

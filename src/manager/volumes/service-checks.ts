@@ -7,7 +7,7 @@ import { HOME_LABEL, VOLUME_HOMES, VOLUME_SIZE, VOLUME_STANDBY, type VolumeUse }
 import { hostnames } from './homes.js'
 import { findVolume } from './lookup.js'
 import { HomePolicy } from './policy.js'
-import { isSoleUser, sampleTask, volumeUses } from './uses.js'
+import { homeUses, isSoleUser, sampleTask, volumeUses } from './uses.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
 import { declaredWriters, requireManagersForWriters } from './writers.js'
 
@@ -140,4 +140,13 @@ function nameConflicts(view: ReadView, index: VolumeIndex, service: Service, use
   return [
     `volume ${name} has a plugin or driver options on ${hostnames(external)}, but is a local volume on ${hostnames(others)}: put the driver and options in the mount, or remove the volume where it is not wanted`,
   ]
+}
+
+/** The change is accepted, since the operator may be about to move the volume. */
+export function homeConstraintWarnings(view: ReadView, service: Service): string[] {
+  return homeUses(view, sampleTask(service)).flatMap((use) => {
+    const home = view.get('node', findVolume(view, use.name)?.home ?? '')
+    if (!home || isPerNode(service, use) || matchesConstraints(serviceConstraints(service), home)) return []
+    return `volume ${use.name} is on ${hostnames([home])}, which does not meet the service's constraints, so its tasks cannot start: change them, or run \`shoal volume move ${use.name} NODE\``
+  })
 }

@@ -196,9 +196,21 @@ class Volumes implements VolumeService {
     const { name = '', driver, inherited } = spec
     refuseGroup(this.#records.get(name), 'create')
     const member = this.#member(name)
+    if (!member && !this.#records.has(name)) this.#refuseOnStandby(name)
     if (member && (inherited || (driver || 'local') !== 'local'))
       throw conflict('volumeExists', `create ${name}: a volume with this name already exists`, { name })
     return member ?? this.#create(spec)
+  }
+
+  /** An empty volume of a member's name would keep the group from failing over to this host. */
+  #refuseOnStandby(name: string): void {
+    for (const { state, record } of this.copies.inactive())
+      if (state === 'standby' && Object.hasOwn(record.members ?? {}, name))
+        throw conflict(
+          'volumeElsewhere',
+          `create ${name}: this host has only the standby of its group ${record.name}: use the volume on its home, which \`shoal volume ls --cluster\` shows`,
+          { name },
+        )
   }
 
   async #create(spec: Parameters<VolumeService['create']>[0]): Promise<VolumeRecord> {

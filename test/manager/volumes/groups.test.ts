@@ -562,3 +562,18 @@ scripted('each member has its own writers', async (t, shop) => {
   t.deepEqual([await overlap('db', 'one'), await overlap('files', 'shared')], [1, 2])
   t.deepEqual(shop.groups(), { [GROUP]: ['shop_db', 'shop_files'] })
 })
+
+scripted('a change that the group cannot follow is accepted with a warning', async (t, shop) => {
+  await shop.start('db', SIZED, on('w1'))
+  await shop.start('files', SIZED)
+  t.regex(
+    await shop.put('files', { ...SIZED, 'shoal.size': '2G' }),
+    /"1G" on volume shop_db .* "2G" on volume shop_files/,
+  )
+  t.regex(
+    await shop.put('db', SIZED, on('w2')),
+    /shop_data\.group is on w1, which does not meet the service's constraints/,
+  )
+  await shop.put('files', NONE)
+  t.regex((await shop.beginMove('shop_files', shop.host('w2').nodeId)).conversion, /all of shop_data\.group leaves w1/)
+})

@@ -146,3 +146,15 @@ scenario('while a manager is older, nothing is stored, and readers get the same 
   await sim.until('it has failed over', () => carts(sim).lastFailover, 60_000)
   t.like(carts(sim), { protection: null, formerCopies: [] })
 })
+
+scenario('a home that is lost is failing over from the first sign on, and never manual', async (t, sim) => {
+  const { home } = pairOf(sim)
+  const seen = new Set<string>()
+  const timer = sim.clock.every(200, () => {
+    if (sim.leader() && carts(sim).home === home.nodeId) seen.add(shown(sim).Condition)
+  })
+  void home.powerOff(300_000)
+  await sim.until('it has failed over', () => sim.leader() && carts(sim).home !== home.nodeId, 120_000)
+  timer.cancel()
+  t.deepEqual([...seen], ['protected', 'failing over'])
+})
