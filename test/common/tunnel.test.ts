@@ -9,10 +9,12 @@ import { openTunnel, serviceDefinition, Tunnel } from '../../src/common/grpc/ind
 const CHUNK = Buffer.alloc(16 * 1024, 1)
 
 /** Returns the caller's end and the node's end of two joined tunnels. */
-async function joined(t: ExecutionContext): Promise<{ caller: Tunnel; node: Tunnel; manager: Tunnel }> {
+async function joined(t: ExecutionContext) {
   const server = new grpc.Server()
   const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', grpc.ServerCredentials.createInsecure())
-  const client = new grpc.Client(`127.0.0.1:${port}`, grpc.credentials.createInsecure(), { 'grpc.enable_http_proxy': 0 })
+  const client = new grpc.Client(`127.0.0.1:${port}`, grpc.credentials.createInsecure(), {
+    'grpc.enable_http_proxy': 0,
+  })
   t.teardown(() => {
     client.close()
     server.forceShutdown()
@@ -27,19 +29,21 @@ async function joined(t: ExecutionContext): Promise<{ caller: Tunnel; node: Tunn
   server.addService(serviceDefinition(Reach) as grpc.ServiceDefinition, { Open })
   const [caller, node] = [await openTunnel(client, {}), await openTunnel(client, {})]
   accepted[0]!.join(accepted[1]!)
-  return { caller, node, manager: accepted[1]! }
+  return { caller, node, manager: accepted[1]!, roundTrip: () => openTunnel(client, {}) }
 }
 
 const closed = (tunnel: Tunnel): Promise<unknown> => new Promise((resolve) => tunnel.once('close', resolve))
 
 test('a caller that reads late gets all that the node has sent before it closed', async (t) => {
-  const { caller, node, manager } = await joined(t)
+  const { caller, node, manager, roundTrip } = await joined(t)
   for (let i = 0; i < 8; i++) node.write(CHUNK)
   node.destroySoon()
   await Promise.all([closed(node), closed(manager)])
+  // Whatever the manager has sent has arrived by then.
+  await roundTrip()
   let bytes = 0
   caller.on('data', (chunk: Buffer) => (bytes += chunk.length))
-  await closed(caller)
+  if (!caller.closed) await closed(caller)
   t.deepEqual([bytes, caller.errored], [8 * CHUNK.length, null])
 })
 
