@@ -47,7 +47,7 @@ export async function runningReplicas(poller: Poller, name: string): Promise<Rep
 }
 
 /** The group that it is in, and the one that its label names. Their volumes stop together. */
-const groupsOf = ({ Group, Labels }: ClusterVolumeJson): string[] =>
+const groupsOf = ({ Group, Labels = {} }: ClusterVolumeJson): string[] =>
   [Group, labelledGroup(Labels)].flatMap((group) => group || [])
 
 /**

@@ -1,7 +1,6 @@
 import type { Service, Volume } from '#proto'
 import { failoverAfterMs, secondsText, timeText } from '../../common/index.js'
 import { malformedLabels } from '../../common/known-labels.js'
-import { CLAIM_AFTER_MS } from '../../common/volume-failover.js'
 import { desiredReplicas, hostnameOf, isLostNode, isWanted, lastBackupMs } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, volumeOutage } from '../problems/problem-key.js'
@@ -48,8 +47,9 @@ function pendingFailover(view: ReadView, volume: Volume): Unavailability | null 
   const standby = isLeased(volume) ? view.get('node', volume.standby?.nodeId ?? '') : null
   if (!standby || isLostNode(standby) || !isLostNode(view.get('node', volume.home))) return null
   const home = volume.homeHostname
+  const waitMs = failoverAfterMs(volume.spec?.annotations?.labels)
   return {
-    cause: `is on ${home}, which is down; it fails over to ${hostnameOf(standby)} ${secondsText(failoverAfterMs(volume.spec?.annotations?.labels) || CLAIM_AFTER_MS)} after the last renewal of its lease`,
+    cause: `is on ${home}, which is down; it fails over to ${hostnameOf(standby)} ${waitMs ? secondsText(waitMs) : 'a minute'} after the last renewal of its lease`,
     remedy: `wait for that; if it does not happen, ${home} still runs: check its shoald, or run \`shoal volume failover ${volumeName(volume)}\``,
   }
 }
