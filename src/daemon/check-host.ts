@@ -36,6 +36,7 @@ export async function checkThisHost(
   return checkHost({
     dataRoot: o.dataRoot,
     dns: o.dns,
+    mtu: o.mtu,
     packetRules: o.iptables,
     forwarding: o.ipForward,
     bridge: o.bridge && o.bridge !== 'none' ? o.bridge : defaultBridge(knownNetworkName(o.execRoot)),

@@ -95,7 +95,7 @@ export function validateOptions(o: DaemonOptions): string[] {
     if (!isBlock || Number(base.split('/')[1]) > size)
       mistakes.push(`default address pool ${base} of size ${size}: use base=10.10.0.0/16,size=24`)
   }
-  if (o.mtu !== 0 && (o.mtu < 68 || o.mtu > 65535)) mistakes.push(`mtu ${o.mtu}: use 68 to 65535, or 0 for the host's`)
+  if (o.mtu !== 0 && (o.mtu < 68 || o.mtu > 65535)) mistakes.push(`mtu ${o.mtu}: use 68 to 65535, or 0 for 1500`)
   attempt(() => checkLogDriver(o.logDriver, o.logOptions))
   if (o.tls) mistakes.push(...validateTls(o))
   if (o.group !== 'docker' && groupId(o.group) === null) mistakes.push(`group "${o.group}": there is no such group`)

@@ -10,6 +10,7 @@ import { checkEngines, readEngines } from './rules/engines.js'
 import { checkFirewall, readFirewall } from './rules/firewall.js'
 import { checkHaproxy, readHaproxy } from './rules/haproxy.js'
 import { checkKernel, readKernel } from './rules/kernel.js'
+import { checkMtu, readUplink } from './rules/mtu.js'
 import { checkPorts, type RequiredPort, readPorts } from './rules/ports.js'
 import { checkRestic, readRestic } from './rules/restic.js'
 import { checkSockets, readStaleSockets, type SocketMount } from './rules/sockets.js'
@@ -23,6 +24,8 @@ export interface CheckOptions {
   readonly forwarding: boolean
   /** The bridge of the default network. */
   readonly bridge: string
+  /** The setting `mtu`; 1500 if it is 0 or absent. */
+  readonly mtu?: number
   readonly ports: readonly RequiredPort[]
   /** The sockets that running containers mount. Absent without a running daemon, and then not checked. */
   readonly socketMounts?: readonly SocketMount[]
@@ -46,6 +49,7 @@ export async function checkHost(o: CheckOptions, reader: HostReader = createHost
       return checkFirewall(await readFirewall(reader, settings))
     },
     'name servers': async () => checkNameServers(readNameServers(reader, o.dns)),
+    mtu: async () => checkMtu(await readUplink(reader), o.mtu || 1500),
     clock: async () => {
       const [synchronised, manager] = await Promise.all([isSynchronised(reader), o.managerTime()])
       return checkClock({ nowMs: o.nowMs, builtMs: o.builtMs, isSynchronised: synchronised, manager })
