@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <nettle/hmac.h>
 #include <nettle/memops.h>
+#include <nettle/version.h>
 #include <stddef.h>
 #include <string.h>
 #include <sys/random.h>
@@ -41,7 +42,11 @@ static void compute_mac(const struct lease *lease, const struct datagram *d, uin
   struct hmac_sha256_ctx hmac;
   hmac_sha256_set_key(&hmac, KEY_SIZE, lease->key);
   hmac_sha256_update(&hmac, offsetof(struct datagram, mac), (const uint8_t *)d);
+#if NETTLE_VERSION_MAJOR >= 4
+  hmac_sha256_digest(&hmac, mac);
+#else
   hmac_sha256_digest(&hmac, SHA256_DIGEST_SIZE, mac);
+#endif
 }
 
 static void send_datagram(const struct lease *lease, struct datagram d, const struct sockaddr_in *to) {
