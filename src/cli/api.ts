@@ -1,6 +1,7 @@
 import { Agent, type AgentOptions, type IncomingMessage, request } from 'node:http'
 import { Duplex, type Readable } from 'node:stream'
 import { ApiError, type CallOptions, type EngineClient, type QueryValue } from '../common/engine-client.js'
+import { LOG_DRIVERS } from '../common/log-drivers.js'
 import { printable } from '../common/printable.js'
 import { readOptionalConfig } from './config-file.js'
 import { type Dialer, dialerFor, socketOf } from './dial.js'
@@ -205,13 +206,19 @@ export const withOwnCommands = (message: string): string =>
     'shoal ',
   )
 
+/** The daemon keeps Docker's exact text where clients compare it, so the command adds the remedy. */
+const withRemedy = (message: string): string =>
+  /no log driver named '.*' is registered$/.test(message)
+    ? `${message}: use ${LOG_DRIVERS.join(', ')} or an enabled plugin`
+    : message
+
 /** The error for a response with this status and body. */
 export function refusal(status: number, body: string, what: string): ApiError {
   const message = ((parsed(body) as { message?: string } | null)?.message ?? body).trim()
   return new ApiError(
     message === ''
       ? `request returned ${status} for ${what}`
-      : `Error response from daemon: ${withOwnCommands(message)}`,
+      : `Error response from daemon: ${withRemedy(withOwnCommands(message))}`,
     status,
   )
 }

@@ -205,7 +205,13 @@ export class Containers implements ContainerService {
     const container = this.#find(reference)
     if (!hasReadableLog(container))
       throw unimplemented('unreadableLog', 'configured logging driver does not support reading', { id: container.id })
-    if (container.record.pluginReadsLogs) return yield* this.ctx.logPlugins.read(container, query, signal)
+    const readFiles = (): AsyncGenerator<LogEntry> => this.#readLogFiles(container, query, signal)
+    yield* container.record.pluginReadsLogs
+      ? this.ctx.logPlugins.read(container, query, signal, readFiles)
+      : readFiles()
+  }
+
+  async *#readLogFiles(container: Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogEntry> {
     const isWriting = (): boolean => container.isRunning || container.record.status === 'restarting'
     yield* readLog(
       { path: container.logPath, maxFiles: maxLogFiles(container) },

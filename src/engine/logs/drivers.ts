@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { LOG_DRIVERS } from '../../common/log-drivers.js'
 import type { ShimLog } from '../../runtime/index.js'
 import type { Container } from '../container/container.js'
 import { fluentd } from './fluentd.js'
@@ -11,8 +12,7 @@ import { checkTag, expandTag } from './tag.js'
 /** Drivers whose lines go to a log server. */
 const FORWARDING: Readonly<Record<string, ForwardingDriver>> = { fluentd, gelf, journald, syslog }
 
-/** The built-in drivers. */
-export const LOG_DRIVERS: readonly string[] = [...Object.keys(FORWARDING), 'json-file', 'local', 'none'].sort()
+export { LOG_DRIVERS }
 
 /** Built into dockerd, and missing here. */
 const UNSUPPORTED = ['awslogs', 'etwlogs', 'gcplogs', 'logentries', 'splunk']
@@ -20,11 +20,9 @@ const UNSUPPORTED = ['awslogs', 'etwlogs', 'gcplogs', 'logentries', 'splunk']
 /** Whether the name can only be that of a plugin. */
 export const isPluginDriver = (driver: string): boolean => driver !== '' && !LOG_DRIVERS.includes(driver)
 
-/** @throws invalid */
+/** Client libraries compare the whole text. @throws invalid */
 export const refuseDriver = (driver: string): never =>
-  refuse(`logger: no log driver named '${driver}' is registered: use ${LOG_DRIVERS.join(', ')} or an enabled plugin`, {
-    driver,
-  })
+  refuse(`logger: no log driver named '${driver}' is registered`, { driver })
 
 const COMMON = ['labels', 'labels-regex', 'env', 'env-regex', 'tag', 'mode', 'max-buffer-size']
 const FILES = [...COMMON, 'max-file', 'max-size', 'compress']
@@ -66,6 +64,8 @@ export function checkLogDriver(driver: string, options: Options): void {
  */
 const LOCAL_MAX_SIZE_BYTES = 20 * 1024 ** 2
 const LOCAL_MAX_FILES = 5
+/** Beside a plugin that serves `logs`, the cache only has to keep the last lines. */
+const LAST_LINES_CACHE: Options = { 'cache-max-size': '1m', 'cache-max-file': '2' }
 const DEFAULT_BUFFER_BYTES = 1024 ** 2
 
 /** Whether the driver sends its lines to a log server or a plugin. */
@@ -132,11 +132,11 @@ export async function shimLog(container: Container, nativeDir: string): Promise<
   const { Type: driver = 'json-file', Config } = container.record.hostConfig.LogConfig ?? {}
   const options = Config ?? {}
   if (driver === 'none') return null
-  const rotation = files(driver, options)
+  const rotation = files(driver, container.record.pluginReadsLogs ? { ...LAST_LINES_CACHE, ...options } : options)
   const bufferBytes = options['max-buffer-size'] ? parseSize(options['max-buffer-size']) : DEFAULT_BUFFER_BYTES
   return {
     driver: 'json-file',
-    path: hasLocalLog(driver, options) && !container.record.pluginReadsLogs ? container.logPath : null,
+    path: hasLocalLog(driver, options) ? container.logPath : null,
     maxSizeBytes: rotation.maxSizeBytes,
     maxFiles: rotation.maxFiles,
     compressor: isCompressed(driver, rotation) ? join(nativeDir, 'shoal-compress') : null,

@@ -53,7 +53,7 @@ export class LogPlugins {
     if (isPluginDriver(driver)) await this.#find(driver)
   }
 
-  /** Before the shim is created: asks whether the plugin serves `logs`, or the shim has to write a local cache. */
+  /** Before the shim is created: asks whether the plugin serves `logs`, or the local cache does. */
   prepare(container: Container): Promise<void> {
     return this.#duringStart(container, async (plugin, signal) => {
       // Plugins keep their state by container id, so the last run's StopLogging has to come first.
@@ -90,8 +90,25 @@ export class LogPlugins {
     )
   }
 
-  /** Reads the log of a container whose plugin implements ReadLogs. */
-  async *read(container: Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogEntry> {
+  /**
+   * Reads the log of a container whose plugin implements ReadLogs. A plugin may delete its copy at StopLogging, as Loki's
+   * does, so the cache serves a stopped container of which the plugin has no line.
+   */
+  async *read(
+    container: Container,
+    query: LogQuery,
+    signal: AbortSignal,
+    readCache: () => AsyncGenerator<LogEntry>,
+  ): AsyncGenerator<LogEntry> {
+    let isEmpty = true
+    for await (const entry of this.#readPlugin(container, query, signal)) {
+      isEmpty = false
+      yield entry
+    }
+    if (isEmpty && !container.record.logStream) yield* readCache()
+  }
+
+  async *#readPlugin(container: Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogEntry> {
     const plugin = await this.#find(driverOf(container))
     await this.#stopping.get(container)
     if (container.record.logStream) return yield* readLogs(plugin, container, query, signal)

@@ -60,7 +60,7 @@ test('options of log servers are taken as dockerd has them', (t) => {
     ['fluentd', { 'fluentd-address': 'http://x' }, /invalid fluentd-address "http:\/\/x"/],
     ['fluentd', { 'fluentd-retry-wait': 'soon' }, /invalid duration "soon"/],
     ['fluentd', { 'syslog-address': 'x' }, /unknown log opt 'syslog-address' for fluentd log driver/],
-    ['splunk', {}, /no log driver named 'splunk' is registered/],
+    ['splunk', {}, /^logger: no log driver named 'splunk' is registered$/],
   ]
   for (const [driver, options, message] of bad) t.throws(() => checkLogDriver(driver, options), { message })
 })
