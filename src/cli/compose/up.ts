@@ -83,7 +83,9 @@ async function up(context: Context, services: readonly string[], f: UpFlags): Pr
     await Promise.all(
       [...ids].map(async ([name, id]) => {
         progress.report(`Container ${name}`, 'Waiting')
-        await states.until(id, (service) => conditionOf(project, service), signal)
+        const onRestart = (exitCode: number): void =>
+          progress.warn(`container ${name} exited (${exitCode}), and is restarted`)
+        await states.until(id, (service) => conditionOf(project, service), signal, onRestart)
         progress.report(`Container ${name}`, 'Healthy')
       }),
     )

@@ -36,6 +36,8 @@ export type Condition = 'service_healthy' | 'service_completed_successfully' | '
 
 /** How long a container without a health check must keep running, in ms. Docker Compose first looks after this time. */
 const MIN_RUN_MS = 500
+/** Without a timeout, how long a container may keep restarting, in ms. It may be waiting for a database's first start. */
+const RESTARTS_MAX_MS = 90_000
 
 /** Follows the states of a project's containers. The engine reports changes by events, so nothing is polled. */
 export class ContainerWatcher {
@@ -48,7 +50,7 @@ export class ContainerWatcher {
   constructor(
     readonly api: EngineClient,
     readonly project: string,
-    private readonly clock: Pick<Clock, 'sleep'> = systemClock,
+    private readonly clock: Pick<Clock, 'sleep' | 'monotonic'> = systemClock,
   ) {}
 
   /** Subscribes to the events. After this has resolved, none is missed. */
@@ -102,7 +104,9 @@ export class ContainerWatcher {
     id: string,
     condition: Condition | ((service: string) => Condition),
     signal?: AbortSignal,
+    onRestart: (exitCode: number) => void = () => {},
   ): Promise<void> {
+    const restarts = new Restarts(this.clock, onRestart)
     let changed = (): void => {}
     let hasChanged = false
     const wake = (): void => {
@@ -110,7 +114,9 @@ export class ContainerWatcher {
       changed()
     }
     const off = this.listen((e) => {
-      if (e.Actor.ID === id) wake()
+      if (e.Actor.ID !== id) return
+      if (e.Action === 'die') restarts.exited(Number(e.Actor.Attributes.exitCode))
+      wake()
     })
     this.#disconnectListeners.add(wake)
     try {
@@ -120,6 +126,16 @@ export class ContainerWatcher {
         const c = await this.inspect(id)
         const wanted = typeof condition === 'string' ? condition : condition(c.Config.Labels?.[LABEL.service] ?? '')
         const isMetNow = isMet(c, wanted)
+        if (wanted === 'running_or_healthy') {
+          const exitCode = restarts.lastExitCode(c)
+          // A short command that its policy repeats works as it is meant to.
+          if (exitCode === 0 && !hasHealthCheck(c)) return
+          if (!signal && !isMetNow && restarts.durationMs >= RESTARTS_MAX_MS)
+            throw new Exit(
+              1,
+              `container ${c.Name.slice(1)} keeps restarting, last with exit code ${exitCode}: see its logs, or wait longer with --wait-timeout`,
+            )
+        }
         if (isMetNow && (wanted !== 'running_or_healthy' || (await this.#keepsRunning(c)))) return
         if (signal?.aborted) {
           const state = isMetNow ? 'not running' : (c.State.Health?.Status ?? c.State.Status)
@@ -146,6 +162,36 @@ export class ContainerWatcher {
     return hasSucceeded || (later.Status === 'running' && later.StartedAt === State.StartedAt)
   }
 }
+
+/** The exits of one container during a wait. They come from events, since a start resets the exit code. */
+class Restarts {
+  /** From the first exit to the last. */
+  durationMs = 0
+  #firstMs: number | null = null
+  #exitCode: number | null = null
+  #reported: number | null = null
+
+  constructor(
+    private readonly clock: Pick<Clock, 'monotonic'>,
+    private readonly onRestart: (exitCode: number) => void,
+  ) {}
+
+  exited(exitCode: number): void {
+    this.#firstMs ??= this.clock.monotonic()
+    this.durationMs = this.clock.monotonic() - this.#firstMs
+    this.#exitCode = exitCode
+  }
+
+  /** For a container that has not ended for good. Null if no exit was seen. */
+  lastExitCode({ State }: InspectedContainer): number | null {
+    const exitCode = State.Status === 'restarting' ? State.ExitCode : this.#exitCode
+    if (exitCode && exitCode !== this.#reported) this.onRestart(exitCode)
+    this.#reported = exitCode
+    return exitCode
+  }
+}
+
+const hasHealthCheck = ({ State }: InspectedContainer): boolean => (State.Health?.Status ?? 'none') !== 'none'
 
 function isMet(c: InspectedContainer, condition: Condition): boolean {
   const name = c.Name.slice(1)
