@@ -136,7 +136,7 @@ export async function deployStack(
   specs: readonly ServiceSpec[],
   fields: Partial<DeployRequest> = {},
 ): Promise<Deployment> {
-  const id = `deployment${sim.next('deployment')}`.padEnd(25, 'x')
+  const id = fields.id ?? `deployment${sim.next('deployment')}`.padEnd(25, 'x')
   const services = specs.map((spec) => DeployedService.create({ spec }))
   const request = DeployRequest.create({
     id,

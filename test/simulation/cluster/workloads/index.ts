@@ -3,6 +3,7 @@ import { access } from './access.js'
 import { alerts } from './alerts.js'
 import { application } from './application.js'
 import { backups } from './backups.js'
+import { changingStack } from './changing-stack.js'
 import { failover } from './failover.js'
 import { faults } from './faults.js'
 import { gateway } from './gateway.js'
@@ -35,6 +36,7 @@ export const WORKLOADS: readonly Workload[] = [
   access,
   autoscaling,
   backups,
+  changingStack,
   failover,
   falseReports,
   faults,
