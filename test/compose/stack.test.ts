@@ -3,6 +3,8 @@ import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { serviceSpecFrom } from '../../src/api/convert/service.js'
 import type { ServiceSpecJson } from '../../src/api/convert/service-json.js'
+import { servicesWithHealth } from '../../src/cli/stack/queries.js'
+import { type ConditionReason, stateOfReason } from '../../src/common/service-condition.js'
 import {
   type Existing,
   inactiveProfileWarnings,
@@ -176,4 +178,21 @@ test('a dependency on an undefined service is ignored with a warning', (t) => {
   const p = stackOf('services: {a: {image: a, depends_on: [b, renamed]}, b: {image: a}}', {}, warnings)
   t.deepEqual(Object.keys(p.services.a!.depends_on!), ['b'])
   t.regex(warnings.join(), /services\.a\.depends_on.*undefined service "renamed"/)
+})
+
+test("the managers' condition decides whether an unchanged service is tried again, whatever its tasks show", async (t) => {
+  const { spec } = planStack(stackOf(FILE), none, find).services[0]!
+  const changes = async (reason: ConditionReason, ofTasks = reason) => {
+    const get = async (path: string, { condition }: { condition: string }) => {
+      t.is(path, '/services')
+      const Reason = condition === 'tasks' ? ofTasks : reason
+      return [{ ...service(spec), Condition: { State: stateOfReason(Reason), Reason, Message: Reason } }]
+    }
+    const existing = { ...none, ...(await servicesWithHealth({ get } as never, 's')) }
+    return planStack(stackOf(FILE), existing, find).services[0]!.changes
+  }
+  t.deepEqual(await changes('crash_loop'), ['failed before: crash_loop'])
+  t.deepEqual(await changes('starting'), [])
+  t.deepEqual(await changes('rolled_back', 'stable'), [])
+  t.deepEqual(await changes('rolled_back', 'task_failed'), ['failed before: task_failed'])
 })

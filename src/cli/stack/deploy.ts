@@ -8,7 +8,6 @@ import {
   inactiveProfileWarnings,
   networkName,
   planStack,
-  type Service,
   type StackPlan,
   serviceText,
   withDeployedVolumes,
@@ -33,7 +32,7 @@ import { labelWarnings, standbyWarnings } from './label-warnings.js'
 import { orphanWriterWarnings } from './orphan-writers.js'
 import { checkPermissions, plannedChanges, stackNetwork } from './permissions.js'
 import { checkDefinitions } from './preflight.js'
-import { stackFilter, tasksOf } from './queries.js'
+import { servicesWithHealth } from './queries.js'
 import { waitForPredecessors } from './removed-tasks.js'
 import { chooseFiles, type FileStep, fileLabel, finder } from './secrets-configs.js'
 import { followDeployment } from './wait.js'
@@ -149,9 +148,8 @@ const once = (warn: (text: string) => void): ((text: string) => void) => {
 }
 
 async function fetchExisting(api: Api, stack: string): Promise<Existing> {
-  const [services, tasks, networks] = await Promise.all([
-    api.get<Service[]>('/services', { filters: stackFilter(stack) }),
-    tasksOf(api, stack),
+  const [{ services, tasks }, networks] = await Promise.all([
+    servicesWithHealth(api, stack),
     api.get<Existing['networks']>('/networks'),
   ])
   return { services, tasks, networks }

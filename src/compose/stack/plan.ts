@@ -10,7 +10,7 @@ import { deployedSpec, modeName, type Service, type ServiceSpec, type Task } fro
 export interface Existing {
   readonly services: readonly Service[]
   readonly networks: readonly ExistingNetwork[]
-  /** Only the tasks of each service's newest specification. */
+  /** Only the tasks of each service's newest specification. Not needed for services that have a `Condition`. */
   readonly tasks: readonly Task[]
 }
 
@@ -53,15 +53,11 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
     const kept = { ...spec, TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: force } }
     const changes = differences(deployedSpec(old), spec, names)
     if (isRebuilt) changes.push('Image rebuilt')
-    const { is, why } = stateOf(
-      old,
-      existing.tasks.filter((t) => t.ServiceID === old.ID),
-      false,
-    )
+    const failure = failureOf(old, existing.tasks)
     // A service that has failed is tried again, also if the changes alone would not replace its tasks.
     const keepsTasks = differences({ ...spec, TaskTemplate: old.Spec.TaskTemplate }, spec, names).length === 0
-    const isRetried = is === 'failed' && keepsTasks && !isRebuilt
-    if (isRetried) changes.push(`failed before: ${why}`)
+    const isRetried = failure !== null && keepsTasks && !isRebuilt
+    if (isRetried) changes.push(`failed before: ${failure}`)
     if (changes.length > 0)
       return { service, do: 'update', spec: isRebuilt || isRetried ? forceUpdate(kept) : kept, old, changes }
     return { service, do: 'keep', spec: kept, old, changes }
@@ -75,6 +71,18 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
     services,
     orphans: existing.services.filter((s) => !declared.has(s.Spec.Name)),
   }
+}
+
+/** Null unless the service has failed. The managers decide that, except those that serve no conditions. */
+function failureOf(service: Service, tasks: readonly Task[]): string | null {
+  const { Condition } = service
+  if (Condition) return Condition.State === 'failed' ? Condition.Message : null
+  const { is, why } = stateOf(
+    service,
+    tasks.filter((t) => t.ServiceID === service.ID),
+    false,
+  )
+  return is === 'failed' ? why : null
 }
 
 /** A warning for each service that `--prune` keeps although its profile is not active. */

@@ -1,3 +1,5 @@
+// For dockerd and Shoal before 0.3.0, which serve no conditions. New rules go into the managers.
+import { activityText, CRASH_LOOP_FAILURES } from '../../common/service-condition.js'
 import { isJob, type Service, type Task } from './types.js'
 
 /** How far a service has got. "stopped": by `service stop`. */
@@ -26,18 +28,7 @@ interface Slot {
   readonly isOutdated: boolean
 }
 
-/** After this many failures in a row a task is expected to fail again. */
-const ATTEMPTS = 3
 const ENDED = ['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned']
-const ACTIVITIES: Readonly<Record<string, string>> = {
-  new: 'waiting for IP addresses',
-  pending: 'waiting for the scheduler',
-  assigned: 'waiting for the node',
-  accepted: 'waiting for secrets or configs',
-  preparing: 'pulling the image and creating the container',
-  ready: 'waiting for the restart delay, or for the previous task to stop',
-  starting: 'starting, or waiting for the health check',
-}
 
 /** Whether the task is in a terminal state. */
 export const hasEnded = (t: Pick<Task, 'Status'>): boolean => ENDED.includes(t.Status.State)
@@ -105,7 +96,7 @@ export function stateOf(s: Service, upToDate: readonly Task[], isNew = true, out
   if (!isUpdating || s.Spec.UpdateConfig?.FailureAction === 'continue')
     for (const { slot, exited } of exits) {
       const isOver = !slot.isOutdated && !slot.tasks.some(isActive) && exited.at(-1) === slot.tasks.at(-1)
-      if (isOver || exited.length >= ATTEMPTS)
+      if (isOver || exited.length >= CRASH_LOOP_FAILURES)
         return state('failed', done, { failure: isOver ? 'task' : 'crash-loop', why: errorOf(exited.at(-1)!) })
     }
   const pending = tasks.find((t) => isActive(t) && ['new', 'pending'].includes(t.Status.State) && t.Status.Err)
@@ -151,10 +142,7 @@ function slotsOf(s: Service, upToDate: readonly Task[], outdated: readonly Task[
 }
 
 function activityOf(tasks: readonly Task[]): string {
-  return Object.entries(ACTIVITIES)
-    .flatMap(([state, text]) => {
-      const count = tasks.filter((t) => isActive(t) && t.Status.State === state).length
-      return count === 0 ? [] : `${count} ${count === 1 ? 'task is' : 'tasks are'} ${text}`
-    })
-    .join('; ')
+  const counts: Record<string, number> = {}
+  for (const { Status } of tasks.filter(isActive)) counts[Status.State] = (counts[Status.State] ?? 0) + 1
+  return activityText(counts)
 }

@@ -1,4 +1,5 @@
 import { SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
+import type { ConditionJson } from '../../common/service-condition.js'
 
 /** The labels in which `docker stack` records a service's stack and requested image. */
 export const STACK = { namespace: 'com.docker.stack.namespace', image: 'com.docker.stack.image' } as const
@@ -42,6 +43,8 @@ export interface Service {
   /** Only of autoscaled services, whose `Spec` shows the autoscaler's count. */
   readonly Autoscale?: { readonly SpecReplicas: number }
   readonly UpdateStatus?: { readonly State?: string; readonly Message?: string }
+  /** If it was asked for. dockerd and Shoal before 0.3.0 serve none. */
+  readonly Condition?: ConditionJson
   /** What `service stop` has stopped: everything, or these slots or node ids. Only Shoal's engines have it. */
   readonly Halt?: { readonly All: boolean; readonly Places: readonly string[] }
   /** `Imported`: the job has completed in the cluster that it was imported from, and has no tasks. */
