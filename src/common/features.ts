@@ -57,6 +57,7 @@ const SINCE_0_4_0: readonly string[] = [
   'volume-protection',
   'former-copies',
   'failover-after',
+  'file-numbers',
   'extended-units',
   'volume-files',
 ]

@@ -27,11 +27,16 @@ export function registerSecretConfigVersions(app: FastifyInstance, m: ApiModules
       payloadOf(kind, (await m.cluster.control().get({ kind: wire, reference })).object)
     const changed = async (
       request: FastifyRequest<P>,
-      spec: AnySpec,
+      data: Uint8Array,
       rollback: boolean,
       toNumber: number,
     ): Promise<object> => {
       const p = await present(request.params.id)
+      // The id alone does not show whether NAME.vN or NAME@N was asked for.
+      const fields = { data, annotations: { name: request.params.id, labels: {} } }
+      const spec = AnySpec.create(
+        kind === 'secret' ? { secret: SecretSpec.create(fields) } : { config: ConfigSpec.create(fields) },
+      )
       const q = { version: String(p.meta?.version?.index ?? 0) }
       const done = await m.cluster
         .control()
@@ -67,11 +72,10 @@ export function registerSecretConfigVersions(app: FastifyInstance, m: ApiModules
     })
     app.post<P>(`/shoal/${kind}s/:id/update`, async (request) => {
       const data = payload(object<{ Data?: string }>(request.body, { Data: 'string' }, kind).Data, kind)
-      const spec = kind === 'secret' ? { secret: SecretSpec.create({ data }) } : { config: ConfigSpec.create({ data }) }
-      return changed(request, AnySpec.create(spec), false, 0)
+      return changed(request, data, false, 0)
     })
     app.post<P>(`/shoal/${kind}s/:id/rollback`, async (request) =>
-      changed(request, AnySpec.create(), true, int(request.query as Query, 'to', 0) ?? 0),
+      changed(request, new Uint8Array(), true, int(request.query as Query, 'to', 0) ?? 0),
     )
   }
 }

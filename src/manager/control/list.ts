@@ -1,12 +1,13 @@
 import { type ListFilter, NodeAvailability, NodeRole, NodeState, type Task, TaskState } from '#proto'
 import { filterInSteps, invalid, type Steps } from '../../common/index.js'
 import {
-  findVersion,
   isHidden,
   lookUp,
+  namesWithPrefix,
   type Payload,
   type PayloadKind,
   payloadReferences,
+  resolveVersion,
   retainedSpecs,
   taskName,
   versionsOf,
@@ -188,10 +189,10 @@ export function listObjects<K extends Kind>(
 /** Clients find a secret's id by a list with its name as filter. So NAME@N and NAME.vN are listed under that name. */
 function namedVersions(view: ReadView, kind: PayloadKind, filters: readonly ListFilter[]): Payload[] {
   const names = new Set(filters.flatMap((f) => (f.key === 'name' || f.key === 'names' ? f.values : [])))
-  return [...names].flatMap((name) => {
-    const found = view.byName(kind, name)?.replaced === '' ? null : findVersion(view, kind, name)
-    return found ? renamedPayload(found, name, '') : []
-  })
+  const isObject = (name: string): boolean => view.byName(kind, name)?.replaced === ''
+  const found = new Map<string, Payload | null>([...names].flatMap((name) => [...namesWithPrefix(view, kind, name)]))
+  for (const name of names) if (!isObject(name)) found.set(name, resolveVersion(view, kind, name))
+  return [...found].flatMap(([name, version]) => (version && !isObject(name) ? renamedPayload(version, name, '') : []))
 }
 
 /** Tasks of one service or node are found without walking through all tasks. */

@@ -2,8 +2,11 @@ import { Config, type ConfigSpec, Secret, type SecretSpec, type Service, type Se
 import { labelReference, TLS_LABEL } from '../../common/domain-labels.js'
 import { newObjectId } from '../../common/index.js'
 import {
+  deployedFileNumber,
   equal,
+  FILE_NUMBERS,
   findVersion,
+  managersSupport,
   mapReferences,
   type Payload,
   type PayloadKind,
@@ -12,7 +15,7 @@ import {
   payloadReferences,
   refused,
   retainedSpecs,
-  siblingsOf,
+  siblingNumbers,
   splitVersion,
   stackOf,
   supersededBy,
@@ -55,7 +58,7 @@ export function updateValue(
   }
   const version =
     'data' in next
-      ? newVersion(tx, kind, present, { ...present.spec!, data: next.data })
+      ? { ...newVersion(tx, kind, present, { ...present.spec!, data: next.data }), fileNumber: present.fileNumber }
       : rollbackTarget(kind, name, present, versions, next.toNumber)
   makeCurrent(tx, kind, present, { ...version, isDeployed: false })
   const { warnings } = updateUsers(tx, kind, tx.get(kind, version.id)!, replaced, author)
@@ -74,7 +77,9 @@ export function deployValue(tx: Transaction, kind: PayloadKind, spec: SecretSpec
     (v) => Buffer.from(spec.data).equals(v.spec!.data) && equal(content(v.spec!), content(spec)),
   )
   const version = same ?? newVersion(tx, kind, present, spec)
-  if (version !== present) makeCurrent(tx, kind, present, { ...version, isDeployed: true })
+  if (version === present) return version.id
+  const fileNumber = managersSupport(tx, FILE_NUMBERS) ? deployedFileNumber(tx, kind, version) : 0
+  makeCurrent(tx, kind, present, { ...version, isDeployed: true, fileNumber })
   return version.id
 }
 
@@ -88,11 +93,7 @@ function newVersion(
   const id = newObjectId()
   const version = kind === 'secret' ? Secret.create({ id, spec: spec as SecretSpec }) : Config.create({ id, spec })
   const name = payloadName(present ?? version)
-  const siblings = splitVersion(name).number === 0 ? siblingsOf(tx, kind, version) : []
-  const numbers = [
-    ...versionsOf(tx, kind, name).map(versionNumber),
-    ...siblings.map((p) => splitVersion(payloadName(p)).number),
-  ]
+  const numbers = [...versionsOf(tx, kind, name).map(versionNumber), ...siblingNumbers(tx, kind, version)]
   return { ...version, number: Math.max(0, ...numbers) + 1 }
 }
 
@@ -110,10 +111,13 @@ export function updateUsers(
   current: Payload,
   replaced: ServiceUpdater,
   author: string,
-  exceptStack?: string,
+  {
+    exceptStack,
+    superseded = supersededBy(tx, kind, current),
+  }: { exceptStack?: string; superseded?: readonly Payload[] } = {},
 ): { readonly count: number; readonly warnings: string[] } {
   const name = payloadName(current)
-  const others = supersededBy(tx, kind, current).filter((v) => v.id !== current.id)
+  const others = superseded.filter((v) => v.id !== current.id)
   const otherIds = new Set(others.map((v) => v.id))
   // A reference to NAME@N asks for that version.
   const toCurrent = (r: PayloadReference): PayloadReference =>
@@ -208,7 +212,10 @@ export function removeOutdatedPayloads(tx: Transaction, stack: string): void {
       const base = splitVersion(name)
       const successor = base.number > 0 && !present.isDeployed ? tx.byName(kind, base.name) : null
       const isSuperseded = successor && stackOf(successor.spec) === stack && versionNumber(successor) > base.number
-      return isSuperseded ? [versionsOf(tx, kind, name)] : expiredVersions(tx, kind, name)
+      // Without the object, its name would mean another value for as long as that version is kept.
+      return isSuperseded && !findVersion(tx, kind, name)
+        ? [versionsOf(tx, kind, name)]
+        : expiredVersions(tx, kind, name)
     })
     removeUnneeded(tx, kind, outdated)
   }
@@ -230,7 +237,7 @@ const versionIdsInLabels = (tx: Transaction, spec: ServiceSpec, kind: PayloadKin
   namesInLabels(spec, kind).flatMap((reference) => {
     const value = tx.byName(kind, reference) ? null : findVersion(tx, kind, reference)
     const { name, number } = splitVersion(reference)
-    return value ? [value.id, findVersion(tx, kind, `${name}@${number}`)!.id] : []
+    return value ? [value.id, (findVersion(tx, kind, `${name}@${number}`) ?? value).id] : []
   })
 
 const expiredVersions = (tx: Transaction, kind: PayloadKind, name: string): Payload[][] =>

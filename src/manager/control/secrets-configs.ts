@@ -5,6 +5,7 @@ import type { Admission } from '../feature/index.js'
 import { badSpec, checkSize, objectNotFound, payloadName, stackOf, versionsOf } from '../objects/index.js'
 import { authorizeObject, authorizePayloadUpdate, authorizeSpec } from '../stack-policy/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
+import { isEarlierContent, updateEarlierContent } from './earlier-contents.js'
 import {
   checkUnused,
   deployValue,
@@ -71,7 +72,8 @@ export class PayloadControl {
     if (isRenewal) authorizePayloadUpdate(tx, caller, kind, present.id)
     const id = deployValue(tx, kind, spec)
     if (id === present?.id) return id
-    if (isRenewal) updateUsers(tx, kind, tx.get(kind, id)!, this.replaced, caller?.user ?? '', stackOf(spec))
+    if (isRenewal)
+      updateUsers(tx, kind, tx.get(kind, id)!, this.replaced, caller?.user ?? '', { exceptStack: stackOf(spec) })
     this.#admit(tx, id)
     return id
   }
@@ -117,7 +119,11 @@ export class PayloadControl {
     await this.store.update((tx) => {
       if (!tx.get(kind, request.id)) throw objectNotFound(kind, request.id)
       authorizePayloadUpdate(tx, caller, kind, request.id)
-      done = updateValue(
+      const reference = request.spec?.[kind]?.annotations?.name ?? ''
+      const update = isEarlierContent(tx, kind, request.id, reference)
+        ? updateEarlierContent.bind(null, reference)
+        : updateValue
+      done = update(
         tx,
         kind,
         request.id,

@@ -1,7 +1,7 @@
 import { invalid } from '../../common/index.js'
 import type { Kind, ReadView, Tables } from '../store/index.js'
 import { objectNotFound } from './errors.js'
-import { findVersion } from './payloads.js'
+import { resolveVersion } from './version-names.js'
 
 /** Whether the object was removed and only waits for its tasks to end. Users do not see it any more. */
 export const isHidden = (kind: Kind, object: Tables[Kind]): boolean =>
@@ -32,7 +32,7 @@ export function lookUp<K extends Kind>(view: ReadView, kind: K, reference: strin
   } else {
     const named = view.byName(kind as Exclude<K, 'task'>, reference)
     if (named && seen(named)) return named
-    const version = kind === 'secret' || kind === 'config' ? findVersion(view, kind, reference) : null
+    const version = kind === 'secret' || kind === 'config' ? resolveVersion(view, kind, reference) : null
     if (version) return version as Tables[K]
   }
   const prefixed = view.byIdPrefix(kind, reference, 20).filter(seen)

@@ -44,22 +44,8 @@ export function supersededBy(view: ReadView, kind: PayloadKind, payload: Payload
   const versions = versionsOf(view, kind, payloadName(payload))
   const isUsed = ({ id }: Payload): boolean =>
     (kind === 'secret' ? view.servicesUsingSecret(id) : view.servicesUsingConfig(id)).length > 0
-  return versions.some(isUsed) ? versions : [...versions, ...siblingsOf(view, kind, payload)]
-}
-
-/** Resolves NAME@N, and NAME.vN of a stack. The latter follows `secret update` until the next deploy changes the file. */
-export function findVersion(view: ReadView, kind: PayloadKind, reference: string): Payload | null {
-  const { name, number } = splitVersion(reference)
-  const versions = number === 0 ? [] : versionsOf(view, kind, name)
-  const found = versions.find((v) => versionNumber(v) === number) ?? null
-  if (!found || reference.includes('@')) return found
-  if (stackOf(found.spec) === '') return null
-  const later = versions.slice(versions.indexOf(found) + 1)
-  const nextDeployed = later.findIndex((v) => v.isDeployed)
-  const values = [found, ...(nextDeployed < 0 ? later : later.slice(0, nextDeployed))]
-  // A version is written when it is replaced, so the one that was written last was current last.
-  const writtenAt = (v: Payload): number => v.meta?.version?.index ?? 0
-  return values.find((v) => v.replaced === '') ?? values.sort((a, b) => writtenAt(a) - writtenAt(b)).at(-1)!
+  const isSeparate = payload.fileNumber > 0 && splitVersion(payloadName(payload)).number > 0
+  return isSeparate || versions.some(isUsed) ? versions : [...versions, ...siblingsOf(view, kind, payload)]
 }
 
 /** The versions that a specification mounts, or pins for the gateway's labels. */

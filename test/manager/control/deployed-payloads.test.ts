@@ -29,7 +29,14 @@ async function setUp() {
     idOf,
     put: (text: string) => store.update((tx) => configs.putIn(tx, file(text), null)),
     update: async (name: string, text: string) =>
-      lab.update(KIND_CONFIG, await idOf(name), { config: file(text) }, { newData: true }),
+      lab.update(KIND_CONFIG, await idOf(name), { config: file(text, name) }, { newData: true }),
+    rollBack: async (name: string) =>
+      lab.update(KIND_CONFIG, await idOf(name), { config: file('', name) }, { newData: true, rollback: true }),
+    textOf: async (name: string) => Buffer.from((await lab.get(KIND_CONFIG, name)).config!.spec!.data).toString(),
+    listed: async (name: string) =>
+      (
+        await lab.control.list(ListRequest.create({ kind: KIND_CONFIG, filters: [{ key: 'name', values: [name] }] }))
+      ).objects.map(({ config }) => `${config!.spec!.annotations!.name}=${Buffer.from(config!.spec!.data)}`),
     cleanUp: () => store.update((tx) => removeOutdatedPayloads(tx, 'shop')),
     names: () =>
       store
@@ -136,4 +143,71 @@ test("a gateway's label with NAME.vN follows updates and not deploys, and keeps 
   t.like(served(), { page: 'three' })
   for (const name of ['shop_page', 'shop_page@2', 'shop_page@3'])
     await t.throwsAsync(lab.remove(KIND_CONFIG, await idOf(name)), { message: /in use by .* shop_web/ })
+})
+
+test('NAME.vN is never a value that was rolled back in place of that content of the file', async (t) => {
+  const { put, update, rollBack, textOf, listed } = await setUp()
+  for (const text of ['one', 'two']) await put(text)
+  await update('shop_page.v2', 'withdrawn')
+  await rollBack('shop_page.v2')
+  await put('three')
+  t.deepEqual(await Promise.all(['.v2', '.v3', '.v4', '@3'].map((n) => textOf(`shop_page${n}`))), [
+    'two',
+    'three',
+    'three',
+    'withdrawn',
+  ])
+  t.deepEqual(await listed('shop_page.v'), ['shop_page.v2=two', 'shop_page.v3=three'])
+  t.deepEqual(await listed('shop_page.v3'), ['shop_page.v3=three'])
+  t.deepEqual(await listed('shop_'), ['shop_page=three'])
+})
+
+test('a NAME.vN with two meanings is refused, unless a service mounts it under that name', async (t) => {
+  const { lab, put, update, textOf, listed, idOf } = await setUp()
+  await put('one')
+  await update('shop_page', 'by hand')
+  await put('two')
+  await lab.service(mounting(await idOf('shop_page.v3'), 'shop_page.v3'))
+  await put('three')
+  const message = /shop_page\.v2 is ambiguous.* use shop_page@3 for content 2 of the stack's file, or shop_page@2/
+  await t.throwsAsync(textOf('shop_page.v2'), { message })
+  await t.throwsAsync(listed('shop_page.v2'), { message })
+  t.is(await textOf('shop_page.v3'), 'two')
+})
+
+test('a deploy that undoes an update counts as a content of the file', async (t) => {
+  const { put, update, textOf } = await setUp()
+  await put('one')
+  await update('shop_page', 'by hand')
+  for (const text of ['one', 'two', 'three']) await put(text)
+  t.deepEqual([await textOf('shop_page.v3'), await textOf('shop_page.v4')], ['two', 'three'])
+})
+
+test('versions without file numbers keep their names', async (t) => {
+  const { lab, put, update, textOf } = await setUp()
+  await put('one')
+  await update('shop_page', 'by hand')
+  await lab.store.update((tx) => {
+    for (const config of tx.list('config')) tx.update('config', { ...config, fileNumber: 0 })
+  })
+  for (const text of ['two', 'three']) await put(text)
+  t.deepEqual(await Promise.all([2, 3, 4].map((n) => textOf(`shop_page.v${n}`))), ['by hand', 'two', 'three'])
+})
+
+test('an update of an earlier content reaches only the services that mount it', async (t) => {
+  const { lab, put, update, rollBack, textOf, cleanUp } = await setUp()
+  await put('one')
+  const side = await lab.service({ ...mounting(await put('two'), 'shop_page.v2'), annotations: named('side') })
+  const web = await lab.service(mounting(await put('three')))
+  const mounted = ({ id }: typeof web) =>
+    textOf(lab.store.view().get('service', id)!.spec!.task!.container!.configs[0]!.configId)
+  await t.throwsAsync(update('shop_page@2', 'other'), { message: /is an earlier version of shop_page/ })
+  await update('shop_page.v2', 'other')
+  t.deepEqual([await mounted(side), await mounted(web), await textOf('shop_page')], ['other', 'three', 'three'])
+  await rollBack('shop_page.v2')
+  t.is(await mounted(side), 'two')
+  await lab.store.update((tx) => tx.remove('service', side.id))
+  await update('shop_page.v2', 'unused')
+  await cleanUp()
+  t.deepEqual([await mounted(web), await textOf('shop_page.v2')], ['three', 'unused'])
 })
