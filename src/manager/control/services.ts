@@ -30,6 +30,7 @@ import {
   badSpec,
   checkUnlessStored,
   clusterMs,
+  crashLoopsOf,
   equal,
   hasStableSpec,
   hasUnstableSpec,
@@ -47,7 +48,6 @@ import {
   withStableSpec,
 } from '../objects/index.js'
 import { beginRun, isDirty, missingDependencies, newIteration } from '../orchestrator/index.js'
-import { isInCrashLoop } from '../placement/crash-loop.js'
 import { checkQuotas } from '../quotas/index.js'
 import { registryOf } from '../registries/index.js'
 import { authorizeObject, authorizeService, authorizeSpec, isRestricted } from '../stack-policy/index.js'
@@ -144,7 +144,7 @@ export class ServiceControl {
     }
     const name = service.spec?.annotations?.name
     if (request.toStable && hasStableSpec(service)) {
-      if (!tx.tasksOfService(service.id).some((task) => isInCrashLoop(task, clusterMs(tx.now))))
+      if (crashLoopsOf(tx.tasksOfService(service.id), clusterMs(tx.now)).length === 0)
         return [`service ${name} already has its stable spec`]
       throw refused(
         'stableSpecFails',

@@ -17,13 +17,13 @@ import {
   stateOf,
   usesIngress,
 } from '../objects/index.js'
-import { earlierExits } from '../placement/crash-loop.js'
 import { Explanation, filtersFor } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/node-info.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import { chooseNode } from '../scheduler/volume-constraints.js'
 import type { ReadView } from '../store/contract.js'
 import { type VolumeConstraint, VolumePlacement } from '../volumes/placement.js'
+import { earlierExits } from './earlier-exits.js'
 import { PlacementExplainer } from './explain-placement.js'
 import { type ExplainedSlots, explainedSlots } from './explained-slots.js'
 

@@ -1,5 +1,6 @@
 export * from './backup-jobs.js'
 export * from './constraints.js'
+export * from './crash-loop.js'
 export * from './data-path.js'
 export * from './disruption-budget.js'
 export * from './equal.js'

@@ -3,12 +3,12 @@ import type { Steps } from '../../common/index.js'
 import {
   activityText,
   type ConditionReason,
-  CRASH_LOOP_FAILURES,
   type ServiceCondition,
   stateOfReason,
 } from '../../common/service-condition.js'
 import type { ReadView } from '../store/index.js'
 import { matchesConstraints, serviceConstraints } from './constraints.js'
+import { failuresInRow, isCrashLoop } from './crash-loop.js'
 import { TIMED_OUT_MESSAGE } from './job-timeout.js'
 import { isDirty } from './outdated-task.js'
 import { desiredReplicas } from './replicas.js'
@@ -26,8 +26,8 @@ import {
 } from './task.js'
 import {
   errorOf,
-  failuresInRow,
   hasEndedByItself,
+  isFromEarlierBoot,
   isReady,
   isRunning,
   isStable,
@@ -204,7 +204,7 @@ class SlotSummary {
     // A task is shut down in the same transaction that creates its replacement.
     if (isLastAttempt && !slot.some(isWanted) && this.#isCurrent(newest))
       this.failure = ['task_failed', error || errorOf(newest) || 'its task was stopped, and is not restarted']
-    else if (failures >= CRASH_LOOP_FAILURES) this.failure ??= ['crash_loop', error || `${failures} tasks have ended`]
+    else if (isCrashLoop(failures)) this.failure ??= ['crash_loop', error || `${failures} tasks have ended`]
     if (!next?.status) return
     const { state, err } = next.status
     const name = STATE_NAMES.get(state)!
@@ -221,7 +221,8 @@ class SlotSummary {
   }
 
   #isLost(task: Task): boolean {
-    return isLostNode(this.view.get('node', task.nodeId))
+    const node = this.view.get('node', task.nodeId)
+    return isLostNode(node) || isFromEarlierBoot(task, node)
   }
 
   /** A job is not run again for a new value of a secret, so its iteration alone says which tasks count. */

@@ -1,14 +1,8 @@
 // Whether a task works, from what its status records (docs/internals/orchestration.md, "Task health").
 
 import { type Node, type Task, TaskEndReason, TaskReadiness, TaskState, type TaskStatus } from '#proto'
-import { LIFETIME_MAX_MS } from '../../common/crash-loop.js'
-import { CRASH_LOOP_FAILURES } from '../../common/service-condition.js'
 import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
-import { createdMs, ENFORCER_MESSAGE, isTerminal, isWanted, stateOf, statusMs } from './task.js'
-import { NANOS_PER_MS } from './time.js'
-
-/** Commands would wait too long for the replacement of a task that has lived longer than this, in ms. */
-const SHORT_LIFETIME_MS = 60_000
+import { ENFORCER_MESSAGE, isTerminal, isWanted, stateOf } from './task.js'
 
 /** Whether the task runs, and is meant to. */
 export const isRunning = (task: Task): boolean => isWanted(task) && stateOf(task) === TaskState.TASK_RUNNING
@@ -73,28 +67,6 @@ export function hasEndedByItself(task: Task): boolean {
 /** The same, except for an exit with status 0. */
 export const hasFailedByItself = (task: Task): boolean =>
   hasEndedByItself(task) && stateOf(task) !== TaskState.TASK_COMPLETE
-
-/**
- * How many tasks of its slot have ended by themselves in a row, up to this one. A reboot neither counts nor resets the
- * count. A service's task that has lived long resets it.
- */
-export function failuresInRow(task: Task): number {
-  const isLongLived = task.jobIteration === null && isStable(task) && statusMs(task) - createdMs(task) > LIFETIME_MAX_MS
-  if (isLongLived || task.replace !== null) return 0
-  if (hasEndedByItself(task)) return task.earlierFailures + 1
-  return endReason(task) === TaskEndReason.END_HOST_DOWN ? task.earlierFailures : 0
-}
-
-/**
- * How long the task's replacement has to run to be stable, in ms, if the slot's tasks keep failing soon after their
- * monitor period; otherwise 0.
- */
-export function recoveryMs(task: Task): number {
-  if (!hasFailedByItself(task) || failuresInRow(task) < CRASH_LOOP_FAILURES) return 0
-  if (!isStable(task)) return Math.min((task.monitor ?? 0) / NANOS_PER_MS, 2 * SHORT_LIFETIME_MS)
-  const lifetimeMs = statusMs(task) - createdMs(task)
-  return lifetimeMs <= SHORT_LIFETIME_MS ? 2 * lifetimeMs : 0
-}
 
 /** The error of a task that has ended, for messages. */
 export const errorOf = (task: Task): string =>

@@ -1,12 +1,12 @@
 import type { Cluster, Service, Task, Timestamp } from '#proto'
 import { Annotations, Endpoint, Meta, TaskState, TaskStatus, Task as TaskType } from '#proto'
 import type { Rng } from '../../common/index.js'
-import { CRASH_LOOP_FAILURES } from '../../common/service-condition.js'
 import { isEquivalent } from '../../common/spec-normal-form.js'
 import {
   addMs,
   clusterMs,
   failuresInRow,
+  isCrashLoop,
   isJob,
   isStable,
   monitorMsOf,
@@ -87,7 +87,7 @@ export function asOfTask(service: Service, task: Task): Service {
 
 /** A forced update does not end a crash loop: its task has to last as long as the one before it had to (`recoveryMs`). */
 export function withRecoveryOf(previous: Task | undefined, task: Task): Task {
-  if (!previous || previous.earlierFailures < CRASH_LOOP_FAILURES || isStable(previous)) return task
+  if (!previous || !isCrashLoop(previous.earlierFailures) || isStable(previous)) return task
   const { monitor, earlierFailures, spec } = previous
   const forceUpdate = task.spec?.forceUpdate
   const isForced = spec?.forceUpdate !== forceUpdate && isEquivalent({ ...spec, forceUpdate }, task.spec)

@@ -1,10 +1,11 @@
 import { type Node, NodeState, type Service, type Task } from '#proto'
 import { type Clock, forEachInSteps, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { CRASH_LOOP_FAILURES, MONITOR_MAX_MS } from '../../common/service-condition.js'
+import { MONITOR_MAX_MS } from '../../common/service-condition.js'
 import {
   clusterMs,
   hasFeature,
+  isCrashLoop,
   isDirty,
   isManager,
   isPaused,
@@ -113,8 +114,7 @@ export class StabilityTracker {
     }
     const taskMs = task.monitor / NANOS_PER_MS
     // An update that shortens the period does not replace the task. After a crash loop, the period is meant to be longer.
-    if (serviceMs < taskMs && task.earlierFailures < CRASH_LOOP_FAILURES && !isDirty(task, service, node))
-      return serviceMs
+    if (serviceMs < taskMs && !isCrashLoop(task.earlierFailures) && !isDirty(task, service, node)) return serviceMs
     return hasFeature(node, 'task-health') && this.#olderManagers.size === 0 ? taskMs + REPORT_TIMEOUT_MS : taskMs
   }
 

@@ -2,6 +2,7 @@ import type { Service, Task, TaskState } from '#proto'
 import { forEachInSteps, runAtOnce, type Steps } from '../../common/index.js'
 import type { ServiceCondition } from '../../common/service-condition.js'
 import {
+  attemptOf,
   isGlobal,
   isLostNode,
   isOfEarlierRun,
@@ -11,7 +12,6 @@ import {
   stateOf,
   unreachableTasks,
 } from '../objects/index.js'
-import { attemptOf } from '../placement/crash-loop.js'
 import type { Commit, ReadView } from '../store/index.js'
 import type { Problem, ServiceSummary } from './contract.js'
 import { nodeName } from './node-rules.js'

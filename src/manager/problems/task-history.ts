@@ -1,7 +1,17 @@
 import { RestartCondition, type Task, TaskState } from '#proto'
-import { type Attempt, crashLoop, exitsInRow, timesSince } from '../../common/crash-loop.js'
-import { hasEndedByItself, isRunning, isStable, isUnschedulable, isWanted, stateOf } from '../objects/index.js'
-import { attemptOf } from '../placement/crash-loop.js'
+import {
+  type Attempt,
+  attemptOf,
+  crashLoop,
+  exitsInRow,
+  hasEndedByItself,
+  isRunning,
+  isStable,
+  isUnschedulable,
+  isWanted,
+  stateOf,
+  timesSince,
+} from '../objects/index.js'
 
 /** Why tasks of a service do not run, with the task whose log may say more. */
 export interface Cause {
@@ -19,19 +29,17 @@ export interface HistoryContext {
   readonly isLost: (nodeId: string) => boolean
 }
 
-type TaskAttempt = Attempt & { readonly task: Task }
-
 const EXIT_VERBS: Readonly<Partial<Record<TaskState, string>>> = {
   [TaskState.TASK_COMPLETE]: 'exited',
   [TaskState.TASK_REJECTED]: 'was rejected',
 }
 
-const latest = (attempts: readonly TaskAttempt[]): TaskAttempt | undefined =>
-  attempts.reduce<TaskAttempt | undefined>((a, b) => (a && a.stateMs >= b.stateMs ? a : b), undefined)
+const latest = (attempts: readonly Attempt[]): Attempt | undefined =>
+  attempts.reduce<Attempt | undefined>((a, b) => (a && a.stateMs >= b.stateMs ? a : b), undefined)
 
 /** The current and earlier tasks of one service, slot by slot. */
 export class TaskHistory {
-  readonly #slots: readonly (readonly TaskAttempt[])[]
+  readonly #slots: readonly (readonly Attempt[])[]
 
   /** Each of `slots` has its oldest task first. */
   constructor(

@@ -14,7 +14,7 @@ import { invalid, runInSlices, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { requireManagers } from '../objects/index.js'
+import { clusterMs, requireManagers } from '../objects/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import { requireFeatures, validateDeployment } from './accept.js'
@@ -118,7 +118,8 @@ export class StackHistory {
   }
 
   async deployment(stack: string, id: string): Promise<DeploymentStatus> {
-    return runInSlices(deploymentStatus(await this.#viewOfDeployments(), stack, id), this.modules)
+    const view = await this.#viewOfDeployments()
+    return runInSlices(deploymentStatus(view, stack, id, clusterMs(this.modules.store.now())), this.modules)
   }
 
   /** @throws conflict if the managers cannot run deployments */

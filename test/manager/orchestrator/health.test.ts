@@ -4,6 +4,7 @@ import {
   Caller,
   Mount,
   MountType,
+  NodeMaintenance,
   NodeRole,
   Placement,
   RestartCondition,
@@ -210,4 +211,20 @@ test('a forced update does not complete while tasks keep failing soon after thei
     await c.updateService(id, (s) => ({ ...s, task: { ...s.task!, forceUpdate: 1 } }))
     t.like(await after(10), { reason: 'update_paused' })
   }
+})
+
+test('a task does not count once its host has rebooted, also before its end is reported', async (t) => {
+  const { c, id, after } = await setup(t, { replicas: 1 })
+  await after(20)
+  const withBoot = (bootId: string) =>
+    c.store.update((tx) => {
+      const task = tx.tasksOfService(id)[0]!
+      const node = tx.get('node', task.nodeId)!
+      tx.update('task', { ...task, status: { ...task.status!, bootId: 'first' } })
+      const maintenance = NodeMaintenance.create({ bootId })
+      tx.update('node', { ...node, description: { ...node.description!, maintenance } })
+      return runAtOnce(serviceCondition(tx, c.service(id)))
+    })
+  t.like(await withBoot('first'), { state: 'available', serving: 1 })
+  t.like(await withBoot('second'), { state: 'progressing', serving: 0, stable: 0 })
 })

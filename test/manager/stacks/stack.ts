@@ -16,7 +16,7 @@ import { nullLogger, runAtOnce, STACK_LABEL } from '../../../src/common/index.js
 import { stackWriter } from '../../../src/manager/control/index.js'
 import { ServiceControl } from '../../../src/manager/control/services.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
-import { equal } from '../../../src/manager/objects/index.js'
+import { clusterMs, equal } from '../../../src/manager/objects/index.js'
 import { RevisionRecorder } from '../../../src/manager/stacks/recorder.js'
 import { revisionsOf } from '../../../src/manager/stacks/revisions.js'
 import { DeploymentRunner } from '../../../src/manager/stacks/runner.js'
@@ -126,7 +126,7 @@ export class TestStack extends TestCluster {
   }
 
   named = (name: string) => this.store.view().byName('service', `s_${name}`)
-  status = (id = 'current') => runAtOnce(deploymentStatus(this.store.view(), 's', id))
+  status = (id = 'current') => runAtOnce(deploymentStatus(this.store.view(), 's', id, clusterMs(this.store.now())))
   state = (id = 'current'): string => DEPLOYMENT_STATES[this.status(id).deployment.state]
   revisions = () => revisionsOf(this.store.view(), 's')
   history = () =>

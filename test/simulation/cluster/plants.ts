@@ -55,7 +55,7 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
     bug: "a host's reboots count as a crash loop",
     check: 'alert-cause',
     steps: ['scale', 'power-off'],
-    file: 'manager/objects/task-health.js',
+    file: 'manager/objects/crash-loop.js',
     replace: ['? task.earlierFailures :', '? task.earlierFailures + Number(BUG) :'],
   },
   secret: {
