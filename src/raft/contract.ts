@@ -73,7 +73,7 @@ export interface RaftNode {
   start(): Promise<void>
   /** Waits for the write in flight. All open promises end. */
   stop(): Promise<void>
-  /** Proposes a change of at most 1.5 MiB. Many can be in flight; they are applied in the order of these calls. */
+  /** Proposes a change of at most 2 MiB. Many can be in flight; they are applied in the order of these calls. */
   propose(actions: readonly StoreAction[], options?: { readonly deadlineMs?: number }): Promise<ProposalOutcome>
   /**
    * Resolves when everything that was committed before the call is applied here (read index). @throws unavailable

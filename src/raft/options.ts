@@ -6,8 +6,8 @@
 const KIB = 1024
 const MIB = 1024 * KIB
 
-/** The largest encoded proposal. It is Swarm's limit, and well below that of a gRPC frame. */
-export const PROPOSAL_BYTES_MAX = 1.5 * MIB
+/** The largest encoded proposal. It has room for the store's largest one with its framing, and is well below a gRPC message. */
+export const PROPOSAL_BYTES_MAX = 2 * MIB + 64 * 1024
 /** How many proposals may wait for an entry. Further ones are refused as overloaded, so that memory stays limited. */
 export const WAITING_PROPOSALS_MAX = 16_384
 /** How many bytes they may have together. */

@@ -23,7 +23,7 @@ export const AMBIGUOUS_FAILURES_MAX = 5
 export const MESSAGE_INTERVAL_MS = 1000
 export const HEARTBEAT_INTERVAL_MS = 60_000
 
-// All state is one object, which has to fit into a Raft entry of 1.5 MiB.
+// All state is one object, which has to fit into a Raft entry.
 export const RECEIVERS_MAX = 16
 export const URL_LENGTH_MAX = 2048
 /** Further problems are announced when others have ended. */

@@ -216,7 +216,7 @@ test('a batch packs many transactions into few entries; one that throws fails al
 
 test('a change that no raft entry can hold is refused before it is proposed', async (t) => {
   const { store } = leader()
-  const secret = Secret.create({ id: newObjectId(), spec: SecretSpec.create({ data: new Uint8Array(1_600_000) }) })
+  const secret = Secret.create({ id: newObjectId(), spec: SecretSpec.create({ data: new Uint8Array(2_200_000) }) })
   t.is(await codeOf(store.update((tx) => tx.create('secret', secret))), 'transactionTooLarge')
   t.is(store.view().list('secret').length, 0)
 })

@@ -69,7 +69,7 @@ test.serial('three managers elect a leader, replicate, and hold the same log', (
     const follower = all.find((m) => m !== leader)!
     t.deepEqual(await follower.node.propose([put('no')]), { result: 'refused', reason: 'notLeader' })
     t.is(follower.node.leaderAddress(), leader.address)
-    t.deepEqual(await leader.node.propose([put('big', 1_600_000)]), { result: 'refused', reason: 'tooLarge' })
+    t.deepEqual(await leader.node.propose([put('big', 2_200_000)]), { result: 'refused', reason: 'tooLarge' })
   }),
 )
 
