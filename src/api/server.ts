@@ -111,6 +111,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   let handler: ((req: IncomingMessage, res: ServerResponse) => void) | null = null
   const app = Fastify({
     logger: false,
+    bodyLimit: MAX_JSON_BYTES,
     exposeHeadRoutes: false,
     // The path cannot be parsed. Fastify's own answer would have another form.
     frameworkErrors: (error, request, reply) => {
@@ -414,10 +415,11 @@ async function readJson(request: FastifyRequest, payload: Readable): Promise<unk
   let body = (request.raw as UpgradedMessage).upgradeBody
   if (!body) {
     const parts: Buffer[] = []
+    const { bodyLimit } = request.routeOptions
     let size = 0
     for await (const b of payload.iterator({ destroyOnReturn: false })) {
       size += b.length
-      if (size > MAX_JSON_BYTES) throw invalid('bodyTooLarge', `request body is larger than ${MAX_JSON_BYTES} bytes`)
+      if (size > bodyLimit) throw invalid('bodyTooLarge', `request body is larger than ${bodyLimit} bytes`)
       parts.push(b)
     }
     body = Buffer.concat(parts)

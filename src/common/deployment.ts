@@ -1,10 +1,23 @@
 // Deployments of stacks, as the API serves them (docs/api.md, "Deployments").
 import { invalid } from './errors.js'
 import type { ConditionJson } from './service-condition.js'
+import { binarySize } from './size.js'
 
-const SERVICES_MAX = 1000
-/** Networks, secrets and configs. */
-const RESOURCES_MAX = 5000
+/** The size of a deployment's request. */
+export interface DeploymentSize {
+  readonly services: number
+  /** Networks, secrets and configs. */
+  readonly resources: number
+  readonly bytes?: number
+}
+
+/** docs/reference/sizes.md, "Limits". */
+export const DEPLOYMENT_LIMITS = { services: 10_000, resources: 10_000, bytes: 128 * 1024 * 1024 } as const
+/** A deployment above these needs the feature "large-stacks". */
+export const LIMITS_OF_0_3_0 = { services: 1000, resources: 5000, bytes: 8 * 1024 * 1024 } as const
+
+/** How long the leader may take to accept a deployment above those, in ms. */
+export const LARGE_ACCEPT_TIMEOUT_MS = 15 * 60_000
 /** How long a deployment waits for a service that is blocked, in ms. A node may be about to return. */
 export const BLOCKED_TIMEOUT_MS = 30_000
 
@@ -42,17 +55,30 @@ export interface StepJson {
   readonly Condition: ConditionJson | undefined
 }
 
-/** Which limit of a deployment the stack is past (docs/reference/sizes.md, "Limits"); "" if none. */
-export function exceededStackLimit(stack: string, services: number, resources: number): string {
+/** What all managers support, beyond the deployments of 0.3.0. */
+export interface CapabilitiesJson {
+  readonly LargeDeployments: boolean
+  readonly CancelByID: boolean
+}
+
+/** Which of the limits the deployment is past; "" if none. */
+export function exceededStackLimit(
+  stack: string,
+  { services, resources, bytes = 0 }: DeploymentSize,
+  limits: Required<DeploymentSize>,
+): string {
   const exceeded = (count: number, limit: number, what: string): string =>
     count > limit ? `stack ${stack} has ${count} ${what}, more than the limit of ${limit}` : ''
+  if (bytes > limits.bytes)
+    return `the deploy of stack ${stack} has ${binarySize(bytes)}, more than the limit of ${binarySize(limits.bytes)}`
   return (
-    exceeded(services, SERVICES_MAX, 'services') || exceeded(resources, RESOURCES_MAX, 'networks, secrets and configs')
+    exceeded(services, limits.services, 'services') ||
+    exceeded(resources, limits.resources, 'networks, secrets and configs')
   )
 }
 
 /** @throws invalid `limitExceeded` */
-export function checkStackSize(stack: string, services: number, resources: number): void {
-  const exceeded = exceededStackLimit(stack, services, resources)
+export function checkStackSize(stack: string, size: DeploymentSize): void {
+  const exceeded = exceededStackLimit(stack, size, DEPLOYMENT_LIMITS)
   if (exceeded) throw invalid('limitExceeded', `${exceeded}: divide it into several stacks`)
 }

@@ -53,6 +53,9 @@ const SINCE_0_3_0: readonly string[] = [
 
 const SINCE_0_4_0: readonly string[] = [
   'volume-groups',
+  'large-stacks',
+  'replaced-revisions',
+  'deployment-cancel',
   'volume-writers',
   'volume-protection',
   'former-copies',

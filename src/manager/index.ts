@@ -1,5 +1,5 @@
 export type { AccessStatus, Credential, UserDirectory } from './access/index.js'
-export type { AuditedKind, AuditedObject } from './audit/index.js'
+export { type AuditedKind, type AuditedObject, logAuditEntry } from './audit/index.js'
 export { decisionText } from './autoscale/index.js'
 export * from './backups/index.js'
 export {
@@ -25,6 +25,7 @@ export {
   desiredReplicas,
   lookUp,
   NO_LEADER,
+  ranUntilReplaced,
   rollbackRevision,
   stackOf,
   volumeJobId,

@@ -97,37 +97,3 @@ test.serial('--secret-rm takes the name of the mounted version, and of no other'
   t.regex(await afterRemoving('shop_key@1'), /SecretID/)
   t.notRegex(await afterRemoving('shop_key.v2'), /SecretID/)
 })
-
-test.serial('a deploy above 8 MiB runs in the command, and the leader runs the next one', async (t) => {
-  const keys = [...'abcdefghi']
-  const configs = keys.map((key) => `${key}: {file: value}`).join(', ')
-  const { team, deploy } = await setUp(
-    t,
-    `services: {a: {image: registry.invalid/a:1, configs: [${keys.join(', ')}]}}\nconfigs: {${configs}}`,
-  )
-  const mountedAfter = async (value: string): Promise<string[]> => {
-    await deploy(value)
-    const format = '{{range .Spec.TaskTemplate.ContainerSpec.Configs}}{{.ConfigName}} {{end}}'
-    return (await team.shoal('ci', ['service', 'inspect', '-f', format, 'shop_a'])).stdout.trim().split(' ')
-  }
-  const names = keys.map((key) => `shop_${key}`)
-  await deploy('one')
-  t.deepEqual(
-    await mountedAfter('x'.repeat(1_000_000)),
-    names.map((name) => `${name}.v2`),
-  )
-  t.deepEqual(await mountedAfter('three'), names)
-})
-
-test.serial('a stack with more services than the leader takes is deployed by the command', async (t) => {
-  const services = Array.from(
-    { length: 1001 },
-    (_, i) => `  s${i}: {image: registry.invalid/a:1, deploy: {replicas: 0, endpoint_mode: dnsrr}}`,
-  )
-  const { team, path } = await setUp(t, `services:\n${services.join('\n')}`)
-  const args = ['stack', 'deploy', '-d', '--resolve-image', 'never', '-c', path('stack.yaml'), 'shop']
-  const { status, stderr } = await team.shoal('admin', args)
-  t.is(status, 0, stderr.slice(-500))
-  t.regex(stderr, /1001 services, more than the limit of 1000, so the deploy runs in this command/)
-  t.is((await team.shoal('admin', ['service', 'ls', '-q'])).stdout.trim().split('\n').length, 1001)
-})

@@ -78,6 +78,7 @@ const FOR_VIEWERS: Rules = {
   'GET /shoal/stacks/:name/logs': { target: stackInPath },
   'GET /shoal/stacks/:name/revisions': { target: stackInPath, filter: filters.byRole },
   'GET /shoal/stacks/:name/volumes': { target: stackInPath, filter: filters.byRole },
+  'GET /shoal/stacks/:name/capabilities': { target: stackInPath },
   'GET /shoal/stacks/:name/deployments': { target: stackInPath },
   'GET /shoal/stacks/:name/deployments/:id': { target: stackInPath },
   // The manager lists only the caller's stacks.
@@ -124,6 +125,7 @@ const FOR_DEPLOYERS: Rules = {
   'POST /shoal/stacks/:name/revisions/end': { target: stackInPath },
   'POST /shoal/stacks/:name/deployments': { target: stackInPath },
   'POST /shoal/stacks/:name/deployments/cancel': { target: stackInPath },
+  'POST /shoal/stacks/:name/deployments/:id/cancel': { target: stackInPath },
   'POST /shoal/stacks/:name/deployments/dry-run': { target: stackInPath },
   'POST /shoal/stacks/:name/check': { target: stackInPath },
   'POST /containers/:id/exec': { target: containerInPath },

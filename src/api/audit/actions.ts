@@ -72,6 +72,7 @@ const NAMES: ReadonlyMap<string, string> = new Map([
   ['POST /shoal/stacks/:name/quota', 'stack quota set'],
   ['POST /shoal/stacks/:name/deployments', 'stack deploy'],
   ['POST /shoal/stacks/:name/deployments/cancel', 'stack deploy cancel'],
+  ['POST /shoal/stacks/:name/deployments/:id/cancel', 'stack deploy cancel'],
 ])
 
 const hasDryRunField = (request: FastifyRequest): boolean => bodyField(request.body, 'DryRun') === true

@@ -4,7 +4,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { AuditEvent } from '#proto'
 import { newObjectId, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { type FeatureApis, requireStack } from '../../manager/index.js'
+import { type FeatureApis, logAuditEntry, requireStack } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { hasFailedInStream } from '../progress.js'
 import { type Action, actionOf, auditedAction, isPolledRead, SECRET_COMPARE } from './actions.js'
@@ -84,12 +84,7 @@ export function registerAudit(
     }
   }
 
-  const write = ({ user, address, action, object, stack, details, result, status }: AuditEvent): void => {
-    const fields = Object.entries({ user, address, action, object, stack, details, result, status }).filter(
-      ([, value]) => value,
-    )
-    m.logger.info('audit', Object.fromEntries(fields))
-  }
+  const write = (entry: AuditEvent): void => logAuditEntry(m.logger, entry)
 
   const end = (request: FastifyRequest, { entry, action, store, isComparison }: Pending, status: number): void => {
     requests.set(request, null)

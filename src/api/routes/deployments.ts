@@ -9,14 +9,15 @@ import {
 } from '#proto'
 import {
   checkStackSize,
+  DEPLOYMENT_LIMITS,
   DEPLOYMENT_STATES,
   type DeploymentJson,
   STEP_ACTIONS,
   STEP_STATES,
 } from '../../common/deployment.js'
-import { MESSAGE_BYTES_MAX } from '../../common/grpc/parts.js'
 import { conflict, forbidden, invalid, ShoalError, STACK_LABEL } from '../../common/index.js'
 import { conditionJson } from '../../common/service-condition.js'
+import { clientOf } from '../audit/subject.js'
 import { object, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { timeJson } from '../convert/proto.js'
@@ -73,6 +74,9 @@ const BODY = {
 /** The deployments of a stack (docs/api.md, "Deployments"). */
 export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
   const stacks = () => m.cluster.features().stacks
+  const large = { bodyLimit: DEPLOYMENT_LIMITS.bytes }
+
+  app.get('/shoal/stacks/:name/capabilities', () => stacks().capabilities())
 
   app.get<P>('/shoal/stacks/:name/deployments', async ({ params }) =>
     (await stacks().deployments(params.name)).map(deploymentJson),
@@ -91,13 +95,13 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
     return { ...deploymentJson(deployment), Services }
   })
 
-  app.post<P>('/shoal/stacks/:name/deployments', async (http, reply) => {
+  app.post<P>('/shoal/stacks/:name/deployments', large, async (http, reply) => {
     const { request, found } = await readRequest(m, http)
     const Warnings = [...(await stacks().deploy(request)), ...found]
     return reply.code(201).send({ ID: request.id, Warnings })
   })
 
-  app.post<P>('/shoal/stacks/:name/deployments/dry-run', async (http) => {
+  app.post<P>('/shoal/stacks/:name/deployments/dry-run', large, async (http) => {
     const { request, found } = await readRequest(m, http)
     const ofLeader = await stacks().dryRun(request)
     return { Validated: ofLeader !== null, Warnings: [...(ofLeader ?? []), ...found] }
@@ -105,6 +109,11 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
 
   app.post<P>('/shoal/stacks/:name/deployments/cancel', async ({ params, caller }, reply) => {
     await stacks().cancelDeployment(params.name, caller)
+    return reply.code(204).send()
+  })
+
+  app.post<P>('/shoal/stacks/:name/deployments/:id/cancel', async ({ params, caller }, reply) => {
+    await stacks().cancelDeployment(params.name, caller, params.id)
     return reply.code(204).send()
   })
 }
@@ -121,26 +130,25 @@ const deploymentJson = ({ id, meta, author, state, error, rollbackError }: Deplo
 /** `found` are warnings. */
 async function readRequest(
   m: ApiModules,
-  { params, body, caller }: FastifyRequest<P>,
+  http: FastifyRequest<P>,
 ): Promise<{ request: DeployRequest; found: string[] }> {
+  const { params, body, caller } = http
   const found: string[] = []
   const request = {
     ...(await requestFrom(m, params.name, strictObject<Body>(body, BODY, 'deployment'), found)),
     caller,
+    client: { ...clientOf(http, false), nodeId: m.cluster.state().nodeId },
   }
-  const bytes = DeployRequest.encode(request).length
-  if (bytes > MESSAGE_BYTES_MAX)
-    throw invalid(
-      'limitExceeded',
-      `the deployment has ${bytes} bytes, more than the limit of ${MESSAGE_BYTES_MAX}: create large configs first, and declare them as external`,
-    )
   return { request, found }
 }
 
 /** Adds the warnings about services to `found`. */
 async function requestFrom(m: ApiModules, stack: string, body: Body, found: string[]): Promise<DeployRequest> {
   const { Services, Networks, Secrets, Configs } = body
-  checkStackSize(stack, Services?.length ?? 0, [Networks ?? [], Secrets ?? [], Configs ?? []].flat().length)
+  checkStackSize(stack, {
+    services: Services?.length ?? 0,
+    resources: [Networks ?? [], Secrets ?? [], Configs ?? []].flat().length,
+  })
   for (const field of ['TimeoutSeconds', 'RollbackTo'] as const)
     if ((body[field] ?? 0) < 0) throw invalid('badBody', `deployment.${field}: ${body[field]} is negative`)
   const filters = [{ key: 'label', values: [`${STACK_LABEL}=${stack}`] }]

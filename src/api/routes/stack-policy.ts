@@ -1,5 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { AnySpec, type Caller, CreateRequest, type StackGrant } from '#proto'
+import { DEPLOYMENT_LIMITS } from '../../common/deployment.js'
 import { invalid, ShoalError } from '../../common/index.js'
 import { isRestricted, type PlannedStack } from '../../manager/index.js'
 import { object } from '../body.js'
@@ -63,7 +64,7 @@ export function registerStackPolicy(app: FastifyInstance, m: ApiModules): void {
     return reply.code(204).send()
   })
 
-  app.post<P>('/shoal/stacks/:name/check', async (request, reply) => {
+  app.post<P>('/shoal/stacks/:name/check', { bodyLimit: DEPLOYMENT_LIMITS.bytes }, async (request, reply) => {
     const body = object<CheckBody>(request.body, CHECK, 'check')
     if (isRestricted(request.caller))
       await policy().check({ stack: request.params.name, objects: plannedObjects(body) }, request.caller)

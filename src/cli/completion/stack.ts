@@ -18,6 +18,7 @@ export const STACK_ARGUMENTS: Readonly<Record<string, readonly (CompletionSource
   'stack revoke': [STACKS],
   'stack rollback': [STACKS],
   'stack status': [STACKS],
+  'stack cancel': [STACKS],
   'stack wait': [STACKS],
   'stack ps': [STACKS],
   'stack rm': [STACKS, '...'],

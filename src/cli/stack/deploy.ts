@@ -1,6 +1,4 @@
-import { exceededStackLimit } from '../../common/deployment.js'
-import { MESSAGE_BYTES_MAX } from '../../common/grpc/parts.js'
-import { binarySize } from '../../common/size.js'
+import { randomUUID } from 'node:crypto'
 import { networkBody } from '../../compose/executor/engine.js'
 import type { Project } from '../../compose/index.js'
 import {
@@ -12,20 +10,15 @@ import {
   serviceText,
   withDeployedVolumes,
 } from '../../compose/stack/index.js'
-import type { Api } from '../api.js'
+import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
 import { buildMissingImages } from './build.js'
-import {
-  cancelDeployment,
-  dryRunDeployment,
-  listDeployments,
-  requestedServices,
-  startDeployment,
-  unvalidatedWarning,
-} from './deployment.js'
+import { cancelDeployment, cancelOnInterrupt, requireCancelById } from './cancel.js'
+import { listDeployments, sizeWarning } from './capabilities.js'
+import { dryRunDeployment, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
 import { deployFromClient } from './fallback/deploy.js'
 import { ImageResolver, type Resolve } from './images.js'
 import { labelWarnings, standbyWarnings } from './label-warnings.js'
@@ -40,6 +33,7 @@ import { followDeployment } from './wait.js'
 /** The flags of `stack deploy`. */
 export interface DeployFlags {
   readonly build?: boolean
+  readonly cancelOnInterrupt?: boolean
   readonly detach?: boolean
   readonly dryRun?: boolean
   readonly prune?: boolean
@@ -56,7 +50,14 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
   const api = await context.api()
   const existing = await fetchExisting(api, declared.name)
   const p = withDeployedVolumes(declared, existing.services, context.warn)
-  const hasDeployments = (await listDeployments(api, p.name)) !== null
+  const hasDeployments =
+    (await listDeployments(api, p.name).catch(async (e: unknown) => {
+      // That refusal names the role or stack that the user lacks.
+      if (e instanceof ApiError && e.status === 403) await checkPermissions(api, p.name, { Services: [] })
+      throw e
+    })) !== null
+  // Without deployments, the deploy ends with the command anyway.
+  if (f.cancelOnInterrupt && hasDeployments) await requireCancelById(api, p.name)
   const used = new Set(
     Object.values(p.services).flatMap((s) => [
       ...(s.secrets ?? []).map((x) => `secret ${x.source}`),
@@ -100,12 +101,11 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
     RollbackOnFailure: f.rollbackOnFailure,
     TimeoutSeconds: f.waitTimeout,
   }
-  const tooLarge = request ? sizeWarning(p, request) : ''
+  const tooLarge = request ? await sizeWarning(api, p.name, request) : ''
   if (tooLarge) warn(tooLarge)
   if (f.dryRun) {
     const isValidated = request && !tooLarge && (await dryRunDeployment(api, p.name, request, warn))
-    if (!isValidated)
-      for (const warning of [...standbyWarnings(plan.services), unvalidatedWarning(tooLarge !== '')]) warn(warning)
+    if (!isValidated) for (const warning of [...standbyWarnings(plan.services), UNVALIDATED_WARNING]) warn(warning)
     return context.cli.out(lines(p, plan, files, f.prune ?? false))
   }
 
@@ -118,7 +118,16 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
     await cancelDeployment(api, p.name)
     return fromClient(await chooseFiles(api, p, used, existing.services))
   }
-  const id = await startDeployment(api, p.name, request, warn)
+  const target = { stack: p.name, id: randomUUID() }
+  const run = async (): Promise<void> => {
+    await startDeployment(api, p.name, { ...request, ID: target.id }, warn)
+    reportResources(p, plan, written, progress)
+    await followDeployment(new Poller(api, context.warn), { ...target, detach: f.detach }, progress)
+  }
+  await (f.cancelOnInterrupt ? cancelOnInterrupt({ cli: context.cli, api, progress }, target, run) : run())
+}
+
+function reportResources(p: Project, plan: StackPlan, written: readonly FileStep[], progress: Progress): void {
   const created = [
     ...plan.networks.map((key) => `Network ${networkName(p, key)}`),
     ...written.filter((s) => !s.isUpdate).map(fileLabel),
@@ -126,17 +135,6 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
   for (const state of ['Creating', 'Created']) progress.reportAll(created, state)
   for (const state of ['Updating', 'Updated'])
     progress.reportAll(written.filter((s) => s.isUpdate).map(fileLabel), state)
-  await followDeployment(new Poller(api, context.warn), { stack: p.name, id, detach: f.detach }, progress)
-}
-
-/** "" unless the deploy is too large for the leader to run. */
-function sizeWarning(p: Project, request: object): string {
-  const effect = 'runs in this command and ends with it. To let the leader run it'
-  const resources = [p.networks, p.secrets, p.configs].flatMap(Object.keys).length
-  const exceeded = exceededStackLimit(p.name, Object.keys(p.services).length, resources)
-  if (exceeded) return `${exceeded}, so the deploy ${effect}, divide it into several stacks`
-  if (Buffer.byteLength(JSON.stringify(request)) <= MESSAGE_BYTES_MAX) return ''
-  return `the deploy is larger than ${binarySize(MESSAGE_BYTES_MAX)}, so it ${effect}, create large configs first, and declare them as external`
 }
 
 const once = (warn: (text: string) => void): ((text: string) => void) => {

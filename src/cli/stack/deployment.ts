@@ -1,6 +1,12 @@
 // Hands a deploy or rollback to the leader.
 import { randomUUID } from 'node:crypto'
-import type { DeploymentJson } from '../../common/deployment.js'
+import { systemClock } from '../../common/clock.js'
+import {
+  type DeploymentJson,
+  exceededStackLimit,
+  LARGE_ACCEPT_TIMEOUT_MS,
+  LIMITS_OF_0_3_0,
+} from '../../common/deployment.js'
 import { isUnknownRoute } from '../../common/engine-client.js'
 import type { Project } from '../../compose/index.js'
 import { deployedSpec, isJob, replacing, type ServiceStep, STACK } from '../../compose/stack/index.js'
@@ -8,37 +14,20 @@ import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import { Poller } from '../polling.js'
 import { credentials, registryAuthHeader, registryOf } from '../registry-auth.js'
+import { type DeploymentBody, sizeOf } from './capabilities.js'
 import { stackPath } from './history.js'
 
-/**
- * The stack's deployments. Null if the leader cannot run one, so that the command uses fallback/: with dockerd, an older
- * manager, or an upgrade that is not finalized. A user without the right is refused there too.
- */
-export async function listDeployments(api: Api, stack: string): Promise<DeploymentJson[] | null> {
-  try {
-    return await api.get<DeploymentJson[]>(`${stackPath(stack)}/deployments`)
-  } catch (e) {
-    if (e instanceof ApiError && [403, 404, 409].includes(e.status)) return null
-    throw e
-  }
-}
-
 export const isInProgress = ({ State }: DeploymentJson): boolean => State === 'running' || State === 'rolling_back'
-
-/** Ends the stack's deployment where it is, if one is in progress. */
-export async function cancelDeployment(api: Api, stack: string): Promise<void> {
-  if ((await listDeployments(api, stack))?.some(isInProgress)) await api.post(`${stackPath(stack)}/deployments/cancel`)
-}
 
 /** Returns the deployment's id. With that id the request can be repeated, as after an election. */
 export async function startDeployment(
   api: Api,
   stack: string,
-  request: object,
+  request: DeploymentBody & { readonly ID?: string },
   warn: (text: string) => void,
 ): Promise<string> {
   const body = { ID: randomUUID(), ...request }
-  await submit((path) => api.post(path, { body }), `${stackPath(stack)}/deployments`, warn)
+  await submit((path) => api.post(path, { body }), `${stackPath(stack)}/deployments`, body, warn)
   return body.ID
 }
 
@@ -49,7 +38,7 @@ export async function startDeployment(
 export async function dryRunDeployment(
   api: Api,
   stack: string,
-  body: object,
+  body: DeploymentBody,
   warn: (text: string) => void,
 ): Promise<boolean> {
   const post = (path: string): Promise<Answer> =>
@@ -57,14 +46,12 @@ export async function dryRunDeployment(
       if (isUnknownRoute(e)) return { Warnings: [] }
       throw e
     })
-  return (await submit(post, `${stackPath(stack)}/deployments/dry-run`, warn)).Validated ?? false
+  return (await submit(post, `${stackPath(stack)}/deployments/dry-run`, body, warn)).Validated ?? false
 }
 
 /** The warning of a dry run that the managers have not validated. */
-export const unvalidatedWarning = (isTooLarge = false): string =>
-  `the dry run has not checked what only the managers can, such as the values of labels, published ports and the nodes for volumes: ${
-    isTooLarge ? 'the stack is too large for that' : 'that needs Shoal 0.4.0 or later on the managers'
-  }`
+export const UNVALIDATED_WARNING =
+  'the dry run has not checked what only the managers can, such as the values of labels, published ports and the nodes for volumes: that needs Shoal 0.4.0 or later on the managers'
 
 interface Answer {
   readonly Warnings: readonly string[]
@@ -74,10 +61,12 @@ interface Answer {
 async function submit(
   post: (path: string) => Promise<Answer>,
   path: string,
+  body: DeploymentBody,
   warn: (text: string) => void,
 ): Promise<Answer> {
+  const timeoutMs = exceededStackLimit('', sizeOf(body), LIMITS_OF_0_3_0) ? LARGE_ACCEPT_TIMEOUT_MS : undefined
   try {
-    const answer = await new Poller({ get: post as Api['get'] }, warn).get<Answer>(path)
+    const answer = await new Poller({ get: post as Api['get'] }, warn, systemClock, timeoutMs).get<Answer>(path)
     for (const warning of answer.Warnings) warn(warning)
     return answer
   } catch (e) {

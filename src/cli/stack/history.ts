@@ -5,6 +5,7 @@ import { printable } from '../../common/printable.js'
 import { type ServiceSpec, specChanges } from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit, type ListFlags, printList } from '../command.js'
+import { stackFilter } from './queries.js'
 
 const COLUMNS = {
   Revision: 'REVISION',
@@ -48,9 +49,16 @@ export async function fetchRevisions(api: Api, stack: string): Promise<Revision[
   const revisions = await api.get<Revision[]>(`${stackPath(stack)}/revisions`).catch((e: unknown) => {
     throw e instanceof ApiError && e.status === 404 ? stackNotFound(stack, e) : e
   })
-  if (revisions.length === 0) throw stackNotFound(stack)
-  return revisions
+  if (revisions.length > 0) return revisions
+  if (!(await hasServices(api, stack))) throw stackNotFound(stack)
+  throw new Exit(
+    1,
+    `stack ${printable(stack)} has no history, since its specifications are too large for these managers to record: to return to an earlier release, deploy its file`,
+  )
 }
+
+export const hasServices = async (api: Api, stack: string): Promise<boolean> =>
+  (await api.get<object[]>('/services', { filters: stackFilter(stack) })).length > 0
 
 /** Prints the revisions of a stack, each with what it has changed. */
 export async function printHistory(cli: Cli, stack: string, f: ListFlags): Promise<void> {
@@ -85,14 +93,15 @@ const shortDigests = (text: string): string => text.replace(/@sha256:([0-9a-f]{7
 export function changesText(stack: string, before: Revision | undefined, after: Revision): string {
   const short = ({ Name }: ServiceSpec): string => (Name.startsWith(`${stack}_`) ? Name.slice(stack.length + 1) : Name)
   if (!before) return `services: ${after.Services.map(short).join(', ')}`
+  const [earlier, later] = [before, after].map((r) => new Map(r.Services.map((s) => [s.Name, s])))
   const changed = after.Services.flatMap((spec) => {
-    const old = before.Services.find((s) => s.Name === spec.Name)
+    const old = earlier!.get(spec.Name)
     // This label repeats the image.
     const changes = old
       ? specChanges(old, spec).filter((c) => !c.startsWith('Labels.com.docker.stack.image'))
       : ['added']
     return changes.length > 0 ? `${short(spec)}: ${changes.join(', ')}` : []
   })
-  const removed = before.Services.filter((old) => !after.Services.some((s) => s.Name === old.Name))
+  const removed = before.Services.filter((old) => !later!.has(old.Name))
   return [...changed, ...removed.map((s) => `${short(s)}: removed`)].join('; ')
 }

@@ -17,6 +17,7 @@ import { Progress } from '../compose/progress.js'
 import { runSubcommand } from '../compose/run-subcommand.js'
 import { type StatusFlags, showStatus, statusFlags } from '../system/status.js'
 import { printCurrentTasks, type TaskJson } from '../task-rows.js'
+import { cancelStack } from './cancel.js'
 import { type DeployFlags, deploy } from './deploy.js'
 import { registerGrants } from './grants.js'
 import { printHistory } from './history.js'
@@ -45,6 +46,7 @@ export function registerStack(parent: Command, cli: Cli): void {
   fileFlags(parent.command('deploy').alias('up').description('Deploy a new stack or update an existing stack'))
     .argument('[stack]')
     .option('--build', 'build the images of services with a build section, even if they exist')
+    .option('--cancel-on-interrupt', 'cancel the deploy if this command gets SIGINT, SIGTERM or SIGHUP')
     .option('-d, --detach', 'exit immediately instead of waiting for the services to converge')
     .option('--dry-run', 'validate and show the planned changes without applying them')
     .option('--progress <type>', 'set type of progress output (auto, tty, plain, quiet)', 'auto')
@@ -163,6 +165,11 @@ function registerOperations(parent: Command, cli: Cli): void {
         progress.close()
       }
     })
+  parent
+    .command('cancel')
+    .description('Cancel the deploy or rollback of a stack that is in progress, without undoing its changes')
+    .argument('<stack>')
+    .action((stack: string) => cancelStack(cli, named(stack)))
   parent
     .command('history')
     .description('List the revisions of a stack')

@@ -5,7 +5,7 @@ import { STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { pollerFor } from '../polling.js'
-import { cancelDeployment } from './deployment.js'
+import { cancelDeployment } from './cancel.js'
 import { stackPath } from './history.js'
 import { requireVisible } from './permissions.js'
 import { stackFilter } from './queries.js'
@@ -45,7 +45,10 @@ export async function removeStacks(
   const api = await cli.api()
   const failures: string[] = []
   for (const stack of stacks) {
-    await cancelDeployment(api, stack)
+    await cancelDeployment(api, stack).catch((e: Error & { status?: number }) => {
+      // The removals report a lack of rights, and also end a deployment.
+      if (e.status !== 403 && e.status !== 404) throw e
+    })
     const query = { filters: stackFilter(stack) }
     const [services, secrets, configs, networks] = await listResources(api, query)
     if (services.length + secrets.length + configs.length + networks.length === 0) {

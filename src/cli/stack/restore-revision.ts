@@ -12,14 +12,9 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
-import {
-  cancelDeployment,
-  dryRunDeployment,
-  listDeployments,
-  requestedServices,
-  startDeployment,
-  unvalidatedWarning,
-} from './deployment.js'
+import { cancelDeployment } from './cancel.js'
+import { type DeploymentBody, listDeployments, sizeWarning } from './capabilities.js'
+import { dryRunDeployment, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
 import { rollBackFromClient } from './fallback/deploy.js'
 import { fetchRevisions, type Revision, stackPath } from './history.js'
 import { authHeader } from './images.js'
@@ -51,29 +46,33 @@ export async function restoreRevision(
   const revision = chooseRevision(stack, revisions, number)
   if (number === undefined && revision !== revisions.at(-2))
     context.warn(`returning to revision ${revision.Revision}, the last that worked: see shoal stack history ${stack}`)
-  const isRunByLeader = (await listDeployments(api, stack)) !== null
+  const hasDeployments = (await listDeployments(api, stack)) !== null
   const services = await api.get<Service[]>('/services', { filters: stackFilter(stack) })
   const plan = planRollback(services, revision.Services)
   await checkPermissions(api, stack, { Services: changedSpecs(plan.services) })
   await checkReferences(api, plan, revision)
+  const request = rollbackRequest(plan, services, revision, f)
+  const tooLarge = hasDeployments ? await sizeWarning(api, stack, request) : ''
+  if (tooLarge) context.warn(tooLarge)
+  const isRunByLeader = hasDeployments && !tooLarge
   if (!isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
   await checkImages(api, stack, plan, f)
-  const request = (): object => rollbackRequest(plan, services, revision, f)
   const isEmpty = plan.services.length + plan.orphans.length === 0
   if (isEmpty) context.warn(`nothing to roll back: the services of ${stack} are those of revision ${revision.Revision}`)
   if (f.dryRun) {
-    if (!isEmpty && !(isRunByLeader && (await dryRunDeployment(api, stack, request(), context.warn)))) {
+    if (!isEmpty && !(isRunByLeader && (await dryRunDeployment(api, stack, request, context.warn)))) {
       if (isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
-      context.warn(unvalidatedWarning())
+      context.warn(UNVALIDATED_WARNING)
     }
     return context.cli.out(planText(plan))
   }
 
   for (const name of plan.skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
   if (isEmpty) return cancelDeployment(api, stack)
+  if (tooLarge) await cancelDeployment(api, stack)
   if (!isRunByLeader)
     return rollBackFromClient({ api, progress, flags: f, warn: context.warn }, { stack, plan, revision, services })
-  const id = await startDeployment(api, stack, request(), context.warn)
+  const id = await startDeployment(api, stack, request, context.warn)
   await followDeployment(new Poller(api, context.warn), { stack, id, detach: f.detach }, progress)
 }
 
@@ -82,7 +81,7 @@ function rollbackRequest(
   services: readonly Service[],
   revision: Revision,
   f: RollbackFlags,
-): object {
+): DeploymentBody & Record<string, unknown> {
   // A deployment that is still in progress may update these before it is superseded.
   const changed = new Set([...plan.services.map((s) => s.old), ...plan.orphans])
   const kept = services

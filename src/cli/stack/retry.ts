@@ -33,7 +33,7 @@ async function retry<T>(act: () => Promise<T>, isTemporary: (e: Failure) => bool
 
 /** Creates a service. The name of one that was removed is only free when its tasks have ended. */
 export const createService = (
-  api: Api,
+  api: Pick<Api, 'post'>,
   spec: object,
   headers: Record<string, string>,
   onWait: OnWait,
@@ -41,7 +41,7 @@ export const createService = (
   retry(() => api.post('/services/create', { body: spec, headers }), isNameTaken, onWait)
 
 /** Removes a network, secret, config or service. Waits until a network is no longer listed. */
-export async function remove(api: Api, path: string, onWait: OnWait): Promise<void> {
+export async function remove(api: Pick<Api, 'get' | 'delete'>, path: string, onWait: OnWait): Promise<void> {
   const ignoreNotFound = (e: unknown): void => {
     if ((e as { status?: number }).status !== 404) throw e
   }

@@ -8,7 +8,8 @@ import { Exit } from '../command.js'
 import type { Progress } from '../compose/progress.js'
 import { failed, followOperation, type OperationStatus } from '../operation-wait.js'
 import { NOTICE_DELAY_MS, Poller, Stopwatch } from '../polling.js'
-import { isInProgress, listDeployments } from './deployment.js'
+import { listDeployments } from './capabilities.js'
+import { isInProgress } from './deployment.js'
 import { stackNotFound, stackPath } from './history.js'
 
 const POLL_MS = 100
@@ -90,7 +91,8 @@ export async function followDeployment(
   })
 }
 
-const isWritten = ({ State }: StepJson): boolean => State === 'applied' || State === 'converged' || State === 'failed'
+export const isWritten = ({ State }: StepJson): boolean =>
+  State === 'applied' || State === 'converged' || State === 'failed'
 const printableLines = (text: string): string =>
   text
     .split('\n')

@@ -38,7 +38,7 @@ export class AuditLog {
   constructor(private readonly modules: Modules) {
     this.#calls = new LeaderCalls(modules, Audit, {
       Append: async ({ entries }) => {
-        await modules.store.update((tx) => append(tx, entries))
+        await modules.store.update((tx) => appendEntries(tx, entries))
         return Empty.create()
       },
     })
@@ -131,7 +131,7 @@ export class AuditLog {
   }
 }
 
-function append(tx: Transaction, entries: readonly AuditEvent[]): void {
+export function appendEntries(tx: Transaction, entries: readonly AuditEvent[]): void {
   requireManagers(tx, 'audit', 'the audit log')
   let hasGrown = false
   const hasDetails = managersSupport(tx, 'audit-details')

@@ -63,7 +63,13 @@ export async function prepareRebuild(
   return {
     ...plan,
     hasServices: state.services.length > 0,
-    images: savedImages(state.services, options.imageKeys ?? [], state.tasks, state.stackRevisions),
+    images: savedImages(
+      state.services,
+      options.imageKeys ?? [],
+      state.tasks,
+      state.stackRevisions,
+      state.revisionSpecs,
+    ),
     file: asStream(writeBackup({ ...backup, unlockKey: null }, backup.manifest, pieces(StoreSnapshot.encode(state)))),
   }
 }

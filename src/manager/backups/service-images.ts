@@ -1,4 +1,12 @@
-import { BackupImage, NodeState, type Service, type ServiceSpec, type StackRevision, type Task } from '#proto'
+import {
+  BackupImage,
+  NodeState,
+  type RevisionSpec,
+  type Service,
+  type ServiceSpec,
+  type StackRevision,
+  type Task,
+} from '#proto'
 import { digestIn, parseImageKey } from '../../common/backup-images.js'
 import { Limiter } from '../../common/index.js'
 import { hostnameOf, isTerminal, isWanted, retainedSpecs } from '../objects/index.js'
@@ -69,8 +77,9 @@ export function savedImages(
   keys: readonly string[],
   tasks: readonly Task[] = [],
   revisions: readonly StackRevision[] = [],
+  specs: readonly RevisionSpec[] = [],
 ): BackupImage[] {
-  const tables: Readonly<Record<string, unknown>> = { service: services, stackRevision: revisions }
+  const tables: Readonly<Record<string, unknown>> = { service: services, stackRevision: revisions, revisionSpec: specs }
   const retained = retainedSpecs({ list: ((kind: string) => tables[kind] ?? []) as ReadView['list'] })
   return serviceImages(services, tasks, retained).map((image) => {
     const key = keys.find((k) => k.startsWith(`${image.reference}#`))

@@ -112,6 +112,7 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
   cluster: annotated as Record<string, Test<Tables['cluster']>>,
   alertState: {},
   stackRevision: {},
+  revisionSpec: {},
   deployment: {},
   deploymentStep: {},
   stackQuota: {},

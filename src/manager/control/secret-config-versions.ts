@@ -27,6 +27,10 @@ import type { Transaction } from '../store/index.js'
 
 /** How many earlier versions are kept for each name. Those that services or their rollbacks need are kept as well. */
 const VERSIONS_RETAINED = 5
+/** A change of the current version writes both versions. One transaction writes this much, or one such pair. */
+const RENAME_BYTES_MAX = 512 * 1024
+/** An estimate for the names and labels of a pair. */
+const RENAME_OVERHEAD_BYTES = 2048
 
 /** Continues a service with another specification: by an update, or unchanged until its next one. */
 export type ServiceUpdater = (tx: Transaction, service: Service, spec: ServiceSpec) => Service
@@ -193,9 +197,10 @@ function usersOfAny(tx: Transaction, kind: PayloadKind, versions: readonly Paylo
 
 /**
  * Runs after a deployment or its rollback. The version that the stack's services have becomes the current one, and
- * outdated versions that no rollback needs are removed.
+ * outdated versions that no rollback needs are removed. Returns whether another transaction has to continue.
  */
-export function removeOutdatedPayloads(tx: Transaction, stack: string): void {
+export function removeOutdatedPayloads(tx: Transaction, stack: string): boolean {
+  let writtenBytes = 0
   // A rollback leaves jobs as they are.
   const specs = tx
     .list('service')
@@ -205,10 +210,17 @@ export function removeOutdatedPayloads(tx: Transaction, stack: string): void {
       specs.flatMap((s) => payloadReferences(s, kind)).map((r) => (r.name.includes('@') ? '' : r.id)),
     )
     const own = (tx.list(kind) as readonly Payload[]).filter((p) => stackOf(p.spec) === stack && p.replaced === '')
-    const outdated = own.flatMap((present) => {
+    for (const present of own.filter(({ id }) => !used.has(id))) {
       const name = payloadName(present)
       const inUse = versionsOf(tx, kind, name).findLast((v) => used.has(v.id))
-      if (inUse && !used.has(present.id) && !isCertificate(tx, kind, name)) makeCurrent(tx, kind, present, inUse)
+      if (!inUse || isCertificate(tx, kind, name)) continue
+      const bytes = present.spec!.data.length + inUse.spec!.data.length + RENAME_OVERHEAD_BYTES
+      if (writtenBytes > 0 && writtenBytes + bytes > RENAME_BYTES_MAX) return true
+      writtenBytes += bytes
+      makeCurrent(tx, kind, present, inUse)
+    }
+    const outdated = own.flatMap((present) => {
+      const name = payloadName(present)
       const base = splitVersion(name)
       const successor = base.number > 0 && !present.isDeployed ? tx.byName(kind, base.name) : null
       const isSuperseded = successor && stackOf(successor.spec) === stack && versionNumber(successor) > base.number
@@ -219,6 +231,7 @@ export function removeOutdatedPayloads(tx: Transaction, stack: string): void {
     })
     removeUnneeded(tx, kind, outdated)
   }
+  return false
 }
 
 /** Whether it is a domain's certificate. A rollback keeps its current version, since an earlier one may have expired. */

@@ -1,6 +1,6 @@
 import type { ServiceSpec, StackRevision } from '#proto'
 import type { ReadView } from '../store/index.js'
-import { hasSucceeded, rollbackRevision } from './stack.js'
+import { hasSucceeded, rollbackRevision, stackRevisions } from './stack.js'
 
 /**
  * The specifications that services have, are about to get, or would be rolled back to. What they refer to must be kept.
@@ -8,7 +8,7 @@ import { hasSucceeded, rollbackRevision } from './stack.js'
  */
 export function retainedSpecs(view: Pick<ReadView, 'list'>, { allRevisions = false } = {}): ServiceSpec[] {
   const byStack = new Map<string, StackRevision[]>()
-  for (const r of view.list('stackRevision')) byStack.set(r.stack, [...(byStack.get(r.stack) ?? []), r])
+  for (const r of stackRevisions(view)) byStack.set(r.stack, [...(byStack.get(r.stack) ?? []), r])
   const revisions = [...byStack.values()].flatMap((all) =>
     allRevisions ? all : [all.findLast(hasSucceeded), rollbackRevision(all)],
   )

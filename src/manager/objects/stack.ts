@@ -7,6 +7,7 @@ import {
   type StoreSnapshot,
 } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
+import type { ReadView } from '../store/index.js'
 
 /** The specification of a service, network, secret or config. */
 interface LabelledSpec {
@@ -22,11 +23,28 @@ export const isDeploying = ({ state }: Deployment): boolean =>
 /** Older commands and managers have only the description to say that a deploy has not succeeded. */
 export const describesFailure = (description: string): boolean => /\((failed|unfinished)\)$/.test(description)
 
-/** Whether the revision has worked. */
+const resolved = new WeakMap<StackRevision, StackRevision>()
+
+/** The revisions of all stacks, the oldest first. Unlike in the store, large ones have their `services` too. */
+export const stackRevisions = (view: Pick<ReadView, 'list'>): StackRevision[] =>
+  view.list('stackRevision').map((revision) => {
+    if (revision.specIds.length === 0) return revision
+    if (!resolved.has(revision)) {
+      const specs = new Map(view.list('revisionSpec').map(({ id, spec }) => [id, spec]))
+      resolved.set(revision, { ...revision, services: revision.specIds.map((id) => specs.get(id)!) })
+    }
+    return resolved.get(revision)!
+  })
+
+/** Whether the revision's services have converged. An automatic rollback returns only to such a revision. */
 export const hasSucceeded = ({ outcome, description }: StackRevision): boolean =>
   outcome === RevisionOutcome.OUTCOME_UNKNOWN
     ? !describesFailure(description)
     : outcome === RevisionOutcome.OUTCOME_SUCCEEDED
+
+/** Whether the revision has no outcome only because it was replaced within its monitor period. */
+export const ranUntilReplaced = (revision: StackRevision): boolean =>
+  revision.ranUntilReplaced && revision.outcome === RevisionOutcome.OUTCOME_PENDING
 
 /**
  * What `stack rollback` returns to: the last revision before the present one that has worked, or else the previous one.
@@ -36,7 +54,7 @@ export function rollbackRevision(revisions: readonly StackRevision[]): StackRevi
   const previous = revisions.at(-2)
   const isUndecided = previous?.outcome === RevisionOutcome.OUTCOME_PENDING && !previous.isPartial
   if (revisions.at(-1)?.isRollback && isUndecided) return previous
-  return revisions.slice(0, -1).findLast(hasSucceeded) ?? previous
+  return revisions.slice(0, -1).findLast((r) => hasSucceeded(r) || ranUntilReplaced(r)) ?? previous
 }
 
 /** The state as a backup restores it. Its deployments may have failed or been superseded long ago. */

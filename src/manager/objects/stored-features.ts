@@ -124,6 +124,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => view.list('deployment').some(isDeploying),
   },
   {
+    feature: 'large-stacks',
+    what: 'the history of large stacks',
+    isInUse: (view) => view.list('revisionSpec').length > 0,
+  },
+  {
     feature: 'incidents',
     what: 'silences, and the severity of alert receivers',
     isInUse: (view) =>

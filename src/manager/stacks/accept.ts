@@ -16,9 +16,11 @@ import { checkQuotas } from '../quotas/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { ServiceBatch } from './apply.js'
+import { auditedUpdate } from './audit.js'
 import type { DeploymentModules, Resource, StackWriter } from './contract.js'
 import { keepStep } from './convergence.js'
 import { interrupt } from './end.js'
+import { historyWarnings, updateWithSpecs } from './revision-specs.js'
 import { record, snapshotOf, specsOf, unrecordedAuthors } from './revisions.js'
 import { nameOf, serviceNamed, servicesOf, stepTo, storeSteps } from './steps.js'
 import { haveSameDefinitions, storedSpec } from './stored-spec.js'
@@ -31,7 +33,7 @@ const CONDITIONS = ['service_started', 'service_healthy', 'service_completed_suc
  */
 export async function acceptDeployment(modules: DeploymentModules, request: DeployRequest): Promise<string[]> {
   const { store, writer } = modules
-  const { id, stack, options, caller } = request
+  const { id, stack, options, caller, client } = request
   requireStack(caller, stack)
   checkId(id)
   const known = store.view().get('deployment', id)
@@ -39,27 +41,33 @@ export async function acceptDeployment(modules: DeploymentModules, request: Depl
   if (known) throw conflict('exists', `another stack has a deployment ${id}: choose another ID`)
   const warnings = await validateDeployment(modules, request)
 
+  const author = caller?.user ?? ''
+  const isCancelled = (view: ReadView): boolean => view.get('deployment', id)?.stack === stack
   const createdIds: string[] = []
   for (const resource of resourcesOf(store.view(), request))
-    await store.update((tx) => {
-      const isNew = !tx.byName(resource.kind, nameOf(resource.spec))
+    await auditedUpdate(modules, { stack, author, client }, (tx) => {
+      if (isCancelled(tx)) return []
+      const object = nameOf(resource.spec)
+      const old = tx.byName(resource.kind, object)
       const resourceId = writer.put(tx, resource, caller)
-      if (isNew) createdIds.push(resourceId)
+      if (!old) createdIds.push(resourceId)
+      return resourceId === old?.id ? [] : [{ action: `${resource.kind} ${old ? 'update' : 'create'}`, object }]
     })
   const view = store.view()
   const steps = stepsFor(view, request)
-  const author = caller?.user ?? ''
   const deployment = Deployment.create({
     id,
     stack,
     options,
     author,
+    client,
     createdIds,
     stepCount: steps.length,
     isCurrent: true,
   })
   await storeSteps(store, deployment, steps)
-  await store.update((tx) => {
+  await updateWithSpecs(store, specsOf(view, stack), (tx) => {
+    if (isCancelled(tx)) return
     if (!haveSameDefinitions(specsOf(view, stack), specsOf(tx, stack)))
       throw unavailable('stackChanged', `stack ${stack} has changed during the request: try again`)
     const by = options?.rollbackTo ? 'a rollback' : 'a newer deploy'
@@ -71,19 +79,25 @@ export async function acceptDeployment(modules: DeploymentModules, request: Depl
 }
 
 const recordPresent = (tx: Transaction, stack: string): number =>
-  record(tx, { ...snapshotOf(tx, stack), description: '', authors: unrecordedAuthors(tx, stack), countsReplicas: true })
+  record(tx, {
+    ...snapshotOf(tx, stack),
+    description: '',
+    authors: unrecordedAuthors(tx, stack),
+    countsReplicas: true,
+    replacedIn: tx,
+  })
 
 function refuse(message: string): never {
   throw invalid('badDeployment', printable(message, 500))
 }
 
-function checkId(id: string): void {
+export function checkId(id: string): void {
   if (!/^[\w-]{1,64}$/.test(id) || id === 'current')
     refuse(`invalid deployment ID "${id}": use up to 64 random letters, digits, _ and -`)
 }
 
 function checkRequest({ stack, services, networks, secrets, configs }: DeployRequest): void {
-  checkStackSize(stack, services.length, networks.length + secrets.length + configs.length)
+  checkStackSize(stack, { services: services.length, resources: networks.length + secrets.length + configs.length })
   for (const spec of [...services.map((s) => s.spec), ...networks, ...secrets, ...configs])
     if (stack === '' || stackOf(spec) !== stack) refuse(`${nameOf(spec)} needs the label ${STACK_LABEL}=${stack}`)
   const byName = new Map(services.map((s) => [nameOf(s.spec), s]))
@@ -139,7 +153,7 @@ export async function validateDeployment(
   checkQuotas(tx, changes, { isDeployment: true })
   for (const step of steps.filter(({ spec, action }) => spec && action !== StepAction.STEP_KEEP))
     await checkService(step, () => writer.serviceWarnings(tx, serviceNamed(tx, stack, step.name)!))
-  return warnings
+  return [...warnings, ...historyWarnings(tx, stack, specsOf(tx, stack))]
 }
 
 /** Runs checks, and names the object in their errors. It pauses between them, since each may read all services. */

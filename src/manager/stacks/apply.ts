@@ -12,6 +12,7 @@ import { ShoalError } from '../../common/index.js'
 import type { PlannedSpecs } from '../feature/index.js'
 import { isGlobal } from '../objects/index.js'
 import type { Kind, Transaction } from '../store/index.js'
+import { type AuditedChange, changesOf } from './audit.js'
 import type { StackWriter } from './contract.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
 import { isApplied, nameOf, serviceNamed } from './steps.js'
@@ -86,13 +87,13 @@ export class ServiceBatch {
 
 /**
  * Applies the steps that are `ready`, out of `all`. A port or domain changes its service in the transaction that writes
- * the new one, whether the step of the old one comes before, with or after that.
+ * the new one, whether the step of the old one comes before, with or after that. Returns what has changed.
  */
 export function applySteps(
   tx: Transaction,
   context: WriteContext,
   { all, ready }: Record<'all' | 'ready', readonly DeploymentStep[]>,
-): void {
+): AuditedChange[] {
   const serviceOf = (step: DeploymentStep): Service | null => serviceNamed(tx, context.stack, step.name)
   const specOf = (step: DeploymentStep): ServiceSpec | null => serviceOf(step)?.spec ?? null
   const claimed = new Claims(all)
@@ -152,6 +153,7 @@ export function applySteps(
   }
   for (const step of [...holders, ...ready])
     dropFromRollback(tx, serviceOf(step), step, releasing.includes(step) ? claimed : now)
+  return [...holders.map(asUpdate), ...ready].flatMap(changesOf)
 }
 
 /** The service's own rollback must not claim what another service has now. */

@@ -23,7 +23,8 @@ export interface StackWriter {
   /** Creates the object, or a version of an existing secret or config. Returns its id. */
   put(tx: Transaction, resource: Resource, caller: Caller | null): string
   remove(kind: Resource['kind'], id: string, caller: Caller | null): Promise<void>
-  removeOutdatedPayloads(tx: Transaction, stack: string): void
+  /** Returns whether another transaction has to continue. */
+  removeOutdatedPayloads(tx: Transaction, stack: string): boolean
 }
 
 /** What a deployment creates for its services. */

@@ -1,20 +1,35 @@
 // What the condition of a service means for a deployment or a revision. Pure.
 import {
   DeploymentStep,
+  RestartCondition,
   RevisionOutcome,
   type Service,
   type ServiceSpec,
   type StackRevision,
   StepAction,
   StepState,
+  type Task,
   UpdateState,
 } from '#proto'
 import type { Steps } from '../../common/index.js'
 import type { ServiceCondition } from '../../common/service-condition.js'
 import { isEquivalent } from '../../common/spec-normal-form.js'
-import { equal, hasSucceeded, isJob, isPaused, isUpdating, serviceCondition, stackOf } from '../objects/index.js'
+import {
+  equal,
+  hasEndedByItself,
+  hasFailedByItself,
+  hasSucceeded,
+  isJob,
+  isPaused,
+  isRunning,
+  isStable,
+  isUpdating,
+  serviceCondition,
+  stackOf,
+  stackRevisions,
+} from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { nameOf, serviceNamed, servicesOf } from './steps.js'
+import { nameOf, serviceNamed, servicesOf, specNamed } from './steps.js'
 import { storedSpec } from './stored-spec.js'
 
 /** By the services' names. */
@@ -52,8 +67,8 @@ export function keepStep(view: ReadView, service: Service): DeploymentStep {
 
 /** The service's own stable specification is not enough: it may have replicas that no node has ever taken. */
 function hasWorked(view: ReadView, spec: ServiceSpec): boolean {
-  const revision = view.list('stackRevision').findLast((r) => r.stack === stackOf(spec) && hasSucceeded(r))
-  const earlier = revision?.services.find((s) => nameOf(s) === nameOf(spec))
+  const revision = stackRevisions(view).findLast((r) => r.stack === stackOf(spec) && hasSucceeded(r))
+  const earlier = specNamed(revision, nameOf(spec))
   return earlier !== undefined && isEquivalent(earlier, storedSpec(spec))
 }
 
@@ -81,16 +96,55 @@ export function judged(step: DeploymentStep, condition: ServiceCondition): Deplo
   }
 }
 
-/** Judges the services that differ from the last of the `earlier` revisions, or from the last that has worked. */
-export function* outcomeOf(view: ReadView, stack: string, earlier: readonly StackRevision[]): Steps<RevisionOutcome> {
-  const bases = [earlier.at(-1), earlier.findLast(hasSucceeded)].map(
-    (r) => new Map(r?.services.map((s) => [nameOf(s), s])),
-  )
-  const steps = servicesOf(view, stack)
-    .filter(({ spec }) => bases.some((base) => !equal(base.get(nameOf(spec)), storedSpec(spec!))))
+/** For the services that differ from the last of the `earlier` revisions, or from the last that has succeeded. */
+function changedSteps(view: ReadView, stack: string, earlier: readonly StackRevision[]): DeploymentStep[] {
+  const bases = [earlier.at(-1), earlier.findLast(hasSucceeded)]
+  return servicesOf(view, stack)
+    .filter(({ spec }) => bases.some((base) => !equal(specNamed(base, nameOf(spec)), storedSpec(spec!))))
     .map((service) => observedStep(view, service))
+}
+
+/** Judges the services that have changed since the `earlier` revisions. */
+export function* outcomeOf(view: ReadView, stack: string, earlier: readonly StackRevision[]): Steps<RevisionOutcome> {
+  const steps = changedSteps(view, stack, earlier)
   const conditions = yield* conditionsOf(view, stack, steps)
   const states = new Set(steps.map((step) => judged(step, conditions.get(step.name)!).state))
   if (states.has(StepState.STEP_FAILED)) return RevisionOutcome.OUTCOME_FAILED
   return states.has(StepState.STEP_APPLIED) ? RevisionOutcome.OUTCOME_PENDING : RevisionOutcome.OUTCOME_SUCCEEDED
+}
+
+/** Whether each of those services has converged, or runs all its new tasks without a restart. */
+export function* isRunningWithoutFailure(
+  view: ReadView,
+  stack: string,
+  earlier: readonly StackRevision[],
+): Steps<boolean> {
+  const steps = changedSteps(view, stack, earlier)
+  const conditions = yield* conditionsOf(view, stack, steps)
+  const isRestarted = (task: Task): boolean => isRunning(task) && !isStable(task) && task.earlierFailures > 0
+  return steps.every((step) => {
+    const condition = conditions.get(step.name)!
+    const { state } = judged(step, condition)
+    if (state !== StepState.STEP_APPLIED) return state === StepState.STEP_CONVERGED
+    const { id } = serviceNamed(view, stack, step.name)!
+    return condition.running >= Math.max(1, condition.desired) && !view.tasksOfService(id).some(isRestarted)
+  })
+}
+
+/** Whether a task that the revision has and `base` has not has failed in its monitor period, since the revision was stored. */
+export function hasFailedSince(view: ReadView, revision: StackRevision, base: StackRevision | undefined): boolean {
+  const isNewFailure = (task: Task): boolean => {
+    const mayComplete =
+      task.jobIteration ||
+      (task.spec?.restart?.condition ?? RestartCondition.RESTART_ANY) !== RestartCondition.RESTART_ANY
+    const hasFailed = mayComplete ? hasFailedByItself(task) : hasEndedByItself(task)
+    return hasFailed && !isStable(task) && task.meta!.version!.index >= revision.meta!.version!.index
+  }
+  return revision.services.some((spec) => {
+    const service = serviceNamed(view, revision.stack, nameOf(spec))
+    if (!service) return false
+    const isOfRevision = (task: Task): boolean => equal(storedSpec({ ...spec, task: task.spec }).task, spec.task)
+    const hasFailed = view.tasksOfService(service.id).some((task) => isNewFailure(task) && isOfRevision(task))
+    return hasFailed && !equal(specNamed(base, nameOf(spec))?.task, spec.task)
+  })
 }

@@ -1,13 +1,15 @@
 // How a deployment ends, and the revision that it leaves.
 import {
   type Caller,
-  type Deployment,
+  type CancelDeploymentRequest,
+  Deployment,
   DeploymentState,
   RevisionOutcome,
   type ServiceSpec,
   StepAction,
   StepState,
 } from '#proto'
+import { notFound } from '../../common/index.js'
 import { isDeploying, isJob, stackOf, withMinAvailableOf } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
@@ -19,7 +21,7 @@ import { isRevised } from './stored-spec.js'
 export function endDeployment(tx: Transaction, deployment: Deployment): number {
   // Its success says nothing about the updates of others, which `stack wait` then has to follow.
   const isOutdated = deployment.state === DeploymentState.DEPLOYMENT_SUCCEEDED && deployment.updatedByOthers.length > 0
-  tx.update('deployment', isOutdated ? { ...deployment, isCurrent: false } : deployment)
+  tx.update('deployment', { ...deployment, createdIds: [], isCurrent: deployment.isCurrent && !isOutdated })
   return recordDeployment(tx, deployment)
 }
 
@@ -52,6 +54,7 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
           ? RevisionOutcome.OUTCOME_FAILED
           : RevisionOutcome.OUTCOME_PENDING,
     isPartial,
+    replacedIn: state === DeploymentState.DEPLOYMENT_SUPERSEDED ? tx : undefined,
     isRollback: Boolean(options?.rollbackTo),
   })
 }
@@ -79,11 +82,30 @@ export function interrupt(
     return endDeployment(tx, {
       ...current,
       state,
-      error: caller ? `${by} (user ${caller.user})` : by,
+      error: causeText(by, caller),
       isCurrent: false,
     })
   if (current) tx.update('deployment', { ...current, isCurrent: false })
   return null
+}
+
+const causeText = (by: string, caller: Caller | null): string => (caller ? `${by} (user ${caller.user})` : by)
+
+/**
+ * Cancels the deployment with this id or, without one, the one in progress. An unknown id is stored as cancelled, since
+ * its request may still be on its way. @throws notFound if it belongs to another stack
+ */
+export function cancelDeployment(tx: Transaction, { stack, id, caller }: CancelDeploymentRequest): void {
+  const state = DeploymentState.DEPLOYMENT_CANCELLED
+  const known = id === '' ? null : tx.get('deployment', id)
+  if (known && known.stack !== stack) throw notFound('deploymentNotFound', `stack ${stack} has no deployment ${id}`)
+  if (id === '') interrupt(tx, stack, state, 'another command', caller)
+  else if (!known)
+    tx.create(
+      'deployment',
+      Deployment.create({ id, stack, state, author: caller?.user ?? '', error: causeText('a request', caller) }),
+    )
+  else if (isDeploying(known)) interrupt(tx, stack, state, 'a request', caller)
 }
 
 /**

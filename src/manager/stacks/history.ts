@@ -2,26 +2,29 @@ import type * as grpc from '@grpc/grpc-js'
 import {
   type Caller,
   type Deployment,
-  DeploymentState,
-  type DeployRequest,
+  DeployRequest,
+  type DeployResponse,
   Empty,
   StackCheckpoint,
   StackCheckpointRequest,
   type StackRevision,
   Stacks,
 } from '#proto'
+import { type CapabilitiesJson, checkStackSize, exceededStackLimit, LIMITS_OF_0_3_0 } from '../../common/deployment.js'
 import { invalid, runInSlices, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { clusterMs, requireManagers } from '../objects/index.js'
+import { clusterMs, managersSupport, requireManagers } from '../objects/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
-import { requireFeatures, validateDeployment } from './accept.js'
+import { checkId, requireFeatures, validateDeployment } from './accept.js'
 import type { DeploymentModules } from './contract.js'
-import { interrupt } from './end.js'
+import { cancelDeployment } from './end.js'
 import { RevisionRecorder } from './recorder.js'
-import { revisionsOf } from './revisions.js'
+import { deployInParts, partsHandler } from './request-parts.js'
+import { updateWithSpecs } from './revision-specs.js'
+import { revisionsOf, specsOf } from './revisions.js'
 import { DeploymentRunner } from './runner.js'
 import { type DeploymentStatus, deploymentStatus } from './status.js'
 
@@ -32,6 +35,8 @@ export interface HistoryModules extends LeaderCallModules, DeploymentModules {
   readonly readBarrier: (signal?: AbortSignal) => Promise<void>
 }
 
+type UnaryMethods = Omit<typeof Stacks, 'DeployInParts'>
+
 interface LeaderLoops {
   readonly recorder: RevisionRecorder
   readonly runner: DeploymentRunner
@@ -39,28 +44,23 @@ interface LeaderLoops {
 
 /** The revisions and deployments of stacks, on any manager. */
 export class StackHistory {
-  readonly #calls: LeaderCalls<typeof Stacks>
+  readonly #calls: LeaderCalls<UnaryMethods>
   #loops: LeaderLoops | null = null
 
   constructor(private readonly modules: HistoryModules) {
-    this.#calls = new LeaderCalls(modules, Stacks, {
+    this.#calls = new LeaderCalls<UnaryMethods>(modules, Stacks, {
       Checkpoint: async (request) => {
         if (request.stack === '') throw invalid('noStack', 'a stack name is required')
         const description = printable(request.description, DESCRIPTION_LENGTH_MAX)
         await this.#leader().recorder.checkpoint({ ...request, description }, request.author)
         return Empty.create()
       },
-      Deploy: async (request) => ({ warnings: await this.#leader().runner.accept(request) }),
-      DryRunDeploy: async (request) => {
-        // Only then has this manager applied all earlier commits.
-        this.#leader()
-        return { warnings: await validateDeployment(modules, request) }
-      },
-      CancelDeployment: async ({ stack, caller }) => {
-        requireStack(caller, stack)
-        await modules.store.update((tx) =>
-          interrupt(tx, stack, DeploymentState.DEPLOYMENT_CANCELLED, 'another command', caller),
-        )
+      Deploy: (request) => this.#accept(request, false),
+      DryRunDeploy: (request) => this.#accept(request, true),
+      CancelDeployment: async (request) => {
+        const { store } = modules
+        requireStack(request.caller, request.stack)
+        await updateWithSpecs(store, specsOf(store.view(), request.stack), (tx) => cancelDeployment(tx, request))
         return Empty.create()
       },
     })
@@ -92,24 +92,60 @@ export class StackHistory {
 
   /** Starts a deployment, and returns warnings. */
   async deploy(request: DeployRequest): Promise<readonly string[]> {
-    requireFeatures(await this.#view(), this.modules.writer, request)
-    return (await this.#calls.call('Deploy', request)).warnings
+    return (await this.#submit(request, false)).warnings
   }
 
   /** Returns or throws what `deploy` would, and changes nothing. Null if the leader is too old for that. */
   async dryRun(request: DeployRequest): Promise<readonly string[] | null> {
-    requireFeatures(await this.#view(), this.modules.writer, request)
     try {
-      return (await this.#calls.read('DryRunDeploy', request)).warnings
+      return (await this.#submit(request, true)).warnings
     } catch (e) {
       if (isUnknownMethod(e)) return null
       throw e
     }
   }
 
-  async cancelDeployment(stack: string, caller: Caller | null): Promise<void> {
-    await this.#viewOfDeployments()
-    await this.#calls.call('CancelDeployment', { stack, caller })
+  async #submit(request: DeployRequest, isDryRun: boolean): Promise<DeployResponse> {
+    const { writer, link, clock } = this.modules
+    const { stack, services, networks, secrets, configs } = request
+    const view = await this.#view()
+    requireFeatures(view, writer, request)
+    const encoded = DeployRequest.encode(request)
+    const resources = networks.length + secrets.length + configs.length
+    const size = { services: services.length, resources, bytes: encoded.length }
+    checkStackSize(stack, size)
+    const exceeded = exceededStackLimit(stack, size, LIMITS_OF_0_3_0)
+    if (!exceeded) return isDryRun ? this.#calls.read('DryRunDeploy', request) : this.#calls.call('Deploy', request)
+    requireManagers(view, 'large-stacks', `${exceeded}: a larger deployment`)
+    // Because of its id, the request can be repeated at the next leader as a read can.
+    return link.read(
+      () => this.#accept(request, isDryRun),
+      (client, signal) => deployInParts(client, encoded, { isDryRun, clock, signal }),
+    )
+  }
+
+  async #accept(request: DeployRequest, isDryRun: boolean): Promise<DeployResponse> {
+    // A dry run needs the loops too: only then has this manager applied all earlier commits.
+    const { runner } = this.#leader()
+    return { warnings: await (isDryRun ? validateDeployment(this.modules, request) : runner.accept(request)) }
+  }
+
+  /** Cancels the deployment with this id, or else the one in progress. */
+  async cancelDeployment(stack: string, caller: Caller | null, id?: string): Promise<void> {
+    const view = await this.#viewOfDeployments()
+    if (id !== undefined) {
+      checkId(id)
+      requireManagers(view, 'deployment-cancel', 'cancelling a deployment by its ID')
+    }
+    await this.#calls.call('CancelDeployment', { stack, caller, id: id ?? '' })
+  }
+
+  async capabilities(): Promise<CapabilitiesJson> {
+    const view = await this.#view()
+    return {
+      LargeDeployments: managersSupport(view, 'large-stacks'),
+      CancelByID: managersSupport(view, 'deployment-cancel'),
+    }
   }
 
   /** The oldest first. */
@@ -141,6 +177,9 @@ export class StackHistory {
   }
 
   handlers(): grpc.UntypedServiceImplementation {
-    return this.#calls.handlers()
+    return {
+      ...this.#calls.handlers(),
+      DeployInParts: partsHandler(this.modules, (request, isDryRun) => this.#accept(request, isDryRun)),
+    }
   }
 }

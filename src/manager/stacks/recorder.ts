@@ -4,7 +4,8 @@ import type { Logger } from '../../common/log.js'
 import { describesFailure, requireManagers, stackOf } from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent } from '../store/index.js'
 import { recordDeployment } from './end.js'
-import { type NewRevision, record, revisionsOf, snapshotOf, unrecordedAuthors } from './revisions.js'
+import { historyWarnings, updateWithSpecs } from './revision-specs.js'
+import { type NewRevision, record, revisionsOf, snapshotOf, specsOf, unrecordedAuthors } from './revisions.js'
 import { runningDeployment } from './steps.js'
 import { isRevised } from './stored-spec.js'
 
@@ -84,7 +85,9 @@ export class RevisionRecorder {
     const isDeployOngoing = isFlush && after !== undefined
     if (!isDeployOngoing) this.#forget(stack)
     if (isEnd) this.#addAuthors(stack, [author])
-    const last = await this.#record(this.modules.store.view(), {
+    const view = this.modules.store.view()
+    const last = await this.#record(view, {
+      replacedIn: checkpoint === StackCheckpoint.CHECKPOINT_BEGIN ? view : undefined,
       stack,
       after,
       authors: isDeployOngoing ? [...(this.#authors.get(stack) ?? [])] : this.#takeAuthors(stack),
@@ -121,7 +124,12 @@ export class RevisionRecorder {
       if (isRemoved) this.#recordLater(view, { stack, countsReplicas: false })
       // With the replica counts, since a rollback has to return to the size that the stack had.
       else if (isNewRevision && !runningDeployment(this.#before, stack))
-        this.#recordLater(this.#before, { stack, countsReplicas: true, ...(isRejected && FAILED) })
+        this.#recordLater(this.#before, {
+          stack,
+          countsReplicas: true,
+          replacedIn: this.#before,
+          ...(isRejected && FAILED),
+        })
       if (!isRemoved) this.#addAuthors(stack, authors)
       this.#postpone(stack, isNewRevision ? ids : [...serviceIds, ...ids])
     }
@@ -135,6 +143,8 @@ export class RevisionRecorder {
     const timer = clock.after(isDeploy ? DEPLOY_MAX_MS : QUIET_MS, () => {
       this.#forget(stack)
       const description = isDeploy ? UNFINISHED : ''
+      for (const warning of historyWarnings(store.view(), stack, specsOf(store.view(), stack)))
+        this.modules.logger.warn('stack history is limited', { stack, warning })
       this.#recordLater(store.view(), { stack, description, after: deployAfter, countsReplicas: isDeploy })
     })
     this.#unrecorded.set(stack, { serviceIds: new Set(serviceIds), deployAfter, timer })
@@ -172,7 +182,7 @@ export class RevisionRecorder {
   }
 
   #record(view: ReadView, revision: RevisionOptions): Promise<number> {
-    return this.modules.store.update((tx) => {
+    return updateWithSpecs(this.modules.store, specsOf(view, revision.stack), (tx) => {
       requireManagers(tx, 'stack-history', 'the history of stacks')
       const { stack, description = '' } = revision
       const deployment = runningDeployment(tx, stack)

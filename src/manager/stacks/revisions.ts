@@ -1,21 +1,26 @@
-import { type Caller, RevisionOutcome, type Service, ServiceSpec, StackRevision } from '#proto'
+import { type Caller, RevisionOutcome, type Service, type ServiceSpec, StackRevision } from '#proto'
 import { newObjectId, runAtOnce, type Steps } from '../../common/index.js'
-import { equal, hasSucceeded, isDeploying, managersSupport, rollbackRevision, stackOf } from '../objects/index.js'
+import {
+  equal,
+  hasSucceeded,
+  isDeploying,
+  managersSupport,
+  ranUntilReplaced,
+  rollbackRevision,
+  stackOf,
+  stackRevisions,
+} from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { outcomeOf } from './convergence.js'
-import { servicesOf } from './steps.js'
+import { hasFailedSince, isRunningWithoutFailure, outcomeOf } from './convergence.js'
+import { historyLimit, storedRevision, storeSpecs } from './revision-specs.js'
+import { nameOf, servicesOf, specNamed } from './steps.js'
 import { haveSameDefinitions, isRevised, storedSpec } from './stored-spec.js'
 
 const { OUTCOME_UNKNOWN, OUTCOME_PENDING, OUTCOME_SUCCEEDED } = RevisionOutcome
 
-/** A revision has to fit into a Raft entry, beside the end of its deployment. */
-const REVISION_BYTES_MAX = 1280 * 1024
-/** How many revisions of a stack are kept. */
-const REVISIONS_MAX = 10
-
 /** The oldest first. */
 export const revisionsOf = (view: ReadView, stack: string): StackRevision[] =>
-  view.list('stackRevision').filter((r) => r.stack === stack)
+  stackRevisions(view).filter((r) => r.stack === stack)
 
 /** The specifications of a stack's services as a revision has them. */
 export function specsOf(view: ReadView, stack: string): ServiceSpec[] {
@@ -32,10 +37,10 @@ export function withAuthor(next: Service, old: Service, caller: Caller | null): 
 
 /** The authors of the services that differ from the stack's last revision. */
 export function unrecordedAuthors(view: ReadView, stack: string): string[] {
-  const recorded = revisionsOf(view, stack).at(-1)?.services ?? []
+  const recorded = revisionsOf(view, stack).at(-1)
   return view.list('service').flatMap((service) => {
     if (service.author === '' || stackOf(service.spec) !== stack) return []
-    const last = recorded.find((spec) => spec.annotations?.name === service.spec?.annotations?.name)
+    const last = specNamed(recorded, nameOf(service.spec))
     const isChanged = service.pendingDelete ? last !== undefined : !last || isRevised(last, service.spec!)
     return isChanged ? [service.author] : []
   })
@@ -54,6 +59,8 @@ export interface NewRevision {
   readonly outcome: RevisionOutcome
   readonly isPartial?: boolean
   readonly isRollback?: boolean
+  /** If another change is about to replace it: the state at that time. */
+  readonly replacedIn?: ReadView | undefined
 }
 
 /** A stack's services, and whether they work. */
@@ -70,7 +77,7 @@ export function snapshotOf(view: ReadView, stack: string): Pick<NewRevision, 'st
 
 /** The last revisions of stacks whose services have converged or failed since they were recorded, with that outcome. */
 export function* decidedRevisions(view: ReadView): Steps<StackRevision[]> {
-  const latest = new Map(view.list('stackRevision').map((r) => [r.stack, r]))
+  const latest = new Map(stackRevisions(view).map((r) => [r.stack, r]))
   for (const { stack } of view.list('deployment').filter(isDeploying)) latest.delete(stack)
   const decided: StackRevision[] = []
   for (const [stack, last] of latest) {
@@ -82,44 +89,88 @@ export function* decidedRevisions(view: ReadView): Steps<StackRevision[]> {
   return decided
 }
 
+/** The replaced revisions of which a task has failed before it was replaced too, without `ranUntilReplaced`. */
+export function revisionsWithLateFailures(view: ReadView): StackRevision[] {
+  const all = stackRevisions(view)
+  const lastSucceeded = new Map(all.filter(hasSucceeded).map((r) => [r.stack, r]))
+  return all.filter(ranUntilReplaced).flatMap((revision) => {
+    const base = lastSucceeded.get(revision.stack)
+    const hasFailed = revision.number > (base?.number ?? 0) && hasFailedSince(view, revision, base)
+    return hasFailed ? { ...revision, ranUntilReplaced: false } : []
+  })
+}
+
 /**
  * Adds a revision, unless the last one has the same services. A stack without services loses its history, and so does one
- * that works and is too large to record. Returns the number of the last revision; 0 if there is none.
+ * that works and is too large to record. Returns the number of the last revision; 0 if there is none. The transaction
+ * should be one of `updateWithSpecs`.
  */
 export function record(tx: Transaction, revision: NewRevision): number {
-  const { stack, services, description, countsReplicas, authors = [], after = Number.POSITIVE_INFINITY } = revision
-  const { outcome, isPartial = false, isRollback = false } = revision
-  const isTooLarge = services.reduce((sum, spec) => sum + ServiceSpec.encode(spec).length, 0) > REVISION_BYTES_MAX
-  const isCleared = services.length === 0 || (isTooLarge && outcome === OUTCOME_SUCCEEDED)
+  const { stack, services, countsReplicas, outcome, after = Number.POSITIVE_INFINITY } = revision
+  const limit = historyLimit(tx, services)
+  const isCleared = services.length === 0 || (limit === 0 && outcome === OUTCOME_SUCCEEDED)
   const all = revisionsOf(tx, stack)
   const kept = all.filter(({ number }) => !isCleared && number <= after)
   const last = kept.at(-1)
-  const verdict = managersSupport(tx, 'deployments') && { outcome, isPartial, isRollback }
-  if (last && (countsReplicas ? equal : haveSameDefinitions)(last.services, services)) {
-    // Only a deployment can say that a partial revision is what the user wants.
-    const isDecided = outcome !== OUTCOME_PENDING && (!last.isPartial || revision.after !== undefined)
-    const mayChange = outcome === OUTCOME_SUCCEEDED || (!isPartial && last.outcome !== OUTCOME_SUCCEEDED)
-    if (verdict && isDecided && mayChange && outcome !== last.outcome) tx.update('stackRevision', { ...last, outcome })
-  } else if (!isCleared && !isTooLarge) {
-    const { id = newObjectId(), meta = null } = all[kept.length] ?? {}
-    const number = (last?.number ?? 0) + 1
-    const next = StackRevision.create({
-      id,
-      meta,
-      stack,
-      number,
-      description,
-      services: [...services],
-      authors: [...authors],
-      ...verdict,
-    })
-    if (!meta) tx.create('stackRevision', next)
-    else if (!equal(next, all[kept.length])) tx.update('stackRevision', next)
-    kept.push(next)
-  }
+  if (last && (countsReplicas ? equal : haveSameDefinitions)(last.services, services)) updateLast(tx, kept, revision)
+  else if (!isCleared && limit > 0) kept.push(...append(tx, kept, revision, all[kept.length]))
   const target = rollbackRevision(kept)
   const stable = kept.findLast(hasSucceeded)
-  const trimmed = kept.filter((r) => r !== target && r !== stable).slice(0, Math.max(0, kept.length - REVISIONS_MAX))
+  const excess = limit === 0 ? 0 : Math.max(0, kept.length - limit)
+  const trimmed = kept.filter((r) => r !== target && r !== stable).slice(0, excess)
   for (const { id } of [...trimmed, ...all.slice(kept.length)]) tx.remove('stackRevision', id)
   return kept.at(-1)?.number ?? 0
 }
+
+/** Stores what is now known about the last revision, which has the same services. */
+function updateLast(tx: Transaction, kept: readonly StackRevision[], revision: NewRevision): void {
+  const { outcome, isPartial, after, replacedIn } = revision
+  const last = kept.at(-1)!
+  // Only a deployment can say that a partial revision is what the user wants.
+  const isDecided = outcome !== OUTCOME_PENDING && (!last.isPartial || after !== undefined)
+  const mayChange = outcome === OUTCOME_SUCCEEDED || (!isPartial && last.outcome !== OUTCOME_SUCCEEDED)
+  const isOpen = last.outcome === OUTCOME_PENDING && !last.isPartial
+  const next = {
+    ...last,
+    ...(managersSupport(tx, 'deployments') && isDecided && mayChange && { outcome }),
+    ...(replacedIn && isOpen && !isPartial && { ranUntilReplaced: isReplacedRunning(revision, kept.slice(0, -1)) }),
+  }
+  if (!equal(next, last)) tx.update('stackRevision', storedRevision(next))
+}
+
+/** Writes the revision after those that are `kept`, in place of `old`. Returns it, unless it does not fit. */
+function append(
+  tx: Transaction,
+  kept: readonly StackRevision[],
+  revision: NewRevision,
+  old?: StackRevision,
+): StackRevision[] {
+  const { stack, services, description, authors = [], outcome, isPartial = false, isRollback = false } = revision
+  const specIds = storeSpecs(tx, services)
+  if (!specIds) return []
+  const next = StackRevision.create({
+    id: old?.id ?? newObjectId(),
+    meta: old?.meta ?? null,
+    stack,
+    number: (kept.at(-1)?.number ?? 0) + 1,
+    description,
+    services: [...services],
+    specIds,
+    authors: [...authors],
+    ranUntilReplaced: isReplacedRunning(revision, kept),
+    ...(managersSupport(tx, 'deployments') && { outcome, isPartial, isRollback }),
+  })
+  if (!old) tx.create('stackRevision', storedRevision(next))
+  else if (!equal(next, old)) tx.update('stackRevision', storedRevision(next))
+  return [next]
+}
+
+const isReplacedRunning = (
+  { stack, outcome, isPartial, replacedIn }: NewRevision,
+  earlier: readonly StackRevision[],
+): boolean =>
+  replacedIn !== undefined &&
+  outcome === OUTCOME_PENDING &&
+  !isPartial &&
+  managersSupport(replacedIn, 'replaced-revisions') &&
+  runAtOnce(isRunningWithoutFailure(replacedIn, stack, earlier))

@@ -7,11 +7,13 @@ import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { acceptDeployment } from './accept.js'
 import { applySteps } from './apply.js'
+import { auditedUpdate } from './audit.js'
 import type { DeploymentModules } from './contract.js'
 import { type Conditions, conditionsOf } from './convergence.js'
 import { endDeployment } from './end.js'
 import { planDeployment } from './plan.js'
-import { decidedRevisions } from './revisions.js'
+import { removeUnusedSpecs, storedRevision, updateWithSpecs } from './revision-specs.js'
+import { decidedRevisions, revisionsWithLateFailures, specsOf } from './revisions.js'
 import { rollbackSteps } from './rollback.js'
 import { deploymentIdOf, errorOfSteps, isWaiting, stepsOf, storeSteps, writeEach } from './steps.js'
 import { changesClaims } from './transfers.js'
@@ -44,7 +46,7 @@ export class DeploymentRunner {
       this.#needsCleanUp = true
     }
     this.#loop.follow(store, resync, ({ events }) => {
-      this.#needsCleanUp ||= events.some((event) => event.kind === 'deployment')
+      this.#needsCleanUp ||= events.some(({ kind }) => kind === 'deployment' || kind === 'stackRevision')
       if (events.some(({ kind }) => kind === 'deployment' || kind === 'deploymentStep')) this.#loop.kick()
       else if (!this.#timers.has(REACTION_MS))
         this.#kickAfter(store.view().list('deployment').some(isDeploying) ? REACTION_MS : CHECK_INTERVAL_MS)
@@ -82,8 +84,10 @@ export class DeploymentRunner {
     else this.#blocked.clear()
     const results = await Promise.allSettled(running.map((deployment) => this.#advance(deployment)))
     for (const result of results) if (result.status === 'rejected') throw result.reason
-    await writeEach(store, await runInSlices(decidedRevisions(store.view()), { clock }), (tx, revision) => {
-      if (tx.get('stackRevision', revision.id)?.meta === revision.meta) tx.update('stackRevision', revision)
+    const decided = await runInSlices(decidedRevisions(store.view()), { clock })
+    await writeEach(store, [...decided, ...revisionsWithLateFailures(store.view())], (tx, revision) => {
+      if (tx.get('stackRevision', revision.id)?.meta === revision.meta)
+        tx.update('stackRevision', storedRevision(revision))
     })
     if (this.#needsCleanUp) await this.#cleanUp()
   }
@@ -100,7 +104,11 @@ export class DeploymentRunner {
     const blockedMs = this.#timeBlocked(watched, conditions)
     const { ended, ready } = planDeployment({ view, deployment, steps, conditions, elapsedMs, blockedMs })
     await this.#storeEnded(deployment, ended)
-    for (const batch of batchesOf(ready)) await this.#apply(deployment, batch)
+    for (const batch of batchesOf(ready)) {
+      await this.#apply(deployment, batch)
+      // A client's change can end the deployment at any time, and its transaction has no room for a large revision.
+      await this.#update(deployment, () => {})
+    }
   }
 
   #timeBlocked(steps: readonly DeploymentStep[], conditions: Conditions): (name: string) => number {
@@ -126,9 +134,10 @@ export class DeploymentRunner {
   async #apply(deployment: Deployment, ready: readonly DeploymentStep[]): Promise<void> {
     const { writer } = this.modules
     try {
-      await this.#update(deployment, (tx) => {
+      await auditedUpdate(this.modules, deployment, (tx) => {
+        if (!isUnchanged(tx, deployment)) return []
         const context = { writer, stack: deployment.stack, caller: this.#caller(tx, deployment) }
-        applySteps(tx, context, { all: stepsOf(tx, deployment), ready })
+        return applySteps(tx, context, { all: stepsOf(tx, deployment), ready })
       })
     } catch (caught) {
       const { kind, code, message, fields } = ShoalError.from(caught)
@@ -191,7 +200,12 @@ export class DeploymentRunner {
     }
     for (const kind of ['secret', 'config', 'network'] as const)
       for (const id of ids) if (store.view().get(kind, id)) await attempt((caller) => writer.remove(kind, id, caller))
-    await attempt(() => this.#update(deployment, (tx) => writer.removeOutdatedPayloads(tx, deployment.stack)))
+    await attempt(async () => {
+      for (let hasMore = true; hasMore; )
+        hasMore = await store.update(
+          (tx) => isUnchanged(tx, deployment) && writer.removeOutdatedPayloads(tx, deployment.stack),
+        )
+    })
   }
 
   /** The deployment's user with the rights that they have now. @throws if they may no longer deploy the stack */
@@ -201,8 +215,10 @@ export class DeploymentRunner {
     return caller
   }
 
+  /** Also stores the specifications that a revision of the stack would need. */
   #update(deployment: Deployment, write: (tx: Transaction) => unknown): Promise<void> {
-    return this.modules.store.update((tx) => {
+    const { store } = this.modules
+    return updateWithSpecs(store, specsOf(store.view(), deployment.stack), (tx) => {
       if (isUnchanged(tx, deployment)) write(tx)
     })
   }
@@ -232,6 +248,7 @@ export class DeploymentRunner {
         ? tx.update('deploymentStep', { ...step, spec: null, previousSpec: null })
         : tx.remove('deploymentStep', step.id),
     )
+    for (let hasMore = view.list('revisionSpec').length > 0; hasMore; ) hasMore = await store.update(removeUnusedSpecs)
   }
 }
 

@@ -1,4 +1,12 @@
-import { type Deployment, DeploymentStep, type Service, type ServiceSpec, StepAction, StepState } from '#proto'
+import {
+  type Deployment,
+  DeploymentStep,
+  type Service,
+  type ServiceSpec,
+  type StackRevision,
+  StepAction,
+  StepState,
+} from '#proto'
 import { isDeploying, stackOf } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 
@@ -14,6 +22,14 @@ export const servicesOf = (view: ReadView, stack: string): Service[] =>
 export function serviceNamed(view: ReadView, stack: string, name: string): Service | null {
   const service = view.byName('service', name)
   return stackOf(service?.spec) === stack ? service : null
+}
+
+const specsByName = new WeakMap<StackRevision, ReadonlyMap<string, ServiceSpec>>()
+
+export function specNamed(revision: StackRevision | undefined, name: string): ServiceSpec | undefined {
+  if (!revision) return undefined
+  if (!specsByName.has(revision)) specsByName.set(revision, new Map(revision.services.map((s) => [nameOf(s), s])))
+  return specsByName.get(revision)!.get(name)
 }
 
 /** The deployment that is in progress, or has made the stack's last change. */

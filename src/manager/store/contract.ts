@@ -11,6 +11,7 @@ import type {
   Network,
   Node,
   PortProtocol,
+  RevisionSpec,
   Secret,
   Service,
   StackAllowlist,
@@ -29,6 +30,7 @@ export interface Tables {
   readonly cluster: Cluster
   readonly alertState: AlertState
   readonly stackRevision: StackRevision
+  readonly revisionSpec: RevisionSpec
   readonly deployment: Deployment
   readonly deploymentStep: DeploymentStep
   readonly stackQuota: StackQuota

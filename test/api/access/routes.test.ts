@@ -30,7 +30,7 @@ const FOR_VIEWERS = [
     /shoal/secrets/:id/versions /shoal/configs/:id/versions /shoal/networks/:id/usage /shoal/volumes
     /shoal/volumes/:name /shoal/backups /shoal/backups/runs /shoal/domains /shoal/domains/:name/explain
     /shoal/stacks/:name/logs /shoal/stacks/:name/revisions /shoal/stacks/:name/volumes /shoal/stacks/:name/grants
-    /shoal/stacks/:name/deployments /shoal/stacks/:name/deployments/:id /shoal/quotas
+    /shoal/stacks/:name/deployments /shoal/stacks/:name/deployments/:id /shoal/stacks/:name/capabilities /shoal/quotas
     /shoal/status /shoal/changes /shoal/stats /shoal/usage /shoal/timeline`,
   ),
 ]
@@ -49,6 +49,7 @@ const FOR_DEPLOYERS = [
     /shoal/secrets/:id/rollback /configs/create /configs/:id/update /shoal/configs/:id/update
     /shoal/configs/:id/rollback /shoal/stacks/:name/revisions/begin /shoal/stacks/:name/revisions/end
     /shoal/stacks/:name/deployments /shoal/stacks/:name/deployments/cancel /shoal/stacks/:name/deployments/dry-run
+    /shoal/stacks/:name/deployments/:id/cancel
     /shoal/stacks/:name/check /containers/:id/exec /exec/:id/start /exec/:id/resize`,
   ),
 ]

@@ -92,8 +92,8 @@ test('a request that is invalid anywhere writes nothing, and neither does a repe
   await refused({ a: { needs: { b: 'started' } }, b: { needs: { a: 'started' } } }, /depends on itself/)
   await refused({ a: { needs: { b: 'started' } } }, /which the deployment does not have/)
   await refused(
-    Object.fromEntries(Array.from({ length: 1001 }, (_, i) => [i, {}])),
-    /1001 services, more than the limit/,
+    Object.fromEntries(Array.from({ length: 10_001 }, (_, i) => [i, {}])),
+    /10001 services, more than the limit/,
   )
   await s.submit({ ...s.request(release('v2')), id: s.status().deployment.id })
   t.is(s.store.version, version)

@@ -38,6 +38,8 @@ export const annotations = (name: string, labels = {}) =>
 
 export class TestStack extends TestCluster {
   readonly client = new ServiceControl(this.store, this.clock, ADMISSIONS)
+  /** Of the last request. */
+  warnings: string[] = []
   #runner!: DeploymentRunner
 
   static async create(seed = 1, admissions = ADMISSIONS): Promise<TestStack> {
@@ -93,7 +95,7 @@ export class TestStack extends TestCluster {
   }
 
   async submit(request: DeployRequest): Promise<string> {
-    await this.#runner.accept(request)
+    this.warnings = await this.#runner.accept(request)
     await this.clock.settle()
     return request.id
   }

@@ -1,4 +1,4 @@
-// Deploys and rollbacks that the command runs itself, where the leader cannot (`listDeployments`). This folder is frozen:
+// Deploys and rollbacks that the command runs itself, where the leader cannot (../capabilities.ts). This folder is frozen:
 // new behaviour goes into src/manager/stacks.
 import { createNetwork } from '../../../compose/executor/engine.js'
 import type { Project } from '../../../compose/index.js'
@@ -30,6 +30,7 @@ import { createFile, type FileStep, fileLabel, finder } from '../secrets-configs
 import { convergeService } from './converge.js'
 import { Moves } from './moves.js'
 import { removeOutdated } from './outdated.js'
+import { OwnChanges, type ServiceApi, Superseded } from './own-changes.js'
 import { type Undo, undo } from './rollback.js'
 import { updateService } from './update-service.js'
 import { StackWatcher } from './watch.js'
@@ -42,7 +43,7 @@ interface Flags {
   readonly withRegistryAuth?: boolean
 }
 
-type Modules = Pick<DeployContext, 'api' | 'progress' | 'flags' | 'warn'>
+type Modules = Pick<DeployContext, 'progress' | 'flags' | 'warn'> & { readonly api: Api }
 
 export async function deployFromClient(
   { api, p, progress, flags: f, warn }: Modules & { readonly p: Project },
@@ -53,30 +54,43 @@ export async function deployFromClient(
   const poller = new Poller(api, (line) => progress.warn(line))
   const watch = new StackWatcher(poller, p.name, (f.waitTimeout ?? Number.POSITIVE_INFINITY) * 1000, existing)
   const undos: Undo[] = []
+  const own = new OwnChanges(api, p.name)
+  const writer = f.rollbackOnFailure ? own : api
   await asOneRevision(api, p.name, 'deploy', async () => {
     try {
       await Promise.all([
         ...plan.networks.map((key) => createStackNetwork(api, p, key, progress, undos)),
         ...files.filter((s) => s.id === null).map((s) => createStackFile(api, s, progress, undos)),
       ])
-      if (files.some((s) => s.isUpdate)) existing = await withCurrentVersions(api, p.name, existing)
+      const found = files.some((s) => s.isUpdate)
+        ? await api.get<Service[]>('/services', { filters: stackFilter(p.name) })
+        : existing.services
+      existing = withVersionsOf(found, existing)
       // The plan is made again, now that everything that it refers to has an id.
       const { services } = planned()
       const pruned = f.prune ? plan.orphans : []
+      const byName = new Map(found.map((s) => [s.Spec.Name, s]))
+      for (const { Name } of [
+        ...services.flatMap((s) => (s.do === 'keep' ? [] : s.spec)),
+        ...pruned.map((s) => s.Spec),
+      ])
+        own.add(Name, byName.get(Name) ?? null)
       await checkReplacements(api, p.name, services, pruned)
-      await Promise.all(pruned.map((s) => removeService(api, s, progress, undos)))
+      await Promise.all(pruned.map((s) => removeService(writer, s, progress, undos)))
       // A renamed service has the volumes of its predecessor.
       if (pruned.some(hasMounts) && services.some((s) => s.do === 'create'))
         await waitForPredecessors(api, p.name, progress)
-      await deployServices({ api, p, watch, progress, undos, flags: f, warn }, services)
+      await deployServices({ api: writer, p, watch, progress, undos, flags: f, warn }, services)
     } catch (e) {
       if (!f.rollbackOnFailure) throw e
       warn(`${(e as Error).message}\nRolling back the stack.`)
-      await undo({ api, progress, watch: new StackWatcher(poller, p.name, Number.POSITIVE_INFINITY) }, undos).catch(
-        (failure: Error) => {
-          throw new Exit(1, `the deploy failed: ${(e as Error).message}\nits rollback failed too: ${failure.message}`)
-        },
-      )
+      await undo(
+        { api: own, progress, watch: new StackWatcher(poller, p.name, Number.POSITIVE_INFINITY) },
+        undos,
+      ).catch((failure: Error) => {
+        const result = failure instanceof Superseded ? 'was stopped' : 'failed too'
+        throw new Exit(1, `the deploy failed: ${(e as Error).message}\nits rollback ${result}: ${failure.message}`)
+      })
       throw new Exit(1, `the deploy failed and was rolled back: ${(e as Error).message}`)
     }
   })
@@ -118,8 +132,7 @@ const hasMounts = ({ Spec }: Service): boolean =>
   ((Spec.TaskTemplate.ContainerSpec?.Mounts ?? []) as readonly object[]).length > 0
 
 /** The update of a secret has also changed the services that mount it. They are still updated and waited for. */
-async function withCurrentVersions(api: Api, stack: string, existing: Existing): Promise<Existing> {
-  const current = await api.get<Service[]>('/services', { filters: stackFilter(stack) })
+function withVersionsOf(current: readonly Service[], existing: Existing): Existing {
   const versions = new Map(current.map((s) => [s.ID, s.Version]))
   return { ...existing, services: existing.services.map((s) => ({ ...s, Version: versions.get(s.ID) ?? s.Version })) }
 }
@@ -141,7 +154,7 @@ async function createStackFile(api: Api, s: FileStep, progress: Progress, undos:
 }
 
 /** Removes a service, and notes how to create it again. */
-async function removeService(api: Api, s: Service, progress: Progress, undos: Undo[]): Promise<void> {
+async function removeService(api: ServiceApi, s: Service, progress: Progress, undos: Undo[]): Promise<void> {
   progress.report(`Service ${s.Spec.Name}`, 'Removing')
   await api.delete(`/services/${s.ID}`)
   undos.push({ what: `Service ${s.Spec.Name}`, spec: s.Spec })
@@ -149,7 +162,7 @@ async function removeService(api: Api, s: Service, progress: Progress, undos: Un
 }
 
 interface DeployContext {
-  readonly api: Api
+  readonly api: ServiceApi
   readonly p: Pick<Project, 'services'>
   readonly watch: StackWatcher
   readonly progress: Progress

@@ -2,7 +2,7 @@
 
 import { DeploymentOptions, DeploymentState, RevisionOutcome, type ServiceSpec } from '#proto'
 import { conflict, notFound } from '../../../../src/common/index.js'
-import { rollbackRevision } from '../../../../src/manager/objects/index.js'
+import { ranUntilReplaced, rollbackRevision } from '../../../../src/manager/objects/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { STACK_ACTIONS } from '../../../integration/operations/shared/actions.js'
 import type { Deployed, StackDriver } from '../../../integration/operations/shared/driver.js'
@@ -62,7 +62,8 @@ async function rollBack(sim: Simulation): Promise<Deployed> {
   const bad = revision.services.map(imageOf).find(isBadImage)
   // A second rollback undoes the first, if nobody knows yet that the release is bad.
   const isUndo = revisions.at(-1)!.isRollback && revision.outcome === RevisionOutcome.OUTCOME_PENDING
-  if (bad && !isUndo) sim.fail('releases', `a rollback goes to revision ${revision.number}, which has ${bad}`)
+  if (bad && !isUndo && !ranUntilReplaced(revision))
+    sim.fail('releases', `a rollback goes to revision ${revision.number}, which has ${bad}`)
   return deploy(sim, revision.services, { rollbackTo: revision.number })
 }
 

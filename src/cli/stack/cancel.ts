@@ -1,0 +1,105 @@
+// Ends a deployment where it is, without a rollback.
+import { constants } from 'node:os'
+import type { DeploymentJson } from '../../common/deployment.js'
+import { versionNeededFor } from '../../common/features.js'
+import { printable } from '../../common/printable.js'
+import type { Api } from '../api.js'
+import { type Cli, Exit } from '../command.js'
+import type { Progress } from '../compose/progress.js'
+import { nameList, Poller } from '../polling.js'
+import { capabilitiesOf, listDeployments } from './capabilities.js'
+import { isInProgress } from './deployment.js'
+import { hasServices, stackNotFound, stackPath } from './history.js'
+import { isWritten } from './wait.js'
+
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
+
+interface Target {
+  readonly stack: string
+  readonly id: string
+}
+
+/** Cancels the stack's deployment, if one is in progress. */
+export async function cancelDeployment(api: Api, stack: string): Promise<void> {
+  if ((await listDeployments(api, stack))?.some(isInProgress)) await api.post(`${stackPath(stack)}/deployments/cancel`)
+}
+
+/** `stack cancel`. */
+export async function cancelStack(cli: Cli, stack: string): Promise<void> {
+  const api = await cli.api()
+  const deployments = await listDeployments(api, stack)
+  if (!deployments)
+    throw new Exit(
+      1,
+      `stack cancel needs ${versionNeededFor('deployments')} on all managers, and a finalized upgrade. Here a deploy runs in its command: interrupt that`,
+    )
+  const id = deployments.find(isInProgress)?.ID
+  if (id === undefined) {
+    if (deployments.length === 0 && !(await hasServices(api, stack))) throw stackNotFound(stack)
+    return cli.err(`No deploy of stack ${printable(stack)} is in progress\n`)
+  }
+  const { CancelByID } = await capabilitiesOf(api, stack)
+  await api.post(`${stackPath(stack)}/deployments/${CancelByID ? `${id}/` : ''}cancel`)
+  cli.out(await resultText(api, { stack, id }))
+}
+
+/** @throws Exit if the managers cannot tell this command's deployment from a newer one */
+export async function requireCancelById(api: Api, stack: string): Promise<void> {
+  if ((await capabilitiesOf(api, stack)).CancelByID) return
+  throw new Exit(
+    1,
+    `--cancel-on-interrupt needs ${versionNeededFor('deployment-cancel')} on all managers, and a finalized upgrade: until then, leave it out and use shoal stack cancel. Nothing was deployed.`,
+  )
+}
+
+/** If a signal arrives during `work`, cancels the deployment, and then ends the process by that signal. */
+export async function cancelOnInterrupt(
+  { cli, api, progress }: { readonly cli: Cli; readonly api: Api; readonly progress: Progress },
+  { stack, id }: Target,
+  work: () => Promise<void>,
+): Promise<void> {
+  let onSignal: (signal: NodeJS.Signals) => void = () => {}
+  const interrupted = new Promise<NodeJS.Signals>((resolve) => {
+    onSignal = resolve
+  })
+  // The terminal or the reader of a pipe may end before this process gets its signal.
+  process.stderr.on('error', () => {})
+  // Further signals are ignored: shells and CI runners often send several.
+  for (const name of SIGNALS) process.on(name, onSignal)
+  let signal: NodeJS.Signals | null
+  try {
+    signal = await Promise.race([interrupted, work().then(() => null)])
+    if (signal === null) return
+    progress.close()
+    const poller = new Poller({ get: (path) => api.post(path) }, (line) => progress.warn(line))
+    const text = await poller
+      .get(`${stackPath(stack)}/deployments/${id}/cancel`)
+      .then(() => resultText(api, { stack, id }))
+      .catch((e: Error) => `${e.message}\nThe deploy may continue. To cancel it: shoal stack cancel ${stack}\n`)
+    cli.err(text)
+    await new Promise((resolve) => process.stderr.write('', resolve))
+  } finally {
+    for (const name of SIGNALS) process.off(name, onSignal)
+  }
+  process.kill(process.pid, signal)
+  // The first process of a container is not ended by that.
+  throw new Exit(128 + constants.signals[signal])
+}
+
+async function resultText(api: Api, { stack, id }: Target): Promise<string> {
+  const { State, Services = [] } = await api.get<DeploymentJson>(`${stackPath(stack)}/deployments/${id}`)
+  const changes = Services.filter((step) => step.Action !== 'keep')
+  const line = (label: string, isChanged: boolean): string[] => {
+    const names = changes.filter((step) => isWritten(step) === isChanged).map((step) => step.Name)
+    return names.length > 0 ? [`${label}: ${nameList(names)}`] : []
+  }
+  const lines =
+    State === 'cancelled'
+      ? [
+          `Cancelled the deploy of stack ${stack}`,
+          ...line('Already changed, and not rolled back', true),
+          ...line('Not changed', false),
+        ]
+      : [`The deploy of stack ${stack} had already ended: ${State.replace('_', ' ')}`]
+  return lines.map((text) => `${printable(text)}\n`).join('')
+}

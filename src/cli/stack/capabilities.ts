@@ -1,0 +1,74 @@
+// Whether the leader runs a deploy, or the command has to (fallback/).
+import {
+  type CapabilitiesJson,
+  checkStackSize,
+  type DeploymentJson,
+  type DeploymentSize,
+  exceededStackLimit,
+  LIMITS_OF_0_3_0,
+} from '../../common/deployment.js'
+import { isUnknownRoute } from '../../common/engine-client.js'
+import { versionNeededFor } from '../../common/features.js'
+import { compareVersions } from '../../compose/index.js'
+import { type Api, ApiError } from '../api.js'
+import { stackPath } from './history.js'
+
+/** The two refusals of `requireManagers`. An error of the API has only a status and a message. */
+const OLDER_MANAGERS = /on all managers: upgrade or demote|would prevent a rollback of the upgrade/
+
+type Reader = Pick<Api, 'get'>
+
+/** The parts of a deployment's request that have limits. */
+export type DeploymentBody = { readonly Services: readonly object[] } & Readonly<
+  Partial<Record<'Networks' | 'Secrets' | 'Configs', readonly object[]>>
+>
+
+/** The stack's deployments. Null if the leader cannot run one: with dockerd, an older manager, or an upgrade that is not finalized. */
+export async function listDeployments(api: Reader, stack: string): Promise<DeploymentJson[] | null> {
+  try {
+    return await api.get<DeploymentJson[]>(`${stackPath(stack)}/deployments`)
+  } catch (e) {
+    if (e instanceof ApiError && e.status === 409 && OLDER_MANAGERS.test(e.message)) return null
+    if (await lacksRoute(api, e, '0.3.0')) return null
+    throw e
+  }
+}
+
+export async function capabilitiesOf(api: Reader, stack: string): Promise<CapabilitiesJson> {
+  try {
+    return await api.get<CapabilitiesJson>(`${stackPath(stack)}/capabilities`)
+  } catch (e) {
+    if (await lacksRoute(api, e, '0.4.0')) return { LargeDeployments: false, CancelByID: false }
+    throw e
+  }
+}
+
+/** A proxy or an authorization plugin may answer for an unknown route, so the daemon's version decides then. */
+async function lacksRoute(api: Reader, e: unknown, since: string): Promise<boolean> {
+  if (!(e instanceof ApiError) || (e.status !== 403 && e.status !== 404)) return false
+  if (isUnknownRoute(e)) return true
+  const { Components } = await api.get<{ Components?: { Name: string; Version: string }[] }>('/version').catch(() => {
+    throw e
+  })
+  return compareVersions(Components?.find(({ Name }) => Name === 'shoald')?.Version ?? '', since) < 0
+}
+
+export const sizeOf = (body: DeploymentBody): DeploymentSize => ({
+  services: body.Services.length,
+  resources: [body.Networks ?? [], body.Secrets ?? [], body.Configs ?? []].flat().length,
+  // Item by item, since all of a request that is past the limit may not fit into a string.
+  bytes: Object.values(body)
+    .flat()
+    .reduce((sum: number, item) => sum + Buffer.byteLength(JSON.stringify(item ?? '')), 0),
+})
+
+/** "" unless the managers are too old for a deployment of this size. @throws invalid if it is too large for any */
+export async function sizeWarning(api: Reader, stack: string, body: DeploymentBody): Promise<string> {
+  const size = sizeOf(body)
+  const exceeded = exceededStackLimit(stack, size, LIMITS_OF_0_3_0)
+  if (!exceeded) return ''
+  if (!(await capabilitiesOf(api, stack)).LargeDeployments)
+    return `${exceeded}, so the deploy runs in this command and ends with it. To let the leader run it, upgrade all managers to ${versionNeededFor('large-stacks')}, and finalize the upgrade`
+  checkStackSize(stack, size)
+  return ''
+}

@@ -1,0 +1,85 @@
+// When the command runs a deploy itself, and what its rollback leaves alone.
+import test from 'ava'
+import { Node, NodeDescription, NodeRole } from '#proto'
+import type { Api } from '../../../src/cli/api.js'
+import { requireCancelById } from '../../../src/cli/stack/cancel.js'
+import { listDeployments, sizeWarning } from '../../../src/cli/stack/capabilities.js'
+import { OwnChanges } from '../../../src/cli/stack/fallback/own-changes.js'
+import { undo } from '../../../src/cli/stack/fallback/rollback.js'
+import { ApiError } from '../../../src/common/engine-client.js'
+import type { Service, ServiceSpec } from '../../../src/compose/stack/index.js'
+import { requireManagers } from '../../../src/manager/objects/index.js'
+import type { ReadView } from '../../../src/manager/store/index.js'
+
+const UNKNOWN = new ApiError('page not found', 404)
+
+const daemon = (answer: object, Name = 'shoald', Version = '0.4.0'): Api =>
+  ({
+    async get(path: string): Promise<object> {
+      if (path === '/version') return { Components: [{ Name, Version }] }
+      if (answer instanceof Error) throw answer
+      return answer
+    },
+  }) as Api
+
+test('only dockerd and older managers have no deployments', async (t) => {
+  const older = Node.create({ role: NodeRole.MANAGER, description: NodeDescription.create() })
+  const unfinalized = { maintenance: { unfinalized: { features: [] } } }
+  for (const nodes of [[older], []]) {
+    const view = { list: () => nodes, cluster: () => unfinalized } as unknown as ReadView
+    const { message } = t.throws(() => requireManagers(view, 'deployments', 'a deployment'))
+    t.is(await listDeployments(daemon(new ApiError(message, 409)), 's'), null)
+  }
+  t.is(await listDeployments(daemon(UNKNOWN, 'Engine'), 's'), null)
+  t.is(await listDeployments(daemon(new ApiError('no', 404), 'Engine', '28.0.0'), 's'), null)
+  t.is(await listDeployments(daemon(new ApiError('no', 403), 'shoald', '0.2.0'), 's'), null)
+  for (const status of [403, 404, 409])
+    await t.throwsAsync(listDeployments(daemon(new ApiError('no', status)), 's'), { message: 'no' })
+})
+
+test('managers of 0.3.0 neither get a large deploy nor cancel by ID', async (t) => {
+  const body = (count: number): { Services: object[] } => ({ Services: Array(count).fill({}) })
+  const current = daemon({ LargeDeployments: true })
+  t.is(await sizeWarning(daemon(UNKNOWN), 's', body(1000)), '')
+  t.regex(await sizeWarning(daemon(UNKNOWN), 's', body(1001)), /runs in this command/)
+  t.is(await sizeWarning(current, 's', body(10_000)), '')
+  await t.throwsAsync(sizeWarning(current, 's', body(10_001)), { message: /limit of 10000: divide it/ })
+  await t.throwsAsync(requireCancelById(daemon(UNKNOWN), 's'), { message: /needs Shoal 0.4.0/ })
+})
+
+const spec = (Image: string, Replicas = 1): ServiceSpec =>
+  ({
+    Name: 'web',
+    Labels: {},
+    Mode: { Replicated: { Replicas } },
+    TaskTemplate: { ContainerSpec: { Image } },
+  }) as ServiceSpec
+
+/** Updates a service from v1 to v2, and rolls that back after `change`. Returns its image, and any error. */
+async function rolledBackAfter(change: Partial<Service>): Promise<string> {
+  let service: Service = { ID: 'id', Version: { Index: 1 }, Spec: spec('v1') }
+  const engine = {
+    get: async (path: string) => (path === '/services' ? [service] : service),
+    post: async (_: string, { body }: { body: ServiceSpec }) => {
+      service = { ...service, Spec: body, PreviousSpec: service.Spec }
+    },
+  }
+  const api = new OwnChanges(engine as unknown as Api, 's')
+  api.add('web', service)
+  await api.post('/services/id/update', { body: spec('v2') })
+  service = { ...service, ...change }
+  const modules = { api, watch: { until: async () => {} }, progress: { report: () => {} } }
+  const error = await undo(modules as never, [{ what: 'web', id: 'id', spec: spec('v1') }]).catch(
+    (e: Error) => `: ${e.message}`,
+  )
+  return `${service.Spec.TaskTemplate.ContainerSpec.Image}${error ?? ''}`
+}
+
+test('the rollback in the command does not overwrite a newer deploy', async (t) => {
+  const UpdateStatus = { State: 'rollback_completed' }
+  for (const change of [{}, { Spec: spec('v2', 5) }, { Spec: spec('v1'), UpdateStatus }])
+    t.is(await rolledBackAfter(change), 'v1')
+  for (const change of [{ Spec: spec('v3') }, { Spec: spec('v3'), UpdateStatus }])
+    t.is(await rolledBackAfter(change), 'v3: another command has changed service web meanwhile')
+  t.regex(await rolledBackAfter({ ID: 'recreated' }), /^v2: another command/)
+})
