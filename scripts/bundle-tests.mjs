@@ -9,10 +9,10 @@ import { build } from 'esbuild'
 const EXTERNAL = ['esbuild', 'level', 'playwright-core']
 const SHARED_PROCESS = new URL('shared-process.mjs', import.meta.url).href
 
-const projectModules = (locationOf) => ({
+const projectModules = (locationOf, ava) => ({
   name: 'project-modules',
   setup(build) {
-    build.onResolve({ filter: /^ava$/ }, () => ({ path: SHARED_PROCESS, external: true }))
+    build.onResolve({ filter: /^ava$/ }, () => ({ path: ava, external: true }))
     // Each test file gets its own copy of the modules in test/, so that it shares neither their state nor their hooks.
     build.onResolve({ filter: /^\.\.?\/.*\.js$/ }, ({ path, resolveDir, pluginData: testFile }) => {
       const target = resolve(resolveDir, path)
@@ -40,9 +40,15 @@ const keepLazyLibraries = {
 
 /**
  * Writes each file's bundle to the same path below `outdir`, and the chunks that they share. `locationOf` gives the path
- * that a module sees as its own.
+ * that a module sees as its own, and `ava` is the URL of the module that tests import in place of ava.
  */
-export async function bundleTests(files, outdir, cwd = process.cwd(), locationOf = (path) => path) {
+export async function bundleTests(
+  files,
+  outdir,
+  cwd = process.cwd(),
+  locationOf = (path) => path,
+  ava = SHARED_PROCESS,
+) {
   await build({
     absWorkingDir: cwd,
     entryPoints: files,
@@ -54,7 +60,7 @@ export async function bundleTests(files, outdir, cwd = process.cwd(), locationOf
     platform: 'node',
     target: 'node20',
     external: EXTERNAL,
-    plugins: [projectModules(locationOf), keepLazyLibraries],
+    plugins: [projectModules(locationOf, ava), keepLazyLibraries],
     // For the CommonJS libraries in a chunk.
     banner: {
       js: "import { createRequire as __createRequire } from 'node:module'; const require = __createRequire(import.meta.url);",

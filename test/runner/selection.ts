@@ -111,15 +111,23 @@ export function isFastTest(file: string, modules: ReadonlyMap<string, string>): 
   )
 }
 
+function usesSimulation(file: string): boolean {
+  return [...testModules(file).keys()].some((module) => module.endsWith(SIMULATION_MODULE))
+}
+
+/** Whether a compiled unit test file could disturb a later one in the same process. */
+export function needsOwnProcess(file: string): boolean {
+  const sources = [...testModules(file).values()]
+  return sources.some((source) => PROCESS_STATE.some((pattern) => pattern.test(source))) && !usesSimulation(file)
+}
+
 /** Divides unit test files among processes, in the order in which they start. Neighbours load the same modules. */
 export function groupByProcess(files: readonly string[]): string[][] {
   const longest = longestOf(files)
   const rest = files.filter((file) => !longest.includes(file)).sort()
-  const simulations = rest.filter((file) => [...testModules(file).keys()].some((m) => m.endsWith(SIMULATION_MODULE)))
+  const simulations = rest.filter(usesSimulation)
   const others = rest.filter((file) => !simulations.includes(file))
-  const isolated = others.filter((file) =>
-    [...testModules(file).values()].some((source) => PROCESS_STATE.some((pattern) => pattern.test(source))),
-  )
+  const isolated = others.filter(needsOwnProcess)
   const pure = others.filter((file) => !isolated.includes(file))
   const groups = longest.map((file) => [file])
   for (const shared of [simulations, pure]) while (shared.length > 0) groups.push(shared.splice(0, FILES_PER_PROCESS))

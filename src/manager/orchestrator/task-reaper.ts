@@ -65,8 +65,7 @@ function* shouldLinger(draft: ServiceDraft, memory: UpdateProgress, stackTaskCou
  * their attempts are counted from the slot.
  */
 function neededForRestarts(draft: ServiceDraft, slot: readonly Task[]): number {
-  const newest = slot.at(-1)
-  if (newest === undefined) return 0
+  const newest = slot.at(-1)!
   const attempts = newest.spec?.restart?.maxAttempts ?? 0
   if (attempts > 0 && newest.restartHistory === null) return attempts + 1
   return restartsExhausted(draft)(newest, slot) ? 1 : 0

@@ -2,29 +2,24 @@
 import {
   AnySpec,
   type Caller,
-  ContainerSpec,
   DeployedService,
   type Deployment,
   DeploymentOptions,
   DeployRequest,
   GetRequest,
-  Mount,
-  MountType,
   type NodeSpec,
   ObjectKind,
   RemoveRequest,
   type Service,
-  ServiceMode,
-  ServiceSpec,
-  TaskSpec,
+  type ServiceSpec,
   UpdateRequest,
   UserRole,
 } from '#proto'
 import { notFound, runAtOnce } from '../../../src/common/index.js'
 import type { ServiceCondition } from '../../../src/common/service-condition.js'
-import { STACK_LABEL } from '../../../src/common/stack-label.js'
 import { isDeploying, serviceCondition } from '../../../src/manager/objects/index.js'
 import { pick } from '../../integration/operations/generator.js'
+import { annotations, type ServiceOptions, serviceSpec } from '../../manager/support/service-spec.js'
 import type { StepContext } from './contract.js'
 import type { Host } from './model/host.js'
 import type { Simulation } from './simulation.js'
@@ -32,41 +27,7 @@ import type { Simulation } from './simulation.js'
 /** In nanoseconds, as specifications have it. */
 export const SECOND = 1e9
 
-export interface ServiceOptions {
-  readonly image?: string
-  readonly replicas?: number
-  readonly mode?: Partial<ServiceMode>
-  readonly labels?: Record<string, string>
-  readonly volumes?: readonly string[]
-  readonly volumeLabels?: Record<string, string>
-  readonly networks?: readonly string[]
-  readonly container?: Partial<ContainerSpec>
-  readonly task?: Partial<TaskSpec>
-  readonly spec?: Partial<ServiceSpec>
-}
-
-/** A name such as shop_web belongs to the stack shop. */
-export const annotations = (name: string, labels: Record<string, string> = {}) => ({
-  name,
-  labels: name.includes('_') ? { [STACK_LABEL]: name.split('_')[0]!, ...labels } : labels,
-})
-
-export function serviceSpec(name: string, options: ServiceOptions = {}): ServiceSpec {
-  const { image = 'app:1', replicas = 1, volumes = [], volumeLabels = {}, networks = [] } = options
-  const mounts = volumes.map((source, i) =>
-    Mount.create({ type: MountType.VOLUME, source, target: `/${i}`, volumeLabels }),
-  )
-  return ServiceSpec.create({
-    annotations: annotations(name, options.labels),
-    mode: ServiceMode.create(options.mode ?? { replicated: { replicas } }),
-    task: TaskSpec.create({
-      container: ContainerSpec.create({ image, mounts, ...options.container }),
-      networks: networks.map((target) => ({ target, aliases: [], driverOpts: {}, addresses: [] })),
-      ...options.task,
-    }),
-    ...options.spec,
-  })
-}
+export { annotations, type ServiceOptions, serviceSpec }
 
 export const imageOf = (spec: ServiceSpec | null | undefined): string => spec?.task?.container?.image ?? ''
 
