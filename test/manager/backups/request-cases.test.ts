@@ -1,5 +1,6 @@
 import {
   type BackupRun,
+  type BackupSnapshot,
   BackupVerification,
   Placement,
   RestoredMember,
@@ -12,12 +13,13 @@ import {
   TaskState,
   VolumeOrigin,
 } from '#proto'
+import { chooseMembers } from '../../../src/manager/backups/group-restores.js'
 import { backups } from '../../../src/manager/backups/index.js'
 import { jobOf } from '../../../src/manager/backups/jobs.js'
-import { removeTarget, startBackup, startRestore } from '../../../src/manager/backups/requests.js'
+import { removeTarget, requireNoRun, startBackup, startRestore } from '../../../src/manager/backups/requests.js'
 import { accessOf, findTarget, volumeRepository } from '../../../src/manager/backups/targets.js'
 import { startVerification } from '../../../src/manager/backups/verification-requests.js'
-import type { Store } from '../../../src/manager/store/index.js'
+import type { Store, Transaction } from '../../../src/manager/store/index.js'
 import { annotations, type ServiceOptions } from '../support/service-spec.js'
 import {
   activeRun,
@@ -488,4 +490,72 @@ testTable(
   DB,
   restore({ newName: 'new' }, snapshot({ mode: 'command' })),
   { 'no restore command': ['volume/new: w1, main'] },
+)
+
+const listedRuns = (tx: Transaction, name: string): BackupSnapshot[] =>
+  jobOf(tx, `volume/${name}`).runs.map((run) => run.snapshot!)
+const ofGroup = (members: string[], fields: Partial<BackupSnapshot> = {}): Change =>
+  backedUp('data.group', { snapshot: snapshot({ id: 'group', group: 'data.group', members, ...fields }) })
+const ofLogs = (fields: Partial<BackupSnapshot> = {}): Change =>
+  backedUp('logs', { snapshot: snapshot({ id: 'own', ...fields }) })
+const failedLoad = (mode: string): Change =>
+  job('data.group', {
+    runs: [
+      endedRun({
+        error: 'EIO',
+        snapshot: snapshot({ id: 'group', members: ['db'] }),
+        ...restoreOf('logs', {
+          isEmptied: true,
+          members: [RestoredMember.create({ name: 'logs', snapshot: snapshot({ mode }) })],
+        }),
+      }),
+    ],
+  })
+testTable(
+  "a member that a group's backup lacks gets its own backup only if its data is lost",
+  [target('main'), group('data.group', 'w1', ['db', 'logs'])],
+  async (tx) => {
+    const choice = {
+      group: 'data.group',
+      target: findTarget(tx, ''),
+      backups: listedRuns(tx, 'data.group'),
+      atMs: NOW - 60_000,
+      id: '',
+      isForced: true,
+    }
+    const members = await chooseMembers(tx, choice, async (_, name) => listedRuns(tx, name))
+    return members.map((member) => `${member.name}: ${member.snapshot!.id}`).join(', ')
+  },
+  {
+    'it has its data': ['db: group', ofGroup(['db']), ofLogs()],
+    lost: ['db: group, logs: own', ofGroup(['db']), ofLogs(), down('w1')],
+    'emptied by a failed restore': ['db: group, logs: own', failedLoad('command'), ofLogs()],
+    'which has restored its files': ['db: group', failedLoad('pause'), ofLogs()],
+    'its backup is too late': ['db: group', ofGroup(['db']), ofLogs({ timeMs: NOW }), down('w1')],
+    'that of the group is': ['logs: own', ofGroup(['db'], { timeMs: NOW }), ofLogs(), down('w1')],
+    'a dump': ['db: group', ofGroup(['db']), ofLogs({ mode: 'command' }), down('w1')],
+    'with a restore command': [
+      'db: group, logs: own',
+      ofGroup(['db']),
+      ofLogs({ mode: 'command' }),
+      down('w1'),
+      labelled('logs', { 'shoal.backup.restore-command': 'load' }),
+    ],
+    'only its own': [/only of logs from before/, ofLogs()],
+    'no backup at all': [/there is no backup of group data.group on target main$/],
+    'only of former members': [/are not in group data.group now/, ofGroup(['old']), home('old', 'w1'), ofLogs()],
+  },
+)
+
+testTable(
+  'a pin waits for the runs that use its repository',
+  DB,
+  (tx) => {
+    for (const name of ['', 'db']) requireNoRun(tx, name, 'main')
+  },
+  {
+    none: [undefined],
+    'the state': [/state is being saved/, inProgress('swarm/main')],
+    'a restore from it': [/of volume db is in progress/, inProgress('logs', restoreOf('db'))],
+  },
 )

@@ -16,7 +16,7 @@ import { STACK_LABEL } from '../../../src/common/index.js'
 import { blockedBackupProblems } from '../../../src/manager/backups/admission.js'
 import { unconfirmedBackupProblems } from '../../../src/manager/backups/confirmation.js'
 import { downtimeProblems } from '../../../src/manager/backups/downtime-problems.js'
-import { backups } from '../../../src/manager/backups/index.js'
+import { backups, isPartlyLoaded } from '../../../src/manager/backups/index.js'
 import { endRun, jobOf } from '../../../src/manager/backups/jobs.js'
 import { planRebuild } from '../../../src/manager/backups/rebuild.js'
 import { reconcileJobs } from '../../../src/manager/backups/schedules.js'
@@ -25,6 +25,7 @@ import {
   activeVerification,
   endVerification,
   reconcileVerifications,
+  withoutPendingVerification,
 } from '../../../src/manager/backups/verifications.js'
 import { millis } from '../../../src/manager/objects/index.js'
 import type { Transaction } from '../../../src/manager/store/index.js'
@@ -59,6 +60,7 @@ import {
   snapshot,
   target,
   task,
+  volume,
 } from '../support/state.js'
 import { newId, problemsOf, testTable } from '../support/table.js'
 
@@ -452,5 +454,53 @@ testTable(
     'not yet': ['', WAITS],
     'for something else': ['', task('app.2', 'w2')],
     'it runs': ['', inProgress('db', { started: minutesAgo(6) })],
+  },
+)
+
+testTable(
+  'a failed restore removes only the record that it has created, and marks only a volume that it has emptied',
+  [inProgress('db', restoreOf('db'))],
+  (tx) => {
+    endRun(tx, 'volume/db', 'active', { error: 'EIO' }, NOW)
+    const stored = findVolume(tx, 'db')
+    return isPartlyLoaded(jobOf(tx, 'volume/db')) ? 'incomplete' : stored?.move ? 'moving' : stored ? 'kept' : 'removed'
+  },
+  {
+    'a new volume': ['removed', moving('db', 'w1', { id: 'active', copyId: 'active' })],
+    'a new group': ['kept', moving('db', 'w1', { id: 'active', copyId: 'active' }), volume('db', { isGroup: true })],
+    'an existing volume': ['kept', home('db', 'w1'), moving('db', 'w1', { id: 'active', copyId: 'active' })],
+    'another move': ['moving', moving('db', 'w1')],
+    'after the switch': ['kept', volume('db', { copyId: 'active' })],
+    'to an empty volume': [
+      'incomplete',
+      volume('db', { copyId: 'active' }),
+      inProgress('db', restoreOf('db', { isEmptied: true })),
+    ],
+  },
+)
+
+testTable(
+  'a restore of earlier data ends the report that a backup has shrunk',
+  [...DB, shrunk()],
+  (tx) => {
+    endRun(tx, 'volume/db', 'active', {}, NOW)
+    return problemsOf(backups.problems)(tx)
+  },
+  {
+    'the earlier backup': ['', inProgress('db', { ...restoreOf('db'), snapshot: snapshot() })],
+    'the small one': [/^backup_shrunk/, inProgress('db', { ...restoreOf('db'), snapshot: snapshot({ timeMs: NOW }) })],
+    'of another volume': ['', inProgress('db', restoreOf('logs'))],
+    'a whole group': ['', inProgress('db', restoreOf('db', { members: [member('db')] }))],
+    'one member': [/^backup_shrunk/, inProgress('db', restoreOf('logs', { members: [member('db')] }))],
+  },
+)
+
+testTable(
+  'a restored swarm has no verification in progress',
+  [job('db')],
+  (tx) => withoutPendingVerification(jobOf(tx, 'volume/db')).verification?.runs.map(({ id }) => id),
+  {
+    'never verified': [undefined],
+    'in progress': [['ended'], verifications('db', endedRun(), activeRun())],
   },
 )

@@ -8,7 +8,7 @@ const failure = (code: string) => ({ failure: { kind: 'invalid', code, message: 
 testBackups('a target is added only if its options agree, and its repository opens', async (t, c) => {
   const add = (fields: Partial<BackupTarget>) =>
     c.backups.addTarget(BackupTarget.create({ id: 'second', url: '/mnt/c', ...fields }))
-  await c.addTarget()
+  t.regex(await c.addTarget(), /^SHLKEY-1-[0-9a-f]{64}$/)
   for (const [fields, message] of [
     [{ id: 'main' }, /main exists already/],
     [{ url: '/mnt/b' }, /main exists already/],

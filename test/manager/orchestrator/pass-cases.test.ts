@@ -7,9 +7,11 @@ import {
   TaskSpec,
   TaskState,
   type TaskStatus,
+  UpdateState,
+  UpdateStatus,
 } from '#proto'
 import { nullLogger, seededRng } from '../../../src/common/index.js'
-import { Orchestrator } from '../../../src/manager/orchestrator/index.js'
+import { Orchestrator, StabilityTracker } from '../../../src/manager/orchestrator/index.js'
 import { leadingStore } from '../support/cluster.js'
 import { FakeClock } from '../support/fake-clock.js'
 import {
@@ -19,12 +21,15 @@ import {
   drained,
   ENDED,
   inState,
+  lacks,
+  minutesAgo,
   NOW,
   node,
   remove,
   reports,
   STOPPING,
   service,
+  serviceFields,
   task,
   volume,
 } from '../support/state.js'
@@ -112,3 +117,41 @@ test('a new leader cleans up the tasks and attachments whose service or node is 
     ],
   )
 })
+
+const UNTIMED = { monitor: null }
+const updateIn = (state: UpdateState): Change => serviceFields('app', { updateStatus: UpdateStatus.create({ state }) })
+for (const [title, seconds, fields, change] of [
+  ['whose report is lost', 66, {}, all()],
+  ['on an older node', 6, {}, lacks('w1', 'task-health')],
+  ['under an older manager', 6, {}, lacks('m1', 'task-health')],
+  ['beside an older worker', 66, {}, all(node('m1'), lacks('w2', 'task-health'))],
+  ['whose period was shortened', 6, { monitor: 20e9 }, all()],
+  ['in a crash loop', 81, { monitor: 20e9, earlierFailures: 3 }, all()],
+  ['of an earlier specification', 81, { monitor: 20e9 }, service('app', [], { image: 'v2' })],
+  ['from before an upgrade', 0, UNTIMED, all()],
+  ['from just before an upgrade', 6, { ...UNTIMED, ...inState(TaskState.TASK_RUNNING) }, all()],
+  ['from before an upgrade, in an update', 6, UNTIMED, updateIn(UpdateState.UPDATE_UPDATING)],
+  ['from before an upgrade, in a paused update', 6, UNTIMED, updateIn(UpdateState.UPDATE_PAUSED)],
+] as const)
+  test(`the leader marks a task ${title} as stable after ${seconds} s`, async (t) => {
+    const clock = new FakeClock(NOW)
+    const { store } = leadingStore(clock)
+    await store.update(
+      all(
+        node('w1'),
+        service('app'),
+        task('app.1', 'w1', {
+          monitor: 5e9,
+          ...inState(TaskState.TASK_RUNNING, { timestamp: minutesAgo(10) }),
+          ...fields,
+        }),
+        change,
+      ),
+    )
+    new StabilityTracker({ store, clock, logger: nullLogger }).start()
+    const isMarked = (): boolean => store.view().get('task', 'app.1')!.status!.isStable
+    if (seconds > 0) await clock.advance(seconds * 1000 - 200)
+    t.false(isMarked())
+    await clock.advance(400)
+    t.true(isMarked())
+  })

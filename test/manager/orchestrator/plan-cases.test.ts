@@ -1,12 +1,16 @@
 import {
   ConfigReference,
   ContainerStatus,
+  JobResult,
+  JobRun,
   JobStatus,
   type Mount,
+  Overlap,
   ResourceRequirements,
   Resources,
   RestartCondition,
   RestartPolicy,
+  Schedule,
   TaskReadiness,
   TaskState,
   UpdateConfig,
@@ -17,7 +21,12 @@ import {
 } from '#proto'
 import { runAtOnce } from '../../../src/common/index.js'
 import { unfitTasks } from '../../../src/manager/orchestrator/constraint-enforcer.js'
-import { findPausedUser, newUpdateProgress, planService } from '../../../src/manager/orchestrator/index.js'
+import {
+  findPausedUser,
+  newIteration,
+  newUpdateProgress,
+  planService,
+} from '../../../src/manager/orchestrator/index.js'
 import { type ServiceOptions, serviceSpec } from '../support/service-spec.js'
 import {
   all,
@@ -30,6 +39,7 @@ import {
   home,
   inState,
   JOB,
+  lacks,
   minutesAgo,
   mount,
   onlyOn,
@@ -366,6 +376,38 @@ testTable('an update goes from slot to slot, and ends when its tasks are stable 
     task('app.1.b', '', { ...UNSCHEDULABLE, ...STOPPING }),
   ],
   'a failure': [PAUSES, running(), v2(), replaced, crashed],
+  'within the failure ratio': [
+    'prepare v2 in 1, prepare v2 in 2, stop app.1.b',
+    running(TWO),
+    v2({ ...TWO, ...update({ maxFailureRatio: 0.5 }) }),
+    replaced,
+    crashed,
+  ],
+  'start-first, in a slot that has given up': [
+    'start v2 in 1',
+    running(NEVER),
+    task('app.1', 'w1', { ...FAILED, ...STOPPING }),
+    v2(START_FIRST),
+  ],
+  'the order is now stop-first': [
+    /^prepare v2 in 1, stop app.1.b/,
+    running(),
+    v2(),
+    task('app.1.b', '', UNSCHEDULABLE),
+  ],
+  'and the successor is starting': ['stop app.1', running(), v2(), task('app.1.b', 'w2', STARTING)],
+  'but the minimum keeps the old task': [
+    '',
+    running(),
+    v2({ labels: { 'shoal.min-available': '1' } }),
+    task('app.1.b', 'w2', STARTING),
+  ],
+  'the order is now start-first': [
+    'start v2 in 1, stop app.1.b',
+    running(),
+    v2(START_FIRST),
+    task('app.1.b', 'w2', PREPARED),
+  ],
   'a late one under an older leader': [
     'prepare v2 in 1, stop app.1.b',
     running(),
@@ -502,5 +544,85 @@ testTable(
     drained: [0, drained('w1')],
     stopping: [0, task('app.1', 'w1', STOPPING)],
     failed: [0, task('app.1', 'w1', FAILED)],
+  },
+)
+
+const blockedBy = all(
+  task(
+    'app.1',
+    'w1',
+    inState(TaskState.TASK_RUNNING, { isStable: true, container: ContainerStatus.create({ containerId: 'old' }) }),
+  ),
+  task('app.1.b', 'w1', inState(TaskState.TASK_STARTING, { blockingContainerId: 'old' })),
+)
+testTable(
+  'a start-first successor that waits for the volume of the old task has that stopped',
+  [running()],
+  planned(),
+  {
+    'it does': ['stop app.1', v2(START_FIRST), blockedBy],
+    'for another container': ['', v2(START_FIRST), blockedBy, task('app.1', 'w1', UNSTABLE)],
+    'not below the minimum': ['', v2({ ...START_FIRST, labels: { 'shoal.min-available': '1' } }), blockedBy],
+  },
+)
+
+testTable(
+  'a specification is stable when its tasks are, within the failure ratio',
+  [],
+  (tx) => {
+    planned()(tx)
+    return tx.get('service', 'app')!.stableSpec !== null
+  },
+  {
+    all: [true, running(TWO)],
+    'one of two': [false, running(TWO), task('app.2', 'w2', UNSTABLE)],
+    'which is tolerated': [
+      true,
+      running({ ...TWO, ...update({ maxFailureRatio: 0.5 }) }),
+      task('app.2', 'w2', UNSTABLE),
+    ],
+    'the other has no node': [true, running(TWO), task('app.2', '', UNSCHEDULABLE)],
+    'none has a node': [false, running(), task('app.1', '', UNSCHEDULABLE)],
+    'it has exited': [false, running(), task('app.1', 'w1', COMPLETE)],
+    'as it may': [true, running(NEVER), task('app.1', 'w1', COMPLETE)],
+    'it has failed': [false, running(NEVER), task('app.1', 'w1', FAILED)],
+    'older manager': [false, running(), lacks('m1', 'stable-releases')],
+  },
+)
+
+const lateRun = (overlap: Overlap, started: number, ended: number): Change =>
+  all(
+    app({ ...JOB, spec: { schedule: Schedule.create({ cron: '0 * * * *', overlap }) } }),
+    serviceFields('app', {
+      jobStatus: JobStatus.create({
+        next: minutesAgo(30),
+        runs: [
+          JobRun.create({ started: minutesAgo(started), ended: minutesAgo(ended), result: JobResult.RUN_COMPLETE }),
+        ],
+      }),
+    }),
+  )
+testTable(
+  'a run that was due half an hour ago begins only if it has waited for the last one',
+  [],
+  (tx) => {
+    planned()(tx)
+    return tx.get('service', 'app')!.jobStatus!.runs.at(-1)!.result
+  },
+  {
+    'it has': [JobResult.RUN_UNDER_WAY, lateRun(Overlap.OVERLAP_WAIT, 90, 1)],
+    'that ended before': [JobResult.RUN_MISSED, lateRun(Overlap.OVERLAP_WAIT, 90, 80)],
+    'or began later': [JobResult.RUN_MISSED, lateRun(Overlap.OVERLAP_WAIT, 10, 1)],
+    'it does not wait': [JobResult.RUN_MISSED, lateRun(Overlap.OVERLAP_REPLACE, 90, 1)],
+  },
+)
+
+testTable(
+  'a global job runs on the nodes that take tasks when it begins',
+  [down('w1'), paused('w2')],
+  (tx) => newIteration(tx.list('node'), tx.get('service', 'app')!.spec!, 1, tx.now).nodes!.ids,
+  {
+    any: [['m1', 'w3'], app({ mode: { globalJob: {} } })],
+    constrained: [[], GLOBAL_JOB],
   },
 )

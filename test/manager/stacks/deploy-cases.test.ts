@@ -1,5 +1,15 @@
 import test from 'ava'
-import { type DeployRequest, NetworkSpec, Schedule, TaskState, UpdateFailureAction, UpdateOrder } from '#proto'
+import {
+  ConfigSpec,
+  ContainerSpec,
+  type DeployRequest,
+  NetworkSpec,
+  Schedule,
+  TaskState,
+  UpdateFailureAction,
+  UpdateOrder,
+} from '#proto'
+import { supersedeDeployment } from '../../../src/manager/stacks/index.js'
 import { RUNS } from '../support/cluster.js'
 import { annotations } from '../support/service-spec.js'
 import { all, drained, lacks } from '../support/state.js'
@@ -94,4 +104,67 @@ test('a revision has no outcome while a manager would drop it', async (t) => {
   await s.change('web', { image: 'v2' })
   await s.clock.advance(15_000)
   t.deepEqual(s.history(), ['deploy: succeeded', 'update: unknown'])
+})
+
+for (const [title, change] of [
+  [
+    'creation',
+    (s: TestStack) => s.store.update((tx) => supersedeDeployment(tx, { from: null, to: s.specOf('db', {}) }, null)),
+  ],
+  [
+    'removal',
+    (s: TestStack) => s.store.update((tx) => supersedeDeployment(tx, { from: s.specOf('db', {}), to: null }, null)),
+  ],
+] as const)
+  test(`the ${title} of a service by another client supersedes a deployment`, async (t) => {
+    const s = await TestStack.create()
+    const id = await s.begin({ web: {} })
+    await change(s)
+    t.deepEqual([s.state(id), s.status(id).deployment.error], ['superseded', `the ${title} of service s_db`])
+  })
+
+test('a service that is refused after the deploy was accepted fails alone', async (t) => {
+  const s = await TestStack.create()
+  await s.begin({ db: {}, web: { needs: { db: 'healthy' } }, api: { needs: { db: 'healthy' } } })
+  await s.createService('s_web')
+  t.is(await s.finish(), 'failed')
+  t.regex(s.status().deployment.error, /^service s_web: [^\n]*$/)
+  t.deepEqual(Object.keys(s.images()).sort(), ['api', 'db'])
+})
+
+test('a deploy continues after the store has refused to write its services', async (t) => {
+  const s = await TestStack.create()
+  s.checks.push(({ events }) => {
+    s.log.refuse ||= events.some(({ kind, action }) => kind === 'deployment' && action === 'create')
+  })
+  await s.begin({ web: {} })
+  await s.clock.advance(2000)
+  t.deepEqual(s.images(), {})
+  s.log.refuse = false
+  t.is(await s.finish(), 'succeeded')
+})
+
+test('a deploy stores a new registry login for an unchanged service, and a rollback keeps it', async (t) => {
+  const s = await TestStack.create()
+  const withLogin = (image: string, registryAuth: string) => ({
+    web: { image, task: { container: ContainerSpec.create({ image, pullOptions: { registryAuth } }) } },
+  })
+  await s.deploy(withLogin('v1', 'first'))
+  await s.deploy(withLogin('v1', 'second'))
+  await s.deploy(withLogin('bad', 'third'), { rollbackOnFailure: true })
+  t.like(s.named('web')!.spec!.task!.container, { image: 'v1', pullOptions: { registryAuth: 'second' } })
+})
+
+test('a rollback keeps the networks and configs that the stack had before', async (t) => {
+  const s = await TestStack.create()
+  const objects = {
+    networks: [NetworkSpec.create({ annotations: annotations('s_net') })],
+    configs: [ConfigSpec.create({ annotations: annotations('s_site'), data: Buffer.from('a') })],
+  }
+  for (const image of ['v1', 'bad']) {
+    await s.submit({ ...s.request({ web: { image } }, { rollbackOnFailure: true }), ...objects })
+    await s.finish()
+  }
+  t.truthy(s.store.view().byName('network', 's_net'))
+  t.truthy(s.store.view().byName('config', 's_site'))
 })

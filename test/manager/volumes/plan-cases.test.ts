@@ -1,7 +1,9 @@
 import {
   ContainerStatus,
   CopyState,
+  DeploymentStep,
   MovePhase,
+  StepState,
   type Task,
   TaskState,
   type TaskStatus,
@@ -12,12 +14,13 @@ import {
   VolumeTransfer,
 } from '#proto'
 import type { Transaction } from '../../../src/manager/store/index.js'
+import { groupConstraints } from '../../../src/manager/volumes/group-checks.js'
 import { findVolume, VolumeIndex, volumeName } from '../../../src/manager/volumes/index.js'
 import { VolumePlacement } from '../../../src/manager/volumes/placement.js'
 import { planVolumes } from '../../../src/manager/volumes/plan.js'
 import { inheritedLocation } from '../../../src/manager/volumes/policy.js'
 import { planStandbys } from '../../../src/manager/volumes/standby-plan.js'
-import type { ServiceOptions } from '../support/service-spec.js'
+import { type ServiceOptions, serviceSpec } from '../support/service-spec.js'
 import {
   abandoned,
   all,
@@ -40,7 +43,9 @@ import {
   mount,
   moving,
   NOW,
+  onlyOn,
   pending,
+  put,
   readOnly,
   remove,
   reports,
@@ -264,6 +269,17 @@ testTable(
   {
     'no data': ['newHome', app(ONE), next()],
     abandoned: ['newHome', copy('w1', 'db'), abandoned('db'), app(), next()],
+    'replicas with a backup': ['newHome', app({ 'shoal.backup': '@daily' }, { replicas: 2 }), next()],
+    'NFS only': ['none', cluster({ volumeHomes: true }), copy('w1', 'db', { isExternal: true }), app(), next()],
+    'NFS and a local volume': [
+      'w2',
+      cluster({ volumeHomes: true }),
+      copy('w1', 'db', { isExternal: true }),
+      copy('w2', 'db'),
+      app(),
+      next(),
+    ],
+    'a label that depends on the node': ['none', app({ 'shoal.backup': '{{.Node.ID}}' }), next()],
     'one copy': ['w2', copy('w2', 'db'), app(ONE), next({ lastNodeId: 'w1' })],
     'on a node that is down': [/is on w2, which is down/, copy('w2', 'db'), down('w2'), app(ONE), next()],
     'two copies': [/exists on w1 and w2/, copy('w1', 'db'), copy('w2', 'db'), app(ONE), next()],
@@ -358,5 +374,71 @@ testTable(
     evicted: ['w2', ended(TaskState.TASK_REJECTED, RAN)],
     rejected: ['w1', ended(TaskState.TASK_REJECTED)],
     preparing: ['w1', ended(TaskState.TASK_PREPARING)],
+  },
+)
+
+const stepFor = (labels: Record<string, string>, nodeId: string, state: StepState = StepState.STEP_PENDING): Change =>
+  put(
+    'deploymentStep',
+    DeploymentStep.create({
+      id: 'step',
+      state,
+      spec: serviceSpec('web', { volumes: ['logs'], volumeLabels: labels, ...onlyOn(nodeId) }),
+    }),
+  )
+testTable(
+  'the home of a new group has to suit the services that a deploy has yet to create',
+  [],
+  (tx) => groupConstraints(tx, new VolumeIndex(tx), 'data.group'),
+  {
+    'a member': [['node.id==w2'], stepFor(GROUP, 'w2')],
+    'no member': [[], stepFor({}, 'w2')],
+    'it fits nowhere': [[], stepFor(GROUP, 'w9')],
+    skipped: [[], stepFor(GROUP, 'w2', StepState.STEP_SKIPPED)],
+  },
+)
+
+const DAILY = { 'shoal.backup': '@daily' }
+const SIZE = { 'shoal.size': '1G' }
+testTable(
+  'a volume keeps its size and its own labels, but not a schedule that an update has removed',
+  [home('db', 'w1')],
+  afterPlan((tx) => findVolume(tx, 'db')!.spec!.annotations!.labels),
+  {
+    removed: [{ a: 'b', 'shoal.backup': '' }, labelled('db', { a: 'b', ...DAILY }), app({ a: 'b', ...DAILY }), app()],
+    'from another volume': [DAILY, labelled('db', DAILY), service('app', [mount('logs', DAILY)]), app()],
+    'a standby is removed': [SIZE, standby(), app(STANDBY), app()],
+    'it cannot be mounted': [
+      SIZE,
+      labelled('db', SIZE),
+      currentCopy('w1', 'db', sized({ sizeBytes: 0, mountError: 'EIO' })),
+    ],
+    'it was never created': [
+      ONE,
+      labelled('db', SIZE),
+      emptyDisk('w1'),
+      pending('db', VolumeOrigin.ORIGIN_EMPTY),
+      app(ONE),
+    ],
+  },
+)
+
+const queued = (name: string): Change =>
+  volume(name, { queuedMove: { id: 'queued', name: 'db', target: 'w2', force: false } })
+testTable(
+  'a queued move is checked again when the restore has ended',
+  [home('db', 'w1'), queued('db')],
+  afterPlan((tx) =>
+    tx
+      .list('volume')
+      .map((v) => (v.queuedMove ? 'queued' : v.move ? 'moving' : v.lastMove?.error || 'stays'))
+      .join(', '),
+  ),
+  {
+    'not yet': ['queued', inProgress('db', restoreOf('db'))],
+    'it begins': ['moving'],
+    'restored on the target': ['stays', home('db', 'w2')],
+    'the target is down': ['node w2 is down', down('w2')],
+    'a volume is no longer mounted with it': ['moving, stays', home('logs', 'w1'), queued('logs')],
   },
 )
