@@ -60,3 +60,15 @@ testBackups('a scheduled backup that has exceeded its pause is not repeated befo
     ['suspendTimeout'],
   )
 })
+
+testBackups('a restore leaves the data where it is if its service can no longer run on the new node', async (t, c) => {
+  await c.addTarget()
+  await c.deploy({ 'shoal.home': 'one' })
+  c.answers.stageVolume = null
+  await c.restore({ node: 'm1' })
+  await c.deploy({ 'shoal.home': 'one' }, ['node.hostname==w1'])
+  delete c.answers.stageVolume
+  await c.sim.until('the restore has ended', () => c.runs()[0]!.ended !== null, 60_000)
+  t.regex(c.runs()[0]!.error, /does not allow m1/)
+  t.deepEqual(c.hostsOf('db'), ['w1'])
+})

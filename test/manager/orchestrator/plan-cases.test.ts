@@ -27,10 +27,12 @@ import {
   newUpdateProgress,
   planService,
 } from '../../../src/manager/orchestrator/index.js'
+import { VolumePlacement } from '../../../src/manager/volumes/placement.js'
 import { type ServiceOptions, serviceSpec } from '../support/service-spec.js'
 import {
   all,
   type Change,
+  copy,
   down,
   drained,
   ENDED,
@@ -624,5 +626,19 @@ testTable(
   {
     any: [['m1', 'w3'], app({ mode: { globalJob: {} } })],
     constrained: [[], GLOBAL_JOB],
+  },
+)
+
+const HOMED = [mount('db', { 'shoal.home': 'one' })]
+testTable(
+  "of two copies, a replica's successor takes its own, and a global task leaves the choice to the operator",
+  [copy('w1', 'db'), copy('w2', 'db')],
+  (tx) => {
+    planned()(tx)
+    return new VolumePlacement(tx).constraintOf(tx.list('task').find(({ id }) => id !== 'app.1')!).kind
+  },
+  {
+    replicated: ['home', running({}, HOMED), task('app.1', 'w1', FAILED)],
+    global: ['wait', running(ON_W1, HOMED), task('app.1', 'w1', FAILED)],
   },
 )

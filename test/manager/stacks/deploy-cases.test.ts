@@ -4,7 +4,11 @@ import {
   ContainerSpec,
   type DeployRequest,
   NetworkSpec,
+  PortConfig,
+  PublishMode,
+  RevisionOutcome,
   Schedule,
+  type StackRevision,
   TaskState,
   UpdateFailureAction,
   UpdateOrder,
@@ -12,7 +16,7 @@ import {
 import { supersedeDeployment } from '../../../src/manager/stacks/index.js'
 import { RUNS } from '../support/cluster.js'
 import { annotations } from '../support/service-spec.js'
-import { all, drained, lacks } from '../support/state.js'
+import { all, drained, lacks, mount } from '../support/state.js'
 import { TestStack } from './stack.js'
 
 test('a malformed request for a deployment is refused, and changes nothing', async (t) => {
@@ -167,4 +171,46 @@ test('a rollback keeps the networks and configs that the stack had before', asyn
   }
   t.truthy(s.store.view().byName('network', 's_net'))
   t.truthy(s.store.view().byName('config', 's_site'))
+})
+
+test('a stack keeps its history if a deploy is superseded between the removal and the creation of its only service', async (t) => {
+  const s = await TestStack.create()
+  const db = { task: { container: ContainerSpec.create({ image: 'db', mounts: [mount('s_data')] }) } }
+  s.behaviours.set('db', { ...RUNS, stopMs: 5000 })
+  await s.deploy({ old: db })
+  await s.begin({ renamed: db })
+  await s.clock.advance(1000)
+  t.deepEqual(s.images(), {})
+  await s.deploy({ renamed: { image: 'bad' } }, { rollbackOnFailure: true })
+  t.deepEqual(s.images(), { old: 'db' })
+})
+
+test('while global services swap host ports, no task waits for a port', async (t) => {
+  const s = await TestStack.create()
+  const on = (publishedPort: number) => ({
+    mode: { global: {} },
+    endpoint: { ports: [PortConfig.create({ targetPort: 80, publishedPort, publishMode: PublishMode.HOST })] },
+  })
+  await s.deploy({ a: on(80), b: on(81) })
+  const errors = new Set<string>()
+  s.checks.push(({ events }) => {
+    for (const { kind, object } of events) if (kind === 'task' && object.status?.err) errors.add(object.status.err)
+  })
+  t.is(await s.deploy({ a: on(81), b: on(80) }), 'succeeded')
+  t.deepEqual([...errors], [])
+})
+
+test('the outcome of a revision does not overwrite a change of it that is still being committed', async (t) => {
+  const s = await TestStack.create()
+  await s.deploy({ web: {} })
+  const write = (fields: Partial<StackRevision>) =>
+    s.store.update((tx) => tx.update('stackRevision', { ...tx.list('stackRevision')[0]!, ...fields }))
+  await write({ outcome: RevisionOutcome.OUTCOME_PENDING })
+  s.log.hold()
+  const replaced = write({ description: 'replaced' })
+  await s.clock.advance(2000)
+  s.log.release()
+  await replaced
+  await s.clock.advance(3000)
+  t.deepEqual(s.history(), ['replaced: succeeded'])
 })

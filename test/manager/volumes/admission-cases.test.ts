@@ -99,6 +99,7 @@ testTable('a deploy warns once of a volume that does not behave as users expect'
   'the home is excluded': [/is on w1, which does not meet/, home('db', 'w1'), app({}, onlyOn('w2'))],
   'for a global service': ['', home('db', 'w1'), app({}, { ...GLOBAL, ...onlyOn('w2') })],
   'NFS on one node': [/options on w1, but is a local volume on m1 and w2:/, nfsOn('w1'), drained('w3'), app()],
+  'NFS, unchanged': ['', nfsOn('w1'), app(), app()],
   'NFS on its only node': ['', nfsOn('w1'), app({}, onlyOn('w1'))],
   'NFS beside a home': ['', nfsOn('w1'), home('db', 'w2'), app()],
   'NFS beside a cache': ['', nfsOn('w1'), app(CACHE)],

@@ -34,6 +34,7 @@ import {
   emptyDisk,
   GIB,
   GLOBAL,
+  group,
   home,
   inProgress,
   inState,
@@ -160,6 +161,7 @@ testTable(
     'new': ['data.group, db in data.group', app(GROUP)],
     abandoned: ['data.group, db in data.group', abandoned('db'), labelled('db', GROUP), app(GROUP)],
     'with data': ['', copy('w1', 'db'), app(GROUP)],
+    'with data, before it has a home': ['db', volume('db'), copy('w1', 'db'), app(GROUP)],
     'with a home': ['db', home('db', 'w1'), volume('db', { origin: VolumeOrigin.ORIGIN_EMPTY }), app(GROUP)],
     'being restored': ['db', abandoned('db'), moving('db', 'w1', { isStaged: true }), app(GROUP)],
     'older manager': ['', lacks('m1', 'volume-groups'), app(GROUP)],
@@ -440,5 +442,19 @@ testTable(
     'restored on the target': ['stays', home('db', 'w2')],
     'the target is down': ['node w2 is down', down('w2')],
     'a volume is no longer mounted with it': ['moving, stays', home('logs', 'w1'), queued('logs')],
+  },
+)
+
+testTable(
+  'a task is assigned the members that it mounts of each group',
+  [home('db', 'w1'), group('data.group', 'w1', ['logs', 'more']), both, next()],
+  (tx) => assign(tx).fields.volumes.map(({ name, members }) => [name, members]),
+  {
+    'beside another volume': [
+      [
+        ['db', []],
+        ['data.group', ['logs']],
+      ],
+    ],
   },
 )
