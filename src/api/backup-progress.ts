@@ -1,6 +1,6 @@
 import { type BackupJob, type BackupRun, JobResult, type StartedRun } from '#proto'
 import { type Clock, humanSize, millisOf, timeText, unavailable } from '../common/index.js'
-import { type BackupApi, shortId, stateJobId, volumeOfJob } from '../manager/index.js'
+import { type BackupApi, needsNewBackup, shortId, stateJobId, volumeOfJob } from '../manager/index.js'
 import type { ProgressMessage } from '../runtime/index.js'
 import { errorOf, warningsOf } from './convert/backup.js'
 
@@ -17,7 +17,8 @@ export interface RunFollower {
 const POLL_INTERVAL_MS = 200
 const STATE_NAME = 'swarm state'
 
-const nameOf = (jobId: string): string => volumeOfJob(jobId) ?? STATE_NAME
+/** What a job is called in messages. */
+export const nameOf = (jobId: string): string => volumeOfJob(jobId) ?? STATE_NAME
 const runsOf = (job: BackupJob | undefined): BackupRun[] => [...(job?.runs ?? []), ...(job?.verification?.runs ?? [])]
 const endedMs = ({ ended }: BackupRun): number => (ended ? millisOf(ended.seconds, ended.nanos) : 0)
 
@@ -37,12 +38,15 @@ export async function followRuns(
     started.map(({ jobId, run }) => ({ jobId, find: (job) => runsOf(job).find((r) => r.id === run?.id) ?? GONE })),
     skips,
   )
-  const saved = ended.filter(
-    ({ jobId, run }) => volumeOfJob(jobId) !== null && !run.restore && !run.isVerification && run.error === '',
+  const saved = ended.filter(({ jobId, run }) =>
+    volumeOfJob(jobId) === null
+      ? needsNewBackup(run)
+      : !run.restore && !run.repair && !run.isVerification && run.error === '',
   )
   const states = [...new Set(saved.map(({ run }) => run.target))].map((target): Wanted => {
     const afterMs = Math.max(...saved.map(({ run }) => (run.target === target ? endedMs(run) : 0)))
-    const isLater = ({ started: s }: BackupRun): boolean => s !== null && millisOf(s.seconds, s.nanos) >= afterMs
+    const isLater = ({ started: s, repair }: BackupRun): boolean =>
+      !repair && s !== null && millisOf(s.seconds, s.nanos) >= afterMs
     return { jobId: stateJobId(target), find: (job) => (job ? job.runs.find(isLater) : GONE) }
   })
   const all = [...ended, ...(await untilEnded(follower, follower.ignoresState ? [] : states, skips))]
@@ -98,7 +102,9 @@ async function untilEnded(
 function waitingForOthers(stateId: string, jobs: Iterable<BackupJob>): ProgressMessage | null {
   const others = [...jobs].filter(({ runs }) => {
     const last = runs.at(-1)
-    return last?.result === JobResult.RUN_UNDER_WAY && !last.restore && stateJobId(last.target) === stateId
+    return (
+      last?.result === JobResult.RUN_UNDER_WAY && !last.restore && !last.repair && stateJobId(last.target) === stateId
+    )
   })
   return others.length > 0
     ? { status: `Waiting for the backup of ${others.map(({ id }) => nameOf(id)).join(', ')}` }
@@ -117,6 +123,7 @@ function progressOf(run: BackupRun): ProgressMessage {
       ? { status: step, progressDetail: { current: doneBytes, total: totalBytes } }
       : { status: step }
   }
+  if (run.repair) return { status: `Checked the repository on ${run.target}` }
   const id = snapshot && shortId(snapshot)
   const images = run.imageCount > 0 ? ` with ${run.imageCount} image${run.imageCount > 1 ? 's' : ''}` : ''
   if (run.isVerification)

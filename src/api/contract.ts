@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream'
-import type { BackupImage, BackupRepository, BackupSnapshot, DiskStatus } from '#proto'
+import type { BackupImage, BackupRepository, BackupSnapshot, DiskStatus, RepositoryFinding } from '#proto'
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
 import type { ImageRestore } from '../common/backup-images.js'
@@ -124,6 +124,7 @@ export interface BackupBackend {
     repository: BackupRepository,
     choose: (all: readonly BackupSnapshot[] | null) => BackupSnapshot,
     signal: AbortSignal,
+    onFinding?: (finding: RepositoryFinding) => void,
   ): Promise<{ readonly all: readonly BackupSnapshot[]; readonly snapshot: BackupSnapshot; readonly state: Uint8Array }>
   /** A file or directory of a backup, as a tar archive. `name` renames it. @throws notFound `noSuchPath` */
   readArchive(
@@ -135,6 +136,7 @@ export interface BackupBackend {
       readonly name: string
     },
     signal: AbortSignal,
+    onFinding?: (finding: RepositoryFinding) => void,
   ): Promise<Readable>
   /** Loads those of the images that the repository has into this host, and reports on all that need attention. */
   restoreImages(
@@ -142,6 +144,7 @@ export interface BackupBackend {
     images: readonly BackupImage[],
     signal: AbortSignal,
     report: (restore: ImageRestore<BackupImage>) => void,
+    onFinding?: (finding: RepositoryFinding) => void,
   ): Promise<void>
 }
 

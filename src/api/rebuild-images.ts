@@ -1,5 +1,5 @@
-import type { BackupImage, BackupRepository } from '#proto'
-import { shownImage } from '../common/backup-images.js'
+import type { BackupImage, BackupRepository, RepositoryFinding } from '#proto'
+import { type ImageRestore, shownImage } from '../common/backup-images.js'
 import type { ProgressMessage } from '../runtime/index.js'
 import type { BackupBackend } from './contract.js'
 
@@ -9,6 +9,7 @@ export interface ImageReport {
   readonly warnings: string[]
   /** For backups that could not be loaded. */
   readonly errors: string[]
+  readonly findings: RepositoryFinding[]
 }
 
 /** Loads the services' images from a target, before the swarm starts their tasks. */
@@ -18,8 +19,8 @@ export async function rebuildImages(
   images: readonly BackupImage[],
   { onProgress, signal }: { readonly onProgress: (message: ProgressMessage) => void; readonly signal: AbortSignal },
 ): Promise<ImageReport> {
-  const report: ImageReport = { warnings: [], errors: [] }
-  await backend.restoreImages(repository, images, signal, ({ image, state, error }) => {
+  const report: ImageReport = { warnings: [], errors: [], findings: [] }
+  const onRestore = ({ image, state, error }: ImageRestore<BackupImage>): void => {
     const { services } = image
     const users = services.length > 0 ? `service ${services.join(', ')}` : 'a rollback'
     const what = `image ${shownImage(image)} of ${users}`
@@ -28,6 +29,7 @@ export async function rebuildImages(
     if (state === 'failed') report.errors.push(`${what} was not restored: ${error}; ${remedy}`)
     const status = { loading: 'Loading the image', restored: 'Image restored', missing: '', failed: 'Failed' }[state]
     if (status) onProgress({ id: shownImage(image), status })
-  })
+  }
+  await backend.restoreImages(repository, images, signal, onRestore, (finding) => report.findings.push(finding))
   return report
 }

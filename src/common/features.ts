@@ -56,6 +56,7 @@ const SINCE_0_4_0: readonly string[] = [
   'volume-writers',
   'volume-protection',
   'former-copies',
+  'backup-repair',
   'failover-after',
   'extended-units',
   'volume-files',

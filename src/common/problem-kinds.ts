@@ -502,11 +502,18 @@ const DEFINITIONS = {
     meaning: 'A backup has succeeded, but old ones could not be removed',
     remedy: 'Correct the cause, such as a lock or a missing permission, then run `shoal backup run`',
   },
+  backup_damaged: {
+    subjects: ['volume', 'swarm'],
+    severity: 'warning',
+    criticalIf: 'the latest backup may be affected',
+    meaning: 'A backup target has lost or corrupted files. No backups expire in that repository until it is repaired',
+    remedy: 'Run `shoal backup repair`. Add `--remove-damaged` to remove the backups that cannot be repaired',
+  },
   backup_verification_failed: {
     subjects: ['volume', 'swarm'],
     severity: 'warning',
     meaning: 'A backup has not passed its verification',
-    remedy: 'Correct the cause, or back up to a new target. Then run `shoal backup verify`',
+    remedy: 'Correct the cause, or run `shoal backup repair` if the target is damaged. Then run `shoal backup verify`',
   },
   backup_shrunk: {
     subjects: ['volume'],

@@ -206,6 +206,7 @@ const FOR_ADMINS: readonly string[] = [
   'GET /shoal/audit',
   'POST /shoal/backups/pin',
   'POST /shoal/backups/rebuild',
+  'POST /shoal/backups/repair',
   'GET /shoal/backups/targets',
   'POST /shoal/backups/targets',
   'DELETE /shoal/backups/targets/:name',

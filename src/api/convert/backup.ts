@@ -11,6 +11,8 @@ import { repositoryName } from '../../common/backup-members.js'
 import { millisOf, rfc3339 } from '../../common/index.js'
 import {
   backupId,
+  backupStatus,
+  damageOf,
   isPartlyLoaded,
   lastVerification,
   shrinkageRemedy,
@@ -49,6 +51,7 @@ export function snapshotsJson({ volume, target, snapshots }: BackupListing, jobs
       Node: s.hostname,
       Manual: s.isManual,
       Pinned: s.isPinned,
+      Status: backupStatus(damageOf(job, target), s),
       LastVerified: time(success?.ended ?? null),
       VerificationError: last?.error || undefined,
     }
@@ -88,7 +91,7 @@ export const errorOf = ({ error, imageErrors }: BackupRun): string =>
   error || (imageErrors.length > 0 ? `images were not backed up: ${imageErrors.join('; ')}` : '')
 
 export const runJson = (run: BackupRun, volume = ''): object => ({
-  Kind: run.isVerification ? 'verify' : run.restore ? 'restore' : 'backup',
+  Kind: run.isVerification ? 'verify' : run.restore ? 'restore' : run.repair ? 'repair' : 'backup',
   Due: time(run.due),
   StartedAt: time(run.started),
   EndedAt: time(run.ended),

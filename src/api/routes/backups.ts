@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { type BackupSnapshot, BackupTarget, StartRestoreRequest } from '#proto'
+import { type BackupSnapshot, BackupTarget, type RepositoryFinding, StartRestoreRequest } from '#proto'
 import { conflict, invalid, isMilliseconds, newObjectId, notFound, timeText, unavailable } from '../../common/index.js'
 import {
   type BackupApi,
@@ -17,6 +17,7 @@ import {
   volumeOfJob,
 } from '../../manager/index.js'
 import { followRuns, requireNoFailure } from '../backup-progress.js'
+import { followRepairs } from '../backup-repair.js'
 import { object, type ShapeOf } from '../body.js'
 import type { ApiModules, BackupBackend } from '../contract.js'
 import { jobJson, runJson, snapshotsJson, targetJson } from '../convert/backup.js'
@@ -142,7 +143,8 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       snapshot: text(q, 'snapshot'),
     })
     const source = { volume, snapshot, path: text(q, 'path'), name: text(q, 'name') }
-    const archive = await backend.readArchive(repository, source, closed.signal)
+    const { reportFinding } = manager()
+    const archive = await backend.readArchive(repository, source, closed.signal, (found) => void reportFinding(found))
     return reply.type('application/x-tar').send(archive)
   })
 
@@ -180,6 +182,21 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
     })
     if (bool(q, 'detach')) return reply.code(202).send()
     return progress(request, reply, (onProgress, signal) => followRuns({ backups, clock, onProgress, signal }, runs))
+  })
+
+  app.post('/shoal/backups/repair', async (request, reply) => {
+    const q = request.query as Query
+    const backups = manager()
+    const removesDamaged = bool(q, 'removeDamaged')
+    const { runs } = await backups.startRepair({
+      volumes: list(q, 'volume'),
+      includesState: bool(q, 'state'),
+      target: text(q, 'target'),
+      repair: { readsData: true, removesDamaged: false },
+    })
+    return progress(request, reply, (onProgress, signal) =>
+      followRepairs({ backups, clock, onProgress, signal }, runs, { removesDamaged, backsUp: !bool(q, 'noBackup') }),
+    )
   })
 
   app.post('/shoal/backups/cancel', async (request, reply) => {
@@ -245,11 +262,15 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
         if (all === null) throw notFound('noRepository', `there are no backups at ${url}: check the location`)
         return chooseSnapshot(all, { atMs: at }, `a swarm at ${url}`)
       }
+      const findings: RepositoryFinding[] = []
       const { all, snapshot, state } = await backend.readState(
         { ...stateRepository(access, ''), requiredFile: '' },
         choose,
         signal,
+        (finding) => findings.push(finding),
       )
+      for (const { damage } of findings)
+        onProgress({ status: `WARNING: a later state of the swarm may be lost: ${damage?.cause}` })
       const plan = await prepareRebuild(state, {
         ...{ access, atMs: at, restoresVolumes: !b.NoVolumes, isReadOnly: b.ReadOnly ?? false },
         ...{ nowMs: clock.now(), newId: newObjectId },
@@ -266,6 +287,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       onProgress({
         status: `Swarm of ${timeText(snapshot.timeMs)} restored: current node (${nodeId}) is now its only manager.`,
       })
+      for (const finding of [...findings, ...images.findings]) await manager().reportFinding(finding)
       for (const id of plan.withoutBackup)
         onProgress({ id, status: `Has no backup: its tasks wait until "shoal volume abandon ${id}"` })
       for (const id of plan.unused)

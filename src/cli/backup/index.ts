@@ -4,6 +4,7 @@ import { registerCopy } from './copy.js'
 import { AT_HELP, parseAt, readSecretFile } from './input.js'
 import { type JobJson, registerLists } from './lists.js'
 import { registerPins } from './pin.js'
+import { registerRepair } from './repair.js'
 import { stackVolumes } from './stack-volumes.js'
 import { registerTargets } from './targets.js'
 import { registerVerify } from './verify.js'
@@ -26,6 +27,7 @@ export function registerBackups(parent: Command, cli: Cli): void {
   registerCopy(parent, cli)
   registerPins(parent, cli)
   registerVerify(parent, cli)
+  registerRepair(parent, cli)
   parent
     .command('run')
     .description("Back up volumes and the swarm's state now")

@@ -16,6 +16,7 @@ interface BackupJson {
   readonly Node: string
   readonly Manual?: boolean
   readonly Pinned?: boolean
+  readonly Status?: 'ok' | 'damaged' | 'unchecked'
   /** These two are about the volume on this target, and may concern another of its backups. */
   readonly LastVerified?: string
   readonly VerificationError?: string
@@ -44,6 +45,7 @@ const BACKUP_COLUMNS = {
   Target: 'TARGET',
   Retention: 'RETENTION',
   LastVerified: 'LAST VERIFIED',
+  Status: 'STATUS',
   Members: 'MEMBERS',
 }
 const RUN_COLUMNS = {
@@ -91,12 +93,15 @@ export function registerLists(parent: Command, cli: Cli): void {
         ID: b.ID.slice(0, ID_CHARS),
         Volume: b.Volume || STATE_NAME,
         Members: b.Members?.join(',') ?? '',
+        Status: b.Status ?? 'ok',
         CreatedAt: time(b.CreatedAt),
         Size: humanSize(b.Size, 3),
         Retention: b.Pinned ? 'pinned' : b.Manual ? 'manual' : 'scheduled',
         LastVerified: b.VerificationError ? 'failed' : time(b.LastVerified) || 'never',
       }))
-      const shown = Object.keys(BACKUP_COLUMNS).filter((key) => key !== 'Members' || rows.some((row) => row.Members))
+      const shown = Object.keys(BACKUP_COLUMNS)
+        .filter((key) => key !== 'Members' || rows.some((row) => row.Members))
+        .filter((key) => key !== 'Status' || rows.some((row) => row.Status !== 'ok'))
       if (rows.length > 0 || Errors.length === 0) printList(cli, rows, { columns: BACKUP_COLUMNS, shown, id: 'ID' }, f)
       if (Errors.length > 0) throw new Exit(1, Errors.join('\n'))
     })

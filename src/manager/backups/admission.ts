@@ -21,7 +21,7 @@ const activeBackups = (view: ReadView): Backup[] =>
     .list('backupJob')
     .flatMap((job) => {
       const [volume, run] = [volumeOfJob(job.id), activeRun(job)]
-      return volume !== null && run !== null && !run.restore ? [{ volume, run }] : []
+      return volume !== null && run !== null && !run.restore && !run.repair ? [{ volume, run }] : []
     })
     .sort((a, b) => millis(a.run.started) - millis(b.run.started))
 

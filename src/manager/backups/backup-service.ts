@@ -14,8 +14,10 @@ import {
   type ListBackupsRequest,
   type ListBackupsResponse,
   type PinBackupRequest,
+  type RepositoryFinding,
   type StartBackupRequest,
   type StartedRuns,
+  type StartRepairRequest,
   type StartRestoreRequest,
   type StartVerificationRequest,
   type UpdateBackupTargetRequest,
@@ -29,12 +31,14 @@ import { lastBackupOf, lookUp, requireManagers } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { volumeName, volumeObject } from '../volumes/lookup.js'
 import { BackupCoordinator, type CoordinatorModules } from './coordinator.js'
+import { BACKUP_REPAIR, recordFinding } from './damage.js'
 import { fromRepository, groupsInStates, groupsOf, volumeBackups } from './group-backups.js'
 import { chooseMembers } from './group-restores.js'
 import { backupId, chooseSnapshot, hasId, jobOf, stateJobId, volumeOfJob } from './jobs.js'
 import { callNode } from './node-client.js'
 import { LISTINGS_MAX, RECONNECT_DELAY_MS, RESTIC_CALL_MS, STATE_WAIT_MS, TARGETS_MAX } from './options.js'
 import { inJobOrder } from './order.js'
+import { startRepair } from './repair-requests.js'
 import { replicaWithLaterBackup, restoreFromReplica } from './replicas.js'
 import {
   acknowledgeShrinkage,
@@ -93,6 +97,8 @@ export class BackupService {
         UpdateTarget: (r) => this.#updateTarget(r),
         StartVerification: (r) => this.#startVerification(r),
         PinBackup: (r) => this.#pin(r),
+        StartRepair: (r) => this.#startRepair(r),
+        ReportFinding: (r) => this.#recordFinding(r),
       },
       { methods: ['AddTarget', 'ListBackups', 'StartRestore', 'StartVerification', 'PinBackup'], ms: RESTIC_CALL_MS },
     )
@@ -130,6 +136,17 @@ export class BackupService {
   updateTarget = (r: UpdateBackupTargetRequest) => this.#calls.call('UpdateTarget', r)
   startVerification = (r: StartVerificationRequest) => this.#calls.call('StartVerification', r)
   pin = (r: PinBackupRequest) => this.#calls.call('PinBackup', r)
+  startRepair = async (r: StartRepairRequest) => {
+    // An older leader does not know the call.
+    requireManagers(this.modules.store.view(), BACKUP_REPAIR, 'repairing backups')
+    return this.#calls.call('StartRepair', r)
+  }
+  /** Stores damage that this manager's own restic has found. Never rejects: the caller has its own error to report. */
+  reportFinding = async (r: RepositoryFinding): Promise<void> => {
+    await this.#calls.call('ReportFinding', r).catch((e: unknown) => {
+      this.modules.logger.warn('failed to record backup damage', { url: r.url, error: ShoalError.from(e).message })
+    })
+  }
   /** The backups, from the targets. */
   list = (r: ListBackupsRequest) => this.#calls.read('ListBackups', r)
   /** Targets, schedules and runs, from the store. */
@@ -223,6 +240,16 @@ export class BackupService {
   #startBackup(request: StartBackupRequest): Promise<StartedRuns> {
     const { store } = this.modules
     return this.#afterStateBackup(() => store.update((tx) => startBackup(tx, this.#leader().context(), request)))
+  }
+
+  #startRepair(request: StartRepairRequest): Promise<StartedRuns> {
+    const { store } = this.modules
+    return this.#afterStateBackup(() => store.update((tx) => startRepair(tx, this.#leader().context(), request)))
+  }
+
+  async #recordFinding(finding: RepositoryFinding): Promise<Empty> {
+    await this.modules.store.update((tx) => recordFinding(tx, finding, this.modules.clock.now()))
+    return Empty.create()
   }
 
   /** Repeats a request that is refused while the swarm's state is being saved, which users cannot foresee. */

@@ -133,7 +133,7 @@ export class BackupCoordinator {
         return { error: message, isRetryable: !PERMANENT_CODES.has(code) }
       })
       await store.update((tx) => endRun(tx, jobId, run.id, outcome, clock.now()))
-      const what = run.restore ? 'restore' : 'backup'
+      const what = run.restore ? 'restore' : run.repair ? 'backup repair' : 'backup'
       const fields = { volume: volumeOfJob(jobId) ?? undefined, target: run.target, nodeId: run.nodeId }
       if (outcome.error) logger.warn(`${what} failed`, { ...fields, error: outcome.error })
       else logger.info(`${what} complete`, fields)

@@ -5,6 +5,7 @@ import { blockedBackupProblems } from './admission.js'
 import { BackupService } from './backup-service.js'
 import { commandWarnings } from './command-service.js'
 import { unconfirmedBackupProblems } from './confirmation.js'
+import { damageProblems } from './damage.js'
 import { downtimeProblems } from './downtime-problems.js'
 import { imageBackupProblems } from './image-problems.js'
 import { checkBackupLabels, hasRetentionLabels, restoreCommandWarnings } from './policy.js'
@@ -30,6 +31,7 @@ export const backups: Feature<BackupService> = {
   problems: [
     backupProblems,
     blockedBackupProblems,
+    damageProblems,
     downtimeProblems,
     unconfirmedBackupProblems,
     imageBackupProblems,

@@ -101,6 +101,10 @@ export function endRun(tx: Transaction, jobId: string, runId: string, outcome: O
     saveJob(tx, afterRestore(tx, volumeOfJob(jobId)!, job, nowMs))
     return
   }
+  if (run.repair) {
+    if (volumeOfJob(jobId) === null && needsNewBackup(run)) requestStateBackup(tx, run.target, nowMs)
+    return
+  }
   if (!outcome.error) {
     saveJob(tx, { ...job, lastBackup: run, shrinkage: shrinkageAfter(job, run) })
     recordMembers(tx, run)
@@ -112,6 +116,10 @@ export function endRun(tx: Transaction, jobId: string, runId: string, outcome: O
   if (isRetryable && run.due && failures < ATTEMPTS_MAX && (job.next === null || retryMs < millis(job.next)))
     saveJob(tx, { ...job, next: timestamp(retryMs) })
 }
+
+/** Whether a repair has found damage, so that a backup should store the missing data again. */
+export const needsNewBackup = ({ repair, error, dataWarnings }: BackupRun): boolean =>
+  Boolean(repair?.readsData) && error === '' && dataWarnings.length > 0
 
 function recordMembers(tx: Transaction, run: BackupRun): void {
   const { group = '', members = [] } = run.snapshot ?? {}

@@ -1,9 +1,12 @@
 import type { Duplex } from 'node:stream'
 import { BackupOperation, BackupOperationStatus, type BackupProgress, BackupResult } from '#proto'
+import { withReadError } from '../../common/backup-damage.js'
 import { readMessages, writeMessage } from '../../common/grpc/messages.js'
 import { type Clock, type ErrorKind, isKind, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { limitSize, truncateStrings } from '../objects/index.js'
+import { hasFeature, hostnameOf, limitSize, truncateStrings } from '../objects/index.js'
+import type { ReadView, Store } from '../store/index.js'
+import { BACKUP_REPAIR, damageAt, recordFinding } from './damage.js'
 import {
   NODE_LOST_MS,
   NODE_SILENCE_MS,
@@ -16,6 +19,7 @@ import {
 /** How the leader reaches nodes. */
 export interface NodeAccess {
   readonly clock: Clock
+  readonly store: Store
   /** Opens a tunnel to the node's backups. */
   readonly connect: (nodeId: string) => Promise<Duplex>
 }
@@ -33,7 +37,7 @@ const MESSAGE_CHARS_MAX = 1000
 
 /**
  * Has a node run an operation. If the tunnel breaks, another one follows the same operation, or starts it on the node's
- * next daemon.
+ * next daemon. What the node has found out about damage is stored before this settles.
  *
  * @throws the operation's error; unavailable `nodeLost`; the signal's reason
  */
@@ -43,12 +47,11 @@ export async function callNode(access: NodeAccess, call: NodeCall): Promise<Back
   let isRepeated = false
   for (;;) {
     let status: BackupOperationStatus | null = null
-    let isStored = false
+    let operation: BackupOperation | null = null
     try {
       const tunnel = await access.connect(call.nodeId)
-      const operation = call.operation(isRepeated)
+      operation = withKnownDamage(access.store.view(), call.operation(isRepeated))
       isRepeated = true
-      isStored = isResultStored(operation)
       status = await exchange(clock, tunnel, operation, call.signal, (progress) => {
         contactMs = clock.monotonic()
         call.onProgress?.(progress)
@@ -58,7 +61,13 @@ export async function callNode(access: NodeAccess, call: NodeCall): Promise<Back
       // Anything else may pass: the node is changing managers, or its daemon restarts.
     }
     call.signal.throwIfAborted()
-    if (status?.result) return isStored ? acceptedResult(status.result) : status.result
+    if (status)
+      await storeFindings(
+        access,
+        operation!,
+        withOlderNodeFinding(access.store.view(), call.nodeId, operation!, status),
+      )
+    if (status?.result) return isResultStored(operation!) ? acceptedResult(status.result) : status.result
     if (status?.failure) {
       const { kind, code, message } = status.failure
       throw new ShoalError(kind as ErrorKind, code, printable(message, MESSAGE_CHARS_MAX))
@@ -70,9 +79,58 @@ export async function callNode(access: NodeAccess, call: NodeCall): Promise<Back
   }
 }
 
+/** Only these operations check the repository, so only they can report that damage has ended. */
+const checksRepository = (o: BackupOperation): boolean =>
+  Boolean(o.backupVolume ?? o.backupState ?? o.backupImages ?? o.applyRetention ?? o.repair)
+
+function withKnownDamage(view: ReadView, operation: BackupOperation): BackupOperation {
+  const { repository } = operation
+  if (!repository || !checksRepository(operation)) return operation
+  return { ...operation, repository: { ...repository, damage: damageAt(view, repository.url) } }
+}
+
+/** A node can report only on the repositories that the operation has given it. */
+async function storeFindings(
+  { store, clock }: NodeAccess,
+  operation: BackupOperation,
+  status: BackupOperationStatus,
+): Promise<void> {
+  const { repository, stageVolume, verify, backupImages } = operation
+  const given = [
+    repository,
+    verify?.images,
+    backupImages?.states,
+    ...(stageVolume?.members ?? []).map((m) => m.repository),
+  ]
+  const findings = given
+    .flatMap((location) => status.findings.find(({ url }) => url === location?.url) ?? [])
+    .filter(
+      ({ url, damage }) =>
+        damage?.needsCheck || (checksRepository(operation) && (damage || damageAt(store.view(), url))),
+    )
+  if (findings.length === 0) return
+  await store.update((tx) => {
+    for (const finding of findings) recordFinding(tx, finding, clock.now())
+  })
+}
+
+/** An older node reports damage only by its error. */
+function withOlderNodeFinding(
+  view: ReadView,
+  nodeId: string,
+  { repository }: BackupOperation,
+  status: BackupOperationStatus,
+): BackupOperationStatus {
+  const node = view.get('node', nodeId)
+  if (status.failure?.code !== 'repositoryDamaged' || !repository || !node || hasFeature(node, BACKUP_REPAIR))
+    return status
+  const damage = withReadError(null, `reported by ${hostnameOf(node)}`, [])
+  return { ...status, findings: [{ url: repository.url, damage, hasReadData: false }] }
+}
+
 /** The operations on a volume, which a worker may run, and whose results go into the store. */
-const isResultStored = ({ backupVolume, stageVolume, loadDump, verify }: BackupOperation): boolean =>
-  Boolean(backupVolume ?? stageVolume ?? loadDump) || (verify !== null && verify.images === null)
+const isResultStored = ({ backupVolume, stageVolume, loadDump, repair, verify }: BackupOperation): boolean =>
+  Boolean(backupVolume ?? stageVolume ?? loadDump ?? repair) || (verify !== null && verify.images === null)
 
 function acceptedResult(reported: BackupResult): BackupResult {
   const { message } = limitSize(BackupResult, truncateStrings(reported, RESULT_TEXT_LENGTH_MAX), RESULT_BYTES_MAX)

@@ -4,6 +4,10 @@ export const TARGETS_MAX = 16
 export const RUNS_KEPT = 10
 /** For how many failed restores of a volume the copies that they have left are recorded. */
 export const INCOMPLETE_COPIES_MAX = 100
+/** How many damaged backups of a repository are recorded. With more, the others count as unchecked. */
+export const DAMAGED_BACKUPS_MAX = 2_000
+/** How much of restic's message about damage is stored. */
+export const DAMAGE_CAUSE_CHARS_MAX = 400
 /** How many volumes without a schedule keep their list of runs. Those that ran longest ago lose it. */
 export const UNSCHEDULED_JOBS_MAX = 1_000
 /** How long containers stay paused or stopped by default, in ms. */

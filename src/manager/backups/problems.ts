@@ -3,6 +3,7 @@ import { timeText } from '../../common/index.js'
 import { lastBackupOf, millis } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
 import { nodeFailure, serviceOutage } from '../problems/problem-key.js'
+import type { ReadView } from '../store/index.js'
 import { homeName } from '../volumes/lookup.js'
 import { isPartlyLoaded } from './failed-restores.js'
 import { isCombined } from './group-restores.js'
@@ -19,7 +20,7 @@ export const backupProblems: ProblemRule = (view, nowMs) => {
     const volume = volumeOfJob(job.id)
     if (volume !== null && homeName(view, volume) !== volume) return []
     const last = volume === null ? job.lastBackup : lastBackupOf(view, volume)
-    const ofRuns = problemOf({ ...job, lastBackup: last }, nowMs)
+    const ofRuns = problemOf({ ...job, lastBackup: last, runs: reportedRuns(view, job) }, nowMs)
     const isSuperseded = ({ kind, sinceMs }: Problem): boolean =>
       ['backup_failed', 'backup_unreliable'].includes(kind) &&
       (replicaWithLaterBackup(catalog.index, volume ?? '', sinceMs) !== null ||
@@ -29,7 +30,22 @@ export const backupProblems: ProblemRule = (view, nowMs) => {
       .filter((p) => !isSuperseded(p))
     if (problems.length === 0 || volume === null || job.schedule || job.error !== '') return problems
     // A volume that was removed needs no backups. One that a restore was to create has never existed.
-    return catalog.exists(volume) ? problems : problems.filter((p) => p.kind.startsWith('restore_'))
+    if (catalog.exists(volume)) return problems
+    const hasExisted = job.runs.findLast((run) => run.restore)?.restore?.needsHome ?? false
+    return problems.filter((p) => p.kind === 'restore_waiting' || (p.kind === 'restore_failed' && !hasExisted))
+  })
+}
+
+/**
+ * Damage is a problem of its own, which covers repairs and the retention that it has stopped. A restore from a target
+ * that was removed cannot be repeated, so it matters only if it has left the volume partly loaded.
+ */
+function reportedRuns(view: ReadView, job: BackupJob): BackupRun[] {
+  return job.runs.flatMap((run, i) => {
+    if (run.repair) return []
+    if (run.restore && run.ended && !isPartlyLoaded(job) && !view.get('backupTarget', run.target)) return []
+    const repairs = job.runs.slice(i).filter((later) => later.repair && later.dataWarnings.length > 0)
+    return [...job.damage, ...repairs].some(({ target }) => target === run.target) ? { ...run, warning: '' } : run
   })
 }
 

@@ -11,6 +11,7 @@ import {
   type StartRestoreRequest,
   type UpdateBackupTargetRequest,
 } from '#proto'
+import { damageText } from '../../common/backup-damage.js'
 import { repositoryName } from '../../common/backup-members.js'
 import { conflict, invalid, notFound, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
@@ -31,6 +32,7 @@ import { findVolume, homeName, volumeObject } from '../volumes/lookup.js'
 import { requireSizeSupport } from '../volumes/sizes.js'
 import { commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
 import { confirmLabels } from './confirmation.js'
+import { damageOf } from './damage.js'
 import { isShrunken, withRepairedCopy } from './failed-restores.js'
 import { groupWarnings, isDump, memberWarnings, otherMembers, requireOthersKept } from './group-restores.js'
 import {
@@ -67,14 +69,14 @@ export function checkVolumeName(name: string): void {
     )
 }
 
-const inProgress = (volume: string): ShoalError =>
+export const inProgress = (volume: string): ShoalError =>
   conflict(
     'runInProgress',
     `a backup or restore of volume ${volume} is in progress: wait for it, or run "shoal backup cancel ${volume}"`,
   )
 
 /** The field lets the caller wait: the state is saved within seconds. */
-const stateInProgress = (): ShoalError =>
+export const stateInProgress = (): ShoalError =>
   conflict('runInProgress', "the swarm's state is being saved: try again in a moment", { isState: true })
 
 /** `backup run`. Without any volume, it saves the swarm's state alone. Pure. */
@@ -241,6 +243,8 @@ export function startRestore(
       `only ${name} is restored, outside its former group. To restore all members: shoal volume restore ${snapshot.group}`,
     )
   const source = jobOf(tx, volumeJobId(repositoryName(snapshot, volume)))
+  const damage = damageOf(source, target)
+  if (damage) warnings.push(`the repository is damaged, and ${damageText(damage)}: see "shoal backup ls ${volume}"`)
   if (isShrunken(source, snapshot))
     warnings.push(`the backup ${shrinkageText(source.shrinkage!)}: --snapshot restores that one`)
   const later = request.atMs === 0 && request.snapshot === '' ? replicaWithLaterBackup(catalog.index, volume) : null
@@ -297,7 +301,7 @@ function defaultNode(
 
 /** `backup cancel`. A restore that has not replaced the data yet leaves it as it is. */
 export function cancelRun(tx: Transaction, named: string, nowMs: number): void {
-  const volume = homeName(tx, named)
+  const volume = activeRun(jobOf(tx, volumeJobId(named)))?.repair ? named : homeName(tx, named)
   const jobId = volumeJobId(volume)
   const run = activeRun(jobOf(tx, jobId))
   if (!run && [jobId, volumeJobId(named)].some((id) => cancelVerification(tx, id, nowMs))) return
@@ -352,6 +356,12 @@ export function removeTarget(tx: Transaction, name: string): void {
   if (tx.get('backupJob', stateJobId(id))) tx.remove('backupJob', stateJobId(id))
   for (const job of tx.list('backupJob')) {
     const groupBackups = job.groupBackups.filter((run) => run.target !== id)
-    saveJob(tx, { ...job, groupBackups, ...(job.lastBackup?.target === id && { lastBackup: null, shrinkage: null }) })
+    const damage = job.damage.filter(({ target }) => target !== id)
+    saveJob(tx, {
+      ...job,
+      groupBackups,
+      damage,
+      ...(job.lastBackup?.target === id && { lastBackup: null, shrinkage: null }),
+    })
   }
 }

@@ -26,12 +26,13 @@ import { conflict, newObjectId, ShoalError, STACK_LABEL, unavailable, withSizeLa
 import { printable } from '../../common/printable.js'
 import { findPipelines } from '../../common/shell-pipeline.js'
 import { endReason, hostnameOf, isLostNode, isWanted, restoreBlocker } from '../objects/index.js'
-import type { ReadView, Store } from '../store/index.js'
+import type { ReadView } from '../store/index.js'
 import { requireGroupNode } from '../volumes/groups.js'
 import { switchToStagedCopy } from '../volumes/homes.js'
 import { findVolume, homeName, volumeObject } from '../volumes/lookup.js'
 import { copyIdFor } from '../volumes/volume-index.js'
 import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL, stoppedText } from './command-service.js'
+import { requireSafeBackup } from './damage.js'
 import { fromRepository, groupsOf, stateMembers, volumeBackups } from './group-backups.js'
 import { chooseMembers, groupWarnings, isDump, otherMembers, requireOthersKept } from './group-restores.js'
 import {
@@ -47,6 +48,7 @@ import {
 import { callNode, type NodeAccess } from './node-client.js'
 import { STATE_KEEP, SWITCH_TIMEOUT_MS, TASK_START_TIMEOUT_MS } from './options.js'
 import { type Policy, widestKeep } from './policy.js'
+import { runRepair } from './repair-run.js'
 import { requireRestoreCommand } from './requests.js'
 import { checkRestorePlacement } from './restore-placement.js'
 import { requireComplete } from './schedules.js'
@@ -64,7 +66,6 @@ import { VolumeCatalog } from './volume-catalog.js'
 
 /** What runs need of the manager. */
 export interface RunModules extends NodeAccess {
-  readonly store: Store
   readonly selfId: () => string
   readonly lookUpImage: ImageLookup
   /** The file of `shoal swarm backup`, without an unlock key. */
@@ -86,6 +87,7 @@ export class RunExecutor {
   ) {}
 
   async execute(): Promise<Outcome> {
+    if (this.run.repair) return runRepair(this.modules, this.jobId, this.run, (fields) => this.#call(() => fields))
     const volume = volumeOfJob(this.jobId)
     if (volume !== null && this.run.restore) return this.#restore(volume, this.run.restore.volume)
     const { snapshots, addedBytes, suspendedMs, warning, dataWarnings, shrinkage, imageCount, imageErrors } =
@@ -127,6 +129,7 @@ export class RunExecutor {
     const view = store.view()
     // An older leader may have begun the run.
     requireComplete(view, volume)
+    requireSafeBackup(view, this.jobId, this.run)
     const catalog = new VolumeCatalog(view)
     const { mode, keep, command, suspendMaxMs, maxShrinkPercent } = catalog.policy(volume, clock.now())
     const hasHome = findVolume(view, volume) !== null
@@ -221,6 +224,7 @@ export class RunExecutor {
         snapshots: state.snapshots,
         addedBytes: state.addedBytes + result.addedBytes,
         warning: state.warning || result.warning,
+        dataWarnings: [...state.dataWarnings, ...result.dataWarnings],
       }
     } catch (e) {
       this.signal.throwIfAborted()
@@ -243,7 +247,7 @@ export class RunExecutor {
       return { ...result, snapshots, warning: warning || result.warning, shrinkage }
     } catch (e) {
       this.signal.throwIfAborted()
-      return { ...result, warning: `old snapshots were not removed: ${ShoalError.from(e).message}` }
+      return { ...result, warning: `the retention did not finish: ${ShoalError.from(e).message}` }
     }
   }
 

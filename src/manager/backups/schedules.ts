@@ -138,7 +138,7 @@ export function reconcileJobs(tx: Transaction, ctx: PlanContext): void {
 function stopJob(tx: Transaction, volume: string, nowMs: number): void {
   const [id, group] = [volumeJobId(volume), homeName(tx, volume)]
   const run = activeRun(jobOf(tx, id))
-  if (run && group !== volume) {
+  if (run && !run.repair && group !== volume) {
     const command = run.restore ? `shoal volume restore ${volume}` : `shoal backup run ${group}`
     endRun(tx, id, run.id, { error: `the volume has joined group ${group} meanwhile: run "${command}"` }, nowMs)
   }
@@ -208,7 +208,7 @@ function scheduleStateBackup(tx: Transaction, ctx: PlanContext, target: BackupTa
   // A later time comes from a clock that was ahead.
   const isScheduled = job.next !== null && millis(job.next) <= ctx.nowMs + STATE_INTERVAL_MS
   if (target.isReadOnly || isScheduled || activeRun(job)) return
-  const last = job.runs.at(-1)
+  const last = job.runs.findLast((run) => !run.repair)
   const hasFailed = last?.result === JobResult.RUN_FAILED || Boolean(last?.imageErrors.length)
   const intervalMs = hasFailed ? STATE_RETRY_MS : STATE_INTERVAL_MS
   const dueMs = last ? Math.min(millis(last.started), ctx.nowMs) + intervalMs : 0
@@ -220,7 +220,7 @@ function beginStateBackup(tx: Transaction, ctx: PlanContext, job: BackupJob): vo
   if (job.next === null || millis(job.next) > ctx.nowMs || activeRun(job)) return
   const hasOtherBackups = tx.list('backupJob').some((other) => {
     const run = activeRun(other)
-    return run?.target === target && !run.restore && run.waitingFor === ''
+    return run?.target === target && !run.restore && !run.repair && run.waitingFor === ''
   })
   if (hasOtherBackups && ctx.nowMs < millis(job.next) + STATE_DELAY_MAX_MS) return
   saveJob(tx, withRun({ ...job, next: null }, newRun(ctx, tx.get('node', ctx.selfId), { target, due: job.next })))
@@ -232,7 +232,7 @@ function removeOldJobs(tx: Transaction): void {
   const unscheduled = tx
     .list('backupJob')
     .filter((job) => volumeOfJob(job.id) !== null && !job.schedule && job.error === '' && !activeRun(job))
-    .filter((job) => !job.isScheduledByService && !job.isSuspended && !isPartlyLoaded(job))
+    .filter((job) => !job.isScheduledByService && !job.isSuspended && !isPartlyLoaded(job) && job.damage.length === 0)
     .sort((a, b) => lastMs(b) - lastMs(a))
   for (const [i, job] of unscheduled.entries())
     if (

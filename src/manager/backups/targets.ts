@@ -23,6 +23,7 @@ const REQUIRED_CREDENTIALS = ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY']
 const CREDENTIALS = [...REQUIRED_CREDENTIALS, 'AWS_SESSION_TOKEN', 'AWS_DEFAULT_REGION']
 /** The repository of the swarm's state. Its presence marks a location as a target. */
 const STATE_REPOSITORY = 'swarm'
+const IMAGE_REPOSITORY = 'images'
 /** The host name in the snapshots of volumes. It stays the same when a volume moves. */
 const VOLUME_HOST = 'shoal'
 
@@ -150,11 +151,26 @@ export const volumeRepository = (access: TargetAccess, volume: string): BackupRe
   repository(access, `volumes/${volume}`, VOLUME_HOST)
 
 /** Only managers get its password. */
-export const imageRepository = (access: TargetAccess): BackupRepository => repository(access, 'images', VOLUME_HOST)
+export const imageRepository = (access: TargetAccess): BackupRepository =>
+  repository(access, IMAGE_REPOSITORY, VOLUME_HOST)
 
 /** Retention applies to the snapshots of one cluster only. */
 export const stateRepository = (access: TargetAccess, clusterId: string): BackupRepository =>
   repository(access, STATE_REPOSITORY, clusterId)
+
+/** Which repository is at this location; null if it is none of a target. `volume` is "" for the state and the images. */
+export function locateRepository(
+  view: ReadView,
+  url: string,
+): { readonly target: string; readonly volume: string; readonly isImages: boolean } | null {
+  for (const target of view.list('backupTarget')) {
+    const path = url.startsWith(`${target.url}/`) ? url.slice(target.url.length + 1) : ''
+    const volume = /^volumes\/([^/]+)$/.exec(path)?.[1] ?? ''
+    const isImages = path === IMAGE_REPOSITORY
+    if (volume !== '' || isImages || path === STATE_REPOSITORY) return { target: target.id, volume, isImages }
+  }
+  return null
+}
 
 /** The targets, in the order in which they were added. */
 export const targetsOf = (view: ReadView): BackupTarget[] =>

@@ -25,6 +25,6 @@ function problemOf(job: BackupJob, nowMs: number): Problem | null {
     causedBy: nodeFailure(failed.nodeId),
     sinceMs: millis(failed.ended),
     cause: `has a backup on ${failed.target} that failed verification on ${failed.hostname}: ${failed.error} (${before})`,
-    remedy: `fix the cause, or back up to a new target; then: shoal backup verify${volume === null ? '' : ` ${volume}`}`,
+    remedy: `fix the cause, then: shoal backup verify${volume === null ? '' : ` ${volume}`}`,
   }
 }

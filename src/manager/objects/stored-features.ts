@@ -108,6 +108,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
       view.list('backupJob').some((job) => job.groupBackups.length > 0 || activeBackupRun(job)?.snapshot?.group),
   },
   {
+    feature: 'backup-repair',
+    what: 'damaged backups, or their repair',
+    isInUse: (view) => view.list('backupJob').some((job) => job.damage.length > 0 || activeBackupRun(job)?.repair),
+  },
+  {
     feature: 'restore-into',
     what: 'a restore in progress',
     isInUse: (view) => view.list('backupJob').some((job) => activeBackupRun(job)?.restore?.mayReplace),

@@ -68,7 +68,9 @@ export function* backupChanges(view: ReadView, old: BackupJob | null, job: Backu
     if (old?.runs.some((known) => known.id === run.id && known.result === result)) continue
     const nodes = run.nodeId ? [namedNode(view, run.nodeId, run.hostname)] : []
     const common = { ...subject, kind: restore ? 'restore' : 'backup', nodes } as const
-    const what = restore ? `restore from a backup of ${restore.volume}` : `backup to ${run.target}`
+    const what = restore
+      ? `restore from a backup of ${restore.volume}`
+      : `${run.repair ? 'repair of the backups on' : 'backup to'} ${run.target}`
     if (result === JobResult.RUN_FAILED)
       yield { ...common, severity: 'warning', message: `${what} failed: ${run.error}` }
     else if (result === JobResult.RUN_UNDER_WAY && restore) yield { ...common, message: `${what} started` }

@@ -1,6 +1,7 @@
 import { hostname } from 'node:os'
 import type { Readable } from 'node:stream'
 import { type BackupImage, type BackupImagesOperation, BackupResult, type BackupSnapshot } from '#proto'
+import { isDamaged } from '../../common/backup-damage.js'
 import {
   findImageBackup,
   type ImageRestore,
@@ -12,7 +13,10 @@ import {
 } from '../../common/backup-images.js'
 import { ShoalError, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { checkRepository, repairWarnings } from './checked-backup.js'
+import { retentionObstacle } from './commit-backup.js'
 import type { ImageArchives } from './image-archives.js'
+import { readChanges } from './read-changes.js'
 import type { Repository } from './repository.js'
 
 /** The name of an image's archive in its snapshot. */
@@ -43,7 +47,11 @@ export async function backUpImages(
   ctx.onProgress('Checking the images')
   if (operation.removeLocks) await repository.removeLocks()
   const before = await repository.list()
-  const stored = [...(before ?? [])]
+  const { integrity } = repository
+  const wasDamaged = integrity.damage !== null
+  const checkError = before === null ? '' : await checkRepository(ctx)
+  const damaged = (before ?? []).filter((backup) => isDamaged(integrity.damage, backup))
+  const stored = (before ?? []).filter((backup) => !damaged.includes(backup))
   const imageErrors: string[] = []
   const dataWarnings: string[] = []
   let addedBytes = 0
@@ -73,8 +81,14 @@ export async function backUpImages(
       if (TARGET_CODES.has(code)) break
     }
   }
+  // The blobs that were saved again make the earlier backups of these images complete.
+  if (integrity.damage && addedBytes > 0) await checkRepository(ctx)
+  if (!wasDamaged) dataWarnings.push(...repairWarnings(ctx))
   const imageCount = operation.images.filter((image) => findImageBackup(stored, imageKey(image))).length
-  const warning = before === null ? '' : await removeUnused(ctx, stored, operation.images, states)
+  const warning =
+    before === null
+      ? ''
+      : await removeUnused(ctx, { stored: [...damaged, ...stored], current: operation.images, states, checkError })
   return BackupResult.create({ imageCount, imageErrors, dataWarnings, addedBytes, warning })
 }
 
@@ -101,10 +115,20 @@ function saveImage(
 /** Returns why it failed, or "". */
 async function removeUnused(
   { repository, onProgress }: ImageContext,
-  stored: readonly BackupSnapshot[],
-  current: readonly BackupImage[],
-  states: Repository,
+  {
+    stored,
+    current,
+    states,
+    checkError,
+  }: {
+    readonly stored: readonly BackupSnapshot[]
+    readonly current: readonly BackupImage[]
+    readonly states: Repository
+    readonly checkError: string
+  },
 ): Promise<string> {
+  const obstacle = retentionObstacle(repository, checkError)
+  if (obstacle !== '') return `old images were not removed: ${obstacle}`
   const unusedBy = (keys: readonly string[]): BackupSnapshot[] => {
     const used = new Set([...new Set(keys)].map((key) => findImageBackup(stored, key)))
     return stored.filter((backup) => !used.has(backup))
@@ -114,11 +138,24 @@ async function removeUnused(
     const keys = current.map(imageKey)
     if (unusedBy(keys).length > 0) {
       const saved = await states.list()
-      if (!saved?.length) throw unavailable('noRepository', "the swarm's saved states cannot be listed")
+      if (!saved?.length || !states.isListingComplete)
+        throw unavailable('noRepository', "the swarm's saved states cannot be listed")
       keys.push(...saved.flatMap((state) => state.images))
     }
-    await repository.forget(unusedBy(keys).map((backup) => backup.id))
-    return ''
+    const unused = unusedBy(keys)
+    const nameOf = ({ images: [key = ''] }: BackupSnapshot): string => parseImageKey(key).reference
+    // A state that has no digest for an image gets the latest backup of that name.
+    for (const latest of new Map(stored.map((backup) => [nameOf(backup), backup])).values())
+      if (!unused.includes(latest))
+        await readChanges(
+          repository,
+          latest,
+          unused.filter((backup) => nameOf(backup) === nameOf(latest)),
+        )
+    return await repository.forget(
+      unused.map((backup) => backup.id),
+      'old images',
+    )
   } catch (e) {
     return `old images were not removed: ${ShoalError.from(e).message}`
   }

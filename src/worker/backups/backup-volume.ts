@@ -17,7 +17,8 @@ import {
 import type { ContainerView, Engine } from '../../engine/index.js'
 import type { VolumeSizes } from '../../runtime/index.js'
 import { TASK_LABEL } from '../task-label.js'
-import { commitBackup, retentionOf } from './commit-backup.js'
+import { checkedBackup } from './checked-backup.js'
+import { type NewBackup, retentionOf } from './commit-backup.js'
 import { hiddenPaths, hiddenPathText } from './hidden-paths.js'
 import { checkLinksToSave } from './link-targets.js'
 import { MappedFiles } from './mapped-files.js'
@@ -62,7 +63,15 @@ export async function backUpVolume(ctx: OperationContext, operation: BackupVolum
   const dir = await dataDirectory(ctx, operation.volume)
   ctx.onProgress('Opening the repository')
   if (operation.removeLocks) await repository.removeLocks()
-  const latest = await repository.prepare()
+  return checkedBackup(ctx, (latest) => saveVolume(ctx, operation, dir, latest))
+}
+
+async function saveVolume(
+  ctx: OperationContext,
+  operation: BackupVolumeOperation,
+  dir: string,
+  latest: BackupSnapshot | null,
+): Promise<NewBackup> {
   const present = await membersIn(dir, operation.members)
   const {
     snapshot,
@@ -72,18 +81,19 @@ export async function backUpVolume(ctx: OperationContext, operation: BackupVolum
     warnings = [],
   } = await save(ctx, operation, dir, latest).catch(async (e: unknown) => {
     // What was written so far would leave no space for any other backup.
-    if (ShoalError.from(e).code === 'targetFull') await repository.removeUnusedData()
+    if (ShoalError.from(e).code === 'targetFull') await ctx.repository.removeUnusedData()
     throw e
   })
   const members = await membersIn(dir, present)
   const missing = operation.members
     .filter((name) => !members.includes(name))
     .map((name) => `it lacks volume ${name}, which has no directory in the group: restore that from an earlier backup`)
-  const { stack } = operation
-  const result = await commitBackup(ctx, { saved: snapshot, mode, members, stack, retention: retentionOf(operation) })
   return {
-    ...result,
-    addedBytes: snapshot.addedBytes + (firstPass?.addedBytes ?? 0),
+    saved: { ...snapshot, addedBytes: snapshot.addedBytes + (firstPass?.addedBytes ?? 0) },
+    mode,
+    members,
+    stack: operation.stack,
+    retention: retentionOf(operation),
     suspendedMs: Math.round(suspendedMs),
     dataWarnings: [...missing, ...warnings],
   }
@@ -287,6 +297,7 @@ class FileBackup {
       parent: this.#mapped.hasOverflowed ? null : parent,
       // Files come and go while the containers run. The second pass has to be complete.
       mayMissFiles: options.isFirst ?? false,
+      isSnapshot: options.dir !== undefined,
       mayVanish: this.operation.mode === 'live',
     }
     this.ctx.onProgress(step)

@@ -1,10 +1,13 @@
 import { hostname } from 'node:os'
 import { type ApplyRetentionOperation, BackupResult, BackupRetention, BackupShrinkage, BackupSnapshot } from '#proto'
+import { damageText } from '../../common/backup-damage.js'
 import { notFound, ShoalError } from '../../common/index.js'
+import { readChanges } from './read-changes.js'
 import type { Repository, SavedSnapshot } from './repository.js'
 import { expiredBackups, shrunkFrom } from './retention.js'
 
-interface CommitContext {
+/** What an operation that writes to a repository works with. */
+export interface CommitContext {
   readonly repository: Repository
   readonly onProgress: (step: string) => void
 }
@@ -18,6 +21,9 @@ export interface NewBackup {
   readonly members?: readonly string[]
   readonly stack?: string
   readonly retention: BackupRetention
+  /** As in the result. */
+  readonly suspendedMs?: number
+  readonly dataWarnings?: string[]
 }
 
 /** An older leader sends only counts, and does not say whether the backup is manual. */
@@ -26,8 +32,8 @@ export const retentionOf = (operation: {
   readonly keep: BackupRetention['keep']
 }): BackupRetention => operation.retention ?? BackupRetention.create({ keep: operation.keep, maxShrinkPercent: 100 })
 
-/** Makes a saved snapshot a backup, and removes the backups that expire with it. */
-export async function commitBackup(ctx: CommitContext, backup: NewBackup): Promise<BackupResult> {
+/** Makes a saved snapshot a backup, and removes the backups that expire with it. With a `checkError`, none does. */
+export async function commitBackup(ctx: CommitContext, backup: NewBackup, checkError = ''): Promise<BackupResult> {
   const { saved, mode, volumes = [], images = [], members = [], stack = '', retention } = backup
   const { isManual, nodeId, hasHome } = retention
   const about = BackupSnapshot.create({
@@ -45,7 +51,9 @@ export async function commitBackup(ctx: CommitContext, backup: NewBackup): Promi
   // The pin comes first. After a crash between the two steps, the next backup would be compared with the small one.
   const previous = await pinIfShrunk(ctx, about, retention)
   const committed = await ctx.repository.commit(saved, about)
-  return { ...(await removeExpired(ctx, committed, retention, previous)), addedBytes: saved.addedBytes }
+  const warning = await removeExpired(ctx, committed, retention, checkError)
+  const { suspendedMs = 0, dataWarnings = [] } = backup
+  return { ...resultOf(committed, previous), warning, addedBytes: saved.addedBytes, suspendedMs, dataWarnings }
 }
 
 /** The same for a backup that an older node has committed. It can be repeated. */
@@ -57,7 +65,9 @@ export async function applyRetention(ctx: CommitContext, operation: ApplyRetenti
   if (!made) throw notFound('noBackup', `backup ${snapshotId} is missing from the target`)
   const { isManual, nodeId, hasHome } = retention
   const classified = await repository.change(made, { isManual, nodeId, hasHome })
-  return removeExpired(ctx, classified, retention, await pinIfShrunk(ctx, classified, retention))
+  const previous = await pinIfShrunk(ctx, classified, retention)
+  await repository.integrity.checkAndRepair()
+  return { ...resultOf(classified, previous), warning: await removeExpired(ctx, classified, retention, '') }
 }
 
 /** Returns the backup that it has pinned. */
@@ -70,23 +80,33 @@ async function pinIfShrunk(
   return previous && repository.change(previous, { isPinned: true })
 }
 
-/** A failure is only a warning: the new backup is valid either way. */
+/** Returns a warning, or "". Nothing is removed from a damaged repository, or in favour of a backup that cannot be read. */
 async function removeExpired(
   { repository, onProgress }: CommitContext,
   added: BackupSnapshot,
   { keep, verifiedId }: BackupRetention,
-  pinned: BackupSnapshot | null,
-): Promise<BackupResult> {
+  checkError: string,
+): Promise<string> {
+  const obstacle = retentionObstacle(repository, checkError)
+  if (obstacle !== '') return `old snapshots were not removed: ${obstacle}`
   onProgress('Applying the retention')
-  let warning = ''
+  const expired = expiredBackups(othersThan(added, repository), added, keep, verifiedId)
   try {
-    await repository.forget(expiredBackups(othersThan(added, repository), added, keep, verifiedId).map((s) => s.id))
+    await readChanges(repository, added, expired)
   } catch (e) {
-    warning = `old snapshots were not removed: ${ShoalError.from(e).message}`
+    return `old snapshots were not removed, since the new backup could not be read: ${ShoalError.from(e).message}`
   }
+  return repository.forget(expired.map((s) => s.id))
+}
+
+/** Why nothing may be removed after a check; "" if there is no reason. */
+export const retentionObstacle = ({ integrity: { damage } }: Repository, checkError: string): string =>
+  damage ? `the repository is damaged, and ${damageText(damage)}: see "shoal status"` : checkError
+
+function resultOf(added: BackupSnapshot, pinned: BackupSnapshot | null): BackupResult {
   const { sizeBytes, timeMs } = added
   const shrinkage = pinned && BackupShrinkage.create({ previous: pinned, sizeBytes, timeMs })
-  return BackupResult.create({ snapshots: [added], warning, shrinkage })
+  return BackupResult.create({ snapshots: [added], shrinkage })
 }
 
 const othersThan = (added: BackupSnapshot, repository: Repository): BackupSnapshot[] =>

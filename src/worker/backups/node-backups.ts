@@ -9,6 +9,7 @@ import {
   BackupResult,
   type BackupSnapshot,
   type BackupStateOperation,
+  type RepositoryFinding,
   type VerifyOperation,
 } from '#proto'
 import type { ImageRestore } from '../../common/backup-images.js'
@@ -20,10 +21,12 @@ import type { NodeVolumes } from '../volumes/index.js'
 import { backUpImages, restoreImages } from './backup-images.js'
 import { BackupQueue } from './backup-queue.js'
 import { backUpVolume, type OperationContext } from './backup-volume.js'
-import { applyRetention, commitBackup, retentionOf } from './commit-backup.js'
+import { checkedBackup } from './checked-backup.js'
+import { applyRetention, retentionOf } from './commit-backup.js'
 import { type ImageArchiveModules, ImageArchives } from './image-archives.js'
 import { OUTPUT_BYTES_MAX, PROGRESS_INTERVAL_MS, RESULT_RETENTION_MS } from './options.js'
 import { type ArchiveSource, readArchive } from './read-archive.js'
+import { repairRepository } from './repair-repository.js'
 import { Repository } from './repository.js'
 import type { ResticHost } from './restic.js'
 import { killRecordedProcesses } from './restic-processes.js'
@@ -56,6 +59,13 @@ interface Operation {
   done: Promise<BackupOperationStatus>
 }
 
+interface NodeContext extends OperationContext {
+  /** Opens another repository, or with another cache. Its findings are part of the operation's status. */
+  readonly open: (location: BackupRepository, cacheDir?: string) => Repository
+}
+
+type OnFinding = (finding: RepositoryFinding) => void
+
 /** The name of the swarm's state in its snapshots. */
 const STATE_FILE = 'swarm.backup'
 
@@ -70,6 +80,8 @@ export class NodeBackups {
   readonly #volumeBackups = new BackupQueue()
   /** One at a time, so that the scratch space has to hold only one volume. */
   readonly #verifications = new Limiter(1)
+  /** One at a time, since each restic needs memory. */
+  readonly #repairs = new Limiter(1)
   readonly #archives: ImageArchives
   readonly #scratch: ScratchSpace
   readonly #stopping = new AbortController()
@@ -121,19 +133,28 @@ export class NodeBackups {
     location: BackupRepository,
     choose: (all: readonly BackupSnapshot[] | null) => BackupSnapshot,
     signal: AbortSignal,
+    onFinding?: OnFinding,
   ): Promise<{
     readonly all: readonly BackupSnapshot[]
     readonly snapshot: BackupSnapshot
     readonly state: Uint8Array
   }> {
-    const repository = new Repository(this.#host, location, AbortSignal.any([signal, this.#stopping.signal]))
+    const repository = new Repository(this.#host, location, AbortSignal.any([signal, this.#stopping.signal]), onFinding)
     const all = await repository.list()
     const snapshot = choose(all)
     return { all: all ?? [], snapshot, state: await repository.dump(snapshot.id, STATE_FILE) }
   }
 
-  readArchive(location: BackupRepository, source: ArchiveSource, signal: AbortSignal): Promise<Readable> {
-    return readArchive(new Repository(this.#host, location, AbortSignal.any([signal, this.#stopping.signal])), source)
+  readArchive(
+    location: BackupRepository,
+    source: ArchiveSource,
+    signal: AbortSignal,
+    onFinding?: OnFinding,
+  ): Promise<Readable> {
+    return readArchive(
+      new Repository(this.#host, location, AbortSignal.any([signal, this.#stopping.signal]), onFinding),
+      source,
+    )
   }
 
   /** Loads the images that have a backup, on a host that is in no swarm yet. */
@@ -142,9 +163,10 @@ export class NodeBackups {
     images: readonly BackupImage[],
     signal: AbortSignal,
     report: (restore: ImageRestore<BackupImage>) => void,
+    onFinding?: OnFinding,
   ): Promise<void> {
     const both = AbortSignal.any([signal, this.#stopping.signal])
-    const repository = new Repository(this.#host, location, both)
+    const repository = new Repository(this.#host, location, both, onFinding)
     return restoreImages({ repository, archives: this.#archives, signal: both }, images, report)
   }
 
@@ -181,8 +203,11 @@ export class NodeBackups {
     const onProgress = (step: string, doneBytes = 0, totalBytes = 0): void => {
       operation.progress = BackupProgress.create({ step, doneBytes, totalBytes })
     }
-    const repository = new Repository(this.#host, request.repository!, signal)
-    const ctx = { engine, clock, suspensions: this.suspensions, repository, signal, onProgress }
+    const findings = new Map<string, RepositoryFinding>()
+    const open: NodeContext['open'] = (location, cacheDir = this.#host.cacheDir) =>
+      new Repository({ ...this.#host, cacheDir }, location, signal, (finding) => findings.set(finding.url, finding))
+    const repository = open(request.repository!)
+    const ctx = { engine, clock, suspensions: this.suspensions, repository, open, signal, onProgress }
     const done = Promise.resolve()
       .then(() => this.#run(ctx, request))
       .then(
@@ -192,13 +217,14 @@ export class NodeBackups {
           return BackupOperationStatus.create({ failure: { kind, code, message } })
         },
       )
+      .then((status) => ({ ...status, findings: [...findings.values()] }))
       .finally(() => clock.after(RESULT_RETENTION_MS, () => this.#operations.delete(id)))
     const operation: Operation = { abort, progress: BackupProgress.create(), done }
     this.#operations.set(id, operation)
     return operation
   }
 
-  async #run(ctx: OperationContext, request: BackupOperation): Promise<BackupResult | null> {
+  async #run(ctx: NodeContext, request: BackupOperation): Promise<BackupResult | null> {
     const { backupVolume } = request
     if (backupVolume) {
       ctx.onProgress('Waiting for other backups on the node')
@@ -211,9 +237,13 @@ export class NodeBackups {
     }
     if (request.backupState) return backUpState(ctx, request.backupState)
     if (request.applyRetention) return applyRetention(ctx, request.applyRetention)
+    if (request.repair) {
+      ctx.onProgress('Waiting for other repairs on the node')
+      return this.#repairs.run(() => repairRepository(ctx, request.repair!), ctx.signal)
+    }
     if (request.verify) return this.#verify(ctx, request.repository!, request.verify)
     if (request.backupImages) {
-      const states = new Repository(this.#host, request.backupImages.states!, ctx.signal)
+      const states = ctx.open(request.backupImages.states!)
       return backUpImages({ ...ctx, archives: this.#archives }, request.backupImages, states)
     }
     if (request.list) {
@@ -221,10 +251,8 @@ export class NodeBackups {
       const snapshots = await ctx.repository.list()
       return BackupResult.create({ snapshots: snapshots ?? [], isMissing: snapshots === null })
     }
-    if (request.stageVolume?.members.length) {
-      const open = (location: BackupRepository): Repository => new Repository(this.#host, location, ctx.signal)
-      return stageGroup({ ...ctx, open }, this.modules.volumes, request.id, request.stageVolume)
-    }
+    if (request.stageVolume?.members.length)
+      return stageGroup(ctx, this.modules.volumes, request.id, request.stageVolume)
     if (request.init) await ctx.repository.init()
     else if (request.pin) await ctx.repository.setPinned(request.pin.snapshotId, request.pin.isPinned)
     else if (request.stageVolume) return stageVolume(ctx, this.modules.volumes, request.id, request.stageVolume)
@@ -239,13 +267,12 @@ export class NodeBackups {
     return null
   }
 
-  #verify(ctx: OperationContext, location: BackupRepository, operation: VerifyOperation): Promise<BackupResult> {
+  #verify(ctx: NodeContext, location: BackupRepository, operation: VerifyOperation): Promise<BackupResult> {
     const context: VerifyContext = {
       ...ctx,
       containers: ctx.engine.containers,
       archives: this.#archives,
       scratch: this.#scratch,
-      open: (other, cacheDir) => new Repository({ ...this.#host, cacheDir }, other, ctx.signal),
     }
     ctx.onProgress('Waiting for other verifications on the node')
     const verify = (): Promise<BackupResult> =>
@@ -260,8 +287,9 @@ async function backUpState(ctx: OperationContext, operation: BackupStateOperatio
   const { repository } = ctx
   ctx.onProgress('Saving')
   if (operation.removeLocks) await repository.removeLocks()
-  await repository.prepare()
-  const saved = await repository.save({ name: STATE_FILE, content: [operation.state] }, () => {})
   const { volumes, images, members } = operation
-  return commitBackup(ctx, { saved, mode: 'swarm', volumes, images, members, retention: retentionOf(operation) })
+  return checkedBackup(ctx, async () => {
+    const saved = await repository.save({ name: STATE_FILE, content: [operation.state] }, () => {})
+    return { saved, mode: 'swarm', volumes, images, members, retention: retentionOf(operation) }
+  })
 }

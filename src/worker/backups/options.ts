@@ -36,3 +36,13 @@ export const VERIFY_COMMAND_TIMEOUT_MS = 6 * 3_600_000
 /** A command that writes less than this many bytes in this many ms no longer delays the node's other backups. */
 export const SLOW_COMMAND_BYTES = 1024 * 1024
 export const SLOW_COMMAND_MS = 10_000
+/** How often a repair replaces files and checks again. A damaged index hides damaged trees, and those hide damaged data. */
+export const REPAIR_ROUNDS_MAX = 4
+/** How often restic may repeat the request for a data file that is missing or too short. It would go on for minutes. */
+export const DAMAGED_FILE_RETRIES_MAX = 3
+/** The largest data file that a repair holds in memory, in bytes. restic aims at 16 MiB, and at most at 128 MiB. */
+export const PACK_BYTES_MAX = 256 * 1024 * 1024
+/** Up to this size in bytes, all of a new backup is read before others expire. Of a larger one, only the changes are. */
+export const READ_WHOLE_BYTES_MAX = 64 * 1024 * 1024
+/** How many files or directories are read for those changes. */
+export const READ_PATHS_MAX = 16

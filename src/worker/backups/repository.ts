@@ -1,12 +1,27 @@
 import { access } from 'node:fs/promises'
+import { posix } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
-import { type BackupRepository, BackupSnapshot } from '#proto'
+import { type BackupRepository, BackupSnapshot, type RepositoryFinding } from '#proto'
 import { sequenceOf } from '../../common/backup-sequence.js'
-import { internal, notFound, parseTime, ShoalError } from '../../common/index.js'
+import { internal, notFound, ShoalError } from '../../common/index.js'
+import { DamagedFiles } from './damaged-files.js'
 import { COMMAND_TIMEOUT_MS, FORGET_BATCH, OPEN_RETRIES_MAX, OPEN_TIMEOUT_MS, STALL_TIMEOUT_MS } from './options.js'
-import { type ResticCall, type ResticHost, runRestic } from './restic.js'
-import { filesUnreadable, notRemoved } from './restic-errors.js'
+import { repositoryFiles } from './repository-files.js'
+import { RepositoryIntegrity } from './repository-integrity.js'
+import { type RepositoryCall, type ResticCall, type ResticCommands, type ResticHost, runRestic } from './restic.js'
+import { filesUnreadable, hasCode, notRemoved } from './restic-errors.js'
+import { listSnapshots } from './snapshot-listing.js'
+import {
+  backupsOf,
+  COMPLETE,
+  INCOMPLETE,
+  PINNED,
+  type SnapshotJson,
+  snapshotOf,
+  tagsOf,
+  unknownTags,
+} from './snapshot-tags.js'
 import { VanishedFiles } from './vanished-files.js'
 
 /** What to save: a directory (`name` within `parentDir`), or a stream as one file. */
@@ -19,6 +34,8 @@ export type SnapshotSource =
       readonly mayMissFiles: boolean
       /** Files that are removed meanwhile are no error. */
       readonly mayVanish?: boolean
+      /** The directory is in a snapshot of its file system. */
+      readonly isSnapshot?: boolean
     }
   | { readonly name: string; readonly content: NonNullable<ResticCall['stdin']> }
 
@@ -41,15 +58,6 @@ export interface SnapshotFile {
   readonly mtime: string
 }
 
-interface SnapshotJson {
-  readonly id: string
-  /** The id before its tags were changed. */
-  readonly original?: string
-  readonly time: string
-  readonly hostname: string
-  readonly tags?: readonly string[]
-}
-
 interface BackupMessage {
   readonly message_type: string
   readonly bytes_done?: number
@@ -60,25 +68,38 @@ interface BackupMessage {
   readonly data_added?: number
 }
 
-/** restic also leaves a snapshot when files were unreadable or its input broke off. Only this tag makes it a backup. */
-const COMPLETE = 'complete'
-const INCOMPLETE = 'incomplete'
-const PINNED = 'pinned'
-const MANUAL = 'manual'
-const HOME = 'home'
-
-const hasCode = (e: unknown, code: string): boolean => e instanceof ShoalError && e.code === code
+/** Without it, restic saves all directories again when their device number changes, as with each btrfs snapshot. */
+const DEVICE_ID_FEATURE = 'device-id-for-hardlinks'
 
 /** A restic repository as Shoal uses it (docs/reference/backups.md). */
 export class Repository {
   /** The result of the last listing, which follows every change of tags. A listing takes most of a second. */
   #listed: readonly SnapshotJson[] = []
 
+  #isListingComplete = true
+  readonly integrity: RepositoryIntegrity
+  readonly #restic: ResticCommands = {
+    run: (call) => this.#run(call),
+    runLocked: (call) => this.#runLocked(call),
+    forget: (ids) => this.#forget(ids),
+    hasVersion: (major, minor) => this.hasVersion(major, minor),
+  }
+
+  /** `onFinding` is called whenever damage is found, and after each check. */
   constructor(
     private readonly host: ResticHost,
     private readonly location: BackupRepository,
     private readonly signal: AbortSignal,
-  ) {}
+    onFinding: (finding: RepositoryFinding) => void = () => {},
+  ) {
+    const files = new DamagedFiles(this.#restic, repositoryFiles(location, signal))
+    this.integrity = new RepositoryIntegrity(location, this.#restic, files, onFinding)
+  }
+
+  /** Whether the last listing could read all snapshots. */
+  get isListingComplete(): boolean {
+    return this.#isListingComplete
+  }
 
   /** The complete backups, oldest first; null if the repository does not exist. */
   async list(): Promise<BackupSnapshot[] | null> {
@@ -95,6 +116,12 @@ export class Repository {
   async hasVersion(major: number, minor: number): Promise<boolean> {
     const found = /(\d+)\.(\d+)\.\d+/.exec((await this.#run({ args: ['version'] })).toString())
     return !found || (Number(found[1]) - major || Number(found[2]) - minor) >= 0
+  }
+
+  async #hasFeature(name: string): Promise<boolean> {
+    // Before 0.17, restic lacks the command.
+    const table = await this.#run({ args: ['features'] }).catch(() => '')
+    return new RegExp(`^${name} +(alpha|beta) `, 'm').test(table.toString())
   }
 
   async init(): Promise<void> {
@@ -141,12 +168,17 @@ export class Repository {
     const args = ['backup', '--json', '--cleanup-cache', '--host', this.location.host, '--tag', INCOMPLETE]
     const common = { read, signal, timeoutMs: STALL_TIMEOUT_MS }
     if ('content' in source) {
-      const call = { ...common, args: [...args, '--stdin', '--stdin-filename', source.name], stdin: source.content }
+      // Without --force, restic looks for a parent, and fails if a snapshot is damaged.
+      const call = {
+        ...common,
+        args: [...args, '--force', '--stdin', '--stdin-filename', source.name],
+        stdin: source.content,
+      }
       if (Array.isArray(source.content)) await this.#runLocked(call)
       else {
         // A stream can be read only once, so stale locks have to go before the first attempt.
         await this.#run({ args: ['unlock'] })
-        await this.#run(call)
+        await this.#write(call)
       }
     } else {
       const parent = source.parent ? ['--parent', source.parent] : ['--force']
@@ -157,6 +189,7 @@ export class Repository {
           ...common,
           args: [...args, ...parent, source.name],
           cwd: source.parentDir,
+          ...(source.isSnapshot && (await this.#hasFeature(DEVICE_ID_FEATURE)) && { features: DEVICE_ID_FEATURE }),
           onErrorLine,
         })
       } catch (e) {
@@ -203,20 +236,37 @@ export class Repository {
     return snapshotOf(changed)
   }
 
-  /** Removes these backups and the incomplete snapshots, then their data. */
-  async forget(backupIds: readonly string[]): Promise<void> {
+  /**
+   * Removes these backups and the incomplete snapshots, then their data. Call it only after a check without damage.
+   *
+   * @param noun what they are called in the result
+   * @returns "" or else what was removed before which failure
+   */
+  async forget(backupIds: readonly string[], noun = 'old snapshots'): Promise<string> {
     const incomplete = this.#listed.filter((s) => s.tags?.includes(INCOMPLETE))
     const ids = new Set([...backupIds, ...incomplete.map((s) => s.id)])
-    if (ids.size === 0) return
-    await this.#forget([...ids], ['--prune'])
-    // Before 0.19, restic may exit with status 0 although the target has refused.
-    if ((await this.#snapshots())?.some((s) => ids.has(s.id))) throw notRemoved(this.location.url)
+    if (ids.size === 0) return ''
+    let error = ''
+    const onError = (e: unknown): void => {
+      error ||= ShoalError.from(e).message
+    }
+    await this.#forget([...ids], ['--prune']).catch(onError)
+    // Before 0.19, restic may exit with status 0 although the target has refused. It may also fail after the removal.
+    const left = (await this.#snapshots().catch(onError))?.filter((s) => ids.has(s.id))
+    if (!left) return `it is not known whether ${noun} were removed: ${error || 'the repository has disappeared'}`
+    if (left.length === 0) return error && `${noun} were removed, but their space was not freed: ${error}`
+    const removed = backupIds.filter((id) => !left.some((s) => s.id === id)).length
+    const outcome = removed > 0 ? `${removed} of ${backupIds.length} ${noun} were removed` : `${noun} were not removed`
+    return `${outcome}: ${error || notRemoved(this.location.url).message}`
   }
 
   /** Removes what failed backups have written. It repacks nothing, which would need space. Never rejects. */
   async removeUnusedData(): Promise<void> {
     try {
       await this.prepare()
+      // Files that a damaged index does not list would count as unused.
+      await this.integrity.checkAndRepair()
+      if (this.integrity.damage) return
       await this.#runLocked({ args: ['prune', '--max-repack-size', '0'] })
     } catch {
       // The backup's own error is reported, and the next failure tries again.
@@ -233,7 +283,7 @@ export class Repository {
   /** Writes a snapshot's files below `dir`, all or those in `paths`, and reads them back. Needs no write access to the target. */
   async restore(id: string, dir: string, paths: readonly string[] = []): Promise<void> {
     const included = paths.flatMap((path) => ['--include', path])
-    await this.#run({ args: ['restore', '--no-lock', '--verify', ...included, '--target', dir, id] })
+    await this.#read(id, { args: ['restore', '--no-lock', '--verify', ...included, '--target', dir, id] })
   }
 
   /** Visits `path` and all that is below it. */
@@ -245,22 +295,40 @@ export class Repository {
         if (file && `${file.path}/`.startsWith(`${path}/`)) visit(file)
       }
     }
-    await this.#run({ args: ['ls', '--json', '--no-lock', '--recursive', id, path], read, timeoutMs: STALL_TIMEOUT_MS })
+    await this.#read(id, {
+      args: ['ls', '--json', '--no-lock', '--recursive', id, path],
+      read,
+      timeoutMs: STALL_TIMEOUT_MS,
+    })
+  }
+
+  /** Visits paths of the second snapshot that `dump` can read, and that cover all data that the first lacks. */
+  async diff(fromId: string, toId: string, visit: (path: string) => void): Promise<void> {
+    const read = async (stdout: Readable): Promise<void> => {
+      for await (const line of createInterface({ input: stdout })) {
+        const { path, modifier } = (line.startsWith('{') ? JSON.parse(line) : {}) as Record<string, string | undefined>
+        if (!path || modifier === '-') continue
+        // What is new may be a symbolic link or a device, which can be read only with its directory.
+        visit(posix.resolve('/', path, path.endsWith('/') || modifier?.startsWith('M') ? '.' : '..'))
+      }
+    }
+    await this.#run({ args: ['diff', '--json', '--no-lock', fromId, toId], read })
   }
 
   /** One file of a snapshot, or a directory's contents as a tar archive. With `read`, it is streamed and the result is empty. */
   dump(id: string, name: string, read?: ResticCall['read']): Promise<Buffer> {
-    return this.#run({ args: ['dump', '--no-lock', id, `/${name}`], ...(read && { read }) })
+    return this.#read(id, { args: ['dump', '--no-lock', id, `/${name}`], ...(read && { read }) })
   }
 
   async #snapshots(): Promise<SnapshotJson[] | null> {
     try {
-      const args = ['snapshots', '--json', '--no-lock']
-      const output = await this.#run({ args, timeoutMs: OPEN_TIMEOUT_MS, retriesMax: OPEN_RETRIES_MAX })
-      const all = (JSON.parse(output.toString()) as SnapshotJson[] | null) ?? []
-      this.#listed = all
-      return all
+      const { snapshots, isComplete, corruptedIds } = await listSnapshots(this.#restic)
+      if (corruptedIds.length > 0) this.integrity.report(`snapshot file ${corruptedIds[0]} is corrupted`, corruptedIds)
+      this.#listed = snapshots
+      this.#isListingComplete = isComplete
+      return snapshots
     } catch (e) {
+      this.#reportIfDamaged(e)
       if (!hasCode(e, 'noRepository')) throw e
       await this.#checkMounted()
       return null
@@ -280,78 +348,40 @@ export class Repository {
   }
 
   /** For commands that lock the repository. `unlock` removes only locks whose process is gone or has not renewed them. */
-  async #runLocked(call: Call): Promise<void> {
+  async #runLocked(call: RepositoryCall): Promise<void> {
     try {
-      await this.#run(call)
+      await this.#write(call)
     } catch (e) {
       if (!hasCode(e, 'repositoryLocked')) throw e
       await this.#run({ args: ['unlock'] })
-      await this.#run(call)
+      await this.#write(call)
     }
   }
 
-  #run(call: Call): Promise<Buffer> {
-    return runRestic(this.host, this.location, { signal: this.signal, timeoutMs: COMMAND_TIMEOUT_MS, ...call })
+  async #write(call: RepositoryCall): Promise<void> {
+    await this.#run(call).catch((e: unknown) => {
+      this.#reportIfDamaged(e)
+      throw e
+    })
   }
-}
 
-type Call = Pick<ResticCall, 'args'> & Partial<ResticCall>
-
-/** A change of tags saves a new snapshot and deletes the old one. Where that was refused, the pinned one counts. */
-function backupsOf(all: readonly SnapshotJson[]): BackupSnapshot[] {
-  const byId = new Map<string, BackupSnapshot>()
-  for (const backup of all.filter((s) => s.tags?.includes(COMPLETE)).map(snapshotOf)) {
-    const id = backup.firstId || backup.id
-    const other = byId.get(id)
-    if (!other || backup.isPinned || (!other.isPinned && backup.firstId !== '')) byId.set(id, backup)
+  #read(snapshotId: string, call: RepositoryCall): Promise<Buffer> {
+    return this.#run(call).catch(async (e: unknown) => {
+      throw await this.integrity.explainReadError(e, snapshotId)
+    })
   }
-  return [...byId.values()].sort((a, b) => sequenceOf(a) - sequenceOf(b))
-}
 
-function tagsOf(backup: BackupSnapshot): string[] {
-  return [
-    COMPLETE,
-    `size=${backup.sizeBytes}`,
-    `mode=${backup.mode}`,
-    `node=${backup.hostname.replaceAll(',', '')}`,
-    ...backup.volumes.map((name) => `volume=${name}`),
-    ...backup.images.map((key) => `image=${key}`),
-    ...backup.members.map((name) => `member=${name}`),
-    backup.stack && `stack=${backup.stack}`,
-    backup.nodeId && `node-id=${backup.nodeId}`,
-    backup.firstId && `id=${backup.firstId}`,
-    backup.sequenceMin > 0 ? `sequence=${backup.sequenceMin}` : '',
-    backup.hasHome ? HOME : '',
-    backup.isManual ? MANUAL : '',
-    backup.isPinned ? PINNED : '',
-  ].filter((tag) => tag !== '')
-}
+  #reportIfDamaged(error: unknown): void {
+    if (hasCode(error, 'repositoryDamaged')) this.integrity.report(String(ShoalError.from(error).fields.cause))
+  }
 
-/** Those that a user or a later version has added. */
-function unknownTags(snapshot: SnapshotJson): string[] {
-  const known = tagsOf(snapshotOf(snapshot))
-  return snapshot.tags?.filter((tag) => !known.includes(tag)) ?? []
-}
-
-function snapshotOf({ id, time, hostname, tags = [] }: SnapshotJson): BackupSnapshot {
-  const values = (name: string): string[] =>
-    tags.flatMap((tag) => (tag.startsWith(`${name}=`) ? [tag.slice(name.length + 1)] : []))
-  return BackupSnapshot.create({
-    id,
-    timeMs: Math.floor(parseTime(time)),
-    sizeBytes: Number(values('size')[0]) || 0,
-    sequenceMin: Number(values('sequence').find((text) => /^\d{1,15}$/.test(text)) ?? 0),
-    mode: values('mode')[0] ?? '',
-    hostname: values('node')[0] ?? hostname,
-    volumes: values('volume'),
-    images: values('image'),
-    members: values('member'),
-    stack: values('stack')[0] ?? '',
-    nodeId: values('node-id')[0] ?? '',
-    firstId: values('id')[0] ?? '',
-    clusterId: values('mode')[0] === 'swarm' ? hostname : '',
-    hasHome: tags.includes(HOME),
-    isManual: tags.includes(MANUAL),
-    isPinned: tags.includes(PINNED),
-  })
+  async #run(call: RepositoryCall): Promise<Buffer> {
+    try {
+      return await runRestic(this.host, this.location, { signal: this.signal, timeoutMs: COMMAND_TIMEOUT_MS, ...call })
+    } catch (e) {
+      // If the directory was unmounted meanwhile, all files seem to be missing.
+      if (hasCode(e, 'repositoryDamaged') || call.args[0] === 'check') await this.#checkMounted()
+      throw e
+    }
+  }
 }

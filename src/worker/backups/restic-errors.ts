@@ -1,4 +1,4 @@
-import { conflict, forbidden, internal, notFound, type ShoalError, unavailable } from '../../common/index.js'
+import { conflict, forbidden, internal, notFound, ShoalError, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 
 /** What is known of a restic process that failed. */
@@ -19,8 +19,13 @@ const DENIED =
 const NO_REPOSITORY =
   /config.*(no such file or directory|specified (key|bucket) does not exist)|repository does not exist/i
 const UNREACHABLE = /dial tcp|no such host|connection re(fused|set)|i\/o timeout|x509:|tls:|HTTP response to HTTPS/i
-const DAMAGED = /ciphertext verification failed|invalid data returned|not found in repository|hash does not match/
-const FILE_MISSING = /Load\(<(data|index)\/.*(no such file or directory|specified key does not exist)/
+const CORRUPTED = /ciphertext verification failed|invalid data returned|hash does not match/
+const NOT_INDEXED = /not found in (repository|index)|blob \S+ not found/
+const INDEX_DISAGREES =
+  /packs from index missing in repo|pack size does not match|index is not complete|Data seems to be missing/
+/** The file is missing or too short. */
+const FILE_DAMAGED =
+  /Load\(<((?:data|index)\/\w+).*(no such file or directory|specified key does not exist|ReadFull: EOF|too short|range is not satisfiable)/i
 const FILE_ERROR = /^ignoring error for /
 /** The status of a `backup` without some files, and since restic 0.19 of a `forget` that left some snapshots. */
 const STATUS_INCOMPLETE = 3
@@ -31,6 +36,9 @@ export const isRetry = (line: string): boolean => line.includes('retrying after'
 
 /** Whether repeating the request cannot help. restic would do so for minutes. */
 export const isPermanent = (line: string): boolean => NO_SPACE.test(line) || DENIED.test(line)
+
+/** The file that is missing or too short according to this line, if any. */
+export const damagedFileIn = (line: string): string | undefined => FILE_DAMAGED.exec(line)?.[1]
 
 /** Turns restic's output into one line with cause and remedy. restic 0.14 has status 1 for nearly every failure. */
 export function resticError({ command, status, stderr, url, cacheDir }: ResticFailure): ShoalError {
@@ -61,12 +69,8 @@ export function resticError({ command, status, stderr, url, cacheDir }: ResticFa
   const unreachable = find(UNREACHABLE)
   if (unreachable)
     return unavailable('targetUnreachable', `cannot reach ${url}: ${detail(unreachable.replace(/^.*": /, ''))}`)
-  const damaged = find(DAMAGED) ?? find(FILE_MISSING)
-  if (damaged)
-    return unavailable(
-      'repositoryDamaged',
-      `${url} has damaged or missing data (${detail(damaged)}): try an earlier backup, and back up to a new target`,
-    )
+  const damaged = find(CORRUPTED) ?? find(NOT_INDEXED) ?? find(INDEX_DISAGREES) ?? find(FILE_DAMAGED)
+  if (damaged) return repositoryDamaged(url, damaged)
   if (find(NO_REPOSITORY)) return notFound('noRepository', `there is no repository at ${url}`)
   const denied = command === 'restore' ? undefined : find(DENIED)
   if (denied)
@@ -75,6 +79,16 @@ export function resticError({ command, status, stderr, url, cacheDir }: ResticFa
   const last = find(FILE_ERROR) ?? find(/^Fatal: /) ?? lines.findLast(isRetry) ?? lines.at(-1)
   return internal('resticFailed', `restic ${command} failed on ${url}: ${detail(last ?? `status ${status}`)}`)
 }
+
+export const hasCode = (e: unknown, code: string): boolean => e instanceof ShoalError && e.code === code
+
+/** `line`: what restic has said about it. */
+export const repositoryDamaged = (url: string, line: string): ShoalError =>
+  unavailable(
+    'repositoryDamaged',
+    `${url} has damaged or missing data (${detail(line)}): try an earlier backup, and ${/config or key/.test(line) ? 'back up to a new target' : 'run "shoal backup repair"'}`,
+    { cause: detail(line), isCorrupted: CORRUPTED.test(line), isNotIndexed: NOT_INDEXED.test(line) },
+  )
 
 export const filesUnreadable = (line?: string): ShoalError =>
   unavailable('filesUnreadable', `some files could not be read: ${detail(line)}`)
@@ -103,7 +117,8 @@ function messageLines(line: string): string[] {
   return text.split('\n').filter((part) => part.trim() !== '')
 }
 
-const detail = (line = ''): string =>
+/** A line of restic for a message. */
+export const detail = (line = ''): string =>
   printable(
     line
       .replace(/^.*retrying after \S+ /, '')

@@ -5,8 +5,8 @@ import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import type { BackupRepository } from '#proto'
 import { type Clock, internal, type Timer, unavailable } from '../../common/index.js'
-import { INTERRUPT_GRACE_MS, OUTPUT_BYTES_MAX, STDERR_CHARS_MAX } from './options.js'
-import { isPermanent, isRetry, resticError } from './restic-errors.js'
+import { DAMAGED_FILE_RETRIES_MAX, INTERRUPT_GRACE_MS, OUTPUT_BYTES_MAX, STDERR_CHARS_MAX } from './options.js'
+import { damagedFileIn, isPermanent, isRetry, resticError } from './restic-errors.js'
 import { recordProcess } from './restic-processes.js'
 import { explainByVersion } from './restic-too-old.js'
 
@@ -30,11 +30,28 @@ export interface ResticCall {
   /** After how many repeated requests to give up; by default restic decides. */
   readonly retriesMax?: number
   readonly cwd?: string
+  /** The value of RESTIC_FEATURES. restic refuses those that it does not know. */
+  readonly features?: string
+  /** Whether to give up at this line of the standard error. */
+  readonly stopsAt?: (line: string) => boolean
   readonly stdin?: AsyncIterable<Uint8Array> | Iterable<Uint8Array>
   /** Gets every line of the standard error, of which messages have only the end. */
   readonly onErrorLine?: (line: string) => void
   /** Reads the output to its end. Without it, the output is the call's result. */
   readonly read?: (stdout: Readable, onProgress: () => void) => Promise<void>
+}
+
+/** A call with the defaults of its repository. */
+export type RepositoryCall = Pick<ResticCall, 'args'> & Partial<ResticCall>
+
+/** restic on one repository. */
+export interface ResticCommands {
+  run(call: RepositoryCall): Promise<Buffer>
+  /** For commands that lock the repository. */
+  runLocked(call: RepositoryCall): Promise<void>
+  /** Removes snapshots, but not their data. */
+  forget(ids: readonly string[]): Promise<void>
+  hasVersion(major: number, minor: number): Promise<boolean>
 }
 
 const INHERITED = /^(PATH|SSL_CERT_(FILE|DIR)|(HTTPS?|NO)_PROXY|(https?|no)_proxy)$/
@@ -49,7 +66,8 @@ export async function runRestic(host: ResticHost, repository: BackupRepository, 
   const { clock, cacheDir } = host
   await mkdir(cacheDir, { recursive: true, mode: 0o700 })
   call.signal.throwIfAborted()
-  const child = spawn('restic', call.args, { cwd: call.cwd ?? '/', env: environment(host, repository) })
+  const env = { ...environment(host, repository), RESTIC_FEATURES: call.features }
+  const child = spawn('restic', call.args, { cwd: call.cwd ?? '/', env })
   const removeRecord = recordProcess(host.processDir, child.pid)
   const exited = new Promise<number | null>((resolve, reject) => child.on('error', reject).on('close', resolve))
 
@@ -76,12 +94,12 @@ export async function runRestic(host: ResticHost, repository: BackupRepository, 
   }
   onProgress()
 
-  let retries = 0
+  const givesUpAt = retryLimit(call)
   createInterface({ input: child.stderr }).on('line', (line) => {
     if (kill) return
     call.onErrorLine?.(line)
     stderr = `${stderr}${line}\n`.slice(-STDERR_CHARS_MAX)
-    if (isRetry(line) && (isPermanent(line) || ++retries >= (call.retriesMax ?? Number.POSITIVE_INFINITY))) interrupt()
+    if (call.stopsAt?.(line) || (isRetry(line) && givesUpAt(line))) interrupt()
   })
 
   const chunks: Buffer[] = []
@@ -111,6 +129,18 @@ export async function runRestic(host: ResticHost, repository: BackupRepository, 
     timeout?.cancel()
     kill?.cancel()
     removeRecord()
+  }
+}
+
+/** Counts the lines with which restic announces a retry, and says when to give up. */
+function retryLimit({ retriesMax = Number.POSITIVE_INFINITY }: ResticCall): (line: string) => boolean {
+  let retries = 0
+  const retriesByFile = new Map<string, number>()
+  return (line) => {
+    const file = damagedFileIn(line)
+    const ofFile = file ? (retriesByFile.get(file) ?? 0) + 1 : 0
+    if (file) retriesByFile.set(file, ofFile)
+    return isPermanent(line) || ++retries >= retriesMax || ofFile > DAMAGED_FILE_RETRIES_MAX
   }
 }
 

@@ -48,6 +48,7 @@ function setUp(t: ExecutionContext) {
   const passes: { resolve: (s: SavedSnapshot) => void; reject: (e: Error) => void }[] = []
   const calls: string[] = []
   const repository = {
+    integrity: { damage: null, foundCause: '', discardedIds: new Set(), checkAndRepair: async () => {} },
     prepare: async () => null,
     save: ({ content }: { content?: AsyncIterable<Uint8Array> }) => {
       void content?.[Symbol.asyncIterator]().next()

@@ -1,5 +1,5 @@
 // Backups of images and verifications, with the restic on the PATH, and real image stores.
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import {
@@ -20,6 +20,7 @@ import { stageVolume } from '../../../src/worker/backups/restore-volume.js'
 import { ScratchSpace } from '../../../src/worker/backups/scratch-space.js'
 import { type VerifyContext, verifyState, verifyVolume } from '../../../src/worker/backups/verify-backup.js'
 import { asPeer, type Host, importTar, newHost, noise, tarOf, temporaryDirectory } from '../../runtime/image-kit.js'
+import { DAMAGE, repositoryFileList } from '../../support/repository-damage.js'
 import { requireProgram } from '../../support/skip.js'
 
 const { signal } = new AbortController()
@@ -56,15 +57,7 @@ function archivesOf({ images }: Host, peer: Host, published: readonly string[] =
 
 /** Changes a byte in the largest or smallest file of a repository's data. */
 function damage(url: string, which: 'largest' | 'smallest'): void {
-  const files = readdirSync(join(url, 'data'), { recursive: true, encoding: 'utf8' })
-    .map((name) => join(url, 'data', name))
-    .filter((path) => statSync(path).isFile())
-    .sort((a, b) => statSync(a).size - statSync(b).size)
-  const path = files.at(which === 'largest' ? -1 : 0)!
-  const bytes = readFileSync(path)
-  bytes[40]! ^= 1
-  rmSync(path)
-  writeFileSync(path, bytes)
+  DAMAGE.corrupt(repositoryFileList(join(url, 'data')).at(which === 'largest' ? 0 : -1)!)
 }
 
 test('images that no registry has are saved once, kept while a state names them, and restored', async (t) => {

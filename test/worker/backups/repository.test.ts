@@ -12,6 +12,9 @@ import { checkRestoredLinks } from '../../../src/worker/backups/link-targets.js'
 import { Repository } from '../../../src/worker/backups/repository.js'
 import { restoredData } from '../../../src/worker/backups/restore-volume.js'
 import { requireProgram } from '../../support/skip.js'
+import { randomBytes } from 'node:crypto'
+import { readChanges } from '../../../src/worker/backups/read-changes.js'
+import { DAMAGE, repositoryFileList } from '../../support/repository-damage.js'
 
 let restic: string
 test.before(() => {
@@ -145,4 +148,57 @@ test('a backup that is dated in the future comes before the next one, and expire
   )
   await backUp(12)
   t.deepEqual(listed(), ['12'])
+})
+
+test('after a data file is lost, the next backup stores its data again', async (t) => {
+  const { data, repository, backUp } = setUp(t)
+  const content = randomBytes(50_000)
+  writeFileSync(join(data, 'file'), content)
+  await backUp(1)
+  DAMAGE.lose(repositoryFileList(join(dirname(data), 'repository/data'))[0]!)
+  const { snapshots, dataWarnings } = await backUp(1)
+  t.regex(dataWarnings.join(), /does not exist\), and has been repaired/)
+  t.true(content.equals(await repository.dump(snapshots[0]!.id, '_data/file')))
+})
+
+test('a corrupted file among the changes is found, and a repair keeps the rest of its data file', async (t) => {
+  const { data, repository } = setUp(t)
+  const source = { parentDir: dirname(data), name: '_data', parent: null, mayMissFiles: false }
+  const save = async () => repository.commit({ ...(await repository.save(source, () => {})), sizeBytes: 1e12 }, {})
+  // More files than restic has open packs, so that several share one. The middle of the largest pack is in `large`.
+  for (let i = 0; i < 20; i++) writeFileSync(join(data, `small${i}`), `${i}`)
+  writeFileSync(join(data, 'large'), randomBytes(100_000))
+  await repository.init()
+  const damaged = await save()
+  rmSync(join(data, 'large'))
+  const intact = await save()
+  DAMAGE.corrupt(repositoryFileList(join(dirname(data), 'repository/data'))[0]!, 50_000)
+
+  await t.throwsAsync(readChanges(repository, damaged, [intact]), { code: 'repositoryDamaged' })
+  await repository.integrity.checkAndRepair()
+  t.like(repository.integrity.damage, { needsCheck: false })
+  t.deepEqual(repository.integrity.damage!.backupIds, [damaged.id.slice(0, 8)])
+  await t.notThrowsAsync(repository.dump(intact.id, '_data'))
+})
+
+test('a removal that fails halfway says what it has removed', async (t) => {
+  const { repository, intercept } = setUp(t)
+  const leaving = (listing: string): Promise<string> => {
+    intercept(`forget) echo 'Fatal: failure' >&2; exit 1;; snapshots) ${listing}; exit;;`)
+    return repository.forget(['aa', 'bb'])
+  }
+  t.regex(await leaving('echo []'), /^old snapshots were removed, but their space was not freed: .*failure$/)
+  t.regex(await leaving(`echo '[{"id":"bb"}]'`), /^1 of 2 old snapshots were removed: /)
+  t.regex(await leaving('false'), /^it is not known whether old snapshots were removed: /)
+})
+
+test("device numbers are left out of a file system's snapshot if restic can do that", async (t) => {
+  const { data, repository, intercept } = setUp(t)
+  const source = { parentDir: dirname(data), name: '_data', parent: null, mayMissFiles: false, isSnapshot: true }
+  const featuresWith = async (answer: string): Promise<string> => {
+    intercept(`features) ${answer}; exit;; backup) printf '{"snapshot_id":"[%s]"}' "$RESTIC_FEATURES"; exit;;`)
+    return (await repository.save(source, () => {})).id
+  }
+  t.is(await featuresWith('echo device-id-for-hardlinks alpha false'), '[device-id-for-hardlinks]')
+  t.is(await featuresWith('false'), '[]')
 })

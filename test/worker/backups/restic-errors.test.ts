@@ -49,9 +49,13 @@ test('a failed restore names its cause, not the number of errors', (t) => {
   const restoring = (line: string) => errorOf(`${line}\nFatal: There were 1 errors\n`, 'restore')
   t.is(
     restoring('ignoring error for /_data/a: ciphertext verification failed').message,
-    '/mnt/b has damaged or missing data (/_data/a: ciphertext verification failed): try an earlier backup, and back up to a new target',
+    '/mnt/b has damaged or missing data (/_data/a: ciphertext verification failed): try an earlier backup, and run "shoal backup repair"',
   )
   for (const line of [
+    'Fatal: packs from index missing in repo',
+    'Fatal: pack size does not match calculated size from index',
+    'Load(<data/4b04>, 20, 0) returned error, retrying after 1s: ReadFull: EOF',
+    'Load(<data/4b04>, 20, 0) failed: file is too short',
     'ignoring error for /: id ec2a62b9 not found in repository',
     'Load(<data/4b04>, 20, 0) returned error, retrying after 1s: open /mnt/config/data/4b: no such file or directory',
     'Load(<data/4b04>, 20, 0) returned error, retrying after 1s: The specified key does not exist.',

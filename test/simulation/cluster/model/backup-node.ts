@@ -1,5 +1,12 @@
 import type { Duplex } from 'node:stream'
-import { BackupOperation, BackupOperationStatus, BackupProgress, BackupResult, BackupSnapshot } from '#proto'
+import {
+  BackupOperation,
+  BackupOperationStatus,
+  BackupProgress,
+  BackupResult,
+  BackupSnapshot,
+  type RepositoryFinding,
+} from '#proto'
 import { sequenceOf } from '../../../../src/common/backup-sequence.js'
 import { readMessages, writeMessage } from '../../../../src/common/grpc/messages.js'
 import {
@@ -11,8 +18,11 @@ import {
   unavailable,
   unimplemented,
 } from '../../../../src/common/index.js'
-import { commitBackup, retentionOf } from '../../../../src/worker/backups/commit-backup.js'
+import { checkedBackup } from '../../../../src/worker/backups/checked-backup.js'
+import { retentionOf } from '../../../../src/worker/backups/commit-backup.js'
+import { repairRepository } from '../../../../src/worker/backups/repair-repository.js'
 import type { Repository } from '../../../../src/worker/backups/repository.js'
+import { SimulatedRepository } from './backup-repository.js'
 import type { Daemon } from './daemon.js'
 
 export interface StoredBackup {
@@ -24,6 +34,8 @@ export interface StoredBackup {
   readonly members?: Readonly<Record<string, readonly number[]>>
   /** When they were read, in true time. */
   readonly createdMs: number
+  /** Any check finds data that is `missing`. Data that is `corrupted` has to be read. */
+  damage?: 'missing' | 'corrupted'
 }
 
 export type OperationKind = Exclude<keyof BackupOperation, 'id' | 'repository'>
@@ -32,6 +44,8 @@ export interface ReceivedOperation {
   readonly nodeId: string
   readonly operation: BackupOperation
 }
+
+type Findings = Map<string, RepositoryFinding>
 
 const PROGRESS_MS = 2000
 
@@ -93,25 +107,32 @@ export class BackupNode {
 
   #begin(request: BackupOperation): Promise<Partial<BackupOperationStatus>> {
     const abort = new AbortController()
-    const done = this.#answer(request, abort.signal).catch((error: unknown) => {
-      if (!(error instanceof ShoalError)) this.daemon.host.sim.crash(error)
-      const { kind, code, message } = ShoalError.from(error)
-      return { failure: { kind, code, message } }
-    })
+    const findings: Findings = new Map()
+    const done = this.#answer(request, abort.signal, findings)
+      .catch((error: unknown) => {
+        if (!(error instanceof ShoalError)) this.daemon.host.sim.crash(error)
+        const { kind, code, message } = ShoalError.from(error)
+        return { failure: { kind, code, message } }
+      })
+      .then((status) => ({ findings: [...findings.values()], ...status }))
     this.#operations.set(request.id, { abort, done })
     return done
   }
 
-  async #answer(request: BackupOperation, signal: AbortSignal): Promise<Partial<BackupOperationStatus>> {
+  async #answer(
+    request: BackupOperation,
+    signal: AbortSignal,
+    findings: Findings,
+  ): Promise<Partial<BackupOperationStatus>> {
     const shared = this.#shared
     while (shared.answerTo(request) === null) {
       shared.hanging++
       await this.daemon.process.sleep(500, signal).finally(() => shared.hanging--)
     }
-    return shared.answerTo(request) ?? { result: BackupResult.create(await this.#run(request, signal)) }
+    return shared.answerTo(request) ?? { result: BackupResult.create(await this.#run(request, signal, findings)) }
   }
 
-  async #run(request: BackupOperation, signal: AbortSignal): Promise<Partial<BackupResult>> {
+  async #run(request: BackupOperation, signal: AbortSignal, findings: Findings): Promise<Partial<BackupResult>> {
     const { host, process, volumes } = this.daemon
     const { sim } = host
     const { url } = request.repository!
@@ -119,24 +140,23 @@ export class BackupNode {
       await process.sleep(intBetween(sim.rng, 100, Math.min(maxMs, this.#shared.transferMaxMs)), signal)
       if (!sim.reaches(host, 'target')) throw unavailable('targetUnreachable', `no answer from ${url}`)
     }
-    const find = (id: string, from = url): StoredBackup => {
-      const found = sim.repositories.get(from)?.find((b) => b.snapshot.id === id)
-      if (!found) throw notFound('noBackup', `backup ${id} is missing from the target`)
-      return found
-    }
+    const open = (location = request.repository!) => new SimulatedRepository(sim.repositories, location, findings)
+    const repository = open()
     await transfer(500)
     if (request.list) {
       const all = sim.repositories.get(url)
       return { snapshots: all?.map((b) => b.snapshot) ?? [], isMissing: !all }
     }
-    if (request.backupVolume || request.backupState) return this.#backUp(request, transfer)
+    if (request.backupVolume || request.backupState) return this.#backUp(request, repository, transfer)
+    if (request.repair)
+      return repairRepository({ repository: repository.asRepository(), onProgress() {} }, request.repair)
     if (request.init) sim.repositories.set(url, [])
     else if (request.pin) {
-      const backup = find(request.pin.snapshotId)
+      const backup = repository.find(request.pin.snapshotId)
       backup.snapshot = { ...backup.snapshot, isPinned: request.pin.isPinned }
     } else if (request.verify) {
       await transfer(5000)
-      return { snapshots: [find(request.verify.snapshot!.id).snapshot] }
+      return { snapshots: [repository.read(request.verify.snapshot!.id).snapshot] }
     } else if (request.stageVolume) {
       const { volume, snapshot, labels, member, members } = request.stageVolume
       const read = (backup: StoredBackup, name: string): number[] => [
@@ -145,9 +165,9 @@ export class BackupNode {
       const copy = await volumes.stage(volume, request.id)
       try {
         await transfer(20_000)
-        sim.directories.set(copy.path, snapshot ? read(find(snapshot.id), member) : [])
+        sim.directories.set(copy.path, snapshot ? read(repository.read(snapshot.id), member) : [])
         for (const m of members) {
-          const backup = find(m.snapshot!.id, m.repository!.url)
+          const backup = open(m.repository!).read(m.snapshot!.id)
           sim.directories.set(`${copy.path}/${m.name}`, m.snapshot!.mode === 'command' ? [] : read(backup, m.member))
         }
         await copy.complete(
@@ -162,7 +182,11 @@ export class BackupNode {
     return {}
   }
 
-  async #backUp(request: BackupOperation, transfer: (maxMs: number) => Promise<void>): Promise<BackupResult> {
+  async #backUp(
+    request: BackupOperation,
+    repository: SimulatedRepository,
+    transfer: (maxMs: number) => Promise<void>,
+  ): Promise<BackupResult> {
     const { host, process } = this.daemon
     const { sim } = host
     const { volume = '', mode = 'swarm', stack = '' } = request.backupVolume ?? {}
@@ -180,38 +204,23 @@ export class BackupNode {
     if (sim.isDown('target space')) throw unavailable('targetFull', 'no space left on the target')
     if (host.disk.active.get(volume)?.mountpoint !== path)
       throw conflict('volumeReplaced', 'the volume was moved or removed during the backup: run it again')
-    const { url } = request.repository!
-    const all = (): StoredBackup[] => sim.repositories.get(url) ?? []
-    const repository: Partial<Repository> = {
-      ownBackups: () => all().map((b) => b.snapshot),
-      async commit({ id }, about) {
-        const sequenceMin = sequenceOf(all().at(-1)?.snapshot) + 1
-        const clusterId = volume === '' ? sim.clusterId : ''
-        const snapshot = BackupSnapshot.create({ ...about, id, timeMs, sequenceMin, clusterId, hostname: host.name })
-        sim.repositories.set(url, [...all(), { snapshot, volume, contents, members, createdMs }])
-        const saved = request.backupVolume?.members.length ? members : volume === '' ? {} : { [volume]: contents }
-        for (const [name, ids] of Object.entries(saved))
-          sim.observations.backups.push({ volume: name, id, createdMs, result: { ids, damaged: [] } })
-        return snapshot
-      },
-      forget: async (ids) =>
-        void sim.repositories.set(
-          url,
-          all().filter((b) => !ids.includes(b.snapshot.id)),
-        ),
+    const commit: Repository['commit'] = async ({ id }, about) => {
+      const sequenceMin = sequenceOf(repository.backups.at(-1)?.snapshot) + 1
+      const clusterId = volume === '' ? sim.clusterId : ''
+      const snapshot = BackupSnapshot.create({ ...about, id, timeMs, sequenceMin, clusterId, hostname: host.name })
+      repository.add({ snapshot, volume, contents, members, createdMs })
+      const saved = request.backupVolume?.members.length ? members : volume === '' ? {} : { [volume]: contents }
+      for (const [name, ids] of Object.entries(saved))
+        sim.observations.backups.push({ volume: name, id, createdMs, result: { ids, damaged: [] } })
+      return snapshot
     }
-    const retention = retentionOf((request.backupVolume ?? request.backupState)!)
-    const saved = { id: newHexId(), sizeBytes: 1e6, addedBytes: 1000 }
-    return commitBackup(
-      { repository: repository as Repository, onProgress() {} },
-      {
-        saved,
-        mode,
-        retention,
-        stack,
-        volumes: request.backupState?.volumes ?? [],
-        members: request.backupState?.members ?? Object.keys(members),
-      },
-    )
+    return checkedBackup({ repository: repository.asRepository(commit), onProgress() {} }, async () => ({
+      saved: { id: newHexId(), sizeBytes: 1e6, addedBytes: 1000 },
+      mode,
+      retention: retentionOf((request.backupVolume ?? request.backupState)!),
+      stack,
+      volumes: request.backupState?.volumes ?? [],
+      members: request.backupState?.members ?? Object.keys(members),
+    }))
   }
 }

@@ -1,0 +1,107 @@
+// Damage to repositories, as the store has it. Pure.
+import { BackupDamage, type BackupJob, type BackupRun, type BackupSnapshot, type RepositoryFinding } from '#proto'
+import { damageText, isDamaged, withReadError } from '../../common/backup-damage.js'
+import { versionNeededFor } from '../../common/features.js'
+import { conflict } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { hasFeature, managersSupport, millis, timestamp, volumeJobId } from '../objects/index.js'
+import type { Problem, ProblemRule } from '../problems/contract.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { jobOf, saveJob, stateJobId, volumeOfJob } from './jobs.js'
+import { DAMAGE_CAUSE_CHARS_MAX, DAMAGED_BACKUPS_MAX } from './options.js'
+import { locateRepository } from './targets.js'
+
+/** The name in `common/features.ts`. */
+export const BACKUP_REPAIR = 'backup-repair'
+
+/** That of the job's own repository on a target, or of the images. */
+export const damageOf = (job: BackupJob | null, target: string, isImages = false): BackupDamage | null =>
+  job?.damage.find((damage) => damage.target === target && damage.isImages === isImages) ?? null
+
+function ownerOf(view: ReadView, url: string): { job: BackupJob; target: string; isImages: boolean } | null {
+  const found = locateRepository(view, url)
+  return found && { ...found, job: jobOf(view, found.volume ? volumeJobId(found.volume) : stateJobId(found.target)) }
+}
+
+/** That of the repository at this location. */
+export function damageAt(view: ReadView, url: string): BackupDamage | null {
+  const owner = ownerOf(view, url)
+  return owner && damageOf(owner.job, owner.target, owner.isImages)
+}
+
+/** Stores what an operation has found. It can be repeated. */
+export function recordFinding(tx: Transaction, finding: RepositoryFinding, nowMs: number): void {
+  const owner = ownerOf(tx, finding.url)
+  if (!owner || !managersSupport(tx, BACKUP_REPAIR)) return
+  const { job, target, isImages } = owner
+  const known = damageOf(job, target, isImages)
+  const next = damageAfter(known, finding)
+  if (next === known) return
+  const damage = job.damage.filter((other) => other !== known)
+  if (next) {
+    const backupIds = next.backupIds.filter((id) => /^[0-9a-f]{1,8}$/.test(id))
+    damage.push(
+      BackupDamage.create({
+        target,
+        isImages,
+        found: known?.found ?? timestamp(nowMs),
+        cause: printable(next.cause, DAMAGE_CAUSE_CHARS_MAX),
+        backupIds: backupIds.slice(-DAMAGED_BACKUPS_MAX),
+        needsCheck: next.needsCheck || backupIds.length > DAMAGED_BACKUPS_MAX,
+      }),
+    )
+  }
+  saveJob(tx, { ...job, damage })
+}
+
+function damageAfter(known: BackupDamage | null, { damage, hasReadData }: RepositoryFinding): BackupDamage | null {
+  // A check of the index alone does not disprove a read that has failed while the operation ran.
+  if (!damage?.needsCheck && (hasReadData || !known?.needsCheck)) return damage
+  return damage ? withReadError(known, damage.cause, damage.backupIds) : known
+}
+
+/** `unchecked`: the repository is damaged, and it is not known whether this backup is affected. */
+export const backupStatus = (damage: BackupDamage | null, backup: BackupSnapshot): 'ok' | 'damaged' | 'unchecked' =>
+  isDamaged(damage, backup) ? 'damaged' : damage?.needsCheck ? 'unchecked' : 'ok'
+
+/** The command that ends the damage, or finds its extent. */
+export function repairRemedy(jobId: string, { target, needsCheck }: BackupDamage): string {
+  const subject = `--target ${target} ${volumeOfJob(jobId) ?? '--state'}`
+  return needsCheck
+    ? `check the target's storage, then: shoal backup repair ${subject}`
+    : `to remove the backups that cannot be repaired, unless they are pinned: shoal backup repair --remove-damaged ${subject}`
+}
+
+/** An older node would reuse damaged data, and apply the retention. @throws conflict `nodeTooOld` */
+export function requireSafeBackup(view: ReadView, jobId: string, { nodeId, hostname, target }: BackupRun): void {
+  const [node, damage] = [view.get('node', nodeId), damageOf(jobOf(view, jobId), target)]
+  if (damage && node && !hasFeature(node, BACKUP_REPAIR))
+    throw conflict(
+      'nodeTooOld',
+      `the repository is damaged: upgrade ${hostname} to ${versionNeededFor(BACKUP_REPAIR)}; or ${repairRemedy(jobId, damage)}`,
+    )
+}
+
+/** One for each damaged repository, however old the damage is, and also if its volume was removed. */
+export const damageProblems: ProblemRule = (view) =>
+  view.list('backupJob').flatMap((job) =>
+    job.damage.map((damage): Problem => {
+      const { target, isImages } = damage
+      const volume = volumeOfJob(job.id)
+      const last = job.lastBackup?.target === target ? job.lastBackup.snapshot : null
+      return {
+        kind: 'backup_damaged',
+        subject: {
+          type: volume === null ? 'swarm' : 'volume',
+          name: volume ?? '',
+          id: `${target}/${volume ?? (isImages ? 'images' : 'state')}`,
+        },
+        sinceMs: millis(damage.found),
+        isCritical: last !== null && backupStatus(damage, last) !== 'ok',
+        cause: `has damaged backups${isImages ? ' of images' : ''} on ${target} (${damage.cause}): ${damageText(damage)}`,
+        remedy: view.get('backupTarget', target)?.isReadOnly
+          ? `run "shoal backup repair" in the cluster that writes to it; then remove target ${target} here, and add it again`
+          : repairRemedy(job.id, damage),
+      }
+    }),
+  )

@@ -1,0 +1,64 @@
+import type { BackupResult, BackupSnapshot } from '#proto'
+import { isDamaged, shortSnapshotId } from '../../common/backup-damage.js'
+import { conflict, ShoalError } from '../../common/index.js'
+import { type CommitContext, commitBackup, type NewBackup } from './commit-backup.js'
+import { hasCode } from './restic-errors.js'
+
+/** Saves a snapshot. Files that have not changed since `parent` need not be read. */
+type Save = (parent: BackupSnapshot | null) => Promise<NewBackup>
+
+/**
+ * Makes a backup that lacks no data. restic stores only the blobs that its index does not list, so on a damaged
+ * repository the first attempt may lack some. The repository is repaired then, and the data is saved a second time.
+ */
+export async function checkedBackup(ctx: CommitContext, save: Save): Promise<BackupResult> {
+  const { repository } = ctx
+  const { integrity } = repository
+  const wasDamaged = integrity.damage !== null
+  let shrinkage: BackupResult['shrinkage'] = null
+  for (const isFirst of [true, false]) {
+    const latest = await repository.prepare()
+    await repairIfReported(ctx)
+    const parent = isFirst && latest && !isDamaged(integrity.damage, latest) ? latest : null
+    const backup = await save(parent).catch((e: unknown) => {
+      if (!isFirst || !hasCode(e, 'repositoryDamaged')) throw e
+    })
+    if (!backup) continue
+    const checkError = await checkRepository(ctx)
+    if (integrity.discardedIds.has(shortSnapshotId(backup.saved.id))) continue
+    const result = await commitBackup(ctx, backup, checkError)
+    shrinkage ??= result.shrinkage
+    // The retention reads data, and may have found damage that the check could not.
+    await repairIfReported(ctx)
+    if (isDamaged(integrity.damage, result.snapshots[0]!)) continue
+    return { ...result, shrinkage, dataWarnings: [...result.dataWarnings, ...(wasDamaged ? [] : repairWarnings(ctx))] }
+  }
+  throw conflict(
+    'notRepaired',
+    `the target has lost data again after a repair (${integrity.foundCause}): check its storage, or back up to a new target`,
+  )
+}
+
+/** Returns why the check could not run, or "". That fails a backup only if the repository is known to be damaged. */
+export async function checkRepository({ repository, onProgress }: CommitContext): Promise<string> {
+  onProgress('Checking the repository')
+  try {
+    await repository.integrity.checkAndRepair()
+    return ''
+  } catch (e) {
+    if (repository.integrity.damage) throw e
+    return `the repository could not be checked: ${ShoalError.from(e).message}`
+  }
+}
+
+/** Damage that has been repaired completely is not stored, but the operator has to know of it. */
+export const repairWarnings = ({ repository: { integrity } }: CommitContext): string[] =>
+  integrity.foundCause !== '' && !integrity.damage
+    ? [`the target was damaged (${integrity.foundCause}), and has been repaired: check its storage`]
+    : []
+
+async function repairIfReported({ repository, onProgress }: CommitContext): Promise<void> {
+  if (!repository.integrity.damage?.needsCheck) return
+  onProgress('Repairing the repository')
+  await repository.integrity.checkAndRepair()
+}

@@ -1,0 +1,115 @@
+import { createHash } from 'node:crypto'
+import { lstat, mkdir, readFile, realpath, rename } from 'node:fs/promises'
+import { basename, dirname, join } from 'node:path'
+import type { BackupRepository } from '#proto'
+import { conflict, type ShoalError, unavailable } from '../../common/index.js'
+import { writeDurable } from '../../common/state-files.js'
+import { PACK_BYTES_MAX } from './options.js'
+
+/** Direct access to a repository, for the damaged files that restic cannot remove. Paths count from its root. */
+export interface RepositoryFiles {
+  /** Null if the file does not exist. */
+  read(path: string): Promise<Buffer | null>
+  write(path: string, content: Buffer): Promise<void>
+  /** Moves a file, which has this content, to a directory that restic ignores. */
+  quarantine(path: string, content: Buffer): Promise<void>
+}
+
+const quarantinePath = (path: string): string => `damaged/${basename(path)}`
+
+const notResticFile = (path: string): ShoalError =>
+  conflict('notRepaired', `${path} is not a file or directory of restic: move it out of the repository`)
+
+export const repositoryFiles = (location: BackupRepository, signal: AbortSignal): RepositoryFiles =>
+  location.url.startsWith('s3:') ? new S3Files(location, signal) : new DirectoryFiles(location.url)
+
+class DirectoryFiles implements RepositoryFiles {
+  constructor(private readonly root: string) {}
+
+  async read(path: string): Promise<Buffer | null> {
+    const file = join(this.root, path)
+    const stats = await lstat(file).catch((e: NodeJS.ErrnoException) => {
+      if (e.code !== 'ENOENT') throw e
+    })
+    if (!stats) return null
+    if (!stats.isFile() || stats.size > PACK_BYTES_MAX) throw notResticFile(file)
+    return readFile(file)
+  }
+
+  async write(path: string, content: Buffer): Promise<void> {
+    await writeDurable(await this.#destination(path), content)
+  }
+
+  async quarantine(path: string): Promise<void> {
+    await rename(join(this.root, path), await this.#destination(quarantinePath(path)))
+  }
+
+  /** Other nodes write to the repository too, so symbolic links in it are refused. */
+  async #destination(path: string): Promise<string> {
+    const file = join(await realpath(this.root), path)
+    await mkdir(dirname(file), { recursive: true, mode: 0o700 })
+    if ((await realpath(dirname(file))) !== dirname(file)) throw notResticFile(dirname(file))
+    return file
+  }
+}
+
+class S3Files implements RepositoryFiles {
+  /** Without one, the signer takes it from the host name, or uses us-east-1. */
+  #region: string | undefined
+
+  constructor(
+    private readonly location: BackupRepository,
+    private readonly signal: AbortSignal,
+  ) {
+    this.#region = location.credentials.AWS_DEFAULT_REGION
+  }
+
+  read(path: string): Promise<Buffer | null> {
+    return this.#request('GET', path)
+  }
+
+  async write(path: string, content: Buffer): Promise<void> {
+    await this.#request('PUT', path, content)
+  }
+
+  async quarantine(path: string, content: Buffer): Promise<void> {
+    if (content.length > 0) await this.write(quarantinePath(path), content)
+    await this.#request('DELETE', path)
+  }
+
+  async #request(method: 'GET' | 'PUT' | 'DELETE', path: string, body: Buffer | null = null): Promise<Buffer | null> {
+    const [{ AwsV4Signer }, { request }] = await Promise.all([import('aws4fetch'), import('undici')])
+    const { AWS_ACCESS_KEY_ID = '', AWS_SECRET_ACCESS_KEY = '', AWS_SESSION_TOKEN } = this.location.credentials
+    const { url, headers } = await new AwsV4Signer({
+      method,
+      url: `${this.location.url.slice('s3:'.length)}/${path}`,
+      service: 's3',
+      // Buckets with an object lock require it.
+      headers: body ? { 'content-md5': createHash('md5').update(body).digest('base64') } : {},
+      accessKeyId: AWS_ACCESS_KEY_ID,
+      secretAccessKey: AWS_SECRET_ACCESS_KEY,
+      ...(AWS_SESSION_TOKEN && { sessionToken: AWS_SESSION_TOKEN }),
+      ...(this.#region && { region: this.#region }),
+    }).sign()
+    const response = await request(url, { method, headers: Object.fromEntries(headers), body, signal: this.signal })
+    const chunks: Buffer[] = []
+    let bytes = 0
+    for await (const chunk of response.body as AsyncIterable<Buffer>) {
+      bytes += chunk.length
+      if (bytes > PACK_BYTES_MAX) throw notResticFile(url.href)
+      chunks.push(chunk)
+    }
+    const content = Buffer.concat(chunks)
+    if (response.statusCode < 300) return content
+    const field = (name: string): string | undefined => new RegExp(`<${name}>([\\w-]+)<`).exec(content.toString())?.[1]
+    if (field('Code') === 'NoSuchKey' && method !== 'PUT') return null
+    if (!this.#region && field('Region')) {
+      this.#region = field('Region')
+      return this.#request(method, path, body)
+    }
+    throw unavailable(
+      'notRepaired',
+      `${method} ${url.href} failed with status ${response.statusCode} (${field('Code') ?? 'no code'}): check the permissions, any object lock, and that the target names the server of the bucket's region`,
+    )
+  }
+}

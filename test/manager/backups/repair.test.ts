@@ -1,0 +1,128 @@
+import { BackupDamage, BackupResult, StartRepairRequest, StartVerificationRequest } from '#proto'
+import { followRepairs } from '../../../src/api/backup-repair.js'
+import { FEATURES } from '../../../src/common/features.js'
+import { BACKUP_REPAIR, damageProblems } from '../../../src/manager/backups/damage.js'
+import type { StoredBackup } from '../../simulation/cluster/model/backup-node.js'
+import { type BackupScript, MINUTE, SNAPSHOT, testBackups } from './script.js'
+
+const URL = '/mnt/b/volumes/db'
+const OLDER = { features: FEATURES.filter((name) => name !== BACKUP_REPAIR) }
+const READ_ERROR = BackupDamage.create({ cause: 'wrong checksum', needsCheck: true })
+
+const stored = (c: BackupScript): StoredBackup[] => c.sim.repositories.get(URL)!
+const states = (c: BackupScript): string => stored(c).map(({ damage }) => damage ?? 'ok').join(' ')
+const problems = (c: BackupScript) => damageProblems(c.store.view(), c.now())
+
+/** Two backups, which is as many as are kept. */
+async function setUp(c: BackupScript, damageOfLast?: StoredBackup['damage']): Promise<void> {
+  c.setBackups([])
+  await c.addTarget()
+  await c.deploy({ 'shoal.backup': '0 3 * * *', 'shoal.backup.keep': 'last=2,manual=2' })
+  await c.backUp()
+  await c.backUp()
+  if (damageOfLast) stored(c).at(-1)!.damage = damageOfLast
+}
+
+async function repair(c: BackupScript, removesDamaged = false): Promise<void> {
+  const request = StartRepairRequest.create({ volumes: ['db'], repair: { readsData: true, removesDamaged: false } })
+  const { runs } = await c.backups.startRepair(request)
+  const follower = { backups: c.backups, clock: c.sim.clock, onProgress() {}, signal: new AbortController().signal }
+  await followRepairs(follower, runs, { removesDamaged, backsUp: true })
+}
+
+const FINDERS: Record<string, (c: BackupScript) => Promise<unknown>> = {
+  'a restore': (c) => c.restore(),
+  'a verification': (c) => c.backups.startVerification(StartVerificationRequest.create({ volumes: ['db'] })),
+  'a copy': (c) => c.backups.reportFinding({ url: URL, damage: READ_ERROR, hasReadData: false }),
+}
+
+for (const [finder, find] of Object.entries(FINDERS))
+  testBackups(`damage that ${finder} finds lasts through elections and backups, until a repair`, async (t, c) => {
+    await setUp(c, 'corrupted')
+    await find(c)
+    await c.settle()
+    await c.elect()
+    t.like(problems(c), [{ kind: 'backup_damaged', isCritical: true }])
+    await c.backUp()
+    t.is(states(c), 'ok missing ok')
+    t.like(problems(c), [{ isCritical: false }])
+    await t.throwsAsync(repair(c), { message: /repair --remove-damaged --target main db$/ })
+    await repair(c, true)
+    t.deepEqual([...problems(c), ...c.problems()], [])
+    await c.backUp()
+    t.is(states(c), 'ok ok')
+  })
+
+testBackups('a backup that restores does not expire in favour of one that reuses corrupted data', async (t, c) => {
+  await setUp(c, 'corrupted')
+  await c.backUp()
+  t.is(states(c), 'ok missing missing ok')
+  t.is(c.runs().at(-1)!.snapshot!.id, stored(c).at(-1)!.snapshot.id)
+})
+
+testBackups('a backup that has read no data does not end damage that was found while it ran', async (t, c) => {
+  await setUp(c)
+  c.answers.backupVolume = null
+  await c.backUp()
+  await FINDERS['a copy']!(c)
+  delete c.answers.backupVolume
+  await c.wait(MINUTE)
+  t.is(problems(c).length, 1)
+  await c.backUp()
+  t.deepEqual(problems(c), [])
+})
+
+testBackups('a repair removes nothing if the backup that could restore the missing data fails', async (t, c) => {
+  await setUp(c, 'missing')
+  c.answers.backupVolume = { failure: { kind: 'unavailable', code: 'targetFull', message: 'full' } }
+  await t.throwsAsync(repair(c, true), { message: /--no-backup$/ })
+  t.is(states(c), 'ok missing')
+})
+
+testBackups('findings about a repository that the node was not given are ignored', async (t, c) => {
+  await setUp(c)
+  const findings = [{ url: '/mnt/b/volumes/other', damage: READ_ERROR, hasReadData: false }]
+  c.answers.backupVolume = { result: BackupResult.create({ snapshots: [SNAPSHOT] }), findings }
+  await c.backUp()
+  t.deepEqual(problems(c), [])
+})
+
+testBackups("an older node's error counts as damage, and it makes no backup until the repair", async (t, c) => {
+  await setUp(c, 'corrupted')
+  await c.describe('w1', OLDER)
+  c.answers.stageVolume = { failure: { kind: 'unavailable', code: 'repositoryDamaged', message: 'damaged' } }
+  await c.restore()
+  await c.backUp()
+  t.regex(c.runs().at(-1)!.error, /^the repository is damaged: upgrade w1/)
+})
+
+testBackups('with an older manager, damage is not stored but still stops the retention', async (t, c) => {
+  await setUp(c, 'missing')
+  await c.describe('m1', OLDER)
+  await c.backUp()
+  t.is(states(c), 'ok missing ok')
+  t.deepEqual(problems(c), [])
+  t.regex(c.problems().join(), /^backup_retention_failed: .*the repository is damaged/)
+  await t.throwsAsync(repair(c), { message: /repairing backups/ })
+})
+
+testBackups('removing the volume ends a failed restore, and its repository can still be repaired', async (t, c) => {
+  await setUp(c, 'missing')
+  await c.restore()
+  t.regex(c.problems().join(), /^restore_failed/)
+  await c.removeService()
+  await c.removeVolume('w1', 'db')
+  t.deepEqual(c.problems(), [])
+  t.is(problems(c).length, 1)
+  await repair(c, true)
+  t.deepEqual(problems(c), [])
+})
+
+testBackups('removing the target ends its damage and its failed restores', async (t, c) => {
+  await setUp(c, 'missing')
+  await c.restore({ newName: 'copy' })
+  t.regex(c.problems().join(), /restore_failed/)
+  await c.backups.removeTarget({ name: 'main' })
+  t.notRegex(c.problems().join(), /restore_failed/)
+  t.deepEqual(problems(c), [])
+})
