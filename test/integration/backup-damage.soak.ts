@@ -3,7 +3,7 @@
 // restic. S3 is `rclone serve s3` on the lab's switch, which has no route out; RCLONE=PROGRAM, or it comes from conda-forge.
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { randomBytes } from 'node:crypto'
+import { createHash, randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import {
   existsSync,
@@ -21,11 +21,15 @@ import { DAMAGE, repositoryFileList } from '../support/repository-damage.js'
 import { requireProgram } from '../support/skip.js'
 import { backupProblems, shoal, succeeds } from './backup-kit.js'
 import { call, lab, swarm, until, webImage } from './support.js'
+import { useFastKey } from '../support/fast-restic-key.js'
+import { setTimeout } from 'node:timers/promises'
 
 const KINDS = ['directory', 's3']
 const kinds = KINDS.filter((kind) => process.argv.includes(kind))
 const words = process.argv.slice(2).filter((word) => !KINDS.includes(word))
 const [ACCESS_KEY, SECRET_KEY] = ['only-for-the-lab', 'secret-only-for-the-lab']
+/** How long rclone may miss a change of its files. With 0, it keeps a CPU busy. */
+const S3_CACHE_MS = 300
 
 const dir = mkdtempSync('/var/tmp/backup-damage-')
 mkdirSync(join(dir, 'bin'))
@@ -38,12 +42,18 @@ const s3Address = `${l.plan.subnet}.254:9000`
 let server: ChildProcess | undefined
 /** The directory with the files of the present target. */
 let root = ''
+let key = ''
 
-const run = (command: string): Promise<string> => succeeds(m1, command.split(' '))
+const cacheExpiry = (): Promise<void> => setTimeout(server ? S3_CACHE_MS : 0)
+const run = (command: string): Promise<string> => cacheExpiry().then(() => succeeds(m1, command.split(' ')))
 const damageProblems = async (): Promise<string> =>
   (await backupProblems(m1)).filter((problem) => problem.startsWith('backup_damaged')).join('\n')
 
+const speedUp = (repository: string): Promise<void> =>
+  useFastKey(join(root, repository), createHash('sha256').update(`${repository}:${key}`).digest('hex'))
+
 async function fails(command: string, message: RegExp): Promise<void> {
+  await cacheExpiry()
   const { status, stdout, stderr } = await shoal(m1, command.split(' '))
   assert.equal(status, 1, `${command}: ${stdout}${stderr}`)
   assert.match(stderr, message)
@@ -54,7 +64,7 @@ async function startS3(): Promise<void> {
   const rclone = process.env.RCLONE ?? join(prefix, 'bin/rclone')
   if (!existsSync(rclone))
     execFileSync('micromamba', ['create', '-q', '-y', '-p', prefix, '-c', 'conda-forge', 'rclone'])
-  const flags = [`--addr=${s3Address}`, `--auth-key=${ACCESS_KEY},${SECRET_KEY}`, '--dir-cache-time=0s']
+  const flags = [`--addr=${s3Address}`, `--auth-key=${ACCESS_KEY},${SECRET_KEY}`, `--dir-cache-time=${S3_CACHE_MS}ms`]
   server = spawn(
     'nsenter',
     [`--net=${netnsPath(l.plan.switchNetns)}`, rclone, 'serve', 's3', ...flags, join(dir, 's3')],
@@ -90,6 +100,7 @@ class TestVolume {
     this.path = (await call<{ Mountpoint: string }>(m1.socket, 'POST', '/volumes/create', { body })).Mountpoint
     await until('the volume is listed', 60, async () => (await run('volume ls --cluster')).includes(this.name))
     await this.backUp('a')
+    await speedUp(`volumes/${this.name}`)
     this.#before = repositoryFileList(join(root, 'volumes', this.name))
     await this.backUp('b', 'c')
     return this
@@ -171,6 +182,7 @@ const SCENARIOS: Record<string, (name: string) => Promise<void>> = {
     await run(`service create --detach --name ${name} --replicas 0 ${await webImage(l, m1)}`)
     await run('backup target update --all-images main')
     await run('backup run')
+    await speedUp('images')
     for (const repository of ['swarm', 'images']) DAMAGE.corrupt(repositoryFileList(join(root, repository, 'data'))[0]!)
     await fails('backup verify', /damaged or missing/)
     assert.notEqual(await damageProblems(), '')
@@ -203,7 +215,8 @@ try {
       if (words.length > 0 && !words.some((word) => title.startsWith(word))) continue
       const name = `${kind}-${title}`
       root = join(dir, kind, 'backups', title)
-      await run(`backup target add main ${server ? `--credentials s3 s3:http://${s3Address}/backups/${title}` : root}`)
+      key = await run(`backup target add main ${server ? `--credentials s3 s3:http://${s3Address}/backups/${title}` : root}`)
+      await speedUp('swarm')
       try {
         await scenario(name)
         assert.equal(await damageProblems(), '')

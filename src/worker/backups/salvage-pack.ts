@@ -50,9 +50,14 @@ export async function salvagePack(damaged: Buffer, pack: IndexedPack, key: Maste
   const secret = Buffer.from(key.encrypt, 'base64')
   // Derived from the content, so that a repeated repair writes the same file instead of another one.
   const nonce = createHmac('sha256', secret).update(pack.id).update(plain).digest().subarray(0, NONCE_BYTES)
-  const ciphertext = createCipheriv('aes-256-ctr', secret, nonce).update(plain)
-  const header = Buffer.concat([nonce, ciphertext, await macOf(key, nonce, ciphertext)])
+  const header = await encrypt(key, nonce, plain)
   return Buffer.concat([...blobs, header, uint32(header.length)])
+}
+
+/** In restic's form: the nonce, the ciphertext and its MAC. */
+export async function encrypt(key: MasterKey, nonce: Buffer, plain: Buffer): Promise<Buffer> {
+  const ciphertext = createCipheriv('aes-256-ctr', Buffer.from(key.encrypt, 'base64'), nonce).update(plain)
+  return Buffer.concat([nonce, ciphertext, await macOf(key, nonce, ciphertext)])
 }
 
 /** Poly1305-AES. It runs in JavaScript, so the event loop gets to run before each blob. */

@@ -15,13 +15,14 @@ import { systemClock } from '../../../src/common/index.js'
 import { backUpImages, restoreImages } from '../../../src/worker/backups/backup-images.js'
 import { DUMP_FILE, type OperationContext } from '../../../src/worker/backups/backup-volume.js'
 import { ImageArchives } from '../../../src/worker/backups/image-archives.js'
-import { Repository } from '../../../src/worker/backups/repository.js'
+import type { Repository } from '../../../src/worker/backups/repository.js'
 import { stageVolume } from '../../../src/worker/backups/restore-volume.js'
 import { ScratchSpace } from '../../../src/worker/backups/scratch-space.js'
 import { type VerifyContext, verifyState, verifyVolume } from '../../../src/worker/backups/verify-backup.js'
 import { asPeer, type Host, importTar, newHost, noise, tarOf, temporaryDirectory } from '../../runtime/image-kit.js'
 import { DAMAGE, repositoryFileList } from '../../support/repository-damage.js'
 import { requireProgram } from '../../support/skip.js'
+import { fastRepository } from '../../support/fast-restic-key.js'
 
 const { signal } = new AbortController()
 const onProgress = (): void => {}
@@ -34,7 +35,7 @@ function setUp(t: ExecutionContext) {
   const location = (name: string): BackupRepository =>
     BackupRepository.create({ url: join(dir, name), password: 'password', host: 'shoal' })
   const open = (other: BackupRepository, cacheDir = join(dir, 'cache')): Repository =>
-    new Repository({ clock: systemClock, cacheDir, processDir: join(dir, 'pids'), env: process.env }, other, signal)
+    fastRepository({ clock: systemClock, cacheDir, processDir: join(dir, 'pids'), env: process.env }, other, signal)
   const scratch = new ScratchSpace(join(dir, 'scratch'))
   const verification = { open, scratch, signal, onProgress } as unknown as VerifyContext
   return { dir, location, open, verification }

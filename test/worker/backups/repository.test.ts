@@ -9,7 +9,7 @@ import { systemClock } from '../../../src/common/index.js'
 import { backUpVolume, type OperationContext } from '../../../src/worker/backups/backup-volume.js'
 import { applyRetention } from '../../../src/worker/backups/commit-backup.js'
 import { checkRestoredLinks } from '../../../src/worker/backups/link-targets.js'
-import { Repository } from '../../../src/worker/backups/repository.js'
+import { fastRepository } from '../../support/fast-restic-key.js'
 import { restoredData } from '../../../src/worker/backups/restore-volume.js'
 import { requireProgram } from '../../support/skip.js'
 import { randomBytes } from 'node:crypto'
@@ -35,7 +35,7 @@ function setUp(t: ExecutionContext) {
   const host = { clock: systemClock, cacheDir: join(dir, 'cache'), processDir: join(dir, 'pids'), env }
   const location = BackupRepository.create({ url: join(dir, 'repository'), password: 'password', host: 'shoal' })
   const { signal } = new AbortController()
-  const repository = new Repository(host, location, signal)
+  const repository = fastRepository(host, location, signal)
   const engine = {
     volumes: { get: async () => ({ driver: 'local', mountpoint: data }) },
     containers: { list: () => [] },
