@@ -223,7 +223,7 @@ try {
         console.log(`ok ${name}`)
       } catch (e) {
         process.exitCode = 1
-        console.log(`FAILED ${name}: ${(e as Error).stack}\n${await run('backup runs')}`)
+        console.log(`FAILED ${name}: ${(e as Error).stack}\n${await run(`backup runs ${name}`)}`)
       }
       await run(`volume rm --force ${name}`)
       await run('backup target rm main')

@@ -20,8 +20,8 @@ export async function checkedBackup(ctx: CommitContext, save: Save): Promise<Bac
     const latest = await repository.prepare()
     await repairIfReported(ctx)
     const parent = isFirst && latest && !isDamaged(integrity.damage, latest) ? latest : null
-    const backup = await save(parent).catch((e: unknown) => {
-      if (!isFirst || !hasCode(e, 'repositoryDamaged')) throw e
+    const backup = await save(parent).catch(async (e: unknown) => {
+      if (!isFirst || !(await mayBeFromDamage(ctx, e))) throw e
     })
     if (!backup) continue
     const checkError = await checkRepository(ctx)
@@ -37,6 +37,13 @@ export async function checkedBackup(ctx: CommitContext, save: Save): Promise<Bac
     'notRepaired',
     `the target has lost data again after a repair (${integrity.foundCause}): check its storage, or back up to a new target`,
   )
+}
+
+/** restic reports a directory of the parent snapshot that it cannot load like an unreadable file of the volume. */
+async function mayBeFromDamage(ctx: CommitContext, error: unknown): Promise<boolean> {
+  if (!hasCode(error, 'filesUnreadable')) return hasCode(error, 'repositoryDamaged')
+  await checkRepository(ctx)
+  return ctx.repository.integrity.foundCause !== ''
 }
 
 /** Returns why the check could not run, or "". That fails a backup only if the repository is known to be damaged. */

@@ -150,14 +150,14 @@ test('a backup that is dated in the future comes before the next one, and expire
   t.deepEqual(listed(), ['12'])
 })
 
-test('after a data file is lost, the next backup stores its data again', async (t) => {
+for (const type of ['data', 'index']) test(`after a file in ${type}/ is lost, the next backup is complete`, async (t) => {
   const { data, repository, backUp } = setUp(t)
   const content = randomBytes(50_000)
   writeFileSync(join(data, 'file'), content)
   await backUp(1)
-  DAMAGE.lose(repositoryFileList(join(dirname(data), 'repository/data'))[0]!)
+  DAMAGE.lose(repositoryFileList(join(dirname(data), 'repository', type))[0]!)
   const { snapshots, dataWarnings } = await backUp(1)
-  t.regex(dataWarnings.join(), /does not exist\), and has been repaired/)
+  t.regex(dataWarnings.join(), /^the target was damaged .*, and has been repaired/)
   t.true(content.equals(await repository.dump(snapshots[0]!.id, '_data/file')))
 })
 
