@@ -16,13 +16,13 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join, resolve } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 import { netnsPath } from '../../src/lab/kernel.js'
+import { useFastKey } from '../support/fast-restic-key.js'
 import { DAMAGE, repositoryFileList } from '../support/repository-damage.js'
 import { requireProgram } from '../support/skip.js'
 import { backupProblems, shoal, succeeds } from './backup-kit.js'
 import { call, lab, swarm, until, webImage } from './support.js'
-import { useFastKey } from '../support/fast-restic-key.js'
-import { setTimeout } from 'node:timers/promises'
 
 const KINDS = ['directory', 's3']
 const kinds = KINDS.filter((kind) => process.argv.includes(kind))
@@ -215,7 +215,9 @@ try {
       if (words.length > 0 && !words.some((word) => title.startsWith(word))) continue
       const name = `${kind}-${title}`
       root = join(dir, kind, 'backups', title)
-      key = await run(`backup target add main ${server ? `--credentials s3 s3:http://${s3Address}/backups/${title}` : root}`)
+      key = await run(
+        `backup target add main ${server ? `--credentials s3 s3:http://${s3Address}/backups/${title}` : root}`,
+      )
       await speedUp('swarm')
       try {
         await scenario(name)

@@ -2,8 +2,8 @@
 import { createDecipheriv, scryptSync } from 'node:crypto'
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { encrypt, storageId } from '../../src/worker/backups/salvage-pack.js'
 import { Repository } from '../../src/worker/backups/repository.js'
+import { encrypt, storageId } from '../../src/worker/backups/salvage-pack.js'
 
 interface KeyFile {
   readonly N: number

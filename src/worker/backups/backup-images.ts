@@ -193,13 +193,5 @@ async function loadImage(
   { repository, archives }: Pick<ImageContext, 'repository' | 'archives'>,
   backup: BackupSnapshot,
 ): Promise<void> {
-  let loadError: unknown
-  await repository.dump(backup.id, IMAGE_FILE, (stdout) =>
-    archives.load(stdout).catch((e: unknown) => {
-      // An archive that breaks off is restic's failure, and its message has the cause.
-      if (!stdout.readableEnded) throw e
-      loadError = e
-    }),
-  )
-  if (loadError) throw loadError
+  await repository.dump(backup.id, IMAGE_FILE, (stdout) => archives.load(stdout))
 }

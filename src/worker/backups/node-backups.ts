@@ -1,3 +1,4 @@
+import { addAbortListener } from 'node:events'
 import { join } from 'node:path'
 import type { Duplex, Readable } from 'node:stream'
 import {
@@ -145,16 +146,21 @@ export class NodeBackups {
     return { all: all ?? [], snapshot, state: await repository.dump(snapshot.id, STATE_FILE) }
   }
 
+  /**
+   * `signal` applies until the stream is returned, and destroying that ends restic. A stream that breaks off closes the
+   * client's connection, which must not cancel the check for damage.
+   */
   readArchive(
     location: BackupRepository,
     source: ArchiveSource,
     signal: AbortSignal,
     onFinding?: OnFinding,
   ): Promise<Readable> {
-    return readArchive(
-      new Repository(this.#host, location, AbortSignal.any([signal, this.#stopping.signal]), onFinding),
-      source,
-    )
+    const lookup = new AbortController()
+    const listener = addAbortListener(signal, () => lookup.abort(signal.reason))
+    const both = AbortSignal.any([lookup.signal, this.#stopping.signal])
+    const repository = new Repository(this.#host, location, both, onFinding)
+    return readArchive(repository, source).finally(() => listener[Symbol.dispose]())
   }
 
   /** Loads the images that have a backup, on a host that is in no swarm yet. */

@@ -103,8 +103,11 @@ export async function runRestic(host: ResticHost, repository: BackupRepository, 
   })
 
   const chunks: Buffer[] = []
+  let endOfOutputError: unknown
   const reading = (call.read?.(child.stdout, onProgress) ?? collect(child.stdout, chunks)).catch((e: unknown) => {
-    interrupt(e)
+    // If the output has broken off, restic's own error has the cause.
+    if (child.stdout.readableEnded) endOfOutputError = e
+    else interrupt(e)
     child.stdout.destroy()
   })
   // If restic ends first, its status says why. A source that fails is reported by the caller, who owns it.
@@ -117,6 +120,7 @@ export async function runRestic(host: ResticHost, repository: BackupRepository, 
     const status = await exited
     await reading
     if (failure) throw failure
+    if (status === 0 && !kill && endOfOutputError) throw endOfOutputError
     if (status === 0 && !kill && isInputComplete) return Buffer.concat(chunks)
     const { url } = repository
     const error = resticError({ command: call.args[0]!, status, stderr: redact(stderr, repository), url, cacheDir })

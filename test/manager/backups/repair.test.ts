@@ -10,7 +10,10 @@ const OLDER = { features: FEATURES.filter((name) => name !== BACKUP_REPAIR) }
 const READ_ERROR = BackupDamage.create({ cause: 'wrong checksum', needsCheck: true })
 
 const stored = (c: BackupScript): StoredBackup[] => c.sim.repositories.get(URL)!
-const states = (c: BackupScript): string => stored(c).map(({ damage }) => damage ?? 'ok').join(' ')
+const states = (c: BackupScript): string =>
+  stored(c)
+    .map(({ damage }) => damage ?? 'ok')
+    .join(' ')
 const problems = (c: BackupScript) => damageProblems(c.store.view(), c.now())
 
 /** Two backups, which is as many as are kept. */

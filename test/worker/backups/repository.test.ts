@@ -1,20 +1,23 @@
 // Backups in a real repository, with the restic on the PATH. A script before it plays the failures of other versions.
 import { execFileSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { finished } from 'node:stream/promises'
 import test, { type ExecutionContext } from 'ava'
 import { BackupRepository, BackupRetention, BackupVolumeOperation } from '#proto'
 import { systemClock } from '../../../src/common/index.js'
 import { backUpVolume, type OperationContext } from '../../../src/worker/backups/backup-volume.js'
 import { applyRetention } from '../../../src/worker/backups/commit-backup.js'
 import { checkRestoredLinks } from '../../../src/worker/backups/link-targets.js'
-import { fastRepository } from '../../support/fast-restic-key.js'
-import { restoredData } from '../../../src/worker/backups/restore-volume.js'
-import { requireProgram } from '../../support/skip.js'
-import { randomBytes } from 'node:crypto'
+import { readArchive } from '../../../src/worker/backups/read-archive.js'
 import { readChanges } from '../../../src/worker/backups/read-changes.js'
+import { restoredData } from '../../../src/worker/backups/restore-volume.js'
+import { fastRepository } from '../../support/fast-restic-key.js'
 import { DAMAGE, repositoryFileList } from '../../support/repository-damage.js'
+import { requireProgram } from '../../support/skip.js'
+import { until } from '../../support/until.js'
 
 let restic: string
 test.before(() => {
@@ -150,16 +153,17 @@ test('a backup that is dated in the future comes before the next one, and expire
   t.deepEqual(listed(), ['12'])
 })
 
-for (const type of ['data', 'index']) test(`after a file in ${type}/ is lost, the next backup is complete`, async (t) => {
-  const { data, repository, backUp } = setUp(t)
-  const content = randomBytes(50_000)
-  writeFileSync(join(data, 'file'), content)
-  await backUp(1)
-  DAMAGE.lose(repositoryFileList(join(dirname(data), 'repository', type))[0]!)
-  const { snapshots, dataWarnings } = await backUp(1)
-  t.regex(dataWarnings.join(), /^the target was damaged .*, and has been repaired/)
-  t.true(content.equals(await repository.dump(snapshots[0]!.id, '_data/file')))
-})
+for (const type of ['data', 'index'])
+  test(`after a file in ${type}/ is lost, the next backup is complete`, async (t) => {
+    const { data, repository, backUp } = setUp(t)
+    const content = randomBytes(50_000)
+    writeFileSync(join(data, 'file'), content)
+    await backUp(1)
+    DAMAGE.lose(repositoryFileList(join(dirname(data), 'repository', type))[0]!)
+    const { snapshots, dataWarnings } = await backUp(1)
+    t.regex(dataWarnings.join(), /^the target was damaged .*, and has been repaired/)
+    t.true(content.equals(await repository.dump(snapshots[0]!.id, '_data/file')))
+  })
 
 test('a corrupted file among the changes is found, and a repair keeps the rest of its data file', async (t) => {
   const { data, repository } = setUp(t)
@@ -201,4 +205,15 @@ test("device numbers are left out of a file system's snapshot if restic can do t
   }
   t.is(await featuresWith('echo device-id-for-hardlinks alpha false'), '[device-id-for-hardlinks]')
   t.is(await featuresWith('false'), '[]')
+})
+
+test('a copy that breaks off at corrupted data records the damage', async (t) => {
+  const { data, repository, backUp } = setUp(t)
+  writeFileSync(join(data, 'file'), randomBytes(50_000))
+  const snapshot = (await backUp(1)).snapshots[0]!
+  DAMAGE.corrupt(repositoryFileList(join(dirname(data), 'repository/data'))[0]!, 25_000)
+  const archive = await readArchive(repository, { volume: 'db', snapshot, path: '.', name: '' })
+  await t.throwsAsync(finished(archive.resume()))
+  await until('the damage is recorded', async () => repository.integrity.damage !== null)
+  t.deepEqual(repository.integrity.damage!.backupIds, [snapshot.id.slice(0, 8)])
 })
