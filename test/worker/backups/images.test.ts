@@ -1,5 +1,5 @@
 // Backups of images and verifications, with the restic on the PATH, and real image stores.
-import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import {
@@ -15,11 +15,13 @@ import { systemClock } from '../../../src/common/index.js'
 import { backUpImages, restoreImages } from '../../../src/worker/backups/backup-images.js'
 import { DUMP_FILE, type OperationContext } from '../../../src/worker/backups/backup-volume.js'
 import { ImageArchives } from '../../../src/worker/backups/image-archives.js'
-import { Repository } from '../../../src/worker/backups/repository.js'
+import type { Repository } from '../../../src/worker/backups/repository.js'
 import { stageVolume } from '../../../src/worker/backups/restore-volume.js'
 import { ScratchSpace } from '../../../src/worker/backups/scratch-space.js'
 import { type VerifyContext, verifyState, verifyVolume } from '../../../src/worker/backups/verify-backup.js'
 import { asPeer, type Host, importTar, newHost, noise, tarOf, temporaryDirectory } from '../../runtime/image-kit.js'
+import { fastRepository } from '../../support/fast-restic-key.js'
+import { DAMAGE, repositoryFileList } from '../../support/repository-damage.js'
 import { requireProgram } from '../../support/skip.js'
 
 const { signal } = new AbortController()
@@ -33,7 +35,7 @@ function setUp(t: ExecutionContext) {
   const location = (name: string): BackupRepository =>
     BackupRepository.create({ url: join(dir, name), password: 'password', host: 'shoal' })
   const open = (other: BackupRepository, cacheDir = join(dir, 'cache')): Repository =>
-    new Repository({ clock: systemClock, cacheDir, processDir: join(dir, 'pids'), env: process.env }, other, signal)
+    fastRepository({ clock: systemClock, cacheDir, processDir: join(dir, 'pids'), env: process.env }, other, signal)
   const scratch = new ScratchSpace(join(dir, 'scratch'))
   const verification = { open, scratch, signal, onProgress } as unknown as VerifyContext
   return { dir, location, open, verification }
@@ -56,15 +58,7 @@ function archivesOf({ images }: Host, peer: Host, published: readonly string[] =
 
 /** Changes a byte in the largest or smallest file of a repository's data. */
 function damage(url: string, which: 'largest' | 'smallest'): void {
-  const files = readdirSync(join(url, 'data'), { recursive: true, encoding: 'utf8' })
-    .map((name) => join(url, 'data', name))
-    .filter((path) => statSync(path).isFile())
-    .sort((a, b) => statSync(a).size - statSync(b).size)
-  const path = files.at(which === 'largest' ? -1 : 0)!
-  const bytes = readFileSync(path)
-  bytes[40]! ^= 1
-  rmSync(path)
-  writeFileSync(path, bytes)
+  DAMAGE.corrupt(repositoryFileList(join(url, 'data')).at(which === 'largest' ? 0 : -1)!)
 }
 
 test('images that no registry has are saved once, kept while a state names them, and restored', async (t) => {

@@ -1,17 +1,23 @@
 // Backups in a real repository, with the restic on the PATH. A script before it plays the failures of other versions.
 import { execFileSync } from 'node:child_process'
+import { randomBytes } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { finished } from 'node:stream/promises'
 import test, { type ExecutionContext } from 'ava'
 import { BackupRepository, BackupRetention, BackupVolumeOperation } from '#proto'
 import { systemClock } from '../../../src/common/index.js'
 import { backUpVolume, type OperationContext } from '../../../src/worker/backups/backup-volume.js'
 import { applyRetention } from '../../../src/worker/backups/commit-backup.js'
 import { checkRestoredLinks } from '../../../src/worker/backups/link-targets.js'
-import { Repository } from '../../../src/worker/backups/repository.js'
+import { readArchive } from '../../../src/worker/backups/read-archive.js'
+import { readChanges } from '../../../src/worker/backups/read-changes.js'
 import { restoredData } from '../../../src/worker/backups/restore-volume.js'
+import { fastRepository } from '../../support/fast-restic-key.js'
+import { DAMAGE, repositoryFileList } from '../../support/repository-damage.js'
 import { requireProgram } from '../../support/skip.js'
+import { until } from '../../support/until.js'
 
 let restic: string
 test.before(() => {
@@ -32,7 +38,7 @@ function setUp(t: ExecutionContext) {
   const host = { clock: systemClock, cacheDir: join(dir, 'cache'), processDir: join(dir, 'pids'), env }
   const location = BackupRepository.create({ url: join(dir, 'repository'), password: 'password', host: 'shoal' })
   const { signal } = new AbortController()
-  const repository = new Repository(host, location, signal)
+  const repository = fastRepository(host, location, signal)
   const engine = {
     volumes: { get: async () => ({ driver: 'local', mountpoint: data }) },
     containers: { list: () => [] },
@@ -145,4 +151,69 @@ test('a backup that is dated in the future comes before the next one, and expire
   )
   await backUp(12)
   t.deepEqual(listed(), ['12'])
+})
+
+for (const type of ['data', 'index'])
+  test(`after a file in ${type}/ is lost, the next backup is complete`, async (t) => {
+    const { data, repository, backUp } = setUp(t)
+    const content = randomBytes(50_000)
+    writeFileSync(join(data, 'file'), content)
+    await backUp(1)
+    DAMAGE.lose(repositoryFileList(join(dirname(data), 'repository', type))[0]!)
+    const { snapshots, dataWarnings } = await backUp(1)
+    t.regex(dataWarnings.join(), /^the target was damaged .*, and has been repaired/)
+    t.true(content.equals(await repository.dump(snapshots[0]!.id, '_data/file')))
+  })
+
+test('a corrupted file among the changes is found, and a repair keeps the rest of its data file', async (t) => {
+  const { data, repository } = setUp(t)
+  const source = { parentDir: dirname(data), name: '_data', parent: null, mayMissFiles: false }
+  const save = async () => repository.commit({ ...(await repository.save(source, () => {})), sizeBytes: 1e12 }, {})
+  // More files than restic has open packs, so that several share one. The middle of the largest pack is in `large`.
+  for (let i = 0; i < 20; i++) writeFileSync(join(data, `small${i}`), `${i}`)
+  writeFileSync(join(data, 'large'), randomBytes(100_000))
+  await repository.init()
+  const damaged = await save()
+  rmSync(join(data, 'large'))
+  const intact = await save()
+  DAMAGE.corrupt(repositoryFileList(join(dirname(data), 'repository/data'))[0]!, 50_000)
+
+  await t.throwsAsync(readChanges(repository, damaged, [intact]), { code: 'repositoryDamaged' })
+  await repository.integrity.checkAndRepair()
+  t.like(repository.integrity.damage, { needsCheck: false })
+  t.deepEqual(repository.integrity.damage!.backupIds, [damaged.id.slice(0, 8)])
+  await t.notThrowsAsync(repository.dump(intact.id, '_data'))
+})
+
+test('a removal that fails halfway says what it has removed', async (t) => {
+  const { repository, intercept } = setUp(t)
+  const leaving = (listing: string): Promise<string> => {
+    intercept(`forget) echo 'Fatal: failure' >&2; exit 1;; snapshots) ${listing}; exit;;`)
+    return repository.forget(['aa', 'bb'])
+  }
+  t.regex(await leaving('echo []'), /^old snapshots were removed, but their space was not freed: .*failure$/)
+  t.regex(await leaving(`echo '[{"id":"bb"}]'`), /^1 of 2 old snapshots were removed: /)
+  t.regex(await leaving('false'), /^it is not known whether old snapshots were removed: /)
+})
+
+test("device numbers are left out of a file system's snapshot if restic can do that", async (t) => {
+  const { data, repository, intercept } = setUp(t)
+  const source = { parentDir: dirname(data), name: '_data', parent: null, mayMissFiles: false, isSnapshot: true }
+  const featuresWith = async (answer: string): Promise<string> => {
+    intercept(`features) ${answer}; exit;; backup) printf '{"snapshot_id":"[%s]"}' "$RESTIC_FEATURES"; exit;;`)
+    return (await repository.save(source, () => {})).id
+  }
+  t.is(await featuresWith('echo device-id-for-hardlinks alpha false'), '[device-id-for-hardlinks]')
+  t.is(await featuresWith('false'), '[]')
+})
+
+test('a copy that breaks off at corrupted data records the damage', async (t) => {
+  const { data, repository, backUp } = setUp(t)
+  writeFileSync(join(data, 'file'), randomBytes(50_000))
+  const snapshot = (await backUp(1)).snapshots[0]!
+  DAMAGE.corrupt(repositoryFileList(join(dirname(data), 'repository/data'))[0]!, 25_000)
+  const archive = await readArchive(repository, { volume: 'db', snapshot, path: '.', name: '' })
+  await t.throwsAsync(finished(archive.resume()))
+  await until('the damage is recorded', async () => repository.integrity.damage !== null)
+  t.deepEqual(repository.integrity.damage!.backupIds, [snapshot.id.slice(0, 8)])
 })
