@@ -46,7 +46,7 @@ STATIC    := $(CC_GNU) -std=gnu11 $(OPT) -iquote runtime -static -s -ffunction-s
 LIB_C     := $(wildcard runtime/*.c)
 CLI_C     := $(wildcard runtime/cli/*.c)
 SHIM_C    := $(wildcard shim/*.c)
-LAYER_C   := $(wildcard layer/*.c) runtime/overlayfs.c runtime/mountns.c runtime/userns.c runtime/errors.c
+LAYER_C   := $(wildcard layer/*.c) runtime/overlayfs.c runtime/mountns.c runtime/userns.c runtime/errors.c runtime/kernel.c
 ADDON_CC  := $(wildcard addon/*.cc)
 HEADERS   := $(wildcard runtime/*.h runtime/cli/*.h shim/*.h layer/*.h relay/*.h resolver/*.h seccomp/*.h)
 # JSON, errors and the filter compiler serve the addon and shoal-seccomp too, compiled a second time.

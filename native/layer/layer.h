@@ -288,6 +288,13 @@ int command_loop_grow(const char *source);
 int command_loop_remove(const char *device);
 int command_loop_trim(const char *source);
 int command_loop_view(const char *source);
+int command_loop_nodiscard(const char *source);
+int command_freeze_order(const char *root);
+/* In the top directory of a sized volume. -1 with errno. */
+int create_freeze_mount_points(const char *top);
+int command_nocow(const char *source);
+int command_nocow_convert(const char *directory);
+int command_set_received(const char *snapshot);
 struct snapshot_options {
 	const char *source, *parent, *name;
 	bool is_read_only;

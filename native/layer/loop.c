@@ -1,4 +1,4 @@
-/* loop-mount, loop-grow, loop-trim, loop-view, loop-remove: the loop device of a volume with a size (docs/internals/volumes.md, "Sized volumes"). */
+/* loop-mount, loop-grow, loop-nodiscard, loop-trim, loop-view, loop-remove: the loop device of a volume with a size (docs/internals/volumes.md, "Sized volumes"). */
 #include "layer.h"
 
 #include <dirent.h>
@@ -104,8 +104,20 @@ static int find_device(int image, int *number)
 }
 
 /* A discard, as by fstrim, would release the image's reserved space. The setting outlasts the attachment. */
-static int disable_discard(int number)
+static int disable_discard(int device, int number)
 {
+	/*
+	 * Before Linux 5.19, a limit of 0 is no limit. But up to 5.15, a device with a key length has no discards. Without a
+	 * cipher, the key has no other effect.
+	 */
+	if (*k_needs(5, 16)) {
+		struct loop_info64 info = { 0 };
+		if (ioctl(device, LOOP_GET_STATUS64, &info) != 0)
+			return -1;
+		info.lo_encrypt_key_size = 1;
+		if (ioctl(device, LOOP_SET_STATUS64, &info) != 0)
+			return -1;
+	}
 	struct path limit = path_of("/sys/block", number, "/queue/discard_max_bytes");
 	int fd = open(limit.text, O_WRONLY | O_CLOEXEC);
 	return fd >= 0 && write(fd, "0", 1) == 1 ? close(fd) : -1;
@@ -170,6 +182,13 @@ static int open_only_device(const char *source, bool may_share, int *number)
 		else if (may_share)
 			device = find_device(image, number);
 	}
+	/* nocow-convert may have replaced the file while it had the lock. */
+	struct stat st;
+	if (fstat(image, &st) == 0 && st.st_nlink == 0) {
+		close(device);
+		(void)remove_device(*number);
+		report_fail(ESTALE, source, "the image has been replaced");
+	}
 	close(image);
 	return device;
 }
@@ -178,9 +197,12 @@ int command_loop_mount(const char *source, const char *target)
 {
 	int number = -1, device = open_only_device(source, true, &number);
 	struct path node = path_of("/dev", number, "");
-	bool is_prepared = disable_discard(number) == 0;
-	if (is_prepared && k_mount(node.text, target, "btrfs", MS_NOATIME, "nodiscard") == 0)
+	bool is_prepared = disable_discard(device, number) == 0;
+	if (is_prepared && k_mount(node.text, target, "btrfs", MS_NOATIME, "nodiscard") == 0) {
+		/* Before the volume is full. If it is already, freeze-order tries again. */
+		(void)create_freeze_mount_points(target);
 		return report_success();
+	}
 	int saved = errno;
 	close(device);
 	(void)remove_device(number);
@@ -244,6 +266,14 @@ int command_loop_grow(const char *source)
 	int number = -1, device = find_device(open_image(source), &number);
 	if (device < 0 || ioctl(device, LOOP_SET_CAPACITY, 0) != 0)
 		report_fail(device < 0 ? ENXIO : errno, source, "cannot resize the loop device");
+	return report_success();
+}
+
+int command_loop_nodiscard(const char *source)
+{
+	int number = -1, device = find_device(open_image(source), &number);
+	if (device < 0 || disable_discard(device, number) != 0)
+		report_fail(device < 0 ? ENXIO : errno, source, "cannot turn off discards");
 	return report_success();
 }
 

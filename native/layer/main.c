@@ -216,6 +216,16 @@ static int run(int argc, char **argv)
 		return command_loop_trim(source);
 	if (strcmp(command, "loop-view") == 0)
 		return command_loop_view(source);
+	if (strcmp(command, "loop-nodiscard") == 0)
+		return command_loop_nodiscard(source);
+	if (strcmp(command, "freeze-order") == 0)
+		return command_freeze_order(need(apply.root, "root"));
+	if (strcmp(command, "nocow") == 0)
+		return command_nocow(source);
+	if (strcmp(command, "nocow-convert") == 0)
+		return command_nocow_convert(need(apply.root, "root"));
+	if (strcmp(command, "set-received") == 0)
+		return command_set_received(need(apply.root, "root"));
 	if (strcmp(command, "snapshot") == 0) {
 		snapshot.source = source;
 		snapshot.parent = need(apply.root, "root");

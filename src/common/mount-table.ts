@@ -19,13 +19,15 @@ export function mountTable(): MountEntry[] {
   })
 }
 
+/** Whether it has the type and the device of a sized volume. */
+export const isVolumeMount = ({ type, source }: MountEntry): boolean =>
+  type === 'btrfs' && source.startsWith('/dev/loop')
+
 /** The loop devices of the sized volumes among these mount points, for `shoal-layer loop-remove`. */
 export const volumeLoopDevices = (targets: readonly string[]): string[] => [
   ...new Set(
     mountTable()
-      .filter(
-        ({ target, type, source }) => type === 'btrfs' && source.startsWith('/dev/loop') && targets.includes(target),
-      )
+      .filter((mount) => isVolumeMount(mount) && targets.includes(mount.target))
       .map(({ source }) => source),
   ),
 ]

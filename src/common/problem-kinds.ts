@@ -391,8 +391,15 @@ const DEFINITIONS = {
     subjects: ['volume'],
     severity: 'warning',
     criticalIf: '95 % are used',
-    meaning: '80 % of its `shoal.size` are used',
+    meaning: '80 % of its `shoal.size` are used, or 80 % of the space for its metadata, which cannot grow',
     remedy: 'Raise the label, or delete files',
+  },
+  volume_not_reserved: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning:
+      'Its home or its standby has not reserved its `shoal.size`, so a full disk there would cause I/O errors in it',
+    remedy: 'Free space on that host. A copy-on-write file on btrfs has to be [converted](volumes.md#reserved-space)',
   },
   volume_mount_failed: {
     subjects: ['volume'],

@@ -74,10 +74,29 @@ export function sizedVolumeObstacle(host: {
   hasPrograms: boolean
   hasBtrfs: boolean
   hasLoopDevices: boolean
+  /** Null if the file is missing. */
+  readText?: (path: string) => string | null
 }): string {
-  if (!host.hasPrograms) return 'btrfs-progs is not installed: run "apt install btrfs-progs"'
+  const read = (path: string): string => host.readText?.(path) ?? ''
+  // Fedora has btrfs, and does not name rhel.
+  if (!host.hasBtrfs && /^(ID|ID_LIKE)=.*\b(rhel|ol)\b/m.test(read('/etc/os-release')))
+    return 'the kernel has no btrfs, which RHEL and its rebuilds leave out: use a kernel or a host that has it'
+  if (!host.hasPrograms) {
+    const installer = /^(ID|ID_LIKE)=.*\b(rhel|fedora)\b/m.test(read('/etc/os-release')) ? 'dnf' : 'apt'
+    return `btrfs-progs is not installed: run "${installer} install btrfs-progs"`
+  }
   if (!host.hasBtrfs) return 'the kernel has no btrfs: run "modprobe btrfs"'
-  return host.hasLoopDevices ? '' : 'there are no loop devices: run "modprobe loop"'
+  return host.hasLoopDevices ? pageSizeObstacle(read) : 'there are no loop devices: run "modprobe loop"'
+}
+
+/** Volumes have 4 KiB blocks on all hosts, so that any can receive the snapshots of any other. */
+function pageSizeObstacle(read: (path: string) => string): string {
+  const [major, minor = 0] = read('/proc/sys/kernel/osrelease').split(/\D/).map(Number)
+  if (major !== 5 || minor >= 19) return ''
+  const pageKib = Number(/^KernelPageSize:\s*(\d+)/m.exec(read('/proc/self/smaps'))?.[1] ?? 4)
+  const minorMin = pageKib === 64 ? 15 : 19
+  if (pageKib === 4 || minor >= minorMin) return ''
+  return `btrfs needs Linux 5.${minorMin} for 4 KiB blocks on ${pageKib} KiB pages, and this is 5.${minor}: upgrade the kernel, or boot one with 4 KiB pages`
 }
 
 /** As `df` counts it, but rounded down. */

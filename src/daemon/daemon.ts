@@ -164,6 +164,7 @@ export class Daemon {
     await warnWhenFull(o.dataRoot, logger)
     await images.start()
     await volumes.start()
+    await volumes.copies.monitor.start()
     const hostNetworks = createNetworkService(
       networkOptions(o, { execRoot, nativeDir, dataRootId: facts.id }, await networkNameOf(execRoot)),
       { ...modules('overlay'), plugins },
@@ -434,6 +435,7 @@ export class Daemon {
       maintenance,
       nodeImages,
       gateway,
+      volumeMonitor: volumes.copies.monitor,
       volumeAgent,
       failover,
       logger,
@@ -516,6 +518,7 @@ export class Daemon {
       engine,
       leases: () => (engineOptions.liveRestore ? undefined : running.failover.stopRenewing()),
       plugins,
+      volumeMonitor: running.volumeMonitor,
       images,
     }
     const ms: Record<string, number> = {}
@@ -538,6 +541,7 @@ interface RunningState {
   readonly backups: NodeBackups
   readonly nodeImages: ImageDistribution
   readonly volumeAgent: VolumeAgent
+  readonly volumeMonitor: { stop(): Promise<void> }
   readonly failover: FailoverAgent
   readonly metrics: Metrics | null
   readonly imageGc: ImageGc

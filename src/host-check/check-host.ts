@@ -55,7 +55,7 @@ export async function checkHost(o: CheckOptions, reader: HostReader = createHost
     apparmor: async () => checkAppArmor(await readAppArmor(reader)),
     haproxy: async () => checkHaproxy(await readHaproxy(reader)),
     restic: async () => checkRestic(await readRestic(reader)),
-    btrfs: () => checkBtrfs(reader),
+    btrfs: () => checkBtrfs(reader, o.dataRoot),
     'other engines': async () => checkEngines(readEngines(reader)),
   }
   const all = await Promise.all(

@@ -2,6 +2,7 @@ import type { Readable } from 'node:stream'
 import type { UserMaps } from '../common/index.js'
 import type { Freezer } from './freezer.js'
 import type { CopyIdentity, VolumeCopies } from './volume/copies.js'
+import type { ImageMonitor } from './volume/image-monitor.js'
 import type { RetiredCopies } from './volume/retired-copies.js'
 
 /** `sha256:` and 64 hexadecimal digits. */
@@ -389,7 +390,10 @@ export interface MigratedVolume {
 
 /** The volumes of this host. */
 export interface VolumeService {
-  readonly copies: VolumeCopies & { readonly retired: RetiredCopies }
+  readonly copies: VolumeCopies & {
+    readonly retired: RetiredCopies
+    readonly monitor: Pick<ImageMonitor, 'start' | 'check' | 'stop'>
+  }
   /** The container runtime needs it, so that a volume's writers can be frozen for its snapshots. */
   readonly freezer: Freezer
   start(): Promise<void>

@@ -123,6 +123,8 @@ test.serial('after a move, the old home receives only changes, also with clones 
   await home.copies.snapshots.demote('db', COPY)
   await standby.copies.sizes.grow('db', 320 * MIB)
   clone(standby, 'second')
+  // Only the common snapshot is left as the clone's source.
+  for (const name of ['file', 'first']) rmSync(fileOn(standby, name))
   t.true((await sync(standby, home)) < MIB)
   await home.copies.activate(COPY, IDENTITY)
   t.true(readFileSync(fileOn(home, 'second')).equals(data))

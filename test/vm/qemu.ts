@@ -3,12 +3,16 @@ import { accessSync, constants, readFileSync } from 'node:fs'
 
 /** In a machine's folder: what has passed its wire. */
 export const CAPTURE = 'wire.pcap'
+/** In a machine's folder: the socket of the QEMU guest agent's channel. */
+export const GUEST_AGENT = 'guest-agent'
 
 export interface Hardware {
   readonly cpus?: number
   readonly memoryMb?: number
   /** All that passes its wire is kept in CAPTURE. */
   readonly isCaptured?: boolean
+  /** It has a virtio serial port that is connected to GUEST_AGENT. */
+  readonly hasGuestAgent?: boolean
 }
 
 interface Parts {
@@ -59,6 +63,7 @@ export function qemu(o: Hardware, at: Parts): ChildProcess {
         '-netdev',
       ],
       `stream,id=wire,server=off,addr.type=unix,addr.path=${at.wire}`,
+      ...(o.hasGuestAgent ? guestAgentChannel(at.folder) : []),
       ...(o.isCaptured ? ['-object', `filter-dump,id=seen,netdev=wire,file=${at.folder}/${CAPTURE}`] : []),
       ...[
         '-serial',
@@ -72,6 +77,11 @@ export function qemu(o: Hardware, at: Parts): ChildProcess {
     { stdio: ['ignore', 'ignore', 'pipe'] },
   )
 }
+
+const guestAgentChannel = (folder: string): string[] => [
+  ...['-chardev', `socket,id=agent,path=${folder}/${GUEST_AGENT},server=on,wait=off`],
+  ...['-device', 'virtio-serial-pci', '-device', 'virtserialport,chardev=agent,name=org.qemu.guest_agent.0'],
+]
 
 /** A kernel can have /dev/kvm without the processor's own virtualisation; stock kernels do not boot there. */
 function canAccelerate(): boolean {

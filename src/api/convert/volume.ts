@@ -26,9 +26,11 @@ export const sizeJson = ({
   usedBytes,
   availableBytes,
   mountError,
+  reserveError,
 }: SizeStatus): Record<string, unknown> => ({
   Size: sizeBytes,
   Used: usedBytes,
   Available: availableBytes,
   Error: mountError || undefined,
+  ReserveError: reserveError || undefined,
 })

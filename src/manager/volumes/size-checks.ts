@@ -28,6 +28,7 @@ import { HOME_LABEL, type VolumeUse } from './contract.js'
 import { lackOfSpace } from './free-space.js'
 import { findVolume, volumeName } from './lookup.js'
 import { currentCopy, needsConversion, requireSizeSupport, sizeObstacle, wantedSizeBytes } from './sizes.js'
+import { standbyStatus } from './standby-state.js'
 import { sampleTask, volumeUses, wantedHomeUses } from './uses.js'
 import { isPerNode, type NodeCopy, VolumeIndex } from './volume-index.js'
 
@@ -133,16 +134,17 @@ function sizeMismatch(copy: VolumeCopy, sizeBytes: number, host: string): Pick<P
   }
 }
 
-/** Sized volumes that are nearly full or not mounted, and volumes that lack the size in their label. */
+/** Sized volumes that are nearly full, not reserved or not mounted, and volumes that lack the size in their label. */
 export const sizeProblems: ProblemRule = (view) => {
   const index = new VolumeIndex(view)
-  const ofCopies = [...index.allCopies].flatMap(([name, copies]) =>
-    copies
-      .flatMap(({ node, copy }) =>
-        copy.size && !isLostNode(node) ? fileSystemProblems(name, copy.size, hostnameOf(node)) : [],
-      )
-      .slice(0, 1),
-  )
+  const ofCopies = [...index.allCopies].flatMap(([name, copies]) => {
+    const all = copies.flatMap(({ node, copy }) =>
+      copy.size && !isLostNode(node) ? fileSystemProblems(name, copy.size, hostnameOf(node)) : [],
+    )
+    return [...all, ...standbyNotReserved(view, name)].filter(
+      (problem, i, found) => found.findIndex(({ kind }) => kind === problem.kind) === i,
+    )
+  })
   const ofLabels = view.list('volume').flatMap((volume): Problem[] => {
     const [name, copy, sizeBytes] = [volumeName(volume), currentCopy(index, volume), wantedSizeBytes(volume)]
     if (!copy || copy.size?.mountError || volume.move) return []
@@ -168,7 +170,11 @@ export const sizeProblems: ProblemRule = (view) => {
 }
 
 /** Also for a host without a cluster. */
-export function fileSystemProblems(name: string, size: Omit<VolumeSize, 'growError'>, host: string): Problem[] {
+export function fileSystemProblems(
+  name: string,
+  size: Pick<VolumeSize, 'sizeBytes' | 'usedBytes' | 'availableBytes' | 'mountError'> & Partial<VolumeSize>,
+  host: string,
+): Problem[] {
   const subject = { type: 'volume', name } as const
   if (size.mountError)
     return [
@@ -180,14 +186,38 @@ export function fileSystemProblems(name: string, size: Omit<VolumeSize, 'growErr
       },
     ]
   const percent = volumeUsedPercent(size)
-  if (percent < WARNING_PERCENT) return []
+  const unreserved = notReserved(name, { host, error: size.reserveError })
+  if (percent < WARNING_PERCENT && !size.isMetadataFull) return unreserved
   return [
     {
       kind: 'volume_nearly_full',
       subject,
       isCritical: percent >= CRITICAL_PERCENT,
-      cause: `is ${percent} % full on ${host}: ${binarySize(size.availableBytes)} of ${binarySize(size.sizeBytes)} are available`,
+      cause:
+        percent < WARNING_PERCENT
+          ? `has little space left for metadata on ${host}, although it is only ${percent} % full`
+          : `is ${percent} % full on ${host}: ${binarySize(size.availableBytes)} of ${binarySize(size.sizeBytes)} are available`,
       remedy: `raise its label ${SIZE_LABEL}, or delete files`,
+    },
+    ...unreserved,
+  ]
+}
+
+function standbyNotReserved(view: ReadView, name: string): Problem[] {
+  const volume = findVolume(view, name)
+  const node = volume?.standby && view.get('node', volume.standby.nodeId)
+  if (!volume || !node || isLostNode(node)) return []
+  return notReserved(name, { host: hostnameOf(node), error: standbyStatus(view, volume)?.reserveError })
+}
+
+function notReserved(name: string, { host, error }: { host: string; error: string | undefined }): Problem[] {
+  if (!error) return []
+  return [
+    {
+      kind: 'volume_not_reserved',
+      subject: { type: 'volume', name },
+      cause: `does not have its size reserved on ${host}: ${printable(error, 300)}`,
+      remedy: `keep space free on ${host}, and see "Reserved space" in the reference of volumes`,
     },
   ]
 }

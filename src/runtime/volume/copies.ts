@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { mkdir, readdir, readFile, rename, statfs } from 'node:fs/promises'
+import { mkdir, readdir, readFile, rename } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import {
   conflict,
@@ -20,7 +20,10 @@ import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 import { LocalVolumeGroups, type VolumeGroups } from './groups.js'
+import { uncommittedBytes } from './host-space.js'
+import { ImageMonitor } from './image-monitor.js'
 import { ImageSnapshots } from './image-snapshots.js'
+import { convertToNocow } from './nocow-conversion.js'
 import { LocalRetiredCopies } from './retired-copies.js'
 import { LocalVolumeSizes, type VolumeSizes } from './sizes.js'
 import { LocalVolumeSnapshots } from './snapshots.js'
@@ -114,6 +117,7 @@ export class LocalVolumeCopies implements VolumeCopies {
   readonly #partial = new Set<string>()
   readonly changed = new Emitter<void>()
 
+  readonly monitor: ImageMonitor
   readonly sizes: LocalVolumeSizes
   readonly snapshots: LocalVolumeSnapshots
   readonly groups: LocalVolumeGroups
@@ -124,10 +128,16 @@ export class LocalVolumeCopies implements VolumeCopies {
       const record = this.#plain(name)
       return this.#save({ ...record, labels: withSizeLabel(record.labels ?? {}, sizeBytes) })
     }
-    this.sizes = new LocalVolumeSizes({ ...table, onGrown })
-    this.snapshots = new LocalVolumeSnapshots({ ...table, copies: this })
+    this.monitor = new ImageMonitor(table)
+    this.sizes = new LocalVolumeSizes({ ...table, monitor: this.monitor, onGrown })
+    this.snapshots = new LocalVolumeSnapshots({ ...table, monitor: this.monitor, copies: this })
     this.groups = new LocalVolumeGroups({ ...table, save: (record) => this.#save(record) })
     this.retired = new LocalRetiredCopies({ ...table, inactive: this.#inactive })
+  }
+
+  /** Before any image is mounted. */
+  convertImages(): Promise<void> {
+    return convertToNocow([this.table.root, join(this.table.root, DIRECTORIES.standby)], this.table)
   }
 
   async start(): Promise<void> {
@@ -227,6 +237,7 @@ export class LocalVolumeCopies implements VolumeCopies {
       await this.remove(id)
       throw caught
     })
+    await this.monitor.check()
     return image.data
   }
 
@@ -235,6 +246,7 @@ export class LocalVolumeCopies implements VolumeCopies {
     this.#partial.add(key)
     const image = await this.#imageIn(dirname(data))
     await image?.mount()
+    if (image) await this.monitor.check()
     if (existsSync(data)) return image?.data ?? data
     await this.remove(PARTIAL + key)
     return this.stage(PARTIAL + key, sizeBytes)
@@ -336,8 +348,7 @@ export class LocalVolumeCopies implements VolumeCopies {
   }
 
   async freeBytes(): Promise<number> {
-    const { bavail, bsize } = await statfs(this.table.root)
-    return bavail * bsize
+    return Math.max(0, uncommittedBytes(this.table.root))
   }
 
   async #imageIn(directory: string): Promise<VolumeImage | null> {

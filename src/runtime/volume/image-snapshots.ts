@@ -63,6 +63,10 @@ export class ImageSnapshots {
     // A former home's would be promoted in place of this snapshot.
     await removeSubvolume(this.#live)
     await mkdir(this.#directory, { recursive: true })
+    // After a move, this host has sent the parent. btrfs-progs before 6.10.1 clones only from snapshots that were received.
+    const parent = await this.readMark()
+    if (parent?.sealedBy)
+      await this.image.tool.run('set-received', ['--root', this.#path(parent.id)]).catch(throwReceiveFailed)
     // The stream could otherwise create a node for one of this host's disks, and write to it.
     await this.#remount('nodev')
     const receiver = startProgram('btrfs', ['receive', '--chroot', this.#directory])
@@ -73,9 +77,7 @@ export class ImageSnapshots {
         if (error) break
       }
       receiver.stdin.end()
-      await receiver.done.catch((caught: unknown) => {
-        throw conflict('receiveFailed', ShoalError.from(caught).message)
-      })
+      await receiver.done.catch(throwReceiveFailed)
     } finally {
       await receiver.kill()
     }
@@ -113,6 +115,10 @@ export class ImageSnapshots {
   #path(id: string): string {
     return snapshotIn(this.image.top, id)
   }
+}
+
+function throwReceiveFailed(caught: unknown): never {
+  throw conflict('receiveFailed', ShoalError.from(caught).message)
 }
 
 function snapshotIn(top: string, id: string): string {

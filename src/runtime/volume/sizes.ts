@@ -1,10 +1,12 @@
-import { statfsSync } from 'node:fs'
 import { access, constants, statfs } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type KeyedMutex, ShoalError } from '../../common/index.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
-import { hasVolumeImage, hostObstacle, VolumeImage, type WithWriters } from './volume-image.js'
+import { blockGroupBytes, isMetadataFull } from './allocation.js'
+import { uncommittedBytes } from './host-space.js'
+import type { ImageMonitor } from './image-monitor.js'
+import { hasVolumeImage, hostObstacle, VolumeImage, type WithWriters, withoutWorkSpace } from './volume-image.js'
 
 /** The file system of a volume with a size. Used and available space are counted as by `df`. */
 export interface SizeStatus {
@@ -13,13 +15,17 @@ export interface SizeStatus {
   readonly availableBytes: number
   /** Why containers cannot write to it; "" if they can. */
   readonly mountError: string
+  /** Why a full data root would harm it. */
+  readonly reserveError?: string
+  /** Its metadata is nearly full and cannot grow, whatever is available for data. */
+  readonly isMetadataFull?: boolean
 }
 
 /** This host's volumes that have a size, by name. */
 export interface VolumeSizes {
   /** Why this host cannot have any; "" if it can. */
   obstacle(): string
-  /** The free space of the data root now; null if it cannot be read. */
+  /** The space that the data root has for further ones now; null if it cannot be read. */
   hostFreeBytes(): number | null
   /** As they were last measured. */
   statuses(): ReadonlyMap<string, SizeStatus>
@@ -35,6 +41,7 @@ export interface SizeModules extends Pick<RuntimeModules, 'clock' | 'logger'> {
   readonly root: string
   readonly tool: LayerTool
   readonly locks: KeyedMutex
+  readonly monitor: ImageMonitor
   readonly writersOf: (name: string) => WithWriters
   /** Called with the volume's lock. */
   readonly onGrown: (name: string, sizeBytes: number) => Promise<void>
@@ -53,8 +60,7 @@ export class LocalVolumeSizes implements VolumeSizes {
 
   hostFreeBytes(): number | null {
     try {
-      const { bavail, bsize } = statfsSync(this.modules.root)
-      return bavail * bsize
+      return Math.max(0, uncommittedBytes(this.modules.root))
     } catch {
       // The disk monitor reports a data root that fails.
       return null
@@ -68,17 +74,8 @@ export class LocalVolumeSizes implements VolumeSizes {
       await this.mount(name)
       await this.#image(name).removeSnapshot()
     } catch (e) {
-      return this.modules.logger.error('failed to mount volume', { name, error: ShoalError.from(e).message })
+      this.modules.logger.error('failed to mount volume', { name, error: ShoalError.from(e).message })
     }
-    // 0.3.0 adopts a retired copy without reserving its space again.
-    await this.#image(name)
-      .reserve()
-      .catch((e: unknown) =>
-        this.modules.logger.error('failed to reserve the size of a volume', {
-          name,
-          error: ShoalError.from(e).message,
-        }),
-      )
   }
 
   delete(name: string): void {
@@ -90,7 +87,8 @@ export class LocalVolumeSizes implements VolumeSizes {
     const image = this.#image(name)
     try {
       await image.mount()
-      this.#statuses.set(name, await measure(image))
+      if (this.#statuses.get(name)?.mountError !== '') await this.modules.monitor.check()
+      this.#statuses.set(name, await this.#measure(name))
       return image.data
     } catch (e) {
       const { message: mountError } = ShoalError.from(e)
@@ -119,7 +117,7 @@ export class LocalVolumeSizes implements VolumeSizes {
     void this.#removeUnusedDevices()
     for (const [name, before] of [...this.#statuses]) {
       // One that is not mounted keeps its status until a container needs it.
-      const status = await measure(this.#image(name)).catch(() => before)
+      const status = await this.#measure(name).catch(() => before)
       if (this.#statuses.get(name) === before) this.#statuses.set(name, status)
     }
     return this.#statuses
@@ -129,8 +127,9 @@ export class LocalVolumeSizes implements VolumeSizes {
     return this.modules.locks.run(name, async () => {
       if ((this.#statuses.get(name)?.sizeBytes ?? sizeBytes) >= sizeBytes) return
       await this.mount(name)
-      await this.#image(name).grow(sizeBytes)
-      this.#statuses.set(name, await measure(this.#image(name)))
+      const image = this.#image(name)
+      await this.modules.monitor.balancer.exclusively(image, () => image.grow(sizeBytes))
+      this.#statuses.set(name, await this.#measure(name))
       await this.modules.onGrown(name, sizeBytes)
     })
   }
@@ -149,16 +148,36 @@ export class LocalVolumeSizes implements VolumeSizes {
     }
   }
 
+  async #measure(name: string): Promise<SizeStatus> {
+    const [{ monitor }, image, before] = [this.modules, this.#image(name), this.#statuses.get(name)]
+    const wasBalancing = await monitor.balancer.isBusy(image)
+    const now = { ...(await measure(image)), reserveError: monitor.reserveError(image.directory) }
+    if (before?.sizeBytes !== now.sizeBytes || !(wasBalancing || (await monitor.balancer.isBusy(image)))) return now
+    // A block group is not available while it is relocated. That must not raise an alert, or end a standby's snapshots.
+    const { usedBytes, availableBytes } = before
+    const lostBytes = availableBytes - now.availableBytes
+    return lostBytes > 0 && lostBytes <= blockGroupBytes(now.sizeBytes) ? { ...now, usedBytes, availableBytes } : now
+  }
+
   #image(name: string): VolumeImage {
     return new VolumeImage(join(this.modules.root, name), this.modules.tool)
   }
 }
 
-async function measure({ data }: VolumeImage): Promise<SizeStatus> {
+async function measure(image: VolumeImage): Promise<SizeStatus> {
+  const { data } = image
   const { blocks, bfree, bavail, bsize } = await statfs(data)
   const mountError = await access(data, constants.W_OK).then(
     () => '',
     () => 'its file system has become read-only after an error',
   )
-  return { sizeBytes: blocks * bsize, usedBytes: (blocks - bfree) * bsize, availableBytes: bavail * bsize, mountError }
+  // The monitor logs why it cannot be read.
+  const allocation = await image.allocation().catch(() => null)
+  return {
+    sizeBytes: withoutWorkSpace(blocks * bsize),
+    usedBytes: (blocks - bfree) * bsize,
+    availableBytes: bavail * bsize,
+    mountError,
+    isMetadataFull: allocation !== null && isMetadataFull(allocation),
+  }
 }

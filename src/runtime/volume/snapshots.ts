@@ -6,14 +6,16 @@ import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
 import { bootId } from '../snapshot/boot-id.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
+import type { ImageMonitor } from './image-monitor.js'
 import { ImageSnapshots, type Mark } from './image-snapshots.js'
 import type { IncomingSnapshot, StandbySnapshot, VolumeSnapshots } from './standby-contract.js'
-import { VolumeImage, type WithWriters } from './volume-image.js'
+import { VolumeImage, type WithWriters, withoutWorkSpace } from './volume-image.js'
 
 export interface SnapshotModules extends Pick<RuntimeModules, 'clock' | 'logger'> {
   readonly root: string
   readonly tool: LayerTool
   readonly locks: KeyedMutex
+  readonly monitor: ImageMonitor
   readonly records: ReadonlyMap<string, VolumeRecord>
   readonly writersOf: (name: string) => WithWriters
   readonly copies: {
@@ -36,7 +38,22 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
   constructor(private readonly modules: SnapshotModules) {}
 
   list = (name: string): Promise<readonly string[]> => this.#ofVolume(name).list()
-  send: VolumeSnapshots['send'] = (name, ids, signal) => this.#ofVolume(name).send(ids, signal)
+
+  async *send(name: string, ids: { id: string; parentId: string }, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    const snapshots = this.#ofVolume(name)
+    const chunks = snapshots.send(ids, signal)[Symbol.asyncIterator]()
+    try {
+      // Once the send has begun, a kernel that cannot do both refuses the balance.
+      let next = await this.modules.monitor.balancer.exclusively(snapshots.image, () => chunks.next())
+      for (; !next.done; next = await chunks.next()) yield next.value
+    } finally {
+      await chunks.return?.()
+    }
+  }
+
+  reserveError(copyId: string): string {
+    return this.modules.monitor.reserveError(this.modules.copies.standbyDirectory(copyId) ?? '')
+  }
 
   take(name: string, id: string): Promise<string> {
     const { clock, locks, records, writersOf } = this.modules
@@ -84,7 +101,8 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
     try {
       await snapshots.image.mount()
       const { blocks, bsize } = await statfs(snapshots.image.top)
-      if (sizeBytes > blocks * bsize) await snapshots.image.grow(sizeBytes)
+      if (sizeBytes > withoutWorkSpace(blocks * bsize))
+        await this.modules.monitor.balancer.exclusively(snapshots.image, () => snapshots.image.grow(sizeBytes))
       await snapshots.receive(this.#markOf(snapshot), stream)
     } finally {
       // Also after a failure, only the disk knows which snapshot is marked.
@@ -110,6 +128,7 @@ export class LocalVolumeSnapshots implements VolumeSnapshots {
     } finally {
       if (copies.standbyDirectory(copyId) !== null) await this.load(copyId)
       await copies.remove(stagedId)
+      await this.modules.monitor.check()
     }
   }
 

@@ -35,6 +35,8 @@ export interface VolumeSnapshots {
   prune(name: string, keptId?: string): Promise<void>
 
   newest(copyId: string): StandbySnapshot | null
+  /** Why a full data root would harm the copy; "" if it would not. */
+  reserveError(copyId: string): string
   /** Resolves when the snapshot is on disk, and the newest. The first one creates the copy. @throws conflict `receiveFailed` */
   receive(copyId: string, incoming: IncomingSnapshot): Promise<void>
   /** Makes a sealed volume a standby copy, whose newest snapshot is the last that it has sent. */

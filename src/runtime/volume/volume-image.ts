@@ -1,8 +1,9 @@
 // A copy of a volume that has a size: btrfs in a file (docs/internals/volumes.md, "Sized volumes").
 
 import { existsSync, readFileSync } from 'node:fs'
-import { mkdir, open, readlink, realpath, rmdir, stat, statfs, symlink, truncate } from 'node:fs/promises'
+import { mkdir, open, readlink, realpath, rmdir, stat, statfs, symlink } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
+import { text } from 'node:stream/consumers'
 import {
   binarySize,
   conflict,
@@ -16,12 +17,19 @@ import {
 import { volumeLoopDevices } from '../../common/mount-table.js'
 import { heldTree } from '../snapshot/detached-mount.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
-import { hasProgram, run } from './programs.js'
+import { type Allocation, readAllocation } from './allocation.js'
+import { canPreallocate, IMAGE_FILE, uncommittedBytes } from './host-space.js'
+import { hasProgram, run, startProgram } from './programs.js'
 
 /** What the link `_data` points to. While the image is not mounted, the link dangles, so nobody gets an empty directory. */
 const DATA = 'fs/live/_data'
 /** Each fsync writes several nodes of the metadata, so small ones in one copy raise a database's throughput. */
 const LAYOUT = ['--metadata', 'single', '--sectorsize', '4096', '--nodesize', '4096']
+const MIB = 1024 ** 2
+/** Up to this size, data and metadata share their block groups. mkfs.btrfs(8) advises against that for larger ones. */
+const MIXED_BYTES_MAX = 5 * 1024 * MIB
+/** Added to an image for a balance. Sizes are whole MiB, so the length of the file says whether it has this. */
+const WORK_SPACE_BYTES = 32 * MIB + 64 * 1024
 /** For how long the writers of a volume may be frozen for one snapshot. */
 const FROZEN_MS_MAX = 30_000
 
@@ -34,7 +42,19 @@ export const hostObstacle = (): string =>
     hasPrograms: ['btrfs', 'mkfs.btrfs'].every(hasProgram),
     hasBtrfs: existsSync('/dev/btrfs-control') || /\bbtrfs$/m.test(readFileSync('/proc/filesystems', 'utf8')),
     hasLoopDevices: existsSync('/dev/loop-control'),
+    readText: readOnce,
   })
+
+const hostFiles = new Map<string, string | null>()
+/** The distribution, the kernel and its page size do not change while the daemon runs. */
+function readOnce(path: string): string | null {
+  if (!hostFiles.has(path)) hostFiles.set(path, existsSync(path) ? readFileSync(path, 'utf8') : null)
+  return hostFiles.get(path) ?? null
+}
+
+/** The size of a volume, from that of its file or its file system. */
+export const withoutWorkSpace = (bytes: number): number =>
+  (bytes - WORK_SPACE_BYTES) % MIB === 0 ? bytes - WORK_SPACE_BYTES : bytes
 
 /** Whether a copy's directory has a complete image. */
 export const hasVolumeImage = async (directory: string): Promise<boolean> =>
@@ -47,11 +67,11 @@ export class VolumeImage {
   readonly top: string
 
   constructor(
-    private readonly directory: string,
-    private readonly tool: LayerTool,
+    readonly directory: string,
+    readonly tool: LayerTool,
   ) {
     this.data = join(directory, DATA)
-    this.file = join(directory, 'volume.img')
+    this.file = join(directory, IMAGE_FILE)
     this.top = join(directory, 'fs')
   }
 
@@ -62,9 +82,12 @@ export class VolumeImage {
   async create(sizeBytes: number): Promise<void> {
     const obstacle = hostObstacle()
     if (obstacle) throw conflict('sizeUnsupported', `${SIZE_LABEL} cannot be used on this host: ${obstacle}`)
+    await (await open(this.file, 'a', 0o600)).close()
+    await this.tool.run('nocow', ['--source', this.file])
     await this.#allocate(sizeBytes)
+    const mixed = sizeBytes <= MIXED_BYTES_MAX ? ['--mixed', '--data', 'single'] : []
     // Without --nodiscard, mkfs would release the space again.
-    await run('mkfs.btrfs', '--quiet', '--nodiscard', ...LAYOUT, this.file)
+    await run('mkfs.btrfs', '--quiet', '--nodiscard', ...LAYOUT, ...mixed, this.file)
     await this.mount()
     await run('btrfs', 'subvolume', 'create', dirname(this.data))
     await mkdir(this.data, { mode: 0o755 })
@@ -97,6 +120,33 @@ export class VolumeImage {
     return devices
   }
 
+  /** Stays the same when the directory is renamed. */
+  async id(): Promise<string> {
+    return String((await stat(this.file, { bigint: true })).ino)
+  }
+
+  /** Whether the data root is btrfs, and needs new space each time that a block of the file is overwritten. */
+  async isCopyOnWrite(): Promise<boolean> {
+    return (await this.tool.run('nocow', ['--source', this.file])).isCopyOnWrite === true
+  }
+
+  async disableDiscards(): Promise<void> {
+    await this.tool.run('loop-nodiscard', ['--source', this.file])
+  }
+
+  /** Null with mixed block groups, or if it is not mounted. */
+  async allocation(): Promise<Allocation | null> {
+    const [device] = volumeLoopDevices([await realpath(this.top)])
+    return device ? readAllocation(device, await this.#fileSystemBytes()) : null
+  }
+
+  /** Returns whether the filter has matched a block group. */
+  async balance(filter: string, signal: AbortSignal): Promise<boolean> {
+    const { stdout, done } = startProgram('btrfs', ['balance', 'start', filter, this.#inside], signal)
+    const [output] = await Promise.all([text(stdout), done])
+    return !output.includes('relocate 0 out of')
+  }
+
   async flush(): Promise<void> {
     await this.tool.run('sync', ['--root', this.top])
   }
@@ -112,9 +162,15 @@ export class VolumeImage {
     await this.tool.run('loop-trim', ['--source', this.file])
   }
 
-  /** Undoes `trim`. @throws conflict `noSpace` */
+  /** Fills the holes that a trim has left. It never changes the file's length. @throws conflict `noSpace` */
   async reserve(): Promise<void> {
-    if ((await this.releasedBytes()) > 0) await this.#allocate(await this.fileBytes())
+    const missingBytes = await this.releasedBytes()
+    if (missingBytes === 0) return
+    const [sizeBytes, { bavail, bsize }] = [await this.fileBytes(), await statfs(this.directory)]
+    requireSpace({ sizeBytes, missingBytes, freeBytes: bavail * bsize })
+    if (!canPreallocate(this.file)) return
+    await run('fallocate', '--keep-size', '--length', String((await stat(this.file)).size), this.file)
+    await run('sync', this.file)
   }
 
   /** The space that it takes on the host. */
@@ -128,31 +184,72 @@ export class VolumeImage {
 
   /** The size of the file system. */
   async fileBytes(): Promise<number> {
-    return (await stat(this.file)).size
+    return withoutWorkSpace((await stat(this.file)).size)
   }
 
-  /** Each step can be repeated after a crash. @throws conflict `noSpace` */
+  /** Each step can be repeated after a crash. No balance may run. @throws conflict `noSpace` */
   async grow(sizeBytes: number): Promise<void> {
     await this.#allocate(sizeBytes)
-    await this.tool.run('loop-grow', ['--source', this.file])
-    await run('btrfs', 'filesystem', 'resize', String(sizeBytes), this.top)
+    await this.#resize(sizeBytes)
   }
 
-  async #allocate(sizeBytes: number): Promise<void> {
-    const file = await open(this.file, 'a', 0o600)
+  async hasWorkSpace(): Promise<boolean> {
+    const { size } = await stat(this.file)
+    return withoutWorkSpace(size) < size
+  }
+
+  /** Gives the file system unallocated space beyond the volume's size. @throws conflict `noSpace` */
+  async addWorkSpace(): Promise<void> {
+    await this.grow((await this.fileBytes()) + WORK_SPACE_BYTES)
+  }
+
+  async removeWorkSpace(): Promise<void> {
+    await this.#resize(await this.fileBytes())
+  }
+
+  /** Resizes the file system within the file, and truncates the rest. */
+  async #resize(bytes: number): Promise<void> {
+    const file = await open(this.file, 'r+')
     try {
-      const [{ size, blocks }, { bavail, bsize }] = [await file.stat(), await statfs(this.directory)]
-      const missingBytes = sizeBytes - Math.min(size, blocks * 512)
-      const neededBytes = missingBytes + HOST_FREE_BYTES_MIN
-      if (missingBytes > 0 && neededBytes > bavail * bsize)
-        throw conflict(
-          'noSpace',
-          `a ${SIZE_LABEL} of ${binarySize(sizeBytes)} needs ${binarySize(neededBytes)} of free space, and the data root has ${binarySize(bavail * bsize)}: free some, or give a smaller size`,
-        )
-      await run('fallocate', '--length', String(sizeBytes), this.file).catch(async (cause: unknown) => {
-        await truncate(this.file, size)
+      await this.tool.run('loop-grow', ['--source', this.file])
+      await run('btrfs', 'filesystem', 'resize', String(bytes), this.#inside)
+      const { size, ino } = await file.stat({ bigint: true })
+      if (size <= bytes) return
+      await this.tool.run('sync', ['--root', this.#inside])
+      // Another copy may have got the directory's name meanwhile.
+      if ((await this.#fileSystemBytes()) !== bytes || (await this.id()) !== String(ino)) return
+      await file.truncate(bytes)
+      await file.sync()
+      await this.tool.run('loop-grow', ['--source', this.file])
+    } finally {
+      await file.close()
+    }
+  }
+
+  async #fileSystemBytes(): Promise<number> {
+    const { blocks, bsize } = await statfs(this.#inside)
+    return blocks * bsize
+  }
+
+  /** Unlike `top`, this exists only while the image is mounted, so a command cannot reach the host's btrfs instead. */
+  get #inside(): string {
+    return join(this.top, 'snapshots')
+  }
+
+  /** The file gets its length in one step, and only with the space. */
+  async #allocate(sizeBytes: number): Promise<void> {
+    const file = await open(this.file, 'r+')
+    try {
+      const { size } = await file.stat()
+      if (sizeBytes <= size) return
+      const missingBytes = sizeBytes - size
+      requireSpace({ sizeBytes, missingBytes, freeBytes: Math.max(0, uncommittedBytes(this.directory)) })
+      const range = ['--offset', String(size), '--length', String(missingBytes)]
+      await run('fallocate', '--keep-size', ...range, this.file).catch(async (cause: unknown) => {
+        await file.truncate(size)
         throw cause
       })
+      await file.truncate(sizeBytes)
       await file.sync()
     } finally {
       await file.close()
@@ -205,6 +302,16 @@ export class VolumeImage {
   get #snapshot(): string {
     return join(this.top, 'snapshots/backup')
   }
+}
+
+/** @throws conflict `noSpace` */
+function requireSpace(o: { sizeBytes: number; missingBytes: number; freeBytes: number }): void {
+  const neededBytes = o.missingBytes + HOST_FREE_BYTES_MIN
+  if (neededBytes <= o.freeBytes) return
+  throw conflict(
+    'noSpace',
+    `a ${SIZE_LABEL} of ${binarySize(o.sizeBytes)} needs ${binarySize(neededBytes)} of free space, and the data root has ${binarySize(o.freeBytes)}: free some, or give a smaller size`,
+  )
 }
 
 /** Converts a timeout and a lack of space, and rethrows anything else. */

@@ -114,6 +114,7 @@ class Volumes implements VolumeService {
 
   async start(): Promise<void> {
     await mkdir(this.#root, { recursive: true, mode: 0o701 })
+    await this.copies.convertImages()
     for (const entry of await readdir(this.#root)) {
       if (entry.startsWith('.tmp-'))
         await this.#discard(join(this.#root, entry)).catch((e: unknown) =>

@@ -26,7 +26,12 @@ export class SizeReporter {
     return copies.map((copy) => {
       const status = copy.state === CopyState.COPY_ACTIVE && this.#reported.get(copy.name)
       if (!status) return copy
-      const size: VolumeSize = { ...status, growError: errors.get(copy.name) ?? '' }
+      const size: VolumeSize = {
+        reserveError: '',
+        isMetadataFull: false,
+        ...status,
+        growError: errors.get(copy.name) ?? '',
+      }
       return { ...copy, size }
     })
   }
@@ -35,6 +40,8 @@ export class SizeReporter {
 const unlessSimilar = (now: SizeStatus, before: SizeStatus | undefined): SizeStatus =>
   before?.sizeBytes === now.sizeBytes &&
   before.mountError === now.mountError &&
+  before.reserveError === now.reserveError &&
+  before.isMetadataFull === now.isMetadataFull &&
   Math.abs(before.availableBytes - now.availableBytes) < now.sizeBytes / 100
     ? before
     : now

@@ -4,10 +4,12 @@ import {
   Mount,
   MountType,
   MoveVolumeRequest,
+  StandbyStatus,
   TaskState,
   VolumeCopy,
   VolumeOrigin,
   VolumeSize,
+  VolumeStandby,
 } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { isDirty } from '../../../src/manager/objects/index.js'
@@ -122,6 +124,9 @@ test('usage, a failed mount and a failed growth are problems', async (t) => {
     [used(0.75), ''],
     [used(0.8125), 'volume_nearly_full'],
     [used(1), 'volume_nearly_full!'],
+    [{ ...used(0.5), isMetadataFull: true }, 'volume_nearly_full'],
+    [{ ...used(0.5), reserveError: 'holes' }, 'volume_not_reserved'],
+    [{ ...used(1), reserveError: 'holes' }, 'volume_nearly_full!,volume_not_reserved'],
     [{ ...used(0), mountError: 'damaged' }, 'volume_mount_failed'],
     [{ ...used(0), sizeBytes: GIB, growError: 'no space' }, 'volume_size_mismatch'],
     [null, 'volume_size_mismatch'],
@@ -129,6 +134,17 @@ test('usage, a failed mount and a failed growth are problems', async (t) => {
     await report(size)
     t.is(problems(), expected)
   }
+})
+
+test('a standby that has not reserved the size is a problem', async (t) => {
+  const { c, volume } = await setUp(t)
+  await c.store.update((tx) => {
+    const node = tx.get('node', 'n2')!
+    const volumeStandbys = [StandbyStatus.create({ copyId: 'copy', reserveError: 'holes' })]
+    tx.update('node', { ...node, description: { ...node.description!, volumeStandbys } })
+    tx.update('volume', { ...volume(), standby: VolumeStandby.create({ nodeId: 'n2', copyId: 'copy' }) })
+    t.regex(sizeProblems(tx, 0)[0]!.cause, /^does not have its size reserved on \S*n2: holes$/)
+  })
 })
 
 test('a size that is invalid, below the data or on a volume of each node is refused', async (t) => {

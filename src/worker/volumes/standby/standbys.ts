@@ -107,6 +107,7 @@ export class Standbys {
         isHomeError: error?.code === 'homeFailed',
         sealedBy: copies.snapshots.newest(copyId)?.sealedBy ?? '',
         failoverRefusal: volume ? this.#failoverRefusal(volume) : null,
+        reserveError: copies.snapshots.reserveError(copyId),
         imageError: this.#images.errorOf(volume?.standby?.images ?? []),
       })
     })

@@ -84,6 +84,7 @@ export function snapshotsOf(host: Host, process: Process): VolumeSnapshots {
       await io()
       for (const id of of(name).snapshots.keys()) if (id !== keptId) of(name).snapshots.delete(id)
     },
+    reserveError: () => '',
     newest(copyId) {
       const copy = disk.inactive.get(copyId)
       const mark = copy?.state === 'standby' && state.at(copy.record.mountpoint).mark

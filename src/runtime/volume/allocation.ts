@@ -1,0 +1,64 @@
+// How btrfs has divided a volume into block groups, and when to balance them (docs/internals/volumes.md, "Block groups").
+import { existsSync } from 'node:fs'
+import { readdir, readFile } from 'node:fs/promises'
+import { basename, join } from 'node:path'
+
+const MIB = 1024 ** 2
+const SYSFS = '/sys/fs/btrfs'
+/** The kernel rounds the size of a block group up to this. */
+const BLOCK_GROUP_STEP_BYTES = 16 * MIB
+const BLOCK_GROUP_BYTES_MAX = 1024 * MIB
+/** Relocating a fuller block group writes much and frees little. */
+const RELOCATED_PERCENT_MAX = 90
+const METADATA_FULL_PERCENT = 80
+
+export interface BlockGroups {
+  readonly totalBytes: number
+  readonly usedBytes: number
+}
+
+export interface Allocation {
+  readonly sizeBytes: number
+  /** Only this can become a block group of either type. */
+  readonly unallocatedBytes: number
+  readonly data: BlockGroups
+  /** The global reserve counts as used. */
+  readonly metadata: BlockGroups
+}
+
+/** Null with mixed block groups, or if the device is not mounted. */
+export async function readAllocation(device: string, sizeBytes: number): Promise<Allocation | null> {
+  const uuid = (await readdir(SYSFS)).find((name) => existsSync(join(SYSFS, name, 'devices', basename(device))))
+  if (!uuid || existsSync(join(SYSFS, uuid, 'allocation/mixed'))) return null
+  const read = async (path: string): Promise<number> =>
+    Number(await readFile(join(SYSFS, uuid, 'allocation', path), 'utf8'))
+  const data = { totalBytes: await read('data/total_bytes'), usedBytes: await read('data/bytes_used') }
+  const metadata = {
+    totalBytes: await read('metadata/total_bytes'),
+    usedBytes: (await read('metadata/bytes_used')) + (await read('global_rsv_size')),
+  }
+  const unallocatedBytes = sizeBytes - data.totalBytes - metadata.totalBytes - (await read('system/total_bytes'))
+  return { sizeBytes, unallocatedBytes, data, metadata }
+}
+
+/** The largest block group that the kernel creates. */
+export const blockGroupBytes = (sizeBytes: number): number =>
+  Math.min(BLOCK_GROUP_BYTES_MAX, Math.ceil(sizeBytes / 10 / BLOCK_GROUP_STEP_BYTES) * BLOCK_GROUP_STEP_BYTES)
+
+/** Whether writes are about to fail, however much space `df` shows. */
+export const isMetadataFull = ({ unallocatedBytes, metadata }: Allocation): boolean =>
+  unallocatedBytes < BLOCK_GROUP_STEP_BYTES && 100 * metadata.usedBytes >= METADATA_FULL_PERCENT * metadata.totalBytes
+
+/** The filters for `btrfs balance start`, to be tried until one relocates a block group. None if no balance is due. */
+export function balanceFilters({ sizeBytes, unallocatedBytes, data, metadata }: Allocation): string[] {
+  const groupBytes = blockGroupBytes(sizeBytes)
+  if (unallocatedBytes >= groupBytes) return []
+  return Object.entries({ d: data, m: metadata }).flatMap(([type, { totalBytes, usedBytes }]) => {
+    // At least one block group is below this.
+    const percent = Math.floor((100 * usedBytes) / totalBytes) + 1
+    // The relocation needs the space of one block group, and containers go on writing.
+    if (totalBytes - usedBytes < 2 * groupBytes) return []
+    const limits = [0, Math.floor(percent / 2), Math.min(percent, RELOCATED_PERCENT_MAX)]
+    return [...new Set(limits)].map((limit) => `-${type}usage=${limit},limit=1`)
+  })
+}
