@@ -24,7 +24,7 @@ test.serial.before(requireBtrfs)
 const run = (program: string, ...args: string[]): Buffer => execFileSync(program, args, { stdio: 'pipe' })
 const statusOf = async ({ copies }: VolumeService) => (await copies.sizes.refresh()).get('db')!
 
-async function setUp(t: ExecutionContext, mkfs = 'mkfs.ext4') {
+async function setUp(t: ExecutionContext, { mkfs = 'mkfs.ext4', size = '256M' } = {}) {
   t.timeout(300_000)
   const dir = mkdtempSync('/var/tmp/volume-monitor-')
   const [disk, root] = [join(dir, 'data root'), join(dir, 'data root/volumes')]
@@ -43,7 +43,7 @@ async function setUp(t: ExecutionContext, mkfs = 'mkfs.ext4') {
     return volumes
   }
   const volumes = await start()
-  await volumes.create({ name: 'db', labels })
+  await volumes.create({ name: 'db', labels: { 'shoal.size': size } })
   const image = new VolumeImage(join(root, 'db'), new LayerTool(LAYER_TOOL))
   /** Replaces the image by one as 0.3.0 creates it. */
   const downgrade = async (): Promise<VolumeService> => {
@@ -78,14 +78,15 @@ function writeSmallFiles({ data }: VolumeImage): void {
   for (let i = 0; i < 5000; i++) writeFileSync(join(data, `small-${i}`), 'x'.repeat(1800))
 }
 
-test.serial('a small volume that was full takes small files at once', async (t) => {
-  const { image } = await setUp(t)
+test.serial('a volume that was full takes small files before any balance', async (t) => {
+  const { image } = await setUp(t, { size: '512M' })
+  t.like(await image.allocation(), { sizeBytes: 512 * MIB, metadata: { totalBytes: 32 * MIB } })
   await fillAndDeleteHalf(image)
   t.notThrows(() => writeSmallFiles(image))
 })
 
 for (const isFull of [false, true])
-  test.serial(`separate block groups are balanced ${isFull ? 'after' : 'before'} the metadata is full`, async (t) => {
+  test.serial(`a volume of 0.3.0 is balanced ${isFull ? 'after' : 'before'} the metadata is full`, async (t) => {
     const { image, downgrade } = await setUp(t)
     const volumes = await downgrade()
     const saved = randomBytes(MIB)
@@ -122,7 +123,7 @@ test.serial('work space that a crash has left does not count as size, and is rem
 test.serial(
   'on btrfs, a copy-on-write file is reported, converted at a reboot, and works on a full disk',
   async (t) => {
-    const { disk, root, image, start, volumes, downgrade } = await setUp(t, 'mkfs.btrfs')
+    const { disk, root, image, start, volumes, downgrade } = await setUp(t, { mkfs: 'mkfs.btrfs' })
     t.is((await statusOf(volumes)).reserveError, '')
     t.regex((await statusOf(await downgrade())).reserveError!, /copy-on-write/)
     await t.throwsAsync(image.tool.run('nocow-convert', ['--root', image.directory]), { message: /is mounted/ })

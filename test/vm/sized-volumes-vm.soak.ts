@@ -42,8 +42,8 @@ async function check(machine: Machine): Promise<void> {
     await part('writes')
     print(`ok: frozen and thawed after ${what}`)
   }
-  await part('fill')
-  print('ok: a full volume grows, and its files and snapshots can be deleted')
+  await part('balance')
+  print('ok: a volume that was full is balanced')
   // It would allocate the space again.
   await part('stop')
   await agent('guest-fstrim')

@@ -19,7 +19,7 @@ stop)
   while [ -e "/proc/$pid" ]; do sleep 1; done ;;
 run)
   tar -C /tmp/image -c . | shoal import - busybox
-  shoal volume create --label shoal.size=256M data
+  shoal volume create --label shoal.size=512M data
   shoal volume create --opt type=none --opt o=bind --opt device=/srv/media media
   shoal run -d --pull never --network none -v data:/data -v media:/media busybox \
     /bin/busybox sh -c 'while echo row >>/data/rows; do /bin/busybox sleep 0.5; done' ;;
@@ -30,15 +30,11 @@ bind) mount --bind /srv/media "$(mktemp -d)" ;;
 trim)
   tools/fstrim --all || true
   [ $(($(stat -c '%b * %B >= %s' $volumes/data/volume.img))) = 1 ] ;;
-fill)
-  # Snapshots and growth on a full volume with mixed block groups.
-  shoal volume create --label shoal.size=256M full
-  tools/btrfs subvolume snapshot -r $volumes/full/fs/live $volumes/full/fs/snapshots/kept
-  dd if=/dev/zero of=$volumes/full/_data/large bs=1M || sync
-  tools/btrfs subvolume delete --commit-after $volumes/full/fs/snapshots/kept
-  shoal volume create --label shoal.size=288M full
-  dd if=/dev/zero of=$volumes/full/_data/more bs=1M || sync
-  [ "$(stat -c %s $volumes/full/_data/more)" -gt 16000000 ]
-  rm $volumes/full/_data/large; sync; echo row >$volumes/full/_data/rows ;;
+balance)
+  cd $volumes/data/_data
+  n=0; while /run/vm/tools/fallocate --length 8M fill-$n; do n=$((n + 1)); done
+  sync; before=$(cat /sys/fs/btrfs/*/allocation/data/total_bytes)
+  rm fill-*[02468]; sync
+  until [ $((before - $(cat /sys/fs/btrfs/*/allocation/data/total_bytes))) -gt 32000000 ]; do sleep 2; done ;;
 *) echo "sized-volumes.sh: no part '$1'" >&2; exit 2 ;;
 esac

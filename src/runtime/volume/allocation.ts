@@ -26,10 +26,10 @@ export interface Allocation {
   readonly metadata: BlockGroups
 }
 
-/** Null with mixed block groups, or if the device is not mounted. */
+/** Null if the device is not mounted. */
 export async function readAllocation(device: string, sizeBytes: number): Promise<Allocation | null> {
   const uuid = (await readdir(SYSFS)).find((name) => existsSync(join(SYSFS, name, 'devices', basename(device))))
-  if (!uuid || existsSync(join(SYSFS, uuid, 'allocation/mixed'))) return null
+  if (!uuid) return null
   const read = async (path: string): Promise<number> =>
     Number(await readFile(join(SYSFS, uuid, 'allocation', path), 'utf8'))
   const data = { totalBytes: await read('data/total_bytes'), usedBytes: await read('data/bytes_used') }
@@ -44,6 +44,13 @@ export async function readAllocation(device: string, sizeBytes: number): Promise
 /** The largest block group that the kernel creates. */
 export const blockGroupBytes = (sizeBytes: number): number =>
   Math.min(BLOCK_GROUP_BYTES_MAX, Math.ceil(sizeBytes / 10 / BLOCK_GROUP_STEP_BYTES) * BLOCK_GROUP_STEP_BYTES)
+
+/**
+ * mkfs gives metadata 8 MiB, which a few thousand files fill before the next check. Relocating it in a file system of
+ * this size gives it a fortieth of the volume, from 32 to 256 MiB. The smallest volumes cannot spare that.
+ */
+export const initialFileSystemBytes = (sizeBytes: number): number =>
+  sizeBytes < 512 * MIB ? sizeBytes : Math.min(Math.max(sizeBytes / 4, 256 * MIB), 2560 * MIB)
 
 /** Whether writes are about to fail, however much space `df` shows. */
 export const isMetadataFull = ({ unallocatedBytes, metadata }: Allocation): boolean =>

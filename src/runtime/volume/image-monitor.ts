@@ -138,14 +138,12 @@ export class ImageMonitor {
 
 async function newState(image: VolumeImage, logger: MonitorModules['logger']): Promise<ImageState> {
   // 0.3.0 may have mounted it.
-  await image
-    .disableDiscards()
-    .catch((caught: unknown) =>
-      logger.warn('failed to turn off discards', {
-        directory: image.directory,
-        error: ShoalError.from(caught).message,
-      }),
-    )
+  await image.disableDiscards().catch((caught: unknown) =>
+    logger.warn('failed to turn off discards', {
+      directory: image.directory,
+      error: ShoalError.from(caught).message,
+    }),
+  )
   const [id, isCopyOnWrite] = [await image.id(), await image.isCopyOnWrite()]
   return { image, id, isCopyOnWrite, reserveError: '', balanceFailures: 0, nextBalanceMs: 0 }
 }

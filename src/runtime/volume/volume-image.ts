@@ -17,7 +17,7 @@ import {
 import { volumeLoopDevices } from '../../common/mount-table.js'
 import { heldTree } from '../snapshot/detached-mount.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
-import { type Allocation, readAllocation } from './allocation.js'
+import { type Allocation, initialFileSystemBytes, readAllocation } from './allocation.js'
 import { canPreallocate, IMAGE_FILE, uncommittedBytes } from './host-space.js'
 import { hasProgram, run, startProgram } from './programs.js'
 
@@ -26,8 +26,6 @@ const DATA = 'fs/live/_data'
 /** Each fsync writes several nodes of the metadata, so small ones in one copy raise a database's throughput. */
 const LAYOUT = ['--metadata', 'single', '--sectorsize', '4096', '--nodesize', '4096']
 const MIB = 1024 ** 2
-/** Up to this size, data and metadata share their block groups. mkfs.btrfs(8) advises against that for larger ones. */
-const MIXED_BYTES_MAX = 5 * 1024 * MIB
 /** Added to an image for a balance. Sizes are whole MiB, so the length of the file says whether it has this. */
 const WORK_SPACE_BYTES = 32 * MIB + 64 * 1024
 /** For how long the writers of a volume may be frozen for one snapshot. */
@@ -85,13 +83,17 @@ export class VolumeImage {
     await (await open(this.file, 'a', 0o600)).close()
     await this.tool.run('nocow', ['--source', this.file])
     await this.#allocate(sizeBytes)
-    const mixed = sizeBytes <= MIXED_BYTES_MAX ? ['--mixed', '--data', 'single'] : []
+    const initialBytes = initialFileSystemBytes(sizeBytes)
     // Without --nodiscard, mkfs would release the space again.
-    await run('mkfs.btrfs', '--quiet', '--nodiscard', ...LAYOUT, ...mixed, this.file)
+    await run('mkfs.btrfs', '--quiet', '--nodiscard', ...LAYOUT, '--byte-count', String(initialBytes), this.file)
     await this.mount()
     await run('btrfs', 'subvolume', 'create', dirname(this.data))
     await mkdir(this.data, { mode: 0o755 })
     await mkdir(join(this.top, 'snapshots'), { mode: 0o700 })
+    if (initialBytes < sizeBytes) {
+      await this.balance('-mlimit=1')
+      await this.#resize(sizeBytes)
+    }
     await this.flush()
     await symlink(DATA, join(this.directory, '_data'))
     await syncDirectory(this.directory)
@@ -134,15 +136,17 @@ export class VolumeImage {
     await this.tool.run('loop-nodiscard', ['--source', this.file])
   }
 
-  /** Null with mixed block groups, or if it is not mounted. */
+  /** Null if it is not mounted. */
   async allocation(): Promise<Allocation | null> {
     const [device] = volumeLoopDevices([await realpath(this.top)])
     return device ? readAllocation(device, await this.#fileSystemBytes()) : null
   }
 
   /** Returns whether the filter has matched a block group. */
-  async balance(filter: string, signal: AbortSignal): Promise<boolean> {
-    const { stdout, done } = startProgram('btrfs', ['balance', 'start', filter, this.#inside], signal)
+  async balance(filter: string, signal?: AbortSignal): Promise<boolean> {
+    // A filter for metadata would apply to the system block group too, unless that has its own.
+    const system = filter.startsWith('-m') ? ['--force', '-susage=0'] : []
+    const { stdout, done } = startProgram('btrfs', ['balance', 'start', filter, ...system, this.#inside], signal)
     const [output] = await Promise.all([text(stdout), done])
     return !output.includes('relocate 0 out of')
   }
