@@ -87,11 +87,11 @@ static bool is_volume(const struct mount_entry *entry, const char *root)
 static struct positions positions_of(const struct mount_table *table, const struct mount_entry *volume)
 {
 	struct positions found = { 0 };
-	const char *disk = NULL;
-	for (size_t i = 0; i < table->count && !disk; i++)
+	const char *disk = "";
+	for (size_t i = 0; i < table->count; i++)
 		if (table->entries[i].id == volume->parent_id)
 			disk = table->entries[i].device;
-	for (size_t i = 0; i < table->count && disk; i++) {
+	for (size_t i = 0; i < table->count; i++) {
 		const struct mount_entry *entry = &table->entries[i];
 		if (strcmp(entry->device, disk) == 0)
 			found.last_of_disk = i;
