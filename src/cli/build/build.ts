@@ -94,6 +94,7 @@ export async function finishOutputs(
   exporterResponse: Readonly<Record<string, string>>,
   isQuiet: boolean,
 ): Promise<void> {
+  for (const output of request.offered.outputs) await output.commit?.()
   await push(cli, api, request, isQuiet)
   const cache = exporterResponse['cache.manifest']
   for (const { type, attributes } of request.cacheTo)

@@ -1,10 +1,11 @@
-import { once } from 'node:events'
-import { createWriteStream, existsSync, statSync } from 'node:fs'
+import { existsSync, statSync } from 'node:fs'
+import { pipeline } from 'node:stream/promises'
 import { FileSend } from '#proto/buildkit'
 import type { IncomingCall } from '../../buildkit/wire/call-server.js'
 import { SEND_DIRECTORY } from '../../buildkit/wire/send-files.js'
 import { namedFields } from '../../common/named-fields.js'
 import { Exit } from '../command.js'
+import { stageOutputFile } from '../output-file.js'
 import { receiveDirectory } from './receive-directory.js'
 
 /** One --output. */
@@ -16,6 +17,8 @@ export interface Output {
   readonly isPushed: boolean
   /** Receives what the engine sends; null if it sends nothing. */
   readonly take: ((call: IncomingCall) => Promise<void>) | null
+  /** Replaces the file after the build has succeeded. The end of the call does not say whether it is complete. */
+  readonly commit?: () => Promise<void>
   /** The directory to which the image is written as an OCI layout. */
   readonly layout?: string
   /** The file to which an archive is written; "-" is standard output. */
@@ -55,20 +58,24 @@ export function readOutput(text: string): Output {
       throw new Exit(1, 'dest file is required for this output: refusing to write an archive to a terminal')
     if (dest !== '-' && existsSync(dest) && statSync(dest).isDirectory())
       throw new Exit(1, `destination file "${dest}" is a directory`)
-    return { type, attributes, isPushed: false, take: (call) => receiveOutputFile(call, dest), file: dest }
+    return { type, attributes, isPushed: false, ...archiveReceiver(dest), file: dest }
   }
   // Other exporters are passed on, as an engine may know more than this command.
   return { type, attributes: { ...attributes, ...(dest ? { dest } : {}) }, isPushed: false, take: null }
 }
 
-async function receiveOutputFile(incoming: IncomingCall, dest: string): Promise<void> {
-  const file = dest === '-' ? process.stdout : createWriteStream(dest)
-  const failed = once(file, 'error').then(([e]) => Promise.reject(new Exit(1, (e as Error).message)))
-  failed.catch(() => {})
-  const write = async (): Promise<void> => {
-    for await (const messages of incoming.as(FileSend.DiffCopy))
-      for (const { data } of messages) if (!file.write(data)) await once(file, 'drain')
-    if (file !== process.stdout) await new Promise<void>((resolve) => file.end(resolve))
+function archiveReceiver(dest: string): Pick<Output, 'take' | 'commit'> {
+  if (dest === '-') return { take: (call) => pipeline(contentOf(call), process.stdout, { end: false }) }
+  let staged: Promise<() => Promise<void>> | undefined
+  return {
+    async take(call) {
+      staged = stageOutputFile(dest, contentOf(call))
+      await staged
+    },
+    commit: async () => (await staged)?.(),
   }
-  await Promise.race([write(), failed])
+}
+
+async function* contentOf(call: IncomingCall): AsyncGenerator<Uint8Array> {
+  for await (const messages of call.as(FileSend.DiffCopy)) for (const { data } of messages) yield data
 }

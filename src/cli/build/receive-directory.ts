@@ -5,6 +5,7 @@ import {
   lutimesSync,
   mkdirSync,
   openSync,
+  renameSync,
   rmSync,
   symlinkSync,
   writeSync,
@@ -15,6 +16,7 @@ import type { DuplexCall } from '../../buildkit/wire/duplex-call.js'
 import { kindOf, permissionsOf } from '../../buildkit/wire/file-mode.js'
 import { rawPath } from '../../buildkit/wire/file-stat.js'
 import { Exit } from '../command.js'
+import { removeTemporary, temporaryBeside } from '../temporary-files.js'
 
 /** Matches a path with an empty part, "." or "..", or with a NUL, which no name can have. */
 const UNSAFE_PATH = /(?:^|\/)\.{0,2}(?:\/|$)|\0/
@@ -30,7 +32,7 @@ export async function receiveDirectory(call: DuplexCall<Packet, Packet>, root: s
   const files: (FileStat | null)[] = []
   const directories: FileStat[] = []
   const links: FileStat[] = []
-  const open = new Map<number, number>()
+  const open = new Map<number, { readonly fd: number; readonly temporary: Buffer }>()
   let waiting = 0
   let isListed = false
   const take = (stat: FileStat): void => {
@@ -39,8 +41,9 @@ export async function receiveDirectory(call: DuplexCall<Packet, Packet>, root: s
     const path = rawPath(root, name)
     const kind = kindOf(stat.mode)
     const existing = lstatSync(path, { throwIfNoEntry: false })
-    // An existing link is removed, so that nothing is written through it.
-    if (existing && !(existing.isDirectory() && kind === 'folder')) rmSync(path, { recursive: true })
+    // An existing link is removed, so that nothing is written through it. A file stays until the new one is complete.
+    const stays = kind === 'folder' ? existing?.isDirectory() : kind === 'file' && existing?.isFile()
+    if (existing && !stays) rmSync(path, { recursive: true })
     files.push(null)
     if (kind === 'folder') {
       if (!existing?.isDirectory()) mkdirSync(path)
@@ -62,11 +65,14 @@ export async function receiveDirectory(call: DuplexCall<Packet, Packet>, root: s
     const stat = files[id]
     if (!stat) throw new Exit(1, `the daemon sent data for file ${id}, which was not requested`)
     const path = rawPath(root, nameOf(stat.path))
-    const file = open.get(id) ?? openSync(path, 'wx', 0o600)
-    open.set(id, file)
-    for (let at = 0; at < data.length; ) at += writeSync(file, data, at)
+    const temporary = open.get(id)?.temporary ?? temporaryBeside(path)
+    const fd = open.get(id)?.fd ?? openSync(temporary, 'wx', 0o600)
+    open.set(id, { fd, temporary })
+    for (let at = 0; at < data.length; ) at += writeSync(fd, data, at)
     if (data.length > 0) return
-    closeSync(file)
+    closeSync(fd)
+    renameSync(temporary, path)
+    removeTemporary(temporary)
     open.delete(id)
     files[id] = null
     waiting--
@@ -83,7 +89,11 @@ export async function receiveDirectory(call: DuplexCall<Packet, Packet>, root: s
     }
     if (!isListed || waiting > 0) continue
     isListed = false
-    for (const link of links) linkSync(rawPath(root, nameOf(link.link)), rawPath(root, nameOf(link.path)))
+    for (const link of links) {
+      const path = rawPath(root, nameOf(link.path))
+      rmSync(path, { force: true })
+      linkSync(rawPath(root, nameOf(link.link)), path)
+    }
     // Set directory times last, the deepest first, since writing into a directory changes its mtime.
     for (const stat of directories.reverse()) {
       const path = rawPath(root, nameOf(stat.path))

@@ -1,4 +1,3 @@
-import { writeFileSync } from 'node:fs'
 import { findImages } from '../../compose/executor/engine.js'
 import { disk } from '../../compose/host-files.js'
 import {
@@ -58,7 +57,7 @@ export function registerConfig(parent: Command, context: Context): void {
     .action(async (services: string[], f: ConfigFlags) => {
       const text = await shown(context, services, f)
       if (f.quiet) return
-      if (f.output) writeFileSync(f.output, text)
+      if (f.output) await (await import('../output-file.js')).writeOutputFile(f.output, text)
       else context.cli.out(text, 'data')
     })
   parent

@@ -3,13 +3,25 @@ import {
   createReadStream,
   createWriteStream,
   lstatSync,
+  openSync,
   readdirSync,
   readlinkSync,
   realpathSync,
   statSync,
 } from 'node:fs'
-import { chmod, chown, lchown, link, lstat, lutimes, mkdir, rm, symlink, utimes } from 'node:fs/promises'
-
+import {
+  chmod,
+  chown,
+  lchown,
+  link,
+  lstat,
+  lutimes,
+  mkdir,
+  rename as renameFile,
+  rm,
+  symlink,
+  utimes,
+} from 'node:fs/promises'
 import { basename, dirname, join, posix, resolve } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
@@ -17,6 +29,7 @@ import { extract, type Header, type Pack, pack } from 'tar-stream'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { humanSize } from '../format/units.js'
+import { removeTemporary, temporaryBeside } from '../temporary-files.js'
 
 interface CopyFlags {
   readonly archive?: boolean
@@ -188,11 +201,25 @@ async function unpack(from: Readable, o: Unpack): Promise<number> {
     }
     const old = await lstat(where).catch(() => null)
     if (old?.isDirectory()) throw new Exit(1, `cannot overwrite directory "${where}" with non-directory "${h.name}"`)
-    if (old) await rm(where)
     if (h.type === 'fifo') {
+      if (old) await rm(where)
       execFileSync('mkfifo', [where])
       entry.resume()
-    } else await Promise.race([pipeline(entry, createWriteStream(where, { mode: h.mode })), broken])
+    } else {
+      const temporary = temporaryBeside(where)
+      try {
+        const file = createWriteStream(temporary, { fd: openSync(temporary, 'wx', h.mode) })
+        await Promise.race([pipeline(entry, file), broken])
+        await renameFile(temporary, where)
+      } catch (e) {
+        throw new Exit(
+          1,
+          `the copy has stopped at ${where}${old ? ', which is unchanged' : ''}: ${(e as Error).message}`,
+        )
+      } finally {
+        removeTemporary(temporary)
+      }
+    }
     await attributes(where, h, o.owner)
   }
   await done

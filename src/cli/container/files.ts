@@ -1,4 +1,3 @@
-import { createWriteStream } from 'node:fs'
 import { pipeline } from 'node:stream/promises'
 import { printable } from '../../common/printable.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
@@ -36,7 +35,7 @@ export function registerFiles(parent: Command, cli: Cli): void {
       if (!f.output && process.stdout.isTTY)
         throw new Exit(1, 'cowardly refusing to save to a terminal. Use the -o flag or redirect')
       const stream = await (await cli.api()).stream('GET', `${at(id)}/export`)
-      if (f.output) await pipeline(stream, createWriteStream(f.output))
+      if (f.output) await (await import('../output-file.js')).writeOutputFile(f.output, stream)
       else await pipeline(stream, process.stdout, { end: false })
     })
   parent

@@ -1,8 +1,9 @@
 import { createHash } from 'node:crypto'
-import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
+import { dirname, join } from 'node:path'
 import { readJsonFile } from '../../common/json-file.js'
 import { configDir } from '../config-file.js'
+import { removeTemporary, temporaryBeside } from '../temporary-files.js'
 
 /** A context's meta.json, in the docker command's format. */
 export interface ContextMeta {
@@ -40,16 +41,26 @@ export function allContexts(): ContextMeta[] {
     .sort((a, b) => (a.Name < b.Name ? -1 : 1))
 }
 
-/** Writes a context. `tls` has the contents of its files by name. */
+/** Writes a context. `tls` has the contents of its files by name. No file is replaced before all are written. */
 export function writeContext(meta: ContextMeta, tls?: Readonly<Record<string, Buffer>>): void {
   const dirs = contextDirs(meta.Name)
-  mkdirSync(dirs.meta, { recursive: true, mode: 0o755 })
-  writeFileSync(join(dirs.meta, 'meta.json'), JSON.stringify(meta))
+  const tlsDir = join(dirs.tls, 'docker')
+  const files = [
+    ...Object.entries(tls ?? {}).map(([name, content]) => ({ path: join(tlsDir, name), content, isPrivate: true })),
+    { path: join(dirs.meta, 'meta.json'), content: JSON.stringify(meta), isPrivate: false },
+  ].map((file) => ({ ...file, temporary: temporaryBeside(file.path) }))
+  try {
+    for (const { path, content, isPrivate, temporary } of files) {
+      mkdirSync(dirname(path), { recursive: true, mode: isPrivate ? 0o700 : 0o755 })
+      writeFileSync(temporary, content, { mode: isPrivate ? 0o600 : 0o666, flush: true })
+    }
+    for (const { path, temporary } of files) renameSync(temporary, path)
+  } finally {
+    for (const { temporary } of files) removeTemporary(temporary)
+  }
   if (!tls) return
-  rmSync(dirs.tls, { recursive: true, force: true })
-  if (Object.keys(tls).length === 0) return
-  mkdirSync(join(dirs.tls, 'docker'), { recursive: true, mode: 0o700 })
-  for (const [f, content] of Object.entries(tls)) writeFileSync(join(dirs.tls, 'docker', f), content, { mode: 0o600 })
+  if (Object.keys(tls).length === 0) rmSync(dirs.tls, { recursive: true, force: true })
+  else for (const name of readdirSync(tlsDir)) if (!(name in tls)) rmSync(join(tlsDir, name), { recursive: true })
 }
 
 /** Removes a context with its certificates. It need not exist. */

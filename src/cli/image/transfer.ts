@@ -1,5 +1,5 @@
 import { once } from 'node:events'
-import { createReadStream, createWriteStream } from 'node:fs'
+import { createReadStream } from 'node:fs'
 import type { Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { type Cli, type Command, collect, Exit } from '../command.js'
@@ -92,7 +92,8 @@ function registerFiles(parent: Command, cli: Cli): void {
       const stream = await (await cli.api()).stream('GET', '/images/get', {
         query: { names, ...platformQuery(f.platform) },
       })
-      await pipeline(stream, f.output ? createWriteStream(f.output) : process.stdout, { end: f.output !== undefined })
+      if (f.output) await (await import('../output-file.js')).writeOutputFile(f.output, stream)
+      else await pipeline(stream, process.stdout, { end: false })
     })
   parent
     .command('import')
