@@ -1,4 +1,4 @@
-import { invalid, isKind, isMilliseconds, parseNonNegativeDuration } from '../common/index.js'
+import { invalid, isKind, isMilliseconds, parseNonNegativeDuration, ShoalError } from '../common/index.js'
 import type { EngineEvent } from '../engine/index.js'
 import { type Filters, timestamp } from './query.js'
 
@@ -22,6 +22,39 @@ export const unlessGoneOrInUse = <T>(removal: Promise<T>): Promise<T | null> =>
     if (isKind(caught, 'notFound') || isKind(caught, 'conflict')) return null
     throw caught
   })
+
+/** How many objects an error names. */
+const NAMED_MAX = 20
+
+const someOf = (all: readonly string[], separator: string): string =>
+  all.slice(0, NAMED_MAX).join(separator) + (all.length > NAMED_MAX ? ` and ${all.length - NAMED_MAX} more` : '')
+
+/** The removals of one prune. An object that cannot be removed does not keep the others from being removed. */
+export class Removals {
+  readonly removed: string[] = []
+  readonly #failures: { readonly name: string; readonly error: ShoalError }[] = []
+
+  /** Null if the object is skipped, or its removal fails. */
+  async attempt<T>(name: string, remove: () => Promise<T>): Promise<T | null> {
+    try {
+      const result = await unlessGoneOrInUse(remove())
+      if (result !== null) this.removed.push(name)
+      return result
+    } catch (caught) {
+      this.#failures.push({ name, error: ShoalError.from(caught) })
+      return null
+    }
+  }
+
+  /** The Engine API has no response for a partial result, so the error says what was removed. */
+  throwIfFailed(): void {
+    const cause = this.#failures[0]?.error
+    if (!cause) return
+    const failures = this.#failures.map(({ name, error }) => `${name}: ${error.message}`)
+    const message = `the prune has failed for ${someOf(failures, '; ')}; it has removed ${someOf(this.removed, ', ') || 'nothing else'}`
+    throw new ShoalError(cause.kind, 'pruneIncomplete', message, {}, { cause })
+  }
+}
 
 /** The event at the end of a prune, with the number of bytes that it has freed, which may be 0. */
 export const pruneEvent = (

@@ -9,9 +9,9 @@ import { LAYER_TOOL, temporaryDirectory } from './image-kit.js'
 const GROUP = 'data.group'
 const IDENTITY = { volumeId: 'id', generation: 1, copyId: 'first' }
 
-async function open(root: string): Promise<VolumeService> {
+async function open(root: string, layerTool = LAYER_TOOL): Promise<VolumeService> {
   const volumes = createVolumeService(
-    { root: join(root, 'volumes'), layerTool: LAYER_TOOL },
+    { root: join(root, 'volumes'), layerTool },
     { clock: systemClock, rng: systemRng, logger: nullLogger },
   )
   await volumes.start()
@@ -143,4 +143,15 @@ test('if two groups have a directory for a member, the one that it belongs to is
     t.deepEqual(readdirSync(await service.mount('db', 'c1')), [])
   }
   t.is(read(join(data, 'db')), 'db')
+})
+
+test('a volume, member or copy whose files cannot be deleted is gone, and the error says where they are', async (t) => {
+  const volumes = await open((await withGroup(t)).root, '/bin/false')
+  for (const name of ['plain', 'former']) writeFileSync(join((await volumes.create({ name })).mountpoint, 'f'), name)
+  await volumes.copies.retire('former')
+  const error = { message: /was removed, but some of its files are left in \// }
+  for (const name of ['plain', 'db']) await t.throwsAsync(volumes.remove(name, { force: false }), error)
+  await t.throwsAsync(volumes.copies.remove([...volumes.copies.inactive()][0]!.id), error)
+  t.deepEqual([await names(volumes), [...volumes.copies.inactive()]], [['files'], []])
+  t.deepEqual(readdirSync((await volumes.create({ name: 'plain' })).mountpoint), [])
 })

@@ -41,6 +41,7 @@ export async function* requestJsonLines(
 
 function parsed(line: string, status: number): Record<string, unknown> {
   const object = JSON.parse(line) as Record<string, unknown>
-  if (status >= 400) throw new ShoalError('unavailable', 'nodeRefused', String(object.message ?? `status ${status}`))
+  if (status >= 400)
+    throw new ShoalError('unavailable', 'nodeRefused', String(object.message ?? `status ${status}`), { status })
   return object
 }

@@ -10,7 +10,7 @@ import {
   type VolumeProtection,
   VolumeRequest,
 } from '#proto'
-import { type FailoverJson, notFound, rfc3339, ShoalError, type StandbyJson, unavailable } from '../../common/index.js'
+import { type FailoverJson, notFound, rfc3339, type StandbyJson, unavailable } from '../../common/index.js'
 import { retirementMs } from '../../common/retired-copy.js'
 import {
   type ClusterVolume,
@@ -24,6 +24,7 @@ import type { ApiModules } from '../contract.js'
 import { sizeJson } from '../convert/volume.js'
 import { formerCopyJson, protectionJson } from '../convert/volume-protection.js'
 import { requestJsonLines } from '../node-proxy/json-lines.js'
+import { pruneRetiredCopies } from '../prune-retired.js'
 import { bool, list, type Query, text } from '../query.js'
 import type { NodeCopiesJson } from './volume-copies.js'
 
@@ -56,14 +57,17 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     proxy()
       .nodes()
       .find((n) => n.nodeId === id)?.hostname ?? id
-  const ask = async <T>(nodeId: string, method: 'GET' | 'POST', path: string, timeoutMs: number): Promise<T> => {
+  const ask = async <T>(
+    nodeId: string,
+    method: 'GET' | 'POST',
+    path: string,
+    timeoutMs: number,
+    onSent?: () => void,
+  ): Promise<T> => {
     const signal = AbortSignal.timeout(timeoutMs)
-    for await (const answer of requestJsonLines(
-      await proxy().connect(nodeId, signal),
-      method,
-      `/shoal/node/volume-copies${path}`,
-      signal,
-    ))
+    const connection = await proxy().connect(nodeId, signal)
+    onSent?.()
+    for await (const answer of requestJsonLines(connection, method, `/shoal/node/volume-copies${path}`, signal))
       return answer as T
     throw unavailable('nodeSilent', `node ${hostname(nodeId)} did not answer`)
   }
@@ -210,48 +214,14 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     return reply.code(204).send()
   })
 
-  app.post('/shoal/volumes/prune-retired', async (request) => {
-    const names = list(request.query as Query, 'name')
-    const result = { Deleted: [] as object[], SpaceReclaimed: 0, Warnings: [] as string[] }
-    for (const { name, status, volume, group, copies, groupCopies } of await volumes().list()) {
-      const isNamedAlone = group && names.includes(name) && !names.includes(group.name)
-      if (isNamedAlone && groupCopies.some(({ copy }) => copy.state === CopyState.COPY_RETIRED))
-        result.Warnings.push(
-          `kept the retired copies of the group of volume ${name}: remove them with --filter name=${group.name}`,
-        )
-      const inactive = copies.filter(
-        ({ copy }) => copy.state !== CopyState.COPY_ACTIVE && copy.state !== CopyState.COPY_STANDBY,
-      )
-      if (inactive.length === 0 || (names.length > 0 && !names.includes(name))) continue
-      const isAvailable = [...groupCopies, ...copies].some(
-        ({ node, copy }) =>
-          node.id === volume?.home &&
-          copy.id === volume.copyId &&
-          copy.state === CopyState.COPY_ACTIVE &&
-          node.status?.state !== NodeState.NODE_DOWN,
-      )
-      if (volume !== null && !isAvailable && names.length === 0) {
-        result.Warnings.push(`kept the retired copies of volume ${name}, which is ${status}: they may be its last data`)
-        continue
-      }
-      for (const { node, copy } of inactive)
-        try {
-          const { Size } = await ask<{ Size: number }>(
-            node.id,
-            'POST',
-            `/remove?id=${encodeURIComponent(copy.id)}`,
-            REMOVE_TIMEOUT_MS,
-          )
-          result.Deleted.push({ Name: name, NodeID: node.id, Hostname: hostname(node.id), Size })
-          result.SpaceReclaimed += Size
-        } catch (caught) {
-          result.Warnings.push(
-            `kept a copy of volume ${name} on ${hostname(node.id)}: ${ShoalError.from(caught).message}`,
-          )
-        }
-    }
-    return result
-  })
+  app.post('/shoal/volumes/prune-retired', (request) =>
+    pruneRetiredCopies(list(request.query as Query, 'name'), {
+      list: () => volumes().list(),
+      hostname,
+      remove: (nodeId, id, onSent) =>
+        ask(nodeId, 'POST', `/remove?id=${encodeURIComponent(id)}`, REMOVE_TIMEOUT_MS, onSent),
+    }),
+  )
 }
 
 function clusterVolumeJson(

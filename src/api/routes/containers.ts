@@ -10,7 +10,7 @@ import { containerInspect, withNewerFields } from '../convert/container.js'
 import { CONTAINER_BODY, CREATE_BODY } from '../convert/container-shape.js'
 import { createBodyOf, createWarnings } from '../convert/legacy-requests.js'
 import { legacyInspect } from '../convert/legacy-responses.js'
-import { pruneEvent, pruneUntil, unlessGoneOrInUse } from '../prune.js'
+import { pruneEvent, pruneUntil, Removals } from '../prune.js'
 import { bool, Filters, int, list, type Query, text } from '../query.js'
 import { atLeast } from '../streams.js'
 import { ensureNetworks, networksOf } from '../swarm-networks.js'
@@ -102,24 +102,24 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
   app.post('/containers/prune', async (request) => {
     const filters = Filters.parse(request.query as Query, ['until', 'label', 'label!'])
     const until = pruneUntil(filters, m.clock.now())
-    const deleted: string[] = []
+    const removals = new Removals()
     let reclaimed = 0
     for (const c of containers.list()) {
       if (!['created', 'exited', 'dead'].includes(c.state.status) || c.createdMs > until) continue
       if (isWaitingTask(c) || m.isStoppedForBackup?.(c.id)) continue
       if (!filters.labels('label', c.config.Labels) || !filters.notLabels('label!', c.config.Labels)) continue
-      const rw = await unlessGoneOrInUse(
+      const rw = await removals.attempt(c.id, () =>
         containers.size(c.id).then(async (size) => {
           await containers.remove(c.id, { force: false, volumes: false, link: false })
           return size.rw
         }),
       )
       if (rw === null) continue
-      deleted.push(c.id)
       reclaimed += rw
     }
     m.engine.events.publish(pruneEvent('container', reclaimed))
-    return { ContainersDeleted: deleted.length > 0 ? deleted : null, SpaceReclaimed: reclaimed }
+    removals.throwIfFailed()
+    return { ContainersDeleted: removals.removed.length > 0 ? removals.removed : null, SpaceReclaimed: reclaimed }
   })
 
   registerContainerLifecycle(app, m)

@@ -12,7 +12,7 @@ import type { ApiModules } from '../contract.js'
 import { imageHistory, imageInspect, imageSummary } from '../convert/image.js'
 import { loadStackImages } from '../load-stack-images.js'
 import { progress } from '../progress.js'
-import { pruneEvent, pruneUntil, unlessGoneOrInUse } from '../prune.js'
+import { pruneEvent, pruneUntil, Removals } from '../prune.js'
 import { bool, Filters, int, list, type Query, text } from '../query.js'
 import { registryAuth } from '../registry-auth.js'
 import { atLeast, bodyOf, clientGone } from '../streams.js'
@@ -147,6 +147,7 @@ export function registerImages(app: FastifyInstance, m: ApiModules): void {
     const userOf: typeof inUse = (id) =>
       inUse(id) ?? (kept?.has(id) ? { container: 'a service', running: false } : null)
     const deleted: object[] = []
+    const removals = new Removals()
     const before = (await images.usage()).layersBytes
     for (const i of withoutIntermediate(await images.list())) {
       if (userOf(i.id) !== null || (onlyDangling && i.repoTags.length > 0) || i.createdMs > until) continue
@@ -154,12 +155,13 @@ export function registerImages(app: FastifyInstance, m: ApiModules): void {
       const refs = i.repoTags.length > 0 ? i.repoTags : [i.id]
       for (const r of refs)
         deleted.push(
-          ...((await unlessGoneOrInUse(images.remove(r, { force: false, prune: true, inUse: userOf }))) ?? []),
+          ...((await removals.attempt(r, () => images.remove(r, { force: false, prune: true, inUse: userOf }))) ?? []),
         )
     }
     // Layers that other images use stay, and free no space.
     const reclaimed = deleted.length > 0 ? Math.max(0, before - (await images.usage()).layersBytes) : 0
     m.engine.events.publish(pruneEvent('image', reclaimed))
+    removals.throwIfFailed()
     return { ImagesDeleted: deleted.length > 0 ? deleted : null, SpaceReclaimed: reclaimed }
   })
 

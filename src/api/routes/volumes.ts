@@ -14,7 +14,7 @@ import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { sizeJson, takesSpace, volumeJson } from '../convert/volume.js'
 import { volumeEvent } from '../object-events.js'
-import { pruneEvent, unlessGoneOrInUse } from '../prune.js'
+import { pruneEvent, Removals, unlessGoneOrInUse } from '../prune.js'
 import { bool, Filters, type Query } from '../query.js'
 import { isSet } from '../unknown-fields.js'
 
@@ -91,21 +91,25 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
     const f = Filters.parse(request.query as Query, ['label', 'label!', 'all'])
     // From API 1.42 on, only anonymous volumes are removed, unless "all" asks for the named ones too.
     const all = f.bool('all', request.apiVersion < '1.42')
-    const deleted: string[] = []
+    const removals = new Removals()
     let reclaimed = 0
     for (const v of await volumes.list()) {
       // Volumes of plugins are not pruned, as with dockerd.
       if (v.driver !== 'local' || m.volumeHomes?.isProtected(v.name)) continue
       if (volumes.users(v.name).length > 0 || (!all && !v.anonymous)) continue
       if (!f.labels('label', v.labels) || !f.notLabels('label!', v.labels)) continue
-      const size = takesSpace(v) ? ((await unlessGoneOrInUse(volumes.usage(v.name))) ?? 0) : 0
-      if (!(await unlessGoneOrInUse(volumes.remove(v.name, { force: false })))) continue
+      const size = await removals.attempt(v.name, async () => {
+        const bytes = takesSpace(v) ? ((await unlessGoneOrInUse(volumes.usage(v.name))) ?? 0) : 0
+        await volumes.remove(v.name, { force: false })
+        return bytes
+      })
+      if (size === null) continue
       events.publish(volumeEvent('destroy', v))
-      deleted.push(v.name)
       reclaimed += size
     }
     events.publish(pruneEvent('volume', reclaimed))
-    return { VolumesDeleted: deleted, SpaceReclaimed: reclaimed }
+    removals.throwIfFailed()
+    return { VolumesDeleted: removals.removed, SpaceReclaimed: reclaimed }
   })
 }
 

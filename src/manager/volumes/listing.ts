@@ -1,7 +1,9 @@
 import { CopyState, JobResult, MovePhase, type Volume } from '#proto'
 import type { StandbyState } from '../../common/index.js'
 import {
+  activeBackupRun,
   hostnameOf,
+  isLostNode,
   lastBackupMs,
   moveWaitReason,
   partlyLoadedCopyId,
@@ -9,7 +11,7 @@ import {
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { unavailability } from './availability.js'
+import { hasCurrentCopy, isHomeWorking, newerCopyNode, unavailability } from './availability.js'
 import { formerCopies, type ReportedFormerCopy } from './former-copies.js'
 import { mountLabels } from './homes.js'
 import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
@@ -38,6 +40,8 @@ export interface ClusterVolume {
   readonly formerCopies: readonly ReportedFormerCopy[]
   /** A few words: "ready", "no home", "moving to w3", "on w2, which is down". */
   readonly status: string
+  /** Why its current data may be unusable, in words like those of `status`; "" if it is usable, or was removed. */
+  readonly unusable: string
   /** Why its move waits, with the remedy; "" if it does not. */
   readonly moveBlocked: string
   /** `error` is why it receives no snapshots, or could not run the tasks. */
@@ -68,6 +72,7 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
         {},
       volume,
       group,
+      unusable: whyUnusable(index, name, volume),
       moveBlocked: volume ? whyMoveWaits(view, volume) : '',
       standby: volume?.standby
         ? {
@@ -101,6 +106,20 @@ export function serviceNames(index: VolumeIndex, volumes: readonly string[]): st
 function whyMoveWaits(view: VolumeIndex['view'], volume: Volume): string {
   const reason = moveWaitReason(view, volume)
   return reason === '' || volume.move?.blockedStop ? reason : `the move waits: ${reason}`
+}
+
+function whyUnusable(index: VolumeIndex, name: string, volume: Volume | null): string {
+  if (volume === null) {
+    const nodes = index.localCopies(name).map(({ node }) => node)
+    return nodes.length > 0 && nodes.every(isLostNode) ? `on ${hostnameOf(nodes[0]!)}, which is down` : ''
+  }
+  const home = index.view.get('node', volume.home)
+  if (newerCopyNode(index, volume)) return 'older on its home than on another node'
+  if (!home || isLostNode(home) || !hasCurrentCopy(home, volume)) return statusOf(index, volume)
+  if (!isHomeWorking(index, volume)) return `on a file system that has failed on ${hostnameOf(home)}`
+  const job = index.view.get('backupJob', volumeJobId(volumeName(volume)))
+  if (activeBackupRun(job)?.restore?.isEmptied) return 'being restored'
+  return job && partlyLoadedCopyId(job) === volume.copyId ? 'incomplete after a failed restore' : ''
 }
 
 function statusOf(index: VolumeIndex, volume: Volume): string {

@@ -19,6 +19,7 @@ import { retiredCopyId } from '../../common/retired-copy.js'
 import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
+import { filesLeft } from './files-left.js'
 import { LocalVolumeGroups, type VolumeGroups } from './groups.js'
 import { ImageSnapshots } from './image-snapshots.js'
 import { LocalRetiredCopies } from './retired-copies.js'
@@ -319,7 +320,7 @@ export class LocalVolumeCopies implements VolumeCopies {
       return
     }
     await this.sizes.unmount(doomed)
-    await this.table.tool.run('remove', ['--root', doomed])
+    await this.table.tool.run('remove', ['--root', doomed]).catch(filesLeft('the copy', doomed))
   }
 
   async flush(): Promise<void> {

@@ -1,10 +1,12 @@
 // The members of a group's copy: one directory each in its `_data` (docs/internals/volume-groups.md).
+
 import { lstat, mkdir, readdir, realpath, rename } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { conflict, type KeyedMutex, syncDirectory } from '../../common/index.js'
 import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
+import { filesLeft } from './files-left.js'
 
 /** The labels of volumes, by their names. */
 export type MemberLabels = Readonly<Record<string, Readonly<Record<string, string>>>>
@@ -98,8 +100,12 @@ export class LocalVolumeGroups implements VolumeGroups {
     const record = this.modules.records.get(group!)!
     if (record.sealedBy !== undefined)
       throw conflict('volumeSealed', `remove ${name}: its group ${group} is being moved to another node`, { name })
-    await this.#discard(record.mountpoint, name)
     const { [name]: _, ...members } = record.members ?? {}
+    // The files go first, since the record needs space.
+    await this.#discard(record.mountpoint, name).catch(async (caught: unknown) => {
+      if ((caught as { code?: string }).code === 'filesLeft') await this.modules.save({ ...record, members })
+      throw caught
+    })
     await this.modules.save({ ...record, members })
   }
 
@@ -130,7 +136,7 @@ export class LocalVolumeGroups implements VolumeGroups {
     await mkdir(removed, { mode: 0o700 })
     await rename(memberPath(data, member), join(removed, member))
     await syncDirectory(data)
-    await purge()
+    await purge().catch(filesLeft(`volume ${member}`, removed))
   }
 }
 

@@ -30,6 +30,7 @@ import { defaultLayerTool, type RuntimeModules } from '../options.js'
 import type { Plugins } from '../plugin/registry.js'
 import { LayerTool } from '../snapshot/layer-tool.js'
 import { isCopyDirectory, LocalVolumeCopies } from './copies.js'
+import { filesLeft } from './files-left.js'
 import { PluginDriver, type PluginVolume, VOLUME_DRIVER } from './plugin-driver.js'
 import { VolumeImage } from './volume-image.js'
 
@@ -477,12 +478,17 @@ class Volumes implements VolumeService {
     await rename(this.#directory(name), doomed).catch((caught) => {
       if (caught.code !== 'ENOENT') throw caught // somebody has removed it by hand
     })
-    await Promise.all([syncDirectory(this.#root), this.#discard(doomed)])
-    this.#records.delete(name)
-    this.#users.delete(name)
-    this.copies.sizes.delete(name)
-    this.#unclaimed.delete(name)
-    this.copies.changed.emit()
+    try {
+      // Otherwise a power failure could bring the volume back with a part of its files.
+      await syncDirectory(this.#root)
+      await this.#discard(doomed).catch(filesLeft(`volume ${name}`, doomed))
+    } finally {
+      this.#records.delete(name)
+      this.#users.delete(name)
+      this.copies.sizes.delete(name)
+      this.#unclaimed.delete(name)
+      this.copies.changed.emit()
+    }
   }
 
   /** A volume that a plugin has and that was not made here; null if there is none. */
