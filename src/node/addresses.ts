@@ -1,4 +1,5 @@
-import { isIP, isIPv4 } from 'node:net'
+import { once } from 'node:events'
+import { createServer, isIP, isIPv4 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { SwarmMoveRequest } from '../api/index.js'
 import { invalid } from '../common/index.js'
@@ -148,4 +149,18 @@ export function withNewAddresses(before: NodeState, request: SwarmMoveRequest): 
           : before.dataPathAddress,
     remoteManagers: managers.length > 0 ? managers.map((address) => ({ nodeId: '', address })) : before.remoteManagers,
   }
+}
+
+/** `current` is where this node's manager listens, whose port will be free. @throws invalid `cannotListen` */
+export async function checkCanListen(address: string, current: string | null): Promise<void> {
+  const { host, port } = splitHostPort(address, 2377, 'listen address')
+  const isOwnPort = current !== null && splitHostPort(current, 2377, 'listen address').port === port
+  const server = createServer((socket) => socket.destroy()).listen(isOwnPort ? 0 : port, host)
+  await once(server, 'listening').catch(({ code }: NodeJS.ErrnoException) => {
+    throw invalid(
+      'cannotListen',
+      `cannot listen on ${address} (${code}), so nothing was changed: give another --listen-addr`,
+    )
+  })
+  await once(server.close(), 'close')
 }

@@ -1,9 +1,9 @@
 import type { SwarmInitRequest, SwarmMoveRequest, SwarmRestoreRequest } from '../api/index.js'
-import { type Clock, type Rng, unavailable } from '../common/index.js'
+import { type Clock, type Rng, ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { parseUnlockKey, readBackup, restoreManager } from '../manager/index.js'
 import type { NetworkService } from '../overlay/index.js'
-import { separateDataPathAddress, withNewAddresses } from './addresses.js'
+import { checkCanListen, separateDataPathAddress, withNewAddresses } from './addresses.js'
 import { checkHost, checkUnchanged } from './data-path.js'
 import { requireLogSpace } from './disk-space.js'
 import type { SwarmJoin } from './join.js'
@@ -54,12 +54,15 @@ export class DisasterRecovery {
     this.#checkCanRestore(request.force)
     const key = request.unlockKey === '' ? null : parseUnlockKey(request.unlockKey)
     const backup = await readBackup(request.file, key)
-    const { node, runner, swarmJoin, clock, rng, logger } = this.deps
+    const { node, supervisor, runner, swarmJoin, clock, rng, logger } = this.deps
     return node.exclusive(async () => {
       this.#checkCanRestore(request.force)
       const addresses = swarmJoin.addresses(request)
       await this.deps.cleanup.finish()
       await requireLogSpace(this.dir)
+      const wasMember = node.status !== 'inactive'
+      if (wasMember)
+        await checkCanListen(addresses.listenAddress, supervisor.manager ? node.state!.listenAddress : null)
       const staged = this.#staged
       await staged.wipe()
       try {
@@ -76,6 +79,11 @@ export class DisasterRecovery {
         logger.warn('restoring swarm from backup', { clusterId: backup.clusterId, madeAt: backup.createdAt })
         await swarmJoin.enter(state, identity, { kind: 'restart' }, unlockKey ? [unlockKey] : [])
         return identity.nodeId
+      } catch (cause) {
+        if (!wasMember || node.status !== 'inactive') throw cause
+        const { kind, code, message, fields } = ShoalError.from(cause)
+        const text = `this node has left its swarm, but the backup is not restored: ${message}; fix that, and restore it again`
+        throw new ShoalError(kind, code, text, fields, { cause })
       } finally {
         await staged.wipe()
       }

@@ -1,9 +1,11 @@
 // Fails each write of init, join, boot and leave in turn, with the real manager, Raft log and agent. The daemon lives on,
 // unlike in join.test.ts.
+
 import assert from 'node:assert/strict'
 import { existsSync, promises } from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { join, relative } from 'node:path'
+import { Readable } from 'node:stream'
 import test from 'ava'
 import { Level } from 'level'
 import { clusterSpecFrom } from '../../src/api/convert/swarm.js'
@@ -111,6 +113,16 @@ class Host {
     return this.node.init({ ...this.#request, ...network, forceNewCluster: false, spec: clusterSpecFrom({}) })
   }
 
+  restore(backup: readonly Uint8Array[], listenAddress = this.address): Promise<string> {
+    return this.node.restore({
+      ...this.#request,
+      listenAddress,
+      force: true,
+      unlockKey: '',
+      file: Readable.from(backup),
+    })
+  }
+
   async join(role: 'worker' | 'manager'): Promise<void> {
     const token = (await this.lab.cluster()).rootCa![`${role}Token`]
     await this.node.join({ ...this.#request, remoteAddresses: [this.lab.managers[0]!.address], token })
@@ -205,3 +217,19 @@ for (const [name, operation] of Object.entries(OPERATIONS))
     t.log(`${selected.length} of ${writes.length} writes`)
     t.deepEqual(failures, [])
   })
+
+test('a forced restore checks its address before it leaves the swarm, and says if it fails after that', async (t) => {
+  t.timeout(900_000)
+  const lab = await ManagerLab.create(1, DEFAULT_TIMEOUTS)
+  const host = new Host(lab, await promises.mkdtemp(join(lab.dir, 'host-')), `127.0.0.1:${await freePort()}`)
+  t.teardown(() => host.node.stop().then(() => lab.close()))
+  await host.boot()
+  await host.init()
+  const backup = [...(await host.node.backup())]
+  await t.throwsAsync(host.restore(backup, lab.managers[0]!.address), { message: /EADDRINUSE.*nothing was changed/ })
+  t.is(await host.settledRole(), 'manager')
+  faults.add({ dir: host.dir, failing: 'rename swarm.restore #1', writes: [] })
+  await t.throwsAsync(host.restore(backup), { message: /has left its swarm, but the backup is not restored: ENOSPC/ })
+  await host.restore(backup)
+  t.is(await host.settledRole(), 'manager')
+})
