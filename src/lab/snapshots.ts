@@ -13,6 +13,8 @@ import { settleAll } from './wait.js'
 
 /** Exists while a restore replaces the lab's directories, during which they are of two states. */
 const RESTORING = '.restoring'
+/** The prefix of a snapshot while `save --force` replaces it. It counts until the new one has its name. */
+const REPLACED = '.replaced-'
 
 const snapshotsDir = (plan: LabPlan): string => join(plan.dir, 'snapshots')
 const diskNames = (plan: LabPlan): string[] => [
@@ -22,8 +24,13 @@ const diskNames = (plan: LabPlan): string[] => [
   ...(plan.simulated ? [SIMULATED] : []),
 ]
 
-export const listSnapshots = (plan: LabPlan): string[] =>
-  existsSync(snapshotsDir(plan)) ? readdirSync(snapshotsDir(plan)).filter((name) => !name.startsWith('.')) : []
+export function listSnapshots(plan: LabPlan): string[] {
+  const entries = existsSync(snapshotsDir(plan)) ? readdirSync(snapshotsDir(plan)) : []
+  const names = entries.map((entry) => (entry.startsWith(REPLACED) ? entry.slice(REPLACED.length) : entry))
+  return [...new Set(names)].filter((name) => !name.startsWith('.'))
+}
+
+const replacedDir = (plan: LabPlan, name: string): string => join(snapshotsDir(plan), REPLACED + name)
 
 function snapshotDir(plan: LabPlan, name: string): string {
   if (!/^\w[\w.-]{0,63}$/.test(name))
@@ -31,7 +38,8 @@ function snapshotDir(plan: LabPlan, name: string): string {
       'badSnapshotName',
       `snapshot name ${JSON.stringify(name)}: use up to 64 letters, digits, "_", "." and "-"`,
     )
-  return join(snapshotsDir(plan), name)
+  const dir = join(snapshotsDir(plan), name)
+  return !existsSync(dir) && existsSync(replacedDir(plan, name)) ? replacedDir(plan, name) : dir
 }
 
 /** The state of a lab when a snapshot was saved. @throws notFound */
@@ -85,17 +93,20 @@ export async function saveSnapshot(lab: Lab, name: string, { replace }: { readon
   const started = plan.hosts.filter((h) => !isRunning || lab.isUp(h)).map((h) => h.name)
   if (plan.simulated && (!isRunning || simulatorPids(plan).length > 0)) started.push(SIMULATED)
   const state = { ...lab.record, pids: Object.fromEntries(started.map((name) => [name, { pid: 0, startTicks: 0 }])) }
-  const [partial, old] = [join(snapshotsDir(plan), '.partial'), join(snapshotsDir(plan), '.old')]
+  const [partial, old] = [join(snapshotsDir(plan), '.partial'), replacedDir(plan, name)]
   await lab.stop()
   try {
     await copyDisks(lab, plan, { from: plan.dir, to: partial })
     await writeRecord(partial, state)
     await run('sync', '-f', partial)
+    if (dir !== old && existsSync(dir)) {
+      await remove(old)
+      await rename(dir, old)
+    }
+    await rename(partial, join(snapshotsDir(plan), name))
     await remove(old)
-    if (existsSync(dir)) await rename(dir, old)
-    await rename(partial, dir)
   } finally {
-    await settleAll([remove(partial), remove(old)])
+    await remove(partial)
     if (isRunning) await resume(lab, state)
   }
 }
@@ -127,6 +138,7 @@ export async function deleteSnapshot(plan: LabPlan, name: string): Promise<void>
   readSnapshot(plan, name)
   const old = join(snapshotsDir(plan), '.old')
   await remove(old)
+  if (snapshotDir(plan, name) !== replacedDir(plan, name)) await remove(replacedDir(plan, name))
   await rename(snapshotDir(plan, name), old)
   await remove(old)
 }

@@ -55,6 +55,7 @@ const NOT_PURE = [
   'daemon/boundaries',
   'engine/files/dockerd-layout',
   'integration/operations/generator',
+  'lab/snapshots',
   'overlay/encryption/wireguard-tools',
   'runner/import-graph',
   'worker/maintenance/systemd-host',
