@@ -1,4 +1,4 @@
-// npm run soak -- operations [MINUTES] [--seed N] [--plant CHECK]
+// npm run soak -- operations [MINUTES] [--seed N] [--plant CHECK] [--step NAME]...
 // An application under load, while operators' actions overlap with faults. Checks docs/manual/guarantees.md from outside;
 // see docs/internals/operations-soak.md. With --plant the daemons have a bug, and the run passes if that check fails.
 
@@ -12,7 +12,7 @@ import { requireProgram } from '../support/skip.js'
 import { BackupAuditor } from './operations/backup-auditor.js'
 import { Changes } from './operations/changes.js'
 import { DISK_BYTES } from './operations/disk.js'
-import { rounds, type Step } from './operations/generator.js'
+import { ACTIONS, FAULTS, rounds, STORAGE_FAULTS, type Step } from './operations/generator.js'
 import { postgresBin } from './operations/image.js'
 import { startLoad } from './operations/load.js'
 import { CHECKS, type Check, Observations, timeOfDay } from './operations/observations.js'
@@ -22,6 +22,7 @@ import { takeBaseline } from './operations/recovery.js'
 import { failure, saveLogs, saveObservations, totals } from './operations/report.js'
 import { Run } from './operations/run.js'
 import { Site } from './operations/site.js'
+import { TargetMonitor } from './operations/target-monitor.js'
 import { Timeline } from './operations/timeline.js'
 import { type Lab, lab, SHOALD } from './support.js'
 
@@ -29,11 +30,13 @@ interface Options {
   readonly minutes: number
   readonly seed: number
   readonly plant: Check | undefined
+  /** If there are any, the run has only these, each in a round of its own. */
+  readonly steps: readonly Step[]
 }
 
 function readOptions(): Options {
   const { values, positionals } = parseArgs({
-    options: { seed: { type: 'string' }, plant: { type: 'string' } },
+    options: { seed: { type: 'string' }, plant: { type: 'string' }, step: { type: 'string', multiple: true } },
     allowPositionals: true,
   })
   const [minutes, seed] = [Number(positionals[0] ?? 30), soakSeed(values.seed)]
@@ -41,13 +44,21 @@ function readOptions(): Options {
   if (!(minutes > 0) || positionals.length > 1) throw new Error(`"${positionals.join(' ')}" is no number of minutes`)
   if (!/^\d{1,9}$/.test(values.seed ?? '0')) throw new Error(`--seed ${values.seed}: give a number of up to 9 digits`)
   if (values.plant !== plant) throw new Error(`--plant ${values.plant}: give one of ${CHECKS.join(', ')}`)
+  const names = [...ACTIONS, ...FAULTS, ...STORAGE_FAULTS]
+  const steps = (values.step ?? []).map((text, i): Step => {
+    const name = names.find((known) => known === text)
+    if (!name) throw new Error(`--step ${text}: give one of ${names.join(', ')}`)
+    return { name, atS: 0, durationS: FAULTS.some((fault) => fault === name) ? 20 : 0, victim: 'files', seed: seed + i }
+  })
+  if (steps.length > 0 && (plant || positionals.length > 0)) throw new Error('--step excludes MINUTES and --plant')
   for (const program of ['docker', 'restic', 'haproxy', 'pebble', 'cc']) requireProgram(program)
   postgresBin()
-  return { minutes, seed, plant }
+  return { minutes, seed, plant, steps }
 }
 
 /** No round begins after the time is over. */
-function* roundsFor({ minutes, seed }: Options): Generator<Step[]> {
+function* roundsFor({ minutes, seed, steps: chosen }: Options): Generator<Step[]> {
+  if (chosen.length > 0) return yield* chosen.map((step) => [step])
   const endMs = Date.now() + minutes * 60_000
   for (const steps of rounds(seed)) {
     yield steps
@@ -70,6 +81,7 @@ async function soak(l: Lab, options: Options, outDir: string): Promise<boolean> 
     declared,
     operator,
     auditor,
+    monitor: new TargetMonitor({ site, observations, timeline }),
     observations,
     timeline,
     signal,

@@ -10,6 +10,7 @@ import { SHARED_ACTIONS } from './shared/actions.js'
 import type { Driver } from './shared/driver.js'
 import { SHARED_FAULTS } from './shared/faults.js'
 import { expectEffect, PLACEMENT, type StepContext, victimOf, withLocks } from './step-context.js'
+import { fillManagers, loseDataFile, truncateDataFile } from './storage-faults.js'
 import { backupDriver, moveDriver, pruneCopies } from './volume-actions.js'
 
 const STEPS: Readonly<Record<Step['name'], (driver: Driver, ctx: StepContext) => Promise<unknown>>> = {
@@ -18,6 +19,9 @@ const STEPS: Readonly<Record<Step['name'], (driver: Driver, ctx: StepContext) =>
   prune: (_, ctx) => prune(ctx),
   'prune copies': (_, ctx) => pruneCopies(ctx),
   'update certificate': (_, ctx) => updateCertificate(ctx),
+  'lost data file': (_, ctx) => loseDataFile(ctx),
+  'truncated data file': (_, ctx) => truncateDataFile(ctx),
+  'full managers': (_, ctx) => fillManagers(ctx),
 }
 
 /** These could put a volume on a host that is about to be removed by force. They do not wait for each other. */

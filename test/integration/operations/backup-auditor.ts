@@ -1,21 +1,16 @@
-import { chmodSync, existsSync, mkdtempSync, readdirSync, readFileSync } from 'node:fs'
+import { chmodSync, existsSync, readdirSync, readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Mutex } from '../../../src/common/mutex.js'
 import { run } from '../../support/run.js'
-import { resticAlone } from '../backup-kit.js'
 import { NOBODY, postgresBin } from './image.js'
 import type { Contents, ListedBackup, Observations, RestoredBackup, Volume } from './observations.js'
 import type { Operator } from './operator.js'
 import { md5, parseContents } from './payload.js'
+import { RepositoryCopy } from './repository-copy.js'
 import type { Site } from './site.js'
 import { inStack } from './stack.js'
 
-/** A restore takes no lock, so it fails if the retention removes or repacks data meanwhile. */
-const RESTORE_ATTEMPTS = 3
-/** restic then retries each read of a removed file, for many minutes in all. */
-const RESTORE_TIMEOUT_MS = 45_000
 const LIST_TIMEOUT_MS = 60_000
 
 interface BackupsJson {
@@ -49,43 +44,34 @@ export class BackupAuditor {
     return this.#audits.run(async () => {
       const listed = (await this.list(volume)) ?? []
       for (const backup of listed.filter(({ id }) => all || !backups.some((known) => known.id === id))) {
-        const result = await this.#restoreWhileListed(volume, backup.id)
+        const result = await this.#restore(volume, backup)
         if (result) backups.push({ ...backup, volume, result })
       }
       return listed.flatMap(({ id }) => backups.findLast((known) => known.id === id) ?? [])
     })
   }
 
-  /** Null if it has failed, and the backup may have been removed. */
-  async #restoreWhileListed(volume: Volume, id: string): Promise<RestoredBackup['result'] | null> {
-    for (let attempt = 1; ; attempt++)
-      try {
-        return await this.#restore(volume, id)
-      } catch (e) {
-        if (!(await this.list(volume))?.some((backup) => backup.id === id)) return null
-        if (attempt === RESTORE_ATTEMPTS) return { error: (e as Error).message }
-      }
-  }
-
-  async #restore(volume: Volume, id: string): Promise<Contents> {
-    const { targetDir, key } = this.modules.site
-    const dir = mkdtempSync(join(tmpdir(), 'restored-'))
+  /** Null if the backup has been removed meanwhile, or restic fails after damage to the target. */
+  async #restore(volume: Volume, { id, createdMs }: ListedBackup): Promise<RestoredBackup['result'] | null> {
+    const { site, observations } = this.modules
+    const copy = new RepositoryCopy(site, volume)
+    const isDamaged = observations.damages.some((damage) => damage.volume === volume && damage.atMs >= createdMs)
+    const failure = (e: Error): { error: string } => ({ error: e.message })
     try {
-      chmodSync(dir, 0o755)
-      const args = `restore --no-lock --target ${dir} ${id}`
-      const { status, stderr } = await resticAlone(
-        targetDir,
-        key,
-        `volumes/${inStack(volume)}`,
-        args,
-        RESTORE_TIMEOUT_MS,
-      )
-      if (status !== 0) throw new Error(`restic exited with ${status}: ${stderr.trim()}`)
-      return parseContents(volume === 'db' ? await rowsIn(join(dir, '_data/pg')) : filesIn(join(dir, '_data/uploads')))
+      const snapshot = (await copy.snapshots()).find((s) => s.id === id)
+      if (snapshot) return await copy.restore(snapshot, (dir) => contentsOf(volume, dir).catch(failure))
+      return (await this.list(volume))?.some((backup) => backup.id === id) ? { error: 'it is not on the target' } : null
+    } catch (e) {
+      return isDamaged ? null : failure(e as Error)
     } finally {
-      await rm(dir, { recursive: true, force: true })
+      copy.remove()
     }
   }
+}
+
+async function contentsOf(volume: Volume, dir: string): Promise<Contents> {
+  chmodSync(dir, 0o755)
+  return parseContents(volume === 'db' ? await rowsIn(join(dir, '_data/pg')) : filesIn(join(dir, '_data/uploads')))
 }
 
 /** Lets PostgreSQL recover the data directory, and read the table. */

@@ -75,6 +75,7 @@ test('the newest backup may only give way to a newer one', (t) => {
   const count = (second: Listing): number => checkNewestBackup([listing(10, 1, 2), second]).length
   t.deepEqual([listing(20, 2), listing(20, 3), listing(12, 1)].map(count), [0, 0, 0])
   t.deepEqual([listing(20, 1), listing(20)].map(count), [1, 1])
+  t.deepEqual(checkNewestBackup([listing(10, 1, 2), listing(20, 1)], new Set(['2'])), [])
 })
 
 test('a container that writes again after another one is a second writer', (t) => {

@@ -62,12 +62,16 @@ export function checkBackups(history: History & Pick<Observations, 'backups'>): 
   })
 }
 
-/** Once a backup is listed, every later listing has it or a newer one. */
-export function checkNewestBackup(listings: readonly Listing[]): Violation[] {
+/** Once a backup is listed, every later listing has it or a newer one, unless it was damaged. */
+export function checkNewestBackup(
+  listings: readonly Listing[],
+  damagedIds: ReadonlySet<string> = new Set(),
+): Violation[] {
   const newestMs = (listing: Listing): number => Math.max(0, ...listing.backups.map((b) => b.createdMs))
+  const intact = listings.map((l) => ({ ...l, backups: l.backups.filter(({ id }) => !damagedIds.has(id)) }))
   return listings.flatMap((listing): Violation[] => {
     const { volume, beganMs, endedMs } = listing
-    const earlier = listings.find((l) => l.volume === volume && l.endedMs < beganMs && newestMs(l) > newestMs(listing))
+    const earlier = intact.find((l) => l.volume === volume && l.endedMs < beganMs && newestMs(l) > newestMs(listing))
     if (!earlier) return []
     const message = `the backup of ${volume} of ${timeOfDay(newestMs(earlier))} is gone, and there is no newer one`
     return [{ check: 'newest-backup', atMs: endedMs, message }]

@@ -62,12 +62,12 @@ async function killCommand({ operator, observations, timeline, rng, signal }: St
 const hold = ({ step, signal }: StepContext): Promise<void> => clock.sleep(step.durationS * 1000, signal)
 
 /** Records the fault for as long as `work` takes. */
-function during(ctx: StepContext, resource: string, what: string, work: () => Promise<void>): Promise<void> {
+export function during(ctx: StepContext, resource: string, what: string, work: () => Promise<void>): Promise<void> {
   const { observations, timeline, step } = ctx
   return withLocks(ctx, [resource], async () => {
     const fault: Fault = { name: step.name, beganMs: Date.now(), endedMs: Infinity }
     observations.faults.push(fault)
-    timeline.add(`${step.name}: ${what}, for ${step.durationS} s`)
+    timeline.add(`${step.name}: ${what}${step.durationS > 0 ? `, for ${step.durationS} s` : ''}`)
     await work()
     fault.endedMs = Date.now()
     timeline.add(`end of ${step.name}: ${what}`)

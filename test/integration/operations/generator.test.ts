@@ -1,5 +1,5 @@
 import test from 'ava'
-import { ACTIONS, FAULTS, rounds, type Step } from './generator.js'
+import { ACTIONS, FAULTS, rounds, STORAGE_FAULTS, type Step } from './generator.js'
 import { PLANTS, patched } from './plants.js'
 
 function firstRounds(seed: number, count: number): Step[] {
@@ -12,10 +12,14 @@ test('a seed gives the same steps each time, and another seed gives others', (t)
   t.notDeepEqual(firstRounds(1, 3), firstRounds(2, 3))
 })
 
-test('five rounds have every action and every fault', (t) => {
+test('eight rounds have every action and every fault, and those of the storage more than once', (t) => {
   for (let seed = 1; seed <= 20; seed++) {
-    const names = new Set(firstRounds(seed, 5).map(({ name }) => name))
-    t.deepEqual([...names].sort(), [...ACTIONS, ...FAULTS].sort(), `seed ${seed}`)
+    const names = firstRounds(seed, 8).map(({ name }) => name)
+    t.deepEqual(
+      STORAGE_FAULTS.map((fault) => names.filter((name) => name === fault).length),
+      [3, 2, 3],
+    )
+    t.deepEqual([...new Set(names)].sort(), [...ACTIONS, ...FAULTS, ...STORAGE_FAULTS].sort(), `seed ${seed}`)
   }
 })
 

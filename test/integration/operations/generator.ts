@@ -41,7 +41,9 @@ export const FAULTS = [
   'dead receiver',
   'killed command',
 ] as const
-export type FaultName = (typeof FAULTS)[number]
+/** These are not drawn: each has its place in the rounds. */
+export const STORAGE_FAULTS = ['lost data file', 'truncated data file', 'full managers'] as const
+export type FaultName = (typeof FAULTS | typeof STORAGE_FAULTS)[number]
 
 /** The host that a step is about: the leader, the one that runs the task of a volume, or any. */
 export type Victim = 'leader' | 'db' | 'files' | 'any'
@@ -70,8 +72,25 @@ export function shuffled<T>(rng: Rng, all: readonly T[]): T[] {
 }
 
 /** The steps of each round, by their time. Actions and faults are drawn independently, so they overlap in any way. */
-export const rounds = (seed: number): Generator<Step[], never> =>
-  roundsOf<Step['name']>(seededRng(seed), ACTIONS, [...FAULTS, ...FREQUENT_FAULTS])
+export function* rounds(seed: number): Generator<Step[], never> {
+  const drawn = roundsOf<Step['name']>(seededRng(seed), ACTIONS, [...FAULTS, ...FREQUENT_FAULTS])
+  const rng = seededRng(seed + 1)
+  const damaged = endlessly<Victim>(rng, ['files', 'db', 'any'])
+  const step = (name: FaultName, victim: Victim, atS: number): Step => ({
+    name,
+    victim,
+    atS,
+    durationS: 0,
+    seed: intBetween(rng, 0, 2 ** 31 - 1),
+  })
+  for (let i = 0; ; i++) {
+    // In a round of its own, where no other fault excuses a command that fails.
+    if (i % 2 === 0) yield [step('full managers', i % 6 === 2 ? 'leader' : 'any', 0)]
+    const name = i % 2 === 0 ? 'lost data file' : 'truncated data file'
+    const damage = step(name, damaged.next().value, intBetween(rng, 0, ROUND_S / 2))
+    yield [...drawn.next().value, damage].sort((a, b) => a.atS - b.atS)
+  }
+}
 
 /** The same for other steps. Neither list may be empty. */
 export function* roundsOf<Name extends string>(

@@ -13,7 +13,10 @@ export const CHECKS = [
   'outage-alert',
   'alert-resolved',
   'backup-restores',
+  'backup-saved',
+  'backup-retention',
   'newest-backup',
+  'full-disk',
   'convergence',
   'leaks',
 ] as const
@@ -83,6 +86,26 @@ export interface RestoredBackup extends ListedBackup {
   readonly result: Contents | { readonly error: string }
 }
 
+/** A complete backup on the target. */
+export interface StoredBackup extends ListedBackup {
+  readonly isManual: boolean
+  /** Why restic cannot restore it; null if it can. */
+  readonly error: string | null
+}
+
+/** What restic finds in a volume's repository at one moment. */
+export interface RepositoryState {
+  readonly volume: string
+  readonly atMs: number
+  readonly backups: readonly StoredBackup[]
+}
+
+/** The loss or truncation of a data file in a volume's repository. */
+export interface Damage {
+  readonly volume: string
+  readonly atMs: number
+}
+
 /** A task's write to its volume. */
 export interface JournalEntry {
   readonly container: string
@@ -113,6 +136,8 @@ export class Observations {
   readonly restores: Restore[] = []
   readonly listings: Listing[] = []
   readonly backups: RestoredBackup[] = []
+  readonly repositories: RepositoryState[] = []
+  readonly damages: Damage[] = []
   readonly commands: Command[] = []
   readonly faults: Fault[] = []
   /** Those that are found at once, and not by a check of these lists. */

@@ -19,6 +19,14 @@ const NO_HOMES = {
   file: 'manager/volumes/policy.js',
   replace: ['wantsHome(service, use) {', 'wantsHome(service, use) { if (process.uptime() >= 0) return false;'],
 } as const
+const NO_DAMAGE_CHECK = {
+  bug: 'a backup neither checks the repository nor reads its own data',
+  file: 'worker/backups/restic.js',
+  replace: [
+    "spawn('restic', call.args,",
+    "spawn(['check', 'dump'].includes(call.args[0]) ? 'true' : 'restic', call.args,",
+  ],
+} as const
 const REMOVE_USER = 'await access().remove(request.params.name);'
 
 export const PLANTS: Readonly<Record<Check, Plant>> = {
@@ -53,6 +61,17 @@ export const PLANTS: Readonly<Record<Check, Plant>> = {
     file: 'worker/backups/repository.js',
     replace: ["'--cleanup-cache',", "'--cleanup-cache', '--exclude', 'uploads',"],
     steps: [],
+  },
+  'backup-saved': { ...NO_DAMAGE_CHECK, steps: [step('lost data file')] },
+  'backup-retention': { ...NO_DAMAGE_CHECK, steps: [step('lost data file')] },
+  'full-disk': {
+    bug: 'the removal of a volume needs space',
+    file: 'runtime/volume/volumes.js',
+    replace: [
+      'async #deleteRecord(name) {',
+      "async #deleteRecord(name) { await writeFile(join(this.#directory(name), 'x'), Buffer.alloc(2 ** 25));",
+    ],
+    steps: [step('full managers')],
   },
   'newest-backup': {
     bug: 'the retention removes all backups as soon as there are two',

@@ -1,4 +1,5 @@
 // The checks that need a cluster without faults: at the end of each round, and at the end of the run.
+
 import { readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { processesIn } from '../../../src/lab/kernel.js'
@@ -6,11 +7,12 @@ import { call, clock, type LabHost } from '../support.js'
 import { traces } from '../traces.js'
 import { checkOutages, checkResolved } from './alert-checks.js'
 import type { ClusterState, ContainerJson, HostState, ProblemJson, VolumeJson } from './cluster-state.js'
-import { type Check, type Violation, VOLUMES } from './observations.js'
+import { type Check, type Damage, type RepositoryState, type Violation, VOLUMES } from './observations.js'
 import type { Site } from './site.js'
-import { DEPLOY, DOMAINS, inStack, STACK } from './stack.js'
+import { DEPLOY, DOMAINS, inStack, REPAIR, STACK } from './stack.js'
 import { comparableTraces, differences, leakedContainers, leakedTraces } from './state-checks.js'
 import type { RunModules } from './step-context.js'
+import { checkExpiry, damagedIds } from './target-checks.js'
 
 const CONVERGENCE_MS = 120_000
 /** An alert is resolved 10 s after its problem, and a message may wait a minute for its next attempt. */
@@ -20,6 +22,11 @@ const POLL_INTERVAL_MS = 4000
 const BACKUP_PROBLEMS = ['backup_failed', 'backup_retention_failed', 'image_backup_failed', 'restore_failed']
 
 const needsCommand = ({ Kind }: ProblemJson): boolean => BACKUP_PROBLEMS.includes(Kind) || Kind === 'certificate_failed'
+
+/** The damage, or the warning of the backup that has repaired it. */
+const isOfDamage = ({ Kind, Subject, Cause }: ProblemJson, damages: readonly Damage[]): boolean =>
+  (Kind === 'backup_damaged' || (Kind === 'backup_unreliable' && Cause.includes('damaged'))) &&
+  damages.some(({ volume }) => Subject.Name === `${STACK}_${volume}`)
 
 /** What the hosts have without an application: lines of "HOST: THING", and the addresses in use. */
 export type Baseline = readonly string[]
@@ -34,7 +41,8 @@ export async function checkRecovery(modules: RunModules): Promise<Violation[]> {
   const { site, declared, observations } = modules
   const found = await poll(modules, CONVERGENCE_MS, async () => {
     const state = await observe(modules)
-    const hosts = state.hosts.map((host) => ({ ...host, problems: host.problems.filter((p) => !needsCommand(p)) }))
+    const counts = (p: ProblemJson): boolean => !needsCommand(p) && !isOfDamage(p, observations.damages)
+    const hosts = state.hosts.map((host) => ({ ...host, problems: host.problems.filter(counts) }))
     const unmet = violations('convergence', differences(declared, { ...state, hosts }))
     return unmet.length > 0 ? unmet : violations('leaks', [...leakedContainers(state), ...hostLeaks(site, state)])
   })
@@ -57,12 +65,41 @@ export async function checkRepair(modules: RunModules): Promise<Violation[]> {
     if (status !== 0) return violations('convergence', [`a good release cannot be deployed: ${stderr}`])
     declared.release = declared.requested
   }
+  const damaged = await repairBackups(modules)
+  if (damaged.length > 0) return damaged
   const left = await poll(modules, CONVERGENCE_MS, async () => {
     const state = await observe(modules)
     await followRemedies(modules, state)
     return violations('convergence', differences(declared, state))
   })
   return left.length > 0 ? left : checkAlertsEnd(modules)
+}
+
+/** After a repair and a new backup, all backups on the target restore, and the old ones have expired. */
+async function repairBackups(modules: RunModules): Promise<Violation[]> {
+  const { operator, monitor, observations } = modules
+  const { damages, repositories } = observations
+  for (const volume of VOLUMES) {
+    // A scheduled backup may be running, and a host that has lost power may have left a lock.
+    const run = (command: readonly string[], check: () => Violation[]): Promise<Violation[]> =>
+      poll(modules, CONVERGENCE_MS, async () => {
+        const { status, stdout, stderr } = await operator.run([...command, inStack(volume)])
+        if ((stdout + stderr).includes('--remove-locks'))
+          await operator.run(['backup', 'run', '--remove-locks', inStack(volume)])
+        if (status !== 0) return violations('convergence', [`${command.join(' ')} fails: ${stderr}`])
+        await monitor.record(volume, { force: true })
+        return check()
+      })
+    const states = (): RepositoryState[] => repositories.filter((state) => state.volume === volume)
+    const checkRepaired = (): Violation[] => {
+      const left = [...damagedIds(states().slice(-1))].map((id) => `damaged backup ${id} is left after a repair`)
+      return violations('backup-restores', left)
+    }
+    const found = damages.some((damage) => damage.volume === volume) ? await run(REPAIR, checkRepaired) : []
+    if (found.length === 0) found.push(...(await run(['backup', 'run'], () => checkExpiry(states()))))
+    if (found.length > 0) return found
+  }
+  return []
 }
 
 /** Restores every backup again, since later ones and their retention may have damaged it. */

@@ -1,4 +1,5 @@
 // What a run prints and keeps at its end.
+
 import { copyFileSync, existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Lab } from '../support.js'
@@ -6,17 +7,19 @@ import { outages } from './alert-checks.js'
 import { timeOfDay, type Violation } from './observations.js'
 import { observe } from './recovery.js'
 import type { RunModules } from './step-context.js'
+import { damagedIds, removals } from './target-checks.js'
 
 const VIOLATIONS_SHOWN = 15
 
 /** What the run has done, which shows whether its checks had anything to check. */
 export function totals({ observations, site }: RunModules): string[] {
-  const { writes, reads, commands, faults, backups, restores } = observations
+  const { writes, reads, commands, faults, backups, restores, repositories } = observations
   const alerts = new Set(site.received().notifications.map(({ id }) => id))
   const kinds = [...new Set(faults.map(({ name }) => name))].sort()
   return [
     `${writes.filter((w) => w.isAcknowledged).length} of ${writes.length} writes acknowledged, ${reads.length} reads, ${outages(writes).length} outages of an endpoint, ${alerts.size} alerts`,
     `${commands.length} commands, ${new Set(backups.map(({ id }) => id)).size} backups checked, ${restores.filter((r) => r.hasSucceeded).length} of ${restores.length} restores complete`,
+    `${removals(repositories).filter(({ backup }) => !backup.error).length} intact backups expired, ${damagedIds(repositories).size} backups damaged`,
     `faults: ${kinds.map((kind) => `${kind} ${faults.filter(({ name }) => name === kind).length}`).join(', ') || 'none'}`,
   ]
 }

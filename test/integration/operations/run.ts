@@ -7,8 +7,10 @@ import { ROUND_S, type Step } from './generator.js'
 import { type Check, type Violation, VOLUMES } from './observations.js'
 import { type Baseline, checkRecovery, checkRemoval, checkRepair, verifyBackups } from './recovery.js'
 import { powerLock, type RunModules } from './step-context.js'
+import { checkRetention, checkSavedBackups, damagedIds } from './target-checks.js'
 
 const CHECK_INTERVAL_MS = 10_000
+const TARGET_INTERVAL_MS = 5000
 const AUDIT_INTERVAL_MS = 60_000
 /** How long the actions of a round may go on after its last fault. Some of them have several commands. */
 const ACTIONS_LIMIT_MS = 240_000
@@ -35,7 +37,7 @@ export class Run {
 
   /** The violations; none if the run has passed. What is still running then ends with the modules' signal. */
   async violations(): Promise<Violation[]> {
-    const found = await Promise.race([this.#runRounds(), this.#watch(), this.#auditBackups()])
+    const found = await Promise.race([this.#runRounds(), this.#watch(), this.#auditBackups(), this.#monitorTarget()])
     return [...this.#checkHistory(), ...found]
   }
 
@@ -92,6 +94,13 @@ export class Run {
     }
   }
 
+  async #monitorTarget(): Promise<never> {
+    for (;;) {
+      await clock.sleep(TARGET_INTERVAL_MS, this.modules.signal)
+      for (const volume of VOLUMES) await this.modules.monitor.record(volume)
+    }
+  }
+
   #checkHistory(): Violation[] {
     const { site, observations } = this.modules
     return [
@@ -101,7 +110,9 @@ export class Run {
       ...checkRestores(observations),
       ...checkCommandsEnd(observations, Date.now()),
       ...checkBackups(observations),
-      ...checkNewestBackup(observations.listings),
+      ...checkSavedBackups(observations),
+      ...checkRetention(observations),
+      ...checkNewestBackup(observations.listings, damagedIds(observations.repositories)),
     ]
   }
 

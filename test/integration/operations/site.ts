@@ -103,6 +103,10 @@ export class Site {
     }
   }
 
+  get image(): string {
+    return `${this.#repository}:1`
+  }
+
   stackFile(options: Omit<StackOptions, 'repository' | 'journalDir'>): string {
     return stackFile({ ...options, repository: this.#repository, journalDir: this.#journalDir })
   }

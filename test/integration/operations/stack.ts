@@ -4,10 +4,13 @@ import type { Volume } from './observations.js'
 
 export const STACK = 'shop'
 export const DEPLOY = ['stack', 'deploy', '--compose-file', '-', STACK]
+export const REPAIR = ['backup', 'repair', '--remove-damaged']
 /** The first gets its certificate from the CA, and the second has one in a secret. */
 export const DOMAINS = { db: 'shop.example.com', files: 'files.example.com' } as const
 export const MESH_PORT = 8080
 export const BACKUP_INTERVAL_MINUTES = 3
+/** Of the scheduled backups of a volume, and of its manual ones. */
+export const BACKUPS_KEPT = 2
 
 /** How a bad release differs from a good one. */
 export const DEFECTS = {
@@ -44,7 +47,7 @@ const HTTP_CHECK = healthcheck('wget', '-qO', '/dev/null', 'http://127.0.0.1:800
 const backupLabels = (mode: string): object => ({
   'shoal.backup': `*/${BACKUP_INTERVAL_MINUTES} * * * *`,
   'shoal.backup.mode': mode,
-  'shoal.backup.keep': 'last=2,manual=2',
+  'shoal.backup.keep': `last=${BACKUPS_KEPT},manual=${BACKUPS_KEPT}`,
   'shoal.backup.max-shrink': '100%',
 })
 

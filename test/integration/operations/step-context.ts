@@ -8,6 +8,7 @@ import type { Observations } from './observations.js'
 import type { Operator } from './operator.js'
 import type { Site } from './site.js'
 import { inStack } from './stack.js'
+import type { TargetMonitor } from './target-monitor.js'
 import type { Timeline } from './timeline.js'
 
 /** The parts of a run. */
@@ -16,6 +17,7 @@ export interface RunModules {
   readonly declared: Declared
   readonly operator: Operator
   readonly auditor: BackupAuditor
+  readonly monitor: TargetMonitor
   readonly observations: Observations
   readonly timeline: Timeline
   readonly changes: Changes

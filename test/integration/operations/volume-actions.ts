@@ -47,7 +47,7 @@ export async function pruneCopies(ctx: StepContext): Promise<void> {
     const before = await retired()
     const { status, stdout, stderr } = await operator.run(['volume', 'prune', '--retired', '--force'])
     // It names the copies that it keeps.
-    if (status !== 0 || stderr.includes('kept')) return []
+    if (status !== 0 || /kept|could not confirm/.test(stderr)) return []
     const ignored = before.filter((copy) => !stdout.includes(copy))
     return ignored.length === 0 ? [] : (await retired()).filter((copy) => ignored.includes(copy))
   })
