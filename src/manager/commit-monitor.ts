@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../common/index.js'
-import type { ProposalOutcome, RaftNode } from '../raft/index.js'
+import type { DiskPressure, ProposalOutcome, RaftNode } from '../raft/index.js'
 import type { Proposer } from './store/index.js'
 
 /** How often a leader whose last proposal has failed tries an empty one, in ms. */
@@ -55,8 +55,8 @@ export class CommitMonitor implements Proposer {
   }
 
   /** The promise is the proposer's own, so that the store sees outcomes in Raft's order. */
-  propose: Proposer['propose'] = (actions) => {
-    const outcome = this.modules.proposer.propose(actions)
+  propose: Proposer['propose'] = (actions, options) => {
+    const outcome = this.modules.proposer.propose(actions, options)
     this.#inFlight++
     this.#waitingSinceMs ??= this.modules.clock.monotonic()
     outcome.then(
@@ -64,6 +64,10 @@ export class CommitMonitor implements Proposer {
       () => this.#settle({ result: 'unknown', reason: 'stopped' }),
     )
     return outcome
+  }
+
+  diskPressure(): DiskPressure {
+    return this.modules.proposer.diskPressure?.() ?? 'none'
   }
 
   #settle(outcome: ProposalOutcome): void {

@@ -1,6 +1,6 @@
 import { Counter, Gauge, Histogram, Registry } from 'prom-client'
 import type { Clock } from '../common/index.js'
-import type { RaftNode } from '../raft/index.js'
+import type { DiskPressure, RaftNode } from '../raft/index.js'
 import type { Proposer } from './store/index.js'
 
 /** In seconds: from a fast disk to the deadline of a proposal. */
@@ -15,7 +15,7 @@ export class RaftMetrics implements Proposer {
   readonly #leaderChanges: Counter
 
   constructor(
-    private readonly raft: Pick<RaftNode, 'propose' | 'status' | 'onStatus' | 'longestDelayMs'>,
+    private readonly raft: Proposer & Pick<RaftNode, 'status' | 'onStatus' | 'longestDelayMs'>,
     private readonly clock: Pick<Clock, 'monotonic'>,
   ) {
     const registers = [this.registry]
@@ -59,10 +59,14 @@ export class RaftMetrics implements Proposer {
     })
   }
 
+  diskPressure(): DiskPressure {
+    return this.raft.diskPressure?.() ?? 'none'
+  }
+
   /** Raft's `propose`, timed. The promise is Raft's own, so that the store sees outcomes in Raft's order and time. */
-  propose: Proposer['propose'] = (actions) => {
+  propose: Proposer['propose'] = (actions, options) => {
     const startMs = this.clock.monotonic()
-    const outcome = this.raft.propose(actions)
+    const outcome = this.raft.propose(actions, options)
     const failed = (): void => this.#failures.inc()
     outcome.then(({ result }) => {
       if (result === 'applied') this.#duration.observe((this.clock.monotonic() - startMs) / 1000)

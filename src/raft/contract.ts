@@ -40,6 +40,15 @@ export type ProposalOutcome =
   | { readonly result: 'refused'; readonly reason: 'notLeader' | 'tooLarge' | 'overloaded' | 'diskFull' | 'stopped' }
   | { readonly result: 'unknown'; readonly reason: 'leadershipLost' | 'deadline' | 'stopped' }
 
+/** `high`: the leader's disk is full, or the quorum needs a member's reserve. `critical`: half of that reserve is used. */
+export type DiskPressure = 'none' | 'high' | 'critical'
+
+export interface ProposalOptions {
+  readonly deadlineMs?: number
+  /** The proposal is accepted under disk pressure too. */
+  readonly mayUseReserve?: boolean
+}
+
 /** A change of leadership. */
 export interface LeadershipEvent {
   /**
@@ -61,6 +70,8 @@ export interface RaftNodeStatus {
   readonly members: readonly (RaftMember & { readonly reachable: boolean; readonly learner: boolean })[]
   /** Set while the leader refuses proposals for lack of disk space. */
   readonly isLeaderDiskFull?: true
+  /** The leader has no quorum without members that write to their reserve. */
+  readonly isQuorumDiskFull?: true
 }
 
 /** The member of the cluster that this process is (docs/internals/raft.md). */
@@ -74,7 +85,9 @@ export interface RaftNode {
   /** Waits for the write in flight. All open promises end. */
   stop(): Promise<void>
   /** Proposes a change of at most 1.5 MiB. Many can be in flight; they are applied in the order of these calls. */
-  propose(actions: readonly StoreAction[], options?: { readonly deadlineMs?: number }): Promise<ProposalOutcome>
+  propose(actions: readonly StoreAction[], options?: ProposalOptions): Promise<ProposalOutcome>
+  /** Of the leader and its quorum. Unless it is `none`, proposals without `mayUseReserve` are refused. */
+  diskPressure(): DiskPressure
   /**
    * Resolves when everything that was committed before the call is applied here (read index). @throws unavailable
    * `noLeader`
@@ -170,6 +183,8 @@ export interface RaftNodeModules {
 export type PeerMessage = Message & {
   /** In heartbeats and their responses: the sender has too little disk space to lead. */
   readonly isDiskFull?: true
+  /** In a heartbeat response: of the sender's reserve. In a heartbeat: of the fullest one that the quorum needs. */
+  readonly reserveUsedPercent?: number
   /** In responses to heartbeats: the sender's log lacks entries that it has acknowledged. */
   readonly hasLostEntries?: true
 }

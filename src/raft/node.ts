@@ -3,8 +3,10 @@ import type { RaftMember, RaftMembership, StoreAction } from '#proto'
 import { conflict, Emitter, invariant, ShoalError, type Timer, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type {
+  DiskPressure,
   LeadershipEvent,
   PeerMessage,
+  ProposalOptions,
   ProposalOutcome,
   RaftInbox,
   RaftNode,
@@ -171,7 +173,13 @@ export class Member implements RaftNode {
     const log = this.#log
     const { confState, hardState } = log.initialState()
     this.#members = new Members(log.membership, confState)
-    this.#diskSpace = new DiskSpaceMonitor(options.dir, () => log.freeBytes(), this.#logger)
+    this.#diskSpace = new DiskSpaceMonitor({
+      dir: options.dir,
+      log,
+      logger: this.#logger,
+      voters: () => this.#members.confState.voters,
+      reachable: (id) => this.#transport.reachable(id),
+    })
     if (log.snapshotIndex > 0) await stateMachine.restore(log.snapshotIndex, readPieces(log))
     this.#applied = log.snapshotIndex
     this.#leadership.term = hardState.term
@@ -420,7 +428,7 @@ export class Member implements RaftNode {
       core.campaign()
       this.#drain()
     }
-    this.#snapshots.maybeTake()
+    if (this.#log.reserveUsedPercent === 0) this.#snapshots.maybeTake()
     this.#transfer.afterIteration()
     this.#emitStatus()
   }
@@ -567,15 +575,19 @@ export class Member implements RaftNode {
 
   // ------------------------------------------------------------ proposals and reads
 
-  propose(actions: readonly StoreAction[], options?: { readonly deadlineMs?: number }): Promise<ProposalOutcome> {
+  propose(actions: readonly StoreAction[], options?: ProposalOptions): Promise<ProposalOutcome> {
     const refused = (reason: 'notLeader' | 'diskFull' | 'stopped'): Promise<ProposalOutcome> =>
       Promise.resolve({ result: 'refused', reason })
     if (this.#state !== 'running') return refused('stopped')
     if (!this.#leadership.isReady) return refused('notLeader')
-    if (this.#diskSpace.isFull) return refused('diskFull')
+    if (!options?.mayUseReserve && this.diskPressure() !== 'none') return refused('diskFull')
     const outcome = this.#proposals.add(actions, options?.deadlineMs)
     this.#wake()
     return outcome
+  }
+
+  diskPressure(): DiskPressure {
+    return this.#state === 'running' ? this.#diskSpace.pressure(this.#leadership.term) : 'none'
   }
 
   readBarrier(signal?: AbortSignal): Promise<void> {
@@ -604,12 +616,13 @@ export class Member implements RaftNode {
 
   status(): RaftNodeStatus {
     const running = this.#state === 'running'
+    const { leader, term } = this.#leadership
     return {
       raftId: this.raftId,
-      leader: running ? this.#leadership.leader : NONE,
+      leader: running ? leader : NONE,
       leading: this.#leadership.isReady,
       role: this.#leadership.role,
-      term: this.#leadership.term,
+      term,
       commit: this.#commit,
       applied: this.#applied,
       members: (this.#state === 'new' ? [] : this.#members.list).map((m) => ({
@@ -618,6 +631,7 @@ export class Member implements RaftNode {
         learner: this.#members.isLearner(m.raftId),
       })),
       ...(running && this.#isLeaderDiskFull() && { isLeaderDiskFull: true }),
+      ...(running && this.#diskSpace.quorumReserveUsedPercent(leader, term) > 0 && { isQuorumDiskFull: true }),
     }
   }
 

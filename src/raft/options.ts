@@ -73,8 +73,12 @@ export const SNAPSHOT_PACE_SLACK_MS = 50
 /** How many snapshots are sent at a time. */
 export const SNAPSHOT_TRANSFERS_MAX = 2
 
-/** With less free space than this, new proposals are refused. Elections and appends in flight still fit. */
+/** With less free space than this, a leader refuses proposals that may not use the reserve. */
 export const FREE_BYTES_FLOOR = 64 * MIB
+/** The space that is preallocated for the log to continue on a full disk. It holds some thousand small proposals. */
+export const RESERVE_BYTES = 8 * MIB
+/** From this usage of the reserve, in percent, the disk pressure is critical. */
+export const RESERVE_CRITICAL_PERCENT = 50
 /** How often free space is checked. */
 export const FREE_CHECK_MS = 2000
 

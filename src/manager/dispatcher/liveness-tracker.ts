@@ -11,11 +11,12 @@ import {
   TaskStatus,
   type TaskStatusUpdate,
 } from '#proto'
-import { type Clock, isKind, ShoalError, type Timer, unavailable } from '../../common/index.js'
+import { type Clock, isKind, isOutOfSpace, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
   acceptedStatus,
   DESCRIPTION_COST_MIN,
+  type ReportedWrite,
   STATUS_COST_MIN,
   WRITE_RATE,
   WriteLimiter,
@@ -102,6 +103,8 @@ export class NodeLivenessTracker implements ReportReceiver {
   readonly #duplicates = new DuplicateDetector()
   readonly #descriptionLimiter: WriteLimiter
   readonly #statusLimiter: WriteLimiter
+  /** The reports that the store has refused on a full disk. They must not hold up those that it admits. */
+  readonly #refused: WriteLimiter
   readonly #orphans: Timer
   #sweepTimer: Timer
   #unknownTimer: Timer | null = null
@@ -117,6 +120,7 @@ export class NodeLivenessTracker implements ReportReceiver {
   ) {
     this.#descriptionLimiter = new WriteLimiter(WRITE_RATE, clock)
     this.#statusLimiter = new WriteLimiter(WRITE_RATE, clock)
+    this.#refused = new WriteLimiter(WRITE_RATE, clock)
     this.#restoreNodes()
     this.#nextSweep = clock.monotonic() + SWEEP_MS
     this.#sweepTimer = clock.after(SWEEP_MS, () => this.#sweep())
@@ -138,7 +142,7 @@ export class NodeLivenessTracker implements ReportReceiver {
 
   async accept(fromManager: string, batch: ReportBatch): Promise<void> {
     if (this.#stopped) throw unavailable('notLeader', 'this manager is no longer the leader')
-    const writes: ((tx: Transaction) => void)[] = []
+    const writes: ReportWrite[] = []
     const now = this.clock.monotonic()
     this.#reportedMs.set(fromManager, now)
     for (const id of batch.queuedNodes) {
@@ -147,7 +151,12 @@ export class NodeLivenessTracker implements ReportReceiver {
     }
     for (const report of batch.reports) this.#handleReport(fromManager, report, writes)
     if (writes.length === 0) return
-    for (const e of await this.store.batch(writes)) {
+    for (const { objectId } of writes) this.#refused.cancel(objectId)
+    for (const [i, e] of (await this.store.batch(writes.map((w) => w.apply))).entries()) {
+      if (isOutOfSpace(e)) {
+        this.#refused.defer({ ...writes[i]!, cost: STATUS_COST_MIN })
+        continue
+      }
       if (isKind(e, 'unavailable')) {
         // Descriptions and task statuses are sent again, but only for sessions that last.
         for (const { nodeId } of batch.reports) this.#unwritten.add(nodeId)
@@ -158,7 +167,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     }
   }
 
-  #handleReport(manager: string, report: NodeReport, writes: ((tx: Transaction) => void)[]): void {
+  #handleReport(manager: string, report: NodeReport, writes: ReportWrite[]): void {
     const { nodeId, sessionId } = report
     if (report.gone) {
       // The grace period begins at the node's last heartbeat.
@@ -167,14 +176,19 @@ export class NodeLivenessTracker implements ReportReceiver {
       return
     }
     this.#heartbeat(manager, report, writes)
-    for (const update of report.statuses) writes.push((tx) => this.#updateTaskStatus(tx, nodeId, update))
+    for (const update of report.statuses)
+      writes.push({
+        nodeId,
+        objectId: `${nodeId}/${update.taskId}`,
+        apply: (tx) => this.#updateTaskStatus(tx, nodeId, update),
+      })
   }
 
   /**
    * The session with the latest heartbeat is the node's current one. A manager may report an earlier session for a
    * while, since a partitioned agent cannot close it.
    */
-  #heartbeat(manager: string, report: NodeReport, writes: ((tx: Transaction) => void)[]): void {
+  #heartbeat(manager: string, report: NodeReport, writes: ReportWrite[]): void {
     const { nodeId, sessionId, description, silentMs } = report
     const now = this.clock.monotonic()
     const heartbeatMs = now - silentMs
@@ -195,8 +209,10 @@ export class NodeLivenessTracker implements ReportReceiver {
     const cluster = this.store.view().cluster()
     // Only the sweep makes a node's health worse.
     if (silentMs < Math.min(unresponsiveMs(cluster), nodeDownMs(cluster))) p.health = 'responsive'
-    if (description) writes.push((tx) => this.#register(tx, nodeId, description, report.address))
-    else if (p.health !== old?.health) writes.push((tx) => this.#writeHealth(tx, nodeId))
+    if (description)
+      writes.push({ nodeId, objectId: nodeId, apply: (tx) => this.#register(tx, nodeId, description, report.address) })
+    else if (p.health !== old?.health)
+      writes.push({ nodeId, objectId: `${nodeId} health`, apply: (tx) => this.#writeHealth(tx, nodeId) })
   }
 
   #register(tx: Transaction, nodeId: string, description: NodeDescription, address: string): void {
@@ -355,7 +371,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     this.#nextSweep = now + waitMs
     this.#sweepTimer = this.clock.after(waitMs, () => this.#sweep())
     void this.#writeStatuses([...changed])
-    for (const limiter of [this.#descriptionLimiter, this.#statusLimiter])
+    for (const limiter of [this.#descriptionLimiter, this.#statusLimiter, this.#refused])
       void limiter.flush((writes) => this.#write(writes))
   }
 
@@ -427,6 +443,8 @@ export class NodeLivenessTracker implements ReportReceiver {
     return errors
   }
 }
+
+type ReportWrite = Omit<ReportedWrite, 'cost'>
 
 function isSameNode(a: Node, b: Node): boolean {
   const encode = (n: Node): Uint8Array => Node.encode({ ...n, meta: null })

@@ -29,8 +29,13 @@ export class WriteLimiter {
   /** Whether the write may happen now. If not, it is deferred. */
   admit(write: ReportedWrite): boolean {
     if (this.#buckets.take(write.nodeId, write.cost)) return true
-    this.#deferred.set(write.objectId, { ...write, isInFlight: false })
+    this.defer(write)
     return false
+  }
+
+  /** Keeps the write for a later flush. */
+  defer(write: ReportedWrite): void {
+    this.#deferred.set(write.objectId, { ...write, isInFlight: false })
   }
 
   /** Drops the deferred write of an object. Call it for each newer report on that object. */

@@ -22,6 +22,7 @@ import type {
   Version,
   Volume,
 } from '#proto'
+import type { DiskPressure, ProposalOptions, ProposalOutcome } from '../../raft/index.js'
 import type { Specified } from './read-versions.js'
 
 /** The types of the store's tables. Each object is plain and frozen; to change one, it is replaced. */
@@ -150,5 +151,6 @@ export interface Store {
 
 /** What the store needs of Raft; `RaftNode` satisfies it. */
 export interface Proposer {
-  propose(actions: readonly StoreAction[]): Promise<import('../../raft/index.js').ProposalOutcome>
+  propose(actions: readonly StoreAction[], options?: ProposalOptions): Promise<ProposalOutcome>
+  diskPressure?(): DiskPressure
 }

@@ -1,11 +1,12 @@
 import { randomBytes } from 'node:crypto'
 import { Meta, StoreAction, StoreChain, type Task, type Timestamp, Version } from '#proto'
 import { type Clock, conflict, Emitter, invalid, type ShoalError, unavailable } from '../../common/index.js'
-import type { AppliedProposal, ProposalOutcome, StateMachine } from '../../raft/index.js'
+import type { AppliedProposal, DiskPressure, ProposalOutcome, StateMachine } from '../../raft/index.js'
 import { clusterMs } from '../objects/time.js'
 import type { Edit } from './btree.js'
 import { ClusterClock, withOrderKept } from './cluster-clock.js'
 import type { Commit, Kind, Proposer, ReadView, Store, StoreEvent, Transaction } from './contract.js'
+import { diskFull, isAdmitted } from './disk-pressure.js'
 import { STORE_DEFAULTS, type StoreOptions } from './options.js'
 import { ReadVersions } from './read-versions.js'
 import { withSharedParts } from './shared-parts.js'
@@ -77,7 +78,9 @@ class RaftStore implements ReplicatedStore {
 
   async storeTime(maxAgeMs: number): Promise<void> {
     this.#mayWrite()
-    if (clusterMs(this.now()) - this.#time.storedMs >= maxAgeMs) await this.#send([], this.#head)
+    if (clusterMs(this.now()) - this.#time.storedMs < maxAgeMs) return
+    if (this.#diskPressure() !== 'none') throw diskFull()
+    await this.#send([], this.#head)
   }
 
   get version(): number {
@@ -112,6 +115,7 @@ class RaftStore implements ReplicatedStore {
     let value: T
     try {
       value = fn(tx)
+      this.#admit(tx, this.#head)
     } catch (e) {
       // The refusal may be caused by a write in flight. It is waited for, so that a caller who reads again finds the
       // reason.
@@ -174,6 +178,7 @@ class RaftStore implements ReplicatedStore {
       const tx = this.#begin(staged)
       try {
         fns[next]!(tx)
+        this.#admit(tx, staged)
       } catch (e) {
         results[next++] = e as Error
         continue
@@ -210,6 +215,15 @@ class RaftStore implements ReplicatedStore {
       )
   }
 
+  /** A transaction is refused before anything is built on it, so that it fails alone. */
+  #admit(tx: StagedTransaction, before: State): void {
+    if (!isAdmitted(tx.changes, before, this.#diskPressure())) throw diskFull()
+  }
+
+  #diskPressure(): DiskPressure {
+    return this.#proposer?.diskPressure?.() ?? 'none'
+  }
+
   #begin(on: State = this.#head): StagedTransaction {
     const now = freeze(this.now())
     return new StagedTransaction(on, PROVISIONAL + ++this.#transactions, now, (kind, staged, read) =>
@@ -234,7 +248,7 @@ class RaftStore implements ReplicatedStore {
     for (const c of changes) this.#count(c, 1)
     this.#head = staged
     this.#headChain = sequence
-    this.#proposer!.propose([chain, ...changes.map(toAction)]).then(
+    this.#proposer!.propose([chain, ...changes.map(toAction)], { mayUseReserve: true }).then(
       (outcome) => {
         if (outcome.result !== 'applied') this.#fail(sequence, outcome)
       },
@@ -427,13 +441,9 @@ function outcomeError(outcome: Exclude<ProposalOutcome, { result: 'applied' }>, 
       return unavailable('notLeader', 'this manager is not the leader: write through the leader', fields)
     case 'tooLarge':
       return conflict('transactionTooLarge', 'the change is too large for one raft entry', fields)
+    case 'diskFull':
+      return diskFull()
     default:
-      return outcome.reason === 'diskFull'
-        ? unavailable(
-            'diskFull',
-            "no space left on device: the leader's disk is full; free space in its data root",
-            fields,
-          )
-        : unavailable(outcome.reason, `the managers cannot accept a write now (${outcome.reason})`, fields)
+      return unavailable(outcome.reason, `the managers cannot accept a write now (${outcome.reason})`, fields)
   }
 }

@@ -19,6 +19,10 @@ export interface KeyValueStore {
   batch(ops: readonly StoreOp[]): Promise<void>
   /** Deletes [from, to) in pieces and without a sync, for records that nobody reads any more. */
   discard(from: Uint8Array, to: Uint8Array): Promise<void>
+  /** How much of the space that is reserved for a full disk holds batches. Absent if the store has no reserve. */
+  readonly reserveUsedPercent?: number
+  /** Allocates or empties the reserve, if the disk has space for that. A failure is as final as that of a batch. */
+  restoreReserve?(): Promise<void>
   close(): Promise<void>
 }
 
@@ -41,6 +45,7 @@ export interface FileSource {
 export interface InPlaceFile {
   /** Writes without fsync: the content survives a crash of the process, but perhaps not of the host. */
   write(bytes: Uint8Array): void
+  sync?(): Promise<void>
   close(): void
 }
 

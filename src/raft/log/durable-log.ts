@@ -1,5 +1,14 @@
 import { randomBytes as systemRandomBytes } from 'node:crypto'
-import { conflict, internal, invariant, Mutex, notFound, ShoalError, unavailable } from '../../common/index.js'
+import {
+  conflict,
+  internal,
+  invariant,
+  isOutOfSpace,
+  Mutex,
+  notFound,
+  ShoalError,
+  unavailable,
+} from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type {
   ConfState,
@@ -146,6 +155,7 @@ export class DurableLog implements StorageReader {
     try {
       for await (const r of epoch.store.records()) records.push(r)
     } catch (e) {
+      if (isOutOfSpace(e)) throw e
       throw damaged(
         epoch.storePath,
         `what follows record ${records.length}`,
@@ -300,6 +310,8 @@ export class DurableLog implements StorageReader {
     await store.batch([...ops, { type: 'put', key: HEAD_KEY, value: sealHead(sealer, head) }])
     this.head = head
     this.epoch.witness.write(encodeWitness(sealer, head))
+    // Versions before 0.4.0 do not read the reserve. The witness keeps them from starting without its batches.
+    if (store.reserveUsedPercent) await this.epoch.witness.sync?.()
   }
 
   // ------------------------------------------------------------ snapshots
@@ -544,6 +556,16 @@ export class DurableLog implements StorageReader {
     this.tail.retag(tags)
     await closeEpoch(old)
     await disk.remove(`${dir}/e${old.key.epoch}`)
+  }
+
+  /** 0 unless a write has found the disk full. */
+  get reserveUsedPercent(): number {
+    return this.epoch.store.reserveUsedPercent ?? 0
+  }
+
+  /** Allocates or empties the reserve, if the disk has space for that. */
+  async restoreReserve(): Promise<void> {
+    if (this.epoch.store.restoreReserve) await this.#exclusive(async () => this.epoch.store.restoreReserve?.())
   }
 
   freeBytes(): Promise<number> {

@@ -79,6 +79,7 @@ export function toWire(m: PeerMessage): RaftMessage {
     rejectHint: m.rejectHint,
     context: m.context,
     isDiskFull: m.isDiskFull ?? false,
+    reserveUsedPercent: m.reserveUsedPercent ?? 0,
     hasLostEntries: m.hasLostEntries ?? false,
   }
 }
@@ -118,6 +119,7 @@ export function fromWire(m: RaftMessage): PeerMessage | null {
     context: m.context,
     responses: NO_MESSAGES,
     ...(m.isDiskFull && { isDiskFull: true }),
+    ...(m.reserveUsedPercent > 0 && { reserveUsedPercent: m.reserveUsedPercent }),
     ...(m.hasLostEntries && { hasLostEntries: true }),
   }
 }

@@ -11,7 +11,9 @@ import {
   unavailable,
 } from '../../../../src/common/index.js'
 import type {
+  DiskPressure,
   LeadershipEvent,
+  ProposalOptions,
   ProposalOutcome,
   RaftNode,
   RaftNodeStatus,
@@ -244,10 +246,16 @@ export class Member implements RaftNode {
     for (const { settle } of this.#proposals) settle({ result: 'unknown', reason: 'leadershipLost' })
   }
 
-  propose(given: readonly StoreAction[]): Promise<ProposalOutcome> {
+  /** A second fault stands for a reserve that is half used. */
+  diskPressure(): DiskPressure {
+    if (this.disk.full > 1) return 'critical'
+    return this.disk.full > 0 ? 'high' : 'none'
+  }
+
+  propose(given: readonly StoreAction[], options?: ProposalOptions): Promise<ProposalOutcome> {
     const { group } = this
     if (!this.#status.leading) return Promise.resolve({ result: 'refused', reason: 'notLeader' })
-    if (this.disk.full > 0) return Promise.resolve({ result: 'refused', reason: 'diskFull' })
+    if (this.disk.full > 0 && !options?.mayUseReserve) return Promise.resolve({ result: 'refused', reason: 'diskFull' })
     const actions = given.map((action) => StoreAction.decode(StoreAction.encode(action)))
     return new Promise((resolve) => {
       const settle = (outcome: ProposalOutcome): void => {
