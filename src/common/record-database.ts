@@ -6,6 +6,7 @@ import { damagedError } from './damage.js'
 import { internal, isOutOfSpace } from './errors.js'
 import { scanLevelDb } from './leveldb/scan.js'
 import { readSyncMark, SyncMark } from './leveldb/sync-mark.js'
+import { RemovalJournal } from './removal-journal.js'
 
 /** Where the database is, and what its values are. */
 export interface RecordDatabaseOptions {
@@ -29,8 +30,8 @@ export interface RecordChange<V> {
 interface Group<V> {
   readonly changes: readonly RecordChange<V>[]
   readonly sync: boolean
-  /** Whether there are only new records and new values, which may not use the reserve. */
-  readonly isGrowth: boolean
+  /** `growth`: only new records and new values, which may not use the reserve. */
+  readonly kind: 'growth' | 'state' | 'removal'
 }
 
 /** How much space is reserved on the disk. It suffices to open the database and write some thousand removals. */
@@ -52,7 +53,8 @@ const UNUSED_KEY = '\0'
  *     closed ──open──> open ──a write fails──> closed: opened again, with a log of its own, before the next write
  *        └── open, no space ──> contents are read from a copy; a write opens the database first, or fails
  *
- * and opening, removals and states may use a reserve that this class puts aside; new records may not. A write that
+ * and opening, removals and states may use a reserve that this class puts aside; new records may not. Removals
+ * that find no space even then go to a `RemovalJournal`. A write that
  * failed may be there all the same, as after a crash before its response. Writes that come while one is under way go to
  * the disk together, with one flush.
  */
@@ -66,13 +68,15 @@ export class RecordDatabase<V> {
   #syncedSequence = 0
   #hasReserve = true
   #isClosed = false
-  /** Records that `writeState` could not write. They are written with the next change. */
-  readonly #unwritten = new Map<string, V>()
+  /** States and removals for which LevelDB had no space. They are written with the next change. */
+  readonly #unwritten = new Map<string, V | undefined>()
+  readonly #removals: RemovalJournal<RecordChange<V>>
   #waiting: (Group<V> & { done: () => void; failed: (e: unknown) => void })[] = []
   #writing: Promise<void> | null = null
 
   constructor(private readonly options: RecordDatabaseOptions) {
     this.#reserve = `${options.path}.reserve`
+    this.#removals = new RemovalJournal(options.path)
     this.#mark = new SyncMark(options.path)
   }
 
@@ -82,10 +86,18 @@ export class RecordDatabase<V> {
    * @throws internal `damaged`, before anything is changed
    */
   async open(): Promise<readonly (readonly [string, V])[]> {
+    const stored = await this.#open()
+    if (this.#unwritten.size === 0) return stored
+    const records = new Map([...stored, ...this.#unwritten])
+    return [...records].flatMap(([key, value]) => (value === undefined ? [] : [[key, value] as const]))
+  }
+
+  async #open(): Promise<readonly (readonly [string, V])[]> {
     await mkdir(dirname(this.options.path), { recursive: true, mode: 0o710 })
     const syncedSequence = await readSyncMark(this.options.path)
     const { damage, lastSequence } = await scanLevelDb(this.options.path, { syncedSequence })
     if (damage.length > 0) throw damagedError(damage)
+    this.#keepUnwritten(await this.#removals.read(lastSequence))
     this.#sequence = lastSequence
     this.#syncedSequence = syncedSequence ?? 0
     this.#hasReserve = await access(this.#reserve).then(
@@ -128,7 +140,7 @@ export class RecordDatabase<V> {
    * of this process.
    */
   write(changes: readonly RecordChange<V>[], sync: boolean): Promise<void> {
-    return this.#write({ changes, sync, isGrowth: changes.every((c) => c.value !== undefined) })
+    return this.#write({ changes, sync, kind: changes.every((c) => c.value !== undefined) ? 'growth' : 'removal' })
   }
 
   #write(change: Group<V>): Promise<void> {
@@ -141,13 +153,8 @@ export class RecordDatabase<V> {
    * Writes something that has already happened, whether there is space for it or not. Without space the record is kept in
    * memory and written with the next change that succeeds. Use it for what is found out again after a crash.
    */
-  async writeState(key: string, value: V, sync: boolean): Promise<void> {
-    try {
-      await this.#write({ changes: [{ key, value }], sync, isGrowth: false })
-    } catch (caught) {
-      if (!isOutOfSpace(caught)) throw caught
-      this.#unwritten.set(key, value)
-    }
+  writeState(key: string, value: V, sync: boolean): Promise<void> {
+    return this.#write({ changes: [{ key, value }], sync, kind: 'state' })
   }
 
   async #writeAll(): Promise<void> {
@@ -155,15 +162,26 @@ export class RecordDatabase<V> {
       await nextTick() // batch the other writes of this tick
       const group = this.#waiting.splice(0)
       try {
-        if (group.every((w) => w.isGrowth)) await this.#writeOnce(group)
+        if (group.every((w) => w.kind === 'growth')) await this.#writeOnce(group)
         else await this.#withReserve(() => this.#writeOnce(group))
         for (const w of group) w.done()
       } catch (caught) {
-        for (const w of group) w.failed(caught)
+        for (const w of group)
+          if (w.kind === 'growth' || !isOutOfSpace(caught)) w.failed(caught)
+          else await this.#defer(w).then(w.done, () => w.failed(caught))
       }
       await this.#fillReserve()
     }
     this.#writing = null // reset in the same turn as the check, so that the next caller sees no write in progress
+  }
+
+  async #defer({ kind, changes }: Group<V>): Promise<void> {
+    if (kind === 'removal') await this.#removals.append(changes)
+    this.#keepUnwritten(changes)
+  }
+
+  #keepUnwritten(changes: readonly RecordChange<V>[]): void {
+    for (const { key, value } of changes) this.#unwritten.set(key, value)
   }
 
   async #writeOnce(group: readonly Group<V>[]): Promise<void> {
@@ -174,7 +192,7 @@ export class RecordDatabase<V> {
     const operations = [...unwritten, ...group.flatMap((w) => w.changes)].map(({ key, value }) =>
       value === undefined ? { type: 'del' as const, key } : { type: 'put' as const, key, value },
     )
-    const sync = group.some((w) => w.sync)
+    const sync = !this.#removals.isEmpty || group.some((w) => w.sync)
     try {
       await level.batch(operations, { sync })
     } catch (caught) {
@@ -187,6 +205,7 @@ export class RecordDatabase<V> {
       this.#syncedSequence = this.#sequence
       this.#mark.write(this.#sequence)
     }
+    if (!this.#removals.isEmpty) await this.#removals.clear()
   }
 
   /** Runs `run` again with the reserved space, if it fails for lack of space. */
@@ -202,7 +221,9 @@ export class RecordDatabase<V> {
   }
 
   async #fillReserve(): Promise<void> {
-    if (this.#hasReserve || this.#isClosed) return
+    if (this.#isClosed) return
+    if (!this.#removals.isAllocated) await this.#removals.allocate()
+    if (this.#hasReserve) return
     try {
       const { bavail, bsize } = await statfs(this.options.path)
       if (bavail * bsize < RESERVE_FREE_BYTES) return
@@ -219,6 +240,7 @@ export class RecordDatabase<V> {
   async remove(): Promise<void> {
     await rm(this.options.path, { recursive: true, force: true })
     await rm(this.#reserve, { force: true })
+    await this.#removals.remove()
   }
 
   /** Resolves when everything that was requested before is written. */
@@ -228,7 +250,7 @@ export class RecordDatabase<V> {
     this.#isClosed = true
     // After a clean stop, the loss of any write is damage.
     if (this.#level?.status === 'open' && this.#sequence > this.#syncedSequence)
-      await this.#writeOnce([{ changes: [{ key: UNUSED_KEY }], sync: true, isGrowth: false }]).catch(() => {}) // as above
+      await this.#writeOnce([{ changes: [{ key: UNUSED_KEY }], sync: true, kind: 'removal' }]).catch(() => {}) // as above
     await this.#level?.close()
     this.#mark.close()
   }

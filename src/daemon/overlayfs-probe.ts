@@ -2,6 +2,7 @@ import { mkdir, readFile, realpath, rm, unlink, writeFile } from 'node:fs/promis
 import { release } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { diskUsageAt } from '../common/disk-usage.js'
 import { invalid, isOutOfSpace, ShoalError, type UserMaps } from '../common/index.js'
 import { LayerProcess, LayerTool } from '../runtime/index.js'
 import { incomplete } from './installation.js'
@@ -15,7 +16,8 @@ export async function checkOverlay(dataRoot: string, layerTool: string): Promise
   const [lower, upper, work] = ['lower', 'upper', 'work'].map((name) => join(dir, name)) as [string, string, string]
   try {
     await rm(dir, { recursive: true, force: true }) // left by a daemon that was killed here
-    for (const path of [lower, upper, work]) await mkdir(path, { recursive: true, mode: 0o700 })
+    // A recursive mkdir would report ENOSPC as ENOENT.
+    for (const path of [dir, lower, upper, work]) await mkdir(path, { mode: 0o700 })
     await writeFile(join(lower, 'file'), '')
     const holder = new LayerProcess(layerTool, ['hold', '--lower', lower, '--upper', upper, '--work', work])
     try {
@@ -24,7 +26,7 @@ export async function checkOverlay(dataRoot: string, layerTool: string): Promise
       await holder.kill()
     }
   } catch (e) {
-    if (isOutOfSpace(e)) return
+    if (isOutOfSpace(e) || (await isFull(dataRoot))) return
     if (e instanceof ShoalError && e.fields.tool === layerTool) throw incomplete(e.message, e)
     throw invalid(
       'noOverlay',
@@ -51,6 +53,9 @@ export async function checkMappedMounts(dataRoot: string, layerTool: string, use
     )
   }
 }
+
+/** Without space for its work directory, an overlay is mounted read-only, so the error is another one. */
+const isFull = async (dataRoot: string): Promise<boolean> => (await diskUsageAt(dataRoot)).availableBytes < 1 << 20
 
 async function mergedRoot(holder: LayerProcess): Promise<string> {
   for await (const line of createInterface({ input: holder.stdout }))

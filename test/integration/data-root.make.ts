@@ -102,6 +102,7 @@ try {
     '--xattrs',
     '--xattrs-include=*',
     '--exclude=*.reserve',
+    '--exclude=*.removals',
     '--exclude=cache',
     '-czf',
     out,

@@ -30,6 +30,7 @@ export async function temporaryDir(t: ExecutionContext): Promise<string> {
     await rm(dir, { recursive: true, force: true })
     // Task records keep some space beside their directory.
     await rm(`${dir}.reserve`, { force: true })
+    await rm(`${dir}.removals`, { force: true })
   })
   return dir
 }

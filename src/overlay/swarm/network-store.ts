@@ -3,7 +3,7 @@ import { mkdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { NetworkUpdate } from '#proto'
-import { type Logger, parseWithChecksum, stringifyWithChecksum } from '../../common/index.js'
+import { isOutOfSpace, type Logger, parseWithChecksum, stringifyWithChecksum } from '../../common/index.js'
 import { RecordStore } from '../record-store.js'
 import { advance, type NetworkState } from './network-state.js'
 
@@ -61,7 +61,11 @@ export class NetworkStore<T extends Saved> {
   }
 
   async put(id: string, record: T): Promise<void> {
-    await this.#store.put(id, record)
+    try {
+      await this.#store.put(id, record)
+    } catch (caught) {
+      return this.#skipIfFull(id, caught)
+    }
     // The changes are older than the new record. If the file stays, they do not fit to it and are skipped.
     await this.#drop(id)
     const countMax = Math.max(MAX_JOURNAL_ENTRIES, Object.keys(record.state.endpoints).length)
@@ -73,8 +77,18 @@ export class NetworkStore<T extends Saved> {
     const journal = this.#journals.get(id)
     if (!journal || journal.count >= journal.countMax) return this.put(id, record)
     journal.count++
-    journal.fd ??= openSync(this.#file(id), 'a', 0o600)
-    await append(journal.fd, `${stringifyWithChecksum(u)}\n`)
+    try {
+      journal.fd ??= openSync(this.#file(id), 'a', 0o600)
+      await append(journal.fd, `${stringifyWithChecksum(u)}\n`)
+    } catch (caught) {
+      this.#skipIfFull(id, caught)
+    }
+  }
+
+  /** A full disk must not keep stopped tasks in the load balancer. The next change writes the whole record. */
+  #skipIfFull(id: string, caught: unknown): void {
+    if (!isOutOfSpace(caught)) throw caught
+    this.#closeJournal(id)
   }
 
   async delete(id: string): Promise<void> {
@@ -88,10 +102,14 @@ export class NetworkStore<T extends Saved> {
     this.#journals.clear()
   }
 
-  async #drop(id: string): Promise<void> {
+  #closeJournal(id: string): void {
     const fd = this.#journals.get(id)?.fd
     this.#journals.delete(id)
     if (fd != null) closeSync(fd)
+  }
+
+  async #drop(id: string): Promise<void> {
+    this.#closeJournal(id)
     await rm(this.#file(id), { force: true })
   }
 

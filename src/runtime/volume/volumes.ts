@@ -9,6 +9,7 @@ import {
   internal,
   invalid,
   isKind,
+  isOutOfSpace,
   KeyedMutex,
   newHexId,
   notFound,
@@ -474,8 +475,10 @@ class Volumes implements VolumeService {
   /** Removes a volume's directory with everything in it. */
   async #deleteRecord(name: string): Promise<void> {
     const doomed = join(this.#root, `.tmp-${randomBytes(12).toString('hex')}`)
-    await rename(this.#directory(name), doomed).catch((caught) => {
-      if (caught.code !== 'ENOENT') throw caught // somebody has removed it by hand
+    await rename(this.#directory(name), doomed).catch(async (caught) => {
+      // The new name may need another block of the parent directory.
+      if (isOutOfSpace(caught)) await this.#discard(this.#directory(name))
+      else if (caught.code !== 'ENOENT') throw caught // somebody has removed it by hand
     })
     await Promise.all([syncDirectory(this.#root), this.#discard(doomed)])
     this.#records.delete(name)
@@ -615,7 +618,9 @@ class Volumes implements VolumeService {
           reason: (caught as Error).message,
         })
       }
-    await this.#saveUsers(name)
+    await this.#saveUsers(name).catch((caught: unknown) => {
+      if (!isOutOfSpace(caught)) throw caught // `settle` drops the user at the next start
+    })
   }
 
   settle(isLive: (containerId: string) => boolean): void {
