@@ -1,4 +1,4 @@
-import { rfc3339, STACK_LABEL, unavailable } from '../common/index.js'
+import { isOutOfSpace, rfc3339, STACK_LABEL, unavailable } from '../common/index.js'
 import { severityOf } from '../common/problem-kinds.js'
 import type { ContainerView } from '../engine/index.js'
 import {
@@ -31,7 +31,9 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
     concerns(p, services) || (p.subject.type === 'volume' && volumes.some(({ name }) => name === p.subject.name))
   const problems = stack && status.isCurrent ? status.problems.filter(isOfStack) : status.problems
   // Without a quorum, the store does not have this node's report.
-  const own = status.isCurrent ? [] : hostAddressProblems(m)
+  const own = status.isCurrent
+    ? []
+    : [...hostAddressProblems(m), ...hostDiskProblems(m, () => problems[0]?.sinceMs ?? m.clock.now())]
   const RunningTasks: Record<string, number> = {}
   for (const { tasksByNode } of services)
     for (const [nodeId, count] of tasksByNode) RunningTasks[nodeId] = (RunningTasks[nodeId] ?? 0) + count
@@ -74,14 +76,17 @@ export function hostReport(m: ApiModules, since: (cause: string) => number): obj
   }
   const cause = error || `this node is ${localNodeState}`
   const isLocked = localNodeState === 'locked'
+  const sinceMs = since(localNodeState)
+  const disk = hostDiskProblems(m, () => sinceMs)
+  const remedy = isOutOfSpace(new Error(cause)) ? 'free space on this host' : 'see the log of shoald on this host'
   const problem: Problem = {
     kind: isLocked ? 'swarm_locked' : 'swarm_unavailable',
     subject: { type: 'swarm', name: '' },
     cause,
-    remedy: isLocked ? 'run shoal swarm unlock' : 'see the log of shoald on this host',
-    sinceMs: since(localNodeState),
+    remedy: isLocked ? 'run shoal swarm unlock' : remedy,
+    sinceMs,
   }
-  return { Name, Swarm: 'unavailable', Problems: [problem, ...addressProblems].map(problemJson), ...EMPTY }
+  return { Name, Swarm: 'unavailable', Problems: [problem, ...addressProblems, ...disk].map(problemJson), ...EMPTY }
 }
 
 function hostAddressProblems(m: ApiModules): Problem[] {
@@ -91,9 +96,10 @@ function hostAddressProblems(m: ApiModules): Problem[] {
   return [{ ...problem, sinceMs: missingAddress.sinceMs }]
 }
 
-/** A host without a cluster gets no tasks, so only its usage is reported. */
+/** A host without a working cluster gets no tasks, so only its usage is reported. */
 function hostDiskProblems(m: ApiModules, since: (cause: string) => number): Problem[] {
-  const all = diskProblems({ type: 'node', name: m.facts.name }, m.diskStatus?.() ?? null)
+  const hasQuorum = m.cluster.state().localNodeState === 'inactive' // such a host needs none
+  const all = diskProblems({ type: 'node', name: m.facts.name }, m.diskStatus?.() ?? null, { hasQuorum })
   const problems = all.filter((p) => p.kind === 'disk_nearly_full')
   const sinceMs = since(problems[0]?.kind ?? '')
   return problems.map((problem) => ({ ...problem, sinceMs }))

@@ -29,16 +29,19 @@ const DEFINITIONS = {
   quorum_lost: {
     subjects: ['swarm'],
     severity: 'critical',
-    meaning: 'This manager has had no leader for 10 s. All other problems are then unknown',
-    remedy: 'Start or reconnect the missing managers. If they are lost, run `shoal swarm recover`',
+    meaning:
+      "This manager has had no leader for 10 s. All other problems are then unknown, except for the managers' disks",
+    remedy:
+      'Start or reconnect the missing managers, or free space on them. If they are lost, run `shoal swarm recover`',
     isPublic: true,
   },
   commits_failing: {
     subjects: ['swarm'],
     severity: 'critical',
     meaning:
-      "The leader's disk is full and no other manager can take over, or none of its writes has succeeded for 10 s (only the leader shows that)",
-    remedy: "Free space with `shoal system prune` on the leader. Check the managers' disks and load",
+      "The leader's disk is full and no other manager can take over, the quorum needs a manager with a full disk, or none of the leader's writes has succeeded for 10 s (only the leader shows that)",
+    remedy:
+      "Free space as `shoal status` proposes: stopping, scaling down and removing work on a full disk. Check the managers' disks and load",
     isPublic: true,
   },
   two_managers: {
@@ -152,7 +155,7 @@ const DEFINITIONS = {
     subjects: ['node'],
     severity: 'warning',
     meaning: "Its disk's space or inodes have reached `disk-warning-threshold`, by default 85 %",
-    remedy: 'See `shoal system df` there, and run `shoal system prune`',
+    remedy: 'Free space as `shoal status` proposes: it names what takes the space',
     isPublic: true,
   },
   disk_unwritable: {

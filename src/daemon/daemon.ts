@@ -42,6 +42,7 @@ import {
   createVolumeAgent,
   DiskMonitor,
   type FailoverAgent,
+  findConsumers,
   type GatewaySupervisor,
   ImageDistribution,
   listServiceImages,
@@ -285,6 +286,12 @@ export class Daemon {
       ...modules('disk'),
       read: () => readFileSystems(o.dataRoot, process.env.SHOAL_SHARED_DISKS?.split(':')),
       threshold: () => diskOptions.warningThreshold,
+      findConsumers: (fs, signal) =>
+        findConsumers(
+          { dataRoot: o.dataRoot, engine, buildCache: () => buildkit.usage(), serviceImages: protectedImages },
+          fs,
+          signal,
+        ),
     })
     await disk.start()
     const containerMonitor = new ContainerMonitor({

@@ -32,7 +32,7 @@ export {
 export type { Operation } from './objects/operations.js'
 export type { OperationStatus } from './operations/index.js'
 export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'
-export { diskProblems, incidentsOf, missingAddressProblem, problemKey } from './problems/index.js'
+export { diskProblems, incidentsOf, missingAddressProblem, problemKey, withoutDiskConsumers } from './problems/index.js'
 export { listProtection, protectionContext, protectionOf } from './protection/index.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
 export { checkPlannedTasks } from './scheduler/index.js'

@@ -34,7 +34,9 @@ const filler = (h: LabHost): string => join(h.dataRoot, 'filler')
 /** Takes all space but so many MiB. */
 function fill(h: LabHost, leaveMib: number): void {
   try {
-    execFileSync('dd', ['if=/dev/zero', `of=${filler(h)}`, 'bs=4k'], { stdio: 'ignore' })
+    execFileSync('dd', ['if=/dev/zero', `of=${filler(h)}`, 'bs=4k', 'oflag=append', 'conv=notrunc'], {
+      stdio: 'ignore',
+    })
   } catch {
     // Full, as wanted.
   }
@@ -91,13 +93,53 @@ test.serial('a host that boots with a full disk is in its swarm, and manages it 
   await ok(m2, 'swarm', 'leave', '--force')
 })
 
+test.serial('a service that keeps filling the only manager is named, and removed with its volume', async (t) => {
+  t.timeout(240_000)
+  execFileSync('mount', ['-o', 'remount,size=200m', m2.dataRoot])
+  await ok(m2, 'swarm', 'init', '--advertise-addr', m2.address)
+  const image = await webImage(l, m2)
+  const flags = ['-d', '--no-resolve-image', '--stop-signal', 'KILL']
+  const writer = ['sh', '-c', 'while :; do cat /dev/zero >>/d/f; sleep 0.05; done 2>/dev/null']
+  await ok(
+    m2,
+    'service',
+    'create',
+    ...flags,
+    '--name',
+    'writer',
+    '-p',
+    '80',
+    '--mount',
+    'src=data,dst=/d',
+    image,
+    ...writer,
+  )
+  await until('the status names the volume', 60, async () =>
+    JSON.stringify(await call(m2.socket, 'GET', '/shoal/status')).includes(
+      'full; it holds volume data of service writer',
+    ),
+  )
+  await l.killDaemon(m2)
+  await l.startDaemon(m2)
+  await until('the manager answers again', 60, () => ok(m2, 'service', 'ls', '-q'))
+  t.regex((await docker(m2, ['service', 'scale', '-d', 'writer=2'])).stderr, /only stopping, scaling down and removing/)
+  await ok(m2, 'service', 'rm', 'writer')
+  await until('the volume is removed', 60, () => ok(m2, 'volume', 'rm', 'data'))
+  await until('changes are accepted', 60, () => ok(m2, 'service', 'create', ...flags, '--name', 'web', image))
+  await running(m2, 'web', 1, 60)
+  t.is(logged(m2, 'what="network update"'), 0)
+  await ok(m2, 'swarm', 'leave', '--force')
+})
+
 test.serial(
-  'a manager whose log meets a full disk starts again by itself once there is space; containers and acknowledged writes stay',
+  'a manager without a reserve whose log meets a full disk starts again by itself once there is space; containers and acknowledged writes stay',
   async (t) => {
     t.timeout(240_000)
     await smallDisk(m1, 250)
-    await ok(m1, 'swarm', 'init', '--autolock', '--advertise-addr', m1.address)
     const image = await webImage(l, m1)
+    // Enough for a manager, but not for its reserve too.
+    fill(m1, 71)
+    await ok(m1, 'swarm', 'init', '--autolock', '--advertise-addr', m1.address)
     await ok(m1, 'service', 'create', '-d', '--name', 'web', '--no-resolve-image', image)
     const key = await ok(m1, 'swarm', 'unlock-key', '-q')
     const [task] = await running(m1, 'web', 1, 60)
@@ -111,7 +153,7 @@ test.serial(
       t.true(++attempts <= 10, 'the look at the free space is always first')
       if (attempts > 1) {
         // The manager saw the full disk before a write met it, and refused: that is not what this test is about.
-        free(m1)
+        execFileSync('truncate', ['-s', '-70M', filler(m1)])
         await until('writes are accepted again', 60, () =>
           call(m1.socket, 'POST', '/services/create', { body: service(`again${n++}`) }),
         )
@@ -154,6 +196,8 @@ test.serial(
 
     // A locked manager on a full disk says why it does not run, and needs no second unlock.
     await l.killDaemon(m1)
+    rmSync(join(m1.dataRoot, 'swarm/raft/e1/log.reserve'), { force: true })
+    rmSync(join(m1.dataRoot, 'swarm/raft/e2/log.reserve'), { force: true })
     await l.startDaemon(m1)
     fill(m1, 0)
     const unlock = (): Promise<Result> => docker(m1, ['swarm', 'unlock'], { input: `${key}\n` })

@@ -2,6 +2,7 @@
 import { STACK_LABEL } from '../../common/index.js'
 import { PROBLEM_KINDS, PROBLEMS } from '../../common/problem-kinds.js'
 import type { EngineEvent } from '../../engine/index.js'
+import { withoutDiskConsumers } from '../../manager/index.js'
 import { redact } from './redact.js'
 import type { Scope } from './scope.js'
 
@@ -152,6 +153,8 @@ export const gateway = (json: { readonly Spec: object }): object => ({
 })
 
 interface ProblemJson {
+  readonly Cause?: string
+  readonly Remedy?: string
   readonly Kind: string
   readonly Subject: { readonly Type: string; readonly Name: string }
 }
@@ -160,7 +163,7 @@ const PUBLIC_PROBLEMS = new Set<string>(PROBLEM_KINDS.filter((kind) => PROBLEMS[
 
 export function problems(list: readonly ProblemJson[], scope: Scope): ProblemJson[] {
   let isVisibleVolume: ((name: string) => boolean) | undefined
-  return list.filter(({ Kind, Subject: { Type, Name } }) => {
+  const visible = list.filter(({ Kind, Subject: { Type, Name } }) => {
     switch (Type) {
       case 'swarm':
         return PUBLIC_PROBLEMS.has(Kind)
@@ -183,6 +186,12 @@ export function problems(list: readonly ProblemJson[], scope: Scope): ProblemJso
         return false
     }
   })
+  return scope.sees(undefined) ? visible : visible.map(withoutOtherStacks)
+}
+
+function withoutOtherStacks(problem: ProblemJson): ProblemJson {
+  const Cause = problem.Cause && problem.Subject.Type === 'node' ? withoutDiskConsumers(problem.Cause) : problem.Cause
+  return Cause === problem.Cause ? problem : { ...problem, Cause, Remedy: 'ask an administrator to free space' }
 }
 
 export const status = (

@@ -1,5 +1,6 @@
 // What a viewer or deployer gets of the timeline.
 import type { TimelineEntry } from '#proto'
+import { withoutDiskConsumers } from '../../manager/index.js'
 import { problems } from './filters.js'
 import type { Scope } from './scope.js'
 
@@ -19,8 +20,10 @@ export function timelineEntryFilter(scope: Scope): (entry: TimelineEntry) => boo
   }
 }
 
-/** The root cause of a problem can be in another stack. */
-export function withVisibleCause(entry: TimelineEntry, scope: Scope): TimelineEntry {
+/** The root cause of a problem can be in another stack. So can what fills a disk. */
+export function withVisibleCause(stored: TimelineEntry, scope: Scope): TimelineEntry {
+  const isRedacted = stored.problem && stored.subjectType === 'node' && !scope.sees(undefined)
+  const entry = isRedacted ? { ...stored, message: withoutDiskConsumers(stored.message) } : stored
   if (!entry.problem?.causedBy) return entry
   const [Kind = '', Type = '', Name = ''] = entry.problem.incident.split('/')
   if (problems([{ Kind, Subject: { Type, Name } }], scope).length > 0) return entry

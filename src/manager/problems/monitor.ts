@@ -12,7 +12,7 @@ import { nodeProblems } from './node-rules.js'
 import { problemKey } from './problem-key.js'
 import { ServiceCache } from './service-cache.js'
 import { withSilences } from './silences.js'
-import { commitProblems, quorumLost, swarmProblems } from './swarm-rules.js'
+import { commitProblems, quorumProblems, swarmProblems } from './swarm-rules.js'
 
 /** The interval of evaluations while nothing changes, in ms. Some problems begin or end with time alone. */
 const INTERVAL_MS = 2000
@@ -162,9 +162,12 @@ export class StatusMonitor implements StatusSource {
   }
 
   #withoutQuorum(): ClusterStatus {
-    const problem = quorumLost(this.modules.raft.status(), this.#leaderLost!.wallMs)
-    const problems = [{ ...this.#activate(problem), observedMs: this.#leaderLost!.monotonicMs }]
-    const { store } = this.modules
+    const { store, raft } = this.modules
+    const { wallMs, monotonicMs: observedMs } = this.#leaderLost!
+    const problems = quorumProblems(raft.status(), store.view(), wallMs).map((p) => ({
+      ...this.#activate(p),
+      observedMs,
+    }))
     return {
       hasLeader: false,
       isCurrent: false,

@@ -1,7 +1,9 @@
 import type { Node } from '#proto'
 import { FREE_BYTES_FLOOR, type RaftNodeStatus } from '../../raft/index.js'
 import { noLeader } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
 import type { Problem, Subject } from './contract.js'
+import { diskProblems } from './disk-rules.js'
 import { nodeName } from './node-rules.js'
 
 /** The kind of the problem that a manager reports while it has no leader. */
@@ -10,28 +12,63 @@ export const QUORUM_LOST = 'quorum_lost'
 export const COMMITS_FAILING = 'commits_failing'
 
 const SWARM: Subject = { type: 'swarm', name: '' }
+const FLOOR = `${FREE_BYTES_FLOOR / 2 ** 20} MiB`
 
-/** The problem of a manager that has had no leader since `sinceMs`. */
-export const quorumLost = ({ raftId, members }: RaftNodeStatus, sinceMs: number): Problem => ({
-  kind: QUORUM_LOST,
-  subject: SWARM,
-  cause: noLeader(members.map((m) => ({ ...m, own: raftId }))).message,
-  remedy: 'start or reconnect the missing managers; if they are lost for good: shoal swarm recover',
-  sinceMs,
-})
+/**
+ * The problems of a manager that has had no leader since `sinceMs`: the lost quorum, and the disks that the missing managers
+ * have last reported as full or nearly full.
+ */
+export function quorumProblems(
+  { raftId, members }: RaftNodeStatus,
+  view: Pick<ReadView, 'get'>,
+  sinceMs: number,
+): Problem[] {
+  const missing = members.flatMap((m) => (m.reachable || m.raftId === raftId ? [] : (view.get('node', m.nodeId) ?? [])))
+  const disks = missing
+    .filter((node) => !node.description?.disk?.isReadOnly)
+    .flatMap((node) =>
+      diskProblems({ type: 'node', name: nodeName(node), id: node.id }, node.description?.disk ?? null, {
+        hasQuorum: false,
+      }).slice(-1),
+    )
+  const names = disks
+    .map((p) => p.subject.name)
+    .sort()
+    .join(', ')
+  const fullCount = disks.filter((p) => p.kind === 'disk_unwritable').length
+  const state = fullCount === disks.length ? 'full' : 'nearly full'
+  const remedies = [
+    ...(names
+      ? [`free at least ${FLOOR} on ${names}: a manager that a full disk has stopped then starts by itself`]
+      : []),
+    ...(names && fullCount === missing.length
+      ? []
+      : ['start or reconnect the missing managers; if they are lost for good: shoal swarm recover']),
+  ]
+  const { message } = noLeader(members.map((m) => ({ ...m, own: raftId })))
+  const cause = names ? `${message} ${names} last reported a ${state} disk.` : message
+  const lost: Problem = { kind: QUORUM_LOST, subject: SWARM, cause, remedy: remedies.join('. Otherwise ') }
+  return [lost, ...disks].map((problem) => ({ ...problem, sinceMs }))
+}
 
 /** @param failure why this manager's own proposals fail; null if they do not */
 export function commitProblems(raft: RaftNodeStatus, nodes: readonly Node[], failure: string | null): Problem[] {
-  if (!raft.isLeaderDiskFull && failure === null) return []
+  const isFull = raft.isLeaderDiskFull || raft.isQuorumDiskFull
+  if (!isFull && failure === null) return []
   const leaderId = raft.members.find((m) => m.raftId === raft.leader)?.nodeId
   const node = nodes.find((n) => n.id === leaderId)
   const leader = node ? `the leader ${nodeName(node)}` : 'the leader'
-  const effect = 'accepts no changes and replaces no failed tasks'
+  const effect = `accepts no changes${isFull ? ' except stopping, scaling down and removing,' : ''} and replaces no failed tasks`
   const others = raft.members.length > 1 ? 'no other manager with free space can take over' : 'it is the only manager'
-  const details = raft.isLeaderDiskFull
+  const full = nodes.filter((n) => n.managerStatus && n.description?.disk?.isFull).map(nodeName)
+  const where = full.sort().join(' or ') || (raft.isLeaderDiskFull ? leader : 'such a manager')
+  const reason = raft.isLeaderDiskFull
+    ? `the disk of ${leader} is full, and ${others}`
+    : 'the quorum needs a manager whose disk is full'
+  const details = isFull
     ? {
-        cause: `${effect}: the disk of ${leader} is full, and ${others}`,
-        remedy: `free at least ${FREE_BYTES_FLOOR / 2 ** 20} MiB in its data root: see shoal system df, and run shoal system prune there`,
+        cause: `${effect}: ${reason}`,
+        remedy: `free at least ${FLOOR} in the data root of ${where}; shoal status shows what takes the space`,
       }
     : {
         cause: `${effect}: ${leader} has a quorum, but ${failure}`,

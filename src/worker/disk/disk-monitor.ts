@@ -1,13 +1,17 @@
-import type { DiskStatus } from '#proto'
+import type { DiskConsumer, DiskStatus } from '#proto'
 import { usedPercent as percentOf } from '../../common/disk-usage.js'
 import { type Clock, Emitter, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { Executor } from '../contract.js'
-import { nextDiskStatus } from './disk-status.js'
+import { nextDiskStatus, withConsumers } from './disk-status.js'
 import type { FileSystem } from './file-systems.js'
 
 /** How often the disks are read, in ms. It is longer than the interval at which Raft checks its own. */
 const POLL_INTERVAL_MS = 3000
+/** The consumers of a nearly full disk are measured again after this time at the earliest, in ms, if its status is the same. */
+const MEASURE_INTERVAL_MS = 15_000
+/** The pause after a measurement, as a multiple of its duration. It bounds the load. */
+const PAUSE_FACTOR = { changed: 10, unchanged: 200 }
 
 export interface DiskMonitorModules {
   readonly clock: Clock
@@ -15,6 +19,7 @@ export interface DiskMonitorModules {
   readonly read: () => Promise<readonly FileSystem[]>
   /** The usage from which a disk is nearly full, in percent; 0: only a full one is. */
   readonly threshold: () => number
+  readonly findConsumers?: (fs: FileSystem, signal: AbortSignal) => Promise<DiskConsumer[]>
 }
 
 /** Polls the file systems of the data root for the node's description and metrics. */
@@ -25,6 +30,9 @@ export class DiskMonitor {
   #error = ''
   #timer: Timer | null = null
   #polling: Promise<void> | null = null
+  #isMeasuring = false
+  #measured: { readonly status: DiskStatus | null; readonly endMs: number; readonly durationMs: number } | null = null
+  readonly #stopping = new AbortController()
   readonly #changed = new Emitter<void>()
 
   constructor(private readonly modules: DiskMonitorModules) {}
@@ -35,12 +43,14 @@ export class DiskMonitor {
     this.#timer = this.modules.clock.every(POLL_INTERVAL_MS, () => {
       this.#polling ??= this.#poll().finally(() => {
         this.#polling = null
+        if (this.#isMeasurementDue()) void this.#measure()
       })
     })
   }
 
   async stop(): Promise<void> {
     this.#timer?.cancel()
+    this.#stopping.abort()
     await this.#polling
   }
 
@@ -71,13 +81,45 @@ export class DiskMonitor {
     }
     const previous = this.#status
     const status = nextDiskStatus(previous, this.#fileSystems, threshold())
-    // A change counts at its second poll. By then a leader on this node refuses writes, and the report of a full disk
-    // is not the write that fails its log.
+    // A change counts at its second poll. By then a leader on this node has begun to hand over.
     this.#hasPendingChange = status !== previous && previous !== null && !this.#hasPendingChange
     if (status === null || status === previous || this.#hasPendingChange) return
     this.#status = status
     this.#log(previous, status)
     this.#changed.emit()
+  }
+
+  #isMeasurementDue(): boolean {
+    if (!this.#status?.isNearlyFull || this.#isMeasuring || this.#stopping.signal.aborted) return false
+    if (this.#measured === null) return true
+    const { status, endMs, durationMs } = this.#measured
+    const pauseMs =
+      status === this.#status
+        ? Math.max(MEASURE_INTERVAL_MS, PAUSE_FACTOR.unchanged * durationMs)
+        : PAUSE_FACTOR.changed * durationMs
+    return this.modules.clock.monotonic() >= endMs + pauseMs
+  }
+
+  /** Polls go on meanwhile. Never rejects. */
+  async #measure(): Promise<void> {
+    const { findConsumers, clock, logger } = this.modules
+    const { signal } = this.#stopping
+    const before = this.#status
+    const fs = this.#fileSystems.find(({ path }) => path === before?.path)
+    if (!fs || !findConsumers) return
+    const beginMs = clock.monotonic()
+    this.#isMeasuring = true
+    const consumers = await findConsumers(fs, signal).catch((e: unknown) => {
+      if (!signal.aborted) logger.warn('failed to measure what takes the disk space', { error: String(e) })
+      return []
+    })
+    this.#isMeasuring = false
+    if (signal.aborted) return
+    const current = this.#status
+    if (current?.isNearlyFull && current.path === fs.path) this.#status = withConsumers(current, consumers, fs)
+    const endMs = clock.monotonic()
+    this.#measured = { status: current === before ? this.#status : before, endMs, durationMs: endMs - beginMs }
+    if (this.#status !== current) this.#changed.emit()
   }
 
   #log(previous: DiskStatus | null, status: DiskStatus): void {

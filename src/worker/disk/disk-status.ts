@@ -1,5 +1,5 @@
 // What a node reports of its disks, and when. Pure.
-import { DiskStatus } from '#proto'
+import { type DiskConsumer, DiskStatus } from '#proto'
 import { inodesUsedPercent, usedPercent } from '../../common/disk-usage.js'
 import type { FileSystem } from './file-systems.js'
 
@@ -48,7 +48,26 @@ function statusOf(fs: FileSystem, reported: DiskStatus | null, thresholdPercent:
     isNearlyFull: isFull || isAbove,
     isFull,
     isReadOnly: fs.isReadOnly,
+    consumers: isFull || isAbove ? (previous?.consumers ?? []) : [],
   })
+}
+
+/** `reported` itself, unless the consumers differ by enough for a report. */
+export function withConsumers(reported: DiskStatus, consumers: DiskConsumer[], fs: FileSystem): DiskStatus {
+  const step = STEP_PERCENT_NEARLY_FULL / 100
+  const idOf = (c: DiskConsumer): string =>
+    [c.kind, c.volume, c.container, c.isIncomplete, c.reclaimableBytes > 0].join()
+  const isReported = (c: DiskConsumer): boolean =>
+    reported.consumers.some(
+      (r) =>
+        idOf(r) === idOf(c) &&
+        Math.max(Math.abs(r.bytes - c.bytes), Math.abs(r.reclaimableBytes - c.reclaimableBytes)) <=
+          step * fs.usedBytes &&
+        Math.abs(r.inodes - c.inodes) <= step * fs.usedInodes,
+    )
+  return consumers.length === reported.consumers.length && consumers.every(isReported)
+    ? reported
+    : { ...reported, consumers }
 }
 
 const highestPercent = (s: DiskStatus): number => Math.max(s.usedPercent, s.inodesUsedPercent)

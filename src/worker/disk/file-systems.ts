@@ -28,7 +28,7 @@ export async function readFileSystems(dataRoot: string, sharedPaths: readonly st
 }
 
 /** Null if the directory does not exist, as `swarm` outside of a swarm. */
-async function deviceOf(path: string): Promise<number | null> {
+export async function deviceOf(path: string): Promise<number | null> {
   try {
     return (await stat(path)).dev
   } catch (e) {

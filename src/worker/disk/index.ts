@@ -1,2 +1,3 @@
+export { findConsumers } from './disk-consumers.js'
 export { DiskMonitor, withDiskStatus } from './disk-monitor.js'
 export { type FileSystem, readFileSystems } from './file-systems.js'

@@ -1,7 +1,7 @@
 import { Limiter, Mutex } from '../../common/index.js'
 import { type ContainerView, memoryUsed, type StatsSample, type StatsScope } from '../../engine/index.js'
+import { SERVICE_LABEL } from '../task-label.js'
 
-const SERVICE_LABEL = 'com.docker.swarm.service.name'
 /** How many containers are sampled at a time. */
 const CONCURRENCY = 8
 

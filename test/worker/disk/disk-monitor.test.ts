@@ -1,8 +1,9 @@
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'ava'
-import type { DiskStatus } from '#proto'
+import { DiskConsumer, type DiskStatus } from '#proto'
 import { nullLogger } from '../../../src/common/index.js'
+import { directorySizes } from '../../../src/worker/disk/directory-sizes.js'
 import { nextDiskStatus } from '../../../src/worker/disk/disk-status.js'
 import { DiskMonitor, type FileSystem, readFileSystems } from '../../../src/worker/disk/index.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
@@ -65,4 +66,45 @@ test('each file system of the data root is read once', async (t) => {
   t.is(found.length, 1)
   t.like(found, [{ path: root, isReadOnly: false, isShared: false }])
   t.like(await readFileSystems(root, [join(root, 'absent'), root]), [{ isShared: true }])
+})
+
+test('consumers are measured only on a nearly full disk, rarely if that is slow, and reported if they change', async (t) => {
+  const clock = new FakeClock()
+  let [percent, runs, reports] = [50, 0, 0]
+  const findConsumers = async (): Promise<DiskConsumer[]> => {
+    await clock.sleep(1000)
+    return [DiskConsumer.create({ volume: 'db', bytes: GIB + ++runs })]
+  }
+  const monitor = new DiskMonitor({
+    clock,
+    logger: nullLogger,
+    read: async () => [disk(percent)],
+    threshold: () => 85,
+    findConsumers,
+  })
+  await monitor.start()
+  monitor.onChange(() => reports++)
+  await clock.advance(30_000)
+  t.is(runs, 0)
+  percent = 90
+  await clock.advance(300_000)
+  t.deepEqual([runs, reports, monitor.status!.consumers.length], [2, 2, 1])
+  percent = 50
+  await clock.advance(9000)
+  t.deepEqual(monitor.status!.consumers, [])
+  await monitor.stop()
+})
+
+test('a directory that takes too long to measure is skipped, at most three times', async (t) => {
+  const du = async (paths: readonly string[]): Promise<string> =>
+    paths
+      .slice(
+        0,
+        paths.findIndex((path) => path.startsWith('/slow')),
+      )
+      .map((path) => `7\t${path}\0`)
+      .join('')
+  const paths = ['/a', '/slow1', '/slow2', '/b', '/slow3', '/c', '/slow4']
+  const sizes = await directorySizes(paths, { unit: 'bytes', signal: new AbortController().signal }, du)
+  t.deepEqual(Object.fromEntries(sizes), { '/a': 7, '/b': 7 })
 })
