@@ -133,7 +133,7 @@ export class PreallocatedJournal {
 }
 
 /** Makes btrfs overwrite an empty file's future content in place. If that fails, overwriting needs free space there. */
-export async function disableCopyOnWrite(path: string): Promise<void> {
+async function disableCopyOnWrite(path: string): Promise<void> {
   if ((await statfs(path)).type === BTRFS_SUPER_MAGIC)
     await new Promise((resolve) => execFile('chattr', ['+C', path], resolve))
 }

@@ -4,7 +4,6 @@ import { dirname } from 'node:path'
 import { promisify } from 'node:util'
 import { makeDurableDirectory, replaceFile } from '../../common/durable-file.js'
 import { syncDirectory } from '../../common/index.js'
-import { disableCopyOnWrite } from '../../common/preallocated-journal.js'
 import type { Disk, FileSink, FileSource } from './disk.js'
 import { LevelStore } from './level-store.js'
 
@@ -71,7 +70,6 @@ export function nodeDisk(): Disk {
     openFile: async (path) => new NodeFileSource(await open(path, 'r')),
     async openInPlace(path) {
       const fd = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600)
-      await disableCopyOnWrite(path)
       return {
         // Writing a few bytes to the page cache is quicker than a trip to the thread pool.
         write: (bytes) => {
