@@ -12,6 +12,7 @@ import { versionNeededFor } from '../../common/features.js'
 import { compareVersions } from '../../compose/index.js'
 import { type Api, ApiError } from '../api.js'
 import { stackPath } from './history.js'
+import { checkPermissions } from './permissions.js'
 
 /** The two refusals of `requireManagers`. An error of the API has only a status and a message. */
 const OLDER_MANAGERS = /on all managers: upgrade or demote|would prevent a rollback of the upgrade/
@@ -34,18 +35,35 @@ export async function listDeployments(api: Reader, stack: string): Promise<Deplo
   }
 }
 
+/** Whether this command can hand a deploy to the leader. A proxy may pass only the routes that the command needs to run it itself. */
+export async function canSubmitDeployment(api: Api, stack: string, warn: (text: string) => void): Promise<boolean> {
+  try {
+    return (await listDeployments(api, stack)) !== null
+  } catch (e) {
+    if (!isRefusal(e)) throw e
+    // If the user lacks a role or the stack, this says which.
+    await checkPermissions(api, stack, { Services: [] })
+    warn(
+      `${stackPath(stack)}/deployments is refused (${e.message}), so the deploy runs in this command and ends with it. To let the leader run it, allow that path in your proxy or authorization plugin`,
+    )
+    return false
+  }
+}
+
+const isRefusal = (e: unknown): e is ApiError => e instanceof ApiError && (e.status === 403 || e.status === 404)
+
 export async function capabilitiesOf(api: Reader, stack: string): Promise<CapabilitiesJson> {
   try {
     return await api.get<CapabilitiesJson>(`${stackPath(stack)}/capabilities`)
   } catch (e) {
-    if (await lacksRoute(api, e, '0.4.0')) return { LargeDeployments: false, CancelByID: false }
+    if (isRefusal(e)) return { LargeDeployments: false, CancelByID: false }
     throw e
   }
 }
 
 /** A proxy or an authorization plugin may answer for an unknown route, so the daemon's version decides then. */
 async function lacksRoute(api: Reader, e: unknown, since: string): Promise<boolean> {
-  if (!(e instanceof ApiError) || (e.status !== 403 && e.status !== 404)) return false
+  if (!isRefusal(e)) return false
   if (isUnknownRoute(e)) return true
   const { Components } = await api.get<{ Components?: { Name: string; Version: string }[] }>('/version').catch(() => {
     throw e

@@ -10,14 +10,14 @@ import {
   serviceText,
   withDeployedVolumes,
 } from '../../compose/stack/index.js'
-import { type Api, ApiError } from '../api.js'
+import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
 import { buildMissingImages } from './build.js'
 import { cancelDeployment, cancelOnInterrupt, requireCancelById } from './cancel.js'
-import { listDeployments, sizeWarning } from './capabilities.js'
+import { canSubmitDeployment, sizeWarning } from './capabilities.js'
 import { dryRunDeployment, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
 import { deployFromClient } from './fallback/deploy.js'
 import { ImageResolver, type Resolve } from './images.js'
@@ -50,12 +50,7 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
   const api = await context.api()
   const existing = await fetchExisting(api, declared.name)
   const p = withDeployedVolumes(declared, existing.services, context.warn)
-  const hasDeployments =
-    (await listDeployments(api, p.name).catch(async (e: unknown) => {
-      // That refusal names the role or stack that the user lacks.
-      if (e instanceof ApiError && e.status === 403) await checkPermissions(api, p.name, { Services: [] })
-      throw e
-    })) !== null
+  const hasDeployments = await canSubmitDeployment(api, p.name, context.warn)
   // Without deployments, the deploy ends with the command anyway.
   if (f.cancelOnInterrupt && hasDeployments) await requireCancelById(api, p.name)
   const used = new Set(

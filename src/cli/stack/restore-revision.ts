@@ -13,7 +13,7 @@ import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
 import { cancelDeployment } from './cancel.js'
-import { type DeploymentBody, listDeployments, sizeWarning } from './capabilities.js'
+import { canSubmitDeployment, type DeploymentBody, sizeWarning } from './capabilities.js'
 import { dryRunDeployment, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
 import { rollBackFromClient } from './fallback/deploy.js'
 import { fetchRevisions, type Revision, stackPath } from './history.js'
@@ -46,7 +46,7 @@ export async function restoreRevision(
   const revision = chooseRevision(stack, revisions, number)
   if (number === undefined && revision !== revisions.at(-2))
     context.warn(`returning to revision ${revision.Revision}, the last that worked: see shoal stack history ${stack}`)
-  const hasDeployments = (await listDeployments(api, stack)) !== null
+  const hasDeployments = await canSubmitDeployment(api, stack, context.warn)
   const services = await api.get<Service[]>('/services', { filters: stackFilter(stack) })
   const plan = planRollback(services, revision.Services)
   await checkPermissions(api, stack, { Services: changedSpecs(plan.services) })
@@ -68,8 +68,8 @@ export async function restoreRevision(
   }
 
   for (const name of plan.skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
-  if (isEmpty) return cancelDeployment(api, stack)
-  if (tooLarge) await cancelDeployment(api, stack)
+  if (hasDeployments && (isEmpty || tooLarge)) await cancelDeployment(api, stack)
+  if (isEmpty) return
   if (!isRunByLeader)
     return rollBackFromClient({ api, progress, flags: f, warn: context.warn }, { stack, plan, revision, services })
   const id = await startDeployment(api, stack, request, context.warn)

@@ -34,7 +34,7 @@ function classOf({ action, kind, object }: Change, before: Pick<ReadView, 'get'>
   // A user's request is carried out only after its audit entry is stored. Other clients, such as @local, do not wait.
   if (kind === 'auditEvent')
     return action === 'create' && !(object as AuditEvent).user.startsWith('@') ? 'essential' : 'status'
-  if (kind === 'alertState' || kind === 'stackRevision') return 'status'
+  if (kind === 'alertState' || kind === 'stackRevision' || kind === 'revisionSpec') return 'status'
   if (action === 'remove') return 'essential'
   const old = before.get(kind, object.id)
   if (action === 'create' || old === null) return 'growth'

@@ -3,7 +3,7 @@ import test from 'ava'
 import { Node, NodeDescription, NodeRole } from '#proto'
 import type { Api } from '../../../src/cli/api.js'
 import { requireCancelById } from '../../../src/cli/stack/cancel.js'
-import { listDeployments, sizeWarning } from '../../../src/cli/stack/capabilities.js'
+import { canSubmitDeployment, listDeployments, sizeWarning } from '../../../src/cli/stack/capabilities.js'
 import { OwnChanges } from '../../../src/cli/stack/fallback/own-changes.js'
 import { undo } from '../../../src/cli/stack/fallback/rollback.js'
 import { ApiError } from '../../../src/common/engine-client.js'
@@ -35,6 +35,20 @@ test('only dockerd and older managers have no deployments', async (t) => {
   t.is(await listDeployments(daemon(new ApiError('no', 403), 'shoald', '0.2.0'), 's'), null)
   for (const status of [403, 404, 409])
     await t.throwsAsync(listDeployments(daemon(new ApiError('no', status)), 's'), { message: 'no' })
+})
+
+test('behind a proxy that refuses deployments, the command warns and runs the deploy, if the user may deploy', async (t) => {
+  const refusal = new ApiError('no', 403)
+  const warnings: string[] = []
+  const submits = (post: () => Promise<void>) =>
+    canSubmitDeployment(Object.assign(daemon(refusal), { post }), 's', (text) => warnings.push(text))
+  await t.throwsAsync(
+    submits(() => Promise.reject(refusal)),
+    { message: 'no\nNothing was changed.' },
+  )
+  t.deepEqual(warnings, [])
+  t.false(await submits(async () => {}))
+  t.regex(warnings.join(), /runs in this command/)
 })
 
 test('managers of 0.3.0 neither get a large deploy nor cancel by ID', async (t) => {
