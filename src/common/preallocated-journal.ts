@@ -1,16 +1,15 @@
-import { execFile } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { open, readFile, rename, rm, statfs, writeFile } from 'node:fs/promises'
+import { open, readFile } from 'node:fs/promises'
 import { dirname } from 'node:path'
 import { crc32c } from './crc32c.js'
 import { syncDirectory } from './durable-file.js'
 import { unavailable } from './errors.js'
+import { createOverwritable } from './overwritable-file.js'
 
 const SECTOR_BYTES = 512
 const SALT_BYTES = 8
 /** The salt, the checksum and the length. */
 const HEADER_BYTES = SALT_BYTES + 8
-const BTRFS_SUPER_MAGIC = 0x9123683e
 
 const paddedLength = (record: Uint8Array): number =>
   Math.ceil((HEADER_BYTES + record.length) / SECTOR_BYTES) * SECTOR_BYTES
@@ -72,17 +71,8 @@ export class PreallocatedJournal {
   /** Creates the file, unless it exists. It is synced with its first record. */
   async allocate(sizeBytes: number): Promise<void> {
     if (this.isAllocated) return
-    const temporary = `${this.path}.tmp`
     const salt = randomBytes(SALT_BYTES)
-    try {
-      await writeFile(temporary, '', { mode: 0o600 })
-      await disableCopyOnWrite(temporary)
-      await writeFile(temporary, Buffer.concat([salt], sizeBytes), { flag: 'r+' })
-      await rename(temporary, this.path)
-    } catch (caught) {
-      await rm(temporary, { force: true })
-      throw caught
-    }
+    await createOverwritable(this.path, Buffer.concat([salt], sizeBytes))
     this.#salt = salt
     this.#sizeBytes = sizeBytes
   }
@@ -130,10 +120,4 @@ export class PreallocatedJournal {
       await file.close()
     }
   }
-}
-
-/** Makes btrfs overwrite an empty file's future content in place. If that fails, overwriting needs free space there. */
-async function disableCopyOnWrite(path: string): Promise<void> {
-  if ((await statfs(path)).type === BTRFS_SUPER_MAGIC)
-    await new Promise((resolve) => execFile('chattr', ['+C', path], resolve))
 }

@@ -12,19 +12,34 @@ export interface SmallDisk {
   readonly free: () => void
 }
 
-/** A tmpfs for the time of a test. */
-export function smallDisk(t: ExecutionContext, mebibytes: number): SmallDisk {
+/** A file system for the time of a test. */
+export function smallDisk(t: ExecutionContext, mebibytes: number, type: 'tmpfs' | 'btrfs' = 'tmpfs'): SmallDisk {
   requireRoot()
   const dir = mkdtempSync(join(tmpdir(), 'shoal-small-disk-'))
-  execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'disk', dir])
+  if (type === 'btrfs') {
+    const image = `${dir}.img`
+    execFileSync('truncate', ['--size', `${mebibytes}M`, image])
+    execFileSync('mkfs.btrfs', ['--quiet', image])
+    execFileSync('mount', ['-o', 'loop', image, dir])
+    rmSync(image)
+  } else execFileSync('mount', ['-t', 'tmpfs', '-o', `size=${mebibytes}m`, 'disk', dir])
   t.teardown(() => {
     execFileSync('umount', ['--lazy', dir])
     rmdirSync(dir)
   })
   const filler = join(dir, 'filler')
+  const sync = (): unknown => execFileSync('sync', ['--file-system', dir])
   return {
     dir,
-    fill: () => void spawnSync('dd', ['if=/dev/zero', `of=${filler}`, 'bs=1M', 'oflag=append', 'conv=notrunc']),
-    free: () => rmSync(filler),
+    fill() {
+      for (const size of ['1M', '4k']) {
+        spawnSync('dd', ['if=/dev/zero', `of=${filler}`, `bs=${size}`, 'oflag=append', 'conv=notrunc'])
+        sync()
+      }
+    },
+    free() {
+      rmSync(filler)
+      sync()
+    },
   }
 }

@@ -46,6 +46,8 @@ export interface InPlaceFile {
   /** Writes without fsync: the content survives a crash of the process, but perhaps not of the host. */
   write(bytes: Uint8Array): void
   sync?(): Promise<void>
+  /** Prepares for writes on a full disk, and removes the padding that those have left. `content` is that of the last write. */
+  restoreReserve?(content: Uint8Array): Promise<void>
   close(): void
 }
 
@@ -68,3 +70,6 @@ export interface Disk {
   remove(path: string): Promise<void>
   freeBytes(path: string): Promise<number>
 }
+
+/** While the disk is full, a file that is written in place may be padded with zeros to this length. It is a whole block on any btrfs. */
+export const PADDED_BYTES = 64 * 1024

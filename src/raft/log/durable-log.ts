@@ -565,7 +565,12 @@ export class DurableLog implements StorageReader {
 
   /** Allocates or empties the reserve, if the disk has space for that. */
   async restoreReserve(): Promise<void> {
-    if (this.epoch.store.restoreReserve) await this.#exclusive(async () => this.epoch.store.restoreReserve?.())
+    if (!this.epoch.store.restoreReserve) return
+    await this.#exclusive(async () => {
+      const { store, witness, sealer } = this.epoch
+      await store.restoreReserve?.()
+      await witness.restoreReserve?.(encodeWitness(sealer, this.head))
+    })
   }
 
   freeBytes(): Promise<number> {

@@ -1,10 +1,9 @@
-import { closeSync, constants, fdatasync, openSync, writeSync } from 'node:fs'
 import { type FileHandle, open, readdir, readFile, rename, rm, statfs } from 'node:fs/promises'
 import { dirname } from 'node:path'
-import { promisify } from 'node:util'
 import { makeDurableDirectory, replaceFile } from '../../common/durable-file.js'
 import { syncDirectory } from '../../common/index.js'
 import type { Disk, FileSink, FileSource } from './disk.js'
+import { NodeInPlaceFile } from './in-place-file.js'
 import { LevelStore } from './level-store.js'
 
 /** A disk with fewer free inodes than this has no usable space. */
@@ -68,17 +67,7 @@ export function nodeDisk(): Disk {
     replaceFile,
     createFile: async (path) => new NodeFileSink(path, await open(`${path}.tmp`, 'w', 0o600)),
     openFile: async (path) => new NodeFileSource(await open(path, 'r')),
-    async openInPlace(path) {
-      const fd = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600)
-      return {
-        // Writing a few bytes to the page cache is quicker than a trip to the thread pool.
-        write: (bytes) => {
-          writeSync(fd, bytes, 0, bytes.length, 0)
-        },
-        sync: () => promisify(fdatasync)(fd),
-        close: () => closeSync(fd),
-      }
-    },
+    openInPlace: async (path) => new NodeInPlaceFile(path),
     list: (path) =>
       readdir(path).then(
         (names) => names.sort(),

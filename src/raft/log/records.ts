@@ -1,6 +1,7 @@
 import type { RaftMember } from '#proto'
 import type { ConfState, Entry, EntryType, HardState, RaftId } from '../core/index.js'
 import { damaged } from './damage.js'
+import { PADDED_BYTES } from './disk.js'
 import { getUint, putUint, type RecordHead, type Sealer, TAG_BYTES } from './seal.js'
 import { Tail } from './tail.js'
 
@@ -181,7 +182,7 @@ export function readWitness(
   bytes: Uint8Array | null,
 ): { sequence: number; tag: Buffer } | null {
   if (bytes === null || bytes.every((x) => x === 0)) return null
-  const b = Buffer.from(bytes)
+  const b = Buffer.from(bytes.length === PADDED_BYTES ? bytes.subarray(0, 8 + 2 * TAG_BYTES) : bytes)
   if (b.length !== 8 + 2 * TAG_BYTES || !s.mac(b.subarray(0, 8 + TAG_BYTES)).equals(b.subarray(8 + TAG_BYTES)))
     throw damaged(file, 'the witness', 'does not match its authentication tag')
   return { sequence: getUint(b, 0), tag: b.subarray(8, 8 + TAG_BYTES) }

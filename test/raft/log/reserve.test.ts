@@ -2,12 +2,15 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import type { DurableLog } from '../../../src/raft/log/index.js'
+import { requireBtrfs } from '../../support/btrfs.js'
 import { type SmallDisk, smallDisk } from '../../support/small-disk.js'
 import { content, entry, FRESH, hard, open, range } from './fixture.js'
 
 /** A log whose last batches are in the reserve. They replace entries that LevelDB has, and change the vote. */
-async function fullLog(t: ExecutionContext): Promise<SmallDisk & { log: DurableLog; reserve: string }> {
-  const disk = smallDisk(t, 80)
+async function fullLog(
+  t: ExecutionContext,
+  disk = smallDisk(t, 80),
+): Promise<SmallDisk & { log: DurableLog; reserve: string }> {
   const log = await open(disk.dir, FRESH)
   await log.restoreReserve()
   await log.append(range(1, 9), hard(1, 3))
@@ -68,3 +71,26 @@ test.serial('a log does not open if batches of its reserve are damaged or missin
   rmSync(reserve)
   await t.throwsAsync(open(dir), { code: 'damaged', message: /is missing/ })
 })
+
+test.serial(
+  'on btrfs, the log continues each time that the disk is full, and its witness is as 0.3.0 reads it in between',
+  async (t) => {
+    requireBtrfs()
+    const { dir, fill, free, log } = await fullLog(t, smallDisk(t, 256, 'btrfs'))
+    await log.close()
+    const second = await open(dir)
+    t.deepEqual(content(second), content(log))
+    await second.append(range(7, 8, 2), null)
+    free()
+    await second.restoreReserve()
+    t.is(second.reserveUsedPercent, 0)
+    t.is(readFileSync(join(dir, 'e1/witness')).length, 40)
+    fill()
+    await second.append([entry(9, 3, 'x'.repeat(500_000))], hard(3, 9))
+    await second.close()
+    free()
+    const third = await open(dir)
+    t.deepEqual(content(third), content(second))
+    await third.close()
+  },
+)
