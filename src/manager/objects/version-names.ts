@@ -18,14 +18,16 @@ export const FILE_NUMBERS = 'file-numbers'
 /** For a name in a request. Null if it names no version. @throws invalid `ambiguous` */
 export function resolveVersion(view: ReadView, kind: PayloadKind, reference: string): Payload | null {
   const found = candidates(view, kind, reference)
-  if (found.length < 2) return found[0] ?? null
+  const { name, number } = splitVersion(reference)
+  const isUndone =
+    found.length === 1 && !reference.includes('@') && isWithdrawn(versionsOf(view, kind, name), found[0]!)
+  if (found.length < 2 && !isUndone) return found[0] ?? null
   const mounted = view
     .list('service')
     .flatMap(({ spec }) => payloadReferences(spec!, kind))
     .filter(({ name }) => name === reference)
   const inUse = found.find((version) => mounted.some(({ id }) => id === version.id))
-  if (inUse) return inUse
-  const { name, number } = splitVersion(reference)
+  if (inUse || isUndone) return inUse ?? null
   const [byNumber, byFile] = found.map((version) => `${name}@${versionNumber(version)}`)
   throw invalid(
     'ambiguous',

@@ -105,7 +105,8 @@ export function cancelDeployment(tx: Transaction, { stack, id, caller }: CancelD
       'deployment',
       Deployment.create({ id, stack, state, author: caller?.user ?? '', error: causeText('a request', caller) }),
     )
-  else if (isDeploying(known)) interrupt(tx, stack, state, 'a request', caller)
+  // It stays the stack's last change, so that `stack wait` does not report a release that was never completed.
+  else if (isDeploying(known)) endDeployment(tx, { ...known, state, error: causeText('a request', caller) })
 }
 
 /**

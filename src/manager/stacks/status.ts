@@ -1,6 +1,6 @@
 import { Deployment, DeploymentState, type DeploymentStep, StepState } from '#proto'
 import { notFound, type Steps } from '../../common/index.js'
-import { unrecoveredLoop } from '../objects/index.js'
+import { isJob, unrecoveredLoop } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Conditions, conditionsOf, judged, observedStep } from './convergence.js'
 import { currentDeployment, errorOfSteps, isApplied, servicesOf, stepsOf } from './steps.js'
@@ -26,7 +26,10 @@ export function* deploymentStatus(view: ReadView, stack: string, id: string, now
     const conditions = yield* withCrashLoops(view, found, nowMs)
     const rejudged = steps.map((step) => {
       const condition = conditions.get(step.name)
-      const isInDoubt = condition?.reason === 'crash_loop' || condition?.reason === 'monitoring'
+      const isInDoubt =
+        condition?.reason === 'crash_loop' ||
+        condition?.reason === 'monitoring' ||
+        (condition?.reason === 'task_failed' && !isJob(view.byName('service', step.name)!))
       return isInDoubt ? judged({ ...step, state: StepState.STEP_APPLIED }, condition) : step
     })
     return { deployment: { ...deployment, ...resultOf(rejudged) }, steps: rejudged, conditions }

@@ -150,6 +150,7 @@ test('NAME.vN is never a value that was rolled back in place of that content of 
   for (const text of ['one', 'two']) await put(text)
   await update('shop_page.v2', 'withdrawn')
   await rollBack('shop_page.v2')
+  await t.throwsAsync(textOf('shop_page.v3'), { message: /not found/ })
   await put('three')
   t.deepEqual(await Promise.all(['.v2', '.v3', '.v4', '@3'].map((n) => textOf(`shop_page${n}`))), [
     'two',

@@ -43,6 +43,8 @@ test.serial('a cancel ends only its own deployment, whenever it arrives', (t) =>
     await sim.clock.sleep(5000)
     await cancel(sim, 'waiting')
     t.deepEqual(await settled(sim, 'waiting'), ['cancelled', 'app:waiting', 'app:newer'])
+    const { deployment } = await sim.call(({ features }) => features.stacks.deployment('shop', 'current'))
+    t.is(DEPLOYMENT_STATES[deployment.state], 'cancelled', 'stack wait fails')
 
     await Promise.all([deploy(sim, 'concurrent'), cancel(sim, 'concurrent')])
     const [state, , web] = await settled(sim, 'concurrent')

@@ -1,5 +1,12 @@
 import test from 'ava'
-import { DeploymentState, UpdateConfig, UpdateFailureAction, UpdateState } from '#proto'
+import {
+  DeploymentState,
+  RestartCondition,
+  RestartPolicy,
+  UpdateConfig,
+  UpdateFailureAction,
+  UpdateState,
+} from '#proto'
 import { deployStack, serviceSpec, updateService } from './commands.js'
 import { simulate } from './run.js'
 
@@ -22,3 +29,16 @@ for (const replicas of [2, 3])
       t.regex(error, /^service shop_web: rolled back: .*unhealthy/)
     }),
   )
+
+test.serial('stack wait fails for a service whose task has failed after the deploy, and is not restarted', (t) =>
+  simulate({ hosts: ['m1'] }, async (sim) => {
+    const state = async () =>
+      (await sim.call(({ features }) => features.stacks.deployment('shop', 'current'))).deployment.state
+    const restart = RestartPolicy.create({ condition: RestartCondition.RESTART_NONE })
+    sim.images.set('app:late', { runMs: 30_000, exitCode: 1 })
+    await deployStack(sim, 'shop', [serviceSpec('shop_web', { image: 'app:late', task: { restart } })])
+    t.is(await state(), DeploymentState.DEPLOYMENT_SUCCEEDED)
+    await sim.clock.sleep(40_000)
+    t.is(await state(), DeploymentState.DEPLOYMENT_FAILED)
+  }),
+)
