@@ -39,3 +39,5 @@ export const groupLabels = (labels: Labels): Record<string, string> =>
 /** Those that a member keeps for itself. */
 export const memberLabels = (labels: Labels): Record<string, string> =>
   Object.fromEntries(Object.entries(labels).filter(([key]) => !isSharedLabel(key)))
+
+export const isGroupName = (name: string): boolean => name.endsWith(SUFFIX)

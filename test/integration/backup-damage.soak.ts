@@ -134,7 +134,7 @@ const repairedByBackup = (damage: (volume: TestVolume) => void) => async (name: 
   const volume = await new TestVolume(name).create()
   damage(volume)
   assert.match(await volume.backUp('d'), /has been repaired/)
-  assert.equal(await volume.statuses(), 'ok ok')
+  assert.equal(await volume.statuses(), 'ok ok ok')
 }
 
 const foundBy = (command: string, damage: (file: string) => void) => async (name: string) => {
@@ -144,7 +144,7 @@ const foundBy = (command: string, damage: (file: string) => void) => async (name
   assert.match(await until('the damage is a problem', 30, damageProblems), /others may be affected/)
   assert.equal(await run(`backup ls --format {{.Status}} ${name}`), 'unchecked\ndamaged')
   assert.match(await run(`backup repair ${name}`), /Repaired on main/)
-  assert.equal(await volume.statuses(), 'ok ok')
+  assert.equal(await volume.statuses(), 'ok ok ok')
   await run(`backup cp ${name}:b ${dir}/b`)
   assert.deepEqual(readFileSync(join(dir, 'b')), readFileSync(join(volume.path, 'b')))
 }

@@ -20,7 +20,7 @@ export async function runRepair(
     const result = await call({ id, repository, repair: run.repair })
     if (!result.isMissing || !(isExpected || damageAt(store.view(), url))) return result
     await store.update((tx) => recordFinding(tx, { url, damage: null, hasReadData: true }, clock.now()))
-    return { ...result, isMissing: false, dataWarnings: [`${url} has disappeared, with all its backups`] }
+    return { ...result, isMissing: false, dataWarnings: [`all backups at ${url} have disappeared`] }
   }
   const volume = volumeOfJob(jobId)
   const own = volume === null ? stateRepository(access, '') : volumeRepository(access, volume)

@@ -41,6 +41,7 @@ import {
   isMadeUpTo,
   jobOf,
   mayHaveStaleLocks,
+  needsNewBackup,
   type Outcome,
   updateRun,
   volumeOfJob,
@@ -133,9 +134,12 @@ export class RunExecutor {
     const catalog = new VolumeCatalog(view)
     const { mode, keep, command, suspendMaxMs, maxShrinkPercent } = catalog.policy(volume, clock.now())
     const hasHome = findVolume(view, volume) !== null
-    const verifiedId = verifiedBackupId(view.get('backupJob', this.jobId))
+    const job = view.get('backupJob', this.jobId)
+    const verifiedId = verifiedBackupId(job)
+    // A repair must not cost the backup that it has repaired.
+    const followsRepair = job?.runs.slice(-2, -1).some(needsNewBackup)
     const retention = BackupRetention.create({
-      keep: { ...keep },
+      keep: followsRepair ? {} : { ...keep },
       isManual: !due,
       nodeId,
       hasHome,

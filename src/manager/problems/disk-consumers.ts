@@ -2,6 +2,7 @@
 import { type DiskConsumer, type DiskStatus, DiskConsumerKind as Kind } from '#proto'
 import { printable } from '../../common/printable.js'
 import { humanSize } from '../../common/size.js'
+import { isGroupName } from '../../common/volume-group.js'
 
 /** No node reports more. */
 const CONSUMERS_MAX = 8
@@ -31,7 +32,7 @@ function subjectOf({ kind, volume, container, service }: DiskConsumer): string {
   switch (kind) {
     case Kind.CONSUMER_VOLUME:
     case Kind.CONSUMER_SIZED_VOLUME:
-      return container ? `volume ${volume} of ${owner}` : `volume ${volume}`
+      return container && !isGroupName(volume) ? `volume ${volume} of ${owner}` : `volume ${volume}`
     case Kind.CONSUMER_VOLUME_COPY:
       return `a standby or incoming copy of volume ${volume}`
     case Kind.CONSUMER_RETIRED_COPIES:
@@ -51,7 +52,7 @@ function subjectOf({ kind, volume, container, service }: DiskConsumer): string {
   }
 }
 
-/** Prunes come first, since they lose no data. */
+/** Prunes come first, since they lose no current data. */
 export function spaceRemedy(nodeName: string, disk: DiskStatus, hasQuorum: boolean): string {
   if (disk.consumers.length === 0) return `free space there: on ${nodeName}, see shoal system df --verbose`
   const remedies = consumersOf(disk)
@@ -77,9 +78,15 @@ function remedyOf(
   const removeVolume = `with its data: ${container ? `${removeUser}, then ` : ''}shoal volume rm ${volume}`
   const prune = (noun: string): string | null =>
     reclaimableBytes > 0 ? `free ${humanSize(reclaimableBytes, 3)} with shoal ${noun} prune --all` : null
+  const stop = service ? ` (shoal service stop ${service} ends its writes)` : ''
+  // Its members have services of their own, and are removed one by one.
+  if (isGroupName(volume))
+    return kind === Kind.CONSUMER_VOLUME
+      ? `delete files in the members of ${volume}, which shoal volume ls --cluster lists`
+      : null
   switch (kind) {
     case Kind.CONSUMER_VOLUME:
-      return `delete files in volume ${volume}, or remove it ${removeVolume}`
+      return `delete files in volume ${volume}${stop}, or remove it ${removeVolume}`
     case Kind.CONSUMER_SIZED_VOLUME:
       return `remove volume ${volume} ${removeVolume}`
     case Kind.CONSUMER_RETIRED_COPIES:

@@ -16,6 +16,7 @@ export async function checkedBackup(ctx: CommitContext, save: Save): Promise<Bac
   const { integrity } = repository
   const wasDamaged = integrity.damage !== null
   let shrinkage: BackupResult['shrinkage'] = null
+  let firstAttempt: BackupSnapshot | null = null
   for (const isFirst of [true, false]) {
     const latest = await repository.prepare()
     await repairIfReported(ctx)
@@ -26,12 +27,26 @@ export async function checkedBackup(ctx: CommitContext, save: Save): Promise<Bac
     if (!backup) continue
     const checkError = await checkRepository(ctx)
     if (integrity.discardedIds.has(shortSnapshotId(backup.saved.id))) continue
-    const result = await commitBackup(ctx, backup, checkError)
+    // A backup that has just become complete again may be the one that the operator wants to restore.
+    const isRepair = wasDamaged || integrity.foundCause !== ''
+    const retention = isRepair ? { ...backup.retention, keep: {} } : backup.retention
+    const result = await commitBackup(ctx, { ...backup, retention }, checkError)
     shrinkage ??= result.shrinkage
     // The retention reads data, and may have found damage that the check could not.
     await repairIfReported(ctx)
-    if (isDamaged(integrity.damage, result.snapshots[0]!)) continue
-    return { ...result, shrinkage, dataWarnings: [...result.dataWarnings, ...(wasDamaged ? [] : repairWarnings(ctx))] }
+    if (isDamaged(integrity.damage, result.snapshots[0]!)) {
+      firstAttempt = result.snapshots[0]!
+      continue
+    }
+    // The retention would count this run twice.
+    const isDuplicate = firstAttempt && !result.warning && !result.shrinkage
+    const warning = isDuplicate ? await repository.forget([firstAttempt!.id]) : result.warning
+    return {
+      ...result,
+      warning,
+      shrinkage,
+      dataWarnings: [...result.dataWarnings, ...(wasDamaged ? [] : repairWarnings(ctx))],
+    }
   }
   throw conflict(
     'notRepaired',

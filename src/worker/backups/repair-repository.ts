@@ -10,8 +10,11 @@ export async function repairRepository(
 ): Promise<BackupResult> {
   const { integrity } = repository
   onProgress(readsData ? 'Reading all data' : 'Checking the repository')
-  if ((await repository.list()) === null) return BackupResult.create({ isMissing: true })
+  const backups = await repository.list()
+  if (backups === null) return BackupResult.create({ isMissing: true })
   await integrity.checkAndRepair({ readsData })
+  // Deleted snapshot files leave a repository that restic finds in order.
+  if (readsData && backups.length === 0 && !integrity.damage) return BackupResult.create({ isMissing: true })
   const dataWarnings = readsData && integrity.foundCause ? [`found damage: ${integrity.foundCause}`] : []
   if (!removesDamaged || !integrity.damage) return BackupResult.create({ dataWarnings })
 

@@ -20,12 +20,13 @@ const NO_REPOSITORY =
   /config.*(no such file or directory|specified (key|bucket) does not exist)|repository does not exist/i
 const UNREACHABLE = /dial tcp|no such host|connection re(fused|set)|i\/o timeout|x509:|tls:|HTTP response to HTTPS/i
 const CORRUPTED = /ciphertext verification failed|invalid data returned|hash does not match/
-const NOT_INDEXED = /not found in (repository|index)|blob \S+ not found/
+const NOT_INDEXED = /not found in (repository|index)|blob \S+ not found|Unknown blob [0-9a-f]/
 const INDEX_DISAGREES =
   /packs from index missing in repo|pack size does not match|index is not complete|Data seems to be missing/
 /** The file is missing or too short. */
 const FILE_DAMAGED =
   /Load\(<((?:data|index)\/\w+).*(no such file or directory|specified key does not exist|ReadFull: EOF|too short|range is not satisfiable)/i
+const STACK_FRAME = /^\s*(\S+\.(go|s):\d+|(github\.com\/|golang\.org\/|main\.|runtime\.)\S+)$/
 const FILE_ERROR = /^ignoring error for /
 /** The status of a `backup` without some files, and since restic 0.19 of a `forget` that left some snapshots. */
 const STATUS_INCOMPLETE = 3
@@ -76,7 +77,9 @@ export function resticError({ command, status, stderr, url, cacheDir }: ResticFa
   if (denied)
     return forbidden('targetDenied', `access to ${url} is denied: ${detail(denied)}; check credentials and permissions`)
   // A restore goes on after an error, and its last line has only their number.
-  const last = find(FILE_ERROR) ?? find(/^Fatal: /) ?? lines.findLast(isRetry) ?? lines.at(-1)
+  // restic 0.14 prints some errors with a stack trace.
+  const beforeTrace = lines.findLast((line) => !STACK_FRAME.test(line))
+  const last = find(FILE_ERROR) ?? find(/^(Fatal|panic): /) ?? lines.findLast(isRetry) ?? beforeTrace ?? lines.at(-1)
   return internal('resticFailed', `restic ${command} failed on ${url}: ${detail(last ?? `status ${status}`)}`)
 }
 

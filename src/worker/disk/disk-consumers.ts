@@ -56,7 +56,12 @@ export async function findConsumers(
     if (own.length === 0) continue
     const isIncomplete = own.some((path) => !sizes.has(path))
     const consumer = DiskConsumer.create({ ...fields, isIncomplete, [unit]: sum(own.map((p) => sizes.get(p) ?? 0)) })
-    consumers.push(...(consumer.kind === Kind.CONSUMER_IMAGES ? await splitImageStore(sources, consumer) : [consumer]))
+    if (consumer.kind === Kind.CONSUMER_RETIRED_COPIES && consumer.bytes >= RECLAIMABLE_BYTES_MIN)
+      consumers.push({ ...consumer, reclaimableBytes: consumer.bytes })
+    else
+      consumers.push(
+        ...(consumer.kind === Kind.CONSUMER_IMAGES ? await splitImageStore(sources, consumer) : [consumer]),
+      )
   }
   const used = unit === 'bytes' ? fs.usedBytes : fs.usedInodes
   // The remainder is known only if everything else is.

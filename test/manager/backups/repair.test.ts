@@ -129,3 +129,18 @@ testBackups('removing the target ends its damage and its failed restores', async
   t.notRegex(c.problems().join(), /restore_failed/)
   t.deepEqual(problems(c), [])
 })
+
+testBackups('a repair that finds all backups deleted says so, and its own backup lets none expire', async (t, c) => {
+  await setUp(c)
+  const earlier = stored(c).splice(0)
+  await c.backups.startRepair(
+    StartRepairRequest.create({ volumes: ['db'], repair: { readsData: true, removesDamaged: false } }),
+  )
+  await c.settle()
+  t.deepEqual(c.runs().at(-1)!.dataWarnings, [`all backups at ${URL} have disappeared`])
+  stored(c).push(...earlier)
+  await c.backUp()
+  t.is(states(c), 'ok ok ok')
+  await c.backUp()
+  t.is(states(c), 'ok ok')
+})

@@ -38,6 +38,8 @@ test('the problem of a disk names what takes the space, and proposes only what w
     /^on m1, free 1GB with shoal image prune --all/,
   )
   t.notRegex(problemOf({ ...VOLUME, kind: Kind.CONSUMER_SIZED_VOLUME }).remedy, /delete files/)
+  t.regex(remedy, /shoal service stop db/)
+  t.notRegex(problemOf({ ...VOLUME, volume: 'shop_data.group' }).remedy, / rm /)
   t.regex(problemOf({ ...VOLUME, volume: 'a; b' }).remedy, /volume rm a__b;/)
 })
 

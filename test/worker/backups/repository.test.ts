@@ -217,3 +217,26 @@ test('a copy that breaks off at corrupted data records the damage', async (t) =>
   await until('the damage is recorded', async () => repository.integrity.damage !== null)
   t.deepEqual(repository.integrity.damage!.backupIds, [snapshot.id.slice(0, 8)])
 })
+
+test('a backup that repairs corrupted data counts once, and no backup expires with it', async (t) => {
+  const { data, repository, backUp } = setUp(t)
+  writeFileSync(join(data, 'file'), randomBytes(50_000))
+  const idOf = async () => (await backUp(1)).snapshots[0]!.id
+  const ids = [await idOf()]
+  DAMAGE.corrupt(repositoryFileList(join(dirname(data), 'repository/data'))[0]!, 25_000)
+  ids.push(await idOf())
+  t.not(repository.integrity.foundCause, '')
+  t.deepEqual(
+    (await repository.list())!.map(({ id }) => id),
+    ids,
+  )
+})
+
+test('the restore of a backup whose data the index lacks names the damage', async (t) => {
+  const { data, repository, backUp } = setUp(t)
+  writeFileSync(join(data, 'file'), randomBytes(50_000))
+  const { id } = (await backUp(1)).snapshots[0]!
+  DAMAGE.lose(repositoryFileList(join(dirname(data), 'repository/data'))[0]!)
+  await repository.integrity.checkAndRepair()
+  await t.throwsAsync(repository.restore(id, join(dirname(data), 'restored')), { code: 'repositoryDamaged' })
+})
