@@ -61,7 +61,8 @@ export async function followRepairs(
     const left = await damage()
     for (const entry of left)
       errors.push(`${entry.isImages ? 'images' : nameOf(jobId)}: ${damageText(entry)}; ${repairRemedy(jobId, entry)}`)
-    if (left.length === 0)
+    if (run.warning !== '') errors.push(`${nameOf(jobId)}: earlier backups on ${target} are lost`)
+    else if (left.length === 0)
       onProgress({ status: `${nameOf(jobId)}: ${needsNewBackup(run) ? 'Repaired' : 'No damage found'} on ${target}` })
   }
   if (errors.length > 0) throw unavailable('runFailed', errors.join('\n'))

@@ -5,6 +5,9 @@ import { jobOf, type Outcome, volumeOfJob } from './jobs.js'
 import type { NodeAccess } from './node-client.js'
 import { accessOf, findTarget, imageRepository, stateRepository, volumeRepository } from './targets.js'
 
+const LOST_REMEDY =
+  'if you have a copy of the lost files, put them back now: later backups delete the data that is left'
+
 /** Carries out a repair: of a volume's repository, or of those of the swarm's state and the images. */
 export async function runRepair(
   { store, clock }: NodeAccess,
@@ -20,7 +23,12 @@ export async function runRepair(
     const result = await call({ id, repository, repair: run.repair })
     if (!result.isMissing || !(isExpected || damageAt(store.view(), url))) return result
     await store.update((tx) => recordFinding(tx, { url, damage: null, hasReadData: true }, clock.now()))
-    return { ...result, isMissing: false, dataWarnings: [`all backups at ${url} have disappeared`] }
+    return {
+      ...result,
+      isMissing: false,
+      dataWarnings: [`all backups at ${url} have disappeared`],
+      warning: LOST_REMEDY,
+    }
   }
   const volume = volumeOfJob(jobId)
   const own = volume === null ? stateRepository(access, '') : volumeRepository(access, volume)

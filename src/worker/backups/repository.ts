@@ -250,7 +250,9 @@ export class Repository {
     const onError = (e: unknown): void => {
       error ||= ShoalError.from(e).message
     }
-    await this.#forget([...ids], ['--prune']).catch(onError)
+    // Beside the only backup, unused data may be that of backups whose snapshot files are lost, and can be put back.
+    const isOnlyBackup = backupIds.length === 0 && backupsOf(this.#listed).length <= 1
+    await this.#forget([...ids], isOnlyBackup ? [] : ['--prune']).catch(onError)
     // Before 0.19, restic may exit with status 0 although the target has refused. It may also fail after the removal.
     const left = (await this.#snapshots().catch(onError))?.filter((s) => ids.has(s.id))
     if (!left) return `it is not known whether ${noun} were removed: ${error || 'the repository has disappeared'}`

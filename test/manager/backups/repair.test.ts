@@ -144,3 +144,10 @@ testBackups('a repair that finds all backups deleted says so, and its own backup
   await c.backUp()
   t.is(states(c), 'ok ok')
 })
+
+testBackups('a repair fails if all backups are lost, and makes a new one', async (t, c) => {
+  await setUp(c)
+  stored(c).length = 0
+  await t.throwsAsync(repair(c), { message: 'db: earlier backups on main are lost' })
+  t.is(states(c), 'ok')
+})

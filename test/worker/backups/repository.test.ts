@@ -1,7 +1,7 @@
 // Backups in a real repository, with the restic on the PATH. A script before it plays the failures of other versions.
 import { execFileSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
-import { mkdirSync, mkdtempSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { finished } from 'node:stream/promises'
@@ -239,4 +239,20 @@ test('the restore of a backup whose data the index lacks names the damage', asyn
   DAMAGE.lose(repositoryFileList(join(dirname(data), 'repository/data'))[0]!)
   await repository.integrity.checkAndRepair()
   await t.throwsAsync(repository.restore(id, join(dirname(data), 'restored')), { code: 'repositoryDamaged' })
+})
+
+test('the first backup after the loss of all snapshot files leaves their data', async (t) => {
+  const { data, repository, backUp } = setUp(t)
+  const content = randomBytes(50_000)
+  writeFileSync(join(data, 'file'), content)
+  const { id } = (await backUp(1)).snapshots[0]!
+  const [file, away] = [join(dirname(data), 'repository/snapshots', id), join(dirname(data), id)]
+  renameSync(file, away)
+  rmSync(join(data, 'file'))
+  const source = { parentDir: dirname(data), name: '_data', parent: null, mayMissFiles: false }
+  await repository.save(source, () => {}) // as the first pass of a backup with a pause
+  await repository.commit(await repository.save(source, () => {}), {})
+  t.is(await repository.forget([]), '')
+  renameSync(away, file)
+  t.true(content.equals(await repository.dump(id, '_data/file')))
 })
