@@ -65,7 +65,7 @@ test('a deployer builds, sends, backs up, migrates and deploys, and a broken rel
   for (const tags of await onManagers("shoal images --format '{{.Tag}}' stack.shoal/shop/web")) t.regex(tags, /v2/)
 
   await ci(`exec shop_db.1 rm ${ORDERS}`)
-  await app.run('Undo a migration')
+  await app.run('Cancel a deploy', 'Undo a migration')
   t.is(await until('the database runs', 60, () => ci(`exec shop_db.1 cat ${ORDERS}`)), '42')
 
   const foreign = await attempt(

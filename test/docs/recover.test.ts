@@ -28,7 +28,7 @@ test('backups bring back a volume, a host, the quorum and the whole cluster', as
   await sql('m1', 'CREATE TABLE orders AS SELECT 7')
   await app.run('Run and check backups', 'Verify backups')
   app.replacements.push(['4f2a91c7', await app.shell('m1', 'shoal backup ls --quiet shop_db 2>/dev/null')])
-  await app.run('Retention', 'Images', "Save the swarm's state to a file")
+  await app.run('Repair damaged backups', 'Retention', 'Images', "Save the swarm's state to a file")
 
   await sql('m1', 'DROP TABLE orders')
   await app.run('Data in a volume')
