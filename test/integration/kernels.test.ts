@@ -9,11 +9,11 @@ import { Machine } from '../vm/machine.js'
 import { clock } from './support.js'
 
 /** An emulated machine on a busy host is very slow. */
-const STEP_SECONDS = 400
+const STEP_SECONDS = 900
 
 // The machine that tests run on has one kernel; users have many. This one is the oldest that Debian still ships with.
 test("on Debian 12's kernel a container starts and its published port answers", async (t) => {
-  t.timeout(900_000, 'a virtual machine, and what it takes from Debian the first time')
+  t.timeout(1_800_000, 'a virtual machine, and what it takes from Debian the first time')
   const dir = await mkdtemp(join(tmpdir(), 'shoal-kernels-'))
   t.teardown(() => rm(dir, { recursive: true, force: true }))
   await pipeline(webRootfs(), createWriteStream(join(dir, 'web.tar')))
