@@ -13,7 +13,7 @@ export class LogServer {
 
   constructor(
     private readonly stream: AgentStream,
-    private readonly controller: (taskId: string) => TaskController | null,
+    private readonly controller: (taskId: string) => Pick<TaskController, 'logs'> | null,
     private readonly examine: Executor['examineNetworks'],
   ) {}
 

@@ -1,5 +1,7 @@
 import {
   type ContainerStatus,
+  type LogLine,
+  type LogRequest,
   Task,
   TaskEndReason,
   TaskReadiness,
@@ -8,7 +10,7 @@ import {
   UpdateOrder,
 } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
-import { ShoalError } from '../../common/index.js'
+import { isKind, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { MONITOR_MAX_MS } from '../../common/service-condition.js'
 import { VOLUME_HAS_WRITER } from '../../common/volume-writers.js'
@@ -90,7 +92,16 @@ export class TaskRunner {
     )
   }
 
-  /** For reading logs, which may happen beside the other calls. */
+  /** May run beside the other calls. A task that has not had a container yet has no lines, and has lost none. */
+  async *logs(request: LogRequest, signal: AbortSignal): AsyncIterable<LogLine> {
+    const hasHadContainer = Boolean(this.#task.status?.container?.containerId)
+    try {
+      yield* this.controller.logs(request, signal)
+    } catch (error) {
+      if (hasHadContainer || !isKind(error, 'notFound')) throw error
+    }
+  }
+
   get controller(): TaskController {
     this.#controller ??= this.modules.controller(this.#task)
     return this.#controller

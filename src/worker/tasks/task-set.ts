@@ -106,8 +106,8 @@ export class TaskSet {
   }
 
   /** Null if the node has no such task. */
-  controller(taskId: string): TaskController | null {
-    return (this.#runners.get(taskId) ?? this.#leaving.get(taskId))?.controller ?? null
+  controller(taskId: string): Pick<TaskController, 'logs'> | null {
+    return this.#runners.get(taskId) ?? this.#leaving.get(taskId) ?? null
   }
 
   async #assign(task: Task): Promise<void> {

@@ -1,8 +1,17 @@
+import { once } from 'node:events'
 import { tmpdir } from 'node:os'
 import test, { type ExecutionContext } from 'ava'
 import { Cluster, ClusterSpec, LogLine, LogRequest, NetworkUpdate, type SessionInfo, TaskState } from '#proto'
 import type { TlsIdentity } from '../../../src/common/grpc/index.js'
-import { type Clock, forbidden, nullLogger, seededRng, systemClock, unavailable } from '../../../src/common/index.js'
+import {
+  type Clock,
+  forbidden,
+  notFound,
+  nullLogger,
+  seededRng,
+  systemClock,
+  unavailable,
+} from '../../../src/common/index.js'
 import { nodeDownMs } from '../../../src/manager/dispatcher/options.js'
 import { type Agent, createAgent } from '../../../src/worker/index.js'
 import { DESCRIBE_INTERVAL_MS, REGISTER_TIMEOUT_MS } from '../../../src/worker/options.js'
@@ -280,4 +289,23 @@ test('logs come in chunks in order and end; a closed follow stops reading', asyn
   t.false(ended)
   d.send({ log: LogRequest.create({ subscription: 2, close: true }) })
   await until('reading stopped', () => ended)
+})
+
+test('the log of a task without a container is empty, unless it has had one', async (t) => {
+  const { d, executor } = await registered(t)
+  executor.scripts.set('early', { prepare: (signal) => once(signal, 'abort').then(() => {}) })
+  d.assign(true, [{ task: task('early', { image: 'early' }) }, { task: task('late') }])
+  await until('running', () => d.reached('late', S.TASK_RUNNING) && executor.calls.includes('prepare early'))
+  executor.logs = () => {
+    throw notFound('taskContainerGone', 'the container is gone')
+  }
+  for (const [subscription, id, error] of [
+    [1, 'early', ''],
+    [2, 'late', 'the container is gone'],
+  ] as const) {
+    const end = () => d.session.messages.find((m) => m.log?.subscription === subscription && m.log.end)
+    d.send({ log: LogRequest.create({ subscription, taskIds: [id], stdout: true, tail: -1 }) })
+    await until('the end', () => end() !== undefined)
+    t.is(end()!.log!.error, error)
+  }
 })
