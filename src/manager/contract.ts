@@ -225,6 +225,8 @@ export interface Manager {
   stop(): Promise<void>
   /** The log has been read; from here on `status` and `control` can be used. */
   readonly isStarted: boolean
+  /** Whether the leader's components run here. Raft elects a leader before that. */
+  readonly isLeading: boolean
   status(): RaftNodeStatus
   /** Uses the renewed certificate for new connections. */
   setIdentity(identity: NodeIdentity): void

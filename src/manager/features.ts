@@ -4,7 +4,7 @@ import { availability } from './availability/index.js'
 import { backups } from './backups/index.js'
 import { stackWriter } from './control/index.js'
 import { failover } from './failover/index.js'
-import type { Admission, ApiModules, Feature, FeatureApi, Loop, LoopModules } from './feature/index.js'
+import type { Admission, ApiModules, Feature, FeatureApi, LoopModules } from './feature/index.js'
 import { gateway } from './gateway/index.js'
 import { jobs } from './jobs/index.js'
 import { labels } from './labels/index.js'
@@ -17,6 +17,7 @@ import { rebalance } from './rebalance/index.js'
 import { registries } from './registries/index.js'
 import { stackPolicy } from './stack-policy/index.js'
 import { stacks } from './stacks/index.js'
+import type { Term } from './term.js'
 import { timeline } from './timeline/index.js'
 import { usage } from './usage/index.js'
 import { volumes } from './volumes/index.js'
@@ -70,8 +71,9 @@ export class RunningFeatures {
     return this.#apis.get(name)!.handlers()
   }
 
-  startLoops(modules: LoopModules): readonly Loop[] {
-    return FEATURES.flatMap(([name, feature]) => feature.startLoops?.(modules, this.#apis.get(name)) ?? [])
+  startLoops(modules: LoopModules, term: Term): void {
+    for (const [name, feature] of FEATURES)
+      term.add(name, ...(feature.startLoops?.(modules, this.#apis.get(name)) ?? []))
   }
 
   async stop(): Promise<void> {

@@ -7,11 +7,12 @@ import type { ClusterInit, NodeIdentity } from './contract.js'
 import { ingressNetwork, ingressSubnet, newCluster } from './control/index.js'
 import { startCoreLoops } from './core-loops.js'
 import { NodeLivenessTracker } from './dispatcher/index.js'
-import type { Loop, LoopModules } from './feature/index.js'
+import type { LoopModules } from './feature/index.js'
 import type { LeaderConnection } from './leader/index.js'
 import { objectIdFrom } from './orchestrator/index.js'
 import { RoleManager } from './role-manager.js'
 import type { ReplicatedStore, Transaction } from './store/index.js'
+import { Term } from './term.js'
 
 /** How long nodes can return without a token after a recovery, in ms: time enough to switch them on. */
 const READMIT_MS = 24 * 3_600_000
@@ -28,21 +29,20 @@ export interface LeadershipModules {
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
-  readonly startFeatureLoops: (modules: LoopModules) => readonly Loop[]
+  readonly startFeatureLoops: (modules: LoopModules, term: Term) => void
   /** Whether the cluster was recovered after its certificates had expired. */
   readonly readmits: boolean
   /** What the very first leader writes; null on members of a cluster that exists. */
   readonly create: { readonly init: ClusterInit; readonly root: { readonly cert: string; readonly key: string } } | null
 }
 
-interface LeaderComponents {
-  readonly tracker: NodeLivenessTracker
-  stop(): Promise<void>
-}
-
 /** Starts and stops the components that run only on the leader, as Raft reports changes of leadership. */
 export class Leadership {
-  #components: LeaderComponents | null = null
+  /** The present term, or the last one. */
+  #term: Term | null = null
+  #tracker: NodeLivenessTracker | null = null
+  /** Aborted at the next change of leadership. */
+  #changed = new AbortController()
   #wanted = false
   #transitions: Promise<void> = Promise.resolve()
   #stopRaft: () => void = () => {}
@@ -51,7 +51,7 @@ export class Leadership {
   constructor(private readonly modules: LeadershipModules) {}
 
   get tracker(): NodeLivenessTracker | null {
-    return this.#wanted ? (this.#components?.tracker ?? null) : null
+    return this.#wanted ? this.#tracker : null
   }
 
   start(): void {
@@ -67,38 +67,70 @@ export class Leadership {
   #setLeader(leading: boolean): void {
     if (leading === this.#wanted) return
     this.#wanted = leading
+    this.#changed.abort()
+    this.#changed = new AbortController()
+    const { signal } = this.#changed
     const { link, store, logger } = this.modules
     // This is done at once, since no further call may begin here.
     if (!leading) link.setLeading(false)
     store.setLeading(leading)
     logger.info(leading ? 'this manager is now the leader' : 'this manager is no longer the leader')
     // Each term gets new components, also one that has begun before the last term's were stopped.
-    this.#transitions = this.#transitions
-      .then(() => (leading ? this.#becomeLeader() : this.#becomeFollower()))
-      .catch((e: unknown) => {
-        // A leader without these components would block the cluster, so it steps down.
-        logger.error('failed to start leader components', { error: ShoalError.from(e).message })
-        return this.modules.raft.transferLeadership().catch((failed: unknown) => {
-          logger.error('failed to transfer leadership', { error: ShoalError.from(failed).message })
-        })
-      })
+    this.#transitions = this.#transitions.then(() => (leading ? this.#becomeLeader(signal) : this.#endTerm()))
   }
 
-  async #becomeLeader(): Promise<void> {
-    const { store, raft, link, identity, clock, rng, logger } = this.modules
-    await this.#initCluster()
-    await this.#openRejoinWindow()
-    if (!this.#wanted) return
+  /**
+   * A leader without its components blocks the cluster, and nobody calls an election. So this ends only when they run, or
+   * when another manager leads. Never rejects.
+   */
+  async #becomeLeader(lost: AbortSignal): Promise<void> {
+    const { clock, logger } = this.modules
+    if (lost.aborted) return
+    const loops = this.#term?.runningLoops ?? []
+    // It steps down once for these loops. If it has to lead anyway, they cannot write any more.
+    this.#term = null
+    if (loops.length > 0) {
+      logger.error('loops of the last term are still running, stepping down', { loops })
+      await this.#stepDown()
+    }
+    while (!lost.aborted) {
+      try {
+        await this.#initCluster()
+        await this.#openRejoinWindow()
+        if (!lost.aborted) this.#startTerm()
+        return
+      } catch (e) {
+        logger.error('failed to start leader components', { error: ShoalError.from(e).message })
+      }
+      await this.#endTerm()
+      // The wait comes first, so that managers with the same failure do not pass leadership around at full speed.
+      await clock.sleep(RETRY_MS)
+      if (!lost.aborted) await this.#stepDown()
+    }
+  }
+
+  async #stepDown(): Promise<void> {
+    await this.modules.raft.transferLeadership().catch((e: unknown) => {
+      this.modules.logger.error('failed to transfer leadership', { error: ShoalError.from(e).message })
+    })
+  }
+
+  #startTerm(): void {
+    const { raft, link, identity, clock, rng, logger } = this.modules
+    const term = new Term(this.modules)
+    this.#term = term
+    const { store } = term
     const tracker = new NodeLivenessTracker(store, identity().nodeId, clock, logger.child({ component: 'dispatcher' }))
     const watch = store.onCommit((commit) => {
       for (const e of commit.events) if (e.kind === 'node') tracker.observeNode(e.object, e.action === 'remove')
     })
+    term.add('dispatcher', { stop: watch }, tracker)
     const isConnected = (nodeId: string): boolean => tracker.managerOf(nodeId) !== null
     const modules = { store, clock, rng, logger, isConnected, newId: () => objectIdFrom(rng) }
-    let featureLoops: readonly Loop[] | null = null
-    const hasUnreplicatedData = (): boolean => featureLoops?.some((loop) => loop.hasUnreplicatedData?.()) ?? true
-    const loops: Loop[] = [
-      ...startCoreLoops(modules),
+    const hasUnreplicatedData = (): boolean => this.#tracker === null || term.hasUnreplicatedData()
+    term.add('core', ...startCoreLoops(modules))
+    term.add(
+      'roles',
       new RoleManager({
         store,
         raft,
@@ -107,28 +139,19 @@ export class Leadership {
         hasUnreplicatedData,
         logger: logger.child({ component: 'roles' }),
       }),
-      new RootRotator(store, clock, logger.child({ component: 'ca' })),
-    ]
-    featureLoops = this.modules.startFeatureLoops(modules)
-    loops.push(...featureLoops)
+    )
+    term.add('ca', new RootRotator(store, clock, logger.child({ component: 'ca' })))
+    this.modules.startFeatureLoops(modules, term)
     // After a failure, the next write stores the time.
-    const timer = clock.every(STORE_TIME_MS / 4, () => void store.storeTime(STORE_TIME_MS).catch(() => {}))
-    this.#components = {
-      tracker,
-      async stop() {
-        watch()
-        timer.cancel()
-        tracker.stop()
-        await Promise.all(loops.map(async (loop) => loop.stop()))
-      },
-    }
+    const timer = clock.every(STORE_TIME_MS / 4, () => void this.modules.store.storeTime(STORE_TIME_MS).catch(() => {}))
+    term.add('cluster time', { stop: () => timer.cancel() })
+    this.#tracker = tracker
     link.setLeading(true)
   }
 
-  async #becomeFollower(): Promise<void> {
-    const components = this.#components
-    this.#components = null
-    await components?.stop()
+  async #endTerm(): Promise<void> {
+    this.#tracker = null
+    await this.#term?.stop()
   }
 
   /**

@@ -223,6 +223,10 @@ class SwarmManager implements Manager {
     return this.#components !== null
   }
 
+  get isLeading(): boolean {
+    return this.#components?.link.leading ?? false
+  }
+
   status(): RaftNodeStatus {
     return this.#started().raft.status()
   }
@@ -476,7 +480,7 @@ class SwarmManager implements Manager {
       clock,
       rng: this.modules.rng,
       logger: this.#logger,
-      startFeatureLoops: (modules) => features.startLoops({ ...modules, acme }),
+      startFeatureLoops: (modules, term) => features.startLoops({ ...modules, acme }, term),
       readmits: bootstrap.kind === 'forceNewCluster' && this.#identity.expiresAtMs <= clock.now(),
       create: bootstrap.kind === 'create' ? bootstrap : null,
     })
@@ -620,7 +624,7 @@ class SwarmManager implements Manager {
       const status = raft.status()
       const self = status.members.find((m) => m.nodeId === this.#identity.nodeId)
       const ready = status.leader !== 0 && this.#store.view().cluster() !== null
-      return ready && self !== undefined && !self.learner && (!status.leading || this.#components!.link.leading)
+      return ready && self !== undefined && !self.learner && (!status.leading || this.isLeading)
     }
     // An old member starts without its quorum too, since the others may come later.
     if (this.options.bootstrap.kind === 'restart') return

@@ -28,7 +28,7 @@ import { printable } from '../../common/printable.js'
 import type { Loop } from '../feature/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { lastBackupOf, lookUp, requireManagers } from '../objects/index.js'
-import type { ReadView } from '../store/index.js'
+import type { ReadView, Store } from '../store/index.js'
 import { volumeName, volumeObject } from '../volumes/lookup.js'
 import { BackupCoordinator, type CoordinatorModules } from './coordinator.js'
 import { BACKUP_REPAIR, recordFinding } from './damage.js'
@@ -105,9 +105,9 @@ export class BackupService {
   }
 
   /** Only the leader carries out runs. */
-  startCoordinators(): Loop {
-    this.#coordinator = new BackupCoordinator(this.modules)
-    this.#verifier = new VerificationCoordinator(this.modules)
+  startCoordinators(store: Store = this.modules.store): Loop {
+    this.#coordinator = new BackupCoordinator({ ...this.modules, store })
+    this.#verifier = new VerificationCoordinator({ ...this.modules, store })
     return { stop: () => this.#stopCoordinators() }
   }
 

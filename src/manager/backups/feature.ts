@@ -45,5 +45,5 @@ export const backups: Feature<BackupService> = {
         connect: (nodeId) => modules.openTunnel(nodeId, TunnelEndpoint.ENDPOINT_BACKUPS),
       }),
   },
-  startLoops: (_, service) => [service.startCoordinators()],
+  startLoops: ({ store }, service) => [service.startCoordinators(store)],
 }

@@ -6,5 +6,5 @@ import { StackHistory } from './history.js'
 /** The revisions and deployments of stacks. */
 export const stacks = (createWriter: (modules: ApiModules) => StackWriter): Feature<StackHistory> => ({
   api: { service: Stacks, create: (modules) => new StackHistory({ ...modules, writer: createWriter(modules) }) },
-  startLoops: (_, history) => [history.startLoops()],
+  startLoops: ({ store }, history) => [history.startLoops(store)],
 })

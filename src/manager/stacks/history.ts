@@ -17,7 +17,7 @@ import type { Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { clusterMs, managersSupport, requireManagers } from '../objects/index.js'
 import { requireStack } from '../stack-policy/index.js'
-import type { ReadView } from '../store/index.js'
+import type { ReadView, Store } from '../store/index.js'
 import { checkId, requireFeatures, validateDeployment } from './accept.js'
 import type { DeploymentModules } from './contract.js'
 import { cancelDeployment } from './end.js'
@@ -66,8 +66,9 @@ export class StackHistory {
     })
   }
 
-  startLoops(): Loop {
-    const loops = { recorder: new RevisionRecorder(this.modules), runner: new DeploymentRunner(this.modules) }
+  startLoops(store: Store = this.modules.store): Loop {
+    const modules = { ...this.modules, store }
+    const loops = { recorder: new RevisionRecorder(modules), runner: new DeploymentRunner(modules) }
     this.#loops = loops
     return {
       stop: () => {

@@ -30,6 +30,13 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
     file: 'manager/manager.js',
     replace: ['monitoring.resolveOwnAlerts()', 'BUG || $&'],
   },
+  term: {
+    bug: 'a new term waits without a deadline for the loops of the last',
+    check: 'working-leader',
+    steps: ['hung loop', 'deploy'],
+    file: 'manager/term.js',
+    replace: ['clock.after(STOP_TIMEOUT_MS,', 'clock.after(BUG ? 2 ** 30 : STOP_TIMEOUT_MS,'],
+  },
   restore: {
     bug: 'a restore on another node goes on when the home is cut off',
     check: 'single-writer',

@@ -10,6 +10,7 @@ import { gateway } from './gateway.js'
 import { groups } from './groups.js'
 import { hungJobs } from './hung-jobs.js'
 import { incidents } from './incidents.js'
+import { leaderLoops } from './leader-loops.js'
 import { maintenance } from './maintenance.js'
 import { members } from './members.js'
 import { networks } from './networks.js'
@@ -29,7 +30,7 @@ import { falseReports, volumes } from './volumes.js'
 import { writers } from './writers.js'
 
 /** These take part in every scenario. */
-export const ALWAYS: readonly Workload[] = [tasks, networks, recovery, alerts, application, timeline]
+export const ALWAYS: readonly Workload[] = [tasks, networks, recovery, alerts, application, timeline, leaderLoops]
 
 /** The workloads with actions or faults. */
 export const WORKLOADS: readonly Workload[] = [
@@ -45,6 +46,7 @@ export const WORKLOADS: readonly Workload[] = [
   hungJobs,
   replicaBackups,
   incidents,
+  leaderLoops,
   maintenance,
   members,
   networks,
