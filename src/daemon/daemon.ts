@@ -261,7 +261,12 @@ export class Daemon {
     const nodeImages = new ImageDistribution({ ...modules('images'), images, swarm: () => cluster.place() })
     const gateway = createGateway(
       { dir: join(execRoot, 'gateway'), path: process.env.PATH ?? '' },
-      { ...modules('gateway'), engine, mounts: native() },
+      {
+        ...modules('gateway'),
+        engine,
+        mounts: native(),
+        hasManager: (): boolean => cluster.state().localNodeState === 'active' && !cluster.state().isDisconnected,
+      },
     )
     const volumeAgent: VolumeAgent = createVolumeAgent({
       ...modules('volume'),

@@ -293,6 +293,8 @@ export interface NetworkService {
    * neither send nor answer probes.
    */
   probePeers(): Promise<readonly PeerProbe[] | null>
+  /** Sends echo requests from a container's network namespace. Resolves with the IPv4 addresses that have answered. */
+  pingFrom(netns: string, addresses: readonly string[]): Promise<ReadonlySet<string>>
   /** The interface, such as a VPN's, to which the host wrongly routes packets for its own containers; "" if none. */
   divertingInterface(): Promise<string>
   /** The ports of the routing mesh, such as "tcp/22", that something else on this host has bound. */

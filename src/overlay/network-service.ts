@@ -26,6 +26,7 @@ import { NodeDiscovery } from './plugins/node-discovery.js'
 import { PendingReleases } from './plugins/pending-releases.js'
 import { PluginCalls } from './plugins/plugin-client.js'
 import { DataPathProbes } from './probes/data-path-probes.js'
+import { pingAll } from './probes/ping-all.js'
 import { Sandboxes } from './sandboxes.js'
 import { FastPath, whyNoFastPath } from './swarm/fast-path.js'
 import { isTempVxlan, OverlaySandbox } from './swarm/overlay-sandbox.js'
@@ -230,6 +231,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     },
     hostAddresses: () => native.netAddresses(null),
     probePeers: () => probes.probe(),
+    pingFrom: (netns, addresses) => pingAll(ctx, netns, addresses),
     divertingInterface,
     unservedPorts: () => [...mesh.refused.keys()],
     subnetConflicts: () => routes.conflicts(cluster.list()),

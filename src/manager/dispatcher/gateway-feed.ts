@@ -1,10 +1,11 @@
-import { type Domain, GatewayAssignment, GatewayUpdate, MaintenanceAction, ManagerMessage, ServedDomain } from '#proto'
+import { type Domain, GatewayAssignment, GatewayUpdate, ManagerMessage, ServedDomain } from '#proto'
 import { isGatewayNode } from '../gateway/gateway-nodes.js'
 import { gatewayAttachment } from '../gateway/network.js'
 import { DOMAINS_PER_MESSAGE } from '../gateway/options.js'
 import { healthIdOf } from '../gateway/reachability.js'
 import { filesOfRoutes } from '../gateway/route-files.js'
 import { isInUse } from '../gateway/schedule.js'
+import { isDraining, reachesFewerRoutes, unreachableRoutes } from '../gateway/unreachable-routes.js'
 import { equal, isGatewayAttachment } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
 import type { Session } from './session.js'
@@ -17,6 +18,8 @@ export class GatewayFeed {
   readonly #sent = new WeakMap<Recipient, GatewayAssignment | null>()
   /** The nodes whose last assignment made them gateways. */
   readonly #gatewayNodes = new Set<string>()
+  /** The gateways with unreachable routes, whose assignments depend on the other gateways. */
+  readonly #comparedNodes = new Set<string>()
   readonly #changedDomains = new Set<string>()
   readonly #changedNodes = new Set<string>()
   #haveSettingsChanged = false
@@ -28,6 +31,7 @@ export class GatewayFeed {
     else if (event.kind === 'task' && isGatewayAttachment(event.object)) this.#changedNodes.add(event.object.nodeId)
     else if (event.kind === 'node' && event.object.description?.gateway) this.#changedNodes.add(event.object.id)
     else return false
+    for (const nodeId of this.#comparedNodes) this.#changedNodes.add(nodeId)
     return true
   }
 
@@ -64,6 +68,8 @@ export class GatewayFeed {
     this.#sent.set(session, assignment)
     if (assignment) this.#gatewayNodes.add(session.nodeId)
     else this.#gatewayNodes.delete(session.nodeId)
+    if (unreachableRoutes(view.get('node', session.nodeId)) > 0) this.#comparedNodes.add(session.nodeId)
+    else this.#comparedNodes.delete(session.nodeId)
     const full = !before
     const names = !assignment ? [] : full ? view.list('domain').map((d) => d.id) : [...this.#changedDomains]
     if (names.length === 0 && equal(before, assignment)) return
@@ -99,7 +105,8 @@ function assignmentOf(view: ReadView, nodeId: string): GatewayAssignment | null 
     trustedProxies: gateway.spec?.trustedProxies ?? [],
     accessLog: !gateway.spec?.disableAccessLog,
     healthId: healthIdOf(nodeId),
-    isDraining: node?.maintenanceRequest?.action === MaintenanceAction.MAINTENANCE_REBOOT,
+    isDraining: isDraining(node),
+    reachesFewerRoutes: reachesFewerRoutes(view, node),
   })
 }
 

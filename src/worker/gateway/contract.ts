@@ -1,9 +1,18 @@
 import type { GatewayStatus } from '#proto'
 import type { BackendStats } from './haproxy-socket.js'
-import type { DesiredState } from './proxy-state.js'
+import type { DesiredState, Server } from './proxy-state.js'
 
 /** What a proxy that serves reports. */
-export type ProxyStatus = Omit<GatewayStatus, 'error' | 'failingRoutes'>
+export type ProxyStatus = Omit<GatewayStatus, 'error' | 'failingRoutes' | 'unreachableRoutes'>
+
+/** What /.shoal/health answers. `partial` fails only the strict check. */
+export type GatewayHealth = 'ok' | 'partial' | 'unreachable'
+
+/** A server slot of a route. */
+export interface ServerStats extends Server {
+  /** The 5xx responses, failed connects and invalid responses of all tasks that have had the slot. */
+  readonly errors: number
+}
 
 /** The counters of one route on this gateway. */
 export interface RouteStats extends BackendStats {
@@ -12,6 +21,7 @@ export interface RouteStats extends BackendStats {
   readonly path: string
   /** Set if the route has a check. */
   readonly checkPath?: string
+  readonly servers?: readonly ServerStats[]
 }
 
 /** The reverse proxy of a gateway node. Calls of `apply` and `remove` must not overlap. */
@@ -26,6 +36,8 @@ export interface GatewayProxy {
   readonly isRunning: boolean
   waitForExit(signal: AbortSignal): Promise<void>
   stats(): Promise<RouteStats[]>
+  /** Never rejects. After a failure, the next call tries again. */
+  setHealth?(health: GatewayHealth): Promise<void>
   /** Requests the route's check path from one of its tasks. Resolves with the status; null if the proxy cannot be asked. */
   check(route: Pick<RouteStats, 'domain' | 'path'>, signal: AbortSignal): Promise<number | null>
 }

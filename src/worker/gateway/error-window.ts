@@ -28,6 +28,8 @@ export interface Sample {
   readonly others: number
   readonly hasConnectErrors: boolean
   readonly hasResponseErrors: boolean
+  /** The tasks that caused the errors. */
+  readonly taskIds: readonly string[]
 }
 
 export interface Failure extends Pick<Sample, 'hasConnectErrors' | 'hasResponseErrors'> {
@@ -56,6 +58,14 @@ export class ErrorWindow {
     this.#samples = this.#latest(timeMs - WINDOW_MS)
     if (this.failure && this.#hasRecovered(timeMs)) this.clear()
     else if (shareOf([sample]) >= FAILING_SHARE) this.failure ??= this.#findFailure()
+  }
+
+  /** Forgets the errors that only other tasks have caused. */
+  retainTasks(taskIds: ReadonlySet<string>): void {
+    const kept = this.#samples.filter((s) => s.errors === 0 || s.taskIds.some((id) => taskIds.has(id)))
+    if (kept.length === this.#samples.length) return
+    this.#samples = kept
+    if (!this.#findFailure()) this.failure = null
   }
 
   clear(): void {

@@ -2,7 +2,9 @@ import { FailingRoute } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
 import type { GatewayProxy, RouteStats } from './contract.js'
 import { ErrorWindow } from './error-window.js'
+import type { RouteCounts } from './health.js'
 import { RouteCheck } from './route-check.js'
+import { findUnreachable, type Ping } from './task-probes.js'
 
 /** How often the proxy's counters are read, in ms. */
 const POLL_INTERVAL_MS = 5000
@@ -15,12 +17,15 @@ interface RouteState {
   readonly stats: RouteStats
   readonly window: ErrorWindow
   readonly check: RouteCheck
+  readonly condition: keyof RouteCounts
 }
 
 export interface FailingRouteModules {
   readonly clock: Clock
   readonly stats: () => Promise<readonly RouteStats[]>
   readonly check: GatewayProxy['check']
+  readonly ping?: Ping | undefined
+  readonly onPolled?: (counts: RouteCounts) => void
   /** Called when `routes` has changed. */
   readonly onChange: () => void
 }
@@ -55,26 +60,35 @@ export class FailingRouteMonitor {
     this.#isPolling = true
     // A proxy that does not answer is being reloaded, or its failure is reported in the gateway's status.
     const all = await this.modules.stats().catch(() => null)
+    const { ping } = this.modules
+    // If no ping can be sent, nothing is known against the tasks.
+    const unreachable = all && ping ? await findUnreachable(all, ping).catch(() => []) : []
     this.#isPolling = false
     if (!all || !this.#timer) return
-    this.#update(all)
+    this.#update(all, new Set(unreachable))
     if (this.#polls++ % POLLS_PER_CHECK !== 0) return
     for (const { stats, check } of this.#states.values())
       if (stats.checkPath) void check.run((signal) => this.modules.check(stats, signal))
   }
 
-  #update(all: readonly RouteStats[]): void {
+  #update(all: readonly RouteStats[], unreachable: ReadonlySet<RouteStats>): void {
+    const counts = { unreachable: 0, failing: 0, serving: 0 }
     const states = new Map<string, RouteState>()
     const routes: FailingRoute[] = []
     for (const stats of all) {
       const { domain, path } = stats
-      const state = nextState(this.#states.get(domain + path), stats, this.modules.clock)
+      const state = nextState(this.#states.get(domain + path), stats, {
+        clock: this.modules.clock,
+        isUnreachable: unreachable.has(stats),
+      })
+      if (stats.readyServers > 0) counts[state.condition]++
       states.set(domain + path, state)
       const { window, check } = state
       if ((window.failure || check.error) && routes.length < ROUTES_MAX)
         routes.push(FailingRoute.create({ domain, path, ...window.failure, checkError: check.error }))
     }
     this.#states = states
+    this.modules.onPolled?.(counts)
     if (JSON.stringify(routes) === JSON.stringify(this.#routes)) return
     this.#routes = routes
     this.modules.onChange()
@@ -85,18 +99,28 @@ const errorsOf = (stats: RouteStats): number => stats.responses['5xx'] ?? 0
 const othersOf = (stats: RouteStats): number =>
   Object.values(stats.responses).reduce((sum, count) => sum + count, 0) - errorsOf(stats)
 
-function nextState(previous: RouteState | undefined, stats: RouteStats, clock: Clock): RouteState {
+function nextState(
+  previous: RouteState | undefined,
+  stats: RouteStats,
+  { clock, isUnreachable }: { readonly clock: Clock; readonly isUnreachable: boolean },
+): RouteState {
   // The counters start again when the proxy is reloaded, or the route gets another service or port.
   const isContinued =
     previous && errorsOf(stats) >= errorsOf(previous.stats) && othersOf(stats) >= othersOf(previous.stats)
-  const before = isContinued ? previous.stats : { ...stats, responses: {}, connectErrors: 0, responseErrors: 0 }
+  const before = isContinued
+    ? previous.stats
+    : { ...stats, responses: {}, connectErrors: 0, responseErrors: 0, servers: [] }
   const window = isContinued ? previous.window : new ErrorWindow()
   const check = previous && previous.stats.checkPath === stats.checkPath ? previous.check : new RouteCheck(clock)
   // A check that passes must not hide the errors of a few visitors.
   const own = (previous?.check ?? check).takeResponses()
   const hasConnectErrors = stats.connectErrors > before.connectErrors
-  // The errors of the time without a task say nothing about the one that is ready now.
-  if (before.readyServers === 0 && stats.readyServers > 0 && !hasConnectErrors) window.clear()
+  const condition = isUnreachable ? 'unreachable' : check.error ? 'failing' : 'serving'
+  // The errors of an outage that is seen to be over need no visitor to disprove them.
+  const hasRecovered =
+    (before.readyServers === 0 && stats.readyServers > 0 && !hasConnectErrors) ||
+    (previous && previous.condition !== 'serving' && condition === 'serving' && stats.readyServers > 0)
+  if (hasRecovered) window.clear()
   else
     window.add({
       timeMs: clock.monotonic(),
@@ -104,6 +128,20 @@ function nextState(previous: RouteState | undefined, stats: RouteStats, clock: C
       others: Math.max(0, othersOf(stats) - othersOf(before) - own.others),
       hasConnectErrors,
       hasResponseErrors: stats.responseErrors > before.responseErrors,
+      taskIds: tasksWithErrors(before, stats),
     })
-  return { stats, window, check }
+  const ready = readyTasks(stats)
+  if (ready.length > 0) window.retainTasks(new Set(ready))
+  return { stats, window, check, condition }
+}
+
+const readyTasks = ({ servers = [] }: RouteStats): string[] => servers.flatMap((s) => (s.isReady ? s.taskId : []))
+
+/** The errors of a slot that has got another task meanwhile count for the earlier one. */
+function tasksWithErrors(before: RouteStats, { servers = [] }: RouteStats): string[] {
+  const found = servers.flatMap(({ taskId, errors }, slot) => {
+    const earlier = before.servers?.[slot] ?? { taskId, errors: 0 }
+    return errors > earlier.errors ? earlier.taskId : []
+  })
+  return found.length > 0 ? found : readyTasks(before)
 }

@@ -1,5 +1,6 @@
 // The commands of HAProxy's runtime API that take a process from one state to the next. Pure.
-import { CERTIFICATE_LIST, certificateEntry, certificateFile, serverOptions } from './haproxy-config.js'
+import type { GatewayHealth } from './contract.js'
+import { CERTIFICATE_LIST, certificateEntry, certificateFile, HEALTH_MAP, serverOptions } from './haproxy-config.js'
 import { backendName, closedRouteEntry, mapsOf, ROUTES_MAP } from './haproxy-maps.js'
 import type { Backend, ProxyState } from './proxy-state.js'
 
@@ -32,6 +33,8 @@ export function runtimeCommands(from: ProxyState, to: ProxyState, pemOf: (name: 
 /** Makes the route answer 503 until it is changed again. */
 export const closeCommand = (backend: Backend): RuntimeCommand =>
   silent(`set map ${ROUTES_MAP} ${closedRouteEntry(backend).join(' ')}`)
+
+export const healthCommand = (health: GatewayHealth): RuntimeCommand => silent(`set map ${HEALTH_MAP} health ${health}`)
 
 function serverCommands(from: ProxyState, to: ProxyState) {
   const old = new Map(from.backends.map((b) => [b.index, b]))

@@ -10,6 +10,8 @@ import type { Host, ProxyState, Route } from './proxy-state.js'
 /** Paths are relative to the working directory, so that they are the same on the host and in the container. */
 export const CONFIG_FILE = 'haproxy.cfg'
 export const CERTIFICATE_LIST = 'certificates.list'
+/** Its one entry is changed only in the running process. */
+export const HEALTH_MAP = 'health.map'
 export const CERTIFICATES_DIR = 'certs'
 /** The directory in the container for HAProxy's sockets. */
 export const SOCKETS_DIR = '/run/haproxy'
@@ -52,6 +54,7 @@ export function renderFiles(state: ProxyState, { ipv6 }: { readonly ipv6: boolea
   return new Map([
     ...[...mapsOf(state)].map(([file, map]) => [file, text([...map].map((entry) => entry.join(' ')))] as const),
     [CERTIFICATE_LIST, text(certificates)],
+    [HEALTH_MAP, 'health ok\n'],
     [APR1_FILE, APR1_SCRIPT],
     [
       CONFIG_FILE,
@@ -141,7 +144,11 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
     'http-request set-var(txn.host) req.hdr(host),field(1,:),rtrim(.),lower',
     'http-request set-var(txn.domain) var(txn.host)',
     'http-request set-var(txn.mode) var(txn.domain),map_str(hosts.map)',
-    `http-request return status ${settings.isDraining ? 503 : 200} content-type text/plain string "${settings.isDraining ? 'draining' : 'ok'} ${settings.healthId}\\n" if { path ${GATEWAY_HEALTH_PATH} }`,
+    `acl health path ${GATEWAY_HEALTH_PATH}`,
+    `acl unreachable str(health),map_str(${HEALTH_MAP}) -m str unreachable`,
+    `acl partial str(health),map_str(${HEALTH_MAP}) -m str partial`,
+    `http-request return status 503 content-type text/plain string "unreachable ${settings.healthId}\\n" if health unreachable || health partial { query -m str strict strict=1 strict=true }`,
+    `http-request return status ${settings.isDraining ? 503 : 200} content-type text/plain string "${settings.isDraining ? 'draining' : 'ok'} ${settings.healthId}\\n" if health`,
     // Also for unknown names: the CA may ask before this gateway has received a new domain.
     `http-request return status 200 content-type text/plain lf-string "%[path,field(4,/)].${settings.accountThumbprint}" if { path_beg ${CHALLENGE_PATH} } { path_reg '^${CHALLENGE_PATH}[A-Za-z0-9_-]+$' } !{ var(txn.mode) -m str http https }`,
     `http-request set-var(txn.domain) 'var(txn.host),regsub("^[a-z0-9_-]+[.]",*.)' unless known`,

@@ -43,7 +43,7 @@ export interface BackendStats {
   readonly readyServers: number
 }
 
-/** Parses the CSV of `show stat`, by backend name. Pure. */
+/** Parses the CSV of `show stat`, by BACKEND or BACKEND/SERVER. Pure. */
 export function parseStats(csv: string): Map<string, BackendStats> {
   const [header = '', ...rows] = csv.trim().split('\n')
   const columns = new Map(header.split(',').map((name, i) => [name, i]))
@@ -59,7 +59,7 @@ export function parseStats(csv: string): Map<string, BackendStats> {
         responseMs: value('rtime'),
         readyServers: value('act'),
       }
-      return [fields[0]!, stats]
+      return [fields[1] === 'BACKEND' ? fields[0]! : `${fields[0]}/${fields[1]}`, stats]
     }),
   )
 }

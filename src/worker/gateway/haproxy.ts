@@ -2,9 +2,9 @@ import { GatewayAssignment, type ServedDomain } from '#proto'
 import { type Clock, ShoalError, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { printable } from '../../common/printable.js'
-import type { GatewayProxy, ProxyStatus, RouteStats } from './contract.js'
+import type { GatewayHealth, GatewayProxy, ProxyStatus, RouteStats } from './contract.js'
 import { sendCheck } from './haproxy-check.js'
-import { closeCommand, runtimeCommands } from './haproxy-commands.js'
+import { closeCommand, healthCommand, runtimeCommands } from './haproxy-commands.js'
 import { ADMIN_SOCKET, certificateFile, MASTER_SOCKET, renderFiles } from './haproxy-config.js'
 import { backendName } from './haproxy-maps.js'
 import { checkConfig, findProgram, type Program } from './haproxy-program.js'
@@ -56,6 +56,8 @@ export class Haproxy implements GatewayProxy {
   #record: ProxyRecord | null = null
   /** Whether the process may differ from the record. */
   #needsReload = false
+  /** What the process was last told; null if that is unknown. A new process starts with `ok`. */
+  #health: GatewayHealth | null = null
   #loaded: Promise<void> | null = null
   readonly #rejected: RejectedCertificates
 
@@ -103,7 +105,7 @@ export class Haproxy implements GatewayProxy {
     await this.#loaded
     await this.modules.container.remove()
     await this.modules.files.remove()
-    this.#record = null
+    this.#record = this.#health = null
     this.#rejected.clear()
   }
 
@@ -118,10 +120,22 @@ export class Haproxy implements GatewayProxy {
   async stats(): Promise<RouteStats[]> {
     const state = this.#record?.state
     if (!state || !this.isRunning) return []
-    const stats = parseStats(await this.#send(ADMIN_SOCKET, { line: 'show stat -1 2 -1' }))
-    return state.backends.flatMap(({ index, domain, path, checkPath }) => {
+    const stats = parseStats(await this.#send(ADMIN_SOCKET, { line: 'show stat -1 6 -1' }))
+    return state.backends.flatMap(({ index, domain, path, checkPath, servers: slots }) => {
       const own = stats.get(backendName(index))
-      return own ? [{ domain, path, ...(checkPath && { checkPath }), ...own }] : []
+      const servers = slots.map((server, slot) => {
+        const s = stats.get(`${backendName(index)}/s${slot}`)
+        return { ...server, errors: s ? (s.responses['5xx'] ?? 0) + s.connectErrors + s.responseErrors : 0 }
+      })
+      return own ? [{ domain, path, ...(checkPath && { checkPath }), ...own, servers }] : []
+    })
+  }
+
+  async setHealth(health: GatewayHealth): Promise<void> {
+    if (!this.isRunning || (health === 'ok' && this.#health === 'ok')) return
+    this.#health = health
+    await this.#send(ADMIN_SOCKET, healthCommand(health)).catch(() => {
+      this.#health = null
     })
   }
 
@@ -237,8 +251,9 @@ export class Haproxy implements GatewayProxy {
     this.modules.logger.info('gateway reloaded')
   }
 
-  #waitForWorker(oldPid: string | null, signal: AbortSignal): Promise<void> {
-    return this.#waitUntil(async () => ![null, oldPid].includes(await this.#workerPid()), signal)
+  async #waitForWorker(oldPid: string | null, signal: AbortSignal): Promise<void> {
+    await this.#waitUntil(async () => ![null, oldPid].includes(await this.#workerPid()), signal)
+    if (this.#health) await this.setHealth(this.#health)
   }
 
   async #waitUntil(isReady: () => Promise<boolean>, signal: AbortSignal): Promise<void> {

@@ -1,12 +1,10 @@
-import type { Clock } from '../../common/index.js'
-import type { Logger } from '../../common/log.js'
 import type { Engine } from '../../engine/index.js'
 import type { MountCalls } from '../dependencies/task-files.js'
 import { Haproxy } from './haproxy.js'
 import { SYSTEM_DIRS } from './haproxy-program.js'
 import { ProxyContainer } from './proxy-container.js'
 import { ProxyFiles } from './proxy-files.js'
-import { GatewaySupervisor } from './supervisor.js'
+import { GatewaySupervisor, type SupervisorModules } from './supervisor.js'
 
 export type { RouteStats } from './contract.js'
 export { TrafficMeter } from './traffic.js'
@@ -15,15 +13,16 @@ export type { GatewaySupervisor }
 /** Creates this node's gateway. `dir`: <exec-root>/gateway. `path`: the daemon's PATH. */
 export function createGateway(
   { dir, path }: { readonly dir: string; readonly path: string },
-  modules: { readonly clock: Clock; readonly logger: Logger; readonly engine: Engine; readonly mounts: MountCalls },
+  modules: Omit<SupervisorModules, 'ping'> & { readonly engine: Engine; readonly mounts: MountCalls },
 ): GatewaySupervisor {
   const { clock, logger, engine, mounts } = modules
+  const container = new ProxyContainer(engine, logger)
   const proxy = new Haproxy({
     clock,
     logger,
     files: new ProxyFiles(dir, mounts),
-    container: new ProxyContainer(engine, logger),
+    container,
     searchPath: [...path.split(':'), ...SYSTEM_DIRS],
   })
-  return new GatewaySupervisor(proxy, modules)
+  return new GatewaySupervisor(proxy, { ...modules, ping: (addresses) => container.ping(addresses) })
 }

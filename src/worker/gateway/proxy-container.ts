@@ -83,6 +83,11 @@ export class ProxyContainer {
     await this.engine.containers.wait(GATEWAY_NAME, 'not-running', signal)
   }
 
+  /** The addresses that answer echo requests from the container. @throws if it does not run */
+  ping(addresses: readonly string[]): Promise<ReadonlySet<string>> {
+    return this.engine.networks.pingFrom(`/proc/${this.find()?.state.pid ?? 0}/ns/net`, addresses)
+  }
+
   /** The end of HAProxy's standard error, as one line. */
   async lastErrors(): Promise<string> {
     const query = { stdout: false, stderr: true, follow: false, sinceMs: null, untilMs: null, tail: 3 }

@@ -11,10 +11,21 @@ import {
 import { type Clock, Mutex, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { printable } from '../../common/printable.js'
-import type { GatewayProxy, RouteStats } from './contract.js'
+import type { GatewayHealth, GatewayProxy, RouteStats } from './contract.js'
 import { FailingRouteMonitor } from './failing-routes.js'
+import { HealthTracker, type RouteCounts } from './health.js'
 import { RETRY, STATUS_INTERVAL_MS, UPGRADE_CHECK_MS } from './options.js'
 import type { DesiredState } from './proxy-state.js'
+import type { Ping } from './task-probes.js'
+
+export interface SupervisorModules {
+  readonly clock: Clock
+  readonly logger: Logger
+  /** From the proxy's network namespace. */
+  readonly ping?: Ping
+  /** Whether the agent has a session. */
+  readonly hasManager?: () => boolean
+}
 
 /**
  * Keeps this node's gateway in line with what managers send. It is not a task: it needs no manager to restart, and
@@ -37,19 +48,24 @@ export class GatewaySupervisor {
   #isQueued = false
   #isWatching = false
   #failures = 0
+  #unreachableRoutes = 0
+  #health: GatewayHealth = 'ok'
+  readonly #healthTracker = new HealthTracker()
   readonly #mutex = new Mutex()
   readonly #stop = new AbortController()
   readonly #failing: FailingRouteMonitor
 
   constructor(
     private readonly proxy: GatewayProxy,
-    private readonly modules: { readonly clock: Clock; readonly logger: Logger },
+    private readonly modules: SupervisorModules,
   ) {
     const { clock } = modules
     this.#failing = new FailingRouteMonitor({
       clock,
       stats: () => proxy.stats(),
       check: (route, signal) => proxy.check(route, signal),
+      ping: modules.ping,
+      onPolled: (counts) => this.#updateHealth(counts),
       onChange: () => this.#report(),
     })
   }
@@ -81,7 +97,13 @@ export class GatewaySupervisor {
 
   /** For the node's description; null unless the node is a gateway. */
   get status(): GatewayStatus | null {
-    return this.#status && { ...this.#status, failingRoutes: this.#failing.routes }
+    return (
+      this.#status && {
+        ...this.#status,
+        failingRoutes: this.#failing.routes,
+        unreachableRoutes: this.#unreachableRoutes,
+      }
+    )
   }
 
   get isRunning(): boolean {
@@ -119,6 +141,21 @@ export class GatewaySupervisor {
     if (update.withdrawn) this.#network = null
     // A proxy that fails is not started more often because tasks change.
     else if (this.#assignment && (this.#failures === 0 || this.proxy.isRunning)) this.#queue()
+  }
+
+  #updateHealth(counts: RouteCounts): void {
+    const facts = {
+      ...counts,
+      hasManager: this.modules.hasManager?.() ?? true,
+      reachesFewerRoutes: this.#assignment?.reachesFewerRoutes ?? false,
+    }
+    const health = this.#healthTracker.next(facts)
+    if (health !== this.#health) this.modules.logger.info('gateway health changed', { health, ...facts })
+    this.#health = health
+    void this.proxy.setHealth?.(health)
+    if (counts.unreachable === this.#unreachableRoutes) return
+    this.#unreachableRoutes = counts.unreachable
+    this.#report()
   }
 
   /** Changes that arrive during a pass share the next one. */

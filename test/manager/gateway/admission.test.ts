@@ -7,12 +7,16 @@ import test from 'ava'
 import {
   EndpointSpec,
   type GatewaySpec,
+  GatewayStatus,
   type GatewayUpdate,
   MaintenanceAction,
   MaintenanceRequest,
   NetworkAttachment,
   NetworkAttachmentConfig,
+  NodeDescription,
   NodeRole,
+  NodeState,
+  NodeStatus,
   ObjectKind,
   PortConfig,
   SecretSpec,
@@ -271,4 +275,39 @@ test('keys go to gateways and into snapshots, and neither to other nodes nor to 
     names.map((name) => lab.domain(name)!.certificate!.key),
   )
   t.regex(snapshot.clusters[0]!.gateway!.accountKey, /PRIVATE KEY/)
+})
+
+test('a gateway is told when one that can take over reaches more routes, and when that ends', async (t) => {
+  const lab = await DomainLab.create(t)
+  await lab.enable()
+  const other = await lab.control.node({ role: NodeRole.MANAGER }, { features: ['gateway'] })
+  const attachment = await until('it has an attachment', () => gatewayAttachment(lab.store.view(), NODE_ID))
+  const networks = [NetworkAttachment.create({ addresses: ['10.0.0.2/19'] })]
+  await lab.store.update((tx) => tx.update('task', { ...attachment, networks }))
+  const feed = new GatewayFeed()
+  const updates: GatewayUpdate[] = []
+  const session = { nodeId: NODE_ID, send: (m: { gateway: GatewayUpdate | null }) => void updates.push(m.gateway!) }
+  feed.sendFull(lab.store.view(), session)
+  lab.store.onCommit(({ events }) => events.map((event) => feed.handleEvent(event)))
+  const report = async (
+    id: string,
+    unreachableRoutes: number,
+    { unresponsive = false, error = '', feature = 'gateway-health' } = {},
+  ) => {
+    const description = NodeDescription.create({
+      features: ['gateway', feature],
+      gateway: GatewayStatus.create({ unreachableRoutes, error }),
+    })
+    const status = NodeStatus.create({ state: NodeState.NODE_READY, unresponsive })
+    await lab.store.update((tx) => tx.update('node', { ...tx.get('node', id)!, description, status }))
+    feed.flush(lab.store.view(), feed.affected(new Map([[NODE_ID, session]])))
+    return updates.at(-1)!.assignment!.reachesFewerRoutes
+  }
+  t.false(await report(other.id, 0))
+  t.true(await report(NODE_ID, 1))
+  t.false(await report(other.id, 1))
+  for (const unfit of [{ unresponsive: true }, { error: 'port 80 is in use' }, { feature: 'older' }]) {
+    t.true(await report(other.id, 0))
+    t.false(await report(other.id, 0, unfit))
+  }
 })

@@ -11,6 +11,8 @@ class Route {
   connectErrors = 0
   responseErrors = 0
   readyServers = 1
+  servers = [{ taskId: 'a', address: '10.0.0.1', isReady: true, errors: 0 }]
+  isReachable = true
   /** What the check gets; undefined if the route has none. */
   checkStatus: 200 | 404 | 500 | 'hang' | undefined
 
@@ -19,7 +21,13 @@ class Route {
       clock: this.clock,
       stats: async () => {
         const { connectErrors, responseErrors, readyServers } = this
-        const counters = { responses: { ...this.responses }, connectErrors, responseErrors, readyServers }
+        const counters = {
+          responses: { ...this.responses },
+          connectErrors,
+          responseErrors,
+          readyServers,
+          servers: structuredClone(this.servers),
+        }
         return [{ domain: 'a.test', path: '', responseMs: 0, ...counters, checkPath: this.checkStatus && '/health' }]
       },
       check: async (_, signal) => {
@@ -28,6 +36,7 @@ class Route {
         this.responses[({ 200: '2xx', 404: '4xx', 500: '5xx' } as const)[status]]++
         return status
       },
+      ping: async (addresses) => new Set(this.isReachable ? addresses : []),
       onChange: () =>
         this.reports.push(
           monitor.routes
@@ -48,6 +57,7 @@ class Route {
     for (let i = 0; i < seconds; i++) {
       this.responses[status === 'refused' ? '5xx' : status]++
       if (status === 'refused') this.connectErrors++
+      if (status === 'refused' || status === '5xx') this.servers[0]!.errors++
       await this.clock.advance(1000)
     }
   }
@@ -141,4 +151,40 @@ test('errors end without a further request when a task becomes ready, or the rou
   Object.assign(route, { responses: { '2xx': 0, '4xx': 0, '5xx': 0 }, connectErrors: 0 })
   await route.clock.advance(5000)
   t.deepEqual(route.reports, ['5xx', '', 'connect', ''])
+})
+
+test('errors end with the task that caused them, and not with another', async (t) => {
+  const route = new Route()
+  route.servers.push({ taskId: 'b', address: '10.0.0.2', isReady: true, errors: 0 })
+  await route.serve(30, '5xx')
+  route.servers[1]!.taskId = 'c'
+  await route.clock.advance(30_000)
+  t.deepEqual(route.reports, ['5xx'])
+  await route.serve(3, 'refused')
+  route.servers[0]!.taskId = 'd'
+  await route.clock.advance(5000)
+  t.deepEqual(route.reports, ['5xx', ''])
+})
+
+test('errors stay while the task that caused them has no replacement', async (t) => {
+  const route = new Route()
+  await route.serve(10, 'refused')
+  route.servers[0]!.isReady = false
+  route.readyServers = 0
+  await route.clock.advance(60_000)
+  t.deepEqual(route.reports, ['connect'])
+})
+
+test('errors end without a visitor when their task is reachable again, or the check passes again', async (t) => {
+  for (const [broken, repaired] of [
+    [{ isReachable: false }, { isReachable: true }],
+    [{ checkStatus: 500 }, { checkStatus: 200 }],
+  ]) {
+    const route = Object.assign(new Route(), broken)
+    await route.serve(60, 'refused')
+    t.truthy(route.reports.at(-1))
+    Object.assign(route, repaired)
+    await route.clock.advance(15_000)
+    t.is(route.reports.at(-1), '')
+  }
 })

@@ -63,6 +63,38 @@ proxyTest('before a reboot the health check fails, while domains are still serve
   }
 })
 
+proxyTest(
+  'the health check follows what the gateway reaches, also after a crash or with a new daemon',
+  async (t, kit) => {
+    const domains = [site('a.test', { port: await kit.task('hello') })]
+    const statuses = () =>
+      Promise.all(['any/.shoal/health', 'any/.shoal/health?strict', 'a.test/?strict'].map((url) => kit.status(url)))
+    await kit.apply(domains)
+    await kit.proxy.setHealth('partial')
+    t.deepEqual(await statuses(), [200, 503, 200])
+    await kit.proxy.setHealth('unreachable')
+    t.deepEqual(await statuses(), [503, 503, 200])
+    await kit.stop()
+    await kit.apply(domains)
+    t.deepEqual(await statuses(), [503, 503, 200])
+    await kit.newProxy().setHealth('ok')
+    t.deepEqual(await statuses(), [200, 200, 200])
+  },
+)
+
+proxyTest("a route's errors are counted for the task that caused them", async (t, kit) => {
+  const endpoints = ['good', 'bad'].map((id) =>
+    NetworkEndpoint.create({ id, serviceId: 'web', address: '127.0.0.1', ready: true }),
+  )
+  const bad = await kit.listen(http.createServer((_, response) => response.writeHead(500).end()))
+  const taskPorts = { bad }
+  await kit.apply([site('a.test', { port: await kit.task('hello'), taskPorts })], { endpoints })
+  for (let i = 0; i < 4; i++) await kit.get('a.test')
+  const errors = async () => (await kit.proxy.stats())[0]!.servers!.map((s) => `${s.taskId} ${s.errors}`)
+  await until('both errors are counted', async () => (await errors()).includes('bad 2'))
+  t.deepEqual(await errors(), ['good 0', 'bad 2'])
+})
+
 proxyTest('60 kB of headers, or 900 headers, pass in both directions; more are refused', async (t, kit) => {
   const cookies = (count: number): string[] => Array.from({ length: count }, (_, i) => `s${i}=${'0'.repeat(3995)}`)
   const many = (count: number) => Object.fromEntries(Array.from({ length: count }, (_, i) => [`x-${i}`, 'v']))
