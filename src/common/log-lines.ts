@@ -24,6 +24,20 @@ export async function* logLines(
     if (partial !== '') yield { isStderr: false, line: partial }
     return
   }
+  for await (const { isStderr, data } of logFrames(stream))
+    yield {
+      isStderr,
+      line: data
+        .toString()
+        .replace(/\r?\n$/, '')
+        .slice(0, lengthMax),
+    }
+}
+
+/** The frames of a stream without a terminal. */
+export async function* logFrames(
+  stream: Readable,
+): AsyncGenerator<{ readonly isStderr: boolean; readonly data: Buffer }> {
   let rest: Buffer = Buffer.alloc(0)
   for await (const chunk of stream as AsyncIterable<Buffer>) {
     rest = Buffer.concat([rest, chunk])
@@ -31,8 +45,7 @@ export async function* logLines(
       if (rest[0]! > 3) throw new Exit(1, `Unrecognized input header: ${rest[0]}`)
       const end = HEADER_BYTES + rest.readUInt32BE(4)
       if (rest.length < end) break
-      const line = rest.toString('utf8', HEADER_BYTES, end).replace(/\r?\n$/, '')
-      yield { isStderr: rest[0]! >= 2, line: line.slice(0, lengthMax) }
+      yield { isStderr: rest[0]! >= 2, data: rest.subarray(HEADER_BYTES, end) }
       rest = rest.subarray(end)
     }
   }

@@ -1,13 +1,10 @@
-import { once } from 'node:events'
 import { printable } from '../../common/printable.js'
-import type { InspectedContainer } from '../../compose/executor/container-watcher.js'
 import { containerName, LABEL } from '../../compose/index.js'
-import type { Api } from '../api.js'
 import { type Command, jsonObjects, whole } from '../command.js'
 import { timestamp } from '../container/session.js'
-import { demux } from '../streams.js'
 import type { Context } from './context.js'
 import { LogPrinter, shortName } from './log-lines.js'
+import { printLog } from './log-stream.js'
 import { hasColour } from './terminal.js'
 
 interface LogFlags {
@@ -95,35 +92,9 @@ async function logs(context: Context, services: readonly string[], f: LogFlags):
   const printer = new LogPrinter({ hasPrefix: f.logPrefix, hasColour: isColoured })
   const short = (container: string): string => shortName(name, container)
   printer.expect(chosen.map((c) => short(containerName(c))))
-  const since = timestamp(f.since)
-  const until = timestamp(f.until)
-  const read = (id: string, container: string, from: string | null): Promise<void> =>
-    readLog(api, id, printer, short(container), {
-      follow: f.follow ?? false,
-      since: from ?? since,
-      until,
-      tail: from === null ? f.tail : 'all',
-      timestamps: f.timestamps ?? false,
-    })
-  if (f.follow) return (await import('./follow-logs.js')).followLogs(context, services, f.index, read)
+  const query = { since: timestamp(f.since), until: timestamp(f.until), tail: f.tail, timestamps: f.timestamps }
+  if (f.follow)
+    return (await import('./follow-logs.js')).followLogs(context, { services, index: f.index }, printer, query)
   // As in docker compose, the containers are shown one after another, and their lines are not mixed.
-  for (const c of chosen) await read(c.Id, containerName(c), null)
-}
-
-async function readLog(
-  api: Api,
-  id: string,
-  printer: LogPrinter,
-  name: string,
-  query: Record<string, string | boolean | undefined>,
-): Promise<void> {
-  const { Config } = await api.get<InspectedContainer>(`/containers/${id}/json`)
-  const stream = await api.stream('GET', `/containers/${id}/logs`, {
-    query: { stdout: true, stderr: true, ...query },
-  })
-  const out = printer.writer(name, process.stdout)
-  const err = printer.writer(name, process.stderr)
-  if (Config.Tty) for await (const chunk of stream) out.write(chunk)
-  else await demux(stream, out, err)
-  await Promise.all([out, err].map((w) => once(w.end(), 'finish')))
+  for (const c of chosen) await printLog({ api, id: c.Id, printer, name: short(containerName(c)) }, query)
 }

@@ -1,4 +1,5 @@
-import { type Condition, ContainerWatcher } from '../../compose/executor/container-watcher.js'
+import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
+import type { Condition } from '../../compose/executor/run-table.js'
 import type { Project } from '../../compose/index.js'
 import { type Command, collect, Exit, whole } from '../command.js'
 import { bringUp, type CreateFlags, createFlags, negativeFlag, style } from './bring-up.js'
@@ -6,7 +7,7 @@ import type { Context } from './context.js'
 import { Progress } from './progress.js'
 import type { AttachFlags } from './up-attached.js'
 
-interface UpFlags extends CreateFlags, AttachFlags {
+export interface UpFlags extends CreateFlags, AttachFlags {
   readonly detach?: boolean
   readonly wait?: boolean
   readonly waitTimeout?: number
@@ -56,7 +57,8 @@ const conditionOf = (p: Project, service: string): Condition =>
     ? 'service_completed_successfully'
     : 'running_or_healthy'
 
-async function up(context: Context, services: readonly string[], f: UpFlags): Promise<void> {
+/** @throws Exit for flags that contradict each other */
+export function checkUpFlags(f: UpFlags): void {
   const isDetached = f.detach || f.wait
   if (isDetached && f.watch) throw new Exit(1, '--detach and --wait cannot be combined with --watch')
   const aborts = f.abortOnContainerExit || f.abortOnContainerFailure
@@ -69,28 +71,34 @@ async function up(context: Context, services: readonly string[], f: UpFlags): Pr
     throw new Exit(1, '--abort-on-container-exit and --abort-on-container-failure are incompatible')
   if (f.attach && f.attachDependencies) throw new Exit(1, '--attach and --attach-dependencies are incompatible')
   if (f.watch && f.noBuild) throw new Exit(1, '--no-build and --watch are incompatible')
+  if (f.exitCodeFrom && !f.start) throw new Exit(1, '--exit-code-from and --no-start are incompatible')
+}
+
+async function up(context: Context, services: readonly string[], f: UpFlags): Promise<void> {
+  checkUpFlags(f)
+  if (f.waitTimeout && !f.wait) context.warn('--wait-timeout has no effect without --wait')
   const api = await context.api()
   const progress = new Progress(context.cli, style(context))
-  if (!isDetached && f.start && !f.dryRun && !context.flags().dryRun)
+  if (!f.detach && !f.wait && f.start && !f.dryRun && !context.flags().dryRun)
     return (await import('./up-attached.js')).upAttached(context, api, services, f, progress)
-  let waiting: ContainerWatcher | null = null
+  const states = new ContainerWatcher(api, context.projectOrName().name)
   try {
-    const { project, ids } = await bringUp(context, api, services, f, { progress })
+    if (f.wait) await states.open()
+    const { project, ids } = await bringUp(context, api, services, f, { progress, states })
     if (!f.wait) return
-    const states = new ContainerWatcher(api, project.name)
-    waiting = states
+    const hint = f.waitTimeout ? '' : ': waiting until it runs (set a limit with --wait-timeout)'
     const signal = f.waitTimeout ? AbortSignal.timeout(f.waitTimeout * 1000) : undefined
     await Promise.all(
       [...ids].map(async ([name, id]) => {
         progress.report(`Container ${name}`, 'Waiting')
         const onRestart = (exitCode: number): void =>
-          progress.warn(`container ${name} exited (${exitCode}), and is restarted`)
+          progress.warn(`container ${name} exited (${exitCode}), and is restarted${hint}`)
         await states.until(id, (service) => conditionOf(project, service), signal, onRestart)
         progress.report(`Container ${name}`, 'Healthy')
       }),
     )
   } finally {
-    waiting?.close()
+    states.close()
     progress.close()
   }
 }

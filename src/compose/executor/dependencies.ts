@@ -1,7 +1,8 @@
 import { Exit } from '../../common/exit.js'
 import type { Project } from '../index.js'
-import type { Condition, ContainerWatcher } from './container-watcher.js'
+import type { ContainerWatcher } from './container-watcher.js'
 import type { Reporter } from './reporter.js'
+import type { Condition } from './run-table.js'
 
 interface WaiterDeps {
   readonly project: Project

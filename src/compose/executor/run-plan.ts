@@ -34,7 +34,7 @@ export interface Run {
   /** Called before a container starts, so that the caller can attach to it and misses no output. */
   readonly beforeStart: (id: string, name: string, service: string) => Promise<void>
   /** Wraps the request that starts or restarts a container, so that the caller can wait for it, or refuse to send it. */
-  readonly aroundStart?: (id: string, service: string, send: () => Promise<unknown>) => Promise<unknown>
+  readonly aroundStart?: (send: () => Promise<unknown>) => Promise<unknown>
   /** Where the output of a container's hooks is shown, if anywhere. */
   readonly hookOutput?: (name: string, service: string) => HookOutput | undefined
 }
@@ -130,15 +130,18 @@ async function perform(
       const isRestart = s.do === 'restart'
       // An interrupted `up` may have created the container, but not copied its secrets and configs into it.
       if (s.container?.State === 'created') await inject(api, id, injectedFiles(project, project.services[s.service]!))
+      await run.states.awaitEvents(id)
       await run.beforeStart(id, s.name, s.service)
       return withProgress(
         `Container ${s.name}`,
         isRestart ? 'Restarting' : 'Starting',
         isRestart ? 'Restarted' : 'Started',
         async () => {
-          const send = (): Promise<unknown> =>
-            api.post(`/containers/${id}/${s.do}`, { query: isRestart ? { t: timeout } : {} })
-          await (run.aroundStart?.(id, s.service, send) ?? send())
+          const send = (): Promise<unknown> => {
+            run.states.apply({ type: s.do, id })
+            return api.post(`/containers/${id}/${s.do}`, { query: isRestart ? { t: timeout } : {} })
+          }
+          await (run.aroundStart?.(send) ?? send())
           const { post_start } = run.project.services[s.service]!
           if (post_start) await runHooks(api, post_start, id, run.hookOutput?.(s.name, s.service))
         },

@@ -1,10 +1,9 @@
 import type { EngineClient } from '../../common/engine-client.js'
 import { type Container, containerName, LABEL, type Project } from '../index.js'
+import { stop } from './engine.js'
 import { runHooks } from './hooks.js'
 import type { Reporter } from './reporter.js'
-
-/** The states in which a container can be stopped. */
-export const UP: readonly string[] = ['running', 'paused', 'restarting']
+import { UP } from './run-table.js'
 
 type First = 'dependents' | 'dependencies'
 
@@ -68,7 +67,7 @@ export async function stopAll(
     await runHooks(api, project?.services[c.Labels[LABEL.service]!]?.pre_stop, c.Id).catch((e: Error) =>
       o.progress.warn(`${containerName(c)}: ${e.message}`),
     )
-    await api.post(`/containers/${c.Id}/stop`, { query: { t: o.timeout } })
+    await stop(api, c, o.timeout)
     o.progress.report(resource, 'Stopped')
   })
 }
