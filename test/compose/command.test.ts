@@ -169,6 +169,12 @@ test('an engine that goes away while a container is waited for ends the command'
   t.regex(stderr, /Cannot connect to the Shoal daemon|error during connect/)
 })
 
+test('an attached up says why it cannot subscribe to events', async (t) => {
+  const { engine, compose } = await project(t, TWO)
+  await engine.close()
+  t.regex((await compose('up')).stderr, /Cannot connect to the Shoal daemon/)
+})
+
 test('an external volume that is missing is not made', async (t) => {
   const { engine, compose } = await project(
     t,

@@ -124,6 +124,7 @@ export async function upAttached(
   }
   const start = async (): Promise<void> => {
     await states.open()
+    states.listen(step)
     await bringUp(context, api, services, f, {
       progress,
       states,
@@ -163,7 +164,6 @@ export async function upAttached(
     step()
   }
 
-  states.listen(step)
   process.on('SIGINT', interrupt).on('SIGTERM', interrupt)
   try {
     // A stop makes the remaining steps fail. These errors are expected, so nobody reports them.
