@@ -184,11 +184,10 @@ test('--exit-code-from is honoured or refused with each flag that affects the en
 
 test('a wait has one result, whenever it begins', (t) => {
   const cases: [Condition, string, string][] = [
-    ['running_or_healthy', 'a1 exited 0', 'met'],
+    ['running_or_healthy', 'a1 exited 0', 'exited (0)'],
     ['running_or_healthy', 'a1 exited 3', 'exited (3)'],
     ['running_or_healthy', 'a1 restarting 0, a1 start', 'met'],
-    ['running_or_healthy', 'a1 restarting 1, a1 start, a1 exited 0', 'met'],
-    ['running_or_healthy', 'a1 health healthy, a1 exited 0', 'met'],
+    ['running_or_healthy', 'a1 restarting 1, a1 start, a1 exited 0', 'exited (0)'],
     ['running_or_healthy', 'a1 health starting, a1 exited 0', 'exited (0)'],
     ['service_completed_successfully', 'a1 restarting 1, a1 start, a1 exited 0, a1 destroy', 'met'],
     ['service_completed_successfully', 'a1 exited 2, a1 destroy', "didn't complete successfully: exit 2"],

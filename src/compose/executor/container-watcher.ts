@@ -127,6 +127,7 @@ export class ContainerWatcher {
     onRestart: (exitCode: number) => void = () => {},
   ): Promise<void> {
     let earlier: Row | null = null
+    let wasRunning = false
     let reported: number | null = null
     await this.refresh([id])
     for (;;) {
@@ -136,7 +137,7 @@ export class ContainerWatcher {
         await ((row && this.#inspections.get(id)) ?? this.refresh([id]))
         continue
       }
-      const result = readiness(row, typeof condition === 'string' ? condition : condition(serviceOf(row)))
+      const result = readiness(row, typeof condition === 'string' ? condition : condition(serviceOf(row)), wasRunning)
       if (typeof result === 'object') throw new Exit(1, `container ${row.name} ${result.failure}`)
       const { Status, Health, StartedAt } = row.state
       const isRunning = result === 'running'
@@ -146,6 +147,7 @@ export class ContainerWatcher {
       reported = code ?? reported
       if (signal?.aborted && (!isRunning || earlier))
         throw new Exit(1, `timeout: container ${row.name} is ${isRunning ? 'not running' : (Health?.Status ?? Status)}`)
+      wasRunning ||= isRunning
       earlier = isRunning ? row : null
       if (isRunning) await this.clock.sleep(MIN_RUN_MS).then(() => this.refresh([id]))
       else await this.#change(signal)

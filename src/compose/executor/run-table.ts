@@ -42,7 +42,6 @@ export interface Row {
   /** The last start. Later ones arrive as events. Null if the container may have started before the subscription. */
   readonly startedMs: number | null
   readonly endedMs: number
-  readonly wasHealthy: boolean
   /** The first exit, the first failure and the last exit. */
   readonly exits: readonly RunExit[]
   /** Whether this command has asked for a start. */
@@ -67,7 +66,7 @@ export type Input =
 export const UP: readonly string[] = ['running', 'paused', 'restarting']
 export const EMPTY_TABLE: RunTable = { rows: new Map(), coverage: 'partial', version: 0 }
 
-const NEW_ROW = { labels: {}, run: 'none', starts: 0, endedMs: 0, wasHealthy: false, isRequested: false } as const
+const NEW_ROW = { labels: {}, run: 'none', starts: 0, endedMs: 0, isRequested: false } as const
 const STATE_EVENTS = /^(start|die|stop|destroy|pause|unpause|rename|health_status)/
 const NOT_FOUND = { Status: 'removed', ExitCode: -1 }
 
@@ -113,9 +112,7 @@ export function update(table: RunTable, input: Input): RunTable {
 function afterEvent(before: Row, { Action, Actor: { Attributes }, timeNano }: ContainerEvent): Row {
   const row = { ...before, name: Attributes.name ?? before.name, labels: Attributes }
   const timeMs = timeNano / 1e6
-  if (Action === 'health_status: healthy') return { ...row, wasHealthy: true }
-  if (Action === 'start')
-    return { ...row, run: 'running', starts: row.starts + 1, startedMs: Math.ceil(timeMs), wasHealthy: false }
+  if (Action === 'start') return { ...row, run: 'running', starts: row.starts + 1, startedMs: Math.ceil(timeMs) }
   const ended = (code: number | null): Row => {
     if (row.run !== 'running') return row.run === 'replaced' ? { ...row, run: 'none', endedMs: timeMs } : row
     const kept = row.exits.filter((e, i, all) => i === 0 || e === all.find((first) => first.code !== 0))
@@ -128,8 +125,7 @@ function afterEvent(before: Row, { Action, Actor: { Attributes }, timeNano }: Co
 function afterInspection(before: Row, found: InspectedContainer | null): Row {
   if (!found) return { ...before, state: NOT_FOUND, run: before.startedMs === null ? 'removed' : before.run }
   const state = found.State
-  const wasHealthy = before.wasHealthy || state.Health?.Status === 'healthy'
-  const row = { ...before, name: found.Name.slice(1), labels: found.Config.Labels ?? {}, state, wasHealthy }
+  const row = { ...before, name: found.Name.slice(1), labels: found.Config.Labels ?? {}, state }
   if (row.startedMs !== null) return row
   const run = hasProcess(state.Status) ? 'running' : 'none'
   return { ...row, run, startedMs: msOf(state.StartedAt), endedMs: msOf(state.FinishedAt) }
@@ -159,8 +155,8 @@ export type Readiness = 'met' | 'waiting' | 'running' | { readonly failure: stri
 export const lastExitCode = ({ state, exits }: Row): number | null =>
   state && ['restarting', 'exited', 'dead'].includes(state.Status) ? state.ExitCode : (exits.at(-1)?.code ?? null)
 
-/** Judges a container for `depends_on` and `up --wait`. */
-export function readiness(row: Row, condition: Condition): Readiness {
+/** Judges a container for `depends_on` and `up --wait`. `wasRunning`: whether the wait has found it `running` before. */
+export function readiness(row: Row, condition: Condition, wasRunning = false): Readiness {
   if (!isCurrent(row)) return 'waiting'
   const { Status, Health } = row.state!
   const health = Health?.Status ?? 'none'
@@ -171,9 +167,8 @@ export function readiness(row: Row, condition: Condition): Readiness {
     return code === 0 ? 'met' : { failure: `didn't complete successfully: exit ${code}` }
   if (isRemoved) return { failure: 'was removed' }
   if (condition === 'service_completed_successfully') return 'waiting'
-  // A command that has succeeded is ready, whether or not it was seen running, and whether or not it is restarted.
-  if (condition === 'running_or_healthy' && code === 0 && (health === 'none' || (hasEnded && row.wasHealthy)))
-    return 'met'
+  // As with Docker Compose, a server that has exited before the wait is not ready, whatever its exit code.
+  if (condition === 'running_or_healthy' && code === 0 && health === 'none' && (wasRunning || !hasEnded)) return 'met'
   if (hasEnded) return { failure: `exited (${code})` }
   if (health === 'unhealthy') return { failure: 'is unhealthy' }
   if (health !== 'none' || Status !== 'running') return health === 'healthy' ? 'met' : 'waiting'
