@@ -151,6 +151,7 @@ export function problemJson(problem: Problem & Partial<ActiveProblem>): object {
     Remedy: remedy,
     Severity: severityOf(problem),
     Incident: incidentKey ?? problemKey(problem),
+    ...(problem.needsOperator && { NeedsOperator: true }),
     ...(silencedUntilMs && { SilencedUntil: rfc3339(silencedUntilMs) }),
     ...(taskId && { TaskID: taskId }),
   }

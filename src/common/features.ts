@@ -59,6 +59,7 @@ const SINCE_0_4_0: readonly string[] = [
   'deployment-cancel',
   'volume-writers',
   'volume-protection',
+  'stored-incidents',
   'former-copies',
   'backup-repair',
   'failover-after',

@@ -14,6 +14,7 @@ export interface IncidentMember {
   readonly severity: Severity
   readonly subject: { readonly type: string; readonly name: string }
   readonly cause: string
+  readonly needsOperator?: boolean | null | undefined
 }
 
 export interface IncidentOf<T> {
@@ -27,7 +28,11 @@ export interface IncidentOf<T> {
   readonly root: T
   /** At least one. Critical ones come first. */
   readonly problems: readonly T[]
+  /** The problems that an operator has to act on, one for each subject. None if it is expected to end by itself. */
+  readonly actions: readonly T[]
 }
+
+const DEFINITIONS: Readonly<Record<string, ProblemDefinition | undefined>> = PROBLEMS
 
 const bySeverity = (a: { readonly severity: Severity }, b: { readonly severity: Severity }): number =>
   Number(b.severity === 'critical') - Number(a.severity === 'critical')
@@ -36,7 +41,7 @@ const bySeverity = (a: { readonly severity: Severity }, b: { readonly severity: 
 export const subjectText = ({ subject: { type, name } }: Pick<IncidentMember, 'subject'>): string =>
   name ? `${type} ${name}` : type
 
-/** Critical incidents come first. Otherwise they are in the order of their first problems. */
+/** Critical incidents come first, of those the ones that need an operator, and past failovers last. Otherwise they are in the order of their first problems. */
 export function groupIntoIncidents<T extends IncidentMember>(all: readonly T[]): IncidentOf<T>[] {
   const groups = new Map<string, T[]>()
   for (const problem of all) {
@@ -47,9 +52,35 @@ export function groupIntoIncidents<T extends IncidentMember>(all: readonly T[]):
     .map(([key, problems]) => {
       problems.sort((a, b) => bySeverity(a, b) || rank(a) - rank(b))
       const root = problems.find((p) => p.key === key) ?? problems[0]!
-      return { key, root, severity: problems[0]!.severity, summary: summaryOf(root, problems), problems }
+      return {
+        key,
+        root,
+        severity: problems[0]!.severity,
+        summary: summaryOf(root, problems),
+        problems,
+        actions: actionsOf(problems),
+      }
     })
-    .sort(bySeverity)
+    .sort((a, b) => urgency(b) - urgency(a))
+}
+
+const urgency = ({ root, severity, actions }: IncidentOf<IncidentMember>): number =>
+  root.kind === 'volume_failed_over' ? -1 : 2 * Number(severity === 'critical') + Number(actions.length > 0)
+
+/** What is down comes back with what it waits for, so that comes first. */
+function actionsOf<T extends IncidentMember>(problems: readonly T[]): T[] {
+  const bySubject = new Map<string, T>()
+  for (const p of problems) if (p.needsOperator && !bySubject.has(subjectText(p))) bySubject.set(subjectText(p), p)
+  return [...bySubject.values()].sort((a, b) => Number(isOutage(a)) - Number(isOutage(b)))
+}
+
+/** Whether the problem reports something that is over. */
+export const isPast = ({ kind }: Pick<IncidentMember, 'kind'>): boolean => DEFINITIONS[kind]?.isPast === true
+
+/** "a, b, c and 2 more". */
+export function listText(all: readonly string[]): string {
+  const names = all.length > NAMES_MAX ? [...all.slice(0, NAMES_MAX), `${all.length - NAMES_MAX} more`] : all
+  return [names.slice(0, -1).join(', '), names.at(-1)].filter(Boolean).join(' and ')
 }
 
 /** Among warnings, the root cause is the one to act on. */
@@ -59,18 +90,15 @@ function rank({ key, incidentKey, severity, subject }: IncidentMember): number {
 }
 
 /** Whether the problem's subject is down. */
-export function isOutage({ kind, severity }: IncidentMember): boolean {
-  const definitions: Readonly<Record<string, ProblemDefinition | undefined>> = PROBLEMS
-  return severity === 'critical' && definitions[kind]?.isOutage === true
+export function isOutage({ kind, severity }: { readonly kind: string; readonly severity: string }): boolean {
+  return severity === 'critical' && DEFINITIONS[kind]?.isOutage === true
 }
 
 /** "service db and service queue are down"; "" if the root cause has taken nothing else down. */
 export function outageText({ root, problems }: Pick<IncidentOf<IncidentMember>, 'root' | 'problems'>): string {
   const outages = problems.filter((p) => p !== root && isOutage(p))
   const down = [...new Set(outages.map(subjectText))]
-  if (down.length <= 1) return down.map((name) => `${name} is down`).join('')
-  const last = down.length > NAMES_MAX ? `${down.splice(NAMES_MAX).length} more` : down.pop()
-  return `${down.join(', ')} and ${last} are down`
+  return down.length > 0 ? `${listText(down)} ${down.length > 1 ? 'are' : 'is'} down` : ''
 }
 
 const summaryOf = (root: IncidentMember, problems: readonly IncidentMember[]): string =>

@@ -13,6 +13,8 @@ export interface ProblemDefinition {
   readonly criticalIf?: string
   /** Set if a critical one means that its subject is down for clients. An incident names these subjects first. */
   readonly isOutage?: true
+  /** Set if it reports something that is over. It has no other cause, and waits for no operator. */
+  readonly isPast?: true
   /** In Markdown, as is the remedy. A reported problem has its own cause and remedy, with names and values. */
   readonly meaning: string
   readonly remedy: string
@@ -43,6 +45,15 @@ const DEFINITIONS = {
     remedy:
       "Free space as `shoal status` proposes: stopping, scaling down and removing work on a full disk. Check the managers' disks and load",
     isPublic: true,
+  },
+  power_failure: {
+    subjects: ['swarm'],
+    severity: 'critical',
+    isPast: true,
+    meaning: 'All hosts were off at the same time, and most are back. It ends when their services run again',
+    remedy: 'Find out why the hosts were off. Writes that applications had not flushed to disk may be lost',
+    isPublic: true,
+    onlyIn: 'alerts',
   },
   two_managers: {
     subjects: ['swarm'],
@@ -443,6 +454,7 @@ const DEFINITIONS = {
     remedy: 'Correct the cause that the message names, add a node, or remove the label `shoal.standby`',
   },
   volume_failed_over: {
+    isPast: true,
     subjects: ['volume'],
     severity: 'critical',
     meaning: 'Its standby has taken over in the last 15 minutes. The message has the bound on the lost writes',

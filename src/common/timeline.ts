@@ -11,6 +11,7 @@ export const TIMELINE_KINDS = [
   'backup',
   'restore',
   'maintenance',
+  'incident',
 ] as const
 export type TimelineKind = (typeof TIMELINE_KINDS)[number]
 
@@ -47,6 +48,8 @@ export interface TimelineEntryJson {
     readonly Incident: string
     readonly CausedBy: string
   }
+  /** Of the kind "incident". `Key` is the `Incident` of its problems, and `Services` were down. */
+  readonly Incident?: { readonly Key: string; readonly Resolved: boolean; readonly Services: readonly string[] }
   /** Only on request. */
   readonly Log?: readonly { readonly Time: string; readonly Stream: 'stdout' | 'stderr'; readonly Text: string }[]
 }
@@ -67,6 +70,7 @@ export function entryDetails(entry: TimelineEntryJson, formatTime: (ms: number) 
   const cause =
     Problem && !Problem.Resolved && Problem.CausedBy !== `${Subject.Type} ${Subject.Name}` ? Problem.CausedBy : ''
   return [
+    entry.Incident ? (entry.Incident.Resolved ? `resolved at ${last}` : 'not resolved yet') : '',
     Author && `by ${Author}`,
     nodes && `${Problem ? 'seen by' : 'on'} ${nodes}`,
     cause && `caused by ${cause}`,

@@ -165,6 +165,7 @@ export interface ProblemView {
   readonly severity?: 'warning' | 'critical'
   /** The id of its root cause. */
   readonly incidentKey?: string
+  readonly needsOperator?: boolean
   readonly isSilenced?: boolean
   /** The task whose log may show the cause; "" if there is none. */
   readonly taskId: string

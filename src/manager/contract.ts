@@ -205,6 +205,8 @@ export interface AlertApi {
   silence(request: AlertSilenceRequest): Promise<AlertSilence>
   /** @throws notFound `noSilence` */
   unsilence(id: string): Promise<void>
+  /** Ends the problems of the past failovers of a volume or group. @throws notFound `noFailover` */
+  acknowledgeFailover(volume: string): Promise<void>
   /** Those that have not expired. */
   silences(): Promise<readonly AlertSilence[]>
 }

@@ -16,18 +16,19 @@ import {
   containerProblems,
   dataPathProblems,
   divertedRouteProblems,
+  IncidentWriter,
   nodeName,
   publishedPortProblems,
   StatusMonitor,
 } from './problems/index.js'
 import { RaftMetrics } from './raft-metrics.js'
-import type { Store } from './store/index.js'
+import type { ReplicatedStore } from './store/index.js'
 
 /** How long the alert about a failed log may delay the manager's stop, in ms. Its agents wait meanwhile. */
 const LOG_ALERT_GRACE_MS = 3000
 
 export interface MonitoringModules {
-  readonly store: Store
+  readonly store: ReplicatedStore
   readonly raft: RaftNode
   readonly link: LeaderConnection
   readonly authorise: LeaderCallModules['authorise']
@@ -49,6 +50,7 @@ export class MonitoringComponents implements Monitoring {
   readonly commits: CommitMonitor
   readonly #sender: Sender
   readonly #notifier: AlertNotifier
+  readonly #incidentWriter: IncidentWriter
   readonly #quorumAlert: QuorumAlert
   readonly #stops: (() => void)[] = []
   #isStopped = false
@@ -79,7 +81,8 @@ export class MonitoringComponents implements Monitoring {
       receiverProblems,
     ]
     this.status = new StatusMonitor({ ...modules, catchUp, rules, commitFailure: () => this.commits.failure() })
-    this.alerts = new AlertReceivers(alerting)
+    this.alerts = new AlertReceivers({ ...alerting, status: this.status })
+    this.#incidentWriter = new IncidentWriter({ ...alerting, isLeader: () => link.leading })
     this.#quorumAlert = new QuorumAlert(alerting)
     this.#notifier = new AlertNotifier({
       ...alerting,
@@ -110,6 +113,7 @@ export class MonitoringComponents implements Monitoring {
       this.raftMetrics.start(),
       this.commits.start(),
       this.status.onEvaluated((status) => {
+        this.#incidentWriter.observe(status)
         this.#notifier.observe(status)
         this.#quorumAlert.observe(status)
       }),

@@ -202,6 +202,7 @@ const FOR_ADMINS: readonly string[] = [
   'POST /shoal/alerts',
   'DELETE /shoal/alerts/:name',
   'POST /shoal/alerts/:name/test',
+  'POST /shoal/failovers/:name/acknowledge',
   'GET /shoal/silences',
   'POST /shoal/silences',
   'DELETE /shoal/silences/:id',

@@ -14,6 +14,8 @@ export function timelineEntryFilter(scope: Scope): (entry: TimelineEntry) => boo
   }
   return ({ kind, subjectType, subjectName, stack, serviceId, problem }) => {
     if (kind === 'node' || kind === 'election') return true
+    // It names the services and volumes of any stack.
+    if (kind === 'incident') return scope.sees(undefined)
     // By id, since another stack can have taken the name.
     if (subjectType === 'service') return scope.sees(scope.stackOfService(serviceId) ?? stack)
     return stack ? scope.sees(stack) : seesProblem(problem?.kind ?? '', subjectType, subjectName)

@@ -64,6 +64,7 @@ const NAMES: ReadonlyMap<string, string> = new Map([
   ['DELETE /shoal/swarm/reboot', 'swarm reboot cancel'],
   ['DELETE /shoal/swarm/upgrade', 'swarm upgrade cancel'],
   ['DELETE /shoal/backups/targets/:name', 'backup target remove'],
+  ['POST /shoal/failovers/:name/acknowledge', 'alert ack'],
   ['POST /shoal/silences', 'alert silence'],
   ['DELETE /shoal/silences/:id', 'alert unsilence'],
   ['POST /shoal/registries', 'registry login'],

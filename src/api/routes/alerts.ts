@@ -103,6 +103,11 @@ export function registerAlerts(app: FastifyInstance, m: ApiModules): void {
     return reply.code(204).send()
   })
 
+  app.post<P>('/shoal/failovers/:name/acknowledge', async (request, reply) => {
+    await alerts().acknowledgeFailover(request.params.name)
+    return reply.code(204).send()
+  })
+
   app.get('/shoal/silences', async () => (await alerts().silences()).map(silenceJson))
 
   app.post('/shoal/silences', async (request, reply) => {

@@ -48,10 +48,20 @@ function parseFilter(q: Query, nowMs: number): TimelineFilter {
       if (!found) throw invalid('badParameter', `invalid ${name} ${JSON.stringify(value)}: use ${known.join(', ')}`)
       return found
     })
+  const patterns = (name: string): string[] =>
+    values(name).map((value) => {
+      if (/\*.|[?[]/.test(value))
+        throw invalid(
+          'badParameter',
+          `invalid ${name} ${JSON.stringify(value)}: use a name, or a prefix with a final "*"`,
+        )
+      return value
+    })
   const severities = oneOf('severity', TIMELINE_SEVERITIES)
   return {
     ...{ sinceMs, untilMs, limit, id: text(q, 'id'), search: text(q, 'search') },
-    ...{ stacks: values('stack'), services: values('service'), nodes: values('node') },
+    ...{ stacks: patterns('stack'), services: patterns('service'), nodes: patterns('node') },
+    withIncidents: bool(q, 'incidents'),
     kinds: oneOf('kind', TIMELINE_KINDS),
     severity: TIMELINE_SEVERITIES.find((severity) => severities.includes(severity)),
   }
@@ -78,6 +88,9 @@ const entryJson = (e: TimelineEntry, log: KeptLog | undefined): TimelineEntryJso
       Incident: e.problem.incident,
       CausedBy: e.problem.causedBy,
     },
+  }),
+  ...(e.incident && {
+    Incident: { Key: e.incident.key, Resolved: e.incident.isResolved, Services: e.incident.services },
   }),
   ...(log &&
     log.lines.length > 0 && {

@@ -95,6 +95,17 @@ export function registerAlert(parent: Command, cli: Cli): void {
       const api = await cli.api()
       await forEach(cli, names, (name) => supported(api.delete(pathOf(name))))
     })
+  parent
+    .command('ack')
+    .alias('acknowledge')
+    .description('Acknowledge the past failovers of one or more volumes, so that they are no longer problems')
+    .argument('<volume...>')
+    .action(async (names: string[]) => {
+      const api = await cli.api()
+      await forEach(cli, names, (name) =>
+        supported(api.post(`/shoal/failovers/${encodeURIComponent(name)}/acknowledge`), 'acknowledgements'),
+      )
+    })
   registerSilences(parent, cli)
 }
 

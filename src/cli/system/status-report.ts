@@ -32,6 +32,7 @@ export interface ReportedProblem {
   /** Absent, as the next, from an older daemon. */
   readonly Severity?: Severity
   readonly Incident?: string
+  readonly NeedsOperator?: boolean
   readonly SilencedUntil?: string
   readonly TaskID?: string
   readonly Log?: readonly string[]

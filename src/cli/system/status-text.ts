@@ -49,11 +49,11 @@ export function statusText(report: StatusReport, { showAll = false, stack = '' }
     Protection: printable(`${Protection.Condition}: ${Protection.Reason}`),
     hasProblem: Problems.some(({ Subject }) => Subject.Type === 'volume' && Subject.Name === Name),
   }))
-  const problems = groupIntoIncidents(Problems.map(memberOf)).map((incident) =>
-    incidentText(incident, Date.parse(report.Time), showAll),
-  )
+  const incidents = groupIntoIncidents(Problems.map(memberOf))
+  const problems = incidents.map((incident) => incidentText(incident, Date.parse(report.Time), showAll))
   return [
     `${summary(report, stack)}\n`,
+    actionsText(incidents, showAll),
     table(
       nodes,
       { Node: 'NODE', Status: 'STATUS', Availability: 'AVAILABILITY', Manager: 'MANAGER', Tasks: 'TASKS' },
@@ -87,7 +87,24 @@ function memberOf(problem: ReportedProblem): Member {
   const { Kind, Subject, Cause, Severity = 'warning', Incident } = problem
   const key = `${Kind}/${Subject.Type}/${Subject.ID ?? Subject.Name}`
   const subject = { type: Subject.Type, name: Subject.Name }
-  return { ...problem, key, incidentKey: Incident ?? key, kind: Kind, severity: Severity, subject, cause: Cause }
+  return {
+    ...problem,
+    key,
+    incidentKey: Incident ?? key,
+    kind: Kind,
+    severity: Severity,
+    subject,
+    cause: Cause,
+    needsOperator: problem.NeedsOperator,
+  }
+}
+
+/** What does not end unless an operator acts, with the commands. */
+function actionsText(incidents: readonly IncidentOf<Member>[], showAll: boolean): string {
+  const lines = incidents
+    .flatMap(({ actions }) => actions)
+    .map((p) => printable(`Action needed for ${subjectText(p)} - ${p.Remedy}`))
+  return lines.length > 0 ? `${cut(lines, showAll).join('\n')}${more(lines, showAll)}\n` : ''
 }
 
 /** The summary with the root cause's remedy, and below it the problems that follow from that. */
@@ -106,14 +123,16 @@ function incidentText(
   )
 }
 
-function details({ Since, Remedy, Log, SilencedUntil, severity }: Member, nowMs: number): string[] {
+function details({ Since, Remedy, Log, SilencedUntil, severity, kind, subject }: Member, nowMs: number): string[] {
   const duration = (ms: number): string => humanDuration(Math.max(0, ms)).toLowerCase()
   const facts = [
     `for ${duration(nowMs - Date.parse(Since))}`,
     severity === 'critical' && severity,
     SilencedUntil && `silenced (${duration(Date.parse(SilencedUntil) - nowMs)} left)`,
   ]
-  return [...quotedLog(Log), `    ${facts.filter(Boolean).join(', ')}; ${printable(Remedy)}`]
+  const hint =
+    kind === 'volume_failed_over' ? [`    to acknowledge it: shoal alert ack ${printable(subject.name)}`] : []
+  return [...quotedLog(Log), `    ${facts.filter(Boolean).join(', ')}; ${printable(Remedy)}`, ...hint]
 }
 
 /** The column STATE; "" if all tasks run. */

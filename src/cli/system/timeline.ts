@@ -40,7 +40,7 @@ export function registerTimeline(parent: Command, cli: Cli): void {
     .option('--service <names>', 'show only entries about these services', joined)
     .option('--severity <level>', 'show only entries of at least this severity: info, warning, critical')
     .option('--since <time>', 'show entries since a timestamp or relative time (e.g. "12h")')
-    .option('--stack <names>', 'show only entries about these stacks', joined)
+    .option('--stack <names>', 'show only entries about these stacks, or patterns such as "pr-*"', joined)
     .option('--until <time>', 'show entries before a timestamp or relative time')
     .action(async (flags: TimelineFlags) => {
       for (const [flag, value] of Object.entries(flags))
@@ -48,7 +48,12 @@ export function registerTimeline(parent: Command, cli: Cli): void {
       const { json, format, ...filters } = flags
       if (json && format) throw new Exit(1, 'conflicting options: use either --json or --format')
       const template = format === 'json' ? JSON.stringify : format && format !== 'table' ? compile(format) : null
-      const query = { ...filters, since: timestamp(flags.since), until: timestamp(flags.until) }
+      const query = {
+        ...filters,
+        since: timestamp(flags.since),
+        until: timestamp(flags.until),
+        ...(!json && !template && { incidents: '1' }),
+      }
       const { Entries, Truncated } = await (await cli.api())
         .get<TimelineJson>('/shoal/timeline', query)
         .catch((e: unknown) => {

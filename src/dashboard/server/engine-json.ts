@@ -109,6 +109,7 @@ export interface ProblemJson {
   readonly Remedy: string
   readonly Severity?: 'warning' | 'critical'
   readonly Incident?: string
+  readonly NeedsOperator?: boolean
   readonly SilencedUntil?: string
   readonly TaskID?: string
 }

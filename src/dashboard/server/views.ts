@@ -122,6 +122,7 @@ export const problemView = (p: ProblemJson): ProblemView => ({
   remedy: redactSecrets(p.Remedy),
   sinceMs: timeMs(p.Since),
   ...(p.Severity && { severity: p.Severity, incidentKey: p.Incident }),
+  ...(p.NeedsOperator && { needsOperator: true }),
   ...(p.SilencedUntil && { isSilenced: true }),
   taskId: p.TaskID ?? '',
 })

@@ -1,22 +1,22 @@
 // The events that follow from a change of the firing alerts: one for each problem in JSON, one for each incident in chat. Pure.
-import { type Alert, AlertAudience, AlertEvent, type AlertState, type Timestamp } from '#proto'
-import {
-  groupIntoIncidents,
-  type IncidentMember,
-  type IncidentOf,
-  isOutage,
-  subjectText,
-} from '../../common/incidents.js'
-import { truncated } from '../../common/printable.js'
-import { INCIDENT_BYTES_MAX, ROOT_CAUSE_LENGTH_MAX } from './options.js'
+import { type Alert, AlertAudience, AlertEvent, type AlertState, type Incident, type Timestamp } from '#proto'
+import { groupIntoIncidents, isOutage, isPast, listText, subjectText } from '../../common/incidents.js'
+import { truncated, truncatedToBytes } from '../../common/printable.js'
+import { isDown, summaryLines } from '../problems/index.js'
+import { type AnnouncedIncident, actionText, beginningText, indented, recoveryText } from './incident-text.js'
+import { eventText } from './message.js'
+import { EVENT_BYTES_MAX, ROOT_CAUSE_LENGTH_MAX } from './options.js'
 
-/** How many characters of their causes the further problems of an incident keep. */
-const DETAIL_LENGTH_MAX = 160
-
-type Incident = IncidentOf<IncidentMember & { readonly alert: Alert }>
 type Announced = Pick<AlertState, 'firing' | 'rootCauses'>
 /** By an alert's key: when it ended or changed. */
 type Times = (key: string) => Timestamp
+
+/** What a chat message needs besides the alerts. */
+interface Details {
+  readonly stored?: readonly Incident[]
+  /** An alert keeps the texts with which it was announced. This returns it with the present ones. */
+  readonly updated?: (alert: Alert) => Alert
+}
 
 export const isCritical = (alert: { readonly severity: string } | null | undefined): boolean =>
   alert?.severity === 'critical'
@@ -25,9 +25,10 @@ export function eventsBetween(
   before: Announced,
   firing: readonly Alert[],
   timeOf: Times,
+  { stored = [], updated = (alert) => alert }: Details = {},
 ): { events: AlertEvent[]; rootCauses: Alert[] } {
   const events = problemEvents(before.firing, firing, timeOf)
-  const incidents = incidentEvents(before, firing, timeOf)
+  const incidents = incidentEvents(before, firing.map(updated), timeOf, stored)
   // An incident of one problem takes one place in the queue.
   for (const event of incidents.events) {
     const isSame = ({ alert, resolvedAt, isDowngrade }: AlertEvent): boolean =>
@@ -50,71 +51,123 @@ function problemEvents(before: readonly Alert[], after: readonly Alert[], timeOf
       audience: alert.incidentKey ? AlertAudience.AUDIENCE_JSON : AlertAudience.AUDIENCE_ALL,
       ...more,
     })
+  const isNew = (alert: Alert): boolean =>
+    !old.has(alert.key) || (isCritical(alert) && !isCritical(old.get(alert.key))) || comesToNeedOperator(alert, old)
+  // A receiver of critical alerts does not get a warning that needs an operator, so it gets the outage again.
+  const escalated = incidentsOf(after).flatMap(({ problems, actions: [action] }) => {
+    const outage = problems.find(isOutage)?.alert
+    if (!outage || !action || isCritical(action) || !comesToNeedOperator(action.alert, old)) return []
+    return { ...outage, needsOperator: true, ...(!isNew(outage) && { remedy: action.alert.remedy }) }
+  })
   return [
     ...before
       .filter((alert) => !current.has(alert.key) || (isCritical(alert) && !isCritical(current.get(alert.key))))
       .map((alert) => event(alert, { resolvedAt: timeOf(alert.key), isDowngrade: current.has(alert.key) })),
-    ...after
-      .filter((alert) => !old.has(alert.key) || (isCritical(alert) && !isCritical(old.get(alert.key))))
-      .map((alert) => event(alert)),
+    ...[...byKey([...after.filter(isNew), ...escalated]).values()].map((alert) => event(alert)),
   ]
 }
 
-/** An incident is announced when it begins, when it or one of its problems becomes critical, when more is down, and when it ends. */
+/** An alert of an older leader does not say whether it has needed one, and is not repeated. */
+const comesToNeedOperator = ({ key, needsOperator }: Alert, old: ReadonlyMap<string, Alert>): boolean =>
+  needsOperator === true && (!old.has(key) || old.get(key)!.needsOperator === false)
+
+/**
+ * An incident is announced when it begins, when it or one of its problems becomes critical, when more is down, when it
+ * comes to need an operator, when its outage is over, and when it ends.
+ */
 function incidentEvents(
   before: Announced,
   firing: readonly Alert[],
   timeOf: Times,
+  stored: readonly Incident[],
 ): { events: AlertEvent[]; rootCauses: Alert[] } {
   const [oldAlerts, alerts] = [byKey(before.firing), byKey(firing)]
   const current = byKey(incidentsOf(firing))
-  const announced = new Map<string, { readonly old: Incident; readonly root: Alert }>()
+  const storedByKey = byKey(stored)
+  const summaryOf = (key: string): string[] => (storedByKey.has(key) ? summaryLines(storedByKey.get(key)!) : [])
+  const announced = new Map<string, { readonly old: AnnouncedIncident; readonly root: Alert }>()
   const events: AlertEvent[] = []
   const knownOutages = new Set<string>()
-  const isNewOutage = (p: IncidentMember): boolean => isOutage(p) && !knownOutages.has(subjectText(p))
   for (const old of incidentsOf(before.firing)) {
     for (const p of old.problems.filter(isOutage)) knownOutages.add(subjectText(p))
     const root = before.rootCauses.find((alert) => alert.incidentKey === old.key) ?? old.root.alert
     // If its cause was too short to be announced, it goes on under the key of the problem that was.
     const next = current.get(old.key) ?? current.get(root.key)
-    const resolvedAt = timeOf(old.problems[0]!.key)
+    const end = (alert: Alert, isDowngrade: boolean): AlertEvent =>
+      withLines(
+        AlertEvent.create({ alert, resolvedAt: timeOf(old.problems[0]!.key), isDowngrade }),
+        indented(summaryOf(old.key)),
+      )
     if (next) announced.set(next.key, { old, root })
-    // Otherwise its root cause has become part of another incident.
-    else if (!alerts.has(root.key))
-      events.push(AlertEvent.create({ alert: { ...root, severity: old.severity }, resolvedAt }))
+    // Otherwise its root cause has become part of another incident. The writes that a failover has lost stay lost.
+    else if (!alerts.has(root.key) && root.kind !== 'volume_failed_over')
+      events.push(end({ ...root, severity: old.severity }, false))
     // The root cause may go on, so this names the problem that was critical.
-    if (next && isCritical(old) && !isCritical(next))
-      events.push(AlertEvent.create({ alert: old.problems[0]!.alert, resolvedAt, isDowngrade: true }))
+    if (next && isCritical(old) && !isCritical(next)) events.push(end(old.problems[0]!.alert, true))
   }
   const rootCauses = [...current.values()].map((incident): Alert => {
-    const { old, root = incident.root.alert } = announced.get(incident.key) ?? {}
-    const isWorse = incident.problems.some(
-      (p) => isCritical(p) && (!isCritical(old) || oldAlerts.get(p.key)?.severity === 'warning' || isNewOutage(p)),
-    )
-    if (!old || isWorse) events.push(beginning(incident))
-    return { ...root, incidentKey: incident.key, cause: truncated(root.cause, ROOT_CAUSE_LENGTH_MAX), remedy: '' }
+    const { key, problems, actions } = incident
+    const { old, root = incident.root.alert } = announced.get(key) ?? {}
+    const hasNewOutage = problems.some((p) => isOutage(p) && !knownOutages.has(subjectText(p)))
+    const isWorse =
+      hasNewOutage ||
+      actions.some(({ alert }) => comesToNeedOperator(alert, oldAlerts)) ||
+      problems.some((p) => isCritical(p) && (!isCritical(old) || oldAlerts.get(p.key)?.severity === 'warning'))
+    const past = storedByKey.has(key) && !isDown(storedByKey.get(key)!) ? summaryOf(key) : []
+    if (!old || isWorse) events.push(beginning(incident, past, old !== undefined && !hasNewOutage))
+    const recovered = root.isDown ? recovery(incident, storedByKey.get(key), timeOf(key)) : null
+    if (recovered && !isWorse) events.push(recovered)
+    return { ...shortAlert(root), incidentKey: key, isDown: problems.some(isOutage) || (root.isDown && !recovered) }
   })
-  return { events, rootCauses }
+  return { events: withReminder(events, [...current.values()]), rootCauses }
 }
 
-function beginning({ root, problems, summary, severity }: Incident): AlertEvent {
-  if (problems.length === 1) return AlertEvent.create({ alert: root.alert })
-  const others = problems.filter((p) => p !== root)
-  const lines = [`${summary}\n  ${root.alert.remedy}`]
-  for (const [i, p] of others.entries()) {
-    const line = `- ${subjectText(p)}: ${truncated(p.cause, DETAIL_LENGTH_MAX)}\n    ${p.alert.remedy}`
-    const fits = Buffer.byteLength([...lines, line].join('\n')) <= INCIDENT_BYTES_MAX
-    lines.push(fits ? line : `- and ${others.length - i} more: see shoal status`)
-    if (!fits) break
-  }
-  const alert = { ...root.alert, severity, cause: truncated(root.cause, ROOT_CAUSE_LENGTH_MAX), remedy: '' }
-  return AlertEvent.create({ alert, text: lines.join('\n') })
+const shortAlert = (alert: Alert): Alert => ({
+  ...alert,
+  cause: truncated(alert.cause, ROOT_CAUSE_LENGTH_MAX),
+  remedy: '',
+})
+
+const textEvent = (event: Partial<AlertEvent>, text: string): AlertEvent =>
+  AlertEvent.create({ ...event, alert: shortAlert(event.alert!), text: truncatedToBytes(text, EVENT_BYTES_MAX) })
+
+const withLines = (event: AlertEvent, lines: readonly string[]): AlertEvent =>
+  lines.length > 0 ? textEvent(event, [eventText(event), ...lines].join('\n')) : event
+
+function beginning(incident: AnnouncedIncident, past: readonly string[], isOutageKnown: boolean): AlertEvent {
+  const { root, problems, severity, actions } = incident
+  if (problems.length === 1 && (past.length === 0 || isOutage(root))) return AlertEvent.create({ alert: root.alert })
+  const alert = { ...root.alert, severity, needsOperator: actions.length > 0 }
+  return textEvent({ alert }, beginningText(incident, past, isOutageKnown))
+}
+
+/** Null while something is down, and if the whole incident is about to be resolved. */
+function recovery(incident: AnnouncedIncident, stored: Incident | undefined, resolvedAt: Timestamp): AlertEvent | null {
+  const { root, problems, severity } = incident
+  if (!stored || isDown(stored) || problems.some(isOutage)) return null
+  const lasting = byKey(stored.members.filter(({ ended }) => !ended))
+  const open = [...new Set([root, ...problems])].filter((p) => lasting.has(p.key) && !isPast(p))
+  const summary = summaryLines(stored)
+  if (open.length === 0 || summary.length === 0) return null
+  return textEvent({ alert: { ...root.alert, severity }, resolvedAt }, recoveryText(summary, open))
+}
+
+/** A failover or an end must not read as the recovery of something else that waits for an operator. */
+function withReminder(events: readonly AlertEvent[], incidents: readonly AnnouncedIncident[]): AlertEvent[] {
+  const waiting = incidents.find(({ actions, problems }) => actions.length > 0 && problems.some(isOutage))
+  if (!waiting || events.some((e) => !e.resolvedAt && e.alert!.incidentKey === waiting.key)) return [...events]
+  const down = listText([...new Set(waiting.problems.filter(isOutage).map(subjectText))])
+  const reminder = `Still down: ${down}. Action needed: ${actionText(waiting.actions[0]!)}`
+  const endings = events.filter((e) => e.resolvedAt || isPast(e.alert!))
+  // The last one that each kind of receiver gets.
+  const last = [endings.findLast((e) => isCritical(e.alert)), endings.findLast((e) => !e.isDowngrade)]
+  return events.map((event) => (last.includes(event) ? withLines(event, [reminder]) : event))
 }
 
 const byKey = <T extends { readonly key: string }>(all: readonly T[]): Map<string, T> =>
   new Map(all.map((item) => [item.key, item]))
 
-const incidentsOf = (alerts: readonly Alert[]): Incident[] =>
+const incidentsOf = (alerts: readonly Alert[]): AnnouncedIncident[] =>
   groupIntoIncidents(
     alerts
       .filter((alert) => alert.incidentKey !== '')

@@ -36,6 +36,12 @@ type Event = Notification['events'][number]
 
 const JSON_TYPE = { 'content-type': 'application/json' }
 const SLACK_ESCAPES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;' }
+const COMMAND = /`(shoal [^`]*)`/g
+/**
+ * Mentions, links, images, emphasis and emoji. Mattermost ignores `mrkdwn`, and renders them except in a code block. No
+ * text from the cluster begins a line, so none can end that.
+ */
+const MARKDOWN = /[@*~`$]|\][(:[]|:\/\/|www\.|\b_|\B#\w|\B:[\w+-]+:/i
 
 const statusOf = ({ resolvedAt }: Event): string => (resolvedAt ? 'resolved' : 'firing')
 
@@ -53,7 +59,7 @@ const TEXT_FORMATS: Readonly<Partial<Record<AlertFormat, TextFormat>>> = {
   // The text is in a code block, which only backticks can end. The commands in a remedy have to stay readable.
   [AlertFormat.ALERT_DISCORD]: {
     ...CHAT,
-    escape: (text) => text.replace(/`(shoal [^`]*)`/g, "'$1'").replaceAll('`', '\\x60'),
+    escape: (text) => text.replace(COMMAND, "'$1'").replaceAll('`', '\\x60'),
   },
 }
 const textFormatOf = ({ format }: AlertReceiver): TextFormat => TEXT_FORMATS[format] ?? PLAIN
@@ -74,7 +80,9 @@ export function webhookRequest(receiver: AlertReceiver, notification: Notificati
   const { events } = notification
   const isFiring = events.length === 0 ? notification.dropped > 0 : events.some((e) => !e.resolvedAt)
   const isCritical = events.some((e) => !e.resolvedAt && e.alert?.severity === 'critical')
-  const title = titleOf(notification) + (isCritical && format !== AlertFormat.ALERT_JSON ? ' (critical)' : '')
+  const needsOperator = events.some((e) => !e.resolvedAt && e.alert?.needsOperator)
+  const urgency = `${needsOperator ? ' - action needed' : ''}${isCritical ? ' (critical)' : ''}`
+  const title = titleOf(notification) + (format === AlertFormat.ALERT_JSON ? '' : urgency)
   const text = textOf(notification, textFormatOf(receiver))
   if (format === AlertFormat.ALERT_NTFY) {
     const headers = {
@@ -86,7 +94,8 @@ export function webhookRequest(receiver: AlertReceiver, notification: Notificati
     return { url, headers, body: text }
   }
   if (format === AlertFormat.ALERT_SLACK) {
-    const message = { text: `${title}\n${text}`, mrkdwn: false, unfurl_links: false }
+    const lines = MARKDOWN.test(text.replace(COMMAND, '$1')) ? [title, '```', text, '```'] : [title, text]
+    const message = { text: lines.join('\n'), mrkdwn: false, unfurl_links: false }
     return { url, headers: JSON_TYPE, body: JSON.stringify(message) }
   }
   if (format === AlertFormat.ALERT_DISCORD) {
@@ -126,6 +135,7 @@ function eventJson(event: Event): object {
     subject: { type: subjectType, name: subjectName },
     cause,
     remedy,
+    ...(!event.resolvedAt && event.alert!.needsOperator && { needsOperator: true }),
     since: timeText(millis(since)),
     ...(event.resolvedAt && { resolvedAt: timeText(millis(event.resolvedAt)) }),
   }
@@ -164,7 +174,7 @@ function eventLines(events: readonly Event[], format: TextFormat): string[] {
   return lines
 }
 
-function eventText({ alert, resolvedAt, text, isDowngrade }: Event): string {
+export function eventText({ alert, resolvedAt, text, isDowngrade }: Event): string {
   if (text) return text
   const { subjectType, subjectName, cause, remedy, since } = alert!
   const problem = `${subjectType}${subjectName ? ` ${subjectName}` : ''}: ${cause}`

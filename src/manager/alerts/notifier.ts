@@ -1,7 +1,7 @@
 import { AlertAcknowledgement, type AlertReceiver, type AlertState } from '#proto'
 import { type Clock, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { clusterMs, managersSupport } from '../objects/index.js'
+import { managersSupport } from '../objects/index.js'
 import { type ClusterStatus, COMMITS_FAILING } from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { Delivery } from './delivery.js'
@@ -26,7 +26,7 @@ import {
   withDeliveryError,
   withTransitions,
 } from './state.js'
-import { TransitionTracker } from './transition-tracker.js'
+import { dueTransitions } from './transitions.js'
 
 export interface NotifierModules {
   readonly store: Store
@@ -44,10 +44,9 @@ export interface NotifierModules {
 /**
  * Announces problems while this manager leads. A transition is committed to the queue before it is sent, and the
  * delivery afterwards. So a new leader continues where the last one stopped, and repeats a message only if that one
- * died between the receiver's response and the commit. Followers measure the delays too, so an election restarts none.
+ * died between the receiver's response and the commit.
  */
 export class AlertNotifier {
-  readonly #tracker: TransitionTracker
   readonly #delivery: Delivery
   /** Since when this manager has known the problems, in ms of the monotonic clock; null while it does not. */
   #currentSinceMs: number | null = null
@@ -57,7 +56,6 @@ export class AlertNotifier {
   #isWriting = false
 
   constructor(private readonly modules: NotifierModules) {
-    this.#tracker = new TransitionTracker(modules.clock)
     this.#delivery = new Delivery(modules.sender)
   }
 
@@ -66,7 +64,7 @@ export class AlertNotifier {
     const { store, sender, clock, isLeader } = this.modules
     const state = alertState(store.view())
     sender.retain(state.receivers)
-    const transitions = this.#dueTransitions(status, state)
+    this.#currentSinceMs = status.isCurrent ? (this.#currentSinceMs ?? clock.monotonic()) : null
     const wasLeading = this.#isLeading
     this.#isLeading = isLeader() && status.isCurrent
     if (!this.#isLeading) return
@@ -74,6 +72,7 @@ export class AlertNotifier {
     if (!this.#isAlertDelayed(status, state))
       for (const receiver of state.receivers.filter((r) => r.heartbeatUrl !== ''))
         sender.attempt(receiver, 'heartbeat', () => this.#sendHeartbeat(receiver), HEARTBEAT_INTERVAL_MS)
+    const transitions = this.#dueTransitions(status, state)
     if (transitions) this.#record(transitions, state)
     for (const receiver of state.receivers) {
       const mayBeInFlight = clock.monotonic() < (this.#inherited.get(receiver.id)?.untilMs ?? 0)
@@ -85,22 +84,16 @@ export class AlertNotifier {
   /** Null while there is nothing to decide, or the problems may be out of date. */
   #dueTransitions(status: ClusterStatus, state: AlertState): Transitions | null {
     const { store, clock } = this.modules
-    if (!status.isCurrent) {
-      this.#currentSinceMs = null
-      this.#tracker.reset()
-      return null
-    }
-    this.#currentSinceMs ??= clock.monotonic()
-    if (clock.monotonic() - this.#currentSinceMs < RECOVERY_DELAY_MS) return null
+    if (clock.monotonic() - this.#currentSinceMs! < RECOVERY_DELAY_MS) return null
     if (state.silences.length === 0 && state.receivers.every((r) => r.webhookUrl === '')) return null
     // `QuorumAlert` announces that one, since it cannot be queued.
-    const problems = status.problems.filter((p) => p.kind !== COMMITS_FAILING)
-    return this.#tracker.due(problems, state.firing, clusterMs(store.now()))
+    const problems = [...(status.alertOnlyProblems ?? []), ...status.problems.filter((p) => p.kind !== COMMITS_FAILING)]
+    return dueTransitions({ problems, incidents: status.incidents ?? [] }, state.firing, store.now())
   }
 
   /**
-   * Whether a critical problem's delay, or a node's timeout, has started again with a restart or a lost quorum. If those keep
-   * happening, no alert is ever sent, and only the missing heartbeat shows the outage.
+   * Whether a critical problem or a silent node waits for its alert after a restart or a lost quorum. A manager that never
+   * runs for `RECOVERY_DELAY_MS`, or cannot store incidents, may never send it. The missing heartbeat then shows the outage.
    */
   #isAlertDelayed({ problems }: ClusterStatus, { firing, receivers }: AlertState): boolean {
     const currentMs = this.modules.clock.monotonic() - this.#currentSinceMs!

@@ -1,7 +1,5 @@
 /** How long a problem has to last before it is announced, in ms. */
 export const FIRING_DELAY_MS = 30_000
-/** How long it has to be absent before its end is announced, in ms, so that a flapping problem is one alert. */
-export const RESOLVE_DELAY_MS = 10_000
 /** How long an alert waits for others that are about to be due, in ms, to share a message with them. */
 export const GROUP_WAIT_MS = 5000
 /** How long a problem has to last to be announced with an incident that is due, in ms. Most failovers take less. */
@@ -39,8 +37,11 @@ export const NAME_LENGTH_MAX = 80
 export const ROOT_CAUSE_LENGTH_MAX = 80
 /** The text of an incident, which has to fit into one chat message. */
 export const INCIDENT_BYTES_MAX = 1600
+export const EVENT_BYTES_MAX = 1700
 export const SILENCES_MAX = 50
 /** How many nodes, services, stacks and kinds a silence can name in all. */
 export const SILENCE_NAMES_MAX = 20
 export const COMMENT_LENGTH_MAX = 200
 export const SILENCE_DAYS_MAX = 30
+/** Older acknowledgements are forgotten. Their failovers are no problems any more. */
+export const ACKNOWLEDGED_MAX = 200

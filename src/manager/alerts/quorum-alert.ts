@@ -7,11 +7,18 @@ import { severityOf } from '../../common/problem-kinds.js'
 import { readIfPresent } from '../../common/state-files.js'
 import type { RaftNode } from '../../raft/index.js'
 import { timestamp } from '../objects/index.js'
-import { type ActiveProblem, type ClusterStatus, COMMITS_FAILING, problemKey, QUORUM_LOST } from '../problems/index.js'
+import {
+  type ActiveProblem,
+  type ClusterStatus,
+  COMMITS_FAILING,
+  problemKey,
+  QUORUM_LOST,
+  RESOLVE_DELAY_MS,
+} from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { Delivery } from './delivery.js'
 import type { Notification } from './message.js'
-import { FIRING_DELAY_MS, RESOLVE_DELAY_MS, RETRY_MAX_MS } from './options.js'
+import { FIRING_DELAY_MS, RETRY_MAX_MS } from './options.js'
 import { writePreallocated } from './preallocated-file.js'
 import type { Channel, Sender } from './sender.js'
 import { alertOf, alertState } from './state.js'

@@ -17,9 +17,10 @@ import { printable } from '../../common/printable.js'
 import type { AlertApi } from '../contract.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { managersSupport, requireManagers } from '../objects/index.js'
+import { STORED_INCIDENTS, type StatusSource } from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { type Notification, webhookRequest } from './message.js'
-import { RECEIVERS_MAX } from './options.js'
+import { ACKNOWLEDGED_MAX, RECEIVERS_MAX } from './options.js'
 import type { Sender } from './sender.js'
 import { newSilence, withoutExpiredSilences, withoutSilence, withSilence } from './silences.js'
 import { alertState, changeState, pendingEvents, withAcknowledgement, withoutReceiver, withReceiver } from './state.js'
@@ -30,6 +31,7 @@ const NAME = /^[a-zA-Z0-9][\w.-]{0,63}$/
 export interface ReceiverModules extends LeaderCallModules {
   readonly store: Store
   readonly sender: Sender
+  readonly status: Pick<StatusSource, 'read'>
   readonly origin: () => Pick<Notification, 'clusterId' | 'manager'>
 }
 
@@ -48,6 +50,7 @@ export class AlertReceivers implements AlertApi {
       ListSilences: async () => ({
         silences: withoutExpiredSilences(alertState(modules.store.view()), modules.store.now()).silences,
       }),
+      AcknowledgeFailover: ({ volume }) => this.#acknowledgeFailover(volume),
       Acknowledge: (ack) => this.#change((state) => withAcknowledgement(state, ack)),
     })
   }
@@ -83,6 +86,11 @@ export class AlertReceivers implements AlertApi {
   async silences(): Promise<readonly AlertSilence[]> {
     if (!managersSupport(this.modules.store.view(), 'incidents')) return []
     return (await this.#calls.read('ListSilences', Empty.create())).silences
+  }
+
+  async acknowledgeFailover(volume: string): Promise<void> {
+    requireManagers(this.modules.store.view(), STORED_INCIDENTS, 'an acknowledgement')
+    await this.#calls.call('AcknowledgeFailover', { volume })
   }
 
   async acknowledge(ack: AlertAcknowledgement): Promise<void> {
@@ -121,6 +129,21 @@ export class AlertReceivers implements AlertApi {
       changeState(tx, (state) => withSilence(withoutExpiredSilences(state, tx.now), silence))
       return silence
     })
+  }
+
+  async #acknowledgeFailover(volume: string): Promise<Empty> {
+    const { store, status } = this.modules
+    const { problems } = await status.read()
+    const names = [volume, store.view().byName('volume', volume)?.group]
+    const keys = problems.flatMap((p) =>
+      p.kind === 'volume_failed_over' && names.includes(p.subject.name) ? p.key : [],
+    )
+    if (keys.length === 0)
+      throw notFound('noFailover', `volume ${printable(volume, 80)} has no failover to acknowledge: see shoal status`)
+    return this.#change((state) => ({
+      ...state,
+      acknowledged: [...state.acknowledged, ...keys].slice(-ACKNOWLEDGED_MAX),
+    }))
   }
 
   #requireManagers({ format, isCriticalOnly }: AlertReceiver): void {

@@ -7,6 +7,7 @@ import {
   AlertFormat,
   type AlertReceiver,
   AlertState,
+  type Incident,
 } from '#proto'
 import { printable, truncatedToBytes } from '../../common/printable.js'
 import { timestamp } from '../objects/index.js'
@@ -21,8 +22,10 @@ const ID = 'alerts'
 export interface Transitions {
   readonly begun: readonly ActiveProblem[]
   readonly ended: readonly { readonly key: string; readonly atMs: number }[]
-  /** Those that are firing, and have another severity or incident since `atMs`. */
+  /** Those that are firing, as they are to be announced from `atMs`. */
   readonly changed?: readonly { readonly problem: ActiveProblem; readonly atMs: number }[]
+  /** For their summaries. */
+  readonly incidents?: readonly Incident[]
 }
 
 export const alertState = (view: ReadView): AlertState => view.get('alertState', ID) ?? AlertState.create({ id: ID })
@@ -48,6 +51,7 @@ export const alertOf = (p: ActiveProblem): Alert =>
     since: timestamp(p.sinceMs),
     severity: p.severity,
     incidentKey: p.incidentKey,
+    needsOperator: p.needsOperator ?? false,
   })
 
 const awaits = (receiver: AlertReceiver, event: AlertEvent): boolean =>
@@ -84,7 +88,7 @@ export function withoutReceiver(state: AlertState, name: string): AlertState {
  */
 export function withTransitions(
   state: AlertState,
-  { begun, ended, changed = [] }: Transitions,
+  { begun, ended, changed = [], incidents = [] }: Transitions,
   storesIncidents = true,
 ): AlertState {
   if (!state.receivers.some((r) => r.webhookUrl !== '')) return state
@@ -93,7 +97,7 @@ export function withTransitions(
   for (const { key } of ended) alerts.delete(key)
   for (const { problem, atMs } of storesIncidents ? changed : []) {
     const old = alerts.get(problem.key)
-    if (!old || (old.severity === problem.severity && old.incidentKey === problem.incidentKey)) continue
+    if (!old || (['severity', 'incidentKey', 'needsOperator'] as const).every((f) => old[f] === problem[f])) continue
     // The time is part of the alert's id.
     alerts.set(old.key, { ...alertOf(problem), since: old.since })
     times.set(old.key, atMs)
@@ -102,9 +106,18 @@ export function withTransitions(
     if (!alerts.has(problem.key) && alerts.size < FIRING_MAX)
       alerts.set(problem.key, { ...alertOf(problem), ...(!storesIncidents && { severity: '', incidentKey: '' }) })
   const firing = [...alerts.values()]
-  if (firing.length === state.firing.length && firing.every((alert, i) => alert === state.firing[i])) return state
-  const { events, rootCauses } = eventsBetween(state, firing, (key) => timestamp(times.get(key) ?? 0))
-  return enqueue({ ...state, firing, rootCauses }, events)
+  const isSame = firing.length === state.firing.length && firing.every((alert, i) => alert === state.firing[i])
+  if (isSame && !state.rootCauses.some(({ isDown }) => isDown)) return state
+  const problems = new Map(changed.map(({ problem }) => [problem.key, problem]))
+  const updated = (alert: Alert): Alert => {
+    const { cause, remedy } = problems.has(alert.key) ? alertOf(problems.get(alert.key)!) : alert
+    return { ...alert, cause, remedy }
+  }
+  const { events, rootCauses } = eventsBetween(state, firing, (key) => timestamp(times.get(key) ?? 0), {
+    stored: incidents,
+    updated,
+  })
+  return isSame && events.length === 0 ? state : enqueue({ ...state, firing, rootCauses }, events)
 }
 
 /** Records a delivery. Idempotent. */

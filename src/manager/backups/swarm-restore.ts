@@ -63,7 +63,14 @@ export async function restoreManager(
   const backupJobs = state.backupJobs.map(withoutStaleRun).map(withoutPendingVerification)
   const volumes = state.volumes.map((volume) => ({ ...volume, queuedMove: null, isFromBackup: true }))
   const clusters = state.clusters.map(withUsersDisabled)
-  const encoded = StoreSnapshot.encode({ ...state, clusters, backupJobs, volumes, nodes: [...state.nodes, node] })
+  const encoded = StoreSnapshot.encode({
+    ...state,
+    clusters,
+    backupJobs,
+    volumes,
+    incidents: [],
+    nodes: [...state.nodes, node],
+  })
   const unlockKey = cluster.unlockKey.length > 0 ? cluster.unlockKey : null
   await seedRaftState(
     { dir: `${options.dir}/raft`, nodeId: identity.nodeId, address: options.advertiseAddress, kek: unlockKey },

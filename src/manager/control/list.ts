@@ -111,6 +111,7 @@ const AVAILABILITIES = { active: NodeAvailability.ACTIVE, pause: NodeAvailabilit
 const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>> } = {
   cluster: annotated as Record<string, Test<Tables['cluster']>>,
   alertState: {},
+  incident: {},
   stackRevision: {},
   revisionSpec: {},
   deployment: {},

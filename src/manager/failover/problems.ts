@@ -28,6 +28,7 @@ function refused(view: ReadView, volume: Volume): Problem | null {
     cause: `does not fail over from ${homeHostname}: ${refusal}`,
     remedy: `bring ${homeHostname} back, or accept the loss with \`shoal volume failover ${name}\``,
     causedBy: nodeFailure(home),
+    needsOperator: true,
   }
 }
 

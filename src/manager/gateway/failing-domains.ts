@@ -42,14 +42,28 @@ function problemOf(view: ReadView, { route: failure, gateways }: Failure): Probl
     : `answers ${failure.errorPercent ? `about ${failure.errorPercent} % of requests` : 'only'} with errors`
   const errors = `${what}${path ? ` below ${path}` : ''} on ${gateways.join(', ')}`
   const { cause, remedy } = diagnose(failure, name, route)
+  const [onlyGateway, ...otherGateways] = selectedNodes(view)
   return {
     kind: 'domain_failing',
     subject: { type: 'domain', name: domain, ...(path && { id: domain + path }) },
     cause: `${errors}: ${cause}`,
-    remedy,
+    remedy: lostTasksRemedy(view, service, name) ?? remedy,
+    ...(otherGateways.length === 0 && { reportedBy: onlyGateway!.id }),
     causedBy: [serviceOutage(name), ...nodeIds.flatMap(nodeFailure)],
     likelyCausedBy: dependencyOutage(service),
   }
+}
+
+/** Null unless the failure of a host explains the errors. The application's settings are not their cause then. */
+function lostTasksRemedy(view: ReadView, service: Service, name: string): string | null {
+  const tasks = view.tasksOfService(service.id)
+  const running = tasks.filter(isRunning)
+  const [node] = (running.length > 0 ? running : tasks)
+    .flatMap((task) => view.get('node', task.nodeId) ?? [])
+    .filter(missesHeartbeats)
+  if (node)
+    return `check node ${nodeName(node)}, which had a task of the service and does not respond; see shoal service ps ${name}`
+  return running.length === 0 && tasks.length > 0 ? `no task of the service runs: see shoal service ps ${name}` : null
 }
 
 function diagnose(

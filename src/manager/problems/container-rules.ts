@@ -28,6 +28,7 @@ function problemOf(view: ReadView, node: Node, container: FailingContainer): Pro
       const error = printable(container.error, ERROR_LENGTH_MAX)
       return {
         kind: 'container_restarting',
+        reportedBy: node.id,
         subject,
         causedBy: nodeFailure(node.id),
         cause: error ? `cannot start on ${host}: ${error}` : `keeps restarting on ${host}`,
@@ -37,6 +38,7 @@ function problemOf(view: ReadView, node: Node, container: FailingContainer): Pro
     case ContainerCondition.CONTAINER_UNHEALTHY:
       return {
         kind: 'container_unhealthy',
+        reportedBy: node.id,
         subject,
         causedBy: nodeFailure(node.id),
         cause: `is unhealthy on ${host}`,

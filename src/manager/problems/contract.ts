@@ -1,4 +1,4 @@
-import type { Node, Service, ServiceStatus, TaskState, Timestamp } from '#proto'
+import type { Node, Service, ServiceStatus, Incident as StoredIncident, TaskState, Timestamp } from '#proto'
 import type { IncidentOf } from '../../common/incidents.js'
 import type { ProblemKind, Severity, SubjectType } from '../../common/problem-kinds.js'
 import type { ReadView } from '../store/index.js'
@@ -32,6 +32,17 @@ export interface Problem {
   readonly isUndecided?: boolean
   /** When it began, in ms since the epoch, if the store has that. Otherwise the time of its first observation counts. */
   readonly sinceMs?: number
+  /** Of a node that is down: the wall time of its last heartbeat. */
+  readonly lastSeenMs?: number
+  /**
+   * Whether it lasts until an operator acts. By default a critical one does, unless a host's failure explains it or it is
+   * an outage. Any outage does after ten minutes.
+   */
+  readonly needsOperator?: boolean
+  /** The id of the node that reports it. It does not end while that is down. By default its subject, or a volume's home. */
+  readonly reportedBy?: string
+  /** The keys of problems that this one was the answer to. The summary of the first one's incident names it. */
+  readonly remedies?: readonly string[]
   /** The task whose log may show the cause. */
   readonly taskId?: string
   /** When the cluster last made progress on it, as in a rolling update, in ms of cluster time. Alerts wait from then. */
@@ -54,7 +65,7 @@ export interface ActiveProblem extends Problem {
   /** The same on all managers, and for as long as the problem lasts. */
   readonly key: string
   readonly sinceMs: number
-  /** When this manager first observed it, in ms of the monotonic clock. */
+  /** When a manager first observed it, in ms of this one's monotonic clock. */
   readonly observedMs: number
   readonly severity: Severity
   /** The key of its root cause, which may have ended. Its own key if it has had no other cause. */
@@ -90,6 +101,10 @@ export interface ClusterStatus {
   readonly services: readonly ServiceSummary[]
   /** Those of the swarm come first, then those of nodes, services and other components. */
   readonly problems: readonly ActiveProblem[]
+  /** If it is current: the open incidents, and those that have just ended with a summary. */
+  readonly incidents?: readonly StoredIncident[]
+  /** Those that only alerts report. */
+  readonly alertOnlyProblems?: readonly ActiveProblem[]
   /** What was evaluated, if it is current. */
   readonly store?: { readonly view: ReadView; readonly now: Timestamp }
 }

@@ -1,14 +1,22 @@
-import type { Timestamp } from '#proto'
+import type { Incident, Timestamp } from '#proto'
 import { type Clock, Emitter, isKind, runInSlices, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { severityOf } from '../../common/problem-kinds.js'
 import type { RaftNode } from '../../raft/index.js'
 import { NO_LEADER_MS } from '../leader/index.js'
-import { clusterMs, millis } from '../objects/index.js'
-import type { Commit, ReadView, Store } from '../store/index.js'
+import { clusterMs, managersSupport, millis } from '../objects/index.js'
+import type { Commit, ReadView, ReplicatedStore } from '../store/index.js'
 import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, StatusSource } from './contract.js'
-import { IncidentTracker } from './incidents.js'
+import { nextIncidents, withStored } from './incident-state.js'
+import { STORED_INCIDENTS } from './incident-writer.js'
 import { nodeProblems } from './node-rules.js'
+import {
+  type FirstTerm,
+  findPowerFailure,
+  POWER_FAILURE_KEY,
+  POWER_FAILURE_WAIT_MS,
+  type PowerFailure,
+} from './power-failure.js'
 import { problemKey } from './problem-key.js'
 import { ServiceCache } from './service-cache.js'
 import { withSilences } from './silences.js'
@@ -22,7 +30,7 @@ const DELAY_MIN_MS = 100
 const DELAY_FACTOR = 50
 
 export interface MonitorModules {
-  readonly store: Pick<Store, 'now' | 'view' | 'onCommit'>
+  readonly store: Pick<ReplicatedStore, 'now' | 'view' | 'onCommit' | 'onLeading'>
   readonly raft: Pick<RaftNode, 'status' | 'onStatus'>
   /** Resolves when this replica has everything that was committed before. @throws unavailable without a leader */
   readonly catchUp: () => Promise<void>
@@ -34,10 +42,9 @@ export interface MonitorModules {
   readonly rules: readonly ProblemRule[]
 }
 
-/** Evaluates the rules on this manager's replica, and remembers when each problem began. */
+/** Evaluates the rules on this manager's replica, and continues the stored incidents with the result. */
 export class StatusMonitor implements StatusSource {
   readonly #services = new ServiceCache()
-  readonly #incidents = new IncidentTracker()
   readonly #evaluated = new Emitter<ClusterStatus>()
   /** The last result of each component rule, which stands while the rule fails. */
   readonly #ruleResults = new Map<
@@ -45,7 +52,13 @@ export class StatusMonitor implements StatusSource {
     { readonly problems: readonly Problem[]; readonly hasFailed: boolean; readonly view?: ReadView }
   >()
   readonly #stops: (() => void)[] = []
-  #active = new Map<string, ActiveProblem>()
+  /** The stored incidents with the changes since, which the leader may not be able to store. */
+  #incidents: readonly Incident[] = []
+  readonly #seenStored = new WeakSet<Incident>()
+  /** The Raft term of the last evaluation, if this manager led it. */
+  #ledTerm: number | null = null
+  /** Set until it is known whether all hosts were off. */
+  #firstTerm: FirstTerm | null = null
   /** When the leader was lost, by both clocks; null while there is one. */
   #leaderLost: { readonly wallMs: number; readonly monotonicMs: number } | null = null
   #isFollowing = false
@@ -57,7 +70,14 @@ export class StatusMonitor implements StatusSource {
   #isPublishing = false
   #durationMs = 0
 
-  constructor(private readonly modules: MonitorModules) {}
+  constructor(private readonly modules: MonitorModules) {
+    const { store } = modules
+    const stop = store.onLeading((storedMs) => {
+      this.#firstTerm = { view: store.view(), storedMs, now: store.now() }
+      stop()
+    })
+    this.#stops.push(stop)
+  }
 
   /** Starts to watch for a leader. Call it when Raft runs. */
   start(): void {
@@ -106,19 +126,24 @@ export class StatusMonitor implements StatusSource {
     const evaluated = this.#services.evaluate(view, clusterMs(now))
     const services = evaluated.map((s) => s.summary)
     const tasksOn = (id: string): number => services.reduce((sum, s) => sum + (s.tasksByNode.get(id) ?? 0), 0)
-    const problems = this.#track([
+    const found = [
       ...commitProblems(this.modules.raft.status(), nodes, this.modules.commitFailure?.() ?? null),
       ...swarmProblems(nodes),
-      ...nodes.flatMap((node) => nodeProblems(node, () => tasksOn(node.id))),
+      ...nodes.flatMap((node) => nodeProblems(node, () => tasksOn(node.id), view.cluster())),
       ...evaluated.flatMap((s) => s.problems),
       ...this.modules.rules.flatMap((rule) => this.#runRule(rule, view, now)),
-    ])
+    ]
+    const acknowledged = new Set(view.list('alertState').flatMap((state) => state.acknowledged))
+    const unacknowledged = found.filter((problem) => !acknowledged.has(problemKey(problem)))
+    const problems = withSilences(this.#activate(unacknowledged, view, now), view, now)
     return {
       hasLeader: !lost,
       isCurrent: true,
       nodes,
       services,
-      problems: withSilences(problems, view, now),
+      problems: problems.filter(({ key }) => key !== POWER_FAILURE_KEY),
+      alertOnlyProblems: problems.filter(({ key }) => key === POWER_FAILURE_KEY),
+      incidents: this.#incidents,
       store: { view, now },
     }
   }
@@ -165,7 +190,11 @@ export class StatusMonitor implements StatusSource {
     const { store, raft } = this.modules
     const { wallMs, monotonicMs: observedMs } = this.#leaderLost!
     const problems = quorumProblems(raft.status(), store.view(), wallMs).map((p) => ({
-      ...this.#activate(p),
+      ...p,
+      key: problemKey(p),
+      incidentKey: problemKey(p),
+      severity: severityOf(p),
+      sinceMs: wallMs,
       observedMs,
     }))
     return {
@@ -185,25 +214,41 @@ export class StatusMonitor implements StatusSource {
     this.#schedule()
   }
 
-  #track(problems: readonly Problem[]): ActiveProblem[] {
-    const incidents = this.#incidents.assign(problems, this.modules.clock.monotonic())
-    const active = problems.map((problem) => this.#activate(problem, incidents))
-    this.#active = new Map(active.map((problem) => [problem.key, problem]))
-    return active
+  #activate(problems: readonly Problem[], view: ReadView, now: Timestamp): ActiveProblem[] {
+    this.#readStoredIncidents(view)
+    const powerFailure = this.#detectPowerFailure(view, now)
+    const { incidents, present } = nextIncidents(this.#incidents, { problems, view, now, powerFailure })
+    this.#incidents = incidents
+    const offsetMs = this.modules.clock.monotonic() - clusterMs(now)
+    return problems.concat(present.get(POWER_FAILURE_KEY)?.problem ?? []).map((problem) => {
+      const { member, incidentKey } = present.get(problemKey(problem))!
+      return {
+        ...problem,
+        key: member.key,
+        severity: severityOf(problem),
+        incidentKey,
+        sinceMs: member.sinceWallMs,
+        observedMs: member.observedMs + offsetMs,
+        needsOperator: member.needsOperatorSinceMs > 0,
+      }
+    })
   }
 
-  #activate(problem: Problem, incidents?: ReadonlyMap<string, string>): ActiveProblem {
-    const { clock } = this.modules
-    const key = problemKey(problem)
-    const known = this.#active.get(key)
-    return {
-      ...problem,
-      key,
-      severity: severityOf(problem),
-      incidentKey: incidents?.get(key) ?? key,
-      sinceMs: known?.sinceMs ?? problem.sinceMs ?? clock.now(),
-      observedMs: known?.observedMs ?? clock.monotonic(),
-    }
+  /** What a leader has written itself is older than what it has. An older leader leaves the stored ones out of date. */
+  #readStoredIncidents(view: ReadView): void {
+    const { leading, term } = this.modules.raft.status()
+    const changed = view.list('incident').filter((incident) => !this.#seenStored.has(incident))
+    for (const incident of changed) this.#seenStored.add(incident)
+    if (changed.length > 0 && this.#ledTerm !== term && managersSupport(view, STORED_INCIDENTS))
+      this.#incidents = withStored(this.#incidents, changed)
+    this.#ledTerm = leading ? term : null
+  }
+
+  #detectPowerFailure(view: ReadView, now: Timestamp): PowerFailure | null {
+    if (!this.#firstTerm) return null
+    const failure = findPowerFailure(this.#firstTerm, view)
+    if (failure || clusterMs(now) - clusterMs(this.#firstTerm.now) > POWER_FAILURE_WAIT_MS) this.#firstTerm = null
+    return failure
   }
 
   /** A rule that throws must not hide the other problems, nor end its own. */

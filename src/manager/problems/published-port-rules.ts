@@ -32,6 +32,7 @@ export const publishedPortProblems: ProblemRule = (view) => {
     return {
       kind: 'published_port_in_use',
       subject: { type: 'service', name: service.spec?.annotations?.name ?? service.id },
+      reportedBy: [...nodes][0]!.id,
       cause: `is not reachable on ${ports.size > 1 ? 'ports' : 'port'} ${shown}${more} of ${nodeNames([...nodes])}: in use by another program or container`,
       remedy: 'shoal network doctor names it; stop it, publish another port, or publish with mode=host on other nodes',
     }

@@ -16,6 +16,7 @@ import {
   isPaused,
   isRunning,
   isUnready,
+  isUnschedulable,
   isUpdating,
   isWanted,
   millis,
@@ -201,21 +202,24 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
     isCritical,
     task: cause.task,
   })
-  const missing = ({ text, task, isFinal }: Cause): Finding => ({
+  const missing = ({ text, task, isFinal }: Cause, isStuck = isFinal): Finding => ({
     kind: 'tasks_missing',
     cause: count + text,
     remedy: isFinal ? `to start it again: shoal service update --force ${name}` : `see shoal service explain ${name}`,
     task,
     shortage,
     isCritical,
+    ...(isCritical && isStuck && { needsOperator: true }),
   })
   if (!isShort) return loop ? [crashing(loop)] : []
   const blocked = mostFrequent(waiting.flatMap((t) => (BEFORE_START.has(stateOf(t)) && t.status?.err) || []))
-  if (blocked) return [missing({ text: blocked }), ...(loop ? [crashing(loop)] : [])]
+  // The problem of a volume says whether that comes back by itself.
+  const isStuck = waiting.every(isUnschedulable) && !/\bvolume /.test(blocked ?? '')
+  if (blocked) return [missing({ text: blocked }, isStuck), ...(loop ? [crashing(loop)] : [])]
   if (loop) return [{ ...crashing(loop, count), shortage }]
   const exit = history.lastExit()
   if (exit) return [missing(exit)]
-  if (condition.desired === 0) return [missing({ text: 'its nodes are down' })]
+  if (condition.desired === 0) return [missing({ text: 'its nodes are down' }, true)]
   const unreachable = waiting.length === 0 && history.unreachable()
   if (unreachable) return [missing(unreachable)]
   const step = mostFrequent(waiting.map(stateOf))

@@ -47,7 +47,13 @@ export function quorumProblems(
   ]
   const { message } = noLeader(members.map((m) => ({ ...m, own: raftId })))
   const cause = names ? `${message} ${names} last reported a ${state} disk.` : message
-  const lost: Problem = { kind: QUORUM_LOST, subject: SWARM, cause, remedy: remedies.join('. Otherwise ') }
+  const lost: Problem = {
+    kind: QUORUM_LOST,
+    subject: SWARM,
+    cause,
+    remedy: remedies.join('. Otherwise '),
+    needsOperator: true,
+  }
   return [lost, ...disks].map((problem) => ({ ...problem, sinceMs }))
 }
 

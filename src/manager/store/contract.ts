@@ -8,6 +8,7 @@ import type {
   Deployment,
   DeploymentStep,
   Domain,
+  Incident,
   Network,
   Node,
   PortProtocol,
@@ -30,6 +31,7 @@ import type { Specified } from './read-versions.js'
 export interface Tables {
   readonly cluster: Cluster
   readonly alertState: AlertState
+  readonly incident: Incident
   readonly stackRevision: StackRevision
   readonly revisionSpec: RevisionSpec
   readonly deployment: Deployment

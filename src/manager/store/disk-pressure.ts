@@ -35,6 +35,8 @@ function classOf({ action, kind, object }: Change, before: Pick<ReadView, 'get'>
   if (kind === 'auditEvent')
     return action === 'create' && !(object as AuditEvent).user.startsWith('@') ? 'essential' : 'status'
   if (kind === 'alertState' || kind === 'stackRevision' || kind === 'revisionSpec') return 'status'
+  // Alerts do not wait for these, so the reserve is left to them.
+  if (kind === 'incident') return 'growth'
   if (action === 'remove') return 'essential'
   const old = before.get(kind, object.id)
   if (action === 'create' || old === null) return 'growth'

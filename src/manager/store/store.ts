@@ -36,6 +36,8 @@ export interface ReplicatedStore extends Store, StateMachine {
   connect(proposer: Proposer): void
   /** To be called with true only when everything in the log up to the election is applied. */
   setLeading(leading: boolean): void
+  /** The listener is called before the first write of a term, with the cluster time of the last commit. */
+  onLeading(listener: (storedMs: number) => void): () => void
   /** Stores the cluster time, unless a write has done so within the last `maxAgeMs`. @throws as `update` */
   storeTime(maxAgeMs: number): Promise<void>
 }
@@ -54,6 +56,7 @@ class RaftStore implements ReplicatedStore {
   #head = this.#applied
   readonly #inFlight = new Map<number, Pending>()
   readonly #commits = new Emitter<Commit>()
+  readonly #terms = new Emitter<number>()
   readonly #reads = new ReadVersions()
   /** How many proposals in flight write an object, by kind and id. */
   readonly #written = new Map<string, number>()
@@ -107,6 +110,11 @@ class RaftStore implements ReplicatedStore {
     this.#leading = leading
     if (leading) this.#time.lead(this.#applied)
     if (leading && this.#inFlight.size === 0) this.#rewind()
+    if (leading) this.#terms.emit(this.#time.storedMs)
+  }
+
+  onLeading(listener: (storedMs: number) => void): () => void {
+    return this.#terms.on(listener)
   }
 
   async update<T>(fn: (tx: Transaction) => T): Promise<T> {

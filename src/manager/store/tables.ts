@@ -9,6 +9,7 @@ import {
   Deployment,
   DeploymentStep,
   Domain,
+  Incident,
   type Meta,
   Network,
   Node,
@@ -51,6 +52,7 @@ export const KINDS: readonly Kind[] = [
   'config',
   'volume',
   'alertState',
+  'incident',
   'stackRevision',
   'revisionSpec',
   'deployment',
@@ -137,6 +139,7 @@ const hasSameTaskKeys = (old: Task, task: Task): boolean =>
 export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   cluster: { codec: Cluster, uniqueName: named, keys: byName },
   alertState: { codec: AlertState, uniqueName: () => null, keys: () => [] },
+  incident: { codec: Incident, uniqueName: () => null, keys: () => [] },
   stackRevision: { codec: StackRevision, uniqueName: () => null, keys: () => [] },
   revisionSpec: { codec: RevisionSpec, uniqueName: () => null, keys: () => [] },
   deployment: { codec: Deployment, uniqueName: () => null, keys: () => [] },

@@ -11,6 +11,7 @@ import {
   REPEAT_MS,
   SUBJECT_ENTRIES_MAX,
   SUBJECT_TASK_ENTRIES_MAX,
+  SUMMARY_LENGTH_MAX,
   UNFOLDED_REPEATS,
 } from './options.js'
 
@@ -31,6 +32,7 @@ export class EntryFolder {
   add(occurrence: Occurrence): string {
     const entry = entryOf(occurrence)
     const entries = this.#entriesLike(entry)
+    if (entry.incident) return this.#replaceSummary(entry, entries)
     const isTask = entry.kind === 'task'
     const isFull = entries.length >= (isTask ? SUBJECT_TASK_ENTRIES_MAX : SUBJECT_ENTRIES_MAX)
     // A problem keeps its key, since its last entry says whether it lasts.
@@ -48,10 +50,22 @@ export class EntryFolder {
   changedRecords(): HistoryRecord[] {
     return [...this.#changed.values()].map((entry) => ({
       key: entry.id,
-      version: entry.count,
+      version: entry.incident?.revision ?? entry.count,
       owners: [entry.stack || `/${entry.subjectType}`, subjectKey(entry), entry.kind],
       data: TimelineEntry.encode(entry),
     }))
+  }
+
+  /** An incident has one entry, whichever leaders record it and however often. */
+  #replaceSummary(entry: TimelineEntry, entries: TimelineEntry[]): string {
+    const old = entries.find(
+      (e) => e.incident?.key === entry.incident!.key && e.timeMs <= entry.lastTimeMs && entry.timeMs <= e.lastTimeMs,
+    )
+    entry.incident = { ...entry.incident!, revision: (old?.incident?.revision ?? 0) + 1 }
+    if (!old) entries.push(entry)
+    const result = old ? Object.assign(old, { ...entry, id: old.id }) : entry
+    this.#changed.set(result.id, result)
+    return result.id
   }
 
   #entriesLike(entry: TimelineEntry): TimelineEntry[] {
@@ -73,10 +87,13 @@ function entryOf({ failedTask: _, ...occurrence }: Occurrence): TimelineEntry {
     // Records are sorted by their keys.
     id: `${timeMs}-${occurrence.id}`,
     timeMs,
-    lastTimeMs: timeMs,
+    lastTimeMs: Math.max(timeMs, occurrence.incident?.untilMs ?? 0),
     count: 1,
     subjectName: truncated(occurrence.subjectName, NAME_LENGTH_MAX),
-    message: truncated(redactSecrets(occurrence.message), MESSAGE_LENGTH_MAX),
+    message: truncated(
+      redactSecrets(occurrence.message),
+      occurrence.incident ? SUMMARY_LENGTH_MAX : MESSAGE_LENGTH_MAX,
+    ),
     repeatKey: createHash('sha256')
       .update(occurrence.repeatKey ?? occurrence.message)
       .digest('base64url')

@@ -17,12 +17,12 @@ export const SUBJECT_TASK_ENTRIES_MAX = 12
 
 /** In characters. */
 export const MESSAGE_LENGTH_MAX = 400
+export const SUMMARY_LENGTH_MAX = 2000
 export const NAME_LENGTH_MAX = 255
 export const ENTRY_NODES_MAX = 10
 
-/** How long a problem has to last to be recorded, and to be absent for its end to be, in ms. */
+/** How long a problem has to last to be recorded, in ms. */
 export const PROBLEM_DELAY_MS = 5000
-export const RESOLVE_DELAY_MS = 10_000
 /** How long a problem that is not critical is left out after the cluster has made progress on it, in ms. */
 export const PROGRESS_DELAY_MS = 30_000
 

@@ -3,10 +3,10 @@ import type { Clock } from '../../common/index.js'
 import { truncated } from '../../common/printable.js'
 import type { TimelineSeverity } from '../../common/timeline.js'
 import { clusterMs, stackOf } from '../objects/index.js'
-import type { ActiveProblem } from '../problems/index.js'
+import { type ActiveProblem, RESOLVE_DELAY_MS } from '../problems/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { type Change, durationText, namedNode, nodeSubject, type Subject, serviceSubject } from './occurrence.js'
-import { MESSAGE_LENGTH_MAX, PROBLEM_DELAY_MS, PROGRESS_DELAY_MS, REPEAT_MS, RESOLVE_DELAY_MS } from './options.js'
+import { MESSAGE_LENGTH_MAX, PROBLEM_DELAY_MS, PROGRESS_DELAY_MS, REPEAT_MS } from './options.js'
 import { volumeSubject } from './volume-changes.js'
 
 export interface ProblemTrackerModules {
@@ -64,7 +64,8 @@ export class ProblemTracker {
     }
   }
 
-  observe(problems: readonly ActiveProblem[]): void {
+  /** @param unknown the keys of problems that have not ended, but whose host is down */
+  observe(problems: readonly ActiveProblem[], unknown: ReadonlySet<string> = new Set()): void {
     const { clock } = this.modules
     const now = { wallMs: clock.now(), monotonicMs: clock.monotonic() }
     const present = new Map(problems.map((problem) => [truncated(problem.key, MESSAGE_LENGTH_MAX), problem]))
@@ -80,7 +81,7 @@ export class ProblemTracker {
       if (isDue) this.#begin(key, problem, tracked)
     }
     for (const [key, tracked] of this.#tracked) {
-      if (present.has(key)) continue
+      if (present.has(key) || unknown.has(key)) continue
       tracked.absentSince ??= { ...now, isSuperseded: withNewProblem.has(subjectIn(key)) }
       if (now.monotonicMs - tracked.absentSince.monotonicMs < RESOLVE_DELAY_MS) continue
       this.#tracked.delete(key)

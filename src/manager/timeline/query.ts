@@ -1,4 +1,5 @@
 import { TimelineEntry } from '#proto'
+import { matchesStack } from '../../common/index.js'
 import { TIMELINE_SEVERITIES, type TimelineSeverity } from '../../common/timeline.js'
 import { type SegmentStore, TIMELINE } from '../history/index.js'
 
@@ -9,8 +10,11 @@ export interface TimelineFilter {
   readonly kinds?: readonly string[]
   /** The lowest. */
   readonly severity?: TimelineSeverity | undefined
+  /** Whether the summaries of incidents match without being one of `kinds`. */
+  readonly withIncidents?: boolean
+  /** Names, or patterns such as "pr-*", as in the next two. */
   readonly stacks?: readonly string[]
-  /** Names or ids, also of those that were removed. */
+  /** Names in any case, or ids, also of those that were removed. */
   readonly services?: readonly string[]
   readonly nodes?: readonly string[]
   /** Words that all have to be in its subject, message, author or nodes, in any case. */
@@ -53,24 +57,34 @@ function matcher(filter: TimelineFilter): (entry: TimelineEntry) => boolean {
     e.lastTimeMs >= sinceMs &&
     e.timeMs <= untilMs &&
     (!filter.id || e.id === filter.id) &&
+    (!e.incident || filter.withIncidents === true || kinds.includes(e.kind) || filter.id === e.id) &&
     severities.includes(e.severity) &&
     any(kinds, (kind) => e.kind === kind || (kind === 'node' && e.problem?.kind === 'node_down')) &&
-    any(stacks, (stack) => e.stack === stack) &&
+    any(stacks, (stack) =>
+      (e.incident?.stacks ?? [e.stack]).some((name) => name !== '' && matchesStack(stack, name)),
+    ) &&
     any(
       services,
-      (service) => e.subjectType === 'service' && (e.subjectName === service || isIdOf(e.serviceId, service)),
+      (service) =>
+        (e.subjectType === 'service' && (isNamed(e.subjectName, service) || isIdOf(e.serviceId, service))) ||
+        (e.incident?.services ?? []).some((name) => isNamed(name, service)),
     ) &&
-    any(nodes, (node) => isCausedBy(e, node) || e.nodes.some(({ id, name }) => name === node || isIdOf(id, node))) &&
+    any(
+      nodes,
+      (node) => isCausedBy(e, node) || e.nodes.some(({ id, name }) => isNamed(name, node) || isIdOf(id, node)),
+    ) &&
     words.every((word) => textOf(e).includes(word)) &&
     (filter.isVisible?.(e) ?? true)
 }
+
+const isNamed = (name: string, pattern: string): boolean => matchesStack(pattern.toLowerCase(), name.toLowerCase())
 
 /** Lists show the first 12 characters of an id. */
 const isIdOf = (id: string, reference: string): boolean =>
   id === reference || (reference.length >= 12 && id.startsWith(reference))
 
 const isCausedBy = ({ problem }: TimelineEntry, node: string): boolean =>
-  problem?.causedBy === `node ${node}` || isIdOf(problem?.incident.split('/node/')[1] ?? '', node)
+  isNamed(problem?.causedBy ?? '', `node ${node}`) || isIdOf(problem?.incident.split('/node/')[1] ?? '', node)
 
 const textOf = (e: TimelineEntry): string =>
   [e.subjectType, e.subjectName, e.message, e.author, ...e.nodes.map(({ name }) => name)].join(' ').toLowerCase()

@@ -6,6 +6,7 @@ import { type ClusterStatus, QUORUM_LOST } from '../problems/index.js'
 import type { Commit } from '../store/index.js'
 import { commitOccurrences } from './commit-occurrences.js'
 import type { EntryWriter } from './entry-writer.js'
+import { summaryOccurrence } from './incident-summaries.js'
 import { type Change, namedNode, nodeSubject, type Occurrence } from './occurrence.js'
 import { FOLLOWER_BUFFER_MS, PENDING_MAX } from './options.js'
 import { ProblemTracker } from './problem-tracker.js'
@@ -19,6 +20,8 @@ interface Term {
   /** Whether it knows what other leaders have recorded. Until then it records nothing. */
   isLoaded: boolean
   isLoadQueued: boolean
+  /** The summaries that it has recorded of the present incidents, as JSON. */
+  summaries: ReadonlySet<string>
 }
 
 /**
@@ -66,15 +69,21 @@ export class Recorder {
     }
   }
 
-  observeStatus({ isCurrent, problems }: ClusterStatus): void {
+  observeStatus({ isCurrent, problems, incidents = [] }: ClusterStatus): void {
     this.#quorum.observe(problems.filter(({ kind }) => kind === QUORUM_LOST))
-    if (isCurrent && this.#term?.isLoaded) this.#term.problems.observe(problems)
+    const term = this.#term
+    if (!isCurrent || !term?.isLoaded) return
+    const unknown = incidents.flatMap(({ members }) => members.flatMap(({ key, isUnknown }) => (isUnknown ? key : [])))
+    term.problems.observe(problems, new Set(unknown))
+    const summaries = incidents.flatMap((incident) => summaryOccurrence(incident, this.modules.clock.now()) ?? [])
+    for (const summary of summaries) if (!term.summaries.has(JSON.stringify(summary))) this.writer.add(summary)
+    term.summaries = new Set(summaries.map((summary) => JSON.stringify(summary)))
   }
 
   startTerm(): void {
     const { store, clock, selfId } = this.modules
     const problems = new ProblemTracker({ store, clock, record: (change, timeMs) => this.#record(change, timeMs) })
-    this.#term = { problems, isLoaded: false, isLoadQueued: false }
+    this.#term = { problems, isLoaded: false, isLoadQueued: false, summaries: new Set() }
     const view = store.view()
     const previous = view.list('node').find((node) => node.managerStatus?.leader && node.id !== selfId())
     // The first manager has no name yet, and was not elected.

@@ -1,7 +1,7 @@
-import type { Service, Volume } from '#proto'
+import { ProtectionState, type Service, type Volume } from '#proto'
 import { failoverAfterMs, secondsText, timeText } from '../../common/index.js'
 import { malformedLabels } from '../../common/known-labels.js'
-import { desiredReplicas, hostnameOf, isLostNode, isWanted, lastBackupMs } from '../objects/index.js'
+import { claimHolders, desiredReplicas, hostnameOf, isLostNode, isWanted, lastBackupMs } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, volumeOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
@@ -38,15 +38,41 @@ function* unavailableVolumes(view: ReadView, index: VolumeIndex): Iterable<Probl
       .flatMap(({ service }) => (isToRun(service) ? volumeOutage(service.spec?.annotations?.name ?? '') : []))
     if (aliases.length === 0) continue
     const causedBy = nodeFailure(volume.home)
-    yield { kind: 'volume_unavailable', subject: { type: 'volume', name }, ...unavailable, cause, causedBy, aliases }
+    // A reboot or an upgrade brings the home back.
+    const needsOperator = pending
+      ? failoverObstacle(volume) !== ''
+      : claimHolders(view, 'move', [`node/${volume.home}`]).length === 0
+    yield {
+      kind: 'volume_unavailable',
+      subject: { type: 'volume', name },
+      ...unavailable,
+      cause,
+      causedBy,
+      aliases,
+      needsOperator,
+    }
   }
 }
+
+/** Why the volume does not fail over by itself; "" if it does, or if that is not known yet. */
+const failoverObstacle = ({ protection, lease, homeHostname }: Volume): string =>
+  lease?.refusal
+    ? `is on ${homeHostname}, which is down; its automatic failover was refused`
+    : protection?.state === ProtectionState.PROTECTION_NEEDS_OPERATOR
+      ? protection.reason.replace(/^it /, '')
+      : ''
 
 /** An armed volume whose home is down. Its task is not replaced, since it may still have its lease. */
 function pendingFailover(view: ReadView, volume: Volume): Unavailability | null {
   const standby = isLeased(volume) ? view.get('node', volume.standby?.nodeId ?? '') : null
   if (!standby || isLostNode(standby) || !isLostNode(view.get('node', volume.home))) return null
   const home = volume.homeHostname
+  const cause = failoverObstacle(volume)
+  if (cause)
+    return {
+      cause,
+      remedy: `bring ${home} back, or accept the loss with \`shoal volume failover ${volumeName(volume)}\``,
+    }
   const waitMs = failoverAfterMs(volume.spec?.annotations?.labels)
   return {
     cause: `is on ${home}, which is down; it fails over to ${hostnameOf(standby)} ${waitMs ? secondsText(waitMs) : 'a minute'} after the last renewal of its lease`,

@@ -3,7 +3,7 @@ import { STANDBY_LABEL, secondsText, standbyAgeMaxMs } from '../../common/index.
 import { printable } from '../../common/printable.js'
 import { claimHolders, clusterMs, hostnameOf, isLostNode, managersSupport, millis } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
-import { nodeFailure } from '../problems/problem-key.js'
+import { nodeFailure, problemKey } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { isHomeWorking } from './availability.js'
 import { VOLUME_STANDBY } from './contract.js'
@@ -100,5 +100,9 @@ function failedOver(index: VolumeIndex, volume: Volume, failover: VolumeFailover
     cause: failoverText(failover),
     remedy: `check the application's data${hasCopy ? recovery : ''}`,
     sinceMs,
+    remedies: [
+      problemKey({ kind: 'volume_unavailable', subject: { type: 'volume', name } }),
+      ...nodeFailure(index.view.byName('node', host)?.id ?? ''),
+    ],
   }
 }

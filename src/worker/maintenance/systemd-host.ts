@@ -4,6 +4,7 @@ import { copyFile, mkdir, readFile, rm, stat, writeFile } from 'node:fs/promises
 import { join, resolve } from 'node:path'
 import { unavailable } from '../../common/index.js'
 import { readIfPresent } from '../../common/state-files.js'
+import { bootId } from '../../runtime/index.js'
 import type { HostSupport, JobStatus, MaintenanceHost, PackageJob } from './contract.js'
 
 const UNIT = 'shoal-upgrade.service'
@@ -28,11 +29,10 @@ export class SystemdHost implements MaintenanceHost {
   constructor(private readonly options: SystemdHostOptions) {}
 
   async detect(): Promise<HostSupport> {
-    const bootId = (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim()
     const rebootUnsupported = await this.#whyNotService()
     const isPackage = resolve(this.options.top) === PACKAGE_TOP && existsSync('/var/lib/dpkg/info/shoal.list')
     const upgradeUnsupported = rebootUnsupported || (isPackage ? '' : 'Shoal was not installed by apt')
-    return { bootId, rebootUnsupported, upgradeUnsupported }
+    return { bootId: bootId(), rebootUnsupported, upgradeUnsupported }
   }
 
   /** Any other daemon, such as a lab's, does not own the machine, and would not start again after a reboot. */

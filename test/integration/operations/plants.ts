@@ -52,7 +52,7 @@ export const PLANTS: Readonly<Record<Check, Plant>> = {
   },
   'alert-resolved': {
     bug: 'the end of a problem is not announced',
-    file: 'manager/alerts/transition-tracker.js',
+    file: 'manager/alerts/transitions.js',
     replace: ['ended: ends.filter((t) => t.remainingMs <= 0)', 'ended: []'],
     steps: [step('power-off', 60)],
   },

@@ -7,7 +7,7 @@ import { nullLogger } from '../../../src/common/index.js'
 import { AlertNotifier, QuorumAlert, Sender } from '../../../src/manager/alerts/index.js'
 import { changeState, withAcknowledgement, withReceiver } from '../../../src/manager/alerts/state.js'
 import type { Transport } from '../../../src/manager/alerts/webhook.js'
-import type { Problem, StatusSource } from '../../../src/manager/problems/index.js'
+import { IncidentWriter, type Problem, type StatusSource } from '../../../src/manager/problems/index.js'
 import { RUNS, startCluster, type TestCluster } from '../support/cluster.js'
 import { FakeRaft, startMonitor } from '../support/monitor.js'
 
@@ -78,7 +78,9 @@ export class Alerting {
     })
     const quorum = new QuorumAlert({ ...shared, raft, dir: join(this.dir, String(raftId)) })
     await quorum.load()
+    const writer = new IncidentWriter({ ...shared, isLeader: () => raft.status().leading })
     monitor.onEvaluated((status) => {
+      writer.observe(status)
       notifier.observe(status)
       quorum.observe(status)
     })

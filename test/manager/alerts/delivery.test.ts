@@ -111,3 +111,19 @@ test('a command that a message quotes stays readable in Discord', (t) => {
   t.true(content.includes("restore a backup with 'shoal volume restore db', or"))
   t.is(content.match(/`/g).length, 6, 'only those of the code block')
 })
+
+test('text that Mattermost would render is sent in a code block', (t) => {
+  const linesOf = (cause: string): string[] =>
+    JSON.parse(webhookRequest(receiverOf(AlertFormat.ALERT_SLACK), notification(eventsOf(1, cause))).body!).text.split(
+      '\n',
+    )
+  for (const cause of ['@channel', '[pay](a.test)', 'http://a.test', '**a**', '_a_', '``` `shoal @all`', ':smile:']) {
+    const lines = linesOf(cause)
+    t.deepEqual(
+      lines.flatMap((line, i) => (line.startsWith('```') ? i : [])),
+      [1, lines.length - 1],
+      cause,
+    )
+  }
+  t.false(linesOf('shop_db at 03:10:00: run `shoal status`').includes('```'))
+})

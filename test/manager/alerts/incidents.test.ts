@@ -1,5 +1,6 @@
 import test, { type ExecutionContext } from 'ava'
 import {
+  type Alert,
   AlertFormat,
   AlertSilenceRequest,
   NodeRole,
@@ -124,7 +125,10 @@ test('2 of 3 tasks are a warning, and each time that none runs is critical', asy
     headlines('phone').join('\n'),
     /^(service web is down; node n2.*\nNo longer critical: service web: 0 of 3.*\n?){2}$/,
   )
-  t.is(headlines('chat').length, 3)
+  t.regex(
+    headlines('chat').join('\n'),
+    /^node n2: is down(\nservice web is down.*\nOutage over: service web was down.*){2}$/,
+  )
 })
 
 test('a service that crashes without its database belongs to the incident, and one of another stack does not', async (t) => {
@@ -285,4 +289,81 @@ test('a silence that would cover nothing or never expire is refused', async (t) 
     await t.throwsAsync(silence({ [field]: ['typo'] }), { message: /typo/ })
     await t.throwsAsync(silence({ [field]: [''] }))
   }
+})
+
+test('an incident is stored without a receiver, is written only when it changes, and outlasts a restart', async (t) => {
+  const a = await Alerting.start(t)
+  await a.c.createService('db', { task: on('n2') })
+  await a.c.clock.advance(MINUTE)
+  await a.c.lose('n2')
+  await a.c.clock.advance(MINUTE)
+  const shown = () => a.managers[0]!.monitor.current().problems.map((p) => [p.key, p.incidentKey, p.sinceMs])
+  const [stored, problems] = [a.c.store.view().list('incident'), shown()]
+  t.like(stored, [{ key: 'node_down/node/n2', outages: [{ subjectName: 'db', untilMs: 0 }] }])
+  await a.managers[0]!.stop()
+  await a.startManager(1)
+  await a.c.clock.advance(15 * MINUTE)
+  t.deepEqual([a.c.store.view().list('incident'), shown()], [stored, problems])
+  await a.c.comeBack('n2')
+  await a.c.clock.advance(6 * MINUTE)
+  t.deepEqual(a.c.store.view().list('incident'), [])
+})
+
+test('alerts are sent while a full disk keeps incidents from being stored', async (t) => {
+  const { a, wait, headlines } = await start(t)
+  Object.assign(a.c.log, { diskPressure: () => 'high' })
+  a.problems = [BACKUP_FAILED]
+  await wait(MINUTE)
+  t.deepEqual([headlines('chat'), a.c.store.view().list('incident')], [['volume data: was not backed up'], []])
+})
+
+test('the open alerts of Shoal 0.3.0 are neither repeated nor left open', async (t) => {
+  const { a, wait, headlines } = await start(t, 'db')
+  await a.c.lose('n2')
+  a.problems = [BACKUP_FAILED]
+  await wait(MINUTE)
+  for (const manager of a.managers) await manager.stop()
+  await a.c.store.update((tx) => {
+    for (const { id } of tx.list('incident')) tx.remove('incident', id)
+    const asOld = (alerts: readonly Alert[]) => alerts.map((x) => ({ ...x, needsOperator: null, isDown: false }))
+    changeState(tx, (state) => ({ ...state, firing: asOld(state.firing), rootCauses: asOld(state.rootCauses) }))
+  })
+  a.problems = []
+  await a.startManager(1)
+  await wait(5 * MINUTE)
+  t.deepEqual([a.received.json!.slice(1), headlines('chat').length], [[['resolved backup_failed data']], 1])
+  await a.c.comeBack('n2')
+  await wait(MINUTE)
+  t.deepEqual([alertState(a.c.store.view()).firing, headlines('chat').slice(1)], [[], ['Resolved: node n2: is down']])
+  t.regex(a.texts.chat![1]!, /service db was down for 6m/)
+})
+
+test('an outage that does not end by itself in ten minutes needs an operator, and later good news say so', async (t) => {
+  const { a, wait } = await start(t)
+  a.c.behaviours.set('hangs', { ...RUNS, startMs: 60 * MINUTE })
+  await a.c.createService('api', { image: 'hangs' })
+  await wait(9 * MINUTE)
+  a.problems = [BACKUP_FAILED]
+  await wait(3 * MINUTE)
+  t.deepEqual(
+    a.texts.phone!.map((text) => text.includes('action needed')),
+    [false, true],
+  )
+  t.deepEqual(a.received.pager!.flat(), ['firing tasks_missing api', 'firing tasks_missing api'])
+  a.problems = []
+  await wait(MINUTE)
+  t.regex(a.texts.chat!.at(-1)!, /\nResolved .*\nStill down: service api. Action needed: see shoal service explain api/)
+})
+
+test('a problem is not resolved while the node that has reported it is down', async (t) => {
+  const { a, wait } = await start(t)
+  a.problems = [{ kind: 'disk_nearly_full', subject: { type: 'node', name: 'n2', id: 'n2' }, cause: '', remedy: '' }]
+  await wait(5 * MINUTE)
+  await a.c.lose('n2')
+  a.problems = []
+  await wait(5 * MINUTE)
+  t.notRegex(a.received.json!.join(), /resolved/)
+  await a.c.comeBack('n2')
+  await wait(MINUTE)
+  t.regex(a.received.json!.join(), /resolved disk_nearly_full/)
 })

@@ -58,6 +58,7 @@ test('the filter for a node includes the problems that it has caused', async (t)
   const count = async (node: string) =>
     (await m.entries({ nodes: [node], services: ['db'], kinds: ['problem'] })).length
   t.deepEqual([await count('db-host'), await count('n5'), await count('n4')], [1, 1, 0])
+  t.deepEqual([await count('DB-Host'), await count('db-*'), await count('db-')], [1, 1, 0])
 })
 
 test('deploys have their authors, and the names of changed fields without their values', async (t) => {
@@ -88,6 +89,7 @@ test('deploys have their authors, and the names of changed fields without their 
     { severity: 'warning' as const },
     { search: 'ANN crashes' },
     { stacks: ['shop'], limit: 1 },
+    { stacks: ['sh*'], limit: 1 },
     { sinceMs: c.clock.now() },
   ])
     t.deepEqual(await m.lines(filter), ['shop deploy failed: web crashes'])

@@ -12,7 +12,7 @@ import {
   PortConfig,
 } from '#proto'
 import { FIRING_DELAY_MS, REMEDY_BYTES_MAX } from '../../../src/manager/alerts/options.js'
-import { TransitionTracker } from '../../../src/manager/alerts/transition-tracker.js'
+import { dueTransitions } from '../../../src/manager/alerts/transitions.js'
 import { NetworkStatusLimiter } from '../../../src/manager/dispatcher/network-status-limiter.js'
 import { timestamp } from '../../../src/manager/objects/index.js'
 import {
@@ -137,7 +137,7 @@ test('a broken path that lasts becomes an alert', async (t) => {
     tx.update('node', { ...tx.get('node', 'n2')!, description: node('n2', ['n1']).description })
   })
   const due = (): string[] =>
-    new TransitionTracker(c.clock).due(monitor.current().problems, [], c.clock.now()).begun.map((p) => p.key)
+    dueTransitions({ incidents: [], ...monitor.current() }, [], c.store.now()).begun.map((p) => p.key)
   await c.clock.advance(1000)
   t.deepEqual(due(), [])
   await c.clock.advance(FIRING_DELAY_MS)

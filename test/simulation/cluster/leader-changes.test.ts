@@ -44,7 +44,7 @@ test.serial('a manager that restarts too often to send an alert sends no heartbe
       const before = sim.receiver.heartbeatsMs.length
       for (const _ of [1, 2, 3, 4]) {
         await sim.host('m1')!.killDaemon(2000)
-        await sim.clock.sleep(20_000)
+        await sim.clock.sleep(10_000)
       }
       return sim.receiver.heartbeatsMs.length - before
     }

@@ -1,4 +1,5 @@
 import { groupIntoIncidents, type IncidentMember, type IncidentOf } from '../../../common/incidents.js'
+import type { TimelineEntryJson } from '../../../common/timeline.js'
 import type { ProblemView } from '../../protocol.js'
 
 export type IncidentView = IncidentOf<ProblemView & IncidentMember>
@@ -8,3 +9,33 @@ export const incidentsOf = (problems: readonly ProblemView[]): IncidentView[] =>
   groupIntoIncidents(
     problems.map((p) => ({ ...p, key: p.id, incidentKey: p.incidentKey ?? p.id, severity: p.severity ?? 'warning' })),
   )
+
+export interface EntryGroup {
+  readonly entry: TimelineEntryJson
+  /** Of a summary: the entries of its incident, oldest first. */
+  readonly details: TimelineEntryJson[]
+}
+
+/** Puts the entries of each incident below its summary. They are oldest first, so that comes before them. */
+export function groupEntries(entries: readonly TimelineEntryJson[]): EntryGroup[] {
+  const [groups, summaries]: [EntryGroup[], EntryGroup[]] = [[], []]
+  for (const entry of entries) {
+    const summary = summaries.findLast((group) => belongsTo(entry, group.entry))
+    if (summary) summary.details.push(entry)
+    else groups.push({ entry, details: [] })
+    if (entry.Incident) summaries.push(groups.at(-1)!)
+  }
+  return groups
+}
+
+function belongsTo({ Time, Kind, Problem, Subject, Nodes }: TimelineEntryJson, summary: TimelineEntryJson): boolean {
+  const { Key, Services } = summary.Incident!
+  if (Date.parse(Problem?.Since ?? Time) > Date.parse(summary.LastTime)) return false
+  if (Problem?.Incident === Key) return true
+  if (!['problem', 'task', 'node', 'move', 'election'].includes(Kind)) return false
+  return (
+    summary.Subject.Type === 'swarm' ||
+    (Subject.Type === 'service' && Services.includes(Subject.Name)) ||
+    Nodes.some(({ ID }) => ID === summary.Nodes[0]?.ID)
+  )
+}

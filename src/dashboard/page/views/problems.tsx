@@ -43,20 +43,23 @@ export function Problems({ problems }: { problems: readonly ProblemView[] }): VN
 }
 
 function Incident({ incident }: { incident: IncidentView }): VNode {
-  const { root, problems, severity } = incident
-  const effects = problems.filter((problem) => problem !== root)
-  const outage = outageText(incident)
-  const taskId = root.taskId || effects.find((problem) => problem.taskId)?.taskId
+  const { root, problems, severity, actions } = incident
+  const shown = [...new Set([...actions.slice(0, FIRST_PROBLEMS), root])]
+  const effects = problems.filter((problem) => !shown.includes(problem))
+  const headline = [actions.length > 0 && 'action needed', outageText(incident)].filter(Boolean).join(': ')
+  const taskId = root.taskId || problems.find((problem) => problem.taskId)?.taskId
   return (
     <li data-problem-kind={root.kind} class={severity === 'critical' ? 'error' : 'warning'}>
       <Icon name="alert" />
       <div>
-        {outage && (
+        {headline && (
           <p>
-            <strong>{capitalized(outage)}</strong>
+            <strong>{capitalized(headline)}</strong>
           </p>
         )}
-        <Problem problem={root} />
+        {shown.map((problem) => (
+          <Problem key={problem.id} problem={problem} />
+        ))}
         {effects.length > 0 && (
           <details>
             <summary class="muted">{counted(effects.length, 'related problem')}</summary>
@@ -93,5 +96,10 @@ const Problem = ({ problem }: { problem: ProblemView }): VNode => (
         .split(COMMAND)
         .map((part, i) => (i % 2 === 1 ? <code key={part}>{part}</code> : i === 0 ? capitalized(part) : part))}
     </p>
+    {problem.kind === 'volume_failed_over' && (
+      <p class="muted">
+        To acknowledge it: <code>shoal alert ack {problem.subject.name}</code>
+      </p>
+    )}
   </div>
 )

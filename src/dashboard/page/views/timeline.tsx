@@ -12,8 +12,9 @@ import { Button, Filter, Select, ToggleGroup } from '../components/controls.js'
 import { Icon } from '../components/icon.js'
 import { Empty, Page, Result, Section } from '../components/layout.js'
 import { Statement } from '../components/values.js'
-import { clockTime, dayText } from '../format.js'
+import { clockTime, counted, dayText } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
+import { groupEntries } from '../state/incidents.js'
 import { groupBy } from '../state/status.js'
 import { SINCE, TIME_RANGES, type TimeRange } from '../state/time-range.js'
 import { useEngine } from '../state/use-engine.js'
@@ -32,6 +33,7 @@ export function TimelinePage({ cluster }: { cluster: Cluster }): VNode {
     since: SINCE[range],
     severity: SEVERITIES[level],
     search,
+    incidents: '1',
     ...(kind && { kind }),
   }).toString()
   const tools = (
@@ -58,12 +60,12 @@ function Entries({ query, version }: { query: string; version: number }): VNode 
       {(value) => (
         <>
           {value.Entries.length === 0 && <Empty icon="search" title="No entry matches the filters" />}
-          {[...groupBy(value.Entries.toReversed(), (entry) => dayText(Date.parse(entry.Time)))].map(
+          {[...groupBy(groupEntries(value.Entries).toReversed(), ({ entry }) => dayText(Date.parse(entry.Time)))].map(
             ([day, entries]) => (
               <Section key={day} title={day}>
                 <ol class="card timeline">
-                  {entries.map((entry) => (
-                    <Entry key={entry.ID} entry={entry} />
+                  {entries.map(({ entry, details }) => (
+                    <Entry key={entry.ID} entry={entry} related={details} />
                   ))}
                 </ol>
               </Section>
@@ -86,7 +88,7 @@ function Entries({ query, version }: { query: string; version: number }): VNode 
   )
 }
 
-function Entry({ entry }: { entry: TimelineEntryJson }): VNode {
+function Entry({ entry, related = [] }: { entry: TimelineEntryJson; related?: readonly TimelineEntryJson[] }): VNode {
   const [isOpen, setOpen] = useState(false)
   const { Time, Subject, Message, Problem, TaskID } = entry
   const details = entryDetails(entry, clockTime).join(' · ')
@@ -102,6 +104,16 @@ function Entry({ entry }: { entry: TimelineEntryJson }): VNode {
           <Statement subject={{ type: Subject.Type, name: Subject.Name }} text={Message} />
           {details && <bdi class="detail muted">{details}</bdi>}
         </p>
+        {related.length > 0 && (
+          <details>
+            <summary class="small">{counted(related.length, 'related event')}</summary>
+            <ol>
+              {related.map((other) => (
+                <Entry key={other.ID} entry={other} />
+              ))}
+            </ol>
+          </details>
+        )}
         {TaskID && (
           <details onToggle={(event) => setOpen(event.currentTarget.open)}>
             <summary class="small">Last log lines</summary>

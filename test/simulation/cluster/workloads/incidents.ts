@@ -95,7 +95,10 @@ export const incidents: Workload = {
           if (!fault || sim.clock.now() < fault.beganMs + ANNOUNCED_MS) return
           const all = incidentsOf(sim.problems())
           if (all.length !== 1) fail(`a lost host is ${all.length} incidents: ${all.map((i) => i.summary).join(' | ')}`)
-          const messages = chatMessages(sim, fault.beganMs)
+          // Later messages may only say that the outage is over, or that it needs an operator.
+          const messages = chatMessages(sim, fault.beganMs).filter(
+            (text, i) => i === 0 || !/^(Outage over|Action needed):/m.test(text),
+          )
           if (messages.length !== 1 || !messages[0]!.startsWith('[FIRING:1]'))
             fail(`a lost host has sent these messages: ${JSON.stringify(messages)}`)
         }),

@@ -1,0 +1,60 @@
+// What a chat message says about an incident. Pure.
+import type { Alert } from '#proto'
+import { type IncidentMember, type IncidentOf, isOutage, subjectText } from '../../common/incidents.js'
+import { truncated } from '../../common/printable.js'
+import { RECOVERY_MAX_MS } from '../problems/index.js'
+import { INCIDENT_BYTES_MAX } from './options.js'
+
+/** How many characters of their causes the further problems of an incident keep. */
+const DETAIL_LENGTH_MAX = 160
+
+export type Announced = IncidentMember & { readonly alert: Alert }
+export type AnnouncedIncident = IncidentOf<Announced>
+
+export const indented = (lines: readonly string[]): string[] => lines.map((line) => `  ${line}`)
+
+export const actionText = (p: Announced): string => `${p.alert.remedy} (${subjectText(p)}: ${p.cause})`
+
+/**
+ * @param past the summary of what is over already
+ * @param isOutageKnown whether an earlier message has said what is down
+ */
+export function beginningText(incident: AnnouncedIncident, past: readonly string[], isOutageKnown: boolean): string {
+  const { root, problems, summary, actions } = incident
+  const effects = problems.filter((p) => p !== root)
+  const [action] = actions
+  if (!problems.some(isOutage)) {
+    const advice =
+      action && action !== root
+        ? `Action needed: ${subjectText(action)}: ${action.cause}; ${action.alert.remedy}`
+        : null
+    const earlier = past.length > 0 ? ['The outage is over:', ...indented(past)] : []
+    const lines = [advice ?? [], root.alert.remedy, earlier].flat()
+    return withProblems(
+      [summary, ...indented(lines)],
+      effects.filter((p) => p !== action),
+    )
+  }
+  if (action) {
+    const lead = `Action needed: ${action === root ? root.alert.remedy : actionText(action)}`
+    const [first, second] = isOutageKnown ? [lead, summary] : [summary, lead]
+    const listed = new Set([...actions, ...effects, root].filter((p) => p !== action || (isOutage(p) && p !== root)))
+    return withProblems([first, `  ${second}`], [...listed])
+  }
+  const outlook = `No action needed yet: this should end by itself. A message follows when it has, or if it has not after ${RECOVERY_MAX_MS / 60_000} minutes.`
+  return withProblems([summary, `  ${outlook}`], [...effects, root])
+}
+
+export const recoveryText = (summary: readonly string[], open: readonly Announced[]): string =>
+  withProblems([`Outage over: ${summary[0]}`, ...indented(summary.slice(1)), 'Still open:'], open)
+
+function withProblems(head: readonly string[], problems: readonly Announced[]): string {
+  const lines = [...head]
+  for (const [i, p] of problems.entries()) {
+    const line = `- ${subjectText(p)}: ${truncated(p.cause, DETAIL_LENGTH_MAX)}\n    ${p.alert.remedy}`
+    const fits = Buffer.byteLength([...lines, line].join('\n')) <= INCIDENT_BYTES_MAX
+    lines.push(fits ? line : `- and ${problems.length - i} more: see shoal status`)
+    if (!fits) break
+  }
+  return lines.join('\n')
+}

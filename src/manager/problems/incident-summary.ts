@@ -1,0 +1,177 @@
+// What an incident has cost: what was down, from when until when, and what became of the data. Pure.
+import { type Incident, IncidentOutage } from '#proto'
+import { listText, subjectText } from '../../common/incidents.js'
+import { secondsText, timeText } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { PROBLEMS } from '../../common/problem-kinds.js'
+import { clusterMs, isLostNode, isRunning, millis, stackOf } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import type { Evaluation, Membership, Present } from './incident-state.js'
+import { nodeName } from './node-rules.js'
+import { POWER_FAILURE_KEY } from './power-failure.js'
+import { isHostFailure } from './problem-key.js'
+
+/** What is down again within this time, in ms, has had one outage. */
+const SAME_OUTAGE_MS = 30_000
+/** A service that is down this soon after its node was found down, in ms, has been since the node's last heartbeat. */
+const WITH_NODE_MS = 10_000
+/** A shorter outage, in ms, gets a summary only if a host has failed. Each start of a service is one. */
+const NOTABLE_MS = 30_000
+/** Outages whose times differ by less, in ms, are named together. */
+const SIMILAR_MS = 5000
+/** Above this many, the earlier outages of a subject are forgotten. */
+const SUBJECT_OUTAGES_MAX = 20
+const ACTIONS_MAX = 50
+const LINES_MAX = 4
+const TEXT_LENGTH_MAX = 250
+
+const nameOf = (outage: IncidentOutage): string => `${outage.subjectType} ${outage.subjectName}`
+
+export const isDown = ({ outages }: Incident): boolean => outages.some(({ untilMs }) => !untilMs)
+
+export const hasSummary = ({ key, outages, actions }: Incident): boolean =>
+  key === POWER_FAILURE_KEY ||
+  actions.length > 0 ||
+  outages.some(({ fromMs, untilMs }) => untilMs && (isHostFailure(key) || untilMs - fromMs >= NOTABLE_MS))
+
+/** A crash loop is reported for some time after its last exit. */
+const isOutageNow = ({ problem, member }: Present): boolean =>
+  member.severity === 'critical' &&
+  PROBLEMS[problem.kind].isOutage === true &&
+  (problem.kind !== 'crash_loop' || problem.shortage !== undefined)
+
+/** Begins and ends the outages of the incidents. One that lasts follows its problem to another incident. */
+export function recordOutages(
+  incidents: ReadonlyMap<string, Incident>,
+  present: ReadonlyMap<string, Present>,
+  { view, now, powerFailure }: Evaluation,
+): void {
+  const nowMs = millis(now)
+  const recent = new Map<string, { readonly outage: IncidentOutage; readonly incident: Incident }>()
+  for (const incident of incidents.values())
+    for (const outage of incident.outages)
+      if (!outage.untilMs || Math.abs(nowMs - outage.untilMs) <= SAME_OUTAGE_MS)
+        recent.set(nameOf(outage), { outage, incident })
+
+  const begin = (incident: Incident, subjectType: string, subjectName: string, fromMs: number): IncidentOutage => {
+    const name = `${subjectType} ${subjectName}`
+    const known = recent.get(name)
+    const stack = subjectType === 'service' ? stackOf(view.byName('service', subjectName)?.spec) : ''
+    const outage = known?.outage ?? IncidentOutage.create({ subjectType, subjectName, stack, fromMs })
+    Object.assign(outage, { fromMs: Math.floor(Math.min(outage.fromMs, fromMs)), untilMs: 0, outcome: '' })
+    if (known?.incident !== incident) {
+      if (known) known.incident.outages = known.incident.outages.filter((other) => other !== outage)
+      const oldest = incident.outages.filter((other) => other.subjectName === subjectName).at(-SUBJECT_OUTAGES_MAX)
+      incident.outages = [...incident.outages.filter((other) => other !== oldest), outage]
+      recent.set(name, { outage, incident })
+    }
+    return outage
+  }
+
+  for (const name of powerFailure?.services ?? [])
+    begin(incidents.get(POWER_FAILURE_KEY)!, 'service', name, powerFailure!.beganMs)
+  const lasting = new Set<IncidentOutage | undefined>()
+  for (const { problem, member, cause, incidentKey } of [...present.values()].filter(isOutageNow)) {
+    if (lasting.has(recent.get(subjectText(problem))?.outage)) continue
+    const isWithNode = cause?.lastSeenMs && nowMs - (cause.sinceMs ?? 0) <= WITH_NODE_MS
+    // A gateway needs some failed requests to notice that the domain's service is down.
+    const ofService = cause && problem.subject.type === 'domain' ? recent.get(subjectText(cause)) : undefined
+    // An older leader may have announced it long before this first observation.
+    const sinceMs = member.observedMs === clusterMs(now) ? Math.min(nowMs, member.sinceWallMs) : nowMs
+    const fromMs = Math.min(sinceMs, isWithNode ? cause.lastSeenMs : (ofService?.outage.fromMs ?? nowMs))
+    lasting.add(begin(incidents.get(incidentKey)!, problem.subject.type, problem.subject.name, fromMs))
+  }
+  for (const { outages } of incidents.values())
+    for (const outage of outages)
+      if (!outage.untilMs && !lasting.has(outage))
+        Object.assign(outage, { untilMs: nowMs, outcome: outcomeOf(outage, view) })
+}
+
+function outcomeOf({ subjectType, subjectName }: IncidentOutage, view: ReadView): string {
+  if (subjectType !== 'service') return ''
+  const service = view.byName('service', subjectName)
+  if (!service) return 'removed'
+  const nodeIds = new Set(view.tasksOfService(service.id).flatMap((task) => (isRunning(task) ? task.nodeId : [])))
+  const names = [...nodeIds].map((id) => view.get('node', id)).flatMap((n) => (n && !isLostNode(n) ? nodeName(n) : []))
+  return names.length > 0 ? printable(`running again on ${listText(names.sort())}`, TEXT_LENGTH_MAX) : 'stopped'
+}
+
+/** Notes what has become of the volumes of a host that has failed. */
+export function recordActions(
+  incidents: ReadonlyMap<string, Incident>,
+  { last, present }: { readonly last: ReadonlyMap<string, Membership>; readonly present: ReadonlyMap<string, Present> },
+  { view, now }: Evaluation,
+): void {
+  const note = (incident: Incident | undefined, key: string, text: string): void => {
+    if (incident && incident.actions.length < ACTIONS_MAX && !incident.actions.some((action) => action.key === key))
+      incident.actions.push({ key, text: printable(text, TEXT_LENGTH_MAX) })
+  }
+  for (const { problem, member } of present.values()) {
+    const [remedied] = (problem.remedies ?? []).flatMap((key) => present.get(key) ?? last.get(key) ?? [])
+    const incident = incidents.get(remedied?.incidentKey ?? '')
+    if (incident && member.sinceWallMs >= incident.beganMs && !last.has(member.key))
+      note(incident, member.key, `${subjectText(problem)} ${problem.cause}`)
+  }
+  for (const incident of incidents.values())
+    for (const { key, copyId, ended } of isHostFailure(incident.key) ? incident.members : []) {
+      const name = key.split('/')[2]!
+      const volume = copyId && ended === now ? view.byName('volume', name) : null
+      if (!volume || millis(volume.lastFailover?.time ?? null) >= incident.beganMs) continue
+      if (volume.copyId !== copyId)
+        note(
+          incident,
+          key,
+          `volume ${name} was restored, adopted or abandoned, so it may lack data: see shoal timeline`,
+        )
+      else if (!isLostNode(view.get('node', volume.home)))
+        note(incident, key, `volume ${name} is back on ${volume.homeHostname}, with all that was flushed to its disk`)
+    }
+}
+
+/** "from 2026-03-01T03:00:00Z until 03:02:10Z". */
+function periodText(fromMs: number, untilMs: number): string {
+  const [from, until] = [timeText(fromMs), timeText(untilMs)]
+  return `from ${from} until ${from.slice(0, 10) === until.slice(0, 10) ? until.slice(11) : until}`
+}
+
+/** One statement a line: first what was down, then what became of the data. None if it has cost nothing. */
+export function summaryLines(incident: Incident): string[] {
+  if (!hasSummary(incident)) return []
+  const data = incident.actions.slice(-LINES_MAX).map(({ text }) => text)
+  if (incident.actions.length > LINES_MAX)
+    data.push(`and ${incident.actions.length - LINES_MAX} more volumes: see shoal timeline`)
+  if (data.length === 0 && incident.key === POWER_FAILURE_KEY)
+    data.push('no volume has failed over: only writes that were not flushed to disk can be lost')
+  else if (data.length === 0 && isHostFailure(incident.key)) data.push('no volume has failed over')
+  return [...outageLines(incident.outages), ...data]
+}
+
+/** The longest first. */
+function outageLines(outages: readonly IncidentOutage[]): string[] {
+  const bySubject = new Map<string, IncidentOutage & { downMs: number; count: number }>()
+  for (const outage of outages.filter(({ untilMs }) => untilMs)) {
+    const { fromMs = outage.fromMs, downMs = 0, count = 0 } = bySubject.get(nameOf(outage)) ?? {}
+    const totalMs = downMs + 1000 * Math.max(1, Math.floor(outage.untilMs / 1000) - Math.floor(outage.fromMs / 1000))
+    bySubject.set(nameOf(outage), { ...outage, fromMs, downMs: totalMs, count: count + 1 })
+  }
+  const sorted = [...bySubject.values()].sort((a, b) => b.downMs - a.downMs)
+  const groups: (typeof sorted)[] = []
+  for (const outage of sorted) {
+    const group = groups.find(
+      ([first]) =>
+        first!.count === outage.count &&
+        first!.outcome === outage.outcome &&
+        Math.abs(first!.fromMs - outage.fromMs) + Math.abs(first!.untilMs - outage.untilMs) < SIMILAR_MS,
+    )
+    if (group) group.push(outage)
+    else if (groups.length < LINES_MAX) groups.push([outage])
+  }
+  const lines = groups.map((group) => {
+    const { fromMs, untilMs, downMs, count, outcome } = group[0]!
+    const subjects = `${printable(listText(group.map(nameOf)))} ${group.length > 1 ? 'were' : 'was'}`
+    const duration = `${secondsText(downMs)}${count > 1 ? ` in ${count} outages` : ''}`
+    return `${subjects} down for ${duration}, ${periodText(fromMs, untilMs)}${outcome && `, then ${outcome}`}`
+  })
+  const others = sorted.length - groups.flat().length
+  return others > 0 ? [...lines, `and ${others} more, for no longer`] : lines
+}

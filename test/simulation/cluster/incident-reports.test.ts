@@ -1,0 +1,134 @@
+// What the chat and the timeline say about a night's failures, against what has really happened.
+import test, { type ExecutionContext } from 'ava'
+import { AlertFormat, AlertReceiver } from '#proto'
+import { FEATURES } from '../../../src/common/features.js'
+import { incidentsOf } from '../../../src/manager/index.js'
+import { Snapshots } from './model/snapshots.js'
+import { simulate } from './run.js'
+import type { Simulation } from './simulation.js'
+import { alerts } from './workloads/alerts.js'
+import { CARTS, carts, failover, pairOf, setWait, untilArmed } from './workloads/failover.js'
+import { chatMessages, incidents } from './workloads/incidents.js'
+import { failOver } from './workloads/standby.js'
+
+const MINUTE = 60_000
+const MANAGERS = ['m1', 'm2', 'm3']
+const PAGER_URL = 'https://receiver.test/pager'
+const RECEIVERS = [alerts, incidents].map((workload) => ({ ...workload, checks: [] }))
+
+const received = (sim: Simulation): string[] => sim.receiver.notifications.map((n) => `${n.status} ${n.kind}`)
+const pages = (sim: Simulation): string[] =>
+  sim.receiver.requests.flatMap(({ url, body }) => (url === PAGER_URL ? JSON.parse(body!).text : []))
+const timelineSince = async (sim: Simulation, sinceMs: number, withIncidents = true) =>
+  (await sim.call(({ features }) => features.timeline.list({ sinceMs, withIncidents, limit: 1000 }))).entries
+
+/** The log of each test has its chat. */
+function scenario(title: string, script: (t: ExecutionContext, sim: Simulation) => Promise<void>): void {
+  test.serial(title, (t) =>
+    simulate({ hosts: MANAGERS, workloads: [...RECEIVERS, { ...failover, checks: [] }] }, async (sim) => {
+      const pager = { name: 'pager', webhookUrl: PAGER_URL, format: AlertFormat.ALERT_SLACK, isCriticalOnly: true }
+      await sim.call(({ monitoring }) => monitoring.alerts.add(AlertReceiver.create(pager)))
+      await setWait(sim, null)
+      await untilArmed(sim)
+      await sim.clock.sleep(2 * MINUTE)
+      await script(t, sim).finally(() => t.log(chatMessages(sim).join('\n\n')))
+    }),
+  )
+}
+
+async function whenServing(sim: Simulation): Promise<number> {
+  await sim.until('the service runs', () => sim.containers(CARTS).some((c) => c.isHealthy), 20 * MINUTE)
+  return sim.clock.now()
+}
+
+function assertOutage(t: ExecutionContext, text: string, [fromMs, untilMs]: [number, number], earlyMs = 5000): void {
+  const [, day, from, until] = /service carts was down for \S+, from (\S+T)(\S+) until (\S+Z)/.exec(text) ?? []
+  const [startError, endError] = [Date.parse(day! + from!) - fromMs, Date.parse(day! + until!) - untilMs]
+  t.true(startError >= -earlyMs && startError <= 5000, `the start is off by ${startError} ms: ${text}`)
+  t.true(Math.abs(endError) <= 3000, `the end is off by ${endError} ms: ${text}`)
+}
+
+for (const hosts of [['m1'], MANAGERS])
+  test.serial(`a leader of ${hosts.length} that restarts every 20 s announces a lost host exactly once`, (t) =>
+    simulate({ hosts: [...hosts, 'w1'], workloads: RECEIVERS }, async (sim) => {
+      sim.clock.every(20_000, () => void sim.leader()?.killDaemon(1000))
+      await sim.host('w1')!.powerOff(4 * MINUTE)
+      t.deepEqual(received(sim), ['firing node_down'])
+      await sim.clock.sleep(2 * MINUTE)
+      t.deepEqual(received(sim), ['firing node_down', 'resolved node_down'])
+      t.is(chatMessages(sim).length, 2)
+    }),
+  )
+
+scenario('a failover ends with a summary that has the true times, and can be acknowledged', async (t, sim) => {
+  const [{ home, standby }, fromMs] = [pairOf(sim), sim.clock.now()]
+  const off = home.powerOff(4 * MINUTE)
+  const untilMs = await whenServing(sim)
+  await sim.clock.sleep(2 * MINUTE)
+  t.regex(chatMessages(sim)[0]!, /service carts is down.*\n {2}No action needed yet/)
+  t.regex(chatMessages(sim).join(), new RegExp(`Outage over: .* on ${standby.name}\n.* are lost\nStill open:\n- node`))
+  assertOutage(t, chatMessages(sim).at(-1)!, [fromMs, untilMs])
+  await off
+  await sim.clock.sleep(2 * MINUTE)
+  const [summary, ...others] = await timelineSince(sim, fromMs)
+  t.like(summary, { kind: 'incident', subjectName: home.name, incident: { isResolved: true } })
+  for (const text of [summary!.message, chatMessages(sim).at(-1)!]) assertOutage(t, text, [fromMs, untilMs])
+  t.deepEqual(await timelineSince(sim, fromMs, false), others)
+
+  const acknowledge = () => sim.call(({ monitoring }) => monitoring.alerts.acknowledgeFailover(CARTS))
+  await acknowledge()
+  await sim.clock.sleep(20_000)
+  t.deepEqual([sim.problems(), received(sim).at(-1)], [[], 'resolved volume_failed_over'])
+  await t.throwsAsync(acknowledge(), { message: /no failover to acknowledge/ })
+  t.notRegex(chatMessages(sim).join(), /Action needed/)
+})
+
+for (const isStored of [true, false])
+  scenario(
+    `a refused failover is sent with its command${isStored ? '' : ', also with an older manager'}`,
+    async (t, sim) => {
+      const { home, standby } = pairOf(sim)
+      if (!isStored)
+        standby.describe({
+          features: FEATURES.filter((name) => !['stored-incidents', 'volume-protection'].includes(name)),
+        })
+      sim.state(Snapshots).usage.set(CARTS, 92)
+      await sim.clock.sleep(3 * MINUTE)
+      const fromMs = sim.clock.now()
+      void home.powerOff(60 * MINUTE)
+      await sim.clock.sleep(3 * MINUTE)
+      for (const messages of [chatMessages(sim), pages(sim)])
+        t.regex(
+          messages.at(-1)!,
+          /action needed \(critical\)\nAction needed: .*`shoal volume failover carts`.*does not fail over/,
+        )
+      t.notRegex(received(sim).join(), /resolved/)
+      t.like(incidentsOf(sim.problems())[0]!.actions, [{ kind: 'failover_refused' }])
+      t.is(sim.view().list('incident').length > 0, isStored)
+      sim.state(Snapshots).usage.delete(CARTS)
+      await failOver(sim, carts(sim))
+      const untilMs = await whenServing(sim)
+      await sim.clock.sleep(MINUTE)
+      assertOutage(t, chatMessages(sim).join(), [fromMs, untilMs])
+    },
+  )
+
+scenario(
+  'a power failure of all hosts is an incident from the last commit; a restart of all daemons is none',
+  async (t, sim) => {
+    await Promise.all(sim.hosts.map((host) => host.killDaemon(MINUTE)))
+    await sim.clock.sleep(3 * MINUTE)
+    t.deepEqual(chatMessages(sim), [])
+    const fromMs = sim.clock.now()
+    await Promise.all(sim.hosts.map((host, i) => host.powerOff(10 * MINUTE + i * 4000)))
+    const untilMs = await whenServing(sim)
+    await sim.clock.sleep(3 * MINUTE)
+    t.deepEqual(received(sim), ['firing power_failure', 'resolved power_failure'])
+    const [summary, ...others] = await timelineSince(sim, fromMs - 2 * MINUTE)
+    t.false(others.some(({ incident }) => incident))
+    for (const text of [summary!.message, chatMessages(sim).at(-1)!]) {
+      t.regex(text, /all hosts were off/)
+      assertOutage(t, text, [fromMs, untilMs], 76_000)
+    }
+  },
+)
