@@ -8,6 +8,7 @@ import type { Transport } from './alerts/webhook.js'
 import { ChangeTracker } from './change-tracker.js'
 import { CommitMonitor } from './commit-monitor.js'
 import type { Monitoring, NodeIdentity } from './contract.js'
+import { unresponsiveMs } from './dispatcher/options.js'
 import { FEATURES } from './features.js'
 import { networkProblems } from './ipam/problems.js'
 import type { LeaderCallModules, LeaderConnection } from './leader/index.js'
@@ -80,7 +81,7 @@ export class MonitoringComponents implements Monitoring {
       networkProblems,
       receiverProblems,
     ]
-    this.status = new StatusMonitor({ ...modules, catchUp, rules, commitFailure: () => this.commits.failure() })
+    this.status = new StatusMonitor({ ...modules, catchUp, rules, commitFailure: () => this.commits.failure(), unresponsiveMs: () => unresponsiveMs(store.view().cluster()) })
     this.alerts = new AlertReceivers({ ...alerting, status: this.status })
     this.#incidentWriter = new IncidentWriter({ ...alerting, isLeader: () => link.leading })
     this.#quorumAlert = new QuorumAlert(alerting)

@@ -157,3 +157,13 @@ test('a recovery says which managers are lost, and where there is nothing to rec
   t.throws(() => mayRecover(info({ LocalNodeState: 'locked' })), { message: /swarm unlock/ })
   t.throws(() => mayRecover(info({ ControlAvailable: false })), { message: /not a manager.*10\.0\.0\.2:2377/ })
 })
+
+test('the command that an incident waits for comes before the tables', (t) => {
+  const Incident = 'node_down/node/w1-id'
+  const Remedy = 'shoal volume failover db'
+  const Problems = [
+    problem('node_down', 'node', 'w1', { Incident }),
+    problem('failover_refused', 'volume', 'db', { Incident, Remedy, Severity: 'critical', NeedsOperator: true }),
+  ]
+  t.is(statusText(report({ Problems, Nodes: [node('w1')] })).split('\n')[2], `Action needed for volume db - ${Remedy}`)
+})

@@ -74,6 +74,13 @@ export class AlertNotifier {
         sender.attempt(receiver, 'heartbeat', () => this.#sendHeartbeat(receiver), HEARTBEAT_INTERVAL_MS)
     const transitions = this.#dueTransitions(status, state)
     if (transitions) this.#record(transitions, state)
+    this.#sendQueued()
+  }
+
+  #sendQueued(): void {
+    const { store, sender, clock, isLeader } = this.modules
+    if (!this.#isLeading || !isLeader()) return
+    const state = alertState(store.view())
     for (const receiver of state.receivers) {
       const mayBeInFlight = clock.monotonic() < (this.#inherited.get(receiver.id)?.untilMs ?? 0)
       if (!mayBeInFlight && pendingEvents(state, receiver).length > 0)
@@ -134,6 +141,8 @@ export class AlertNotifier {
     this.#isWriting = true
     void store
       .update((tx) => changeState(tx, change))
+      // After an election, what is still queued has to wait.
+      .then(() => this.#sendQueued())
       .catch((e: unknown) => {
         // The next evaluation tries again.
         const { kind, message: error } = ShoalError.from(e)

@@ -38,6 +38,8 @@ export interface MonitorModules {
   readonly logger: Logger
   /** Why this manager's proposals fail; null if they do not. */
   readonly commitFailure?: () => string | null
+  /** How long after its last heartbeat a node is marked unresponsive. */
+  readonly unresponsiveMs?: () => number
   /** The rules of networks and features. */
   readonly rules: readonly ProblemRule[]
 }
@@ -126,10 +128,11 @@ export class StatusMonitor implements StatusSource {
     const evaluated = this.#services.evaluate(view, clusterMs(now))
     const services = evaluated.map((s) => s.summary)
     const tasksOn = (id: string): number => services.reduce((sum, s) => sum + (s.tasksByNode.get(id) ?? 0), 0)
+    const unresponsiveMs = this.modules.unresponsiveMs?.()
     const found = [
       ...commitProblems(this.modules.raft.status(), nodes, this.modules.commitFailure?.() ?? null),
       ...swarmProblems(nodes),
-      ...nodes.flatMap((node) => nodeProblems(node, () => tasksOn(node.id), view.cluster())),
+      ...nodes.flatMap((node) => nodeProblems(node, () => tasksOn(node.id), unresponsiveMs)),
       ...evaluated.flatMap((s) => s.problems),
       ...this.modules.rules.flatMap((rule) => this.#runRule(rule, view, now)),
     ]

@@ -1,6 +1,5 @@
-import { type Cluster, type Node, NodeRole, NodeState, Reachability } from '#proto'
+import { type Node, NodeRole, NodeState, Reachability } from '#proto'
 import { UNFINISHED_SWITCH_LABEL } from '../../common/index.js'
-import { unresponsiveMs } from '../dispatcher/options.js'
 import { isLostNode, maintenanceDeadlineMs, millis } from '../objects/index.js'
 import type { Problem } from './contract.js'
 import { diskProblems } from './disk-rules.js'
@@ -15,7 +14,7 @@ const NOT_READY: Readonly<Partial<Record<NodeState, string>>> = {
 export const nodeName = (node: Node): string => node.spec?.annotations?.name || node.description?.hostname || node.id
 
 /** The problems of one node. `runningTasks` counts the tasks that should run there and were last seen running. */
-export function nodeProblems(node: Node, runningTasks: () => number, cluster: Cluster | null = null): Problem[] {
+export function nodeProblems(node: Node, runningTasks: () => number, unresponsiveMs = 0): Problem[] {
   const subject = { type: 'node', name: nodeName(node), id: node.id } as const
   // A change of the status is the last write to a node that is gone, unless an operator has updated it since.
   const sinceMs = millis(node.meta?.updatedAt ?? null) || undefined
@@ -35,7 +34,7 @@ export function nodeProblems(node: Node, runningTasks: () => number, cluster: Cl
       cause: `is ${state}${message}${tasks > 0 ? `; ${tasks} of its tasks have no replacement` : ''}`,
       remedy: `check the host, its network and shoald; if it is gone for good: ${demote}shoal node rm ${node.id}`,
       isUndecided: !isLostNode(node),
-      ...(silentMs > 0 && { lastSeenMs: silentMs - unresponsiveMs(cluster) }),
+      ...(silentMs > 0 && { lastSeenMs: silentMs - unresponsiveMs }),
       ...times,
     })
   }

@@ -31,8 +31,7 @@ export const powerFailureProblem = (cause: string, sinceMs: number): Problem => 
   kind: 'power_failure',
   subject: { type: 'swarm', name: '' },
   cause,
-  remedy:
-    'Shoal starts the services again by itself; unless you have switched the hosts off, this was probably a power failure',
+  remedy: 'this was probably a power failure, unless you have restarted them; Shoal starts their services by itself',
   sinceMs,
 })
 

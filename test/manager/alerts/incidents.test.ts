@@ -311,7 +311,7 @@ test('an incident is stored without a receiver, is written only when it changes,
 
 test('alerts are sent while a full disk keeps incidents from being stored', async (t) => {
   const { a, wait, headlines } = await start(t)
-  Object.assign(a.c.log, { diskPressure: () => 'high' })
+  a.c.log.diskPressure = 'high'
   a.problems = [BACKUP_FAILED]
   await wait(MINUTE)
   t.deepEqual([headlines('chat'), a.c.store.view().list('incident')], [['volume data: was not backed up'], []])

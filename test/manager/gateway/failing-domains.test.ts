@@ -56,6 +56,12 @@ test('a domain that gateways report as failing is one problem, unless its servic
     for (const node of tx.list('node')) tx.update('node', { ...node, description: { ...node.description!, gateway } })
   })
   t.regex(lines().join(), /: port 81 of service web sends invalid HTTP, or no response$/)
+  await c.clock.advance(10_000)
+  const remedy = (): string => failingDomainProblems(c.store.view(), 0)[0]!.remedy
+  t.regex(remedy(), /^check that it speaks HTTP/)
+  const { nodeId } = c.running(serviceId)[0]!
+  await c.lose(nodeId)
+  t.regex(remedy(), new RegExp(`^check node ${nodeId}, which had a task`))
   await c.operate(serviceId, ServiceAction.SERVICE_STOP)
   t.deepEqual(lines(), [])
 })

@@ -49,6 +49,7 @@ export interface TestLog {
   /** So many of the next proposals end as unknown, and are committed a little later all the same, before what comes after them. */
   late: number
   entries: number
+  diskPressure?: 'high'
   /** Nothing is committed any more, until `release`. */
   hold(): void
   release(): void
@@ -73,6 +74,7 @@ export function leadingStore(clock: FakeClock): { store: ReplicatedStore; log: T
     if (!isStalled) for (const commit of queue.splice(0)) commit()
   }
   store.connect({
+    diskPressure: () => log.diskPressure ?? 'none',
     async propose(actions: readonly StoreAction[]) {
       await Promise.resolve()
       if (log.refuse) return { result: 'refused', reason: 'notLeader' }
