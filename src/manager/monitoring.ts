@@ -81,7 +81,13 @@ export class MonitoringComponents implements Monitoring {
       networkProblems,
       receiverProblems,
     ]
-    this.status = new StatusMonitor({ ...modules, catchUp, rules, commitFailure: () => this.commits.failure(), unresponsiveMs: () => unresponsiveMs(store.view().cluster()) })
+    this.status = new StatusMonitor({
+      ...modules,
+      catchUp,
+      rules,
+      commitFailure: () => this.commits.failure(),
+      unresponsiveMs: () => unresponsiveMs(store.view().cluster()),
+    })
     this.alerts = new AlertReceivers({ ...alerting, status: this.status })
     this.#incidentWriter = new IncidentWriter({ ...alerting, isLeader: () => link.leading })
     this.#quorumAlert = new QuorumAlert(alerting)

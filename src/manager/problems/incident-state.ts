@@ -261,8 +261,10 @@ function grouped(
   absent: readonly Membership[],
   now: Timestamp,
 ): Map<string, Incident> {
-  // An incident whose root cause turns out to have a cause becomes a part of that one's incident.
-  const successorOf = (key: string): string => present.get(key)?.incidentKey ?? key
+  // An incident whose root cause turns out to have a cause becomes a part of that one's incident. A root cause
+  // that had ended is a new problem.
+  const lasting = new Set(open.flatMap((i) => (i.members.some((m) => m.key === i.key && !m.ended) ? i.key : [])))
+  const successorOf = (key: string): string => (lasting.has(key) && present.get(key)?.incidentKey) || key
   const known = new Map(open.map((incident) => [incident.key, incident]))
   const incidents = new Map<string, Incident>()
   const incidentOf = (key: string): Incident => {
@@ -276,7 +278,7 @@ function grouped(
     const incident = incidentOf(successorOf(key))
     incident.outages.push(...outages.map((outage) => ({ ...outage })))
     incident.actions.push(...actions)
-    incident.beganMs = Math.min(incident.beganMs, beganMs)
+    if (isHostFailure(key)) incident.beganMs = Math.min(incident.beganMs, beganMs)
   }
   for (const { member, incidentKey } of absent) incidentOf(successorOf(incidentKey)).members.push(member)
   for (const { member, incidentKey, problem } of present.values()) {

@@ -132,3 +132,20 @@ scenario(
     }
   },
 )
+
+scenario('a power failure just after the return of a host is an incident of its own', async (t, sim) => {
+  const fromMs = sim.clock.now()
+  const { home } = pairOf(sim)
+  await home.powerOff(2 * MINUTE)
+  await sim.clock.sleep(9000)
+  await Promise.all(sim.hosts.map((host) => host.powerOff(MINUTE + (host === home ? 8000 : 0))))
+  await sim.clock.sleep(5 * MINUTE)
+  const summaries = (await timelineSince(sim, fromMs - 5000)).filter(({ incident }) => incident)
+  t.deepEqual(
+    summaries.map((e) => [e.subjectType, e.incident!.isResolved, e.message.includes('automatically')]),
+    [
+      ['node', true, true],
+      ['swarm', true, false],
+    ],
+  )
+})
