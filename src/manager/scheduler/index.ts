@@ -1,2 +1,3 @@
 export { checkPlannedTasks } from './imported-tasks.js'
+export { Planner } from './planner.js'
 export { Scheduler } from './scheduler.js'

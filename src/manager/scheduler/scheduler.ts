@@ -1,32 +1,8 @@
-import { type Node, type Task, TaskState, type Timestamp } from '#proto'
 import { type Clock, newObjectId, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import {
-  clusterMs,
-  equal,
-  hasFailedByItself,
-  holdsNode,
-  isTerminal,
-  isUnschedulable,
-  isWanted,
-  type PlannedWrite,
-  SlotReservations,
-  stateOf,
-  TaskQueue,
-  WorkLoop,
-  writePendingReason,
-  writePlanned,
-} from '../objects/index.js'
-import { Explanation } from '../placement/filters.js'
-import { hostPortsOf, NodeInfo, ServiceCounts } from '../placement/node-info.js'
-import { placeGroup } from '../placement/placement.js'
-import { PlacementPolicies } from '../placement/placement-policies.js'
-import { claimGeneric, fits, isEmptyReservation, reservationsOf } from '../placement/resources.js'
-import type { Commit, ReadView, Store, StoreEvent, Transaction } from '../store/contract.js'
-import { type VolumeAssignment, VolumePlacement } from '../volumes/placement.js'
-import { mountsNamedVolume, volumeUses } from '../volumes/uses.js'
-import { importedPlacement } from './imported-tasks.js'
-import { chooseNode } from './volume-constraints.js'
+import { WorkLoop, writePlanned } from '../objects/index.js'
+import type { Commit, ReadView, Store } from '../store/contract.js'
+import { Planner } from './planner.js'
 
 /**
  * A burst of new tasks is gathered until none came for the first of these times, and at most for the second, both in
@@ -55,24 +31,20 @@ export interface SchedulerModules {
 export class Scheduler {
   readonly #modules: SchedulerModules
   readonly #loop: WorkLoop
-  readonly #nodes = new Map<string, NodeInfo>()
-  #counts = new ServiceCounts()
-  #pending = new TaskQueue(groupOf)
-  /** Tasks whose assignment is being written. */
-  readonly #inFlight = new Set<string>()
-  /** From a task that a stop-first update is about to stop to its successor. */
-  readonly #successors = new Map<string, string>()
-  #reservations = this.#newReservations()
+  readonly #planner: Planner
   #retry: Timer | null = null
   #burst: Timer | null = null
   /** When the present burst is placed at the latest, in ms of the monotonic clock. */
   #burstEndsMs = 0
-  /** How many tasks became pending since the last pass. */
-  #arrived = 0
 
   constructor(modules: SchedulerModules) {
     this.#modules = modules
     this.#loop = new WorkLoop(() => this.#pass(), modules)
+    this.#planner = new Planner({
+      view: () => modules.store.view(),
+      newId: modules.newId ?? newObjectId,
+      onRetry: () => this.#retryUnschedulable(),
+    })
   }
 
   start(): void {
@@ -92,60 +64,17 @@ export class Scheduler {
   }
 
   *#rebuild(view: ReadView): Steps {
-    this.#nodes.clear()
-    this.#counts = new ServiceCounts(new PlacementPolicies(() => this.#modules.store.view()))
-    this.#pending = new TaskQueue(groupOf)
-    this.#inFlight.clear()
-    this.#successors.clear()
-    this.#reservations = this.#newReservations()
-    for (const node of view.list('node')) this.#nodes.set(node.id, new NodeInfo(node, this.#counts))
-    for (const task of view.iterate('task')) {
-      yield
-      this.#noteTask(task)
-      if (isTerminal(task) && needsResources(task) && this.#reservations.restore(task)) this.#reserve(task)
-      if (hasFailedByItself(task)) this.#nodes.get(task.nodeId)?.recordFailure(task)
-    }
-    if (this.#pending.isDue) this.#loop.kick()
+    yield* this.#planner.load(view)
+    if (this.#planner.isDue) this.#loop.kick()
   }
-
-  #newReservations(): SlotReservations {
-    return new SlotReservations(() => this.#modules.store.view(), TaskState.TASK_ASSIGNED)
-  }
-
-  #reserve(ended: Task): void {
-    this.#nodes.get(ended.nodeId)?.reserve(ended)
-    // Its replacement may be waiting already.
-    this.#retryUnschedulable()
-  }
-
-  #release({ id, nodeId }: Task): void {
-    if (this.#nodes.get(nodeId)?.forget(id)) this.#retryUnschedulable()
-  }
-
-  /** Frees what was kept for the task, just before it is placed. It stays kept while its node takes no tasks. */
-  #inherit(task: Task): boolean {
-    if (!this.#reservations.hasAnyFor(task.serviceId)) return false
-    // A waiting task with the same needs can start at once, without the replacement's restart delay.
-    const isInterchangeable = isUnschedulable(task) && task.nodeId === '' && volumeUses(task).length === 0
-    const ofOtherSlots = isInterchangeable
-      ? this.#reservations.ofService(task.serviceId).filter((t) => t.specVersion?.index === task.specVersion?.index)
-      : []
-    const kept = [...this.#reservations.for(task), ...ofOtherSlots].find(this.#isOnReadyNode)
-    if (kept === undefined) return false
-    for (const ended of this.#reservations.take(kept)) this.#release(ended)
-    return true
-  }
-
-  readonly #isOnReadyNode = (task: Task): boolean => this.#nodes.get(task.nodeId)?.isReady ?? false
 
   #onCommit(commit: Commit): void {
-    for (const event of commit.events) this.#onEvent(event)
-    for (const ended of this.#reservations.expire(commit)) this.#release(ended)
-    if (this.#pending.isDue) this.#schedulePass()
+    this.#planner.observe(commit)
+    if (this.#planner.isDue) this.#schedulePass()
   }
 
   #schedulePass(): void {
-    if (this.#arrived <= 1) {
+    if (this.#planner.arrived <= 1) {
       this.#loop.kick()
       return
     }
@@ -159,226 +88,29 @@ export class Scheduler {
     })
   }
 
-  #onEvent(event: StoreEvent): void {
-    if (this.#counts.policies?.observe(event)) this.#retryUnschedulable()
-    if (event.kind === 'task') {
-      if (event.action === 'remove') {
-        this.#pending.delete(event.object)
-        this.#noteSuccessor(event.object, false)
-        if (!this.#reservations.has(event.object.id)) this.#release(event.object)
-        return
-      }
-      const hasEnded = event.old !== null && holdsNode(event.old) && !holdsNode(event.object)
-      if (hasEnded && needsResources(event.object) && this.#reservations.add(event.object)) this.#reserve(event.object)
-      this.#noteTask(event.object)
-      if (event.old && !equal(event.old.quotaConstraints, event.object.quotaConstraints)) this.#retryUnschedulable()
-      if (event.action === 'update' && hasFailedByItself(event.object) && !hasFailedByItself(event.old))
-        this.#nodes.get(event.object.nodeId)?.recordFailure(event.object)
-    } else if (event.kind === 'node') this.#noteNode(event.action, event.object)
-    else if (event.kind === 'volume' || event.kind === 'cluster') this.#retryUnschedulable()
-    else if (event.kind === 'service' && mountsNamedVolume(event.object.spec)) this.#retryUnschedulable()
-  }
-
-  #noteNode(action: StoreEvent['action'], node: Node): void {
-    const nodeInfo = this.#nodes.get(node.id)
-    if (action === 'remove') {
-      this.#nodes.delete(node.id)
-      if (nodeInfo !== undefined) this.#counts.forget(nodeInfo)
-      // Tasks may have waited for its volumes.
-      this.#retryUnschedulable()
-      return
-    }
-    if (nodeInfo === undefined) {
-      const fresh = new NodeInfo(node, this.#counts)
-      this.#nodes.set(node.id, fresh)
-      for (const task of this.#modules.store.view().tasksOfNode(node.id)) this.#updateNode(task)
-    } else {
-      const before = nodeInfo.node
-      nodeInfo.setNode(node)
-      if (
-        before.status?.state === node.status?.state &&
-        before.status?.address === node.status?.address &&
-        before.role === node.role &&
-        equal(before.spec, node.spec) &&
-        equal(before.description, node.description)
-      )
-        return
-    }
-    this.#retryUnschedulable()
-  }
-
-  /** Returns whether the change freed something on the task's node. */
-  #updateNode(task: Task): boolean {
-    if (this.#reservations.has(task.id)) return false
-    return this.#nodes.get(task.nodeId)?.updateTask(task, this.#successors.has(task.id)) ?? false
-  }
-
-  #noteSuccessor({ id, predecessorId }: Task, isWaiting: boolean): void {
-    if (predecessorId === '' || isWaiting === (this.#successors.get(predecessorId) === id)) return
-    if (isWaiting) this.#successors.set(predecessorId, id)
-    else this.#successors.delete(predecessorId)
-    const predecessor = this.#modules.store.view().get('task', predecessorId)
-    if (predecessor !== null && this.#updateNode(predecessor)) this.#retryUnschedulable()
-  }
-
-  #noteTask(task: Task): void {
-    this.#noteSuccessor(task, task.desiredState === TaskState.TASK_READY && !isTerminal(task))
-    if (this.#updateNode(task)) this.#retryUnschedulable()
-    if (this.#inFlight.has(task.id)) return
-    // The container of an attachment is on its node already. All that it waits for is its address.
-    if (stateOf(task) !== TaskState.TASK_PENDING || !isWanted(task) || task.spec?.attachment != null) {
-      this.#pending.delete(task)
-      return
-    }
-    if (this.#pending.set(task)) this.#arrived++
-  }
-
   #retryUnschedulable(): void {
-    if (!this.#pending.hasWaiting || this.#retry !== null) return
+    if (this.#retry !== null) return
     this.#retry = this.#modules.clock.after(RETRY_DEBOUNCE_MS, () => {
       this.#retry = null
-      this.#pending.retry()
+      this.#planner.retry()
       this.#loop.kick()
     })
   }
 
   async #pass(): Promise<void> {
-    const now = this.#modules.store.now()
-    const nowMs = clusterMs(now)
-    this.#arrived = 0
-    const writes: (PlannedWrite & { readonly task: Task; readonly nodeId: string })[] = []
-    const state = { view: this.#modules.store.view(), nodes: this.#nodes, counts: this.#counts, nowMs }
-    const volumes = new VolumePlacement(state.view)
-    const place = (task: Task, node: NodeInfo): void => {
-      const assigned = assign(task, node, now)
-      const volumeAssignment = volumes.assign(task, node.node, this.#modules.newId ?? newObjectId)
-      node.updateTask(assigned)
-      this.#pending.delete(task)
-      this.#inFlight.add(task.id)
-      writes.push({ task, nodeId: assigned.nodeId, write: writeAssignment(assigned, volumeAssignment) })
-    }
-    const leavePending = (task: Task, reason: string): void => {
-      if (task.status?.err === reason) return
-      const write = writePendingReason({ taskId: task.id, state: TaskState.TASK_PENDING, reason })
-      writes.push({ task, nodeId: task.nodeId, write })
-    }
-    const { clock } = this.#modules
+    const { store, clock, logger } = this.#modules
     const endMs = clock.monotonic() + PASS_MS
-    for (const batch of this.#pending.batches(() => clock.monotonic() >= endMs)) {
-      // Tasks whose volumes restrict them are placed one by one, and first, so that the others spread around them. So are
-      // successors, each as if its predecessor had stopped, and replacements for which resources were kept.
-      const tasks: Task[] = []
-      const chooseImported = importedPlacement(batch.tasks[0], volumes, state)
-      for (const task of batch.tasks) {
-        const constraint = volumes.constraintOf(task)
-        const isSuccessor = this.#successors.get(task.predecessorId) === task.id
-        const predecessor = isSuccessor ? state.view.get('task', task.predecessorId) : null
-        if (predecessor !== null) this.#nodes.get(predecessor.nodeId)?.forget(predecessor.id)
-        const isFree = !this.#inherit(task) && constraint.kind === 'none' && predecessor === null
-        const choice = chooseImported?.(task) ?? (isFree ? null : chooseNode(task, constraint, state))
-        if (choice === null) tasks.push(task)
-        else if (choice.node === null) leavePending(task, choice.reason)
-        else place(task, choice.node)
-        if (predecessor !== null) this.#updateNode(predecessor)
-      }
-      const { unplaced, reason } = tasks[0]?.nodeId
-        ? this.#placePreassigned(tasks, place)
-        : placeGroup({ tasks, nodes: this.#nodes.values(), counts: this.#counts, nowMs, place })
-      for (const task of unplaced) leavePending(task, reason)
-      // A task with a volume may fit at its home, or wait for it, whatever becomes of the others.
-      // So may a replacement in a later batch.
-      if (
-        unplaced.length > 0 &&
-        tasks.length === batch.tasks.length &&
-        !this.#reservations.ofService(tasks[0]!.serviceId).some(this.#isOnReadyNode)
-      )
-        batch.endRetry()
-    }
+    const writes = this.#planner.plan(store.now(), () => clock.monotonic() >= endMs)
     if (writes.length === 0) {
-      if (this.#pending.isDue) this.#loop.continueLater()
+      if (this.#planner.isDue) this.#loop.continueLater()
       return
     }
-    const refused = await writePlanned(this.#modules.store, writes)
-    this.#inFlight.clear()
-    const view = this.#modules.store.view()
-    for (const { planned, error } of refused) {
-      const { task } = planned
-      // The task or its node has changed meanwhile. It is read again, and tried again if it still needs a node.
+    const refused = await writePlanned(store, writes)
+    for (const { planned, error } of refused)
       if (error !== null)
-        this.#modules.logger.warn('failed to commit task assignment, retrying', {
-          taskId: task.id,
-          error: error.message,
-        })
-      this.#nodes.get(planned.nodeId)?.forget(task.id)
-      const present = view.get('task', task.id)
-      this.#pending.delete(task)
-      if (present !== null) this.#noteTask(present)
-    }
+        logger.warn('failed to commit task assignment, retrying', { taskId: planned.task.id, error: error.message })
+    this.#planner.finish(refused.map(({ planned }) => planned))
     if (refused.length > 0) this.#loop.requeue()
-    else if (this.#pending.isDue) this.#loop.kick()
-  }
-
-  /** Places tasks that were made for one node, which are those of global services and of moves. */
-  #placePreassigned(
-    tasks: readonly Task[],
-    place: (task: Task, node: NodeInfo) => void,
-  ): { readonly unplaced: readonly Task[]; readonly reason: string } {
-    const unplaced: Task[] = []
-    let reason = 'no suitable node'
-    for (const task of tasks) {
-      const node = this.#nodes.get(task.nodeId)
-      const explanation = new Explanation(task)
-      const isFit = node !== undefined && explanation.check(task, node) === null
-      if (isFit) place(task, node)
-      else {
-        unplaced.push(task)
-        reason = explanation.toString()
-      }
-    }
-    return { unplaced, reason }
+    else if (this.#planner.isDue) this.#loop.kick()
   }
 }
-
-const needsResources = (task: Task): boolean =>
-  !isEmptyReservation(reservationsOf(task)) || hostPortsOf(task).length > 0
-
-const groupOf = (task: Task): string =>
-  task.nodeId !== ''
-    ? `${task.serviceId}@${task.nodeId}`
-    : task.serviceId === ''
-      ? task.id
-      : `${task.serviceId}/${task.specVersion?.index ?? task.id}`
-
-function assign(task: Task, node: NodeInfo, now: Timestamp): Task {
-  const wants = reservationsOf(task)
-  return {
-    ...task,
-    nodeId: node.node.id,
-    assignedGenericResources:
-      wants.generic.length > 0 && fits(wants, node.available) ? claimGeneric(wants, node.available) : [],
-    status: {
-      ...task.status!,
-      timestamp: now,
-      state: TaskState.TASK_ASSIGNED,
-      message: 'scheduler assigned task to node',
-      err: '',
-    },
-  }
-}
-
-const writeAssignment =
-  (assigned: Task, volumes: VolumeAssignment | null) =>
-  (tx: Transaction): boolean => {
-    const present = tx.get('task', assigned.id)
-    if (present === null || stateOf(present) !== TaskState.TASK_PENDING || !isWanted(present)) return false
-    if (tx.get('node', assigned.nodeId) === null) return false
-    if (volumes !== null && !volumes.write(tx)) return false
-    tx.update('task', {
-      ...present,
-      ...volumes?.fields,
-      nodeId: assigned.nodeId,
-      assignedGenericResources: assigned.assignedGenericResources,
-      status: assigned.status,
-    })
-    return true
-  }
