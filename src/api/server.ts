@@ -33,6 +33,7 @@ import { registerContainers } from './routes/containers.js'
 import { registerDistribution } from './routes/distribution.js'
 import { registerEvents } from './routes/events.js'
 import { registerExec } from './routes/exec.js'
+import { registerForecast } from './routes/forecast.js'
 import { registerGateway } from './routes/gateway.js'
 import { registerImagePreload } from './routes/image-preload.js'
 import { registerImages } from './routes/images.js'
@@ -243,6 +244,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerAuditLog(app, modules)
   registerOperations(app, modules)
   registerRebalance(app, modules)
+  registerForecast(app, modules)
   registerMaintenance(app, modules)
   registerStackVolumes(app, modules)
   registerClusterVolumes(app, modules)

@@ -59,6 +59,7 @@ const SINCE_0_4_0: readonly string[] = [
   'deployment-cancel',
   'volume-writers',
   'volume-protection',
+  'forecast',
   'former-copies',
   'backup-repair',
   'failover-after',

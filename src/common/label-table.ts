@@ -338,6 +338,14 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     usage: { default: '`none`', example: '10s' },
     syntax: durationSyntax('10s'),
   },
+  'shoal.survive': {
+    places: ['service'],
+    role: 'deployer',
+    meaning:
+      'With `host`, it is a problem if the service [would need an operator](forecast.md#require-it) after the failure of any one host',
+    usage: { default: '`none`', example: 'host' },
+    values: ['host', 'none'],
+  },
   'shoal.writers': {
     places: ['volume'],
     role: 'deployer',

@@ -223,6 +223,12 @@ const DEFINITIONS = {
     meaning: 'An update, a drain or a move has waited for five minutes because of `shoal.min-available`',
     remedy: 'Bring back the missing replicas, or lower the label',
   },
+  would_not_survive: {
+    subjects: ['service'],
+    severity: 'warning',
+    meaning: 'It has the label `shoal.survive=host`, and would need an operator if a certain host failed now',
+    remedy: '`shoal node what-if` shows each reason with its remedy',
+  },
   task_paused: {
     subjects: ['service'],
     severity: 'critical',

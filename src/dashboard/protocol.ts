@@ -18,6 +18,7 @@ export const ENGINE_PATHS: readonly RegExp[] = [
   /^\/shoal\/services\/[^/]+\/explain$/,
   /^\/networks$/,
   /^\/shoal\/domains$/,
+  /^\/shoal\/forecast$/,
   /^\/shoal\/volumes$/,
   /^\/shoal\/backups(\/runs)?$/,
   /^\/shoal\/stacks\/[^/]+\/revisions$/,

@@ -5,6 +5,7 @@ import { backups } from './backups/index.js'
 import { stackWriter } from './control/index.js'
 import { failover } from './failover/index.js'
 import type { Admission, ApiModules, Feature, FeatureApi, LoopModules } from './feature/index.js'
+import { forecast } from './forecast/index.js'
 import { gateway } from './gateway/index.js'
 import { jobs } from './jobs/index.js'
 import { labels } from './labels/index.js'
@@ -31,6 +32,7 @@ const BY_NAME = {
   failover,
   protection,
   availability,
+  forecast,
   backups,
   jobs,
   rebalance,

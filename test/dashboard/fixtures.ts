@@ -241,6 +241,28 @@ const shopEngine = (): Record<string, unknown> => ({
     Numbers: 'volume shop_data is on w1',
   }),
   '/shoal/services/shop_web/explain': placement({ Filter: 'availability', Fits: true, Numbers: 'active' }),
+  '/shoal/forecast': {
+    Survives: false,
+    Failures: [
+      {
+        Nodes: [{ ID: 'w1', Hostname: 'w1' }],
+        Survives: false,
+        Reasons: [],
+        Stacks: [
+          {
+            Name: 'shop',
+            Type: 'stack',
+            Outcome: 'needs an operator',
+            MaxLossSeconds: null,
+            Services: [
+              { Name: 'shop_db', Reasons: [{ Cause: 'it writes to /<b>data</b>', Remedy: 'use a `volume`' }] },
+            ],
+          },
+          { Name: 'search', Type: 'service', Outcome: 'keeps serving', MaxLossSeconds: 0, Services: [] },
+        ],
+      },
+    ],
+  },
   '/shoal/domains': [
     {
       ...{ Name: 'shop.example.com', TLS: 'acme', RedirectTo: '', Error: '', ServedBy: ['m1', 'm2'], Gateways: 2 },

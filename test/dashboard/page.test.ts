@@ -21,6 +21,7 @@ const VIEWS = {
   nodes: 'table[aria-label="Nodes"]',
   'nodes/w1': 'main:has(h1 :text-is("w1")) .plot canvas',
   domains: '[aria-label="Domains"]',
+  'what-if': '[aria-label="If w1 fails"] :text("<b>data</b>")',
   volumes: '[aria-label="Volumes"]',
   backups: '[aria-label="Stored backups"]',
   timeline: '.entry :text("by ann")',

@@ -140,6 +140,7 @@ test('an older daemon has no users, so its client has all rights, and no audit l
   const page = await client.follow()
   t.deepEqual(await until('the user has arrived', () => page.latest('user')), { name: '', role: 'admin', stacks: [] })
   t.regex((await client.request('/api/engine/shoal/audit')).body, /no audit log: upgrade it to Shoal 0\.2\.0 or later/)
+  t.regex((await client.request('/api/engine/shoal/forecast')).body, /cannot forecast .*upgrade it to Shoal 0\.4\.0/)
 })
 
 test('if the user cannot be read, the dashboard does not start with all rights', async (t) => {

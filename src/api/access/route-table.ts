@@ -83,6 +83,7 @@ const FOR_VIEWERS: Rules = {
   'GET /shoal/stacks/:name/deployments/:id': { target: stackInPath },
   // The manager lists only the caller's stacks.
   'GET /shoal/quotas': {},
+  'GET /shoal/forecast': {},
   'GET /shoal/stacks/:name/grants': { target: stackInPath },
   'GET /shoal/status': { filter: filters.status },
   'GET /shoal/changes': { filter: filters.changes },

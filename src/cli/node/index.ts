@@ -18,6 +18,7 @@ import { registerAdd } from './add.js'
 import { demoteIfDown, selfLast, waitUntilDemoted } from './demote.js'
 import { finishDrain, moveVolumesFirst } from './drain.js'
 import { prettyNode } from './pretty.js'
+import { registerWhatIf } from './what-if.js'
 
 interface TlsInfo {
   TrustRoot?: string
@@ -236,4 +237,5 @@ export function registerNode(parent: Command, cli: Cli): void {
       })
     })
   registerAdd(parent, cli)
+  registerWhatIf(parent, cli)
 }

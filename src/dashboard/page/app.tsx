@@ -26,6 +26,7 @@ import { StackPage } from './views/stack.js'
 import { TaskPage } from './views/task.js'
 import { TimelinePage } from './views/timeline.js'
 import { VolumesPage } from './views/volumes.js'
+import { WhatIfPage } from './views/what-if.js'
 
 export function App(): VNode {
   const connection = useStore(connectionStore)
@@ -91,6 +92,8 @@ function View({ cluster, route }: { cluster: Cluster; route: readonly string[] }
       return <NodesPage cluster={cluster} />
     case 'nodes/NAME':
       return <NodePage cluster={cluster} reference={name!} />
+    case 'what-if':
+      return <WhatIfPage />
     case 'domains':
       return <DomainsPage cluster={cluster} />
     case 'domains/NAME':

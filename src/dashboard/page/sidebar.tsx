@@ -18,6 +18,7 @@ const SECTIONS: readonly (readonly [path: string, icon: IconName])[] = [
   ['timeline', 'clock'],
   ['services', 'service'],
   ['nodes', 'node'],
+  ['what-if', 'alert'],
   ['domains', 'domain'],
   ['volumes', 'volume'],
   ['backups', 'backup'],

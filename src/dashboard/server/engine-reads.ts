@@ -1,5 +1,6 @@
 import type { EngineClient } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
+import { NO_FORECAST } from '../../common/forecast.js'
 import { redactSecrets } from '../../common/redact.js'
 import { ENGINE_PATHS, type RevisionView } from '../protocol.js'
 import { HttpError, statusOf } from './engine-calls.js'
@@ -21,6 +22,7 @@ export async function readEngine(engine: EngineClient, path: string, query: URLS
   if (unknown !== undefined)
     throw new HttpError(400, `unknown parameter ${JSON.stringify(unknown)}: use ${PARAMETERS.join(', ')}`)
   const answer = await engine.get<unknown>(path, Object.fromEntries(query)).catch((e: unknown) => {
+    if (path === '/shoal/forecast' && statusOf(e) === 404 && !query.has('node')) throw new HttpError(501, NO_FORECAST)
     if (path === '/shoal/timeline' && statusOf(e) === 404)
       throw new HttpError(501, `this daemon has no timeline: upgrade it to ${versionNeededFor('timeline')}`)
     if (path !== '/shoal/audit' || statusOf(e) !== 404) throw e

@@ -33,9 +33,10 @@ export const unreachableManagers = (view: ReadView): Node[] =>
   view.list('node').filter((node) => node.managerStatus?.reachability === Reachability.UNREACHABLE)
 
 /** Rule 7. Without a quorum, the home's loss could not be followed by a failover, nor the standby's by a disarm. */
-function keepsQuorumWithout(view: ReadView, lost: Node): boolean {
-  if (lost.managerStatus === null) return true
+export function keepsQuorumWithout(view: ReadView, ...lost: readonly Node[]): boolean {
+  const lostManagers = lost.filter((node) => node.managerStatus !== null)
+  if (lostManagers.length === 0) return true
   const managers = view.list('node').filter((node) => node.managerStatus !== null).length
-  const missing = 1 + unreachableManagers(view).filter((node) => node.id !== lost.id).length
+  const missing = new Set([...lostManagers, ...unreachableManagers(view)].map((node) => node.id)).size
   return 2 * missing < managers
 }

@@ -7,7 +7,9 @@ import type {
   Caller,
   Config,
   FindImageResponse,
+  ImageQuery,
   Node,
+  NodeAnswer,
   Secret,
   Service,
   ServiceLogsResponse,
@@ -103,6 +105,12 @@ export interface ApiModules extends LeaderCallModules {
   readonly openTunnel: (nodeId: string, endpoint: TunnelEndpoint) => Promise<Duplex>
   /** The image that nodes have under a name; `digest` is empty if none has one. */
   readonly lookUpImage: (reference: string) => Promise<FindImageResponse>
+  /** On the leader: what these nodes, or with null all, have of an image. */
+  readonly queryNodesForImage: (
+    nodeIds: readonly string[] | null,
+    query: ImageQuery,
+    waitMs: number,
+  ) => Promise<readonly NodeAnswer[]>
   /** The file of `shoal swarm backup`, without an unlock key. */
   readonly swarmState: () => Promise<Iterable<Uint8Array>>
 }

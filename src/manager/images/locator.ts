@@ -55,7 +55,7 @@ export class ImageLocator {
     this.#directory = new ImageSourceSelector({
       store: modules.store,
       clock: modules.clock,
-      ask: (nodeIds, query, waitMs) => this.#queryNodes(nodeIds, query, waitMs),
+      ask: (nodeIds, query, waitMs) => this.queryNodes(nodeIds, query, waitMs),
     })
   }
 
@@ -116,7 +116,8 @@ export class ImageLocator {
     } as grpc.UntypedServiceImplementation
   }
 
-  async #queryNodes(
+  /** On the leader: asks these nodes, or with null all. One that is too slow is in the result without an answer. */
+  async queryNodes(
     wanted: readonly string[] | null,
     query: ImageQuery,
     waitMs: number,

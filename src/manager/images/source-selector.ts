@@ -276,7 +276,7 @@ function recordAnswer(entry: Entry, nodeId: string, { isWhole, isPublished, from
   if (isWhole || fromIds.length > 0) entry.isPublished = isPublished || entry.isPublished === true
 }
 
-const digestIn = (reference: string): string => /@(sha256:[0-9a-f]{64})$/.exec(reference)?.[1] ?? ''
+export const digestIn = (reference: string): string => /@(sha256:[0-9a-f]{64})$/.exec(reference)?.[1] ?? ''
 
 /** Whether a task that is assigned to the node, and is not being shut down, uses the image, or would after a failover. */
 export const needsImage = (view: ReadView, nodeId: string, reference: string): boolean =>

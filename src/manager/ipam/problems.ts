@@ -31,7 +31,7 @@ function nearlyFull(view: ReadView, network: Network): Problem[] {
   ]
 }
 
-function remedyFor(view: ReadView, network: Network): string {
+export function remedyFor(view: ReadView, network: Network): string {
   const resize = `shoal network resize ${nameOf(network)}`
   if (network.spec?.gateway) return 'run fewer tasks with domains, or create the gateway network again'
   if (network.spec?.ingress) return `add a subnet: ${resize} ${freeIngressSubnet(view, network) ?? 'SUBNET'}`

@@ -27,6 +27,7 @@ import { NodeInfo, ServiceCounts } from '../placement/index.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import type { ReadView } from '../store/index.js'
 import { HOME_LABEL, isStandbyReady, memberNames, VolumeIndex, volumeName, volumeUseOf } from '../volumes/index.js'
+import { hasLocalData } from '../volumes/uses.js'
 
 /** What the reboot of one node means for the cluster. */
 export interface RebootImpact {
@@ -137,20 +138,15 @@ export class RebootImpacts {
   }
 }
 
-/** Network file systems, which the local driver mounts on any node. */
-const REMOTE_TYPES = /^(nfs4?|cifs|smb3|ceph|glusterfs)$/
-
-/** The data that the task would leave behind; null if it has none. Read-only bind mounts and sockets are no data. */
+/** The data that the task would leave behind; null if it has none. */
 function localDataOf(task: Task, movedVolumes?: readonly string[]): string | null {
   for (const mount of task.spec?.container?.mounts ?? []) {
-    const { type, source, target, readonly, volumeDriver } = mount
+    const { type, source, target } = mount
     const use = movedVolumes ? volumeUseOf(mount, task) : null
     if (use && (movedVolumes?.includes(use.name) || use.labels[HOME_LABEL] === 'none')) continue
-    if (type === MountType.BIND && !readonly && !source.endsWith('.sock')) return `it writes to ${source} on this node`
-    const isLocal =
-      ['', 'local'].includes(volumeDriver?.name ?? '') && !REMOTE_TYPES.test(volumeDriver?.options.type ?? '')
-    if (type === MountType.VOLUME && isLocal)
-      return source ? `its volume ${source} is on this node` : `it loses the data of its anonymous volume ${target}`
+    if (!hasLocalData(mount)) continue
+    if (type === MountType.BIND) return `it writes to ${source} on this node`
+    return source ? `its volume ${source} is on this node` : `it loses the data of its anonymous volume ${target}`
   }
   return null
 }

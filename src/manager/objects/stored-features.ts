@@ -2,6 +2,7 @@
 // exists, and this refuses such a manager once the feature is in use.
 
 import { versionNeededFor } from '../../common/features.js'
+import { FORECAST, mustSurviveHost, SURVIVE_LABEL } from '../../common/forecast.js'
 import { conflict, FAILOVER_AFTER, failoverAfterMs, labelledSizeBytes } from '../../common/index.js'
 import { usesReadiness } from '../../common/readiness.js'
 import { VOLUME_WRITERS, WRITERS_LABEL, writersOf } from '../../common/volume-writers.js'
@@ -35,6 +36,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: 'readiness',
     what: 'the readiness of tasks',
     isInUse: (view) => view.list('service').some(({ spec }) => usesReadiness(spec?.annotations)),
+  },
+  {
+    feature: FORECAST,
+    what: `the checks of the label ${SURVIVE_LABEL}`,
+    isInUse: (view) => view.list('service').some(({ spec }) => mustSurviveHost(spec?.annotations?.labels)),
   },
   {
     feature: 'ssh-names',

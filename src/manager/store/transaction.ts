@@ -1,6 +1,6 @@
 import { Meta, type Timestamp, Version } from '#proto'
 import { conflict, notFound } from '../../common/index.js'
-import type { Kind, Tables, Transaction } from './contract.js'
+import type { Kind, ReadView, Tables, Transaction } from './contract.js'
 import type { Specified } from './read-versions.js'
 import type { State } from './state.js'
 import { type Change, TABLES, withMeta } from './tables.js'
@@ -106,4 +106,10 @@ export class StagedTransaction implements Transaction {
   servicesPublishing: Transaction['servicesPublishing'] = (protocol, port) =>
     this.state.servicesPublishing(protocol, port)
   cluster: Transaction['cluster'] = () => this.state.cluster()
+}
+
+/** A transaction that is never proposed, on a view of the store or on another transaction that makes no further write. */
+export function fork(view: ReadView, now: Timestamp): Transaction {
+  const state = view instanceof StagedTransaction ? view.staged() : (view as State)
+  return new StagedTransaction(state, Number.MAX_SAFE_INTEGER, now, () => false)
 }

@@ -103,6 +103,17 @@ export const isLocalVolume = ({ type, volumeDriver }: Mount): boolean =>
   (volumeDriver === null ||
     (['', 'local'].includes(volumeDriver.name) && Object.keys(volumeDriver.options).length === 0))
 
+/** Network file systems, which the local driver mounts on any node. */
+const REMOTE_TYPES = /^(nfs4?|cifs|smb3|ceph|glusterfs)$/
+
+/** Whether the mount has data that stays on its node. Read-only bind mounts and sockets are no data. */
+export function hasLocalData({ type, source, readonly, volumeDriver }: Mount): boolean {
+  if (type === MountType.BIND) return !readonly && !source.endsWith('.sock')
+  const isLocal =
+    ['', 'local'].includes(volumeDriver?.name ?? '') && !REMOTE_TYPES.test(volumeDriver?.options.type ?? '')
+  return type === MountType.VOLUME && isLocal
+}
+
 /** Null if the name differs between nodes or between the tasks of a slot. */
 function useOf(mount: Mount, task: Task): VolumeUse | null {
   const expand = (text: string, variant: string, slot = task.slot): string => {

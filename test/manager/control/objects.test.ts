@@ -58,6 +58,7 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         ownVolumes: [],
         quotaConstraints: [],
         appliesExtendedTimeout: false,
+        survivalRisk: null,
       })
     })
   await put('abc111', 'one')

@@ -6,6 +6,7 @@ import { backups } from './backups.js'
 import { changingStack } from './changing-stack.js'
 import { failover } from './failover.js'
 import { faults } from './faults.js'
+import { forecast } from './forecast.js'
 import { gateway } from './gateway.js'
 import { groups } from './groups.js'
 import { hungJobs } from './hung-jobs.js'
@@ -41,6 +42,7 @@ export const WORKLOADS: readonly Workload[] = [
   failover,
   falseReports,
   faults,
+  forecast,
   gateway,
   groups,
   hungJobs,

@@ -1,0 +1,15 @@
+import type { FastifyInstance } from 'fastify'
+import type { ApiModules } from '../contract.js'
+import { list, type Query } from '../query.js'
+import { clientGone } from '../streams.js'
+
+/** What the failure of each node, or of the named ones together, would cause (docs/reference/forecast.md). */
+export function registerForecast(app: FastifyInstance, m: ApiModules): void {
+  app.get('/shoal/forecast', async (request) =>
+    m.cluster.features().forecast.get({
+      nodes: list(request.query as Query, 'node'),
+      caller: request.caller,
+      signal: clientGone(request),
+    }),
+  )
+}

@@ -1,0 +1,81 @@
+// The cluster before a failure, which all forecasts of one request share.
+import type { Node, Service, Task, Timestamp, Volume } from '#proto'
+import type { Reason, ReasonKind } from '../../common/forecast.js'
+import type { Steps } from '../../common/index.js'
+import {
+  isFromEarlierBoot,
+  isJob,
+  isLostNode,
+  isReady,
+  isTerminal,
+  isWanted,
+  minAvailable,
+  replicaCount,
+} from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import { findVolume, VolumeIndex } from '../volumes/index.js'
+import { homeUses, sampleTask } from '../volumes/uses.js'
+import { isPerNode } from '../volumes/volume-index.js'
+
+export interface Baseline {
+  readonly view: ReadView
+  readonly now: Timestamp
+  readonly index: VolumeIndex
+  /** Those that were asked for, without stopped services and finished jobs. */
+  readonly services: readonly ServiceState[]
+}
+
+export interface ServiceState {
+  readonly service: Service
+  /** Those that run or are to. */
+  readonly tasks: readonly Task[]
+  /** Those that get requests. */
+  readonly ready: readonly Task[]
+  /** How many replicas it needs to serve. */
+  readonly needed: number
+  /** Its groups, and its other volumes with a home. */
+  readonly volumes: readonly Volume[]
+}
+
+export function* readBaseline(
+  view: ReadView,
+  now: Timestamp,
+  includes?: (service: Service) => boolean,
+): Steps<Baseline> {
+  const index = new VolumeIndex(view)
+  yield* index.load()
+  const services: ServiceState[] = []
+  for (const service of view.list('service')) {
+    yield
+    if (service.pendingDelete || service.halt?.all || includes?.(service) === false) continue
+    const [tasks, ready]: [Task[], Task[]] = [[], []]
+    const volumes = new Set(service.spec?.schedule ? volumesOf(view, sampleTask(service)) : [])
+    for (const task of view.iterateTasksOfService(service.id)) {
+      yield
+      if (!isWanted(task) || isTerminal(task)) continue
+      tasks.push(task)
+      const node = view.get('node', task.nodeId)
+      if (isReady(task) && !isSilent(node) && !isFromEarlierBoot(task, node)) ready.push(task)
+      for (const volume of volumesOf(view, task)) volumes.add(volume)
+    }
+    const replicas = replicaCount(view, service)
+    const isIdle = isJob(service) ? !service.spec?.schedule : replicas <= (service.halt?.places.length ?? 0)
+    if (isIdle && tasks.length === 0) continue
+    services.push({ service, tasks, ready, needed: minAvailable(service, replicas) || 1, volumes: [...volumes] })
+  }
+  return { view, now, index, services }
+}
+
+/** Whether the node is down, or may be down in a moment. No forecast relies on it. */
+export const isSilent = (node: Node | null): boolean => isLostNode(node) || !!node?.status?.unresponsive
+
+/** The volumes with a home that keep the task on its node. */
+export const volumesOf = (view: ReadView, task: Task): Volume[] =>
+  homeUses(view, task).flatMap((use) => {
+    const volume = findVolume(view, use.name)
+    return volume && (volume.home === task.nodeId || !isPerNode(view.get('service', task.serviceId), use))
+      ? [volume]
+      : []
+  })
+
+export const reason = (Kind: ReasonKind, Cause: string, Remedy: string): Reason => ({ Kind, Cause, Remedy })

@@ -1,0 +1,99 @@
+import type * as grpc from '@grpc/grpc-js'
+import {
+  type Caller,
+  Forecasts,
+  ImageQuery,
+  type LocateImageRequest,
+  type NodeAnswer,
+  type Service,
+  UserRole,
+} from '#proto'
+import { versionNeededFor } from '../../common/features.js'
+import { FORECAST, type Forecast } from '../../common/forecast.js'
+import { matchesAnyStack, runInSlices } from '../../common/index.js'
+import type { ApiModules } from '../feature/index.js'
+import { BUSY_NODE_TIMEOUT_MS } from '../images/options.js'
+import { digestIn } from '../images/source-selector.js'
+import { LeaderCalls } from '../leader/index.js'
+import { lookUp, stackOf } from '../objects/index.js'
+import { isSilent, readBaseline } from './baseline.js'
+import { forecastFailures } from './forecast.js'
+import { type ImageLocations, imageRequests } from './image-reasons.js'
+
+/** How many images are located at a time. */
+const LOOKUPS_MAX = 8
+
+export interface ForecastRequest {
+  /** The ids or host names of nodes that fail together. Without any, each node fails alone. */
+  readonly nodes: readonly string[]
+  /** A user who is no admin gets only its own stacks. The others still compete for the nodes. */
+  readonly caller?: Caller | null
+  readonly signal?: AbortSignal
+}
+
+/** Forecasts on the manager that is asked. The leader only asks the nodes for their images. */
+export class ForecastControl {
+  readonly #calls: LeaderCalls<typeof Forecasts>
+
+  constructor(private readonly modules: ApiModules) {
+    this.#calls = new LeaderCalls(
+      modules,
+      Forecasts,
+      { LocateImage: async (request) => ({ answers: await this.#locate(request) }) },
+      undefined,
+      versionNeededFor(FORECAST),
+    )
+  }
+
+  /** @throws notFound or invalid for a reference to a node; unavailable without a leader */
+  async get({ nodes, caller, signal }: ForecastRequest): Promise<Forecast> {
+    const { store, clock, link, readBarrier } = this.modules
+    await link.read(readBarrier, () => readBarrier())
+    const view = store.view()
+    const failing = [...new Set(nodes.map((reference) => lookUp(view, 'node', reference)))]
+    const isAdmin = !caller || caller.role === UserRole.ADMIN
+    const includes = ({ spec }: Service): boolean => isAdmin || matchesAnyStack(caller.stacks, stackOf(spec))
+    const baseline = await runInSlices(readBaseline(view, store.now(), includes), { clock, signal })
+    const images = await this.locateImages(imageRequests(baseline), signal)
+    const forecast = await runInSlices(forecastFailures(baseline, images, failing), { clock, signal })
+    if (isAdmin) return forecast
+    // Only admins can list the backup targets.
+    const Failures = forecast.Failures.map((f) => ({
+      ...f,
+      Reasons: f.Reasons.filter(({ Kind }) => Kind === 'quorum'),
+    }))
+    return { ...forecast, Failures }
+  }
+
+  async locateImages(requests: readonly LocateImageRequest[], signal?: AbortSignal): Promise<ImageLocations> {
+    const images = new Map<string, readonly NodeAnswer[]>()
+    const queue = requests.values()
+    const locate = async (): Promise<void> => {
+      for (const request of queue) {
+        signal?.throwIfAborted()
+        images.set(request.reference, (await this.#calls.read('LocateImage', request)).answers)
+      }
+    }
+    await Promise.all(Array.from({ length: LOOKUPS_MAX }, locate))
+    return images
+  }
+
+  handlers(): grpc.UntypedServiceImplementation {
+    return this.#calls.handlers()
+  }
+
+  async #locate({ reference, nodeIds }: LocateImageRequest): Promise<NodeAnswer[]> {
+    const { store, queryNodesForImage } = this.modules
+    const query = ImageQuery.create({ reference, digest: digestIn(reference) })
+    const ask = async (ids: readonly string[]): Promise<NodeAnswer[]> =>
+      (await queryNodesForImage(ids, query, BUSY_NODE_TIMEOUT_MS)).filter(({ answer }) => answer?.isWhole)
+    const first = await ask(nodeIds)
+    if (first.some(({ answer }) => answer?.isPublished)) return first
+    return ask(
+      store
+        .view()
+        .list('node')
+        .flatMap((node) => (isSilent(node) ? [] : node.id)),
+    )
+  }
+}

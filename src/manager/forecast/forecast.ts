@@ -1,0 +1,75 @@
+import type { Node } from '#proto'
+import {
+  type FailureForecast,
+  type Forecast,
+  type ServiceForecast,
+  type StackForecast,
+  survives,
+} from '../../common/forecast.js'
+import type { Steps } from '../../common/index.js'
+import { hostnameOf, isLostNode, stackOf } from '../objects/index.js'
+import type { Baseline } from './baseline.js'
+import { type DryRun, dryRuns } from './dry-run.js'
+import { failureOf } from './failure.js'
+import type { ImageLocations } from './image-reasons.js'
+import { type Context, needsDryRun, serviceImpact, worstFirst, worstImpact } from './service-impact.js'
+import { backupTargetReasons, gatewayReasons, quorumReason } from './swarm-reasons.js'
+
+const collator = new Intl.Collator('en', { numeric: true })
+
+/** What happens if the nodes fail together; without any, if each node that is not down fails alone. Pure. */
+export function* forecastFailures(
+  baseline: Baseline,
+  images: ImageLocations,
+  nodes: readonly Node[] = [],
+): Steps<Forecast> {
+  const each = baseline.view
+    .list('node')
+    .filter((node) => !isLostNode(node))
+    .sort((a, b) => collator.compare(hostnameOf(a), hostnameOf(b)))
+  const Failures: FailureForecast[] = []
+  for (const failing of nodes.length > 0 ? [nodes] : each.map((node) => [node]))
+    Failures.push(yield* forecastFailure(baseline, images, failing))
+  return { Survives: Failures.every((failure) => failure.Survives), Failures }
+}
+
+function* forecastFailure(baseline: Baseline, images: ImageLocations, nodes: readonly Node[]): Steps<FailureForecast> {
+  const failure = failureOf(baseline, nodes)
+  const { keepsQuorum } = failure
+  const context: Context = {
+    ...failure,
+    images,
+    gatewayReasons: gatewayReasons(failure),
+    backupTargetReasons: backupTargetReasons(failure),
+  }
+  let runs: readonly DryRun[] | undefined
+  const groups = new Map<string, Pick<StackForecast, 'Name' | 'Type'> & { Services: ServiceForecast[] }>()
+  for (const state of baseline.services) {
+    yield
+    const isAffected = keepsQuorum && needsDryRun(failure, state)
+    if (isAffected) runs ??= yield* dryRuns(failure)
+    const impact = yield* serviceImpact(context, state, isAffected ? runs! : [])
+    const stack = stackOf(state.service.spec)
+    const key = stack ? `stack/${stack}` : state.service.id
+    if (!groups.has(key))
+      groups.set(key, { Name: stack || impact.Name, Type: stack ? 'stack' : 'service', Services: [] })
+    if (impact.Reasons.length > 0 || impact.Outcome !== 'keeps serving') groups.get(key)!.Services.push(impact)
+  }
+  const Stacks: StackForecast[] = []
+  for (const { Name, Type, Services } of groups.values()) {
+    Stacks.push({ Name, Type, ...worstImpact(Services), Services: Services.sort(worstFirst) })
+    yield
+  }
+  return {
+    Nodes: nodes.map((node) => ({ ID: node.id, Hostname: hostnameOf(node) })),
+    Survives: keepsQuorum && Stacks.every((stack) => survives(stack.Outcome)),
+    KeepsQuorum: keepsQuorum,
+    Reasons: [
+      ...(keepsQuorum
+        ? []
+        : [quorumReason('tasks on other nodes keep running, but nothing can be changed or replaced')]),
+      ...context.backupTargetReasons.values(),
+    ],
+    Stacks: Stacks.sort((a, b) => worstFirst(a, b) || (a.Name < b.Name ? -1 : 1)),
+  }
+}

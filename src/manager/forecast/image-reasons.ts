@@ -1,0 +1,57 @@
+// Whether a replacement could get its image.
+import type { LocateImageRequest, NodeAnswer, Task } from '#proto'
+import type { Reason } from '../../common/forecast.js'
+import { splitDomain } from '../../common/image-reference.js'
+import { digestIn } from '../images/source-selector.js'
+import { IMAGES_LABEL, resolveTag } from '../images/tag-resolution.js'
+import { isGlobal } from '../objects/index.js'
+import { hostnames } from '../volumes/homes.js'
+import { type Baseline, reason } from './baseline.js'
+import type { Failure } from './failure.js'
+import { isServerLost, nodesOfServer } from './servers.js'
+
+/** By reference: the answers of the nodes that have the image. */
+export type ImageLocations = ReadonlyMap<string, readonly NodeAnswer[]>
+
+const registryOf = (reference: string): string => `https://${splitDomain(reference).domain}`
+
+/** One for each image that a replacement may need. All nodes are asked if its registry can fail with a host. */
+export function imageRequests({ view, services }: Baseline): LocateImageRequest[] {
+  const nodeByImage = new Map<string, string | undefined>()
+  for (const { service, ready } of services) {
+    if (isGlobal(service)) continue
+    const image = service.spec?.task?.container?.image ?? ''
+    nodeByImage.set(image, nodeByImage.get(image))
+    for (const task of ready) nodeByImage.set(task.spec?.container?.image ?? '', task.nodeId)
+  }
+  nodeByImage.delete('')
+  return [...nodeByImage].map(([reference, nodeId]) => ({
+    reference,
+    nodeIds: nodeId && nodesOfServer(view, registryOf(reference)).length === 0 ? [nodeId] : [],
+  }))
+}
+
+export function imageReasons({ view, lost }: Failure, images: ImageLocations, task: Task): Reason[] {
+  const reference = task.spec?.container?.image
+  if (!reference) return []
+  const answers = images.get(reference) ?? []
+  const isPublished = answers.some(({ answer }) => answer?.isPublished)
+  if (isPublished && !isServerLost(view, registryOf(reference), lost)) return []
+  const left = answers.filter(({ nodeId }) => !lost.has(nodeId))
+  if (digestIn(reference) ? left.length > 0 : resolveTag(view, task, left)) return []
+  const holders = hostnames(answers.flatMap(({ nodeId }) => lost.get(nodeId) ?? []))
+  const where =
+    left.length > 0
+      ? `would be left only on workers without the label ${IMAGES_LABEL}=trusted`
+      : holders
+        ? `is only on ${holders}`
+        : 'was reported by no node'
+  const registry = isPublished ? 'its registry would be down too' : 'no registry is known to have it'
+  return [
+    reason(
+      'image',
+      `image ${reference.split('@')[0]} ${where}, and ${registry}`,
+      `run \`shoal image distribute ${reference}\`, or use a registry outside the swarm`,
+    ),
+  ]
+}

@@ -1,0 +1,184 @@
+import type { LocateImageRequest, Service, SurvivalRisk } from '#proto'
+import { FORECAST, type Forecast, type Reason } from '../../common/forecast.js'
+import { runInSlices, ShoalError, type Timer } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import type { LoopModules } from '../feature/index.js'
+import { equal, isUpdating, managersSupport } from '../objects/index.js'
+import { serviceName } from '../placement/placement-labels.js'
+import type { Commit, Kind } from '../store/index.js'
+import { listOf } from '../volumes/homes.js'
+import { readBaseline } from './baseline.js'
+import { forecastFailures } from './forecast.js'
+import type { ForecastControl } from './forecast-control.js'
+import { type ImageLocations, imageRequests } from './image-reasons.js'
+import { mustSurvive } from './problems.js'
+
+/** How long changes are collected before a forecast, in ms. */
+const DELAY_MS = 5_000
+/** In a large cluster the delay is this multiple of the last forecast's duration, which bounds the CPU share. */
+const DELAY_FACTOR = 20
+/** How long a risk has to last, or to be gone, until that is stored, in ms. */
+const CONFIRM_MS = 20_000
+/** The same while any service is being updated, since its tasks may take room twice. */
+const CONFIRM_IN_UPDATE_MS = 10 * 60_000
+/** No commit shows that a node has got or removed an image. In ms. */
+const IMAGE_POLL_MS = 60_000
+const TEXT_CHARS_MAX = 1000
+const KINDS: readonly Kind[] = ['node', 'service', 'task', 'volume', 'network', 'cluster']
+
+type Risk = Pick<SurvivalRisk, 'cause' | 'remedy'>
+
+/** Stores on the leader whether each service with shoal.survive=host would. It has no timer while nothing changes. */
+export class SurvivalReconciler {
+  readonly #abort = new AbortController()
+  #unsubscribe = (): void => {}
+  /** The ids of the services with the label or a stored risk. */
+  readonly #watched = new Set<string>()
+  /** By service name, from the last forecast. */
+  #risks = new Map<string, Risk | 'unknown'>()
+  /** By service id: since when its risk has differed from the stored one, in ms of the monotonic clock. */
+  #differing = new Map<string, number>()
+  #isOutdated = false
+  #delayMs = DELAY_MS
+  /** Set from when a pass is scheduled until it has ended. */
+  #timer: Timer | null = null
+  #imageTimer: Timer | null = null
+
+  constructor(
+    private readonly modules: LoopModules,
+    private readonly control: Pick<ForecastControl, 'locateImages'>,
+  ) {}
+
+  start(): void {
+    this.#unsubscribe = this.modules.store.onCommit((commit) => this.#onCommit(commit))
+    this.#onCommit({ reset: true, events: [] })
+  }
+
+  /** It does not wait for the nodes' answers about images. No write begins after it. */
+  stop(): void {
+    this.#abort.abort()
+    this.#unsubscribe()
+    this.#timer?.cancel()
+    this.#imageTimer?.cancel()
+  }
+
+  #onCommit({ reset, events }: Pick<Commit, 'reset' | 'events'>): void {
+    const watch = (service: Service): void => {
+      if (mustSurvive(service) || service.survivalRisk) this.#watched.add(service.id)
+    }
+    if (reset) this.modules.store.view().list('service').forEach(watch)
+    for (const { kind, object } of events) if (kind === 'service') watch(object)
+    if (this.#watched.size > 0 && (reset || events.some(({ kind }) => KINDS.includes(kind)))) this.#invalidate()
+  }
+
+  #invalidate(): void {
+    this.#isOutdated = true
+    this.#schedule()
+  }
+
+  #schedule(): void {
+    if (!this.#abort.signal.aborted) this.#timer ??= this.modules.clock.after(this.#delayMs, () => void this.#pass())
+  }
+
+  async #pass(): Promise<void> {
+    try {
+      if (this.#isOutdated) await this.#forecast()
+      await this.#store()
+    } catch (e) {
+      this.#isOutdated = true
+      if (!this.#abort.signal.aborted)
+        this.modules.logger.warn('failed to update forecast, retrying', { error: ShoalError.from(e).message })
+    }
+    this.#timer = null
+    if (this.#isOutdated || this.#differing.size > 0) this.#schedule()
+  }
+
+  async #forecast(): Promise<void> {
+    const { store, clock } = this.modules
+    const { signal } = this.#abort
+    this.#isOutdated = false
+    const baseline = await runInSlices(readBaseline(store.view(), store.now(), mustSurvive), { clock, signal })
+    const requests = imageRequests(baseline)
+    const images = await this.control.locateImages(requests, signal)
+    const beganMs = clock.monotonic()
+    this.#risks = risksOf(await runInSlices(forecastFailures(baseline, images), { clock, signal }))
+    this.#delayMs = Math.max(DELAY_MS, DELAY_FACTOR * (clock.monotonic() - beganMs))
+    const dependsOnNodes = ({ reference, nodeIds }: LocateImageRequest): boolean =>
+      nodeIds.length === 0 || !images.get(reference)!.some(({ answer }) => answer?.isPublished)
+    this.#pollImages(requests.filter(dependsOnNodes), images)
+  }
+
+  #pollImages(requests: readonly LocateImageRequest[], known: ImageLocations): void {
+    const { signal } = this.#abort
+    this.#imageTimer?.cancel()
+    this.#imageTimer = null
+    if (requests.length === 0 || signal.aborted) return
+    const holders = (images: ImageLocations): string[][] =>
+      requests.map(({ reference }) =>
+        images
+          .get(reference)!
+          .map(({ nodeId, answer }) => `${nodeId} ${answer?.isPublished}`)
+          .sort(),
+      )
+    const timer = this.modules.clock.after(IMAGE_POLL_MS, async () => {
+      // The next forecast logs an error that lasts.
+      const images = await this.control.locateImages(requests, signal).catch(() => null)
+      if (this.#imageTimer !== timer) return
+      if (images && equal(holders(images), holders(known))) this.#pollImages(requests, known)
+      else this.#invalidate()
+    })
+    this.#imageTimer = timer
+  }
+
+  async #store(): Promise<void> {
+    const { store, clock } = this.modules
+    const view = store.view()
+    const confirmMs = view.list('service').some(isUpdating) ? CONFIRM_IN_UPDATE_MS : CONFIRM_MS
+    const differing = new Map<string, number>()
+    for (const id of managersSupport(view, FORECAST) ? [...this.#watched] : []) {
+      const service = view.get('service', id)
+      if (!service || !mustSurvive(service)) {
+        if (service?.survivalRisk) await this.#write(id, null)
+        else this.#watched.delete(id)
+        continue
+      }
+      const risk = this.#risks.get(serviceName(service))
+      if (risk === 'unknown' || isUpdating(service) || risk?.cause === service.survivalRisk?.cause) continue
+      const sinceMs = this.#differing.get(id) ?? clock.monotonic()
+      if (clock.monotonic() - sinceMs < confirmMs) differing.set(id, sinceMs)
+      else await this.#write(id, risk ?? null)
+    }
+    this.#differing = differing
+  }
+
+  #write(id: string, risk: Risk | null): Promise<void> {
+    this.#abort.signal.throwIfAborted()
+    return this.modules.store.update((tx) => {
+      const service = tx.get('service', id)
+      const survivalRisk = risk && { ...risk, since: service?.survivalRisk?.since ?? tx.now }
+      if (service) tx.update('service', { ...service, survivalRisk }, { keepsUpdatedAt: true })
+    })
+  }
+}
+
+/** A service that is not serving has a problem of its own, and its risk has not ended because of that. */
+function risksOf({ Failures }: Forecast): Map<string, Risk | 'unknown'> {
+  const risks = new Map<string, Risk | 'unknown'>()
+  const failing = new Map<string, { readonly hosts: string[]; readonly reason: Reason }>()
+  for (const { Nodes, Stacks } of Failures)
+    for (const { Name, Outcome, Reasons } of Stacks.flatMap((stack) => stack.Services)) {
+      if (Outcome === 'not serving') risks.set(Name, 'unknown')
+      if (Outcome !== 'needs an operator') continue
+      if (!failing.has(Name)) failing.set(Name, { hosts: [], reason: Reasons[0]! })
+      failing.get(Name)!.hosts.push(Nodes[0]!.Hostname)
+    }
+  for (const [name, { hosts, reason }] of failing)
+    risks.set(name, {
+      cause: printable(
+        `would not survive the failure of ${hosts.length > 1 ? 'one of ' : ''}${listOf(hosts)}: ${reason.Cause}`,
+        TEXT_CHARS_MAX,
+      ),
+      remedy: printable(`${reason.Remedy}; \`shoal node what-if\` has all reasons`, TEXT_CHARS_MAX),
+    })
+  return risks
+}

@@ -1,0 +1,250 @@
+// The outcome for one service, from the dry runs of a failure.
+import { PublishMode, type Task, type Volume } from '#proto'
+import {
+  type Impact,
+  OUTCOMES,
+  type Outcome,
+  type Reason,
+  type ServiceForecast,
+  survives,
+} from '../../common/forecast.js'
+import { failoverMaxLossMs, type Steps } from '../../common/index.js'
+import { equal, holdsNode, isGlobal, isJob, isLostNode, isWanted, lastBackupOf, usesGateway } from '../objects/index.js'
+import { serviceName } from '../placement/placement-labels.js'
+import { volumeName } from '../volumes/index.js'
+import { sampleTask } from '../volumes/uses.js'
+import { reason, type ServiceState, volumesOf } from './baseline.js'
+import { dataLeftBehind, failoverReason, missingSources, volumeReason } from './data-reasons.js'
+import type { DryRun } from './dry-run.js'
+import { type Failure, startMs } from './failure.js'
+import { type ImageLocations, imageReasons } from './image-reasons.js'
+import { addressReasons, placementReason } from './placement-reasons.js'
+import { quorumReason } from './swarm-reasons.js'
+
+/** A service with a volume for each replica can have a reason for each. */
+const REASONS_MAX = 10
+const DOWNTIME_STEP_S = 5
+
+export interface Context extends Failure {
+  readonly images: ImageLocations
+  readonly gatewayReasons: readonly Reason[]
+  readonly backupTargetReasons: ReadonlyMap<string, Reason>
+}
+
+interface Verdict {
+  readonly outcome: Outcome
+  readonly reasons: readonly Reason[]
+  readonly downtimeMs?: number
+}
+
+/** Whether the outcome depends on where tasks would go. */
+export const needsDryRun = ({ lost }: Failure, { service, tasks, volumes }: ServiceState): boolean =>
+  !!service.spec?.schedule || tasks.some((task) => lost.has(task.nodeId)) || volumes.some(({ home }) => lost.has(home))
+
+/** The worst result of the runs. There is none without a quorum, or unless `needsDryRun`. */
+export function* serviceImpact(context: Context, state: ServiceState, runs: readonly DryRun[]): Steps<ServiceForecast> {
+  if (runs.length < 2) return yield* impactOfRun(context, state, runs[0] ?? null)
+  const results: ServiceForecast[] = []
+  for (const run of runs) results.push(yield* impactOfRun(context, state, run))
+  const [worst] = results.toSorted((a, b) => worstFirst(a, b) || b.Reasons.length - a.Reasons.length)
+  const qualified = (found: Reason): Reason =>
+    ['resources', 'placement'].includes(found.Kind) &&
+    results.some((r) => r.Reasons.every(({ Kind }) => Kind !== found.Kind))
+      ? { ...found, Cause: `if other tasks are placed first, ${found.Cause}` }
+      : found
+  return { ...worst!, ...worstImpact(results), Reasons: worst!.Reasons.map(qualified) }
+}
+
+export const worstFirst = (a: Impact, b: Impact): number => OUTCOMES.indexOf(b.Outcome) - OUTCOMES.indexOf(a.Outcome)
+
+export function worstImpact(impacts: readonly Impact[]): Impact {
+  const max = (a: number | null, b: number | null): number | null => (a === null || b === null ? null : Math.max(a, b))
+  return {
+    Outcome: impacts.toSorted(worstFirst)[0]?.Outcome ?? 'keeps serving',
+    DowntimeSeconds: impacts.map((impact) => impact.DowntimeSeconds).reduce(max, 0),
+    MaxLossSeconds: impacts.map((impact) => impact.MaxLossSeconds).reduce(max, 0),
+  }
+}
+
+function* impactOfRun(context: Context, state: ServiceState, run: DryRun | null): Steps<ServiceForecast> {
+  const { view, lost } = context
+  const { service } = state
+  const displaced = state.tasks.filter((task) => lost.has(task.nodeId) && holdsNode(task))
+  const volumes = state.volumes.filter(({ home }) => lost.has(home))
+  const unavailable = volumes.filter((volume) => isUnavailable(context, run, volume))
+  const failedOver = volumes.filter((volume) => !unavailable.includes(volume))
+  const leftBehind = [
+    ...unavailable.map((volume) => volumeReason(context, run, volume)),
+    // The data of a global service belongs to its node.
+    ...(isGlobal(service) ? [] : displaced.flatMap((task) => dataLeftBehind(context, task))),
+  ]
+  const verdict = yield* verdictOf(context, state, run, displaced)
+  const gateway = usesGateway(service) ? context.gatewayReasons : []
+  const outcome = gateway.length > 0 && survives(verdict.outcome) ? 'needs an operator' : verdict.outcome
+  const reasons = [
+    ...gateway,
+    ...verdict.reasons,
+    ...leftBehind,
+    ...unavailable.flatMap(
+      (volume) => context.backupTargetReasons.get(lastBackupOf(view, volumeName(volume))?.target ?? '') ?? [],
+    ),
+    ...failedOver.map((volume) => failoverReason(context, volume)),
+  ]
+  const lossMs = Math.max(0, ...failedOver.map(({ spec }) => failoverMaxLossMs(spec?.annotations?.labels)))
+  return {
+    Name: serviceName(service),
+    Outcome: outcome,
+    DowntimeSeconds: survives(outcome)
+      ? Math.ceil((verdict.downtimeMs ?? 0) / 1000 / DOWNTIME_STEP_S) * DOWNTIME_STEP_S
+      : null,
+    MaxLossSeconds: leftBehind.length > 0 ? null : Math.ceil(lossMs / 1000),
+    Reasons: [...new Map(reasons.map((found) => [found.Cause, found])).values()].slice(0, REASONS_MAX),
+  }
+}
+
+const isUnavailable = ({ view, lost }: Failure, run: DryRun | null, { id }: Volume): boolean =>
+  lost.has((run?.view ?? view).get('volume', id)!.home)
+
+const countSlots = (tasks: readonly Task[]): number => new Set(tasks.map((task) => task.slot || task.nodeId)).size
+
+const needsOperator = (...reasons: Reason[]): Verdict => ({ outcome: 'needs an operator', reasons })
+
+function* verdictOf(
+  context: Context,
+  state: ServiceState,
+  run: DryRun | null,
+  displaced: readonly Task[],
+): Steps<Verdict> {
+  const { service, ready, needed } = state
+  if (!isJob(service) && (needed === 1 ? ready.length : countSlots(ready)) < needed) {
+    const cause = ready.length === 0 ? 'no task is ready now' : `it is below its minimum of ${needed} replicas now`
+    return {
+      outcome: 'not serving',
+      reasons: [reason('not_serving', cause, `see \`shoal service explain ${serviceName(service)}\``)],
+    }
+  }
+  if (!context.keepsQuorum) return withoutQuorum(context, state, displaced)
+  if (!run) return { outcome: 'keeps serving', reasons: [] }
+
+  const replacements = new Map(run.replacementsOf(service.id).map((task) => [task.slot, task]))
+  const [first] = replacements.values()
+  // These are the same for all replicas, and take a pass over the nodes or the tasks.
+  const common = first ? addressReasons(run, first) : []
+  const [reasons, replaced]: [Reason[], Task[]] = [[...common], []]
+  for (const task of isGlobal(service) ? [] : displaced) {
+    const own = obstaclesTo(context, state, run, task, replacements.get(task.slot))
+    if (own.length + common.length === 0) replaced.push(task)
+    if (reasons.length < REASONS_MAX) reasons.push(...own)
+    for (const _ of run.planner.nodes.keys()) yield
+  }
+  if (isJob(service)) return jobVerdict(context, state, run, displaced, reasons)
+
+  const left = ready.filter((task) => !context.lost.has(task.nodeId))
+  if (countSlots(left) >= needed) return { outcome: 'keeps serving', reasons }
+  if (isGlobal(service))
+    return needsOperator(
+      reason('global', 'it is global, and runs on too few other nodes', 'add a node that meets its constraints'),
+    )
+  // A task that has never been ready says nothing about its replacement.
+  const returning = replaced.filter((task) => ready.includes(task))
+  if (countSlots([...left, ...returning]) < needed) return needsOperator(...reasons)
+  const waitMs = returning.reduce(
+    (ms, { slot }) => Math.max(ms, run.assignedAfterMs.get(replacements.get(slot)!.id)!),
+    0,
+  )
+  if (state.volumes.length === 0)
+    reasons.push(
+      reason(
+        'replicas',
+        `${left.length === 0 ? 'no replica runs' : 'too few replicas run'} on other nodes, so it waits for a new task`,
+        'to keep serving, run more replicas, on different nodes',
+      ),
+    )
+  if (service.spec?.endpoint?.ports.some((port) => port.publishMode === PublishMode.HOST))
+    reasons.push(
+      reason(
+        'host_port',
+        "its host-mode ports return at another host's address",
+        'publish them in ingress mode, or let clients try all hosts',
+      ),
+    )
+  return { outcome: 'returns', reasons, downtimeMs: waitMs + startMs(ready) }
+}
+
+/** Tasks keep running, but nothing is replaced, and no load balancer or lease is changed. */
+function withoutQuorum(
+  { view, lost }: Failure,
+  { service, volumes }: ServiceState,
+  displaced: readonly Task[],
+): Verdict {
+  if (isJob(service)) return needsOperator(quorumReason('no further task of the job starts'))
+  if (displaced.some((task) => !isLostNode(view.get('node', task.nodeId))))
+    return needsOperator(quorumReason('its lost tasks are neither replaced nor removed from load balancers'))
+  const fenced = volumes.find((volume) => volume.lease && lost.has(volume.standby?.nodeId ?? ''))
+  if (fenced?.isArmed || fenced?.lease?.obstacle === '')
+    return needsOperator(quorumReason(`volume ${volumeName(fenced)} loses its standby too, so its tasks are fenced`))
+  return { outcome: 'keeps serving', reasons: [] }
+}
+
+/** Why the slot of a lost task would not work again; empty if it would. */
+function obstaclesTo(
+  context: Context,
+  { service, ready }: ServiceState,
+  run: DryRun,
+  task: Task,
+  next: Task | undefined,
+): Reason[] {
+  const unavailable = volumesOf(context.view, task).filter((volume) => isUnavailable(context, run, volume))
+  if (unavailable.length > 0) return unavailable.map((volume) => volumeReason(context, run, volume))
+  const unproven = reason(
+    'update',
+    'a task is being updated or moved, and its successor has not been ready yet',
+    'wait until that has finished, or roll back',
+  )
+  if (!next)
+    return run.view.tasksOfSlot(service.id, task.slot).some(isWanted)
+      ? [unproven]
+      : [
+          reason(
+            'restart_policy',
+            'its restart policy allows no new task',
+            `run \`shoal service update --restart-condition any ${serviceName(service)}\``,
+          ),
+        ]
+  const isProven = isJob(service) || [task, ...ready].some(({ spec }) => equal(spec?.container, next.spec?.container))
+  return [
+    ...(holdsNode(next) ? missingSources(context, run, next) : [placementReason(run, next, next.status!.err)]),
+    ...dataLeftBehind(context, task),
+    ...(isProven ? imageReasons(context, context.images, next) : [unproven]),
+  ]
+}
+
+/** A job has no clients. It needs an operator if its only run cannot finish, or if its next run cannot start. */
+function jobVerdict(
+  context: Context,
+  { service, volumes }: ServiceState,
+  run: DryRun,
+  displaced: readonly Task[],
+  obstacles: Reason[],
+): Verdict {
+  const interrupted =
+    displaced.length > 0
+      ? [reason('job', 'a task of the present run is interrupted', 'make sure that the job can be repeated')]
+      : []
+  if (isGlobal(service)) return { outcome: 'keeps serving', reasons: interrupted }
+  const isScheduled = !!service.spec?.schedule
+  const reasons = obstacles.filter(({ Kind }) => !isScheduled || Kind !== 'restart_policy')
+  if (volumes.some((volume) => isUnavailable(context, run, volume))) return needsOperator(...reasons)
+  // A task that has a node shows that the next run would find one.
+  if (isScheduled && !run.view.tasksOfService(service.id).some((task) => isWanted(task) && holdsNode(task))) {
+    const sample = sampleTask(service)
+    const { node, reason: message } = run.planner.probe(sample, context.now)
+    const last = context.view.tasksOfService(service.id).at(-1)
+    if (!node) reasons.push(placementReason(run, sample, message))
+    // No node has the image of a job that has never run.
+    else if (context.images.get(sample.spec?.container?.image ?? '')?.length)
+      reasons.push(...imageReasons(context, context.images, { ...sample, nodeId: node.node.id }))
+    if (last && context.lost.has(last.nodeId)) reasons.push(...dataLeftBehind(context, last))
+  }
+  return reasons.length > 0 ? needsOperator(...reasons) : { outcome: 'keeps serving', reasons: interrupted }
+}

@@ -1,0 +1,246 @@
+import {
+  Endpoint,
+  EndpointSpec,
+  ImageAnswer,
+  ManagerStatus,
+  MountType,
+  NodeState,
+  NodeStatus,
+  Placement,
+  PortConfig,
+  PublishMode,
+  ResourceRequirements,
+  Resources,
+  RestartCondition,
+  RestartPolicy,
+  Schedule,
+  TaskState,
+} from '#proto'
+import { impactText } from '../../../src/common/forecast.js'
+import { runAtOnce } from '../../../src/common/index.js'
+import { readBaseline } from '../../../src/manager/forecast/baseline.js'
+import { forecastFailures } from '../../../src/manager/forecast/forecast.js'
+import { forecast } from '../../../src/manager/forecast/index.js'
+import { stackOf } from '../../../src/manager/objects/index.js'
+import type { ServiceOptions } from '../support/service-spec.js'
+import {
+  all,
+  backedUp,
+  type Change,
+  copy,
+  down,
+  drained,
+  GIB,
+  GLOBAL,
+  home,
+  inState,
+  JOB,
+  lacks,
+  mount,
+  node,
+  onlyOn,
+  readOnly,
+  reports,
+  service,
+  standby,
+  stopped,
+  target,
+  task,
+} from '../support/state.js'
+import { admissionOf, testTable } from '../support/table.js'
+
+const on = (nodeId: string, isPublished = false) => ({
+  nodeId,
+  answer: ImageAnswer.create({ digest: `sha256:${'a'.repeat(64)}`, isWhole: true, isPublished }),
+})
+const IMAGES = new Map([
+  ['app:1', [on('w1', true)]],
+  ['built:1', [on('w1')]],
+  ['distributed:1', [on('w1'), on('m1')]],
+  ['w1:5000/app', [on('w1', true)]],
+])
+
+/** A line for each reason of the swarm, and for each stack. */
+const failing =
+  (ids: string[], stack?: string): Change =>
+  (tx) => {
+    const baseline = runAtOnce(readBaseline(tx, tx.now, ({ spec }) => !stack || stackOf(spec) === stack))
+    const [failure] = runAtOnce(
+      forecastFailures(
+        baseline,
+        IMAGES,
+        ids.map((id) => tx.get('node', id)!),
+      ),
+    ).Failures
+    return [
+      ...failure!.Reasons.map(({ Cause }) => Cause),
+      ...failure!.Stacks.map((s) =>
+        [
+          `${s.Name} ${impactText(s)}`,
+          ...s.Services.flatMap(({ Reasons }) => Reasons.map((r) => `${r.Kind}: ${r.Cause}: ${r.Remedy}`)),
+        ].join(' | '),
+      ),
+    ].join('\n')
+  }
+
+const memory = (gib: number): Resources => Resources.create({ memoryBytes: gib * GIB })
+const room = (id: string, gib: number): Change => reports(id, { resources: memory(gib) })
+const reserves = (gib: number): ServiceOptions => ({
+  task: { resources: ResourceRequirements.create({ reservations: memory(gib) }) },
+})
+const onW1: typeof service = (name, ...rest) => all(service(name, ...rest), task(`${name}.1`, 'w1'))
+const bind = (source: string, readonly = false) => mount(source, {}, { type: MountType.BIND, readonly })
+const NO_RESTART: ServiceOptions = {
+  task: { restart: RestartPolicy.create({ condition: RestartCondition.RESTART_NONE }) },
+}
+const SCHEDULED: ServiceOptions = { ...JOB, spec: { schedule: Schedule.create() } }
+const endpoint = EndpointSpec.create({
+  ports: [PortConfig.create({ publishedPort: 80, publishMode: PublishMode.HOST })],
+})
+const onlyW2 = all(drained('m1'), down('w3'))
+
+testTable('the tasks of a failed host are replaced as the orchestrator and the scheduler would', [], failing(['w1']), {
+  'one replica': [/^web returns after about 15s; no data is lost/, onW1('web')],
+  'two replicas': ['web keeps serving', onW1('web', [], { replicas: 2 }), task('web.2', 'w2')],
+  'the other replica is unresponsive': [
+    /^web returns/,
+    onW1('web', [], { replicas: 2 }),
+    task('web.2', 'w2'),
+    node('w2', () => ({ status: NodeStatus.create({ state: NodeState.NODE_READY, unresponsive: true }) })),
+  ],
+  'below the minimum': [
+    /^web returns/,
+    onW1('web', [], { replicas: 3, labels: { 'shoal.min-available': 'majority' } }),
+    task('web.2', 'w1'),
+    task('web.3', 'w2'),
+  ],
+  'the worst of a stack': [
+    /^shop needs an operator \| constraints: .*--label-add.* \| replicas/,
+    onW1('shop_a'),
+    onW1('shop_b', [], onlyOn('w1')),
+  ],
+  'no node is left': [/needs an operator.*bring one back/, onW1('web'), onlyW2, drained('w2')],
+  'room for both': [/^a returns.*\nb returns/, room('w2', 6), onW1('a', [], reserves(3)), onW1('b', [], reserves(3))],
+  'room for either': [
+    /^a needs .*if other tasks are placed first.*\nb needs .*lower the reservations/,
+    room('w2', 5),
+    onW1('a', [], reserves(3)),
+    onW1('b', [], reserves(3)),
+  ],
+  'max replicas': [
+    /^web keeps serving .*--replicas-max-per-node/,
+    onlyW2,
+    onW1('web', [], { replicas: 2, task: { placement: Placement.create({ maxReplicas: 1 }) } }),
+    task('web.2', 'w2'),
+  ],
+  'a free host port': [/^web returns.*host_port/, onW1('web', [], { spec: { endpoint } })],
+  'a used host port': [
+    /^web needs .*port already in use/,
+    onlyW2,
+    onW1('web', [], { spec: { endpoint } }),
+    service('b'),
+    task('b.1', 'w2', { endpoint: Endpoint.create({ spec: endpoint }) }),
+  ],
+  'no restart': [/^web needs .*--restart-condition any web/, onW1('web', [], NO_RESTART)],
+  global: ['web keeps serving', service('web', [], GLOBAL), task('web.0.a', 'w1'), task('web.0.b', 'w2')],
+  'global on one node': [/^web needs an operator \| global/, service('web', [], GLOBAL), task('web.0', 'w1')],
+  'an update has begun': [/^web needs an operator \| update/, onW1('web'), service('web', [], { image: 'app:2' })],
+  starting: [/^web not serving/, service('web'), task('web.1', 'w2', inState(TaskState.TASK_STARTING))],
+  'stopped, scaled to 0 or finished': [
+    '',
+    service('a'),
+    stopped('a'),
+    service('b', [], { replicas: 0 }),
+    service('c', [], JOB),
+  ],
+  'a running job': [/^job keeps serving \| job/, onW1('job', [], JOB)],
+  'a job without restarts': [/^job needs an operator \| restart_policy/, onW1('job', [], { ...JOB, ...NO_RESTART })],
+  'a scheduled job': ['job keeps serving', service('job', [], SCHEDULED)],
+  'a scheduled job for that node': [
+    /^job needs an operator \| constraints/,
+    service('job', [], { ...SCHEDULED, ...onlyOn('w1') }),
+  ],
+})
+
+testTable('data and images that only the failed host has need an operator', [], failing(['w1']), {
+  'a home': [
+    /^db needs an operator; data stays.*has no standby; it has no backup/,
+    home('db', 'w1'),
+    onW1('db', [mount('db')]),
+  ],
+  'a manual standby': [/^db needs .*`shoal volume failover db`.*max-loss/, standby(), onW1('db', [mount('db')])],
+  'no home': [/^db needs an operator; data stays.*local_data/, copy('w1', 'db'), onW1('db', [mount('db')])],
+  anonymous: [/^db needs .*anonymous volume/, onW1('db', [mount('')])],
+  'a cache': [/^db returns/, onW1('db', [mount('db', { 'shoal.home': 'none' })])],
+  NFS: [/^db returns/, onW1('db', [mount('db', {}, { volumeDriver: { name: 'local', options: { type: 'nfs' } } })])],
+  'NFS on this node only': [
+    /^db needs .*would be empty on/,
+    copy('w1', 'db', { isExternal: true }),
+    onW1('db', [mount('db')]),
+  ],
+  'read-only': [/^db needs .*would be empty on/, copy('w1', 'db'), onW1('db', [readOnly('db')])],
+  'a bind mount': [/^db needs an operator; data stays.*bind_mount/, onW1('db', [bind('/srv')])],
+  'an unknown path': [
+    /^db needs an operator \| .*not known to exist on m1, w2 and w3/,
+    onW1('db', [bind('/srv', true)]),
+  ],
+  'a known path': [
+    /^db returns/,
+    onlyW2,
+    onW1('db', [bind('/srv', true)]),
+    service('b', [bind('/srv')]),
+    task('b.1', 'w2'),
+  ],
+  'a path of every host': [/^db returns/, onW1('db', [bind('/etc/localtime', true)])],
+  'a built image': [/^web needs .*is only on w1.*image distribute built:1/, onW1('web', [], { image: 'built:1' })],
+  'a distributed image': [/^web returns/, onW1('web', [], { image: 'distributed:1' })],
+  'no answer': [/^web needs .*reported by no node/, onW1('web', [], { image: 'unknown:1' })],
+  'its registry': [/^web needs .*registry would be down too/, onW1('web', [], { image: 'w1:5000/app' })],
+  'an S3 server': ['the only backup target main would be down too', target('main', { url: 's3:http://w1:9000/b' })],
+  'an S3 server elsewhere': ['', target('main', { url: 's3:https://s3.example.com/b' })],
+  'a directory': [
+    /known to exist only on w1\ndb .*last backup is from.*backup_target/,
+    target('main'),
+    backedUp('db'),
+    home('db', 'w1'),
+    onW1('db', [mount('db')]),
+  ],
+  'a shared directory': ['', target('main'), backedUp('db'), backedUp('files', { nodeId: 'w2' })],
+})
+
+testTable('hosts fail together', [], failing(['w1', 'w2']), {
+  'home and standby': [/^db needs .*standby on w2 would be down too/, standby(), onW1('db', [mount('db')])],
+})
+
+testTable(
+  'without a quorum, only the services of other hosts keep serving',
+  [node('m1', () => ({ managerStatus: ManagerStatus.create() }))],
+  failing(['m1']),
+  {
+    elsewhere: [/lose their quorum.*\nweb keeps serving$/, onW1('web')],
+    'a replica': [/\nweb needs .*load balancers/, onW1('web', [], { replicas: 2 }), task('web.2', 'm1')],
+    'a scheduled job': [/\njob needs/, service('job', [], SCHEDULED)],
+  },
+)
+
+testTable('the services of other stacks count, and are not named', [], failing(['w1'], 'shop'), {
+  resources: [
+    /^(?!.*blog)shop needs .*resources/s,
+    room('w2', 5),
+    onW1('shop_a', [], reserves(3)),
+    onW1('blog_b', [], reserves(3)),
+  ],
+  affinity: [
+    /^(?!.*blog)shop needs .*placement/s,
+    onW1('shop_a', [], { labels: { 'shoal.placement.with': 'blog_b' } }),
+    onW1('blog_b', [], onlyOn('w1')),
+  ],
+})
+
+testTable('only the value host needs new managers', [lacks('m1', 'forecast')], admissionOf(forecast, 'web'), {
+  host: [
+    /^refused: the label shoal.survive=host needs Shoal 0.4.0/,
+    service('web', [], { labels: { 'shoal.survive': 'host' } }),
+  ],
+  another: ['', service('web', [], { labels: { 'shoal.survive': 'winter' } })],
+})
