@@ -60,6 +60,7 @@ const SINCE_0_4_0: readonly string[] = [
   'volume-writers',
   'volume-protection',
   'stored-incidents',
+  'forecast',
   'former-copies',
   'backup-repair',
   'failover-after',
