@@ -8,6 +8,7 @@ import { attachUnlessExited, PendingAttachment } from './attach/pending-attachme
 import type { Container } from './container/container.js'
 import { containerEvent } from './container/container-events.js'
 import { aliasOf } from './container/link-spec.js'
+import { isRunningOrRestarting, notRunning } from './container/state-machine.js'
 import type { EngineContext } from './context.js'
 import type {
   Attachment,
@@ -31,10 +32,8 @@ import { commitContainer } from './files/commit.js'
 import { updateDockerFiles } from './files/dockerd-layout.js'
 import { configureContainer } from './lifecycle/configure.js'
 import { createContainer } from './lifecycle/create.js'
-import { pauseContainer, restartContainer, startContainer } from './lifecycle/lifecycle.js'
 import { checkMigrated } from './lifecycle/migrate.js'
-import { removeContainer } from './lifecycle/removal.js'
-import { killContainer, stopContainer } from './lifecycle/stop.js'
+import { stopOptions } from './lifecycle/stop.js'
 import { updateContainer } from './lifecycle/update.js'
 import { checkName } from './lifecycle/validate.js'
 import { waitFor } from './lifecycle/wait.js'
@@ -42,6 +41,7 @@ import { hasReadableLog, maxLogFiles } from './logs/drivers.js'
 import { readLog } from './logs/reader.js'
 import { connect, disconnect } from './network/endpoints.js'
 import { refreshLinks, renameInLinks } from './network/links.js'
+import { parseSignal } from './process/signals.js'
 import { mergedUlimits } from './spec/ulimits.js'
 import { readStats } from './stats/index.js'
 import { processTable } from './stats/top.js'
@@ -60,7 +60,7 @@ export class Containers implements ContainerService {
     try {
       return await work(container)
     } catch (caught) {
-      if (!container.isRemoved) throw caught
+      if (!container.lifecycle.state.isRemoved) throw caught
       throw notFound('noSuchContainer', `No such container: ${reference}`, { reference }, { cause: caught })
     }
   }
@@ -69,10 +69,10 @@ export class Containers implements ContainerService {
     return this.ctx.registry.find(reference)
   }
 
-  /** For calls that need the container's process. */
+  /** For calls that need the container's process. Clients can see its output before the start is recorded. */
   async #findAfterStart(reference: string): Promise<Container> {
     const container = this.#find(reference)
-    await container.awaitStart()
+    await container.lifecycle.idle()
     return container
   }
 
@@ -85,7 +85,7 @@ export class Containers implements ContainerService {
   }
 
   async start(reference: string): Promise<void> {
-    await startContainer(this.ctx, this.#find(reference))
+    await this.#find(reference).lifecycle.request({ type: 'start' })
   }
 
   async configure(reference: string, host: HostConfig): Promise<void> {
@@ -96,32 +96,36 @@ export class Containers implements ContainerService {
     reference: string,
     options: { readonly signal?: string; readonly timeoutSeconds?: number } = {},
   ): Promise<void> {
-    await stopContainer(this.ctx, this.#find(reference), { ...options, isManual: true })
+    const container = this.#find(reference)
+    await container.lifecycle.request({ type: 'stop', ...stopOptions(container, options) })
   }
 
   async restart(
     reference: string,
     options: { readonly signal?: string; readonly timeoutSeconds?: number } = {},
   ): Promise<void> {
-    await restartContainer(this.ctx, this.#find(reference), options)
+    const container = this.#find(reference)
+    await container.lifecycle.request({ type: 'restart', ...stopOptions(container, options) })
   }
 
-  async kill(reference: string, signal: string): Promise<void> {
-    await killContainer(this.ctx, this.#find(reference), signal)
+  async kill(reference: string, signalName: string): Promise<void> {
+    const container = this.#find(reference)
+    const signal = parseSignal(signalName || 'SIGKILL')
+    await container.lifecycle.request({ type: 'kill', signal, isStopSignal: signal === stopOptions(container).signal })
   }
 
   async pause(reference: string): Promise<void> {
-    await pauseContainer(this.ctx, this.#find(reference), true)
+    await this.#find(reference).lifecycle.request({ type: 'pause' })
   }
 
   async unpause(reference: string): Promise<void> {
-    await pauseContainer(this.ctx, this.#find(reference), false)
+    await this.#find(reference).lifecycle.request({ type: 'unpause' })
   }
 
   async rename(reference: string, name: string): Promise<void> {
     const container = this.#find(reference)
     const newName = withNameError(() => checkName(name))
-    await container.locked(async () => {
+    await container.lifecycle.locked(async () => {
       const { record } = container
       const oldName = record.name
       if (newName === oldName)
@@ -152,7 +156,9 @@ export class Containers implements ContainerService {
     options: { readonly force: boolean; readonly volumes: boolean; readonly link: boolean },
   ): Promise<void> {
     if (options.link) return this.#removeLink(reference)
-    await removeContainer(this.ctx, this.#find(reference), options)
+    const container = this.#find(reference)
+    if (options.force) this.ctx.logPlugins.cancelStart(container)
+    await container.lifecycle.request({ type: 'remove', ...options })
   }
 
   /** Removes a link that is named as "container/alias". */
@@ -163,7 +169,7 @@ export class Containers implements ContainerService {
     if (!this.ctx.registry.has(parent))
       throw notFound('noSuchLink', `Could not get parent container for the link ${reference}`, { reference })
     const container = this.#find(parent)
-    await container.locked(async () => {
+    await container.lifecycle.locked(async () => {
       const { hostConfig } = container.record
       const rest = (hostConfig.Links ?? []).filter((link) => aliasOf(link) !== alias)
       if (rest.length === hostConfig.Links?.length)
@@ -192,7 +198,7 @@ export class Containers implements ContainerService {
     const using = this.ctx.registry
       .all()
       .filter(({ record }) => record.image === id || record.mounts.some((m) => m.image?.id === id))
-    const running = using.find((c) => c.isRunning || c.record.status === 'restarting')
+    const running = using.find((c) => isRunningOrRestarting(c.record))
     const container = (running ?? using[0])?.id ?? this.ctx.registry.claimants(id)[0]
     return container === undefined ? null : { container, running: running !== undefined }
   }
@@ -212,14 +218,14 @@ export class Containers implements ContainerService {
   }
 
   async *#readLogFiles(container: Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogEntry> {
-    const isWriting = (): boolean => container.isRunning || container.record.status === 'restarting'
+    const isWriting = (): boolean => isRunningOrRestarting(container.record)
     yield* readLog(
       { path: container.logPath, maxFiles: maxLogFiles(container) },
       query,
       {
         isWriting,
         onEnd: (listener) => {
-          const offs = [container.ended.on(listener), container.removed.on(listener)]
+          const offs = [container.lifecycle.ended.on(listener), container.lifecycle.removed.on(listener)]
           return () => {
             for (const off of offs) off()
           }
@@ -284,7 +290,7 @@ export class Containers implements ContainerService {
 
   async resize(reference: string, width: number, height: number): Promise<void> {
     const container = await this.#findAfterStart(reference)
-    if (!container.live) throw conflict('notRunning', `container ${container.id} is not running`, { id: container.id })
+    if (!container.live) throw notRunning(container.id)
     // Without a terminal there is nothing to resize. dockerd accepts the call all the same.
     if (container.record.config.Tty) await container.live.resize(width, height)
     containerEvent(this.ctx, container, 'resize', { height: String(height), width: String(width) })
@@ -357,12 +363,12 @@ export class Containers implements ContainerService {
 
   async connect(reference: string, networkId: string, settings: EndpointSettings | null): Promise<void> {
     const container = this.#find(reference)
-    await container.locked(() => connect(this.ctx, container, networkId, settings))
+    await container.lifecycle.locked(() => connect(this.ctx, container, networkId, settings))
   }
 
   async disconnect(reference: string, networkId: string, force: boolean): Promise<void> {
     const container = this.#find(reference)
-    await container.locked(() => disconnect(this.ctx, container, networkId, force))
+    await container.lifecycle.locked(() => disconnect(this.ctx, container, networkId, force))
   }
 
   async commit(reference: string, options: Parameters<ContainerService['commit']>[1]): Promise<Digest> {

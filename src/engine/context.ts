@@ -45,6 +45,4 @@ export interface EngineContext extends EngineModules {
   readonly mounts: HostMounts
   readonly logPlugins: LogPlugins
   readonly sweeper: GarbageCollector
-  /** True once stop() has begun. From then on exits are recorded, but nothing is restarted. */
-  readonly isStopping: () => boolean
 }

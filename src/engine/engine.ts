@@ -38,7 +38,6 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
   const hub = new EventHub(modules.clock)
   const store = new RecordStore({ path: join(options.dataRoot, 'engine'), scratchDir: options.execRoot })
   const registry = new ContainerIndex()
-  let isStopping = false
   const ctx: EngineContext = {
     ...modules,
     logger,
@@ -61,7 +60,6 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
     ),
     apparmor: new AppArmor(logger),
     selinux: new Selinux(options.selinux === true, modules.rng),
-    isStopping: () => isStopping,
   }
   let state: 'new' | 'started' | 'stopped' = 'new'
   let offImages: (() => void) | null = null
@@ -119,7 +117,6 @@ export function assembleEngine(options: EngineOptions, modules: EngineModules, n
     async stop() {
       if (state !== 'started') return
       state = 'stopped'
-      isStopping = true
       await shutdownContainers(ctx)
       await ctx.logPlugins.stop()
       offImages?.()

@@ -13,10 +13,10 @@ import { Container } from '../../src/engine/container/container.js'
 import { normalizeLink } from '../../src/engine/container/link-spec.js'
 import { mergeConfig } from '../../src/engine/container/merge-config.js'
 import { parseBind, requestedMounts } from '../../src/engine/container/mount-spec.js'
+import { decideRestart, startsWithDaemon } from '../../src/engine/container/restart-policy.js'
 import { afterProbe, healthPlan, INITIAL_HEALTH, nextProbeMs } from '../../src/engine/exec/health-state.js'
 import type { EngineOptions } from '../../src/engine/index.js'
 import { sortByDependencies } from '../../src/engine/lifecycle/recovery.js'
-import { decideRestart, startsWithDaemon } from '../../src/engine/lifecycle/restart-policy.js'
 import { shutdownSeconds } from '../../src/engine/lifecycle/shutdown.js'
 import { checkConfig, checkName, withDefaults } from '../../src/engine/lifecycle/validate.js'
 import { waitFor } from '../../src/engine/lifecycle/wait.js'
@@ -57,15 +57,23 @@ test('what others need starts first, and a ring does not stop it', (t) => {
 
 test('a container counts as running until nothing of it is in use any more', async (t) => {
   const record = { id: 'c1', status: 'running', pid: 7, exitCode: 0, hostConfig: {}, endpoints: {}, mounts: [] }
-  const container = new Container(record as never, { lower: [] } as never, '/nowhere')
-  container.beginExit()
-  Object.assign(container.record, { status: 'exited', pid: 0, exitCode: 3 })
+  let finishCleanup = (): void => {}
+  const cleanup = new Promise<void>((resolve) => {
+    finishCleanup = resolve
+  })
+  const done = async (): Promise<void> => {}
+  const effects = { store: done, monitor: done, stopHealth: done, deleteShim: done, publish: done }
+  const host = { ...effects, clock: { now: () => 0 }, release: () => [cleanup] }
+  const container = new Container(record as never, { lower: [] } as never, '/nowhere', () => host as never)
+  await container.lifecycle.adopt({ pid: 7, onOom: done, exited: Promise.resolve({ exitCode: 3, error: '' }) } as never)
+  await new Promise(setImmediate)
+  t.like(container.record, { status: 'exited', pid: 0, exitCode: 3 })
   const told: unknown[] = []
   const waiting = waitFor(container, 'not-running', new AbortController().signal).then((e) => told.push(e))
   await new Promise(setImmediate)
   t.deepEqual(told, [])
   t.like(container.view().state, { status: 'running', pid: 7 })
-  container.end({ exitCode: 3, error: '' })
+  finishCleanup()
   await waiting
   t.deepEqual(told, [{ exitCode: 3, error: '' }])
   t.like(container.view().state, { status: 'exited', pid: 0, exitCode: 3 })

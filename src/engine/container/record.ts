@@ -22,8 +22,32 @@ export interface MountRecord extends MountPoint {
 /** Rises together with the data root's format (docs/formats.md). */
 const RECORD_VERSION = 1
 
-/** The durable part of a container. Times are in ms of the wall clock, 0 for never. */
-export interface ContainerRecord {
+/** Only state-machine.ts decides these fields. Times are in ms of the wall clock, 0 for never. */
+export interface RunState {
+  /** The last known state. After a daemon restart the shim's record overrides running and paused. */
+  readonly status: ContainerStatus
+  readonly pid: number
+  readonly exitCode: number
+  readonly oomKilled: boolean
+  readonly error: string
+  readonly startedAtMs: number
+  readonly finishedAtMs: number
+  readonly restartCount: number
+  readonly hasBeenStartedBefore: boolean
+  /** The last run was ended by a shutdown of the daemon or the host, or by a power failure. */
+  readonly isInterrupted?: boolean
+  /** Whether the removal under way also removes volumes without a name. Absent in older records. */
+  readonly removesVolumes?: boolean
+}
+
+/** With the intent, in the two fields that every version reads. */
+export interface StoredState extends RunState {
+  readonly hasBeenManuallyStopped: boolean
+  readonly isStartAsked?: boolean
+}
+
+/** The durable part of a container. */
+export interface ContainerRecord extends StoredState {
   readonly version: 1
   readonly id: string
   name: string
@@ -38,23 +62,6 @@ export interface ContainerRecord {
   /** The wanted settings, by network name. */
   endpoints: Record<string, EndpointSettings>
   networkMode: string
-  /** The last known state. After a daemon restart the shim's record overrides running and paused. */
-  status: ContainerStatus
-  pid: number
-  exitCode: number
-  oomKilled: boolean
-  error: string
-  startedAtMs: number
-  finishedAtMs: number
-  restartCount: number
-  hasBeenStartedBefore: boolean
-  hasBeenManuallyStopped: boolean
-  /** The last run was ended by a shutdown of the daemon or the host, or by a power failure. */
-  isInterrupted?: boolean
-  /** `docker restart` has begun, and has not started the container again yet. */
-  isStartAsked?: boolean
-  /** Whether the removal under way also removes volumes without a name. Absent in older records. */
-  removesVolumes?: boolean
   /** The container is a task's, and of no more use after a power failure. */
   readonly isReplaceable?: boolean
   /** The profile of the last run; "" on a host without AppArmor, absent in older records. */

@@ -24,10 +24,10 @@ const IDLE_COMMAND = /^(\S*sh -c )?(\S*\/)?((sleep|tail|cat)\b[^;&|\n]*|(ba|a)?s
  * those that came here before it. @throws conflict `volumeHasWriter`
  */
 export async function refuseSecondServer(ctx: EngineContext, container: Container, live: LiveContainer): Promise<void> {
-  container.created = live
+  container.volumeClaim = { created: live }
   if (!container.record.mounts.some(isWritable)) return
   const others = ctx.registry.all().flatMap((other) => {
-    const process = other.live ?? other.created
+    const process = other.live ?? other.volumeClaim?.created
     return process && other !== container && mayShareData(container, other) ? new ContainerServers(other, process) : []
   })
   if (others.length === 0) return

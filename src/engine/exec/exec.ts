@@ -5,6 +5,7 @@ import { parseDetachKeys } from '../attach/detach-keys.js'
 import type { Container } from '../container/container.js'
 import { containerEvent } from '../container/container-events.js'
 import { ExecInstance } from '../container/exec-instance.js'
+import { notRunning } from '../container/state-machine.js'
 import type { EngineContext } from '../context.js'
 import type { Attachment, ExecAttach, ExecConfig } from '../contract.js'
 import { SIGKILL } from '../process/signals.js'
@@ -44,7 +45,7 @@ export class Execs {
     container.execs.set(exec.id, exec)
     if (!this.#watched.has(container)) {
       this.#watched.add(container)
-      container.removed.on(() => this.#forget(container))
+      container.lifecycle.removed.on(() => this.#forget(container))
     }
     containerEvent(this.ctx, container, `exec_create: ${config.cmd.join(' ')}`, { execID: exec.id })
     return exec.id
@@ -171,6 +172,5 @@ export function checkRunning(container: Container): void {
     throw conflict('restarting', `Container ${container.id} is restarting, wait until the container is running`, {
       id: container.id,
     })
-  if (status !== 'running' || !container.live)
-    throw conflict('notRunning', `container ${container.id} is not running`, { id: container.id })
+  if (status !== 'running' || !container.live) throw notRunning(container.id)
 }

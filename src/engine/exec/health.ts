@@ -50,6 +50,9 @@ export class HealthMonitor {
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
+  }
+
+  markUnhealthy(): void {
     if (this.#state.status === 'starting' || this.#state.status === 'healthy')
       this.#state = { ...this.#state, status: 'unhealthy' }
   }

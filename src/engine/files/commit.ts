@@ -14,7 +14,7 @@ export async function commitContainer(
   container: Container,
   options: Parameters<ContainerService['commit']>[1],
 ): Promise<Digest> {
-  return container.locked(async () => {
+  return container.lifecycle.locked(async () => {
     const { record, live } = container
     const own = imageConfig(record.config)
     const config = applyChanges(options.config ? imageConfig(mergeConfig(options.config, own)) : own, options.changes)

@@ -48,7 +48,7 @@ export async function withFileView<T>(
     const running = await openRunning(ctx, container)
     if (running) return await use(running)
     if (access === 'read') return await useStopped()
-    const outcome = await container.rootfsLock.run(async () => {
+    const outcome = await container.lifecycle.rootfsLock.run(async () => {
       const started = await openRunning(ctx, container) // while this waited for the lock
       return started ?? { result: await useStopped() }
     })

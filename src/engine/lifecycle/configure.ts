@@ -16,7 +16,7 @@ import { checkConfig, withDefaults } from './validate.js'
  * Anonymous volumes are reused if they are still specified, and removed otherwise.
  */
 export async function configureContainer(ctx: EngineContext, container: Container, given: HostConfig): Promise<void> {
-  await container.locked(async () => {
+  await container.lifecycle.locked(async () => {
     const { record, id } = container
     if (record.status !== 'created' && record.status !== 'exited') return
     // dockerd fills these in at such a start, and clients look for them.

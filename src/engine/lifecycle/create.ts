@@ -29,6 +29,7 @@ import { isUserDefined, requestedEndpoints } from '../network/endpoints.js'
 import { UndoList } from '../rollback.js'
 import { labelsFor } from '../security/label-options.js'
 import { ineffectiveOptionWarnings, parseSecurity } from '../security/security-options.js'
+import { lifecycleHost } from './host.js'
 import { copyMigrated, migratedMounts } from './migrate.js'
 import { checkConfig, checkName, HOST_NETWORK_AND_LINKS, withDefaults } from './validate.js'
 
@@ -144,7 +145,7 @@ export async function createContainer(
       ...inherited?.state,
       ...(inherited?.state.hasBeenStartedBefore ? { status: 'exited' } : {}),
     }
-    const container = new Container(record, rootfs, dir)
+    const container = new Container(record, rootfs, dir, (c) => lifecycleHost(ctx, c))
     undo.add('files for monitoring', () => removeDockerFiles(ctx.options.dataRoot, id))
     await Promise.all([ctx.store.put(record), updateDockerFiles(ctx, container)])
     await commitAnonymousVolumes(ctx, mounts)

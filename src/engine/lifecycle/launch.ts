@@ -30,7 +30,7 @@ import { NO_LABELS } from '../spec/selinux-labels.js'
 
 /**
  * Prepares and starts a container: volumes, networks, seccomp filter, OCI spec, shim, pending attachments, start. If a
- * step fails, the earlier ones are rolled back. The caller holds the lock.
+ * step fails, the earlier ones are rolled back.
  */
 export async function launch(ctx: EngineContext, container: Container): Promise<LiveContainer> {
   const { record } = container

@@ -10,6 +10,8 @@ import {
 } from '../../runtime/index.js'
 import { Container } from '../container/container.js'
 import type { ContainerRecord } from '../container/record.js'
+import { policyOf } from '../container/restart-policy.js'
+import { shouldStartWithDaemon } from '../container/state-machine.js'
 import type { EngineContext } from '../context.js'
 import { listDockerFiles, removeDockerFiles, updateDockerFiles } from '../files/dockerd-layout.js'
 import { sweepImageMounts } from '../mounts/image-mounts.js'
@@ -18,11 +20,11 @@ import { sweepSubpaths } from '../mounts/volume-subpath.js'
 import { reconcileNetworks } from '../network/endpoints.js'
 import { dependenciesOf } from '../network/links.js'
 import { containerDir } from './create.js'
+import { lifecycleHost } from './host.js'
 import { cgroupPath } from './launch.js'
-import { handleExit, restartContainer, startWithDaemon, watch } from './lifecycle.js'
 import { forEach } from './parallel.js'
-import { finishRemoval, removeDirectory } from './removal.js'
-import { policyOf, startsWithDaemon } from './restart-policy.js'
+import { removeDirectory } from './removal.js'
+import { stopOptions } from './stop.js'
 
 /**
  * How long the daemon's start waits for those of containers, in ms. Its first clients then see them running, as with
@@ -58,9 +60,10 @@ export async function recover(ctx: EngineContext, records: readonly ContainerRec
     } catch (caught) {
       // The layers were lost to a disk failure or removed by hand. The container can still be inspected and removed.
       logger.error('container layers are missing', { containerId: record.id, error: String(caught) })
-      if (!live.has(record.id) && record.status !== 'removing') record.status = 'dead'
     }
-    const container = new Container(record, rootfs, containerDir(ctx.options.dataRoot, record.id))
+    const dir = containerDir(ctx.options.dataRoot, record.id)
+    const container = new Container(record, rootfs, dir, (c) => lifecycleHost(ctx, c))
+    if (rootfs.upper === '' && !live.has(record.id)) await container.lifecycle.recover({ type: 'layersLost' })
     ctx.registry.reserve(record.name, record.id)
     ctx.registry.add(container)
   })
@@ -89,16 +92,11 @@ export async function recover(ctx: EngineContext, records: readonly ContainerRec
 
   // Removes mounts of starts that were never finished. Containers that start now wait for it, volume by volume.
   ctx.volumes.settle((id) => live.has(id))
-  // Containers that exited by themselves count as restarted by policy. Those that start with the daemon or the host
-  // reset their restart count.
-  await startInOrder(ctx, ({ id, record }) => {
-    if (exits.has(id)) return record.restartCount + 1
-    return record.isStartAsked ? record.restartCount : 0
-  })
+  await startInOrder(ctx, exits)
   // These were being restarted and had not exited yet when the last daemon died. Repeat the restart.
   for (const container of ctx.registry.all())
-    if (container.isRunning && container.record.isStartAsked)
-      void restartContainer(ctx, container, {}).catch((caught) => {
+    if (container.isRunning && container.lifecycle.state.intent === 'restart')
+      void container.lifecycle.request({ type: 'resumeRestart', ...stopOptions(container) }).catch((caught) => {
         logger.warn('failed to resume interrupted restart', { containerId: container.id, error: String(caught) })
       })
 }
@@ -130,24 +128,15 @@ async function scanRunDirs(ctx: EngineContext, ids: ReadonlySet<string>): Promis
 }
 
 /** Starts the containers that should run and do not. Each one comes after those that it needs. */
-async function startInOrder(ctx: EngineContext, restartCount: (c: Container) => number): Promise<void> {
-  const toStart = ctx.registry.all().filter(({ isRunning, record }) => {
-    if (isRunning || record.status !== 'exited') return false
-    return record.isStartAsked || startsWithDaemon({ ...record, policy: policyOf(record) })
-  })
+async function startInOrder(ctx: EngineContext, exits: RunDirScan['exits']): Promise<void> {
+  const toStart = ctx.registry.all().filter((c) => shouldStartWithDaemon(c.lifecycle.state, policyOf(c.record)))
   const needs = (c: Container): Container[] => dependenciesOf(ctx, c)
   const begun = new Map<Container, Promise<void>>()
   const starts = forEach(sortByDependencies(toStart, needs), (container) => {
-    const start = async (): Promise<void> => {
-      await Promise.all(needs(container).map((c) => begun.get(c)))
-      await startWithDaemon(ctx, container, restartCount(container))
-    }
-    const done = start().catch((caught) => {
-      ctx.logger.error('failed to start container at daemon startup', {
-        containerId: container.id,
-        error: ShoalError.from(caught).message,
-      })
-    })
+    // A container that has exited by itself counts as restarted by its policy.
+    const done = Promise.all(needs(container).map((c) => begun.get(c))).then(() =>
+      container.lifecycle.recover({ type: 'daemonStarted', countsAsRestart: exits.has(container.id) }),
+    )
     begun.set(container, done)
     return done
   })
@@ -178,60 +167,18 @@ async function recoverOne(
   live: LiveContainer | null,
   exit: ExitRecord | null,
 ): Promise<void> {
-  const { record } = container
-  if (record.status === 'removing') {
-    await finishRemoval(ctx, container, record.removesVolumes ?? record.hostConfig.AutoRemove === true)
-    return
+  const { record, lifecycle } = container
+  try {
+    if (live && record.status !== 'removing') {
+      container.sandbox = ctx.networks.sandbox(container.id)
+      await reconcileNetworks(ctx, container)
+      for (const mount of record.mounts) if (mount.type === 'volume') await ctx.volumes.mount(mount.name, container.id)
+    }
+    // The cgroup may have outlived the run directory. After cgroup.kill, newer kernels kill every process started in it.
+    if (!live && !exit && container.isRunning) await removeEmptyCgroup(cgroupPath(ctx, container))
+  } finally {
+    await (live ? lifecycle.adopt(live) : lifecycle.recover({ type: 'foundStopped', exit }))
   }
-  if (live) {
-    record.status = live.isPaused ? 'paused' : 'running'
-    record.pid = live.pid
-    record.startedAtMs = live.startedAtMs
-    record.hasBeenStartedBefore = true
-    container.sandbox = ctx.networks.sandbox(container.id)
-    await reconcileNetworks(ctx, container)
-    for (const mount of record.mounts) if (mount.type === 'volume') await ctx.volumes.mount(mount.name, container.id)
-    watch(ctx, container, live)
-    container.health?.setPaused(live.isPaused)
-    await ctx.store.putNoSync(record)
-    return
-  }
-  const wasRunning = container.isRunning
-  if (exit && !wasRunning && record.finishedAtMs === exit.finishedAtMs) {
-    // The exit is recorded already; only the run directory is left.
-    await ctx.runtime.delete(container.id)
-    exit = null
-  }
-  // The cgroup may have outlived the run directory. After cgroup.kill, newer kernels kill every process started in it.
-  if (!exit && wasRunning) await removeEmptyCgroup(cgroupPath(ctx, container))
-  if (exit || wasRunning) {
-    // The container exited while no daemon was running. Without a trace of a shim, the host went down while it ran.
-    if (!exit) record.isInterrupted = true
-    record.startedAtMs ||= ctx.clock.now()
-    record.hasBeenStartedBefore = true
-    await container.lock.run(() =>
-      handleExit(
-        ctx,
-        container,
-        exit ?? {
-          exitCode: 255,
-          signal: 0,
-          oomKilled: false,
-          error: '',
-          finishedAtMs: ctx.clock.now(),
-        },
-        { later: true },
-      ),
-    )
-    return
-  }
-  // The container was between two runs when the last daemon ended, so another run was already decided.
-  if (record.status === 'restarting') {
-    record.status = 'exited'
-    record.isStartAsked = true
-  }
-  if (record.hostConfig.AutoRemove && record.status === 'exited' && !record.isStartAsked)
-    await finishRemoval(ctx, container, true)
 }
 
 /** Removes layers and directories of containers that never got a record, or whose record was removed first. */

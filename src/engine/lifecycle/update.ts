@@ -43,7 +43,7 @@ export async function updateContainer(
   container: Container,
   changes: HostConfig,
 ): Promise<{ readonly warnings: readonly string[] }> {
-  return container.locked(async () => {
+  return container.lifecycle.locked(async () => {
     const { record } = container
     if (record.status === 'removing' || record.status === 'dead')
       throw cannotUpdate(container, 'container is marked for removal and cannot be "update"')

@@ -1,4 +1,6 @@
-import type { Container, ExitStatus } from '../container/container.js'
+import type { Container } from '../container/container.js'
+import type { ExitStatus } from '../container/lifecycle.js'
+import { isRunningOrRestarting } from '../container/state-machine.js'
 import type { WaitCondition } from '../contract.js'
 
 /**
@@ -6,9 +8,9 @@ import type { WaitCondition } from '../contract.js'
  * answers at once if it does not run, and otherwise at its next end, even if the restart policy starts it again.
  */
 export function waitFor(container: Container, condition: WaitCondition, signal: AbortSignal): Promise<ExitStatus> {
-  const { record } = container
-  if (condition === 'not-running' && !container.isRunning && !container.isExiting && record.status !== 'restarting')
-    return Promise.resolve({ exitCode: record.exitCode, error: record.error })
+  const { state, ended, removed } = container.lifecycle
+  if (condition === 'not-running' && !isRunningOrRestarting(state.exiting ?? state))
+    return Promise.resolve({ exitCode: state.exitCode, error: state.error })
   return new Promise((resolve, reject) => {
     const done = (ending: ExitStatus): void => {
       off()
@@ -18,11 +20,8 @@ export function waitFor(container: Container, condition: WaitCondition, signal: 
       off()
       reject(signal.reason)
     }
-    const offs = [
-      condition === 'removed' ? container.removed.on(done) : container.ended.on(done),
-      // The container was removed without running again. Whoever waits must not hang.
-      condition === 'removed' ? () => {} : container.removed.on(done),
-    ]
+    // A removal ends every wait, also if the container has not run again.
+    const offs = condition === 'removed' ? [removed.on(done)] : [removed.on(done), ended.on(done)]
     const off = (): void => {
       for (const o of offs) o()
       signal.removeEventListener('abort', abort)

@@ -6,17 +6,17 @@ const SERVICE_LABEL = 'com.docker.swarm.service.id'
 
 /**
  * Enforces `shoal.writers=one` for a container that is starting. It is synchronous, so that of two concurrent starts the
- * second sees the first. The caller resets `isLaunching`. @throws conflict `volumeHasWriter`
+ * second sees the first. The caller resets `volumeClaim`. @throws conflict `volumeHasWriter`
  */
 export function claimVolumes(ctx: EngineContext, container: Container): void {
-  container.isLaunching = true
+  container.volumeClaim = {}
   for (const { type, name, rw } of container.record.mounts) {
     if (type !== 'volume' || !rw) continue
     const writer = ctx.registry
       .all()
       .find((c) => c !== container && c.isActive && mountsOf(c, name).some((mount) => mount.rw))
     if (!writer || volumeWriters(ctx, name) !== 'one') continue
-    container.isLaunching = false
+    container.volumeClaim = null
     throw secondWriterError(name, writer)
   }
 }

@@ -8,8 +8,8 @@ import {
   type Plugins,
   type TransferOptions,
 } from '../../runtime/index.js'
+import { RESTART_DELAY_MAX_MS, RESTART_DELAY_MIN_MS, RESTART_RESET_AFTER_MS } from '../container/restart-policy.js'
 import type { EventService } from '../contract.js'
-import { RESTART_DELAY_MAX_MS, RESTART_DELAY_MIN_MS, RESTART_RESET_AFTER_MS } from '../lifecycle/restart-policy.js'
 import {
   applySettings,
   checkPrivileges,

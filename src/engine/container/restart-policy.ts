@@ -1,11 +1,13 @@
-import type { ContainerRecord } from '../container/record.js'
+import type { ShoalError } from '../../common/index.js'
+import { VOLUME_HAS_WRITER } from '../../common/volume-writers.js'
+import type { ContainerRecord } from './record.js'
 
 /** The initial restart backoff, in ms. */
 export const RESTART_DELAY_MIN_MS = 100
 /** The maximum restart backoff, in ms. */
 export const RESTART_DELAY_MAX_MS = 60_000
 /** The maximum backoff, in ms, for a container that waits for a dependency. */
-export const WAIT_DELAY_MAX_MS = 5000
+const WAIT_DELAY_MAX_MS = 5000
 /** The backoff is reset once a container has run this long, in ms. */
 export const RESTART_RESET_AFTER_MS = 10_000
 
@@ -53,6 +55,32 @@ export function decideRestart(options: {
     restart: true,
     delayMs: resetsBackoff ? RESTART_DELAY_MIN_MS : Math.min(options.lastDelayMs * 2, RESTART_DELAY_MAX_MS),
   }
+}
+
+/** Errors of a start that disappear once another container runs or has stopped, or the host has an address from DHCP or a VPN. */
+const DEPENDENCY_ERRORS: readonly string[] = [
+  'joinNotRunning',
+  'linkNotRunning',
+  'noSuchHostAddress',
+  VOLUME_HAS_WRITER,
+]
+
+/** Not retried: the container would take the port or address while its present owner is being restarted. */
+const FINAL_ERRORS: readonly string[] = ['portInUse', 'addressInUse']
+
+/**
+ * Decides about a start by policy that has failed. Waiting for a dependency does not count as a restart. Other errors
+ * count like an exit, since a file server or a log server may come up later than this host.
+ */
+export function decideRetry(
+  { kind, code }: ShoalError,
+  options: Omit<Parameters<typeof decideRestart>[0], 'isStopRequested' | 'ranMs'>,
+): RestartDecision & { readonly isWaiting?: true } {
+  if (FINAL_ERRORS.includes(code)) return { restart: false }
+  if (kind !== 'unavailable' && !DEPENDENCY_ERRORS.includes(code))
+    return decideRestart({ ...options, isStopRequested: false, ranMs: 0 })
+  const delayMs = Math.min(Math.max(options.lastDelayMs * 2, RESTART_DELAY_MIN_MS), WAIT_DELAY_MAX_MS)
+  return { restart: true, delayMs, isWaiting: true }
 }
 
 /**
