@@ -4,27 +4,16 @@ import { resolve } from 'node:path'
 import { parseArgs } from 'node:util'
 import { ALL_DOCKERS, hasPlugin } from '../support/docker-clients.js'
 import { soakSeed } from '../support/seed.js'
-import { findPrograms } from '../support/skip.js'
 import { type Comparison, compare, type Difference } from './compare.js'
 import { DELIBERATE } from './deliberate.js'
-import { Engine, FUNCTIONS } from './engine.js'
+import { DOCKERD_FLAGS, Engine, FUNCTIONS } from './engine.js'
+import { findDockerd, refuse, wholeNumber } from './options.js'
 import { generate, lineOf, type Step } from './sequence.js'
 import { shrink } from './shrink.js'
 
 const SCRIPTS = 'build/differential'
 /** After this many failures without a success, a command counts as broken. */
 const FAILURES_MAX = 30
-
-function refuse(message: string): never {
-  console.error(message)
-  process.exit(2)
-}
-
-function wholeNumber(name: string, text: string): number {
-  return /^[1-9]\d{0,8}$/.test(text)
-    ? Number(text)
-    : refuse(`invalid ${name} "${text}": give a number from 1 to 999999999`)
-}
 
 const { values: flags, positionals } = parseArgs({
   allowPositionals: true,
@@ -39,8 +28,7 @@ const count = wholeNumber('count', positionals[0] ?? '500')
 const firstSeed = wholeNumber('seed', positionals[1] ?? String(soakSeed()))
 const jobs = wholeNumber('--jobs', flags.jobs)
 const checkout = resolve(positionals[2] ?? '.')
-const dockerd =
-  process.env.DOCKERD ?? findPrograms('dockerd')[0] ?? refuse('dockerd not found: install it, or set DOCKERD')
+const dockerd = findDockerd()
 if (!ALL_DOCKERS[0] || !hasPlugin(ALL_DOCKERS[0], 'compose'))
   refuse('docker compose not found: install docker with that plugin')
 
@@ -96,10 +84,7 @@ async function work(job: number): Promise<void> {
   const client = flags['shoal-client'] ? `${checkout}/bin/shoal` : undefined
   const engines: Engine[] = []
   try {
-    // Under systemd, dockerd's default driver refuses the lab's cgroup parent.
-    engines.push(
-      await Engine.up({ ...lab('d'), daemon: dockerd, flags: ['--exec-opt', 'native.cgroupdriver=cgroupfs'] }),
-    )
+    engines.push(await Engine.up({ ...lab('d'), daemon: dockerd, flags: DOCKERD_FLAGS }))
     engines.push(await Engine.up({ ...lab('s'), daemon: `${checkout}/bin/shoald`, flags: [], client }))
     while (nextSeed < firstSeed + count && !isInterrupted)
       await check(nextSeed++, async (steps) => {

@@ -9,6 +9,8 @@ import type { Outcome } from './compare.js'
 import { lineOf, type Step } from './sequence.js'
 
 export const FUNCTIONS = resolve('test/differential/functions.sh')
+/** Under systemd, dockerd's default driver refuses the lab's cgroup parent. */
+export const DOCKERD_FLAGS = ['--exec-opt', 'native.cgroupdriver=cgroupfs']
 const SEQUENCE_TIMEOUT_S = 180
 const END_OF_STEP = '--- status '
 
@@ -24,7 +26,7 @@ interface EngineOptions {
 /** A daemon on the only host of a lab, which has no route to the machine or beyond. */
 export class Engine {
   private constructor(
-    private readonly lab: Lab,
+    readonly lab: Lab,
     private readonly client: string,
   ) {}
 

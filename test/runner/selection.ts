@@ -71,6 +71,7 @@ const SLOW = [
   'compose/normal-form',
   'docs/commands',
   'docs/links',
+  'engine/container/state-machine',
   'manager/alerts/incidents',
   'manager/allocator/allocator',
   'manager/allocator/ingress-size',
