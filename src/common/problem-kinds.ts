@@ -51,6 +51,13 @@ const DEFINITIONS = {
     remedy: 'Add a third with `shoal node promote`, or demote one',
     isPublic: true,
   },
+  ca_rotation_stalled: {
+    subjects: ['swarm'],
+    severity: 'warning',
+    meaning:
+      'Two minutes after `shoal swarm ca --rotate`, some nodes have no new certificate, so the old root is still trusted',
+    remedy: 'Start, unlock or remove these nodes. If they are ready, see the log of shoald on them',
+  },
   alert_delivery_failed: {
     subjects: ['swarm'],
     severity: 'warning',

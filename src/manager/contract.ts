@@ -281,7 +281,11 @@ export interface CaClient {
     readonly isBehindNat?: boolean
   }): Promise<NodeIdentity>
   /** Renews the certificate. The answer has the role that the cluster wants now. */
-  renew(options: { readonly remotes: readonly string[]; readonly identity: NodeIdentity }): Promise<NodeIdentity>
+  renew(options: {
+    readonly remotes: readonly string[]
+    readonly identity: NodeIdentity
+    readonly signal?: AbortSignal
+  }): Promise<NodeIdentity>
   /**
    * Requests a certificate with an expired one as proof. Only a recently recovered cluster accepts that. @throws
    * `wrongToken` otherwise
@@ -289,6 +293,7 @@ export interface CaClient {
   readmit(options: {
     readonly remotes: readonly string[]
     readonly identity: NodeIdentity
+    readonly signal?: AbortSignal
   }): Promise<{ readonly identity: NodeIdentity; readonly remote: string }>
   /** What a manager's clock says, even if its certificate is not trusted; null if it does not answer. */
   timeOf(remote: string): Promise<ManagerTime | null>

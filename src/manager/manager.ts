@@ -107,6 +107,7 @@ class SwarmManager implements Manager {
   #identity: NodeIdentity
   #server: Listener | null = null
   #components: Components | null = null
+  #opening: Promise<RaftNode> | null = null
   #stopping: Promise<void> | null = null
   #raftRuns = false
   /** Why this member will never be able to vote. */
@@ -135,6 +136,7 @@ class SwarmManager implements Manager {
     this.#joinClient = new RaftJoinClient({
       advertiseAddress: options.advertiseAddress,
       identity: () => this.#identity,
+      dial: this.#io.dial,
       clock: modules.clock,
       logger: this.#logger,
       signal: this.#shutdown.signal,
@@ -142,6 +144,7 @@ class SwarmManager implements Manager {
     this.#store = createStore({ clock: modules.clock })
     this.#hub = createRaftHub({
       identity: () => this.#identity,
+      dial: this.#io.dial,
       clock: modules.clock,
       rng: modules.rng,
       logger: logger.child({ component: 'raft' }),
@@ -151,24 +154,30 @@ class SwarmManager implements Manager {
   }
 
   async start(): Promise<void> {
-    const { bootstrap } = this.options
     try {
-      // The leader calls a new member back before it accepts it, so the member has to listen first.
-      await this.#listen()
-      const raft = await this.#createRaftNode(bootstrap)
-      this.#assemble(raft)
-      await raft.start()
-      this.#raftRuns = true
-      this.#hub.attach(raft)
-      this.#catchingUp = this.#catchUp(raft)
-      if (bootstrap.kind !== 'join') this.#updatingAddress = this.#joinClient.updateAddress(raft)
-      this.features.timeline.start(this.monitoring.status)
-      await this.#started().monitoring.start()
-      await this.#waitUntilReady(raft)
+      this.#opening = this.#open()
+      await this.#waitUntilReady(await this.#opening)
+      this.#shutdown.signal.throwIfAborted()
     } catch (e) {
       await this.stop()
       throw e
     }
+  }
+
+  async #open(): Promise<RaftNode> {
+    const { bootstrap } = this.options
+    // The leader calls a new member back before it accepts it, so the member has to listen first.
+    await this.#listen()
+    const raft = await this.#createRaftNode(bootstrap)
+    this.#assemble(raft)
+    await raft.start()
+    this.#raftRuns = true
+    this.#hub.attach(raft)
+    this.#catchingUp = this.#catchUp(raft)
+    if (bootstrap.kind !== 'join') this.#updatingAddress = this.#joinClient.updateAddress(raft)
+    this.features.timeline.start(this.monitoring.status)
+    await this.#started().monitoring.start()
+    return raft
   }
 
   stop(): Promise<void> {
@@ -184,6 +193,8 @@ class SwarmManager implements Manager {
    * reconciler is last: a key rotation in progress ends when Raft stops.
    */
   async #stop(): Promise<void> {
+    // A start that is cancelled must not leave its listener or log open. It reports its own error.
+    await this.#opening?.catch(() => {})
     const components = this.#components
     if (components) {
       const { raft } = components

@@ -18,6 +18,7 @@ import {
   divertedRouteProblems,
   nodeName,
   publishedPortProblems,
+  rotationProblems,
   StatusMonitor,
 } from './problems/index.js'
 import { RaftMetrics } from './raft-metrics.js'
@@ -70,6 +71,7 @@ export class MonitoringComponents implements Monitoring {
     this.commits = new CommitMonitor({ proposer: this.raftMetrics, raft, clock })
     const rules = [
       addressProblems,
+      rotationProblems,
       dataPathProblems,
       publishedPortProblems,
       containerProblems,

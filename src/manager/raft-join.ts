@@ -1,6 +1,6 @@
 import type * as grpc from '@grpc/grpc-js'
 import { CA, Empty, Raft, RaftJoinRequest, type RaftJoinResponse } from '#proto'
-import { callUnary, dialGrpc } from '../common/grpc/index.js'
+import { callUnary, type DialGrpc } from '../common/grpc/index.js'
 import { type Clock, isKind, newObjectId, ShoalError } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { RaftNode } from '../raft/index.js'
@@ -23,6 +23,7 @@ function leaderIn(e: unknown): string | null {
 export interface RaftJoinOptions {
   readonly advertiseAddress: string
   readonly identity: () => NodeIdentity
+  readonly dial: DialGrpc
   readonly clock: Clock
   readonly logger: Logger
   /** Ends waits and calls when the manager stops. */
@@ -117,7 +118,7 @@ export class RaftJoinClient {
   async #requestJoin(at: string, incarnation = ''): Promise<RaftJoinResponse> {
     const { nodeId } = this.options.identity()
     const request = RaftJoinRequest.create({ nodeId, address: this.options.advertiseAddress, incarnation })
-    const client = dialGrpc({ address: at, identity: this.options.identity() })
+    const client = this.options.dial({ address: at, identity: this.options.identity() })
     try {
       return await callUnary(client, Raft.Join, request, { deadlineMs: JOIN_CALL_MS, signal: this.options.signal })
     } finally {
@@ -126,7 +127,7 @@ export class RaftJoinClient {
   }
 
   async #unlockKeyOf(at: string): Promise<Uint8Array | null> {
-    const client = dialGrpc({ address: at, identity: this.options.identity() })
+    const client = this.options.dial({ address: at, identity: this.options.identity() })
     try {
       const { signal } = this.options
       const answer = await callUnary(client, CA.GetUnlockKey, Empty.create(), { deadlineMs: JOIN_CALL_MS, signal })

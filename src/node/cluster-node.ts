@@ -31,10 +31,9 @@ import { DisasterRecovery } from './disaster-recovery.js'
 import { SwarmJoin } from './join.js'
 import { ManagerSupervisor } from './manager-supervisor.js'
 import { Membership } from './membership.js'
-import { RoleManager } from './role-manager.js'
+import { type Facts, Reconciler } from './reconciler.js'
 import { type HostModules, managerAddresses, managerCount, NodeRunner } from './runner.js'
-import { StateCleanup } from './state-cleanup.js'
-import { IS_WORKER, LOCKED, NOT_IN_SWARM, WRONG_UNLOCK_KEY } from './swarm-messages.js'
+import { IS_WORKER, LOCKED, NOT_IN_SWARM, RAFT_LOG_MISSING, WRONG_UNLOCK_KEY } from './swarm-messages.js'
 
 /** Where the node keeps its state, and how fast its Raft clock ticks. */
 export interface ClusterNodeOptions {
@@ -60,12 +59,7 @@ export interface ClusterNodeModules extends HostModules {
 /**
  * This host's membership in a swarm: an agent always, a manager where its certificate says so.
  *
- *     inactive ──init/join──> active(worker | manager) ──leave/removed──> inactive
- *                                  │ restart, key missing: locked ──unlock──> active
- *
- * `node/join.ts` has `init`, `join` and `leave`, `node/role-manager.ts` promotion and demotion, `node/certificate-renewer.ts` renewals,
- * `node/runner.ts` starts and stops agent and manager, `node/state-cleanup.ts` removes a previous swarm's state,
- * `node/disaster-recovery.ts` restores a swarm, and `node/address/` follows a change of the host's address.
+ * The commands are in `join.ts` and `disaster-recovery.ts`. What the node does by itself is decided in `reconciler.ts`.
  *
  * The table shows what each step leaves on the disk (<data-root>/swarm), and what the next start does if the daemon died
  * then. `node.json` says that the node is in a swarm, and the certificate says in which role:
@@ -94,7 +88,7 @@ export class ClusterNode implements ClusterBackend {
   readonly #node: Membership
   readonly #supervisor: ManagerSupervisor
   readonly #certificate: CertificateRenewer
-  readonly #cleanup: StateCleanup
+  readonly #reconciler: Reconciler
   readonly #runner: NodeRunner
   readonly #swarmJoin: SwarmJoin
   readonly #recovery: DisasterRecovery
@@ -106,43 +100,61 @@ export class ClusterNode implements ClusterBackend {
     private readonly deps: ClusterNodeModules,
   ) {
     const node = new Membership(options.dir)
-    const { clock, rng, logger, publish, createManager, secretDriver } = deps
-    const supervisor = new ManagerSupervisor(
-      { dir: options.dir, tickMs: options.tickMs },
-      {
-        ...{ clock, rng, logger, publish, createManager, secretDriver },
-        sealNodeKey: (secret) => node.store.sealWith(secret),
-        place: () => ({ ...node.state!, identity: node.identity! }),
-        exclusive: (fn) => node.exclusive(fn),
-        onRemoved: () => role.removeManager(),
-        onWithoutLog: () => role.rejoinRaft(),
-      },
-    )
-    this.#cleanup = new StateCleanup({ ...deps, node })
-    const shared = { ...deps, node, supervisor, cleanup: this.#cleanup }
-    const certificate = new CertificateRenewer({
-      ...shared,
-      onRenewed: (identity, before) => role.onRenewed(identity, before),
-    })
-    const role: RoleManager = new RoleManager({ ...shared, certificate })
+    const supervisor = new ManagerSupervisor({ dir: options.dir, tickMs: options.tickMs }, { ...deps, node })
+    const shared = { ...deps, node, supervisor }
+    const certificate = new CertificateRenewer(shared)
     this.#node = node
     this.#supervisor = supervisor
     this.#certificate = certificate
     this.#addresses = new AddressMonitor({
       ...shared,
       managerCount: () => managerCount(node, supervisor),
-      move: (request) => this.#recovery.move(request),
-      resume: async () => {
-        if (node.status !== 'error' && supervisor.failure === '') return
-        await this.#runner.stop()
-        await this.#runner.tryResume()
-      },
+      move: (request) => this.#recovery.move(request).finally(() => node.changed.emit()),
+      resume: async () => this.#reconciler.retry('resume', 'startManager'),
     })
     this.#dataPath = new DataPathMonitor(shared)
     for (const monitor of [this.#addresses, this.#dataPath]) monitor.onChange(() => node.agent?.updateDescription())
-    this.#runner = new NodeRunner(options, { ...shared, certificate, role })
+    const onSessionFailed = (): void =>
+      void certificate.onFailure().then(() => certificate.isOutsideValidity && this.#reconciler.retry('renew'))
+    this.#runner = new NodeRunner(options, { ...shared, certificate, onSessionFailed })
     this.#swarmJoin = new SwarmJoin(options, { ...shared, certificate, runner: this.#runner })
     this.#recovery = new DisasterRecovery(options.dir, { ...shared, runner: this.#runner, swarmJoin: this.#swarmJoin })
+    this.#reconciler = new Reconciler({
+      ...deps,
+      exclusive: (fn) => node.exclusive(fn),
+      facts: () => this.#facts(),
+      steps: {
+        cleanUp: () => this.#runner.cleanUp(),
+        leave: () => this.#runner.leave(true),
+        resume: () => this.#runner.resumeUnlessLocked(),
+        removeManager: async () => {
+          await supervisor.remove({ isDemoted: true })
+          if (node.identity!.role === 'worker' || node.desired?.role !== 'manager') return
+          // That may be from the removed manager's outdated store.
+          node.desired = null
+          node.agent?.reconnect()
+        },
+        stopManager: () => supervisor.stopAfterFailure(),
+        checkSpace: () => supervisor.checkSpace(),
+        startManager: (signal) => supervisor.start({ kind: 'restart' }, supervisor.unlockKeys, signal),
+        renew: (signal) => certificate.renew(signal),
+        joinRaft: (signal) => supervisor.start({ kind: 'join', remotes: node.otherManagers }, [], signal),
+      },
+    })
+    node.changed.on(() => void this.#reconciler.wake())
+  }
+
+  #facts(): Facts {
+    const { identity, desired, agent, status, hasLeftovers, isRemoved, otherManagers } = this.#node
+    return {
+      ...{ desired, hasLeftovers, isRemoved },
+      certificate: identity,
+      renewalInMs: this.#certificate.renewalInMs,
+      manager: this.#supervisor.state,
+      hasAgent: agent !== null,
+      isLocked: status === 'locked',
+      knowsOtherManagers: otherManagers.length > 0,
+    }
   }
 
   /** Resumes the stored membership. On failure `docker info` shows the error, and the engine runs on. */
@@ -155,23 +167,22 @@ export class ClusterNode implements ClusterBackend {
       this.#node.state = found.state
       this.#node.identity = found.identity
       await this.#addresses.check()
-      await this.#node.exclusive(() => this.#runner.tryResume())
     } else if (await store.hasLeftovers()) {
       this.deps.logger.warn(
         'swarm init, join or leave was interrupted: removing leftover state; this node is not part of a swarm',
       )
-      await this.#node.exclusive(() => this.#cleanup.run()).catch(() => {}) // logged and retried
+      this.#node.hasLeftovers = true
     }
+    await this.#reconciler.wake()
     this.#addresses.start()
     this.#dataPath.start()
   }
 
   async stop(): Promise<void> {
-    this.#node.isStopping = true
+    this.#node.shutdown.abort(unavailable('stopping', 'this manager is shutting down'))
     this.#addresses.stop()
     this.#dataPath.stop()
-    this.#cleanup.stop()
-    this.#supervisor.abortStart()
+    this.#reconciler.stop()
     await this.#node
       .exclusive(() => this.#runner.stop())
       .catch((e: unknown) => this.deps.logger.error('failed to stop the swarm node', { error: String(e) }))
@@ -185,8 +196,16 @@ export class ClusterNode implements ClusterBackend {
 
   // ---------------------------------------------------------------------------------------------- state
 
+  #status(): Pick<Membership, 'status' | 'error'> {
+    const node = this.#node
+    const lacksLog =
+      node.status === 'active' && node.identity?.role === 'manager' && this.#supervisor.state === 'absent'
+    return lacksLog && node.otherManagers.length === 0 ? { status: 'error', error: RAFT_LOG_MISSING } : node
+  }
+
   state(): ClusterState {
-    const { status, identity, state, error, agent } = this.#node
+    const { identity, state, agent } = this.#node
+    const { status, error } = this.#status()
     const manager = this.#supervisor.manager?.isStarted ? this.#supervisor.manager : null
     const { validityError: trouble } = this.#certificate
     const missingAddress = this.#addresses.missing
@@ -242,7 +261,7 @@ export class ClusterNode implements ClusterBackend {
   // ---------------------------------------------------------------------------------------------- cluster clients
 
   control(): ControlApi {
-    const { status, error } = this.#node
+    const { status, error } = this.#status()
     const { manager, failure: trouble } = this.#supervisor
     if (manager) return manager.control
     if (status === 'locked') throw unavailable('locked', LOCKED)
@@ -308,35 +327,48 @@ export class ClusterNode implements ClusterBackend {
   // ---------------------------------------------------------------------------------------------- operations
 
   init(request: SwarmInitRequest): Promise<string> {
-    return this.#settingAddresses(() =>
+    return this.#command(() =>
       request.forceNewCluster ? this.#recovery.forceNewCluster(request) : this.#swarmJoin.init(request),
     )
   }
 
   join(request: SwarmJoinRequest): Promise<void> {
-    return this.#settingAddresses(() => this.#swarmJoin.join(request))
+    return this.#command(() => this.#swarmJoin.join(request))
   }
 
-  leave(force: boolean): Promise<void> {
-    return this.#node.exclusive(() => this.#swarmJoin.leave(force))
+  async leave(force: boolean): Promise<void> {
+    // A request that is refused must not cancel a promotion.
+    if (this.#node.status === 'active') this.#swarmJoin.checkCanLeave(force)
+    this.#reconciler.interrupt()
+    return this.#command(async () => {
+      this.#swarmJoin.checkCanLeave(force)
+      await this.#runner.leave(true)
+    })
   }
 
   restore(request: SwarmRestoreRequest): Promise<string> {
-    return this.#recovery.restore(request).finally(() => this.#addresses.check())
+    return this.#recovery.restore(request).finally(() => this.#afterCommand())
   }
 
   move(request: SwarmMoveRequest): Promise<void> {
-    return this.#settingAddresses(() => this.#recovery.move(request))
+    return this.#command(() => this.#recovery.move(request))
   }
 
-  /** Runs an operation, and records the interfaces of the addresses that it has chosen. */
-  #settingAddresses<T>(operation: () => Promise<T>): Promise<T> {
-    return this.#node.exclusive(operation).finally(() => this.#addresses.check())
+  #command<T>(operation: () => Promise<T>): Promise<T> {
+    const result = this.#node.exclusive(operation)
+    // Queued at once, so that the response does not wait for a step that the command makes necessary.
+    const after = this.#afterCommand()
+    return result.finally(() => after)
+  }
+
+  /** Records the interfaces of the addresses that a command has chosen. */
+  #afterCommand(): Promise<void> {
+    return this.#addresses.check().then(() => this.#node.changed.emit())
   }
 
   unlock(key: string): Promise<void> {
     const node = this.#node
-    return node.exclusive(async () => {
+    return this.#command(async () => {
       if (node.status !== 'locked') throw conflict('notLocked', 'swarm is not locked')
       try {
         await this.#runner.resume(parseUnlockKey(key))

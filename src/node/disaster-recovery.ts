@@ -11,7 +11,6 @@ import type { ManagerSupervisor } from './manager-supervisor.js'
 import type { Membership } from './membership.js'
 import { type NodeState, NodeStateStore } from './node-state-store.js'
 import { managerCount, type NodeRunner } from './runner.js'
-import type { StateCleanup } from './state-cleanup.js'
 import { LOCKED, NO_SWARM, NOT_IN_SWARM } from './swarm-messages.js'
 
 /** What these operations need of the node. */
@@ -23,7 +22,6 @@ export interface DisasterRecoveryModules {
   readonly node: Membership
   readonly supervisor: ManagerSupervisor
   readonly runner: NodeRunner
-  readonly cleanup: StateCleanup
   readonly swarmJoin: SwarmJoin
 }
 
@@ -58,7 +56,7 @@ export class DisasterRecovery {
     return node.exclusive(async () => {
       this.#checkCanRestore(request.force)
       const addresses = swarmJoin.addresses(request)
-      await this.deps.cleanup.finish()
+      await runner.cleanUp()
       await requireLogSpace(this.dir)
       const wasMember = node.status !== 'inactive'
       if (wasMember)
@@ -111,7 +109,7 @@ export class DisasterRecovery {
       advertiseAddress: request.advertiseAddress || state.advertiseAddress,
       dataPathAddress: request.dataPathAddress || separateDataPathAddress(state),
     })
-    const unlockKeys = supervisor.manager?.unlockKeys() ?? []
+    const { unlockKeys } = supervisor
     await runner.stop()
     await node.saveState({ ...state, ...addresses, remoteManagers: [] })
     try {
@@ -146,7 +144,7 @@ export class DisasterRecovery {
         throw e
       })
     }
-    const unlockKeys = supervisor.manager?.unlockKeys() ?? []
+    const { unlockKeys } = supervisor
     await runner.stop()
     try {
       await this.#restartWith(next, unlockKeys)

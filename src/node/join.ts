@@ -11,7 +11,6 @@ import type { ManagerSupervisor } from './manager-supervisor.js'
 import type { Membership } from './membership.js'
 import type { NodeState } from './node-state-store.js'
 import { joinTimeout, type NodeRunner } from './runner.js'
-import type { StateCleanup } from './state-cleanup.js'
 import { IN_SWARM, LEAVE_LOCKED, leaveWarning, NO_SWARM } from './swarm-messages.js'
 
 /** Where the node keeps its state. */
@@ -31,7 +30,6 @@ export interface SwarmJoinModules {
   readonly supervisor: ManagerSupervisor
   readonly certificate: CertificateRenewer
   readonly runner: NodeRunner
-  readonly cleanup: StateCleanup
 }
 
 /** Implements swarm init, join and leave. Callers hold the membership mutex. */
@@ -44,7 +42,7 @@ export class SwarmJoin {
   async init(request: SwarmInitRequest): Promise<string> {
     const { node, ca } = this.deps
     if (node.status !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
-    await this.deps.cleanup.finish()
+    await this.deps.runner.cleanUp()
     const addresses = this.addresses(request)
     if (request.dataPathPort < 1024 || request.dataPathPort > 49151)
       throw invalid('badPort', `data path port ${request.dataPathPort} is not between 1024 and 49151`)
@@ -78,7 +76,7 @@ export class SwarmJoin {
     const { node, certificate } = this.deps
     if (node.status !== 'inactive' && certificate.isOutsideValidity) return this.#rejoin(request)
     if (node.status !== 'inactive') throw unavailable('inSwarm', IN_SWARM)
-    await this.deps.cleanup.finish()
+    await this.deps.runner.cleanUp()
     const addresses = this.addresses(request)
     const key = await this.deps.node.store.joiningKey()
     const { identity, remote } = await this.#requestCertificate(request, { key })
@@ -100,7 +98,7 @@ export class SwarmJoin {
     await node.saveIdentity(identity)
     await node.saveState({ ...node.state!, isBehindNat, remoteManagers: [{ nodeId: '', address: remote }] })
     node.isReady = false
-    await runner.tryResume()
+    await runner.resumeUnlessLocked().catch(() => {}) // the reconciler tries again
     if (node.status === 'active') await runner.waitUntilReady()
   }
 
@@ -170,8 +168,7 @@ export class SwarmJoin {
       // Without the log of a voter, the others may have no quorum. A learner is promoted before it has stored that.
       const mayVote = progress === 'started' || code === 'notSettled' || (progress === 'saved' && isOutOfSpace(e))
       if (joins && mayVote) {
-        await runner.stop()
-        await runner.tryResume()
+        await runner.resumeUnlessLocked().catch(() => {}) // the reconciler tries again
         if (code === 'notSettled') throw joinTimeout()
         throw unavailable(
           'joinIncomplete',
@@ -186,14 +183,13 @@ export class SwarmJoin {
     node.status = 'active'
   }
 
-  async leave(force: boolean): Promise<void> {
-    const { node, supervisor, runner } = this.deps
+  checkCanLeave(force: boolean): void {
+    const { node, supervisor } = this.deps
     if (node.status === 'inactive') throw unavailable('notInSwarm', NO_SWARM)
     if (node.status === 'locked' && !force) throw unavailable('locked', LEAVE_LOCKED)
-    if (supervisor.manager && !force) {
+    if (supervisor.manager?.isStarted && !force) {
       const voters = supervisor.manager.status().members.filter((x) => !x.learner)
       throw unavailable('managerLeaves', leaveWarning(voters.length, voters.filter((x) => x.reachable).length))
     }
-    await runner.leave(true)
   }
 }

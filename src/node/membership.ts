@@ -1,7 +1,8 @@
-import { Mutex } from '../common/index.js'
+import { Emitter, Mutex } from '../common/index.js'
 import type { NodeIdentity } from '../manager/index.js'
 import type { Agent } from '../worker/index.js'
 import { type NodeState, NodeStateStore } from './node-state-store.js'
+import type { Desired } from './reconciler.js'
 
 /** This host's swarm membership. The node's components share it, and change it under one mutex. */
 export class Membership {
@@ -14,7 +15,14 @@ export class Membership {
   agent: Agent | null = null
   /** Whether the last session message reported this node as ready. */
   isReady = false
-  isStopping = false
+  desired: Desired | null = null
+  /** The managers have removed this node from the swarm. */
+  isRemoved = false
+  /** Networks or files of a previous swarm are not removed yet. */
+  hasLeftovers = false
+  /** Fires when agent or manager have changed one of the reconciler's facts. */
+  readonly changed = new Emitter<void>()
+  readonly shutdown = new AbortController()
   readonly store: NodeStateStore
   readonly #mutex = new Mutex()
 
@@ -22,7 +30,11 @@ export class Membership {
     this.store = new NodeStateStore(dir)
   }
 
-  /** Operations (init, join, leave, changes of role and certificate) run one after another. */
+  get isStopping(): boolean {
+    return this.shutdown.signal.aborted
+  }
+
+  /** Commands and the reconciler's steps run one after another. */
   exclusive<T>(fn: () => Promise<T>): Promise<T> {
     return this.#mutex.run(fn)
   }
@@ -51,7 +63,7 @@ export class Membership {
   }
 
   get otherManagers(): readonly string[] {
-    const own = [this.localAddress, this.state!.advertiseAddress]
+    const own = this.state ? [this.localAddress, this.state.advertiseAddress] : []
     return this.managers.filter((a) => !own.includes(a))
   }
 }

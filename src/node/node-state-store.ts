@@ -1,10 +1,10 @@
-import { createHash, generateKeyPair, X509Certificate } from 'node:crypto'
+import { createHash, generateKeyPair } from 'node:crypto'
 import { readdir, rename } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import { Mutex, parseWithChecksum, ShoalError, stringifyWithChecksum, syncDirectory } from '../common/index.js'
 import { readIfPresent, removeTree, writeDurable } from '../common/state-files.js'
-import { type NodeIdentity, sealNodeKey } from '../manager/index.js'
+import { type NodeIdentity, readIdentity, sealNodeKey } from '../manager/index.js'
 
 /** A node's persistent swarm state, in <data-root>/swarm/. */
 export interface NodeState {
@@ -119,7 +119,7 @@ export class NodeStateStore {
     }
     const state = parseWithChecksum<NodeState>(text)
     await this.#updateCopy(text)
-    return { state, identity: identityOf(cert, key, ca) }
+    return { state, identity: readIdentity({ cert, key, ca }) }
   }
 
   /** Writes the state file last, so that a crash before that leaves no half-joined node. */
@@ -135,11 +135,12 @@ export class NodeStateStore {
   saveIdentity(identity: NodeIdentity): Promise<void> {
     return this.#writes.run(async () => {
       const waiting = pendingKeyFile(identity.cert)
-      await writeDurable(join(this.dir, FILES.ca), identity.ca, 0o644)
       await this.#writeKey(identity.key, waiting)
       await writeDurable(join(this.dir, FILES.cert), identity.cert, 0o644)
       await this.#commitKey(waiting)
       this.#key = identity.key
+      // Last, since a node with the cluster's roots counts as renewed. The old root has cross-signed a new one.
+      await writeDurable(join(this.dir, FILES.ca), identity.ca, 0o644)
     })
   }
 
@@ -234,19 +235,3 @@ const pendingKeyFile = (cert: string): string =>
 
 const isSame = (a: Uint8Array | null, b: Uint8Array | null): boolean =>
   a === b || (a !== null && b !== null && Buffer.compare(a, b) === 0)
-
-/** Reads the node's id, role and cluster from its PEM certificate. */
-export function identityOf(cert: string, key: string, ca: string): NodeIdentity {
-  const x = new X509Certificate(cert)
-  const part = (name: string): string => new RegExp(`^${name}=(.*)$`, 'm').exec(x.subject)?.[1] ?? ''
-  return {
-    cert,
-    key,
-    ca,
-    nodeId: part('CN'),
-    clusterId: part('O'),
-    role: part('OU') === 'swarm-manager' ? 'manager' : 'worker',
-    validFromMs: Date.parse(x.validFrom),
-    expiresAtMs: Date.parse(x.validTo),
-  }
-}

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { type SessionInfo, NodeState as WrittenState } from '#proto'
-import { type Clock, isOutOfSpace, type Rng, type ShoalError, type Timer, unavailable } from '../common/index.js'
+import { type Clock, type Rng, ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { openNodeKey } from '../manager/index.js'
 import type { NetworkService } from '../overlay/index.js'
@@ -15,12 +15,10 @@ import {
 import type { CertificateRenewer } from './certificate-renewer.js'
 import type { ManagerSupervisor } from './manager-supervisor.js'
 import type { Membership } from './membership.js'
-import type { RoleManager } from './role-manager.js'
-import type { StateCleanup } from './state-cleanup.js'
+import { desiredOf } from './reconciler.js'
 import { JOIN_TIMEOUT } from './swarm-messages.js'
 
 const JOIN_TIMEOUT_MS = 20_000
-const RESUME_RETRY_MS = 10_000
 
 /** The error when no manager has answered in time. The join goes on in the background. */
 export const joinTimeout = (): ShoalError => unavailable('joinTimeout', JOIN_TIMEOUT)
@@ -51,48 +49,28 @@ export interface NodeRunnerModules extends HostModules {
   readonly node: Membership
   readonly supervisor: ManagerSupervisor
   readonly certificate: CertificateRenewer
-  readonly role: RoleManager
-  readonly cleanup: StateCleanup
+  readonly onSessionFailed: () => void
 }
 
 /** Starts and stops the agent and, if the certificate has that role, the manager. Callers hold the membership mutex. */
 export class NodeRunner {
-  #retry: Timer | null = null
-
   constructor(
     private readonly options: NodeRunnerOptions,
     private readonly deps: NodeRunnerModules,
   ) {}
 
-  /** Resumes the membership on disk. Never throws: an error is shown in `docker info`. A full disk is retried. */
-  async tryResume(): Promise<void> {
-    const { node, logger, certificate } = this.deps
+  /** Resumes the membership on disk, unless that needs the unlock key. `docker info` shows the error too. */
+  async resumeUnlessLocked(): Promise<void> {
+    const { node, certificate } = this.deps
     certificate.logValidityError()
     try {
       await this.resume(null)
     } catch (e) {
-      if ((e as ShoalError).code === 'wrongUnlockKey') {
-        node.status = 'locked'
-        return
-      }
-      const { message, stack } = e as Error
-      if (node.status !== 'error' || node.error !== message)
-        logger.error('failed to resume swarm membership from disk', { error: stack ?? String(e) })
-      node.status = 'error'
-      node.error = message
-      if (isOutOfSpace(e)) this.#resumeLater()
+      const isLocked = (e as ShoalError).code === 'wrongUnlockKey'
+      node.status = isLocked ? 'locked' : 'error'
+      node.error = isLocked ? '' : (e as Error).message
+      if (!isLocked) throw e
     }
-  }
-
-  #resumeLater(): void {
-    const { node, clock } = this.deps
-    this.#retry?.cancel()
-    if (node.isStopping) return
-    this.#retry = clock.after(RESUME_RETRY_MS, () => {
-      void node.exclusive(async () => {
-        if (node.status === 'error' && !node.isStopping) await this.tryResume()
-      })
-    })
   }
 
   /**
@@ -102,13 +80,12 @@ export class NodeRunner {
   async resume(unlockKey: Uint8Array | null): Promise<void> {
     const { node, supervisor } = this.deps
     try {
+      await this.stop()
       const { key, secret } = await openNodeKey(node.identity!.key, join(this.options.dir, 'raft'), unlockKey)
       node.store.setDecryptedKey(key, secret)
       const identity = { ...node.identity!, key }
       node.identity = identity
       if (identity.role === 'manager') await supervisor.start({ kind: 'restart' }, unlockKey ? [unlockKey] : [])
-      // A demotion was interrupted: the log belongs to a member that the cluster has removed.
-      else await supervisor.remove()
       await this.startAgent()
     } catch (e) {
       await this.stop()
@@ -119,7 +96,7 @@ export class NodeRunner {
   }
 
   async startAgent(): Promise<void> {
-    const { node, networks, clock, rng, logger, executor, endpoints, supervisor, certificate } = this.deps
+    const { node, networks, clock, rng, logger, executor, endpoints, supervisor } = this.deps
     const { nodeId } = node.identity!
     await networks.clusterJoined({ nodeId, dataPathAddress: node.state!.dataPathAddress })
     const agent = this.deps.createAgent(
@@ -134,22 +111,21 @@ export class NodeRunner {
         lastClusterSize: () => networks.memberCount(),
         endpoints,
         onSession: (info) => this.#onSession(info),
-        onFailure: () => void certificate.onFailure(),
+        onFailure: this.deps.onSessionFailed,
         onRemoved: () => {
           logger.warn('this node was removed from the swarm')
-          void node
-            .exclusive(() => this.leave(true))
-            .catch((e: unknown) => logger.error('failed to leave the swarm after removal', { error: String(e) }))
+          node.isRemoved = true
+          node.changed.emit()
         },
       },
     )
     node.agent = agent
+    node.desired = null
     await agent.start()
-    certificate.scheduleRenewal()
   }
 
   #onSession(info: SessionInfo): void {
-    const { node, logger, certificate, role } = this.deps
+    const { node, logger, certificate } = this.deps
     certificate.onAccepted()
     node.isReady = info.node?.status?.state === WrittenState.NODE_READY
     // Each worker saves its own order, so that they spread over the managers when all of them restart at once.
@@ -160,7 +136,8 @@ export class NodeRunner {
       void node
         .saveState({ ...state, remoteManagers })
         .catch((e: unknown) => logger.error('failed to save the list of managers', { error: String(e) }))
-    role.onSession(info)
+    node.desired = desiredOf(info)
+    node.changed.emit()
   }
 
   /**
@@ -178,7 +155,6 @@ export class NodeRunner {
 
   /** Stops agent and manager. Tasks keep running. */
   async stop(): Promise<void> {
-    if (this.deps.node.isStopping) this.#retry?.cancel()
     try {
       await this.#stopAgent((agent) => agent.stop())
     } finally {
@@ -188,7 +164,7 @@ export class NodeRunner {
 
   /** Leaves the swarm, even after a partial join. `graceful`: the node's tasks are stopped first. */
   async leave(graceful: boolean): Promise<void> {
-    const { node, supervisor, role, cleanup, logger } = this.deps
+    const { node, supervisor, logger } = this.deps
     await this.#stopAgent((agent) => (graceful ? agent.leave() : agent.stop())).catch((caught: unknown) =>
       logger.warn('failed to stop the agent before leaving the swarm', { error: String(caught) }),
     )
@@ -197,20 +173,38 @@ export class NodeRunner {
       // On disk the node is still a member.
       node.status = 'error'
       node.error = `failed to leave the swarm: ${e.message}`
-      this.#resumeLater()
       throw e
     })
     node.state = null
     node.identity = null
     node.status = 'inactive'
     node.error = ''
-    role.reset()
-    await cleanup.run()
+    node.isRemoved = false
+    node.hasLeftovers = true
+    supervisor.reset()
+    await this.cleanUp()
+  }
+
+  /** Removes what a previous swarm has left. Must precede every write of a new swarm's state. @throws unavailable `cleanupFailed` */
+  async cleanUp(): Promise<void> {
+    const { networks, disconnect, node } = this.deps
+    if (!node.hasLeftovers) return
+    try {
+      await node.store.leave()
+      await disconnect()
+      await networks.clusterLeft()
+      await node.store.wipe()
+      node.hasLeftovers = false
+    } catch (caught) {
+      throw unavailable(
+        'cleanupFailed',
+        `this node is not part of a swarm, but the state of its previous one is not removed yet, which is retried: ${ShoalError.from(caught).message}`,
+      )
+    }
   }
 
   async #stopAgent(end: (agent: Agent) => Promise<void>): Promise<void> {
-    const { node, certificate } = this.deps
-    certificate.stop()
+    const { node } = this.deps
     const { agent } = node
     node.agent = null
     if (agent) await end(agent)

@@ -18,6 +18,8 @@ export const WRONG_UNLOCK_KEY =
 /** The error for `leave` on a locked manager. */
 export const LEAVE_LOCKED =
   'Swarm is encrypted and locked. Please unlock it first or use `--force` to ignore this message.'
+export const RAFT_LOG_MISSING =
+  'the log of this manager is gone and no other manager is known: bring the swarm back with "shoal swarm restore --force FILE" from a backup, or leave it with "docker swarm leave"'
 /** The error for a `join` that no manager has completed in time. */
 export const JOIN_TIMEOUT =
   'Timeout was reached before node joined. The attempt to join the swarm will continue in the background. Use the "docker info" command to see the current swarm status of your node.'

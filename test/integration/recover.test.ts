@@ -43,3 +43,29 @@ test.serial('a swarm that lost two of three managers is recovered by one command
     await l.down()
   }
 })
+
+test.serial('a CA rotation finishes when a node that was off returns', async (t) => {
+  t.timeout(400_000)
+  const l = await lab('irc', '10.92.48', 1, 1)
+  try {
+    const [m1, w1] = l.plan.hosts as [LabHost, LabHost]
+    await swarm(l, DEFAULT_TIMEOUTS)
+    const rootsOf = (name: string): Promise<string> =>
+      ok(m1, 'node', 'inspect', '-f', '{{.Description.TLSInfo.TrustRoot}}', name)
+    const old = await ok(m1, 'swarm', 'ca')
+    await l.kill(w1)
+    for (const rotation of ['first', 'second']) {
+      const before = await rootsOf('m1')
+      await ok(m1, 'swarm', 'ca', '--rotate', '--detach')
+      await until(`m1 has the root of the ${rotation} rotation`, 60, async () => (await rootsOf('m1')) !== before)
+    }
+    t.is(await ok(m1, 'swarm', 'ca'), old)
+    await l.start(w1)
+    await until('the rotation is complete', 90, async () => (await ok(m1, 'swarm', 'ca')) !== old)
+    const root = await ok(m1, 'swarm', 'ca')
+    for (const name of ['m1', 'w1'])
+      await until(`${name} trusts only the new root`, 60, async () => (await rootsOf(name)) === root)
+  } finally {
+    await l.down()
+  }
+})

@@ -1,4 +1,5 @@
 import test from 'ava'
+import { dialGrpc } from '../../src/common/grpc/index.js'
 import { type Clock, nullLogger } from '../../src/common/index.js'
 import { RaftJoinClient } from '../../src/manager/raft-join.js'
 import { freePort } from '../support/free-port.js'
@@ -15,6 +16,7 @@ test('a manager that the leader cannot connect to gives up its join long before 
     nowMs += 5000
   }
   const client = new RaftJoinClient({
+    dial: dialGrpc,
     advertiseAddress: `127.0.0.1:${await freePort()}`,
     identity: () => identity,
     clock: { monotonic: () => nowMs, sleep } as unknown as Clock,

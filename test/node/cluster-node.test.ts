@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { ClusterSpec, Node, NodeState, NodeStatus, SessionInfo } from '#proto'
+import { ClusterSpec, Node, NodeRole, NodeState, NodeStatus, SessionInfo } from '#proto'
 import type { SwarmInitRequest } from '../../src/api/index.js'
 import { nullLogger, seededRng, systemClock, unavailable } from '../../src/common/index.js'
 import { createRoot, newSigningRequest, signLeaf } from '../../src/manager/ca/certificates.js'
@@ -525,4 +525,76 @@ test('--force-new-cluster keeps a separate data path address, and a wrong addres
   t.like((await new NodeStateStore(dir).load())!.state, place)
   await force('')
   t.like((await new NodeStateStore(dir).load())!.state, place)
+})
+
+/** A stored member, whose sessions say that it is a manager. It is not started yet. */
+async function promotedNode(
+  t: ExecutionContext,
+  role: NodeIdentity['role'],
+  createManager: (clock: FakeClock) => object,
+) {
+  const dir = mkdtempSync(join(tmpdir(), 'shoal-cluster-node-'))
+  t.teardown(() => rmSync(dir, { recursive: true, force: true }))
+  const clock = new FakeClock()
+  const root = await createRoot(clock.now())
+  const place = { listenAddress: '0.0.0.0:2377', advertiseAddress: '127.0.0.1:2377', dataPathAddress: '127.0.0.1' }
+  const remoteManagers = [{ nodeId: 'm1', address: '10.0.0.1:2377' }]
+  await new NodeStateStore(dir).save(
+    { ...place, remoteManagers, autolock: false },
+    await issued(root, clock.now(), role),
+  )
+  const nothing = async (): Promise<void> => {}
+  const node = new ClusterNode({ dir, scratchDir: dir, defaultAdvertiseAddr: '', tickMs: 100 }, {
+    ...{ clock, rng: seededRng(1), logger: nullLogger, disconnect: nothing },
+    networks: { clusterJoined: nothing, clusterLeft: nothing },
+    ca: { renew: () => issued(root, clock.now(), 'manager') },
+    createManager: () => createManager(clock),
+    createAgent: (_: unknown, { onSession }: AgentModules) => ({
+      ...{ connected: true, stop: nothing, leave: nothing, reconnect: nothing },
+      start: async () => onSession(SessionInfo.create({ node: Node.create({ role: NodeRole.MANAGER }) })),
+    }),
+  } as unknown as ClusterNodeModules)
+  t.teardown(() => node.stop())
+  return { node, clock }
+}
+
+for (const message of ['ENOSPC: no space left on device', 'EMFILE: too many open files'])
+  test(`a manager whose start fails after 4 s is started again: ${message}`, async (t) => {
+    let starts = 0
+    const { node, clock } = await promotedNode(t, 'manager', (clock) => ({
+      ...{ onRemoved() {}, onFailed() {}, stop: async () => {}, status: () => ({ members: [] }) },
+      isStarted: ++starts > 2,
+      async start() {
+        if (starts > 2) return
+        await clock.sleep(4000)
+        throw new Error(message)
+      },
+    }))
+    void node.start()
+    await until('the manager runs', async () => {
+      await clock.advance(1000)
+      return node.state().controlAvailable && node.state().localNodeState === 'active'
+    })
+    t.deepEqual([starts, node.state().error], [3, ''])
+  })
+
+test('leave cancels a promotion that waits for the other managers', async (t) => {
+  const manager = new WaitingManager()
+  const { node } = await promotedNode(t, 'worker', () => manager)
+  await node.start()
+  await manager.begun
+  await node.leave(false)
+  t.deepEqual([manager.stops, node.state().localNodeState], [1, 'inactive'])
+})
+
+test('once a promoted node has joined Raft, leave needs --force, and its refusal cancels nothing', async (t) => {
+  const manager = new WaitingManager()
+  Object.assign(manager, { isStarted: true, status: () => ({ members: [] }), unlockKeys: () => [] })
+  const { node } = await promotedNode(t, 'worker', () => manager)
+  await node.start()
+  await manager.begun
+  await t.throwsAsync(node.leave(false), { code: 'managerLeaves' })
+  t.is(manager.stops, 0)
+  await node.leave(true)
+  t.is(node.state().localNodeState, 'inactive')
 })

@@ -1,6 +1,6 @@
 import { CA, Empty, IssueNodeCertificateRequest, type IssueNodeCertificateResponse } from '#proto'
 import { FEATURES } from '../../common/features.js'
-import { callUnary, dialGrpc } from '../../common/grpc/index.js'
+import { callUnary, type DialGrpc, dialGrpc } from '../../common/grpc/index.js'
 import { type Clock, invalid, millisOf, ShoalError, unavailable } from '../../common/index.js'
 import type { CaClient, NodeIdentity } from '../contract.js'
 import { natNeedsWireGuard } from '../objects/index.js'
@@ -18,8 +18,14 @@ const READMIT_DEADLINE_MS = 5000
 const TIME_DEADLINE_MS = 3000
 
 /** Creates the client by which a node gets its certificates. */
-export function createCaClient(modules: { readonly clock: Clock }): CaClient {
-  const { clock } = modules
+export function createCaClient(modules: { readonly clock: Clock; readonly dial?: DialGrpc }): CaClient {
+  const { clock, dial = dialGrpc } = modules
+
+  const timeOf = (remote: string): Promise<ManagerTime | null> =>
+    requestRoot(dial, remote, TIME_DEADLINE_MS).then(
+      (answer) => answer.manager,
+      () => null, // the failed call before has reported the error
+    )
 
   const accept = (answer: IssueNodeCertificateResponse, key: string): NodeIdentity =>
     readIdentity({
@@ -50,7 +56,7 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
 
     join: async ({ remote, token, availability, previous, key: own, hasWireGuard, isBehindNat }) => {
       const { digest } = parseJoinToken(token)
-      const { root, manager } = await fetchRoot(remote)
+      const { root, manager } = await fetchRoot(dial, remote)
       const got = rootDigest(root)
       if (got !== digest)
         throw invalid('rootMismatch', `remote CA does not match fingerprint. Expected: ${digest} Got: ${got}`, {
@@ -58,7 +64,7 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
         })
       const { csr, key } = await newSigningRequest(own)
       // From here on the server has to show a manager's certificate of that root.
-      const client = dialGrpc({ address: remote, identity: null, ca: root })
+      const client = dial({ address: remote, identity: null, ca: root })
       try {
         const proof = previous && proofOf(csr, previous)
         const request = IssueNodeCertificateRequest.create({
@@ -81,23 +87,24 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
       }
     },
 
-    renew: async ({ remotes, identity }) => {
+    renew: async ({ remotes, identity, signal }) => {
       const { csr, key } = await newSigningRequest()
       let last: ShoalError | null = null
       let lastAddress = ''
       for (const address of remotes) {
-        const client = dialGrpc({ address, identity })
+        signal?.throwIfAborted()
+        const client = dial({ address, identity })
         try {
           const request = IssueNodeCertificateRequest.create({ csr })
           return accept(
-            await callUnary(client, CA.IssueNodeCertificate, request, { deadlineMs: CALL_DEADLINE_MS }),
+            await callUnary(client, CA.IssueNodeCertificate, request, { deadlineMs: CALL_DEADLINE_MS, signal }),
             key,
           )
         } catch (e) {
           last = ShoalError.from(e)
           lastAddress = address
           // The rejection is final: another manager would return the same.
-          if (last.kind === 'forbidden') throw last
+          if (last.kind === 'forbidden' || signal?.aborted) throw last
         } finally {
           client.close()
         }
@@ -106,7 +113,7 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
       throw unavailable('noManagers', 'failed to renew the certificate: no manager is known to this node', {})
     },
 
-    readmit: async ({ remotes, identity }) => {
+    readmit: async ({ remotes, identity, signal }) => {
       const { csr, key } = await newSigningRequest()
       const { certificate, signature } = proofOf(csr, identity)
       const { nodeId, ca } = identity
@@ -118,9 +125,13 @@ export function createCaClient(modules: { readonly clock: Clock }): CaClient {
       })
       let last: unknown = unavailable('noManagers', 'no manager is known to this node', {})
       for (const address of remotes) {
-        const client = dialGrpc({ address, identity: null, ca })
+        signal?.throwIfAborted()
+        const client = dial({ address, identity: null, ca })
         try {
-          const answer = await callUnary(client, CA.IssueNodeCertificate, request, { deadlineMs: READMIT_DEADLINE_MS })
+          const answer = await callUnary(client, CA.IssueNodeCertificate, request, {
+            deadlineMs: READMIT_DEADLINE_MS,
+            signal,
+          })
           return { identity: accept(answer, key), remote: address }
         } catch (e) {
           last = e
@@ -140,8 +151,8 @@ interface RootResponse {
 }
 
 /** The only call to a server that is not trusted yet. */
-async function requestRoot(address: string, deadlineMs: number): Promise<RootResponse> {
-  const client = dialGrpc({ address, identity: null })
+async function requestRoot(dial: DialGrpc, address: string, deadlineMs: number): Promise<RootResponse> {
+  const client = dial({ address, identity: null })
   try {
     const { cert, now } = await callUnary(client, CA.GetRootCertificate, Empty.create(), { deadlineMs })
     const root = Buffer.from(cert).toString()
@@ -151,16 +162,10 @@ async function requestRoot(address: string, deadlineMs: number): Promise<RootRes
   }
 }
 
-const timeOf = (remote: string): Promise<ManagerTime | null> =>
-  requestRoot(remote, TIME_DEADLINE_MS).then(
-    (answer) => answer.manager,
-    () => null, // the failed call before has reported the error
-  )
-
 /** The digest in the token decides afterwards whether this root is to be trusted. */
-async function fetchRoot(remote: string): Promise<RootResponse> {
+async function fetchRoot(dial: DialGrpc, remote: string): Promise<RootResponse> {
   try {
-    return await requestRoot(remote, CALL_DEADLINE_MS)
+    return await requestRoot(dial, remote, CALL_DEADLINE_MS)
   } catch (caught) {
     const e = ShoalError.from(caught)
     if (!isConnectionError(e)) throw e

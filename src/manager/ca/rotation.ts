@@ -1,7 +1,7 @@
-import { type Cluster, RootRotation } from '#proto'
+import { type Cluster, type Node, RootRotation } from '#proto'
 import { type Clock, invalid, isKind, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import type { Store } from '../store/index.js'
+import type { ReadView, Store } from '../store/index.js'
 import {
   checkRoot,
   createRoot,
@@ -15,8 +15,21 @@ import { type ExternalCaClient, issuersFor } from './external.js'
 import { newJoinToken, rootDigest } from './token.js'
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
-/** How often node certificates are checked, in ms. Verifying signatures is too slow to do on each commit. */
+/** How often node certificates are checked, in ms. */
 const POLL_INTERVAL_MS = 1_000
+
+/**
+ * The nodes that would be locked out if the old root were dropped now. A certificate that was issued may not have reached
+ * its node's disk, so the roots that a node reports decide. Nodes that never got a certificate are not waited for.
+ */
+export const nodesToRotate = (view: ReadView, { cert, crossSignedCert }: RootRotation): Node[] =>
+  view
+    .list('node')
+    .filter(({ certificate, description }) =>
+      description?.trustRoot.length
+        ? !text(description.trustRoot).includes(text(cert))
+        : certificate.length > 0 && !text(certificate).includes(text(crossSignedCert)),
+    )
 
 /**
  * On the leader: makes the new root that a cluster update asked for, and cross-signs it with the old one. When every
@@ -68,15 +81,13 @@ export class RootRotator {
     const rotation = view.cluster()?.rootCa?.rotation
     if (!rotation) return
     const root = text(rotation.cert)
-    for (const node of view.list('node')) {
-      if (this.#stopped) return
-      // Nodes that never got a certificate are not waited for.
-      if (node.certificate.length > 0 && !(await isIssuedBy(text(node.certificate), root))) return
-    }
+    // A new certificate for the same key locks nobody out.
+    if (nodesToRotate(view, rotation).length > 0 && !(await isIssuedBy(text(view.cluster()!.rootCa!.cert), root)))
+      return
     await this.store.update((tx) => {
       const cluster = tx.cluster()
       const ca = cluster?.rootCa
-      if (!cluster || !ca?.rotation || text(ca.rotation.cert) !== root) return
+      if (!cluster || !ca?.rotation || text(ca.rotation.cert) !== root || this.#stopped) return
       tx.update('cluster', {
         ...cluster,
         rootCa: {

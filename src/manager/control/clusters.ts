@@ -136,7 +136,7 @@ export class ClusterControl {
           ...root,
           workerToken: request.rotateWorkerToken ? token() : root.workerToken,
           managerToken: request.rotateManagerToken ? token() : root.managerToken,
-          rotation: rotation ?? root.rotation,
+          rotation: rotation ? { ...rotation, startedAt: tx.now } : root.rotation,
         },
         unlockKey: unlockKeyOf(cluster, spec, request.rotateUnlockKey),
       }

@@ -267,7 +267,7 @@ export class Dispatcher {
     const { index, clusterInfo } = this.#feed
     this.#sessions.get(peer.nodeId)?.end(unavailable('sessionReplaced', `node ${peer.nodeId} began another session`))
     const onEnd = (session: Session, error: ShoalError | null): void => this.#onEnd(session, error)
-    const session = new Session({ call, peer, register, rootEpoch: clusterInfo.rootEpoch, index, onEnd })
+    const session = new Session({ call, peer, register, roots: clusterInfo, index, onEnd })
     this.modules.logger.debug('session opened', { nodeId: peer.nodeId, sessionId: session.id })
     this.#feed.add(session, node, register.membersDigest)
     this.#report(session, register)

@@ -40,8 +40,7 @@ export interface SessionOptions {
   readonly peer: Peer
   /** The first message of the stream. */
   readonly register: Register
-  /** The current epoch of the root (see AgentClusterInfo). */
-  readonly rootEpoch: number
+  readonly roots: Session['roots']
   readonly index: SubscriptionIndex<Session>
   /** Called once, whoever ends the session. */
   readonly onEnd: (session: Session, error: ShoalError | null) => void
@@ -63,8 +62,10 @@ export class Session {
   #ended = false
   /** Checks for missed heartbeats since the last message. A count, so that a stall of this process is not included. */
   silentSweeps = 0
-  /** The epoch (see AgentClusterInfo) of the root for which this agent was last asked to renew its certificate. */
-  rootEpoch: number
+  /** Other roots make the agent renew its certificate, so sessions get them in batches. */
+  roots: Pick<AgentClusterInfo, 'trust' | 'rootEpoch'>
+  /** Whether the agent has registered with other roots than the cluster's. */
+  readonly hadOldRoots: boolean
   /** The agent opens streams when asked, and says which images it has. */
   readonly isReachable: boolean
   readonly acceptsMemberChanges: boolean
@@ -74,12 +75,14 @@ export class Session {
   readonly #subscriptions: Subscriptions
   readonly #onEnd: SessionOptions['onEnd']
 
-  constructor({ call, peer, register, rootEpoch, index, onEnd }: SessionOptions) {
+  constructor({ call, peer, register, roots, index, onEnd }: SessionOptions) {
     this.#call = call
     this.#onEnd = onEnd
     this.peer = peer
     this.nodeId = peer.nodeId
-    this.rootEpoch = rootEpoch
+    this.roots = roots
+    const reported = register.description?.trustRoot
+    this.hadOldRoots = !!reported?.length && Buffer.compare(reported, roots.trust) !== 0
     this.isReachable = register.isReachable
     this.acceptsMemberChanges = register.acceptsMemberChanges
     this.#acceptsParts = register.acceptsParts
@@ -129,7 +132,7 @@ export class Session {
 
   // ---------------------------------------------------------------- node, managers, certificate
 
-  /** `renew`: asks for a new certificate, whatever the agent has. */
+  /** `renew`: raises the epoch. Older agents renew only then, and ignore the first epoch that they get. */
   sendSessionInfo(node: Node, info: AgentClusterInfo, renew: boolean): void {
     if (renew) this.#renewals++
     this.send(
@@ -138,9 +141,9 @@ export class Session {
           sessionId: this.id,
           node,
           managers: [...info.managers],
-          rootCa: info.trust,
+          rootCa: this.roots.trust,
           beatPeriod: BEAT_MS * 1e6,
-          certificateEpoch: this.rootEpoch * 1000 + this.#renewals,
+          certificateEpoch: this.roots.rootEpoch * 1000 + this.#renewals,
         }),
       }),
     )

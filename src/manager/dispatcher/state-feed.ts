@@ -73,7 +73,7 @@ export class StateFeed {
     this.#flush()
     this.#sessions.set(session.nodeId, session)
     session.sendSessionInfo(node, this.#clusterInfo, false)
-    if (session.hasOldRole(node)) session.sendSessionInfo(node, this.#clusterInfo, true)
+    if (session.hasOldRole(node) || session.hadOldRoots) session.sendSessionInfo(node, this.#clusterInfo, true)
     this.#members.sendFull(view, session, membersDigest)
     session.sendFullState(view, this.#networks)
     this.#gateways.sendFull(view, session)
@@ -227,11 +227,10 @@ export class StateFeed {
   #clusterInfoChanged(): void {
     const before = this.#clusterInfo
     this.#clusterInfo = this.#readClusterInfo()
-    if (before.rootEpoch !== this.#clusterInfo.rootEpoch) this.#renewNextBatch()
+    if (Buffer.compare(before.trust, this.#clusterInfo.trust) !== 0) this.#renewNextBatch()
     const same =
-      Buffer.compare(before.trust, this.#clusterInfo.trust) === 0 &&
       before.managers.map((m) => m.nodeId + m.address).join() ===
-        this.#clusterInfo.managers.map((m) => m.nodeId + m.address).join()
+      this.#clusterInfo.managers.map((m) => m.nodeId + m.address).join()
     if (same) return
     const view = this.modules.store.view()
     for (const s of [...this.#sessions.values()]) {
@@ -249,7 +248,7 @@ export class StateFeed {
     const { clock, store } = this.modules
     let left = RENEW_BATCH
     for (const s of [...this.#sessions.values()]) {
-      if (s.rootEpoch === this.#clusterInfo.rootEpoch) continue
+      if (Buffer.compare(s.roots.trust, this.#clusterInfo.trust) === 0) continue
       if (left-- === 0) {
         this.#renewTimer = clock.after(RENEW_PAUSE_MS, () => {
           this.#renewTimer = null
@@ -257,9 +256,9 @@ export class StateFeed {
         })
         return
       }
-      s.rootEpoch = this.#clusterInfo.rootEpoch
+      s.roots = this.#clusterInfo
       const node = store.view().get('node', s.nodeId)
-      if (node) s.sendSessionInfo(node, this.#clusterInfo, false)
+      if (node) s.sendSessionInfo(node, this.#clusterInfo, true)
     }
   }
 

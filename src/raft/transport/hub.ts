@@ -43,6 +43,8 @@ import { fromWire, fromWireMeta } from './wire.js'
 export interface RaftHubOptions {
   /** The node's certificate as it is now. It is asked for again for each connection, and each second for open ones. */
   readonly identity: () => TlsIdentity
+  /** For the health check of a node that joins. */
+  readonly dial?: typeof dialGrpc
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
@@ -177,7 +179,7 @@ export function createRaftHub(options: RaftHubOptions): RaftHub {
     const at = leader()
     if (!at.status().leading) throw unavailable('notLeader', 'only the leader adds members')
     const address = withHost(request.address, caller.address)
-    const client = dialGrpc({ address, identity: options.identity() })
+    const client = (options.dial ?? dialGrpc)({ address, identity: options.identity() })
     try {
       await callUnary(client, Raft.Health, Empty.create(), { deadlineMs: JOIN_HEALTH_DEADLINE_MS })
     } catch (e) {
