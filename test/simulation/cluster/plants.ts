@@ -37,6 +37,16 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
     file: 'manager/term.js',
     replace: ['clock.after(STOP_TIMEOUT_MS,', 'clock.after(BUG ? 2 ** 30 : STOP_TIMEOUT_MS,'],
   },
+  rotation: {
+    bug: 'a node that was off during a CA rotation does not renew its certificate',
+    check: 'node-facts',
+    steps: ['rotate CA', 'power-off'],
+    file: 'node/runner.js',
+    replace: [
+      'node.desired = desiredOf(info)',
+      "$&; this.firstRoots ??= node.desired.roots; if (BUG && node.desired.roots === this.firstRoots) node.desired.roots = ''",
+    ],
+  },
   restore: {
     bug: 'a restore on another node goes on when the home is cut off',
     check: 'single-writer',

@@ -1,16 +1,14 @@
 import { createHash } from 'node:crypto'
 import { seededRng } from '../../../src/common/index.js'
-import { createRoot } from '../../../src/manager/ca/index.js'
 import { isCommandFailure } from '../../integration/operations/shared/actions.js'
 import type { Action, Scenario, Step, Violation, Workload } from './contract.js'
 import { runEventLoop } from './model/event-loop.js'
-import { START_MS } from './model/process.js'
 import { Simulation, type SimulationOptions } from './simulation.js'
 import { describeEvent } from './trace.js'
 import { ALWAYS, WORKLOADS } from './workloads/index.js'
 import { awaitRecovery } from './workloads/recovery.js'
 
-export type RunOptions = Partial<Omit<SimulationOptions, 'root'>>
+export type RunOptions = Partial<SimulationOptions>
 
 export interface Result {
   readonly violations: readonly Violation[]
@@ -24,7 +22,6 @@ export interface Result {
 /** A scenario that has not ended by then, in ms after its last step began, never will. */
 const HANG_MS = 2 * 3_600_000
 const TOPOLOGIES = ['m1 m2 m3 w1 w2', 'm1 m2 m3', 'm1 w1 w2']
-const root = await createRoot(START_MS - 86_400_000)
 
 /** Sets up the workloads of the steps, runs the steps, waits for the recovery, and judges the cluster. */
 export async function runScenario({ seed, steps }: Scenario, options: RunOptions = {}): Promise<Result> {
@@ -98,7 +95,7 @@ async function execute(
   script: (sim: Simulation) => Promise<void>,
 ): Promise<Omit<Result, 'succeeded'>> {
   const workloads = [...new Set(options.workloads?.flatMap(withNeeds))]
-  const sim = new Simulation({ seed: 1, ...options, workloads, root })
+  const sim = new Simulation({ seed: 1, ...options, workloads })
   const checks = workloads.flatMap((workload) => workload.checks ?? [])
   const digest = createHash('sha256')
   sim.onCommit(({ events }) => {
@@ -117,12 +114,12 @@ async function execute(
   }
   const onCrash = (error: unknown): void => sim.crash(error)
   sim.clock.after(0, () => void main().catch(onCrash))
-  const { time, clock, violations } = sim
+  const { time, clock, files, violations } = sim
   const rng = seededRng(~sim.options.seed)
   // Most errors are refusals, whose stack traces would take much of the time.
   const { stackTraceLimit } = Error
   if (!hasStacks) Error.stackTraceLimit = 0
-  await runEventLoop({ time, clock, rng, onCrash, isDone: () => isDone || violations.length > 0 })
+  await runEventLoop({ time, clock, files, rng, onCrash, isDone: () => isDone || violations.length > 0 })
   Error.stackTraceLimit = stackTraceLimit
   return { violations, digest: digest.digest('hex'), simulatedMs: time.now }
 }

@@ -1,18 +1,21 @@
-import { type ClusterSpec, NodeAvailability, NodeRole, NodeState, type Service } from '#proto'
+import { ClusterSpec, NodeAvailability, NodeRole, NodeState, type Service } from '#proto'
 import { Emitter, newObjectId, type Rng, ShoalError, seededRng, unavailable } from '../../../src/common/index.js'
 import type { Logger } from '../../../src/common/log.js'
-import { newNode } from '../../../src/manager/ca/index.js'
+import { freeIngressIndex, newNode, signer } from '../../../src/manager/ca/index.js'
 import type { Manager } from '../../../src/manager/index.js'
 import type { ActiveProblem } from '../../../src/manager/problems/contract.js'
 import { type Commit, createStore, type ReadView, type ReplicatedStore } from '../../../src/manager/store/index.js'
+import { NodeStateStore } from '../../../src/node/index.js'
 import { pick } from '../../integration/operations/generator.js'
 import { Observations } from '../../integration/operations/observations.js'
 import { VirtualTime } from '../virtual-time.js'
 import type { Violation, Workload } from './contract.js'
 import { AcmeServer } from './model/acme.js'
 import type { StoredBackup } from './model/backup-node.js'
+import { firstIdentity } from './model/certificates.js'
 import type { Directories } from './model/disk.js'
 import type { Behaviour, Container } from './model/executor.js'
+import type { Files } from './model/files.js'
 import { Grpc } from './model/grpc.js'
 import { Host } from './model/host.js'
 import { Network, OUTSIDE } from './model/network.js'
@@ -23,7 +26,6 @@ import { Transfers } from './model/transfers.js'
 
 export interface SimulationOptions {
   readonly seed: number
-  readonly root: { readonly cert: string; readonly key: string }
   readonly workloads: readonly Workload[]
   /** Names that begin with m are managers, and come first. By default m1, m2, m3, w1 and w2. */
   readonly hosts?: readonly string[]
@@ -53,6 +55,7 @@ export class Simulation {
   /** By reference. Other images have the default behaviour. */
   readonly images = new Map<string, Behaviour>()
   readonly directories: Directories = new Map()
+  readonly files: Files = new Map()
   readonly transfers = new Transfers(this)
   /** The backups on all targets, by the repository's URL, oldest first. */
   readonly repositories = new Map<string, StoredBackup[]>()
@@ -82,10 +85,16 @@ export class Simulation {
   async start(): Promise<void> {
     const [name, ...others] = this.options.hosts ?? ['m1', 'm2', 'm3', 'w1', 'w2']
     const first = this.#newHost(name!)
-    first.raftId = this.raft.add(first.nodeId, first.managerAddress).raftId
     this.hosts.push(first)
     first.start()
-    await this.until('the first manager runs', () => first.daemon!.manager !== null)
+    await first.command((node) =>
+      node.init({
+        ...first.addresses,
+        ...{ defaultAddressPool: [], subnetSize: 0, dataPathPort: 4789, forceNewCluster: false },
+        availability: NodeAvailability.ACTIVE,
+        spec: ClusterSpec.create({ volumeHomes: true, ...this.options.cluster }),
+      }),
+    )
     for (const other of others) await this.join(other)
     await this.until('all nodes are ready', () =>
       this.view()
@@ -94,22 +103,26 @@ export class Simulation {
     )
   }
 
-  /** Adds a host. Its node is stored as the cluster's CA would store it. */
+  /** Adds a host. Its node and its files are as after the first step of a join, which the daemon continues. */
   async join(name: string): Promise<Host> {
     const host = this.#newHost(name)
     const role = name.startsWith('m') ? NodeRole.MANAGER : NodeRole.WORKER
-    await this.retry(() =>
-      this.call(
+    const identity = await this.retry(async () => {
+      const ca = signer(this.view().cluster()!)
+      const issued = await firstIdentity(host, role === NodeRole.MANAGER ? 'manager' : 'worker', ca)
+      await this.call(
         () =>
           this.leaderStore().update((tx) => {
-            const index = 1 + Math.max(...tx.list('node').map((n) => n.ingressIndex))
+            if (signer(tx.cluster()!).trust !== ca.trust) throw unavailable('rootChanged', 'the root CA has changed')
             if (!tx.get('node', host.nodeId))
-              tx.create('node', newNode(host.nodeId, role, NodeAvailability.ACTIVE, '', index))
+              tx.create('node', newNode(host.nodeId, role, NodeAvailability.ACTIVE, issued.cert, freeIngressIndex(tx)))
           }),
         this.leader(),
-      ),
-    )
-    host.managers = this.raft.members.map((member) => member.address)
+      )
+      return issued
+    })
+    const remoteManagers = this.raft.members.map(({ nodeId, address }) => ({ nodeId, address }))
+    await new NodeStateStore(host.swarmDir).save({ ...host.addresses, remoteManagers, autolock: false }, identity)
     this.hosts.push(host)
     host.start()
     return host

@@ -1,17 +1,16 @@
-import {
-  type Alert,
-  ClusterSpec,
-  ImageAnswer,
-  NodeAvailability,
-  NodeRole,
-  type SessionInfo,
-  type Task,
-  TunnelEndpoint,
-} from '#proto'
+import { type Alert, ImageAnswer, type Task, TunnelEndpoint } from '#proto'
 import type { DialGrpc } from '../../../../src/common/grpc/index.js'
-import { intBetween, Mutex } from '../../../../src/common/index.js'
-import type { Logger } from '../../../../src/common/log.js'
-import { createManager, type Manager, type ManagerOptions, type NodeIdentity } from '../../../../src/manager/index.js'
+import { intBetween } from '../../../../src/common/index.js'
+import {
+  createCaClient,
+  createManager,
+  type Manager,
+  type ManagerModules,
+  type ManagerOptions,
+} from '../../../../src/manager/index.js'
+import { noDrivers } from '../../../../src/manager/secrets/index.js'
+import { ClusterNode } from '../../../../src/node/index.js'
+import type { NetworkService } from '../../../../src/overlay/index.js'
 import { checkDispatcher, dialDispatcher } from '../../../../src/worker/agent/stream.js'
 import {
   type Agent,
@@ -26,6 +25,7 @@ import {
   withVolumes,
 } from '../../../../src/worker/index.js'
 import { BackupNode } from './backup-node.js'
+import { FIRST_ROOT, firstIdentity } from './certificates.js'
 import { createExecutor } from './executor.js'
 import { memoryDisk, ROOT } from './files.js'
 import type { Host } from './host.js'
@@ -33,29 +33,38 @@ import { Process } from './process.js'
 import { Member } from './raft.js'
 import { sizesOf, snapshotsOf, snapshotTransportOf } from './snapshots.js'
 
-/** One run of shoald: the real agent and, on a manager, the real manager. It does the work of src/daemon and src/node. */
+const NETWORKS: Partial<NetworkService> = {
+  clusterJoined: async () => {},
+  clusterLeft: async () => {},
+  memberCount: () => 0,
+  hostRoutes: async () => [],
+  hostAddresses: async () => [],
+  hasWireGuard: async () => false,
+  probePeers: async () => [],
+  unservedPorts: () => [],
+  divertingInterface: async () => '',
+}
+
+/** One run of shoald: the real node, with its agent and manager. It does the work of src/daemon. */
 export class Daemon {
   readonly process: Process
-  readonly agent: Agent
+  readonly node: ClusterNode
+  readonly started: Promise<void>
   readonly failover: FailoverAgent
   readonly volumes: VolumeAgent
-  manager: Manager | null = null
+  agent: Agent | null = null
+  /** The last one that has started. */
+  #manager: Manager | null = null
   readonly #maintenance: MaintenanceAgent
-  readonly #logger: Logger
-  readonly #dir: string
   readonly #announcedAlerts = new Map<string, Alert>()
-  readonly #lifeCycle = new Mutex()
   readonly #dial: DialGrpc = (options) => this.host.sim.grpc.dial(this.process, this.host.address, options)
-  #onDemoted = (): void => {}
-  #isStopping = false
+  #stopping: Promise<void> | null = null
 
   constructor(readonly host: Host) {
     const { sim, nodeId } = host
     const clock = new Process(sim.time, host)
     const logger = sim.loggerOf(host)
     this.process = clock
-    this.#logger = logger
-    this.#dir = `${ROOT}/${host.name}`
     const mounts = (name: string): string[] =>
       host.running().flatMap((c) => (c.mounts.has(name) || c.groups.includes(name) ? c.task.id : []))
     const copies = {
@@ -83,10 +92,11 @@ export class Daemon {
       userOf: (taskId) => ({ name: taskId, taskId, isWriter: true }),
     })
     this.#maintenance = new MaintenanceAgent(
-      { dir: `${this.#dir}/maintenance`, version: host.version },
+      { dir: `${ROOT}/${host.name}/maintenance`, version: host.version },
       {
-        ...{ clock, logger, host, isLocked: () => false, isGateway: () => false },
-        isReady: () => this.agent.connected && (host.raftId === 0 || !!this.manager?.leaderAddress()),
+        ...{ clock, logger, host, isGateway: () => false },
+        isLocked: () => this.node.state().localNodeState === 'locked',
+        isReady: () => this.node.isCaughtUp(),
         swarmBackup: async () => this.manager?.backup() ?? [],
       },
     )
@@ -95,17 +105,39 @@ export class Daemon {
       withVolumes(withMaintenance(createExecutor(host, clock), this.#maintenance), this.volumes),
       this.failover,
     )
-    this.agent = createAgent(
-      { nodeId, dir: this.#dir, scratchDir: this.#dir },
+    this.node = new ClusterNode(
+      { dir: host.swarmDir, scratchDir: host.swarmDir, defaultAdvertiseAddr: '', tickMs: 100 },
       {
-        ...{ clock, logger, rng: sim.rng, records: this.#records() },
-        executor: { ...executor, describe: async () => ({ ...(await executor.describe()), ...host.description }) },
-        identity: () => this.#identity(),
-        managers: () => (host.raftId === 0 ? host.managers : [host.managerAddress, ...host.managers]),
-        dial: (address, identity) => dialDispatcher(address, identity, this.#dial),
-        check: (address, identity, signal) => checkDispatcher(address, identity, signal, this.#dial),
-        onSession: (info) => this.#onSession(info),
-        onRemoved: () => sim.log(`${host.name} was removed`),
+        ...{ clock, logger, rng: sim.rng, networks: NETWORKS as NetworkService, secretDriver: noDrivers },
+        publish() {},
+        disconnect: () => this.#maintenance.leave(),
+        images: {
+          has: async (image) => host.images.has(image),
+          fetch: () => Promise.reject(new Error('not simulated')),
+        },
+        executor: {
+          ...executor,
+          describe: async () => ({
+            ...(await executor.describe()),
+            trustRoot: Buffer.from(this.node.membership()?.ca ?? ''),
+            ...host.description,
+          }),
+        },
+        ca: {
+          ...createCaClient({ clock, dial: this.#dial }),
+          createRoot: async () => FIRST_ROOT,
+          issueFirst: () => firstIdentity(host, 'manager'),
+        },
+        createManager: (options, modules) => this.#createManager(options, modules),
+        createAgent: (options, modules) => {
+          this.agent = createAgent(options, {
+            ...modules,
+            records: this.#records(),
+            dial: (address, identity) => dialDispatcher(address, identity, this.#dial),
+            check: (address, identity, signal) => checkDispatcher(address, identity, signal, this.#dial),
+          })
+          return this.agent
+        },
         endpoints: {
           accept: (endpoint, connection) =>
             endpoint === TunnelEndpoint.ENDPOINT_BACKUPS ? backups.accept(connection) : connection.destroy(),
@@ -118,114 +150,63 @@ export class Daemon {
         },
       },
     )
-    void this.#lifeCycle.run(async () => {
-      await clock.sleep(intBetween(sim.rng, 100, 600))
+    this.started = clock.sleep(intBetween(sim.rng, 100, 600)).then(async () => {
       await this.failover.load()
       this.failover.start()
-      if (host.raftId !== 0) await this.#startManager()
       await this.#maintenance.start()
-      await this.agent.start()
+      await this.node.start()
     })
+  }
+
+  get manager(): Manager | null {
+    return this.#manager?.monitoring === this.node.monitoring() ? this.#manager : null
+  }
+
+  get isStopping(): boolean {
+    return this.#stopping !== null
   }
 
   /** Also resolves if the process is killed meanwhile. */
   stop({ isRestart = false } = {}): Promise<void> {
-    const stop = async (): Promise<void> => {
-      if (this.#isStopping) return
-      this.#isStopping = true
-      await this.process.sleep(0)
-      if (isRestart) await this.agent.announceRestart()
-      await this.#maintenance.stop()
-      await this.agent.stop()
-      await this.manager?.stop()
-    }
-    return new Promise((resolve) => {
+    this.#stopping ??= new Promise((resolve) => {
       this.process.exited.on(resolve)
-      void this.#lifeCycle.run(stop).then(resolve)
+      void this.started.then(async () => {
+        await this.process.sleep(0)
+        if (isRestart) await this.node.announceRestart()
+        await this.#maintenance.stop()
+        resolve(await this.node.stop())
+      })
     })
+    return this.#stopping
   }
 
-  /** Certificates are not simulated: a connection has the role that the node has. */
-  #identity(): NodeIdentity {
-    const { nodeId, raftId, sim } = this.host
-    const role = raftId === 0 ? 'worker' : 'manager'
-    return { nodeId, role, clusterId: sim.clusterId, key: '', cert: '', ca: '', validFromMs: 0, expiresAtMs: Infinity }
-  }
-
-  async #startManager(): Promise<void> {
-    const { host, process } = this
-    const { sim, managerAddress: address } = host
-    const manager = createManager(
-      {
-        ...{
-          dir: `${this.#dir}/swarm`,
-          listenAddress: address,
-          advertiseAddress: address,
-          unlockKey: null,
-          tickMs: 100,
-        },
-        identity: this.#identity(),
-        bootstrap: this.#bootstrap(),
-      },
-      {
-        ...{ clock: process, rng: sim.rng, logger: this.#logger, announcedAlerts: this.#announcedAlerts },
-        sealNodeKey: async () => {},
-        onDemoted: (listener) => {
-          this.#onDemoted = listener
-        },
-        io: {
-          dial: this.#dial,
-          disk: () => memoryDisk(host),
-          listen: async ({ register }) => sim.grpc.listen(process, address, register),
-          createRaftNode: (_, { stateMachine }) =>
-            new Member(sim.raft, host.raftId, process, host.raftDisk, stateMachine),
-          webhook: (request, signal) => sim.receiver.receive(this, request, signal),
-          acme: sim.ca.accessFrom(this),
-        },
-      },
-    )
-    manager.onRemoved(() => this.#followRole())
-    await manager.start()
-    this.manager = manager
-  }
-
-  #bootstrap(): ManagerOptions['bootstrap'] {
-    const { sim } = this.host
-    if (sim.view().cluster()) return { kind: 'restart' }
-    const spec = ClusterSpec.create({ volumeHomes: true, ...sim.options.cluster })
-    const init = { spec, defaultAddressPool: [], subnetSize: 0, dataPathPort: 0, availability: NodeAvailability.ACTIVE }
-    return { kind: 'create', init, root: sim.options.root }
-  }
-
-  #onSession({ managers, node }: SessionInfo): void {
-    if (managers.length > 0) this.host.managers = managers.map((m) => m.address)
-    if (node && (node.role === NodeRole.MANAGER) !== (this.host.raftId !== 0)) this.#followRole()
-  }
-
-  #followRole(): void {
+  #createManager(options: ManagerOptions, modules: ManagerModules): Manager {
     const { host, process } = this
     const { sim } = host
-    void this.#lifeCycle.run(async () => {
-      if (this.#isStopping) return
-      if (sim.raft.removed.includes(host.raftId)) {
-        const { manager } = this
-        this.manager = null
-        await manager?.stop()
-        this.#onDemoted()
-        host.raftId = 0
-        host.raftDisk.saved = null
-        this.agent.reconnect()
-      }
-      const node = sim.view().get('node', host.nodeId)
-      if (host.raftId !== 0 || node?.role !== NodeRole.MANAGER || node.spec?.desiredRole !== NodeRole.MANAGER) return
-      const { leader } = sim.raft
-      if (!leader || !sim.raft.hasQuorum(leader) || !sim.network.answers(process, leader.process))
-        return void process.after(1000, () => this.#followRole())
-      host.raftId = sim.raft.add(host.nodeId, host.managerAddress).raftId
-      leader.refresh()
-      await this.#startManager()
-      this.agent.reconnect()
+    // The node has removed the history with the last log, but `ManagerIo.disk` has its own files.
+    if (options.bootstrap.kind === 'join') host.files.clear()
+    const manager = createManager(options, {
+      ...modules,
+      announcedAlerts: this.#announcedAlerts,
+      io: {
+        dial: this.#dial,
+        disk: () => memoryDisk(host),
+        async listen(listener) {
+          if (host.portUsers > 0) throw new Error(`listen EADDRINUSE: address already in use ${host.managerAddress}`)
+          return sim.grpc.listen(process, host.managerAddress, listener)
+        },
+        createRaftNode: (member, { stateMachine }) =>
+          new Member(sim.raft, member, process, host.raftDisk, stateMachine),
+        webhook: (request, signal) => sim.receiver.receive(this, request, signal),
+        acme: sim.ca.accessFrom(this),
+      },
     })
+    const start = manager.start.bind(manager)
+    manager.start = async () => {
+      await start()
+      this.#manager = manager
+    }
+    return manager
   }
 
   #records(): TaskRecords {

@@ -5,11 +5,12 @@ import fs from 'node:fs/promises'
 import { syncBuiltinESMExports } from 'node:module'
 import type { Clock, Rng } from '../../../../src/common/index.js'
 import type { VirtualTime } from '../../virtual-time.js'
-import { memoryFiles, ROOT } from './files.js'
+import { type Files, memoryFiles, ROOT } from './files.js'
 
 interface Modules {
   readonly time: VirtualTime
   readonly clock: Clock
+  readonly files: Files
   readonly rng: Rng
   readonly isDone: () => boolean
   /** Gets what would have ended a daemon. */
@@ -24,7 +25,7 @@ const SUBTLE_METHODS = ['sign', 'verify', 'digest', 'importKey', 'exportKey', 'g
 let isRunning = false
 
 /** Runs one event after the other. Before the next one, all promises, streams and Web Crypto calls go as far as they can. */
-export async function runEventLoop({ time, clock, rng, isDone, onCrash }: Modules): Promise<void> {
+export async function runEventLoop({ time, clock, files, rng, isDone, onCrash }: Modules): Promise<void> {
   if (isRunning) throw new Error('a process can run only one simulation at a time: use test.serial')
   isRunning = true
   const undo: (() => void)[] = []
@@ -57,7 +58,7 @@ export async function runEventLoop({ time, clock, rng, isDone, onCrash }: Module
     clock.after(ms, () => abort.abort(new DOMException('timed out', 'TimeoutError')))
     return abort.signal
   })
-  for (const [name, simulated] of Object.entries(memoryFiles(clock)))
+  for (const [name, simulated] of Object.entries(memoryFiles(files, clock)))
     replace(
       fs,
       name,

@@ -5,14 +5,19 @@ import type { Host } from './host.js'
 /** The data roots of all hosts are below it. */
 export const ROOT = '/simulated'
 
-/** The functions of node:fs/promises that managers and agents use for their small files. Every write is durable. */
-export function memoryFiles(clock: Clock): Record<string, (path: string, ...rest: never[]) => Promise<unknown>> {
-  const files = new Map<string, { readonly data: Buffer; readonly mtimeMs: number }>()
+export type Files = Map<string, { readonly data: Buffer; readonly mtimeMs: number }>
+
+/** The functions of node:fs/promises that nodes, managers and agents use for their small files. Every write is durable. */
+export function memoryFiles(
+  files: Files,
+  clock: Clock,
+): Record<string, (path: string, ...rest: never[]) => Promise<unknown>> {
   const missing = Object.assign(new Error('ENOENT: no such file or directory'), { code: 'ENOENT' })
   const get = (path: string) => {
     if (!files.has(path)) throw missing
     return files.get(path)!
   }
+  const tree = (path: string): string[] => [...files.keys()].filter((name) => `${name}/`.startsWith(`${path}/`))
   const nothing = async (): Promise<void> => {}
   const stat = async (path: string) => ({ size: get(path).data.length, mtimeMs: get(path).mtimeMs })
   const writeFile = async (path: string, data: string) =>
@@ -22,10 +27,14 @@ export function memoryFiles(clock: Clock): Record<string, (path: string, ...rest
     writeFile,
     mkdir: nothing,
     readFile: async (path, encoding?: BufferEncoding) => (encoding ? get(path).data.toString() : get(path).data),
-    rm: async (path) => {
-      for (const name of files.keys()) if (name === path || name.startsWith(`${path}/`)) files.delete(name)
+    readdir: async (path) => [...new Set(tree(path).map((name) => name.slice(path.length + 1).split('/')[0]))],
+    statfs: async () => ({ bavail: 2 ** 23, bsize: 4096 }),
+    rm: async (path) => void tree(path).map((name) => files.delete(name)),
+    async rename(path, to: string) {
+      const names = files.has(path) ? [path] : tree(path)
+      if (names.length === 0) throw missing
+      for (const name of names) files.set(to + name.slice(path.length), get(name)).delete(name)
     },
-    rename: async (path, to: string) => void files.set(to, get(path)).delete(path),
     open: async (path) => ({
       writeFile: (data: string) => writeFile(path, data),
       stat: () => stat(path),

@@ -1,12 +1,12 @@
 // The parts of grpc-js that managers and agents use, over the simulated network. Messages are encoded and decoded.
 import { EventEmitter } from 'node:events'
 import * as grpc from '@grpc/grpc-js'
-import { type ClientOptions, IncrementalReply } from '../../../../src/common/grpc/index.js'
+import { type ClientOptions, IncrementalReply, type TlsIdentity } from '../../../../src/common/grpc/index.js'
 import type { Timer } from '../../../../src/common/index.js'
-import type { NodeIdentity } from '../../../../src/manager/contract.js'
-import type { Listener, ServiceRegistry } from '../../../../src/manager/io.js'
+import type { Listener, ManagerIo } from '../../../../src/manager/io.js'
 import { type Network, Pipe } from './network.js'
 import type { Process } from './process.js'
+import { Tls } from './tls.js'
 
 type Status = Partial<grpc.StatusObject>
 type Codec = [serialize: (message: unknown) => Buffer, deserialize: (bytes: Buffer) => unknown]
@@ -16,6 +16,7 @@ interface Server {
   readonly methods: Map<string, grpc.MethodDefinition<unknown, unknown> & { handler(...args: unknown[]): void }>
   /** Each function resets one call. */
   readonly calls: Set<() => void>
+  identity: TlsIdentity
   isListening: boolean
 }
 
@@ -26,13 +27,14 @@ const TIMED_OUT: Status = { code: grpc.status.DEADLINE_EXCEEDED, details: 'Deadl
 const RECONNECT_MS = 200
 
 export class Grpc {
+  readonly tls = new Tls()
   /** By address: the server that listens there, or the last one that did. */
   readonly #servers = new Map<string, Server>()
 
   constructor(private readonly network: Network) {}
 
-  listen(process: Process, address: string, register: (server: ServiceRegistry) => void): Listener {
-    const server: Server = { process, methods: new Map(), calls: new Set(), isListening: true }
+  listen(process: Process, address: string, { register, identity }: Parameters<ManagerIo['listen']>[0]): Listener {
+    const server: Server = { process, identity, methods: new Map(), calls: new Set(), isListening: true }
     register({
       addService(service, handlers) {
         for (const [name, method] of Object.entries(service))
@@ -45,18 +47,24 @@ export class Grpc {
       for (const reset of server.calls) reset()
     }
     process.exited.on(close)
-    return { setIdentity() {}, close: async () => close() }
+    return { setIdentity: (identity) => void Object.assign(server, { identity }), close: async () => close() }
   }
 
   /** @param source the client's IP address */
   dial(process: Process, source: string, options: ClientOptions): grpc.Client {
     let isClosed = false
+    let verified: Server | undefined
+    /** Certificates are checked once for each connection. */
+    const isAccepted = (server: Server): boolean => {
+      if (server !== verified && this.#handshake(process, options, server)) verified = server
+      return server === verified
+    }
     const channel = {
       getConnectivityState: () => {
         const server = this.#servers.get(options.address)
         return isClosed
           ? SHUTDOWN
-          : server?.isListening && this.network.answers(process, server.process)
+          : server?.isListening && this.network.answers(process, server.process) && isAccepted(server)
             ? READY
             : CONNECTING
       },
@@ -64,7 +72,7 @@ export class Grpc {
         process.after(RECONNECT_MS, () => done(Date.now() >= deadline)),
     }
     const call = (path: string, codec: Codec, metadata: grpc.Metadata, deadline?: number) =>
-      this.#call({ ...options, process, source, path, codec, metadata, deadline })
+      this.#call({ ...options, process, source, path, codec, metadata, deadline, isAccepted })
     return {
       getChannel: () => channel,
       close() {
@@ -87,6 +95,13 @@ export class Grpc {
     } as unknown as grpc.Client
   }
 
+  #handshake(client: Process, { identity, ca = identity?.ca }: ClientOptions, server: Server): boolean {
+    return (
+      (!ca || this.tls.accepts({ ca, nowMs: client.now() }, server.identity.cert)) &&
+      (!identity || this.tls.accepts({ ca: server.identity.ca, nowMs: server.process.now() }, identity.cert))
+    )
+  }
+
   #call(
     options: ClientOptions & {
       process: Process
@@ -95,12 +110,13 @@ export class Grpc {
       codec: Codec
       metadata: grpc.Metadata
       deadline: number | undefined
+      isAccepted: (server: Server) => boolean
     },
   ): Stream {
     const { network } = this
     const { process, codec, deadline, keepalive } = options
     const server = this.#servers.get(options.address)
-    const method = server?.isListening ? server.methods.get(options.path) : undefined
+    const method = server?.isListening && options.isAccepted(server) ? server.methods.get(options.path) : undefined
     const remote = server?.process ?? process
     const [up, down] = [new Pipe(network, process, remote), new Pipe(network, remote, process)]
     let isOver = false
@@ -141,7 +157,6 @@ export class Grpc {
       },
       () => up.send(() => served.finish(null)),
     )
-    const { nodeId, clusterId, role } = options.identity as NodeIdentity
     const served = Object.assign(
       new Stream(
         (message) => sendBytes(method!.responseSerialize(message)),
@@ -150,7 +165,9 @@ export class Grpc {
       {
         metadata: options.metadata,
         getPeer: () => `${options.source}:50000`,
-        getAuthContext: () => ({ sslPeerCertificate: { subject: { CN: nodeId, O: clusterId, OU: `swarm-${role}` } } }),
+        getAuthContext: () => ({
+          sslPeerCertificate: options.identity && this.tls.chainOf(options.identity.cert).peerCertificate,
+        }),
       },
     )
     served.on('error', reply)

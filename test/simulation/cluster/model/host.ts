@@ -1,10 +1,14 @@
 import type { NodeDescription, Task } from '#proto'
-import { intBetween } from '../../../../src/common/index.js'
+import { intBetween, parseWithChecksum, unavailable } from '../../../../src/common/index.js'
+import type { NodeAddresses } from '../../../../src/node/addresses.js'
+import type { ClusterNode } from '../../../../src/node/index.js'
+import type { NodeState } from '../../../../src/node/node-state-store.js'
 import type { JobStatus, MaintenanceHost, PackageJob } from '../../../../src/worker/maintenance/contract.js'
 import type { Simulation } from '../simulation.js'
 import { Daemon } from './daemon.js'
 import { SimulatedDisk } from './disk.js'
 import type { Container } from './executor.js'
+import { ROOT } from './files.js'
 import { Leases } from './leases.js'
 import type { RaftDisk } from './raft.js'
 
@@ -19,13 +23,11 @@ export class Host implements MaintenanceHost {
   /** 0 if it requires no reboot. */
   rebootRequiredSinceMs = 0
   boots = 0
-  /** 0 on a worker. */
-  raftId = 0
+  /** How many other programs listen on the manager's port. */
+  portUsers = 0
   /** Replaces fields of what the node reports. Set it with `describe`. */
   description: Partial<NodeDescription> = {}
-  /** The managers that it knows of. */
-  managers: readonly string[] = []
-  readonly raftDisk: RaftDisk = { saved: null, full: 0, stalled: 0 }
+  readonly raftDisk: RaftDisk = { raftId: 0, saved: null, full: 0, stalled: 0 }
   readonly disk: SimulatedDisk
   readonly leases: Leases = new Leases(this)
   /** By task id, like `records`. */
@@ -54,6 +56,57 @@ export class Host implements MaintenanceHost {
     return `${this.address}:2377`
   }
 
+  get addresses(): NodeAddresses {
+    return { listenAddress: this.managerAddress, advertiseAddress: this.managerAddress, dataPathAddress: this.address }
+  }
+
+  get swarmDir(): string {
+    return `${ROOT}/${this.name}/swarm`
+  }
+
+  /** 0 unless it has the log of a voter. */
+  get raftId(): number {
+    const { raftId } = this.raftDisk
+    return this.sim.files.has(`${this.swarmDir}/raft/keys.json`) && !this.sim.raft.isLearner(raftId) ? raftId : 0
+  }
+
+  /** The managers that it knows of. */
+  get managers(): readonly string[] {
+    const text = this.readFile('node.json')
+    return text ? parseWithChecksum<NodeState>(text).remoteManagers.map(({ address }) => address) : []
+  }
+
+  get isConnected(): boolean {
+    return this.daemon?.agent?.connected ?? false
+  }
+
+  /** @param path relative to `swarmDir` */
+  readFile(path: string): string | undefined {
+    return this.sim.files.get(`${this.swarmDir}/${path}`)?.data.toString()
+  }
+
+  /** A request to this host's daemon. @throws unavailable if that does not run, or exits meanwhile */
+  command<T>(request: (node: ClusterNode) => Promise<T>): Promise<T> {
+    const { daemon } = this
+    return new Promise((resolve, reject) => {
+      const lost = (): void => reject(unavailable('connectionLost', 'no connection to the daemon'))
+      if (!daemon) return lost()
+      const stop = daemon.process.exited.on(lost)
+      void daemon.started
+        .then(() => daemon.process.sleep(1))
+        .then(() => (daemon.isStopping ? lost() : request(daemon.node).then(resolve, reject)))
+        .finally(stop)
+    })
+  }
+
+  /** `shoal node update --manager` with the current managers, as soon as the daemon runs. */
+  updateManagers(): Promise<void> {
+    const { sim } = this
+    return sim.retry(() =>
+      this.command((node) => node.move({ ...this.addresses, managers: sim.raft.members.map((m) => m.address) })),
+    )
+  }
+
   running(): Container[] {
     return [...this.containers.values()].filter((container) => container.isRunning)
   }
@@ -61,7 +114,7 @@ export class Host implements MaintenanceHost {
   describe(fields: Partial<NodeDescription>): void {
     const { daemon } = this
     this.description = fields
-    daemon?.process.after(0, () => daemon.agent.updateDescription())
+    daemon?.process.after(0, () => daemon.agent?.updateDescription())
   }
 
   start(): void {

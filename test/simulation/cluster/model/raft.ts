@@ -1,11 +1,13 @@
 // What Raft guarantees, without its messages: one log, which a leader extends while it reaches a majority. The protocol
 // itself has its own simulation.
+import { randomBytes } from 'node:crypto'
 import { RaftMember, RaftMembership, StoreAction } from '#proto'
 import {
   type Clock,
   conflict,
   Emitter,
   intBetween,
+  notFound,
   type Rng,
   type Timer,
   unavailable,
@@ -16,9 +18,12 @@ import type {
   ProposalOptions,
   ProposalOutcome,
   RaftNode,
+  RaftNodeOptions,
   RaftNodeStatus,
   StateMachine,
 } from '../../../../src/raft/index.js'
+import { nodeDisk } from '../../../../src/raft/log/index.js'
+import { type DataKey, derivedKey, loadDataKey, saveDataKey } from '../../../../src/raft/log/keys.js'
 import { NO_LEADER_GRACE_MS, PROPOSAL_DEADLINE_MS } from '../../../../src/raft/options.js'
 import { pick } from '../../../integration/operations/generator.js'
 import type { Network } from './network.js'
@@ -35,6 +40,8 @@ interface Proposal {
 
 /** What outlives a member's process. */
 export interface RaftDisk {
+  /** Of the last log. A log exists as long as the file with its data key. */
+  raftId: number
   saved: { readonly index: number; readonly pieces: readonly Uint8Array[] } | null
   /** The number of faults that make the disk full, or keep writes from ending. */
   full: number
@@ -48,7 +55,9 @@ export class RaftGroup {
   readonly log: (readonly Proposal[])[] = []
   readonly running = new Set<Member>()
   readonly removed: number[] = []
+  /** The voters. */
   members: readonly RaftMember[] = []
+  learners: readonly RaftMember[] = []
   leader: Member | null = null
   term = 0
   #pending: Proposal[] = []
@@ -67,15 +76,29 @@ export class RaftGroup {
     modules.network.changed.on(() => this.changed())
   }
 
+  /** Adds the first voter, or a learner. */
   add(nodeId: string, address: string): RaftMember {
-    const member = RaftMember.create({ raftId: this.members.length + this.removed.length + 1, nodeId, address })
-    this.members = [...this.members, member]
-    this.changed()
+    const raftId = this.members.length + this.learners.length + this.removed.length + 1
+    const member = RaftMember.create({ raftId, nodeId, address })
+    if (raftId === 1) this.members = [member]
+    else this.learners = [...this.learners, member]
     return member
+  }
+
+  isLearner(raftId: number): boolean {
+    return this.learners.some((m) => m.raftId === raftId)
+  }
+
+  promote(raftId: number): void {
+    this.members = [...this.members, ...this.learners.filter((m) => m.raftId === raftId)]
+    this.learners = this.learners.filter((m) => m.raftId !== raftId)
+    this.#publish()
+    this.changed()
   }
 
   remove(raftId: number): void {
     this.members = this.members.filter((m) => m.raftId !== raftId)
+    this.learners = this.learners.filter((m) => m.raftId !== raftId)
     this.removed.push(raftId)
     this.#publish()
     this.changed()
@@ -89,7 +112,7 @@ export class RaftGroup {
   }
 
   hasQuorum(member: Member): boolean {
-    const peers = this.peersOf(member)
+    const peers = this.peersOf(member).filter((m) => !this.isLearner(m.raftId))
     return peers.includes(member) && 2 * peers.length > this.members.length
   }
 
@@ -157,6 +180,8 @@ export class RaftGroup {
 
 /** One manager's view of the group. */
 export class Member implements RaftNode {
+  readonly raftId: number
+  #key!: DataKey
   #applied = 0
   #status: RaftNodeStatus
   readonly #proposals = new Set<Proposal>()
@@ -166,16 +191,28 @@ export class Member implements RaftNode {
 
   constructor(
     private readonly group: RaftGroup,
-    readonly raftId: number,
+    private readonly options: RaftNodeOptions,
     readonly process: Process,
     readonly disk: RaftDisk,
     readonly machine: StateMachine,
   ) {
+    const { bootstrap, nodeId, advertiseAddress } = options
+    if (bootstrap) {
+      disk.raftId = (bootstrap.kind === 'join' ? bootstrap : group.add(nodeId, advertiseAddress)).raftId
+      disk.saved = null
+    }
+    const { raftId } = disk
+    this.raftId = raftId
     const members = group.members.map((m) => ({ ...m, reachable: m.raftId === raftId, learner: false }))
     this.#status = { raftId, leader: 0, leading: false, role: 'follower', term: 0, commit: 0, applied: 0, members }
   }
 
   async start(): Promise<void> {
+    const { dir, kek, bootstrap } = this.options
+    const key = bootstrap ? { epoch: 1, dek: randomBytes(32) } : await loadDataKey(nodeDisk(), `${dir}/keys.json`, kek)
+    if (!key) throw notFound('noRaftState', `no raft state in ${dir}`)
+    this.#key = key
+    if (bootstrap) await this.rotateKek(kek)
     const { saved } = this.disk
     async function* pieces(): AsyncIterable<Uint8Array> {
       yield* saved!.pieces
@@ -224,10 +261,11 @@ export class Member implements RaftNode {
     const leading = leader === this
     if (!leading || this.#status.term !== group.term) this.#stepDown()
     if (leader) this.applyUpTo(group.log.length)
+    if (leader && group.isLearner(raftId) && group.hasQuorum(leader)) group.promote(raftId)
     const before = this.#status
-    const members = (leader ? group.members : before.members).map((m) => ({
+    const members = (leader ? [...group.members, ...group.learners] : before.members).map((m) => ({
       ...m,
-      learner: false,
+      learner: group.isLearner(m.raftId),
       reachable: m.raftId === raftId || peers.some((peer) => peer.raftId === m.raftId),
     }))
     this.#status = {
@@ -283,6 +321,16 @@ export class Member implements RaftNode {
     throw unavailable('noLeader', 'the swarm does not have a leader')
   }
 
+  async addMember(nodeId: string, address: string): Promise<RaftMember> {
+    if ((await this.propose([])).result !== 'applied') throw unavailable('notLeader', 'the change was not committed')
+    const { group } = this
+    const voter = group.members.find((m) => m.nodeId === nodeId)
+    if (voter) await this.removeMember(voter.raftId)
+    const member = group.learners.find((m) => m.nodeId === nodeId) ?? group.add(nodeId, address)
+    this.refresh()
+    return member
+  }
+
   async removeMember(raftId: number): Promise<void> {
     if (raftId === this.raftId) {
       await this.transferLeadership()
@@ -295,7 +343,7 @@ export class Member implements RaftNode {
   }
 
   canRemove(raftId: number): boolean {
-    const others = this.#status.members.filter((m) => m.raftId !== raftId)
+    const others = this.#status.members.filter((m) => m.raftId !== raftId && !m.learner)
     return 2 * others.filter((m) => m.reachable).length > others.length
   }
 
@@ -319,8 +367,8 @@ export class Member implements RaftNode {
   longestDelayMs = () => 0
   leaderAddress = () => this.#status.members.find((m) => m.raftId === this.#status.leader)?.address ?? null
   membership = () => RaftMembership.create({ members: [...this.#status.members], removed: [...this.group.removed] })
-  addMember = async (nodeId: string, address: string) => this.group.add(nodeId, address)
   updateAddress = async () => {}
-  rotateKek = async () => {}
-  derivedKey = () => new Uint8Array(32)
+  rotateKek = (kek: Uint8Array | null) =>
+    saveDataKey(nodeDisk(), `${this.options.dir}/keys.json`, this.#key, kek, randomBytes)
+  derivedKey = (purpose: string) => derivedKey(this.#key.dek, purpose)
 }

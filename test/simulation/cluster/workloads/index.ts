@@ -3,6 +3,7 @@ import { access } from './access.js'
 import { alerts } from './alerts.js'
 import { application } from './application.js'
 import { backups } from './backups.js'
+import { certificates, nodeFacts } from './certificates.js'
 import { changingStack } from './changing-stack.js'
 import { failover } from './failover.js'
 import { faults } from './faults.js'
@@ -30,13 +31,23 @@ import { falseReports, volumes } from './volumes.js'
 import { writers } from './writers.js'
 
 /** These take part in every scenario. */
-export const ALWAYS: readonly Workload[] = [tasks, networks, recovery, alerts, application, timeline, leaderLoops]
+export const ALWAYS: readonly Workload[] = [
+  tasks,
+  networks,
+  nodeFacts,
+  recovery,
+  alerts,
+  application,
+  timeline,
+  leaderLoops,
+]
 
 /** The workloads with actions or faults. */
 export const WORKLOADS: readonly Workload[] = [
   access,
   autoscaling,
   backups,
+  certificates,
   changingStack,
   failover,
   falseReports,

@@ -90,7 +90,7 @@ function tellAbsentNodes(sim: Simulation, { events }: Commit): void {
   for (const host of sim.hosts) {
     const node = sim.view().get('node', host.nodeId)
     const isAbsent = node === null || isLostNode(node) || node.status?.unresponsive
-    if (isAbsent && !host.managers.some((address) => addresses.includes(address))) host.managers = addresses
+    if (isAbsent && !host.managers.some((address) => addresses.includes(address))) void host.updateManagers()
   }
 }
 

@@ -1,0 +1,40 @@
+// The checks of a TLS handshake, on real certificates.
+import { X509Certificate } from 'node:crypto'
+
+const split = (pem: string): string[] => pem.match(/-----BEGIN[^-]+-----[^-]+-----END[^-]+-----/g) ?? []
+
+export class Tls {
+  readonly #chains = new Map<string, Chain>()
+
+  chainOf(pem: string): Chain {
+    if (!this.#chains.has(pem)) this.#chains.set(pem, new Chain(split(pem).map((one) => new X509Certificate(one))))
+    return this.#chains.get(pem)!
+  }
+
+  accepts(verifier: { readonly ca: string; readonly nowMs: number }, cert: string): boolean {
+    const chain = this.chainOf(cert)
+    return chain.isValidAt(verifier.nowMs) && chain.leadsTo(this.chainOf(verifier.ca))
+  }
+}
+
+class Chain {
+  /** As Node.js shows it to a server. */
+  readonly peerCertificate: ReturnType<X509Certificate['toLegacyObject']>
+  readonly #verified = new Map<Chain, boolean>()
+
+  constructor(readonly certificates: readonly X509Certificate[]) {
+    this.peerCertificate = certificates[0]!.toLegacyObject()
+  }
+
+  isValidAt(nowMs: number): boolean {
+    return Date.parse(this.peerCertificate.valid_from) <= nowMs && nowMs < Date.parse(this.peerCertificate.valid_to)
+  }
+
+  leadsTo(roots: Chain): boolean {
+    const isTrusted = ([first, ...rest]: readonly X509Certificate[]): boolean =>
+      roots.certificates.some((root) => first!.verify(root.publicKey)) ||
+      (rest.length > 0 && first!.verify(rest[0]!.publicKey) && isTrusted(rest))
+    if (!this.#verified.has(roots)) this.#verified.set(roots, isTrusted(this.certificates))
+    return this.#verified.get(roots)!
+  }
+}
