@@ -345,6 +345,7 @@ testOn('m1 m2 m3 w1', 'an upgrade from which a manager has not returned is rolle
   t.is(await c.run(ROLLBACK, { hasElections: true }), COMPLETED)
   c.failures.clear()
   await c.reconnect('m3')
+  await c.until(() => !c.node('m3').description!.maintenance!.isBusy)
   t.deepEqual(c.versions(), ['0.2.0', '0.2.0', '0.2.1', '0.2.0'])
   t.is(await c.run(ROLLBACK), COMPLETED)
   t.deepEqual(c.versions(), Array(4).fill('0.2.0'))
