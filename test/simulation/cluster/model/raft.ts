@@ -182,6 +182,7 @@ export class RaftGroup {
 export class Member implements RaftNode {
   readonly raftId: number
   #key!: DataKey
+  readonly #derivedKeys: Record<string, Uint8Array> = {}
   #applied = 0
   #status: RaftNodeStatus
   readonly #proposals = new Set<Proposal>()
@@ -370,5 +371,9 @@ export class Member implements RaftNode {
   updateAddress = async () => {}
   rotateKek = (kek: Uint8Array | null) =>
     saveDataKey(nodeDisk(), `${this.options.dir}/keys.json`, this.#key, kek, randomBytes)
-  derivedKey = (purpose: string) => derivedKey(this.#key.dek, purpose)
+
+  derivedKey(purpose: string): Uint8Array {
+    this.#derivedKeys[purpose] ??= derivedKey(this.#key.dek, purpose)
+    return this.#derivedKeys[purpose]
+  }
 }
