@@ -20,6 +20,7 @@ import {
   IncidentWriter,
   nodeName,
   publishedPortProblems,
+  rotationProblems,
   StatusMonitor,
 } from './problems/index.js'
 import { RaftMetrics } from './raft-metrics.js'
@@ -73,6 +74,7 @@ export class MonitoringComponents implements Monitoring {
     this.commits = new CommitMonitor({ proposer: this.raftMetrics, raft, clock })
     const rules = [
       addressProblems,
+      rotationProblems,
       dataPathProblems,
       publishedPortProblems,
       containerProblems,
