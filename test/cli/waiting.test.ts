@@ -102,7 +102,10 @@ class Cluster {
     const nodes = ['w1', 'w2'].map((ID) => ({
       ID,
       Spec: { Availability: 'drain' },
-      Description: { Hostname: ID, TLSInfo: { CertIssuerPublicKey: this.down.has(ID) ? 'old' : 'new' } },
+      Description: {
+        Hostname: ID,
+        TLSInfo: { CertIssuerPublicKey: 'old', TrustRoot: this.down.has(ID) ? 'old' : 'old new' },
+      },
       Status: { State: this.down.has(ID) ? 'down' : 'ready' },
     }))
     const answers: Record<string, unknown> = {
@@ -113,7 +116,7 @@ class Cluster {
       '/services/web': this.services[0],
       '/nodes': nodes,
       '/nodes/w1': nodes[0],
-      '/swarm': { RootRotationInProgress: true, TLSInfo: { CertIssuerPublicKey: 'old' } },
+      '/swarm': { RootRotationInProgress: true, TLSInfo: { CertIssuerPublicKey: 'old', TrustRoot: 'old' } },
     }
     return structuredClone(answers[path]) as T
   }

@@ -120,9 +120,12 @@ export async function waitForRotation(poller: Poller, quiet: boolean): Promise<s
   for (let shown = ''; ; await clock.sleep(POLL_MS)) {
     const { TLSInfo, RootRotationInProgress } = await poller.get<SwarmJson>('/swarm')
     const nodes = await poller.get<NodeTlsJson[]>('/nodes')
-    // The swarm shows the old root until the rotation is complete.
+    // The swarm shows the old root until the rotation is complete. A node that has renewed has both roots.
     const remaining = RootRotationInProgress
-      ? nodes.filter((n) => n.Description.TLSInfo?.CertIssuerPublicKey === TLSInfo.CertIssuerPublicKey)
+      ? nodes.filter(
+          ({ Description: { TLSInfo: own } }) =>
+            own?.CertIssuerPublicKey === TLSInfo.CertIssuerPublicKey && own?.TrustRoot === TLSInfo.TrustRoot,
+        )
       : []
     const trusting = nodes.filter(
       (n) => !RootRotationInProgress && n.Description.TLSInfo?.TrustRoot === TLSInfo.TrustRoot,
