@@ -20,7 +20,7 @@ export interface RoleManagerModules {
   readonly logger: Logger
   /** Whether the node has a session with any manager. */
   readonly isConnected: (nodeId: string) => boolean
-  /** Whether this manager has data outside the store that the others lack. */
+  /** Whether this manager's data outside the store differs from the others'. */
   readonly hasUnreplicatedData: () => boolean
 }
 
@@ -39,9 +39,16 @@ export class RoleManager {
   #stopped = false
   /** By node id: since when its demotion has been waiting, in ms of the monotonic clock. */
   readonly #waitingSinceMs = new Map<string, number>()
+  /** The demotions that an earlier leader has accepted. It may be the demoted one, with data that this leader lacks. */
+  readonly #inherited: ReadonlySet<string>
 
   constructor(private readonly modules: RoleManagerModules) {
     const { store, raft, clock } = modules
+    const demoted = store
+      .view()
+      .list('node')
+      .filter((n) => n.managerStatus && n.spec?.desiredRole === NodeRole.WORKER)
+    this.#inherited = new Set(demoted.map(({ id }) => id))
     this.#stops = [
       store.onCommit((c) => {
         if (c.reset || c.events.some((e) => e.kind === 'node' && !isSettledWorker(e.object))) this.#wake()
@@ -117,6 +124,7 @@ export class RoleManager {
     this.#waitingSinceMs.set(nodeId, sinceMs)
     if (clock.monotonic() - sinceMs >= DELAY_MAX_MS) return false
     if (raftId === raft.status().raftId) return hasUnreplicatedData()
+    if (this.#inherited.has(nodeId) && hasUnreplicatedData()) return true
     // Those that remain managers connect to themselves.
     const needsManager = (node: Node): boolean => node.id === nodeId || node.managerStatus === null
     const isAway = (node: Node): boolean => !isLostNode(node) && (!isConnected(node.id) || !!node.status?.unresponsive)

@@ -145,3 +145,19 @@ test.serial('a leader that is elected again before it has stopped its components
     await t.notThrowsAsync(createService(sim, 'web'))
   }),
 )
+
+test.serial('a demoted manager that has lost the leadership stays until the next leader has its timeline', (t) =>
+  simulate({ hosts: ['m1', 'w1', 'w2'] }, async (sim) => {
+    const [m1, w1, w2] = [sim.host('m1')!, sim.host('w1')!, sim.host('w2')!]
+    await w1.powerOff(40_000)
+    await sim.clock.sleep(200_000)
+    await updateNode(sim, w2, { desiredRole: NodeRole.MANAGER })
+    await sim.until('it is a manager', () => w2.daemon!.manager)
+    await updateNode(sim, m1, { desiredRole: NodeRole.WORKER })
+    await sim.raft.leader!.transferLeadership()
+    await sim.clock.sleep(40_000)
+    const { entries } = await sim.call(({ features }) => features.timeline.list({ kinds: ['problem'], limit: 100 }))
+    t.is(entries.filter((e) => e.problem!.kind === 'node_down').length, 2)
+    t.is(sim.raft.members.length, 1)
+  }),
+)

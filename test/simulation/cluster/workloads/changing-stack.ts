@@ -9,7 +9,7 @@ import type { Action, StepContext, Workload } from '../contract.js'
 import type { Simulation } from '../simulation.js'
 import { isBadImage, release } from './releases.js'
 
-const STACK = 'wiki'
+const STACK = 'forum'
 const SERVICES_MAX = 4
 
 /** The port is published, so a renamed service has to take it from the old one. */
@@ -55,7 +55,7 @@ const textOf = (entries: readonly Entry[]): string =>
     .join(', ')
 
 function newEntry(sim: Simulation, image: string): Entry {
-  const number = sim.next('wiki service')
+  const number = sim.next('forum service')
   return { name: `${STACK}_s${number}`, image, port: 21_000 + number }
 }
 
@@ -65,7 +65,7 @@ async function deploy(
   prune: boolean,
   options: Partial<DeploymentOptions>,
 ): Promise<void> {
-  const id = `wiki${sim.next('wiki deployment')}`.padEnd(25, 'x')
+  const id = `forum${sim.next('forum deployment')}`.padEnd(25, 'x')
   sim.state(Deploys).requests.set(id, { file, prune })
   sim.log(`${id}: ${textOf(file)}; ${JSON.stringify({ prune, ...options })}`)
   const { state, error } = await deployStack(sim, STACK, file.map(specOf), {

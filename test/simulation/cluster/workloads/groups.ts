@@ -284,7 +284,7 @@ export const groups: Workload = {
     if (subject.type === 'volume' && kind !== 'volume_unavailable' && isWaiting(sim, subject.name)) return true
     return (
       ['volume_failed_over', 'crash_loop'].includes(kind) ||
-      (kind === 'failover_unarmed' && sim.raft.members.length < 3)
+      (['failover_unarmed', 'protection_lost'].includes(kind) && sim.raft.members.length < 3)
     )
   },
 }

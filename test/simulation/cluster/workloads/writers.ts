@@ -9,7 +9,7 @@ import type { Workload } from '../contract.js'
 import type { Simulation } from '../simulation.js'
 import { eventCheck } from './tasks.js'
 
-const NAMES = ['wiki_db', 'wiki_postgres']
+const NAMES = ['notes_db', 'notes_postgres']
 const UPLOADER = 'uploader'
 const START_FIRST = { update: UpdateConfig.create({ parallelism: 1, order: UpdateOrder.START_FIRST }) }
 
@@ -20,7 +20,7 @@ const mounting = (volume: string, writers: string) => ({
 })
 
 const deploy = (sim: Simulation, name: string, prune: boolean): Promise<unknown> =>
-  deployStack(sim, 'wiki', [serviceSpec(name, mounting('pages', 'one'))], { prune })
+  deployStack(sim, 'notes', [serviceSpec(name, mounting('pages', 'one'))], { prune })
 
 const forced = (spec: ServiceSpec): ServiceSpec => ({
   ...spec,
