@@ -18,7 +18,7 @@ import {
 } from './kernel.js'
 import { hostDir, type LabHost, type LabPlan } from './plan.js'
 
-/** The boot id of a host with its own disk. A new one tells the daemon that unflushed layers may be lost. */
+/** A new boot id tells managers that the host was off and, if it has its own disk, its daemon that layers may be lost. */
 export const bootIdFile = (host: LabHost): string => join(host.execRoot, 'boot-id')
 
 /** Kills all processes of a host, and removes its mounts. */
@@ -56,5 +56,5 @@ export async function powerOn(plan: LabPlan, host: LabHost, engine: string, cloc
   await removeCgroup(host.cgroup, clock) // with the limits that it had
   await mountStorage(plan, host, engine, clock)
   await mountRun(host.execRoot)
-  if (plan.diskBytes) await writeFile(bootIdFile(host), randomUUID())
+  await writeFile(bootIdFile(host), randomUUID())
 }

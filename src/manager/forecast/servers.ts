@@ -1,5 +1,6 @@
 // Registries and S3 servers that run on the cluster's own hosts.
 import { type Node, PortProtocol } from '#proto'
+import { serviceIdOf } from '../gateway/routing-table.js'
 import { hostnameOf, isReady } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 
@@ -17,7 +18,7 @@ export function nodesOfServer(view: ReadView, url: string): string[][] {
   const serviceIds =
     named.length > 0 || /^(localhost|127\.[\d.]+|::1)$/.test(name)
       ? view.servicesPublishing(PortProtocol.TCP, Number(port) || (protocol === 'http:' ? 80 : 443)).map(({ id }) => id)
-      : (view.get('domain', name)?.routes.map((route) => route.serviceId) ?? [])
+      : (view.get('domain', name)?.routes.map(serviceIdOf) ?? [])
   const ofServices = serviceIds.map((id) =>
     view
       .tasksOfService(id)

@@ -213,7 +213,7 @@ function decideWhoActs(present: ReadonlyMap<string, Present>, view: ReadView, no
     if (isInMaintenance && problem.kind === 'tasks_missing') return false
     if (problem.needsOperator !== undefined) return problem.needsOperator
     if (member.severity !== 'critical' || isPast || isHostFailure(incidentKey)) return false
-    return !isOutage || (problem.kind === 'crash_loop' && incidentKey === member.key)
+    return !isOutage || (['crash_loop', 'domain_failing'].includes(problem.kind) && incidentKey === member.key)
   }
   const waiting = new Set([...present.values()].filter(needsOperator).map(({ incidentKey }) => incidentKey))
   for (const entry of present.values()) {

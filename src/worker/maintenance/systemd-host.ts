@@ -32,7 +32,9 @@ export class SystemdHost implements MaintenanceHost {
     const rebootUnsupported = await this.#whyNotService()
     const isPackage = resolve(this.options.top) === PACKAGE_TOP && existsSync('/var/lib/dpkg/info/shoal.list')
     const upgradeUnsupported = rebootUnsupported || (isPackage ? '' : 'Shoal was not installed by apt')
-    return { bootId: bootId(), rebootUnsupported, upgradeUnsupported }
+    // The hosts of a lab share a kernel, so each gets its boot id in a file.
+    const labBootId = await readIfPresent(join(this.options.execRoot, 'boot-id'))
+    return { bootId: labBootId ?? bootId(), rebootUnsupported, upgradeUnsupported }
   }
 
   /** Any other daemon, such as a lab's, does not own the machine, and would not start again after a reboot. */

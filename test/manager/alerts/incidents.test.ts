@@ -367,3 +367,10 @@ test('a problem is not resolved while the node that has reported it is down', as
   await wait(MINUTE)
   t.regex(a.received.json!.join(), /resolved disk_nearly_full/)
 })
+
+test('a domain that fails without another cause needs an operator', async (t) => {
+  const { a, wait } = await start(t)
+  a.problems = [{ kind: 'domain_failing', subject: { type: 'domain', name: 'a.test' }, cause: 'fails', remedy: 'look' }]
+  await wait(MINUTE)
+  t.regex(a.texts.phone!.join(), /action needed/)
+})
