@@ -40,6 +40,7 @@ export interface Failure extends Pick<Sample, 'hasConnectErrors' | 'hasResponseE
 const errorsOf = (samples: readonly Sample[]): number => samples.reduce((sum, s) => sum + s.errors, 0)
 const totalOf = (samples: readonly Sample[]): number => samples.reduce((sum, s) => sum + s.errors + s.others, 0)
 const shareOf = (samples: readonly Sample[]): number => errorsOf(samples) / Math.max(1, totalOf(samples))
+const isByStatus = (errors: Sample | Failure): boolean => !errors.hasConnectErrors && !errors.hasResponseErrors
 const lasts = (samples: readonly Sample[]): boolean =>
   (samples.at(-1)?.timeMs ?? 0) - (samples[0]?.timeMs ?? 0) >= ERROR_SPAN_MIN_MS
 
@@ -49,26 +50,36 @@ export class ErrorWindow {
   failure: Failure | null = null
   /** Those with responses, the oldest first. */
   #samples: Sample[] = []
+  /** The last response of a failure by a status 5xx that was forgotten, and that no response has disproved yet. */
+  #unconfirmedSinceMs: number | null = null
 
   /** To be called with each poll. */
   add(sample: Sample): void {
     const { timeMs } = sample
-    if (timeMs - (this.#samples.at(-1)?.timeMs ?? timeMs) >= EXPIRY_MS) this.clear()
+    if (timeMs - (this.#samples.at(-1)?.timeMs ?? timeMs) >= EXPIRY_MS) this.#clear()
     if (totalOf([sample]) > 0) this.#samples.push(sample)
     this.#samples = this.#latest(timeMs - WINDOW_MS)
-    if (this.failure && this.#hasRecovered(timeMs)) this.clear()
+    if (this.failure && this.#hasRecovered(timeMs)) this.#clear()
     else if (shareOf([sample]) >= FAILING_SHARE) this.failure ??= this.#findFailure()
+    if (totalOf([sample]) === 0 || this.#unconfirmedSinceMs === null) return
+    // The replacement fails like its predecessor, which must not read as a recovery.
+    if (timeMs - this.#unconfirmedSinceMs < EXPIRY_MS && shareOf([sample]) >= FAILING_SHARE && isByStatus(sample))
+      this.failure ??= failureOf([sample])
+    this.#unconfirmedSinceMs = null
   }
 
   /** Forgets the errors that only other tasks have caused. */
   retainTasks(taskIds: ReadonlySet<string>): void {
     const kept = this.#samples.filter((s) => s.errors === 0 || s.taskIds.some((id) => taskIds.has(id)))
     if (kept.length === this.#samples.length) return
+    const lastMs = this.#samples.at(-1)!.timeMs
     this.#samples = kept
-    if (!this.#findFailure()) this.failure = null
+    if (!this.failure || this.#findFailure()) return
+    if (isByStatus(this.failure)) this.#unconfirmedSinceMs = lastMs
+    this.failure = null
   }
 
-  clear(): void {
+  #clear(): void {
     this.#samples = []
     this.failure = null
   }

@@ -120,7 +120,7 @@ function nextState(
   const hasRecovered =
     (before.readyServers === 0 && stats.readyServers > 0 && !hasConnectErrors) ||
     (previous && previous.condition !== 'serving' && condition === 'serving' && stats.readyServers > 0)
-  if (hasRecovered) window.clear()
+  if (hasRecovered) window.retainTasks(new Set())
   else
     window.add({
       timeMs: clock.monotonic(),

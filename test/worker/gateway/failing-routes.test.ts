@@ -188,3 +188,16 @@ test('errors end without a visitor when their task is reachable again, or the ch
     t.is(route.reports.at(-1), '')
   }
 })
+
+test('a replacement that answers with the same errors fails with its first ones', async (t) => {
+  for (const readyMeanwhile of [0, 1]) {
+    const route = new Route()
+    await route.serve(30, '5xx')
+    route.readyServers = readyMeanwhile
+    await route.serve(5, '5xx')
+    route.readyServers = 1
+    route.servers[0]!.taskId = 'b'
+    await route.serve(10, '5xx')
+    t.deepEqual(route.reports, ['5xx', '', '5xx'])
+  }
+})
