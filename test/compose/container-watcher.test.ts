@@ -77,3 +77,12 @@ test('a start waits for the late exit event of the run before it', async (t) => 
   daemon.deliver()
   t.is(await run, 'none')
 })
+
+test('a container that has failed while others were waited for fails the wait', async (t) => {
+  const daemon = new ContainerModel()
+  const watcher = new ContainerWatcher(daemon.api, 'p', new FakeClock())
+  for (const step of ['a start', 'b start', 'c start', 'b exited 0', 'c exited 3']) daemon.act(step)
+  await t.notThrowsAsync(watcher.requireNoFailure(['a', 'b']))
+  await t.throwsAsync(watcher.requireNoFailure(['a', 'c']), { message: /exited \(3\)$/ })
+  watcher.close()
+})

@@ -203,3 +203,8 @@ test('a wait has one result, whenever it begins', (t) => {
       t.deepEqual(results(`${OPEN}, ${start('a1')}, ${script}`, judge), [expected], script)
   }
 })
+
+test('the replica whose failure has aborted gives the status, although another has succeeded before', (t) => {
+  const script = `a2 start, ${RUNNING}, started, a1 exited 0, a2 exited 3, stopped`
+  t.deepEqual(up(script, { ...ON_FAILURE, exitCodeFrom: 'a' }), [3])
+})

@@ -75,6 +75,10 @@ export async function upAttached(
     }
     const decision = decide(states.table, policy, phase, interrupts)
     if (decision === 'stop') {
+      for (const row of interrupts === 0 ? ownRows(states.table, policy) : []) {
+        const exit = policy?.shown.has(serviceOf(row)) ? undefined : row.exits.at(-1)
+        if (exit) context.cli.err(`${exitText(short(row.name), exit.code)}\n`)
+      }
       if (interrupts === 0) context.cli.err('Aborting on container exit...\n')
       phase = 'stopping'
       progress.resume()

@@ -78,7 +78,7 @@ export function decide(table: RunTable, policy: UpPolicy | null, phase: Phase, i
   }
   if (!rows.every(isCurrent)) return 'continue'
   if (interrupts > 0) return { status: 130 }
-  const exit = exitCodeFrom ? exits.find((e) => serviceOf(e.row) === exitCodeFrom) : cause
+  const exit = exitCodeFrom ? [cause, ...exits].find((e) => e && serviceOf(e.row) === exitCodeFrom) : cause
   if (exit?.code === null) return { status: 1, message: exitText(exit.row.name, null) }
   if (exit || !exitCodeFrom) return { status: exit?.code ?? 0 }
   const isRunning = rows.some((row) => serviceOf(row) === exitCodeFrom && row.run === 'running')

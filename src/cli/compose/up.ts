@@ -97,6 +97,7 @@ async function up(context: Context, services: readonly string[], f: UpFlags): Pr
         progress.report(`Container ${name}`, 'Healthy')
       }),
     )
+    await states.requireNoFailure([...ids.values()])
   } finally {
     states.close()
     progress.close()

@@ -115,6 +115,14 @@ export class ContainerWatcher {
     this.#events?.then((s) => s.destroy()).catch(() => {}) // the caller that subscribed has the error
   }
 
+  /** For the end of a wait for several containers. @throws Exit if one has failed since it was ready, and stays stopped */
+  async requireNoFailure(ids: readonly string[]): Promise<void> {
+    await this.refresh(ids)
+    for (const row of ids.flatMap((id) => this.#table.rows.get(id) ?? []))
+      if (row.state?.Status === 'exited' && row.state.ExitCode !== 0)
+        throw new Exit(1, `container ${row.name} exited (${row.state.ExitCode})`)
+  }
+
   /**
    * Waits until a container meets a condition. `condition` can be a function that gets the name of its service.
    *
