@@ -165,5 +165,8 @@ test('the command that an incident waits for comes before the tables', (t) => {
     problem('node_down', 'node', 'w1', { Incident }),
     problem('failover_refused', 'volume', 'db', { Incident, Remedy, Severity: 'critical', NeedsOperator: true }),
   ]
-  t.is(statusText(report({ Problems, Nodes: [node('w1')] })).split('\n')[2], `Action needed for volume db - ${Remedy}`)
+  t.is(
+    statusText(report({ Problems, Nodes: [node('w1')] })).split('\n')[2],
+    `Action needed for volume db - ${Remedy} (${Problems[1]!.Cause})`,
+  )
 })

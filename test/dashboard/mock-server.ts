@@ -8,6 +8,7 @@ import { json } from 'node:stream/consumers'
 import { type WebSocket, WebSocketServer } from 'ws'
 import type { Action, ActionResult, ChangeMessage, LogLine } from '../../src/dashboard/protocol.js'
 import { SECURITY_HEADERS } from '../../src/dashboard/server/access.js'
+import { PARAMETERS } from '../../src/dashboard/server/engine-reads.js'
 import { NO_USER } from '../../src/dashboard/server/user.js'
 
 const TOKEN = 'test-token'
@@ -121,6 +122,8 @@ export class MockServer {
       this.actions.push(action)
       return onAction?.(action) ?? { message: `Did ${action.type}.`, details: [] }
     }
+    for (const name of new URLSearchParams(request.url!.split('?')[1]).keys())
+      if (!PARAMETERS.includes(name)) throw new Error(`unknown parameter ${name}`)
     const answer = engine?.[path.slice('/api/engine'.length)]
     if (answer === undefined) throw new Error('the swarm has no leader')
     return answer

@@ -103,7 +103,7 @@ function memberOf(problem: ReportedProblem): Member {
 function actionsText(incidents: readonly IncidentOf<Member>[], showAll: boolean): string {
   const lines = incidents
     .flatMap(({ actions }) => actions)
-    .map((p) => printable(`Action needed for ${subjectText(p)} - ${p.Remedy}`))
+    .map((p) => printable(`Action needed for ${subjectText(p)} - ${p.Remedy} (${p.Cause})`))
   return lines.length > 0 ? `${cut(lines, showAll).join('\n')}${more(lines, showAll)}\n` : ''
 }
 

@@ -29,6 +29,8 @@ export async function failOverVolume(cli: Cli, name: string, flags: FailoverFlag
     throw new Exit(1, `the standby of volume ${name} has not reported the age of its snapshot: try again`)
   const ageMs = ageSeconds * 1000
   print(`the standby on ${Standby.Hostname} has the data of ${timeText(Date.now() - ageMs)}, ${secondsText(ageMs)} ago`)
+  if (before.LastBackup && Date.parse(before.LastBackup) > Date.now() - ageMs)
+    print(`the volume's last backup is newer, from ${timeText(Date.parse(before.LastBackup))}: see "shoal backup ls"`)
   if (Standby.Error) print(`its status: ${Standby.Error}`)
   const loss = `WARNING! Tasks will run on ${Standby.Hostname}, without all that was written to ${name} on ${Home.Hostname} since then.`
   await confirmChange(cli, flags.force, printable(Standby.Armed ? loss : `${loss} ${CUT_OFF}`))

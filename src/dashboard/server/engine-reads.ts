@@ -7,9 +7,9 @@ import { HttpError, statusOf } from './engine-calls.js'
 import type { ServiceSpecJson } from './engine-json.js'
 import { specChanges } from './spec-changes.js'
 
-const PARAMETERS: readonly string[] = [
+export const PARAMETERS: readonly string[] = [
   ...['service', 'node', 'task', 'volume', 'target', 'size', 'domain'],
-  ...['since', 'until', 'kind', 'severity', 'search', 'limit', 'id', 'logs'],
+  ...['since', 'until', 'kind', 'severity', 'search', 'limit', 'id', 'logs', 'incidents'],
 ]
 /** No escapes and no dot segments, so that the engine sees the path that was checked. */
 const PLAIN_PATH = /^(?:\/\w[\w.-]*)+$/

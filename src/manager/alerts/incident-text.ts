@@ -51,10 +51,14 @@ export const recoveryText = (summary: readonly string[], open: readonly Announce
 function withProblems(head: readonly string[], problems: readonly Announced[]): string {
   const lines = [...head]
   for (const [i, p] of problems.entries()) {
-    const line = `- ${subjectText(p)}: ${truncated(p.cause, DETAIL_LENGTH_MAX)}\n    ${p.alert.remedy}`
+    const line = `- ${subjectText(p)}: ${shortCause(p.cause)}\n    ${p.alert.remedy}`
     const fits = Buffer.byteLength([...lines, line].join('\n')) <= INCIDENT_BYTES_MAX
     lines.push(fits ? line : `- and ${problems.length - i} more: see shoal status`)
     if (!fits) break
   }
   return lines.join('\n')
 }
+
+/** Never ends within a command, since a part of one can be another valid command. */
+const shortCause = (cause: string): string =>
+  cause.length > DETAIL_LENGTH_MAX ? truncated(cause, DETAIL_LENGTH_MAX).replace(/`shoal[^`]*$/, '…') : cause

@@ -9,10 +9,11 @@ import {
   secondsText,
   timeText,
 } from '../../common/index.js'
-import { wantsFailover } from '../failover/obstacles.js'
+import { unreachableManagers, wantsFailover } from '../failover/obstacles.js'
 import { hostnameOf, isRunning, lastBackupMs, stackOf } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
+import type { ReadView } from '../store/index.js'
 import { hostnames } from '../volumes/homes.js'
 import { findVolume, HOME_LABEL, volumeName, volumeUseOf } from '../volumes/index.js'
 import { wantsStandby } from '../volumes/standby-state.js'
@@ -26,8 +27,12 @@ const FAILOVER_LABELS = `the labels ${SIZE_LABEL}, ${STANDBY_LABEL} and ${MAX_LO
 const SYSTEM_PATH =
   /^\/(proc|sys|sys\/fs\/cgroup|dev|etc\/(localtime|hostname|hosts)|(var\/)?run\/shoal\/shoal\.sock)?\/?$/
 
-export const QUORUM_REMEDY =
-  'run three or five managers, of which more than half would remain: `shoal node promote NODE`'
+export function quorumRemedy(view: ReadView): string {
+  const missing = hostnames(unreachableManagers(view))
+  return missing
+    ? `bring ${missing} back, or replace what is lost for good with new managers`
+    : 'run three or five managers, of which more than half would remain: `shoal node promote NODE`'
+}
 
 export function failoverReason(failure: Failure, volume: Volume): Reason {
   const standby = hostnameOf(failure.view.get('node', volume.standby!.nodeId)!)
@@ -55,7 +60,7 @@ export function volumeReason(failure: Failure, run: DryRun | null, volume: Volum
     )
   if (!wantsFailover(volume))
     return because(`would wait for \`shoal volume failover ${name}\``, `give the volume the label ${MAX_LOSS_LABEL}`)
-  if (!run) return because('does not fail over without a quorum', QUORUM_REMEDY)
+  if (!run) return because('does not fail over without a quorum', quorumRemedy(view))
   // The details can name any service that mounts the volume.
   const isShared = new Set(index.services(name).map(({ service }) => stackOf(service.spec))).size > 1
   const details = (text: string): string => (isShared ? '' : `: ${text}`)

@@ -67,7 +67,7 @@ function* forecastFailure(baseline: Baseline, images: ImageLocations, nodes: rea
     Reasons: [
       ...(keepsQuorum
         ? []
-        : [quorumReason('tasks on other nodes keep running, but nothing can be changed or replaced')]),
+        : [quorumReason(baseline.view, 'tasks on other nodes keep running, but nothing can be changed or replaced')]),
       ...context.backupTargetReasons.values(),
     ],
     Stacks: Stacks.sort((a, b) => worstFirst(a, b) || (a.Name < b.Name ? -1 : 1)),

@@ -177,12 +177,14 @@ function withoutQuorum(
   { service, volumes }: ServiceState,
   displaced: readonly Task[],
 ): Verdict {
-  if (isJob(service)) return needsOperator(quorumReason('no further task of the job starts'))
+  if (isJob(service)) return needsOperator(quorumReason(view, 'no further task of the job starts'))
   if (displaced.some((task) => !isLostNode(view.get('node', task.nodeId))))
-    return needsOperator(quorumReason('its lost tasks are neither replaced nor removed from load balancers'))
+    return needsOperator(quorumReason(view, 'its lost tasks are neither replaced nor removed from load balancers'))
   const fenced = volumes.find((volume) => volume.lease && lost.has(volume.standby?.nodeId ?? ''))
   if (fenced?.isArmed || fenced?.lease?.obstacle === '')
-    return needsOperator(quorumReason(`volume ${volumeName(fenced)} loses its standby too, so its tasks are fenced`))
+    return needsOperator(
+      quorumReason(view, `volume ${volumeName(fenced)} loses its standby too, so its tasks are fenced`),
+    )
   return { outcome: 'keeps serving', reasons: [] }
 }
 

@@ -3,14 +3,15 @@ import { type BackupTarget, JobResult } from '#proto'
 import type { Reason } from '../../common/forecast.js'
 import { isDirectory } from '../backups/targets.js'
 import { isServing } from '../gateway/gateway-nodes.js'
+import type { ReadView } from '../store/index.js'
 import { hostnames } from '../volumes/homes.js'
 import { reason } from './baseline.js'
-import { QUORUM_REMEDY } from './data-reasons.js'
+import { quorumRemedy } from './data-reasons.js'
 import type { Failure } from './failure.js'
 import { isServerLost } from './servers.js'
 
-export const quorumReason = (effect: string): Reason =>
-  reason('quorum', `the managers lose their quorum: ${effect}`, QUORUM_REMEDY)
+export const quorumReason = (view: ReadView, effect: string): Reason =>
+  reason('quorum', `the managers lose their quorum: ${effect}`, quorumRemedy(view))
 
 /** For the services with a domain. */
 export function gatewayReasons({ view, lost }: Failure): Reason[] {

@@ -124,7 +124,11 @@ export function recordActions(
           `volume ${name} was restored, adopted or abandoned, so it may lack data: see shoal timeline`,
         )
       else if (!isLostNode(view.get('node', volume.home)))
-        note(incident, key, `volume ${name} is back on ${volume.homeHostname}, with all that was flushed to its disk`)
+        note(
+          incident,
+          key,
+          `volume ${name} is back on ${volume.homeHostname}; if that lost power, writes that were not flushed to disk are lost: check the application's data`,
+        )
     }
 }
 

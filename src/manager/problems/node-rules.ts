@@ -27,7 +27,7 @@ export function nodeProblems(node: Node, runningTasks: () => number, unresponsiv
     const message = node.status?.message ? `: ${node.status.message}` : ''
     const tasks = runningTasks()
     const silentMs = millis(node.status?.unresponsiveSince ?? null)
-    const demote = node.managerStatus ? `shoal node demote ${node.id}, then ` : ''
+    const demote = node.managerStatus || node.role === NodeRole.MANAGER ? `shoal node demote ${node.id}, then ` : ''
     problems.push({
       kind: 'node_down',
       subject,

@@ -218,7 +218,7 @@ function taskFindings(state: ServiceState, history: TaskHistory, lostNodes: numb
   if (blocked) return [missing({ text: blocked }, isStuck), ...(loop ? [crashing(loop)] : [])]
   if (loop) return [{ ...crashing(loop, count), shortage }]
   const exit = history.lastExit()
-  if (exit) return [missing(exit)]
+  if (exit) return [missing(exit, exit.isFinal || history.keepsBeingRejected())]
   if (condition.desired === 0) return [missing({ text: 'its nodes are down' }, true)]
   const unreachable = waiting.length === 0 && history.unreachable()
   if (unreachable) return [missing(unreachable)]

@@ -66,6 +66,13 @@ export class TaskHistory {
     return { ...(task && { task }), text: `crash loop: exited ${times}${task ? `, last${this.#ending(task)}` : ''}` }
   }
 
+  /** Whether a slot's tasks are rejected again and again, as for a missing image or bind mount. */
+  keepsBeingRejected(): boolean {
+    return this.#slots.some(
+      (slot) => crashLoop(slot, this.context.nowMs)?.exits[0]?.task.status?.state === TaskState.TASK_REJECTED,
+    )
+  }
+
   /** How many of the running tasks are in a crash loop. */
   runningInLoop(): number {
     return this.#slots.filter((slot) => isRunning(slot.at(-1)!.task) && crashLoop(slot, this.context.nowMs)).length

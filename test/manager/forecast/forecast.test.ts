@@ -9,6 +9,7 @@ import {
   Placement,
   PortConfig,
   PublishMode,
+  Reachability,
   ResourceRequirements,
   Resources,
   RestartCondition,
@@ -244,3 +245,16 @@ testTable('only the value host needs new managers', [lacks('m1', 'forecast')], a
   ],
   another: ['', service('web', [], { labels: { 'shoal.survive': 'winter' } })],
 })
+
+const manager = (id: string, reachability: Reachability): Change =>
+  node(id, () => ({ managerStatus: ManagerStatus.create({ reachability }) }))
+
+testTable(
+  'the remedy for a lost quorum',
+  [onW1('web'), manager('m1', Reachability.REACHABLE), manager('w1', Reachability.REACHABLE)],
+  failing(['w1']),
+  {
+    'two managers': [/shoal node promote/],
+    'a third is down': [/: bring w2 back/, manager('w2', Reachability.UNREACHABLE), down('w2')],
+  },
+)

@@ -99,6 +99,8 @@ test('a task that has ended is reported with what follows it', async (t) => {
   const [once, absent] = lines(monitor)
   t.regex(once!, /^tasks_missing once: 0 of 1 tasks run: a task failed on n1: .*not restarted: .* is "none"$/)
   t.regex(absent!, /^tasks_missing absent: 0 of 1 tasks run: a task was rejected on n1: .*it is being restarted$/)
+  await c.clock.advance(60_000)
+  t.true(monitor.current().problems.find((p) => p.subject.name === 'absent')!.needsOperator)
 })
 
 test('a crash loop is a problem whatever the task history limit', async (t) => {

@@ -102,6 +102,7 @@ for (const isStored of [true, false])
           messages.at(-1)!,
           /action needed \(critical\)\nAction needed: .*`shoal volume failover carts`.*does not fail over/,
         )
+      t.notRegex(chatMessages(sim).join(), /`shoal[^`\n]*…/)
       t.notRegex(received(sim).join(), /resolved/)
       t.like(incidentsOf(sim.problems())[0]!.actions, [{ kind: 'failover_refused' }])
       t.is(sim.view().list('incident').length > 0, isStored)
