@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto'
 import { type Incident, TimelineIncident } from '#proto'
 import { millis } from '../objects/index.js'
-import { hasSummary, isDown, RESOLVE_DELAY_MS, summaryLines } from '../problems/index.js'
+import { hasSummary, isDown, POWER_FAILURE_KEY, RESOLVE_DELAY_MS, summaryLines } from '../problems/index.js'
 import type { Occurrence } from './occurrence.js'
 
 const NAMES_MAX = 50
@@ -10,7 +10,8 @@ const NAMES_MAX = 50
 /** Null until its outage is over. The cause may last, as a host that stays down. */
 export function summaryOccurrence(incident: Incident, nowMs: number): Occurrence | null {
   const { key, subjectType, subjectName, cause, outages, ended } = incident
-  if (!hasSummary(incident) || isDown(incident)) return null
+  // A power failure has no other entry.
+  if (!hasSummary(incident) || (isDown(incident) && key !== POWER_FAILURE_KEY)) return null
   const untilMs = outages.reduce((ms, outage) => Math.max(ms, outage.untilMs), millis(ended) || incident.beganMs)
   if (!ended && nowMs - untilMs < RESOLVE_DELAY_MS) return null
   const services = outages.filter((outage) => outage.subjectType === 'service')

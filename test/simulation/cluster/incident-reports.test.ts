@@ -150,3 +150,11 @@ scenario('a power failure just after the return of a host is an incident of its 
     ],
   )
 })
+
+scenario('the timeline has a power failure while a service is still down', async (t, sim) => {
+  const [{ home }, fromMs] = [pairOf(sim), sim.clock.now()]
+  for (const host of sim.hosts) void host.powerOff((host === home ? 60 : 5) * MINUTE)
+  await sim.clock.sleep(8 * MINUTE)
+  t.deepEqual(sim.containers(CARTS), [])
+  t.regex((await timelineSince(sim, fromMs - 2 * MINUTE))[0]!.message, /^all hosts were off/)
+})

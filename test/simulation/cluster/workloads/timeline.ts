@@ -25,7 +25,9 @@ class Episodes {
         const episode = this.#current.get(key) ?? { presentMs: 0, absentMs: 0, isCounted: false }
         const isRollingUpdate = problem?.shortage && problem.progressMs !== undefined && problem.severity !== 'critical'
         episode.presentMs = problem && !isRollingUpdate ? episode.presentMs + POLL_MS : 0
-        episode.absentMs = problem ? 0 : episode.absentMs + POLL_MS
+        // It has not ended while the node that reports it is down.
+        const isUnknown = status.incidents?.some(({ members }) => members.some((m) => m.key === key && m.isUnknown))
+        episode.absentMs = problem || isUnknown ? 0 : episode.absentMs + POLL_MS
         // With a full disk, an entry may be only in the memory of a daemon that then crashes.
         if (sim.leader()!.raftDisk.full > 0) episode.presentMs = 0
         if (episode.presentMs >= LASTING_MS && !episode.isCounted) {
