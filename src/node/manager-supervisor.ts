@@ -151,8 +151,11 @@ export class ManagerSupervisor {
   async stopAfterFailure(): Promise<void> {
     const error = this.#writeError!
     this.#unlockKeys = this.unlockKeys
-    await this.stop()
-    if (isOutOfSpace(error)) return this.#onDiskFull(error)
+    // The stop can take seconds, and clients get the cause meanwhile.
+    await Promise.all([this.stop(), isOutOfSpace(error) ? this.#onDiskFull(error) : this.#onDiskError(error)])
+  }
+
+  async #onDiskError(error: Error): Promise<void> {
     this.#state = 'diskError'
     this.#failure = `${error.message}; repair the disk and restart shoald`
     this.deps.logger.error('this manager stopped until shoald is restarted', { error: error.message })

@@ -170,7 +170,10 @@ test.serial(
       }
       await clock.sleep(300)
     } while (!(await down()))
-    t.is(logged(m1, 'disk is full: manager stopped'), 1)
+    // A write of the manager's own can have met the full disk after an earlier attempt.
+    const restarts = logged(m1, 'disk space is available: restarting manager')
+    t.true(restarts < attempts)
+    t.is(logged(m1, 'disk is full: manager stopped'), restarts + 1)
     const refused = await docker(m1, ['service', 'ls'])
     t.is(refused.status, 1)
     t.regex(
@@ -180,7 +183,7 @@ test.serial(
     t.is(await ok(m1, 'ps', '-q', '--filter', 'label=com.docker.swarm.service.name=web').then((x) => x.length), 12)
     free(m1)
     await until('the manager answers again', 60, () => ok(m1, 'service', 'ls', '-q'))
-    t.is(logged(m1, 'disk space is available: restarting manager'), 1)
+    t.is(logged(m1, 'disk space is available: restarting manager'), restarts + 1)
     t.is(await ok(m1, 'info', '--format', '{{.Swarm.Error}}'), '')
     const names = new Set((await ok(m1, 'service', 'ls', '--format', '{{.Name}}')).split('\n'))
     t.deepEqual(
