@@ -54,6 +54,7 @@ const SINCE_0_3_0: readonly string[] = [
 const SINCE_0_4_0: readonly string[] = [
   'volume-groups',
   'gateway-health',
+  'root-key-types',
   'large-stacks',
   'replaced-revisions',
   'deployment-cancel',

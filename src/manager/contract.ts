@@ -260,11 +260,16 @@ export interface Manager {
 
 /** The client of the cluster's CA (proto/ca.proto), for a node that joins or renews its certificate. */
 export interface CaClient {
-  /** Makes the root of a new cluster. */
-  createRoot(): Promise<{ readonly cert: string; readonly key: string }>
+  /** The root of a new cluster: the one that `config` names, or a new one. */
+  createRoot(config?: import('#proto').CAConfig | null): Promise<{ readonly cert: string; readonly key: string }>
   issueFirst(
     root: { readonly cert: string; readonly key: string },
-    options: { readonly clusterId: string; readonly nodeId: string; readonly expiryMs: number },
+    options: {
+      readonly clusterId: string
+      readonly nodeId: string
+      readonly expiryMs: number
+      readonly config?: import('#proto').CAConfig | null
+    },
   ): Promise<NodeIdentity>
   /** Validates the token, fetches the root CA, verifies its digest, and requests a certificate. */
   join(options: {

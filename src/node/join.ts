@@ -49,11 +49,12 @@ export class SwarmJoin {
     const dataPath = newDataPath(request.dataPath)
     await checkHost(dataPath, this.deps.networks)
     const hostRoutes = await this.deps.networks.hostRoutes()
-    const root = await ca.createRoot()
+    const root = await ca.createRoot(request.spec.ca)
     const identity = await ca.issueFirst(root, {
       clusterId: newObjectId(),
       nodeId: newObjectId(),
       expiryMs: (request.spec.ca?.nodeCertExpiry ?? 0) / 1e6,
+      config: request.spec.ca,
     })
     await this.enter({ ...addresses, remoteManagers: [], autolock: request.spec.autoLockManagers }, identity, {
       kind: 'create',

@@ -28,7 +28,10 @@ async function manager(t: ExecutionContext) {
     get: async () => ({ object: AnyObject.create({ node: Node.create({ id: 'n1', meta, spec: NodeSpec.create() }) }) }),
     update: async (request: UpdateRequest) => updates.push(request),
   }
-  const socket = await serve(t, { control, cluster: { init: async () => 'n1' } })
+  const socket = await serve(t, {
+    control,
+    cluster: { init: async () => 'n1', state: () => ({ localNodeState: 'active' }) },
+  })
   return { updates, post: (path: string, body: object) => ask(socket, 'POST', path, body) }
 }
 
@@ -42,4 +45,13 @@ test('--force-new-cluster applies the options that are given, and keeps all othe
   t.deepEqual(updates[0]!.spec!.cluster, { ...SPEC, autoLockManagers: true, taskHistoryRetentionLimit: 0 })
   t.is(updates[0]!.version!.index, 7)
   t.is(updates[1]!.spec!.node!.availability, NodeAvailability.DRAIN)
+})
+
+test('--force-new-cluster outside a swarm creates one, and says that it is empty', async (t) => {
+  const requests: object[] = []
+  const cluster = { init: async (r: object) => String(requests.push(r)), state: () => ({ localNodeState: 'inactive' }) }
+  const answer = await ask(await serve(t, { cluster }), 'POST', '/swarm/init', { ...DOCKER_BODY, DataPathPort: 7777 })
+  t.is(answer.status, 200)
+  t.regex(String(answer.headers.warning), /the new swarm is empty/)
+  t.like(requests[0], { forceNewCluster: false, dataPathPort: 7777 })
 })

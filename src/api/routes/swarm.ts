@@ -84,16 +84,17 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
     warnUnknownFields(m, reply, b, INIT)
     const spec = clusterSpecFrom(b.Spec ?? {})
     const availability = availabilities.from(b.Availability, NodeAvailability.ACTIVE)
+    const isRecovery = Boolean(b.ForceNewCluster) && m.cluster.state().localNodeState !== 'inactive'
     const id = await m.cluster.init({
       // A cluster that continues has an address already.
-      listenAddress: b.ForceNewCluster ? (b.ListenAddr ?? '') : notEmpty('ListenAddr', b.ListenAddr),
+      listenAddress: isRecovery ? (b.ListenAddr ?? '') : notEmpty('ListenAddr', b.ListenAddr),
       advertiseAddress: b.AdvertiseAddr ?? '',
       dataPathAddress: b.DataPathAddr ?? '',
       dataPathPort: b.DataPathPort || 4789,
       dataPath: dataPathFrom(b),
       defaultAddressPool: b.DefaultAddrPool ?? [],
       subnetSize: b.SubnetSize || 24,
-      forceNewCluster: b.ForceNewCluster ?? false,
+      forceNewCluster: isRecovery,
       availability,
       spec: {
         ...spec,
@@ -101,14 +102,14 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
         autoLockManagers: spec.autoLockManagers || (b.AutoLockManagers ?? false),
       },
     })
-    if (b.ForceNewCluster) {
+    if (isRecovery) {
       const AutoLockManagers = spec.autoLockManagers || (b.AutoLockManagers ?? false)
       await applySettings(control, cluster, { ...b.Spec, EncryptionConfig: { AutoLockManagers } })
       if (availability !== NodeAvailability.ACTIVE) await applyAvailability(control(), id, availability)
       if (b.DataPathPort || b.DefaultAddrPool?.length) warnInHeader(reply, FIXED_SETTINGS_WARNING)
-    }
+    } else if (b.ForceNewCluster) warnInHeader(reply, 'this node was not part of a swarm, so the new swarm is empty')
     const { dataPathAddress = '' } = m.cluster.state()
-    if (!b.DataPath && !b.ForceNewCluster && isPublicAddress(dataPathAddress)) {
+    if (!b.DataPath && !isRecovery && isPublicAddress(dataPathAddress)) {
       m.logger.warn('overlay traffic is not encrypted, and the data path address is public', { dataPathAddress })
       warnInHeader(reply, clearTextWarning(dataPathAddress))
     }

@@ -63,6 +63,8 @@ export function registerCa(parent: Command, cli: Cli): void {
       const config: Record<string, unknown> = { ...swarm.Spec.CAConfig }
       if (f.certExpiry !== undefined) config.NodeCertExpiry = f.certExpiry
       if (f.externalCa) config.ExternalCAs = f.externalCa.map(externalCa)
+      if (f.caKey && !f.caCert)
+        throw new Exit(1, 'the --ca-key flag requires that a --ca-cert flag be provided as well')
       // Without a certificate from the user, a higher number makes the managers create one.
       if (f.caCert) {
         config.SigningCACert = readPemFile(f.caCert)

@@ -1,5 +1,5 @@
 import 'reflect-metadata'
-import { createPrivateKey, createPublicKey, randomBytes, webcrypto } from 'node:crypto'
+import { createPrivateKey, createPublicKey, type KeyObject, randomBytes, webcrypto } from 'node:crypto'
 import * as x509 from '@peculiar/x509'
 import { CLOCK_REMEDY, invalid, ShoalError, timeText, unavailable } from '../../common/index.js'
 
@@ -45,13 +45,49 @@ export const namesOf = ({ nodeId, role }: Pick<LeafOptions, 'nodeId' | 'role'>):
 const newKeys = (): Promise<CryptoKeyPair> =>
   webcrypto.subtle.generateKey(CURVE, true, ['sign', 'verify']) as Promise<CryptoKeyPair>
 
-async function keysOf(key: string): Promise<CryptoKeyPair> {
-  const own = createPrivateKey(key)
-  const spki = createPublicKey(own).export({ type: 'spki', format: 'der' })
-  const { subtle } = webcrypto
+/** The parameters with which Web Crypto both imports a key and signs with it. */
+interface KeyAlgorithm {
+  readonly name: string
+  readonly hash: string
+  readonly namedCurve?: string
+}
+
+const RSA_BITS_MIN = 2048
+const ALGORITHM_BY_CURVE: Readonly<Record<string, KeyAlgorithm>> = {
+  prime256v1: { ...CURVE, ...SIGNATURE },
+  secp384r1: { name: 'ECDSA', namedCurve: 'P-384', hash: 'SHA-384' },
+  secp521r1: { name: 'ECDSA', namedCurve: 'P-521', hash: 'SHA-512' },
+}
+
+/** @throws invalid `badCaKey` for a key that cannot sign certificates */
+function algorithmOf({ asymmetricKeyType: type, asymmetricKeyDetails }: KeyObject): KeyAlgorithm {
+  const { namedCurve = '', modulusLength = 0 } = asymmetricKeyDetails ?? {}
+  if (type === 'rsa' && modulusLength >= RSA_BITS_MIN) return { name: 'RSASSA-PKCS1-v1_5', hash: 'SHA-256' }
+  const algorithm = ALGORITHM_BY_CURVE[namedCurve]
+  if (algorithm) return algorithm
+  throw invalid(
+    'badCaKey',
+    `the CA key is of type ${namedCurve || type}${modulusLength ? ` with ${modulusLength} bits` : ''}: use RSA with at least ${RSA_BITS_MIN} bits, or ECDSA with P-256, P-384 or P-521`,
+  )
+}
+
+/** Reads a key in any PEM form. */
+async function signingOptions(key: string): Promise<{ signingKey: CryptoKey; signingAlgorithm: KeyAlgorithm }> {
+  const parsed = createPrivateKey(key)
+  const signingAlgorithm = algorithmOf(parsed)
+  const der = parsed.export({ type: 'pkcs8', format: 'der' })
   return {
-    privateKey: await subtle.importKey('pkcs8', own.export({ type: 'pkcs8', format: 'der' }), CURVE, true, ['sign']),
-    publicKey: await subtle.importKey('spki', spki, CURVE, true, ['verify']),
+    signingAlgorithm,
+    signingKey: await webcrypto.subtle.importKey('pkcs8', der, signingAlgorithm, true, ['sign']),
+  }
+}
+
+async function keysOf(key: string): Promise<CryptoKeyPair> {
+  const { signingKey, signingAlgorithm } = await signingOptions(key)
+  const spki = createPublicKey(key).export({ type: 'spki', format: 'der' })
+  return {
+    privateKey: signingKey,
+    publicKey: await webcrypto.subtle.importKey('spki', spki, signingAlgorithm, true, ['verify']),
   }
 }
 
@@ -64,20 +100,36 @@ async function keyPem(key: CryptoKey): Promise<string> {
   return `${x509.PemConverter.encode(der, 'PRIVATE KEY')}\n`
 }
 
-/** Reads an EC P-256 key in any PEM form. */
-export async function importKey(key: string): Promise<CryptoKey> {
-  const parsed = createPrivateKey(key)
-  if (parsed.asymmetricKeyType !== 'ec' || parsed.asymmetricKeyDetails?.namedCurve !== 'prime256v1')
-    throw invalid('badCaKey', 'the CA key must be an ECDSA key on the curve P-256')
-  const der = parsed.export({ type: 'pkcs8', format: 'der' })
-  return webcrypto.subtle.importKey('pkcs8', der, CURVE, false, ['sign']) as Promise<CryptoKey>
-}
+/** Reads a CA's key in any PEM form. */
+export const importKey = async (key: string): Promise<CryptoKey> => (await signingOptions(key)).signingKey
 
-const caExtensions = async (publicKey: CryptoKey): Promise<x509.Extension[]> => [
+/** Programs derive key IDs in different ways, and TLS finds an issuer only by the ID in its certificate. */
+const keyIdOf = async (cert: x509.X509Certificate): Promise<string> =>
+  (
+    cert.getExtension(x509.SubjectKeyIdentifierExtension) ??
+    (await x509.SubjectKeyIdentifierExtension.create(cert.publicKey))
+  ).keyId
+
+const caExtensions = (): x509.Extension[] => [
   new x509.BasicConstraintsExtension(true, 1, true),
   new x509.KeyUsagesExtension(x509.KeyUsageFlags.keyCertSign | x509.KeyUsageFlags.cRLSign, true),
-  await x509.SubjectKeyIdentifierExtension.create(publicKey),
 ]
+
+/** Only the certificates of a PEM file, with standard line breaks. A private key beside them must not be published. */
+export const certificatesOnly = (file: string): string =>
+  [...file.matchAll(/-----BEGIN CERTIFICATE-----([^-]+)-----END CERTIFICATE-----/g)]
+    .map(([, base64]) => `${x509.PemConverter.encode(Buffer.from(base64!, 'base64'), 'CERTIFICATE')}\n`)
+    .join('')
+
+/** Creates the root that is to follow `old`, with a subject under which `old` can cross-sign it. */
+export function createNextRoot(old: RootKeyPair, nowMs: number): Promise<RootKeyPair> {
+  // cfssl omits the authority key ID if subject and issuer are equal.
+  if (old.key === '') return createRoot(nowMs, old.cert)
+  const cert = new x509.X509Certificate(old.cert)
+  // A path length of 0 forbids all CAs below the root, except those with its own subject (RFC 5280, 4.2.1.9).
+  const isRestricted = cert.getExtension(x509.BasicConstraintsExtension)?.pathLength === 0
+  return createNamedRoot(nowMs, isRestricted ? cert.subjectName : ROOT_NAME)
+}
 
 /** Creates a root CA. With `unlike`, a certificate, its subject differs from that one's. */
 export async function createRoot(nowMs: number, unlike?: string): Promise<RootKeyPair> {
@@ -86,7 +138,7 @@ export async function createRoot(nowMs: number, unlike?: string): Promise<RootKe
 }
 
 /** Creates a root CA with this subject. */
-export async function createNamedRoot(nowMs: number, name: string): Promise<RootKeyPair> {
+export async function createNamedRoot(nowMs: number, name: string | x509.Name): Promise<RootKeyPair> {
   const keys = await newKeys()
   const cert = await x509.X509CertificateGenerator.createSelfSigned({
     serialNumber: serialNumber(),
@@ -95,7 +147,7 @@ export async function createNamedRoot(nowMs: number, name: string): Promise<Root
     notAfter: new Date(nowMs + ROOT_LIFE_MS),
     signingAlgorithm: SIGNATURE,
     keys,
-    extensions: await caExtensions(keys.publicKey),
+    extensions: [...caExtensions(), await x509.SubjectKeyIdentifierExtension.create(keys.publicKey)],
   })
   return { cert: pem(cert), key: await keyPem(keys.privateKey) }
 }
@@ -119,6 +171,8 @@ export function checkRoot(root: RootKeyPair, nowMs: number): void {
       `the CA certificate is valid from ${timeText(cert.notBefore.getTime())} to ${timeText(cert.notAfter.getTime())} only, and this manager's clock says ${timeText(nowMs)}`,
     )
   if (root.key === '') return
+  if (/ENCRYPTED( PRIVATE KEY-----)?\s/.test(root.key))
+    throw invalid('badCaKey', 'the CA key has a passphrase: remove it with "openssl pkey -in KEY -out NEW"')
   let spki: Buffer
   try {
     spki = createPublicKey(createPrivateKey(root.key)).export({ type: 'spki', format: 'der' })
@@ -142,19 +196,18 @@ export function looksSelfSigned(certificate: string): boolean {
 export async function crossSign(old: RootKeyPair, next: string): Promise<string> {
   const issuer = new x509.X509Certificate(old.cert)
   const subject = new x509.X509Certificate(next)
-  const publicKey = await subject.publicKey.export()
   const cert = await x509.X509CertificateGenerator.create({
     serialNumber: serialNumber(),
     subject: subject.subjectName,
     issuer: issuer.subjectName,
     notBefore: subject.notBefore,
     notAfter: issuer.notAfter < subject.notAfter ? issuer.notAfter : subject.notAfter,
-    signingAlgorithm: SIGNATURE,
-    publicKey,
-    signingKey: await importKey(old.key),
+    publicKey: subject.publicKey,
+    ...(await signingOptions(old.key)),
     extensions: [
-      ...(await caExtensions(publicKey)),
-      await x509.AuthorityKeyIdentifierExtension.create(await issuer.publicKey.export()),
+      ...caExtensions(),
+      new x509.SubjectKeyIdentifierExtension(await keyIdOf(subject)),
+      new x509.AuthorityKeyIdentifierExtension(await keyIdOf(issuer)),
     ],
   })
   return pem(cert)
@@ -215,15 +268,14 @@ export async function signLeaf(
     issuer: issuer.subjectName,
     notBefore: new Date(options.nowMs - BACKDATE_MS),
     notAfter: new Date(options.nowMs + options.expiryMs),
-    signingAlgorithm: SIGNATURE,
     publicKey,
-    signingKey: await importKey(root.key),
+    ...(await signingOptions(root.key)),
     extensions: [
       new x509.BasicConstraintsExtension(false, undefined, true),
       new x509.KeyUsagesExtension(x509.KeyUsageFlags.digitalSignature | x509.KeyUsageFlags.keyEncipherment, true),
       new x509.ExtendedKeyUsageExtension([x509.ExtendedKeyUsage.serverAuth, x509.ExtendedKeyUsage.clientAuth]),
       await x509.SubjectKeyIdentifierExtension.create(publicKey),
-      await x509.AuthorityKeyIdentifierExtension.create(await issuer.publicKey.export()),
+      new x509.AuthorityKeyIdentifierExtension(await keyIdOf(issuer)),
       new x509.SubjectAlternativeNameExtension(namesOf(options).map((value) => ({ type: 'dns' as const, value }))),
     ],
   })

@@ -1,13 +1,15 @@
 import { CA, Empty, IssueNodeCertificateRequest, type IssueNodeCertificateResponse } from '#proto'
 import { FEATURES } from '../../common/features.js'
 import { callUnary, type DialGrpc, dialGrpc } from '../../common/grpc/index.js'
-import { type Clock, invalid, millisOf, ShoalError, unavailable } from '../../common/index.js'
+import { type Clock, invalid, millisOf, nullLogger, ShoalError, unavailable } from '../../common/index.js'
 import type { CaClient, NodeIdentity } from '../contract.js'
 import { natNeedsWireGuard } from '../objects/index.js'
-import { createRoot, newSigningRequest, signLeaf } from './certificates.js'
+import { createRoot, type LeafOptions, newSigningRequest, type RootKeyPair, signLeaf } from './certificates.js'
 import { clockMessage, clocksDiffer, type ManagerTime } from './clock-skew.js'
+import { ExternalCaClient } from './external.js'
 import { readIdentity } from './identity.js'
 import { proofOf } from './rejoin-proof.js'
+import { issueVerified, suppliedRoot } from './supplied-root.js'
 import { parseJoinToken, rootDigest } from './token.js'
 
 /** How long one call may take: a manager may have to wait for a leader. */
@@ -16,6 +18,11 @@ const CALL_DEADLINE_MS = 20_000
 const READMIT_DEADLINE_MS = 5000
 /** The timeout for querying a manager's clock, which happens only after another call has failed. */
 const TIME_DEADLINE_MS = 3000
+
+async function issue(root: RootKeyPair, leaf: LeafOptions): Promise<NodeIdentity> {
+  const { csr, key } = await newSigningRequest()
+  return readIdentity({ key, cert: await signLeaf(root, csr, leaf), ca: root.cert })
+}
 
 /** Creates the client by which a node gets its certificates. */
 export function createCaClient(modules: { readonly clock: Clock; readonly dial?: DialGrpc }): CaClient {
@@ -46,12 +53,15 @@ export function createCaClient(modules: { readonly clock: Clock; readonly dial?:
   return {
     timeOf,
 
-    createRoot: () => createRoot(clock.now()),
+    createRoot: async (config) => suppliedRoot(config, clock.now()) ?? createRoot(clock.now()),
 
-    issueFirst: async (root, { clusterId, nodeId, expiryMs }) => {
-      const { csr, key } = await newSigningRequest()
-      const cert = await signLeaf(root, csr, { nodeId, clusterId, role: 'manager', nowMs: clock.now(), expiryMs })
-      return readIdentity({ key, cert, ca: root.cert })
+    issueFirst: async (root, { clusterId, nodeId, expiryMs, config }) => {
+      const leaf: LeafOptions = { nodeId, clusterId, role: 'manager', nowMs: clock.now(), expiryMs }
+      if (!config?.signingCaCert.length) return issue(root, leaf)
+      // An external CA may ask for a client certificate, and this node has none yet.
+      const temporary = await issue(await createRoot(leaf.nowMs), leaf)
+      const external = new ExternalCaClient({ identity: () => temporary, logger: nullLogger })
+      return readIdentity(await issueVerified(root, leaf, { config, external }))
     },
 
     join: async ({ remote, token, availability, previous, key: own, hasWireGuard, isBehindNat }) => {

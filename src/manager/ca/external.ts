@@ -6,7 +6,8 @@ import type { CAConfig, ExternalCA } from '#proto'
 import type { TlsIdentity } from '../../common/grpc/index.js'
 import { connectionFailure, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { isIssuedBy, type LeafOptions, namesOf, publicKeyOf, unitOf } from './certificates.js'
+import { badSpec } from '../objects/index.js'
+import { certificatesOnly, isIssuedBy, type LeafOptions, namesOf, publicKeyOf, unitOf } from './certificates.js'
 
 /** The timeout for an external CA, in ms. Nodes that join or renew their certificate wait for it. */
 const REQUEST_TIMEOUT_MS = 10_000
@@ -17,7 +18,7 @@ const CA_PROFILE = 'CA'
 const NAME_FIELDS = ['C', 'ST', 'L', 'O', 'OU'] as const
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
-const isSamePem = (a: string, b: string): boolean => a.trim() === b.trim()
+const isSamePem = (a: string, b: string): boolean => certificatesOnly(a) === certificatesOnly(b)
 const requestPem = (csr: Uint8Array): string =>
   `${x509.PemConverter.encode(csr as Uint8Array<ArrayBuffer>, 'CERTIFICATE REQUEST')}\n`
 
@@ -39,6 +40,15 @@ interface SignRequest {
 /** The external CAs for a root (PEM). One that is configured without a root issues for the current one. */
 export const issuersFor = (ca: CAConfig | null | undefined, root: string): readonly ExternalCA[] =>
   (ca?.externalCas ?? []).filter((e) => e.caCert.length === 0 || isSamePem(text(e.caCert), root))
+
+/** For a root whose key the cluster does not have. @throws invalid `badSpec` if there is none */
+export function requireIssuers(ca: CAConfig | null, root: string): readonly ExternalCA[] {
+  const issuers = issuersFor(ca, root)
+  if (issuers.length > 0) return issuers
+  throw badSpec(
+    'a CA certificate without its key needs an external CA that issues for it: --external-ca protocol=cfssl,url=https://...,cacert=FILE',
+  )
+}
 
 /** Client for external CAs, which sign the managers' requests through cfssl's API. */
 export class ExternalCaClient {

@@ -4,7 +4,7 @@ import type { Logger } from '../../common/log.js'
 import type { ReadView, Store } from '../store/index.js'
 import {
   checkRoot,
-  createRoot,
+  createNextRoot,
   crossSign,
   isIssuedBy,
   looksSelfSigned,
@@ -115,11 +115,8 @@ export async function prepareRotation(
 ): Promise<RootRotation> {
   const ca = cluster.rootCa!
   const old = { cert: text(ca.cert), key: text(ca.key) }
-  // cfssl omits the authority key ID if subject and issuer are equal, so the root that follows its own needs another name.
   const next: RootKeyPair =
-    given.cert.length > 0
-      ? { cert: text(given.cert), key: text(given.key) }
-      : await createRoot(nowMs, old.key === '' ? old.cert : undefined)
+    given.cert.length > 0 ? { cert: text(given.cert), key: text(given.key) } : await createNextRoot(old, nowMs)
   checkRoot(next, nowMs)
   return RootRotation.create({
     cert: Buffer.from(next.cert),

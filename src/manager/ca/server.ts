@@ -44,7 +44,8 @@ export function signer(cluster: Cluster): { root: RootKeyPair; intermediate: str
   return {
     root: { cert: text(rotation.cert), key: text(rotation.key) },
     intermediate: text(rotation.crossSignedCert),
-    trust: text(ca.cert) + text(rotation.cert),
+    // A stored certificate may lack its final line break.
+    trust: text(ca.cert).replace(/\n?$/, '\n') + text(rotation.cert),
   }
 }
 

@@ -1,17 +1,18 @@
-import { CAConfig, Cluster, type ClusterSpec, RaftConfig, RootCA, type RootRotation, type UpdateRequest } from '#proto'
+import { CAConfig, Cluster, type ClusterSpec, RaftConfig, RootCA, type UpdateRequest } from '#proto'
 import type { Clock } from '../../common/index.js'
-import {
-  type ExternalCaClient,
-  issuersFor,
-  newJoinToken,
-  newSigningRequest,
-  prepareRotation,
-  rootDigest,
-} from '../ca/index.js'
+import { type ExternalCaClient, newJoinToken, prepareRootUpdate, rootDigest } from '../ca/index.js'
 import type { ClusterInit } from '../contract.js'
 import type { Admission } from '../feature/index.js'
 import { newUnlockKey } from '../keys/index.js'
-import { badSpec, checkSchedule, objectNotFound, parseScheduleText } from '../objects/index.js'
+import {
+  badSpec,
+  checkSchedule,
+  objectNotFound,
+  parseScheduleText,
+  ROOT_KEY_TYPES,
+  requireManagers,
+  usesRootKeyTypes,
+} from '../objects/index.js'
 import type { Store } from '../store/index.js'
 
 const HOUR_NANOS = 3600 * 1e9
@@ -80,7 +81,7 @@ export function newCluster(
   checkClusterSpec(spec)
   return Cluster.create({
     id,
-    spec,
+    spec: withoutRoot(spec),
     rootCa: RootCA.create({
       cert: Buffer.from(root.cert),
       key: Buffer.from(root.key),
@@ -112,7 +113,11 @@ export class ClusterControl {
     if (!given) throw badSpec('the update has no cluster spec')
     const spec = withDefaults(given)
     checkClusterSpec(spec)
-    const rotation = await this.#rotation(request.id, spec)
+    const view = this.store.view()
+    const before = view.get('cluster', request.id)
+    if (!before?.rootCa) throw objectNotFound('cluster', request.id)
+    const options = { nowMs: this.clock.now(), external: this.external, nodeCount: view.list('node').length }
+    const rootUpdate = await prepareRootUpdate(before, spec.ca!, options)
     await this.store.update((tx) => {
       const cluster = tx.get('cluster', request.id)
       if (!cluster?.rootCa) throw objectNotFound('cluster', request.id)
@@ -120,66 +125,34 @@ export class ClusterControl {
       const rebootSchedule = spec.rebootSchedule ?? cluster.spec?.rebootSchedule ?? null
       const autoRebalance = spec.autoRebalance ?? cluster.spec?.autoRebalance ?? null
       for (const admission of this.admissions) admission.requireManagers?.(tx, request.spec!)
-      const root = cluster.rootCa
+      if (usesRootKeyTypes(rootUpdate)) requireManagers(tx, ROOT_KEY_TYPES, 'a CA key other than ECDSA P-256')
+      const root = { ...cluster.rootCa, ...rootUpdate }
       const token = (): string => newJoinToken(root.cert)
       const next: Cluster = {
         ...cluster,
-        // The new root's key is kept once, with the root.
-        spec: {
-          ...spec,
-          volumeHomes,
-          rebootSchedule,
-          autoRebalance,
-          ca: spec.ca && { ...spec.ca, signingCaCert: EMPTY, signingCaKey: EMPTY },
-        },
+        spec: { ...withoutRoot(spec), volumeHomes, rebootSchedule, autoRebalance },
         rootCa: {
           ...root,
           workerToken: request.rotateWorkerToken ? token() : root.workerToken,
           managerToken: request.rotateManagerToken ? token() : root.managerToken,
-          rotation: rotation ? { ...rotation, startedAt: tx.now } : root.rotation,
+          rotation: root.rotation && { ...root.rotation, startedAt: root.rotation.startedAt ?? tx.now },
         },
         unlockKey: unlockKeyOf(cluster, spec, request.rotateUnlockKey),
       }
       // The new root is signed by the one that was present when this call began. If a rotation has ended meanwhile, the
       // signature is useless.
-      if (rotation)
+      if (rootUpdate)
         tx.update('cluster', { ...next, meta: { createdAt: null, updatedAt: null, version: request.version } })
       else tx.updateAsRead('cluster', next, request.version)
     })
   }
-
-  /** A second rotation replaces one that is in progress. */
-  async #rotation(id: string, spec: ClusterSpec): Promise<RootRotation | null> {
-    const cluster = this.store.view().get('cluster', id)
-    if (!cluster?.rootCa) throw objectNotFound('cluster', id)
-    const { signingCaCert, signingCaKey, forceRotate } = spec.ca ?? CAConfig.create()
-    if (signingCaKey.length > 0 && signingCaCert.length === 0)
-      throw badSpec('rotating with a CA key needs the CA certificate of that key too')
-    const isExternal = signingCaCert.length > 0 && signingCaKey.length === 0
-    if (signingCaCert.length === 0 && forceRotate === (cluster.spec?.ca?.forceRotate ?? 0)) return null
-    if (isExternal && cluster.rootCa.key.length === 0)
-      throw badSpec('rotating from one external CA to another is not possible: first rotate to a root of the swarm')
-    const same = (pem: Uint8Array): boolean =>
-      Buffer.from(pem).toString().trim() === Buffer.from(signingCaCert).toString().trim()
-    if (signingCaCert.length > 0 && same(cluster.rootCa.cert))
-      throw badSpec('the CA certificate is the one in use already')
-    const now = this.clock.now()
-    const rotation = await prepareRotation(cluster, { cert: signingCaCert, key: signingCaKey }, now, this.external)
-    if (isExternal) await this.#tryExternal(cluster, spec, Buffer.from(signingCaCert).toString())
-    return rotation
-  }
-
-  /** Tests the external CA before all nodes have to renew their certificates with it. */
-  async #tryExternal({ id }: Cluster, spec: ClusterSpec, root: string): Promise<void> {
-    const issuers = issuersFor(spec.ca, root)
-    if (issuers.length === 0)
-      throw badSpec(
-        'a CA certificate without its key needs an external CA that issues for it: --external-ca protocol=cfssl,url=https://...,cacert=FILE',
-      )
-    const { csr } = await newSigningRequest()
-    await this.external?.signLeaf(issuers, root, csr, { nodeId: 'trial', clusterId: id, role: 'worker' })
-  }
 }
+
+/** The root and its key are stored once, outside the spec. */
+const withoutRoot = (spec: ClusterSpec): ClusterSpec => ({
+  ...spec,
+  ca: spec.ca && { ...spec.ca, signingCaCert: EMPTY, signingCaKey: EMPTY },
+})
 
 function unlockKeyOf(cluster: Cluster, spec: ClusterSpec, rotate: boolean): Uint8Array {
   if (!spec.autoLockManagers) return EMPTY

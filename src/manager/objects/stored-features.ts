@@ -11,6 +11,7 @@ import { activeBackupRun, hasReplicasLabel } from './backup-jobs.js'
 import { hasMinAvailable } from './disruption-budget.js'
 import { EXTENDED_UNITS, extendedUnitLabels } from './extended-units.js'
 import { JOB_TIMEOUT, jobTimeoutMs } from './job-timeout.js'
+import { ROOT_KEY_TYPES, usesRootKeyTypes } from './root-key-types.js'
 import { isDeploying } from './stack.js'
 
 interface StoredFeature {
@@ -127,6 +128,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: 'name-ownership',
     what: 'the owners of DNS names',
     isInUse: (view) => view.list('service').some((service) => service.scopedNames.length > 0),
+  },
+  {
+    feature: ROOT_KEY_TYPES,
+    what: 'support for the type of the root CA key',
+    isInUse: (view) => usesRootKeyTypes(view.cluster()?.rootCa),
   },
   { feature: 'quotas', what: 'the quotas of stacks', isInUse: (view) => view.list('stackQuota').length > 0 },
   {

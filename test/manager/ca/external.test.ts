@@ -9,6 +9,7 @@ import { CAConfig, ExternalCA, IssueNodeCertificateRequest, ObjectKind, UpdateRe
 import { nullLogger, systemClock } from '../../../src/common/index.js'
 import {
   CertificateAuthority,
+  createCaClient,
   createRoot,
   crossSign,
   ExternalCaClient,
@@ -104,6 +105,10 @@ test('a root whose key is elsewhere: an external CA issues for it, also the way 
   t.is(cluster().rootCa!.rotation, null)
   t.is(cluster().rootCa!.key.length, 0)
 
+  await rotate({ signingCaCert, externalCas: [named] })
+  t.is(cluster().rootCa!.rotation, null, 'the same request again')
+  await t.throwsAsync(rotate({ externalCas: [] }), { message: /needs an external CA that issues for it/ })
+
   const issues = new CertificateAuthority(store, systemClock, external)
   const ask = async (token: string) => {
     const { csr } = await newSigningRequest()
@@ -150,4 +155,18 @@ test('a node certificate that is a CA is refused', async (t) => {
   await t.throwsAsync(external.signLeaf(issuers, root.cert, csr, { nodeId: 'n', clusterId: 'c', role: 'worker' }), {
     message: /issued a CA certificate for a node: remove ca_constraint .* profile "CA"/,
   })
+})
+
+test('the first manager gets its certificate from the external CA that init names', async (t) => {
+  const theirs = await createRoot(Date.now())
+  const ca = await authority(theirs)
+  t.teardown(ca.close)
+  const client = createCaClient({ clock: systemClock })
+  const externalCas = [ExternalCA.create({ protocol: 'cfssl', url: ca.url })]
+  const config = CAConfig.create({ signingCaCert: Buffer.from(theirs.cert), externalCas })
+  const root = await client.createRoot(config)
+  t.deepEqual(root, { cert: theirs.cert, key: '' })
+  const identity = await client.issueFirst(root, { clusterId: 'c', nodeId: 'm1', expiryMs: 3_600_000, config })
+  t.like(identity, { nodeId: 'm1', role: 'manager', ca: theirs.cert })
+  t.true(await isIssuedBy(identity.cert, theirs.cert))
 })

@@ -344,9 +344,8 @@ test('the cluster object hides keys, fills defaults, and refuses what Swarm refu
     message: /needs the CA certificate/,
   })
   const { cert, key: rootKey } = lab.store.view().cluster()!.rootCa!
-  await t.throwsAsync(update({ ca: CAConfig.create({ signingCaCert: cert, signingCaKey: rootKey }) }), {
-    message: 'the CA certificate is the one in use already',
-  })
+  await update({ ca: CAConfig.create({ signingCaCert: cert, signingCaKey: rootKey }) })
+  t.is(lab.store.view().cluster()!.rootCa!.rotation, null)
   const rotated = async (forceRotate: number) => {
     await update({ ca: CAConfig.create({ forceRotate }) })
     return lab.store.view().cluster()!.rootCa!.rotation!.cert
