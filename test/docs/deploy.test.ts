@@ -39,6 +39,7 @@ test('an application gets HTTPS, a restore, an alert, an update, a rollback, two
     received += chunk
   })
   app.replacements.push(
+    ['test: curl -f', 'test: busybox wget -O-'],
     ['curl', `shoal domain ca >root.pem; ${curl(lab.host('m1').address)}`],
     [/(?<=--webhook )https:\/\/[^/]+/g, `http://${SUBNET}.254:8000`],
   )

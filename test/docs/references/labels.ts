@@ -38,14 +38,15 @@ export const labelsPage = (): string =>
       labels.flatMap(([name, { alias }]) => (alias ? [[code(alias), code(name)]] : [])),
     ),
     '## Validation',
-    `A misplaced or misspelt label has no effect. Commands warn of it, and \`shoal status\` reports
-[label_ignored](problems.md#label_ignored) until it is corrected. The same holds for a wrong value of
-${labels.flatMap(([name, { values }]) => (values ? code(name) : [])).join(' or ')}.
-It also holds for a value that is not the size, duration, number or keyword that one of these labels takes:
-${labels.flatMap(([name, { syntax }]) => (syntax ? code(name) : [])).join(', ')}.
-But if the same service, or the same \`volume create\`, has a valid value of one of them, such a value is refused, as are all other wrong values
-in a service. Of a volume's own labels, \`shoal status\` reports only such values, and only in a swarm.
-A label that resembles none of Shoal's gets only the warning.`,
+    `A wrong value is refused, with the exceptions below. An ignored label causes a warning, and \`shoal status\` reports
+[label_ignored](problems.md#label_ignored) until it is corrected.`,
+    `| label | result |
+|---|---|
+| misplaced or misspelt | ignored |
+| unlike any of Shoal's | only a warning |
+| a wrong value of ${labels.flatMap(([name, { values }]) => (values ? code(name) : [])).join(', ')} | ignored |
+| a value without the syntax of ${labels.flatMap(([name, { syntax }]) => (syntax ? code(name) : [])).join(', ')} | ignored, since the label may be your own. Refused if the service or volume uses another of these correctly |`,
+    "Of a volume's own labels, `shoal status` reports only those of the last row, and only in a swarm.",
     `An update is validated for what it changes. A service with a stored value that is now refused can still be scaled and updated,
 with a warning. The labels of a group, such as \`shoal.domain\` and \`shoal.domain.tls\`, are validated together.`,
   ])
