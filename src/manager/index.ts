@@ -11,7 +11,7 @@ export {
 } from './ca/index.js'
 export type { ChangeBatch, Changes } from './change-tracker.js'
 export * from './contract.js'
-export { CLUSTER_DEFAULTS, localAttachments, remoteAttachments } from './control/index.js'
+export { CLUSTER_DEFAULTS, checkClusterInit, localAttachments, remoteAttachments } from './control/index.js'
 export type { FilterVerdict, NodeVerdict, ServiceVerdict, TaskVerdict } from './explain/explain.js'
 export type { FeatureApis } from './features.js'
 export type { DomainExplanation, DomainSummary, GatewayApi, GatewaySummary } from './gateway/index.js'

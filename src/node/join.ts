@@ -1,7 +1,13 @@
 import type { SwarmInitRequest, SwarmJoinRequest } from '../api/index.js'
 import { type Clock, invalid, isOutOfSpace, newObjectId, type ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
-import { type CaClient, defaultPoolFor, type ManagerOptions, type NodeIdentity } from '../manager/index.js'
+import {
+  type CaClient,
+  checkClusterInit,
+  defaultPoolFor,
+  type ManagerOptions,
+  type NodeIdentity,
+} from '../manager/index.js'
 import type { NetworkService } from '../overlay/index.js'
 import { chooseAddresses, type NodeAddresses } from './addresses.js'
 import type { CertificateRenewer } from './certificate-renewer.js'
@@ -49,6 +55,17 @@ export class SwarmJoin {
     const dataPath = newDataPath(request.dataPath)
     await checkHost(dataPath, this.deps.networks)
     const hostRoutes = await this.deps.networks.hostRoutes()
+    const init = {
+      defaultAddressPool:
+        request.defaultAddressPool.length > 0 ? request.defaultAddressPool : [defaultPoolFor(hostRoutes)],
+      subnetSize: request.subnetSize,
+      hostRoutes,
+      dataPathPort: request.dataPathPort,
+      dataPath,
+      spec: request.spec,
+      availability: request.availability,
+    }
+    checkClusterInit(init)
     const root = await ca.createRoot(request.spec.ca)
     const identity = await ca.issueFirst(root, {
       clusterId: newObjectId(),
@@ -59,16 +76,7 @@ export class SwarmJoin {
     await this.enter({ ...addresses, remoteManagers: [], autolock: request.spec.autoLockManagers }, identity, {
       kind: 'create',
       root,
-      init: {
-        defaultAddressPool:
-          request.defaultAddressPool.length > 0 ? request.defaultAddressPool : [defaultPoolFor(hostRoutes)],
-        subnetSize: request.subnetSize,
-        hostRoutes,
-        dataPathPort: request.dataPathPort,
-        dataPath,
-        spec: request.spec,
-        availability: request.availability,
-      },
+      init,
     })
     return identity.nodeId
   }

@@ -2,7 +2,7 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
-import { ClusterSpec, Node, NodeRole, NodeState, NodeStatus, SessionInfo } from '#proto'
+import { CAConfig, ClusterSpec, Node, NodeRole, NodeState, NodeStatus, SessionInfo } from '#proto'
 import type { SwarmInitRequest } from '../../src/api/index.js'
 import { nullLogger, seededRng, systemClock, unavailable } from '../../src/common/index.js'
 import { createRoot, newSigningRequest, signLeaf } from '../../src/manager/ca/certificates.js'
@@ -597,4 +597,26 @@ test('once a promoted node has joined Raft, leave needs --force, and its refusal
   t.is(manager.stops, 0)
   await node.leave(true)
   t.is(node.state().localNodeState, 'inactive')
+})
+
+test('init refuses settings that its leader could not store or use, and stays outside a swarm', async (t) => {
+  const dir = mkdtempSync(join(tmpdir(), 'shoal-cluster-node-'))
+  t.teardown(() => rmSync(dir, { recursive: true, force: true }))
+  const node = new ClusterNode({ dir, scratchDir: dir, defaultAdvertiseAddr: '', tickMs: 100 }, {
+    clock: systemClock,
+    rng: seededRng(1),
+    logger: nullLogger,
+    networks: { hostRoutes: async () => [], clusterLeft: async () => {} },
+  } as unknown as ClusterNodeModules)
+  t.teardown(() => node.stop())
+  for (const [change, message] of [
+    [{ spec: ClusterSpec.create({ ca: CAConfig.create({ nodeCertExpiry: 60e9 }) }) }, /minimum certificate expiry/],
+    [{ spec: ClusterSpec.create({ rebootSchedule: 'sundays' }) }, /sundays/],
+    [{ defaultAddressPool: ['10.1.0.0/28'] }, /10.1.0.0\/28" has no subnet of \/24/],
+    [{ defaultAddressPool: ['lan'] }, /lan" has no subnet/],
+    [{ subnetSize: 33 }, /\/33 have no addresses/],
+  ] as const) {
+    await t.throwsAsync(node.init({ ...REQUEST, ...change }), { message })
+    t.is(node.state().localNodeState, 'inactive')
+  }
 })

@@ -14,8 +14,10 @@ import {
   usesRootKeyTypes,
 } from '../objects/index.js'
 import type { Store } from '../store/index.js'
+import { ingressSubnet } from './networks.js'
 
 const HOUR_NANOS = 3600 * 1e9
+const SUBNET_BITS_MAX = 30
 const EMPTY = new Uint8Array()
 
 /** The values that Swarm uses if the operator gives none. */
@@ -97,6 +99,21 @@ export function newCluster(
     dataPath: init.dataPath,
     unlockKey: spec.autoLockManagers ? newUnlockKey() : EMPTY,
   })
+}
+
+/**
+ * Builds what the first leader will write, since that retries until it succeeds.
+ * @throws invalid `badSpec`
+ */
+export function checkClusterInit(init: ClusterInit): void {
+  const cluster = newCluster('', init, { cert: '', key: '' })
+  const { defaultAddressPool, subnetSize } = cluster
+  if (subnetSize > SUBNET_BITS_MAX && !defaultAddressPool.some((pool) => pool.includes(':')))
+    throw badSpec(`subnets of /${subnetSize} have no addresses for tasks: use a mask length such as 24`)
+  if (ingressSubnet(cluster, []) === null)
+    throw badSpec(
+      `the default address pool ${JSON.stringify(defaultAddressPool.join(', '))} has no subnet of /${subnetSize}: give a larger network in CIDR notation, such as 10.20.0.0/16`,
+    )
 }
 
 /** Reads and changes the cluster's object, and starts rotations of its root. */
