@@ -4,6 +4,9 @@
 // protobufjs parses the files and does the wire format; this adds what its own static target lacks: plain, complete
 // objects (every field is an own property, absent messages and optionals are null) that can be spread, frozen, compared
 // and cloned, and service descriptors for @grpc/grpc-js. All messages and enums are top-level; names are package-unique.
+//
+// A 64-bit field with protobuf's option for large values, `jstype = JS_STRING`, is an `Int64` (src/common/int64.ts). Any other
+// is a number, which is rounded beyond 2^53, but never to a value above the range of its type.
 import { mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -47,7 +50,10 @@ function compile(folder, module) {
   const scalarDefault = (t) => (t === 'string' ? "''" : t === 'bytes' ? 'EMPTY' : t === 'bool' ? 'false' : '0')
   const isMessage = (f) => f.resolvedType instanceof protobuf.Type
   const isEnum = (f) => f.resolvedType instanceof protobuf.Enum
-  const baseType = (f) => (f.resolvedType ? f.resolvedType.name : scalarType(f.type))
+  const isExact = (f) => f.options?.jstype === 'JS_STRING'
+  const baseType = (f) => (f.resolvedType ? f.resolvedType.name : isExact(f) ? 'number | bigint' : scalarType(f.type))
+  // The highest doubles below 2^64 and 2^63.
+  const limited = (f, v) => `Math.min(${v}, ${/^[uf]/.test(f.type) ? 2 ** 64 - 2048 : 2 ** 63 - 1024})`
   const optional = (f) => !f.map && !f.repeated && (isMessage(f) || f.partOf != null)
   const tsType = (f) =>
     f.map
@@ -75,6 +81,14 @@ pb.configure()
 const EMPTY = new Uint8Array(0)
 // A large message that fills its writer's buffer is handed out without another copy.
 const isFull = (w) => w.pos > 65536 && w.buf.length - w.pos < w.pos / 8
+const toLong = (v) => typeof v === 'bigint' ? { low: Number(v & 0xffffffffn), high: Number(v >> 32n) } : v
+// If the number was rounded, its varint is decoded again.
+function exact(r, start, rounded) {
+  if (Number.isSafeInteger(rounded)) return rounded
+  let bits = 0n
+  for (let i = r.pos - 1; i >= start; i--) bits = (bits << 7n) | BigInt(r.buf[i] & 127)
+  return rounded < 0 ? BigInt.asIntN(64, bits) : BigInt.asUintN(64, bits)
+}
 function codec(name, create, write, read) {
   return Object.freeze({
     name, create, write, read,
@@ -114,11 +128,13 @@ export interface Method<Q, S> {
 
   function writeOne(f, v) {
     if (isMessage(f)) return `w.uint32(${(f.id << 3) | 2}).fork(); write${f.resolvedType.name}(${v}, w); w.ldelim()`
-    return `w.uint32(${((f.id << 3) | wire(f)) >>> 0}).${scalarName(f)}(${v})`
+    const value = isExact(f) ? `toLong(${v})` : LONG.has(f.type) ? limited(f, v) : v
+    return `w.uint32(${((f.id << 3) | wire(f)) >>> 0}).${scalarName(f)}(${value})`
   }
   function readOne(f) {
     if (isMessage(f)) return `read${f.resolvedType.name}(r, r.uint32() + r.pos)`
-    return LONG.has(f.type) ? `Number(r.${f.type}())` : `r.${scalarName(f)}()`
+    if (isExact(f)) return `exact(r, r.pos, Number(r.${f.type}()))`
+    return LONG.has(f.type) ? limited(f, `Number(r.${f.type}())`) : `r.${scalarName(f)}()`
   }
 
   for (const t of types) {

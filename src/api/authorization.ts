@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import type { TLSSocket } from 'node:tls'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { forbidden, internal, ShoalError } from '../common/index.js'
+import { forbidden, internal, ShoalError, stringifyJson } from '../common/index.js'
 import { errorBody, httpStatus } from './errors.js'
 
 declare module 'fastify' {
@@ -107,7 +107,7 @@ const isLogin = (request: FastifyRequest): boolean =>
 const requestBodyField = (request: FastifyRequest): object =>
   !request.hasJson || isLogin(request)
     ? {}
-    : { RequestBody: Buffer.from(JSON.stringify(request.body)).toString('base64') }
+    : { RequestBody: Buffer.from(stringifyJson(request.body)).toString('base64') }
 
 function responseBodyField(reply: FastifyReply, body: unknown): object {
   const isJson = String(reply.getHeader('content-type') ?? '').split(';')[0] === 'application/json'

@@ -1,19 +1,30 @@
-import { invalid } from '../common/index.js'
+import {
+  clampInteger,
+  INTEGER_RANGES,
+  type Int64,
+  type IntegerType,
+  invalid,
+  isInRange,
+  rangeText,
+  stringifyJson,
+} from '../common/index.js'
 
 type Kind =
   | 'string'
   | 'number'
+  | IntegerType
   | 'float'
   | 'boolean'
   | 'object'
   | 'map'
   | 'string[]'
   | 'string[][]'
-  | 'number[]'
+  | 'uint64[]'
   | 'words'
 
 /**
- * From a field's name to its type. A number is a whole one, except for "float". "map" is an object of strings, and
+ * From a field's name to its type. An integer has the type that it has in Go. "number" is any whole number, rounded beyond
+ * 2^53: it is for fields whose range the route checks, or that no response has. "map" is an object of strings, and
  * "words" one string or an array of them. A nested table is an object, and in brackets an array of such objects. The
  * field "*" stands for every field.
  */
@@ -24,24 +35,26 @@ export type ShapeOf<T> = { readonly [K in keyof T]-?: FieldOf<NonNullable<T[K]>>
 type FieldOf<V> = [V] extends [string]
   ? 'string'
   : [V] extends [number]
-    ? 'number' | 'float'
-    : [V] extends [boolean]
-      ? 'boolean'
-      : [V] extends [readonly string[]]
-        ? 'string[]' | 'words'
-        : [V] extends [readonly string[] | string]
-          ? 'words'
-          : [V] extends [readonly number[]]
-            ? 'number[]'
-            : [V] extends [readonly string[][]]
-              ? 'string[][]'
-              : [V] extends [readonly (infer E)[]]
-                ? readonly [ShapeOf<E>]
-                : string extends keyof V
-                  ? MapOf<NonNullable<V[keyof V]>>
-                  : [keyof V] extends [never]
-                    ? 'object'
-                    : ShapeOf<V>
+    ? 'number' | 'float' | 'uint16' | 'int32' | 'uint32'
+    : [V] extends [Int64]
+      ? 'int64' | 'uint64'
+      : [V] extends [boolean]
+        ? 'boolean'
+        : [V] extends [readonly string[]]
+          ? 'string[]' | 'words'
+          : [V] extends [readonly string[] | string]
+            ? 'words'
+            : [V] extends [readonly Int64[]]
+              ? 'uint64[]'
+              : [V] extends [readonly string[][]]
+                ? 'string[][]'
+                : [V] extends [readonly (infer E)[]]
+                  ? readonly [ShapeOf<E>]
+                  : string extends keyof V
+                    ? MapOf<NonNullable<V[keyof V]>>
+                    : [keyof V] extends [never]
+                      ? 'object'
+                      : ShapeOf<V>
 type MapOf<E> = [E] extends [string] ? 'map' : { readonly '*': FieldOf<E> }
 
 /** Stands for a body that does not claim to be JSON. It still has to be read from the request. */
@@ -49,7 +62,8 @@ export class NotJson {
   constructor(readonly contentType: string) {}
 }
 
-const typeName = (v: unknown): string => (v === null ? 'null' : Array.isArray(v) ? 'array' : typeof v)
+const typeName = (v: unknown): string =>
+  v === null ? 'null' : Array.isArray(v) ? 'array' : typeof v === 'bigint' ? 'number' : typeof v
 
 /** @throws invalid if there is no body */
 export function checkPresent(body: unknown, what: string): void {
@@ -106,14 +120,20 @@ function normalizeFieldCase(value: Record<string, unknown>, shape: Shape, path: 
 
 function check(value: Record<string, unknown>, shape: Shape, path: string): void {
   const each = shape['*']
-  if (each) for (const [field, v] of Object.entries(value)) checkField(v, each, `${path}.${field}`)
+  if (each) for (const field of Object.keys(value)) checkField(value, field, each, `${path}.${field}`)
   else {
     normalizeFieldCase(value, shape, path)
-    for (const [field, want] of Object.entries(shape)) checkField(value[field], want, `${path}.${field}`)
+    for (const [field, want] of Object.entries(shape)) checkField(value, field, want, `${path}.${field}`)
   }
 }
 
-function checkField(v: unknown, want: Shape[string], where: string): void {
+function checkField<K extends string | number>(
+  parent: Record<K, unknown>,
+  key: K,
+  want: Shape[string],
+  where: string,
+): void {
+  const v: unknown = parent[key]
   if (v === undefined || v === null) return
   if (isList(want)) {
     if (!Array.isArray(v)) throw wrong(where, v, 'array of objects')
@@ -133,12 +153,42 @@ function checkField(v: unknown, want: Shape[string], where: string): void {
     if (!Array.isArray(v)) throw wrong(where, v, 'array of arrays of strings')
     for (const [i, x] of v.entries()) checkElements(x, 'string', `${where}[${i}]`)
   } else if (want === 'string[]' || (want === 'words' && typeof v !== 'string')) checkElements(v, 'string', where)
-  else if (want === 'number[]') checkElements(v, 'number', where)
-  else if (want === 'number' || want === 'float') {
-    if (typeof v !== 'number') throw wrong(where, v, 'number')
-    if (!(want === 'float' ? Number.isFinite(v) : Number.isInteger(v)))
-      throw wrong(where, v, want === 'float' ? 'finite number' : 'whole number')
-  } else if (want !== 'words' && typeof v !== want) throw wrong(where, v, want)
+  else if (want === 'uint64[]') checkElements(v, 'uint64', where)
+  else if (want === 'number' || want === 'float' || isIntegerType(want)) parent[key] = checkNumber(v, want, where)
+  else if (want !== 'words' && typeof v !== want) throw wrong(where, v, want)
+}
+
+const isIntegerType = (want: Shape[string]): want is IntegerType => typeof want === 'string' && want in INTEGER_RANGES
+
+/** Returns the value in the form that its type has here. @throws invalid if the type cannot hold it */
+export function checkNumber(v: unknown, want: IntegerType | 'number' | 'float', where: string): Int64 {
+  if (typeof v !== 'number' && typeof v !== 'bigint') throw wrong(where, v, 'number')
+  const rounded = Number(v)
+  if (!(want === 'float' ? Number.isFinite(rounded) : Number.isInteger(rounded)))
+    throw wrong(where, v, want === 'float' ? 'finite number' : 'whole number')
+  if (!isIntegerType(want)) return rounded
+  const nearest = clampInteger(v, want)
+  // Clients in JavaScript, such as earlier versions of `shoal`, write 2^63-1 as 9223372036854776000.
+  if (isInRange(v, want) || String(v) === String(Number(nearest))) return nearest
+  throw wrong(where, v, `whole number ${rangeText(want)}`)
+}
+
+/**
+ * A copy in which each integer is within the range of its type, so that Go can decode it. It is for what `object` has not
+ * checked: the configurations of images, and records of earlier versions.
+ */
+export function withIntegersInRange<T>(value: T, want: Shape[string] | undefined): T {
+  if (want === undefined || value === null || value === undefined) return value
+  if (isIntegerType(want))
+    return (typeof value === 'number' || typeof value === 'bigint' ? clampInteger(value, want) : 0) as T
+  if (Array.isArray(value)) {
+    const element = want === 'uint64[]' ? 'uint64' : isList(want) ? want[0] : undefined
+    return value.map((x: unknown) => withIntegersInRange(x, element)) as T
+  }
+  if (typeof want !== 'object' || isList(want) || !isObject(value)) return value
+  return Object.fromEntries(
+    Object.entries(value).map(([k, v]) => [k, withIntegersInRange(v, want['*'] ?? want[k])]),
+  ) as T
 }
 
 const isObject = (v: unknown): v is Record<string, unknown> => typeof v === 'object' && v !== null && !Array.isArray(v)
@@ -165,16 +215,14 @@ export function unknownFields(
 
 const isList = (want: Shape[string]): want is readonly [Shape] => Array.isArray(want)
 
-function checkElements(v: unknown, type: 'string' | 'number', where: string): void {
-  if (!Array.isArray(v)) throw wrong(where, v, `array of ${type}s`)
+function checkElements(v: unknown, type: 'string' | 'uint64', where: string): void {
+  const name = type === 'string' ? type : 'number'
+  if (!Array.isArray(v)) throw wrong(where, v, `array of ${name}s`)
   for (const [i, x] of v.entries()) {
-    if (x === null || x === undefined) throw wrong(`${where}[${i}]`, x, type)
-    checkField(x, type, `${where}[${i}]`)
+    if (x === null || x === undefined) throw wrong(`${where}[${i}]`, x, name)
+    checkField<number>(v, i, type, `${where}[${i}]`)
   }
 }
 
 const wrong = (where: string, v: unknown, want: string): Error =>
-  invalid(
-    'badBody',
-    `${where}: expected ${want}, got ${typeName(v)} ${JSON.stringify(v)?.slice(0, 80) ?? ''}`.trimEnd(),
-  )
+  invalid('badBody', `${where}: expected ${want}, got ${typeName(v)} ${stringifyJson(v)?.slice(0, 80) ?? ''}`.trimEnd())

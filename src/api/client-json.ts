@@ -1,9 +1,11 @@
+import { parseJson } from '../common/exact-json.js'
+
 /**
  * Parses JSON of a client. Half of a surrogate pair, which no text in UTF-8 can have, becomes U+FFFD, as in Go's
  * encoding/json. @throws the errors of JSON.parse
  */
 export function parseClientJson(text: string): unknown {
-  const parsed: unknown = JSON.parse(text)
+  const parsed: unknown = parseJson(text)
   // Only escapes can cause that.
   return /\\u[dD][89a-fA-F]/.test(text) ? withWholeCharacters(parsed) : parsed
 }

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream'
 import type { FastifyReply } from 'fastify'
-import { type Clock, mapInSteps, runInSlices } from '../common/index.js'
+import { type Clock, mapInSteps, runInSlices, stringifyJson } from '../common/index.js'
 
 /** How many objects are converted for one chunk of a response. */
 export const OBJECTS_PER_CHUNK = 500
@@ -22,7 +22,7 @@ export function jsonList<T>(
 
 async function* chunks<T>(clock: Clock, objects: readonly T[], convert: (object: T) => object): AsyncGenerator<string> {
   for (let from = 0; from < objects.length; from += OBJECTS_PER_CHUNK) {
-    const steps = mapInSteps(objects.slice(from, from + OBJECTS_PER_CHUNK), (object) => JSON.stringify(convert(object)))
+    const steps = mapInSteps(objects.slice(from, from + OBJECTS_PER_CHUNK), (object) => stringifyJson(convert(object)))
     yield `${from === 0 ? '[' : ','}${(await runInSlices(steps, { clock, isDeferred: true })).join(',')}`
   }
   yield ']\n'

@@ -1,7 +1,7 @@
-import { invalid } from '../common/index.js'
+import { type Int64, invalid } from '../common/index.js'
 import { parseClientJson } from './client-json.js'
 import { goJsonError } from './json-error.js'
-import { type Query, text } from './query.js'
+import { int64, type Query, text } from './query.js'
 
 /** A parameter that is JSON; null: not given. @throws invalid `badParameter` */
 export function json(q: Query, name: string, what: string): unknown {
@@ -35,8 +35,8 @@ export function stringList(q: Query, name: string): string[] {
 /** A limit of processes, as docker writes it. */
 export interface UlimitSetting {
   readonly Name: string
-  readonly Soft: number
-  readonly Hard: number
+  readonly Soft: Int64
+  readonly Hard: Int64
 }
 
 /** The limits of processes in the query. @throws invalid */
@@ -44,5 +44,6 @@ export function ulimitList(q: Query): UlimitSetting[] {
   const ulimits = json(q, 'ulimits', 'ulimit settings') ?? []
   if (!Array.isArray(ulimits) || !ulimits.every((u) => typeof u?.Name === 'string'))
     throw invalid('badParameter', 'error reading ulimit settings: use a list of {"Name","Soft","Hard"}')
-  return ulimits.map((u) => ({ Name: u.Name, Soft: Number(u.Soft ?? 0), Hard: Number(u.Hard ?? 0) }))
+  const limit = (given: unknown): Int64 => int64({ ulimits: String(given ?? 0) }, 'ulimits')
+  return ulimits.map((u) => ({ Name: u.Name, Soft: limit(u.Soft), Hard: limit(u.Hard) }))
 }

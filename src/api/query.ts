@@ -1,4 +1,5 @@
-import { invalid, parseLenientTimeMs, parseUserTimeMs } from '../common/index.js'
+import { type Int64, invalid, parseLenientTimeMs, parseUserTimeMs, toInt64 } from '../common/index.js'
+import { checkNumber } from './body.js'
 import { parseClientJson } from './client-json.js'
 
 /** The query of a request, as it was parsed. */
@@ -31,6 +32,12 @@ export function int<T>(q: Query, name: string, absent: T): number | T {
   if (v === undefined || v === '') return absent
   if (!/^-?\d+$/.test(v)) throw invalid('badParameter', `parameter ${name}: "${v}" is not a whole number`)
   return Number(v)
+}
+
+/** The same for a field that is an int64; 0 when it is not given. */
+export function int64(q: Query, name: string): Int64 {
+  const rounded = int(q, name, 0)
+  return Number.isSafeInteger(rounded) ? rounded : checkNumber(toInt64(text(q, name)), 'int64', `parameter ${name}`)
 }
 
 /** Reads a time as `parseUserTime` or `parseLenientTimeMs` does. Returns ms since 1970; null if it is not given. */

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net'
 import type { Duplex, Readable } from 'node:stream'
 import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest } from 'fastify'
 import type { Caller } from '#proto'
-import { invalid, ShoalError } from '../common/index.js'
+import { invalid, ShoalError, stringifyJson } from '../common/index.js'
 import { Connections, guardAccess, UserListener } from './access/index.js'
 import { registerAudit } from './audit/hook.js'
 import { guardRoutes } from './authorization.js'
@@ -137,6 +137,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   app.decorateRequest('hasVersionInPath', false)
   app.decorateRequest('caller', null)
   readBodies(app)
+  app.setReplySerializer((payload) => stringifyJson(payload))
   app.addHook('onRequest', async (request, reply) => {
     setCommonHeaders(modules, request, reply)
     if (isBrowserReachable(request.raw.socket)) rejectCrossOrigin(request.headers, modules.facts.web)

@@ -1,5 +1,7 @@
 // The contract between a frontend, which creates plans, and the solver, which executes them. A plan is data: it can be
 // created, printed and compared without a daemon.
+
+import type { Int64 } from '../common/int64.js'
 import type { Descriptor, Digest, ImageConfig, ImagePlatform } from '../runtime/index.js'
 
 /** A step's index in `Plan.steps`. A step refers only to earlier ones. */
@@ -143,8 +145,8 @@ export interface RunStep extends StepBase {
   readonly mounts: readonly RunMount[]
   readonly network: 'default' | 'none' | 'host'
   readonly extraHosts: readonly { readonly host: string; readonly ip: string }[]
-  readonly shmSizeBytes: number | null
-  readonly ulimits: readonly { readonly name: string; readonly soft: number; readonly hard: number }[]
+  readonly shmSizeBytes: Int64 | null
+  readonly ulimits: readonly { readonly name: string; readonly soft: Int64; readonly hard: Int64 }[]
   readonly cgroupParent: string
   /** By default docker's name, which is the same for all commands. */
   readonly hostname?: string

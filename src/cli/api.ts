@@ -1,6 +1,7 @@
 import { Agent, type AgentOptions, type IncomingMessage, request } from 'node:http'
 import { Duplex, type Readable } from 'node:stream'
 import { ApiError, type CallOptions, type EngineClient, type QueryValue } from '../common/engine-client.js'
+import { parseJson, stringifyJson } from '../common/exact-json.js'
 import { LOG_DRIVERS } from '../common/log-drivers.js'
 import { printable } from '../common/printable.js'
 import { readOptionalConfig } from './config-file.js'
@@ -157,7 +158,7 @@ export class Api implements EngineClient {
         this.failover ? void this.failover.connect().then((socket) => done(null, socket), done) : this.dialer.dial(),
     })
     const agent = this.#agent
-    const json = o.body ? JSON.stringify(o.body) : '{}'
+    const json = o.body ? stringifyJson(o.body) : '{}'
     const type = o.stream ? 'application/tar' : json === '{}' ? null : 'application/json'
     const headers = {
       ...this.headers,
@@ -239,7 +240,7 @@ export function requestTarget(path: string, query: CallOptions['query'] = {}): s
 function parsed(body: string): unknown {
   if (body === '') return null
   try {
-    return JSON.parse(body)
+    return parseJson(body)
   } catch {
     return body
   }

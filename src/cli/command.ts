@@ -1,5 +1,6 @@
 import { InvalidArgumentError } from 'commander'
 import { parseNonNegativeDuration } from '../common/duration.js'
+import { stringifyJson } from '../common/exact-json.js'
 import { Exit } from '../common/exit.js'
 import { printableJson } from '../common/printable.js'
 import { parseSize } from '../common/size.js'
@@ -180,7 +181,7 @@ export async function inspectAll(
   }
   if (typeof format === 'function') cli.out(found.map((f) => format(printableJson(f as object))).join(''))
   else if (!format || format === 'json')
-    cli.out(`${format === 'json' ? JSON.stringify(found) : JSON.stringify(found, null, 4)}\n`, 'data')
+    cli.out(`${format === 'json' ? stringifyJson(found) : stringifyJson(found, null, 4)}\n`, 'data')
   else {
     const template = compile(format, { strict: true })
     for (const f of found) {

@@ -2,6 +2,7 @@
 // a name or an address would still be valid JSON. Files of earlier versions lack the field, and are read unverified.
 import { correctBitByCrc, crc32c } from './crc32c.js'
 import { internal } from './errors.js'
+import { parseJson, stringifyJson } from './exact-json.js'
 
 const trailerOf = (body: Uint8Array): string => `,"crc32c":"${crc32c(body).toString(16).padStart(8, '0')}"}`
 const TRAILER = /^,"crc32c":"([0-9a-f]{8})"\}$/
@@ -9,7 +10,7 @@ const TRAILER_BYTES = ',"crc32c":"01234567"}'.length
 
 /** `JSON.stringify`, with the checksum if the value is an object with at least one field. */
 export function stringifyWithChecksum(value: unknown): string {
-  const text = JSON.stringify(value)
+  const text = stringifyJson(value)
   if (!text.startsWith('{"')) return text
   const body = text.slice(0, -1)
   return body + trailerOf(Buffer.from(body))
@@ -30,7 +31,7 @@ export function parseWithChecksum<T>(content: Buffer | string): T {
 /** The object without its checksum, whether that matches or not; null if the content is not a JSON object. */
 export function parseUnverified(bytes: Buffer): Record<string, unknown> | null {
   try {
-    const value: unknown = JSON.parse(bytes.toString('utf8').replace(/^\uFEFF/, ''))
+    const value: unknown = parseJson(bytes.toString('utf8').replace(/^\uFEFF/, ''))
     if (typeof value !== 'object' || value === null || Array.isArray(value)) return null
     delete (value as Record<string, unknown>).crc32c
     return value as Record<string, unknown>

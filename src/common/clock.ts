@@ -17,16 +17,36 @@ export interface Clock {
   sleep(ms: number, signal?: AbortSignal): Promise<void>
 }
 
+/** Node.js fires a timer with a longer delay, about 25 days, at once. */
+export const TIMER_MAX_MS = 2 ** 31 - 1
+
+/** A timeout of any length. */
+function startTimer(ms: number, fn: () => void, { keepsAlive = false } = {}): Timer {
+  let timeout: NodeJS.Timeout
+  const wait = (leftMs: number): void => {
+    timeout = leftMs > TIMER_MAX_MS ? setTimeout(wait, TIMER_MAX_MS, leftMs - TIMER_MAX_MS) : setTimeout(fn, leftMs)
+    if (!keepsAlive) timeout.unref()
+  }
+  wait(ms)
+  return { cancel: () => clearTimeout(timeout) }
+}
+
+function startLongInterval(ms: number, fn: () => void): Timer {
+  const tick = (): void => {
+    timer = startTimer(ms, tick)
+    fn()
+  }
+  let timer = startTimer(ms, tick)
+  return { cancel: () => timer.cancel() }
+}
+
 /** The clock of this host. */
 export const systemClock: Clock = {
   now: () => Date.now(),
   monotonic: () => performance.now(),
-  after(ms, fn) {
-    const t = setTimeout(fn, ms)
-    t.unref()
-    return { cancel: () => clearTimeout(t) }
-  },
+  after: startTimer,
   every(ms, fn) {
+    if (ms > TIMER_MAX_MS) return startLongInterval(ms, fn)
     const t = setInterval(fn, ms)
     t.unref()
     return { cancel: () => clearInterval(t) }
@@ -35,13 +55,14 @@ export const systemClock: Clock = {
     return new Promise((resolve, reject) => {
       if (signal?.aborted) return reject(signal.reason)
       const stop = (): void => {
-        clearTimeout(t)
+        timer.cancel()
         reject(signal?.reason)
       }
-      const t = setTimeout(() => {
+      const wake = (): void => {
         signal?.removeEventListener('abort', stop)
         resolve()
-      }, ms)
+      }
+      const timer = startTimer(ms, wake, { keepsAlive: true })
       signal?.addEventListener('abort', stop, { once: true })
     })
   },

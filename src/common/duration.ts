@@ -1,3 +1,5 @@
+import { type Int64, isInRange, parseInt64, toInt64 } from './int64.js'
+
 /** A rough duration in docker's words: "Less than a second", "About a minute", "3 weeks". */
 export function humanDuration(ms: number): string {
   const s = Math.floor(ms / 1000)
@@ -35,20 +37,35 @@ const UNITS: Readonly<Record<string, number>> = {
 }
 
 /** Parses "1d2h3.5s" by the grammar of Go's time.ParseDuration. On failure, `unit` is the unknown unit, or "" for a missing one. */
-export function scanDuration(text: string): { nanos: number } | { unit: string | null } {
+export function scanExactDuration(text: string): { nanos: Int64 } | { unit: string | null } {
   let rest = text.replace(/^[-+]/, '')
   if (rest === '0') return { nanos: 0 }
-  let nanos = 0
+  let nanos = 0n
   do {
     const [part, whole = '', fraction = '', unit = ''] = /^(\d*)(?:\.(\d*))?([^\d.]*)/.exec(rest)!
     if (whole === '' && fraction === '') return { unit: null }
     if (!Object.hasOwn(UNITS, unit)) return { unit }
     const digits = fraction.slice(0, 18)
-    nanos += Number(whole) * UNITS[unit]! + Math.trunc(Number(digits) * (UNITS[unit]! / 10 ** digits.length))
+    const count = parseInt64(whole || '0', 'uint64')
+    if (count === null) return { unit: null }
+    nanos += BigInt(count) * BigInt(UNITS[unit]!)
+    nanos += BigInt(Math.trunc(Number(digits) * (UNITS[unit]! / 10 ** digits.length)))
     rest = rest.slice(part.length)
   } while (rest !== '')
-  if (nanos > 2 ** 63) return { unit: null }
-  return { nanos: text.startsWith('-') ? 0 - nanos : nanos }
+  if (text.startsWith('-')) nanos = -nanos
+  return isInRange(nanos, 'int64') ? { nanos: toInt64(nanos) } : { unit: null }
+}
+
+/** The same for calculations: nanoseconds are rounded beyond 104 days. */
+export function scanDuration(text: string): { nanos: number } | { unit: string | null } {
+  const result = scanExactDuration(text)
+  return 'nanos' in result ? { nanos: Number(result.nanos) } : result
+}
+
+/** A duration for a field of the Engine API, in nanoseconds; null if it is invalid. */
+export function parseExactDuration(text: string): Int64 | null {
+  const result = scanExactDuration(text)
+  return 'nanos' in result ? result.nanos : null
 }
 
 /** A duration in nanoseconds; null if it is invalid. */
@@ -62,14 +79,16 @@ export const parseNonNegativeDuration = (text: string): number | null =>
   text.startsWith('-') ? null : parseDuration(text)
 
 /** Formats nanoseconds as Go's Duration.String does: "1h0m30s", "1.5s", "250ms", "0s". */
-export function goDuration(ns: number): string {
+export function goDuration(nanos: Int64): string {
+  const ns = Number(nanos)
   if (ns === 0) return '0s'
-  if (ns < 0) return `-${goDuration(-ns)}`
+  if (ns < 0) return `-${goDuration(-nanos)}`
   if (ns < 1e3) return `${ns}ns`
   if (ns < 1e6) return `${ns / 1e3}µs`
   if (ns < 1e9) return `${ns / 1e6}ms`
-  const hours = Math.floor(ns / 3600e9)
-  const minutes = Math.floor((ns % 3600e9) / 60e9)
-  const seconds = ((ns % 60e9) / 1e9).toFixed(9).replace(/\.?0+$/, '')
+  const rest = typeof nanos === 'bigint' ? Number(nanos % 3_600_000_000_000n) : ns % 3600e9
+  const hours = Math.round((ns - rest) / 3600e9)
+  const minutes = Math.floor(rest / 60e9)
+  const seconds = ((rest % 60e9) / 1e9).toFixed(9).replace(/\.?0+$/, '')
   return `${hours ? `${hours}h` : ''}${hours || minutes ? `${minutes}m` : ''}${seconds}s`
 }

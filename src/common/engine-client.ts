@@ -2,9 +2,10 @@
 import { once } from 'node:events'
 import type { Duplex, Readable } from 'node:stream'
 import { Exit } from './exit.js'
+import type { Int64 } from './int64.js'
 
 /** A value in a query. Objects are sent as JSON. */
-export type QueryValue = string | number | boolean | readonly string[] | Readonly<Record<string, unknown>> | undefined
+export type QueryValue = string | Int64 | boolean | readonly string[] | Readonly<Record<string, unknown>> | undefined
 
 /** What a request may have beside its path. */
 export interface CallOptions {

@@ -1,4 +1,6 @@
 // Go templates as docker's `--format` and log tags have them: with docker's functions, over the objects of the API.
+
+import { stringifyJson } from './exact-json.js'
 import {
   BUILTINS,
   checkLength,
@@ -43,7 +45,7 @@ const fieldReader =
     const name = path[index]!
     if (strict && index > 0 && (receiver === null || receiver === undefined))
       throw new TemplateError(
-        `template parsing error: template: :1: executing "" at <.${path.join('.')}>: map has no entry for key ${JSON.stringify(path[index - 1])}`,
+        `template parsing error: template: :1: executing "" at <.${path.join('.')}>: map has no entry for key ${stringifyJson(path[index - 1])}`,
       )
     if (typeof receiver !== 'object' || receiver === null) return undefined
     // A field is also found by its name in Go's structures: {{.ID}} is "Id" in the API.
@@ -62,7 +64,7 @@ function spaces(count: unknown): string {
 
 const FUNCTIONS: Readonly<Record<string, TemplateFunction>> = {
   ...BUILTINS,
-  json: (v) => JSON.stringify(v ?? null, (_key, x: unknown) => (typeof x === 'function' ? x() : x)),
+  json: (v) => stringifyJson(v ?? null, (_key, x: unknown) => (typeof x === 'function' ? x() : x)),
   join: (list, separator) => joinValues(Object.values(typeof list === 'string' ? [list] : (list ?? [])), separator),
   split: (text, separator) => show(text).split(show(separator)),
   upper: (v) => show(v).toUpperCase(),

@@ -84,9 +84,9 @@ export function findJsonProblem(text: string): JsonProblem | null {
 }
 
 /** Parses JSON that a person wrote. @throws invalid `badJson`, with a message that begins with FILE:LINE:COLUMN */
-export function parseJsonText(text: string, file: string): unknown {
+export function parseJsonText(text: string, file: string, parse: (text: string) => unknown = JSON.parse): unknown {
   const found = findJsonProblem(text)
-  if (!found) return JSON.parse(text)
+  if (!found) return parse(text)
   const { line, column } = positionAt(text, found.offset)
   throw invalid('badJson', `${file}:${line}:${column}: ${found.why}`, { line, column, why: found.why })
 }
@@ -96,7 +96,7 @@ export function parseJsonText(text: string, file: string): unknown {
  *
  * @throws invalid `fileTooLarge`, `badEncoding`, `badJson`, and the errors of open(2)
  */
-export function readJsonFile(path: string, blank?: unknown): unknown {
+export function readJsonFile(path: string, blank?: unknown, parse?: (text: string) => unknown): unknown {
   const text = strictFileText(readBounded(path, TEXT_FILE_BYTES_MAX), path)
-  return blank !== undefined && text.trim() === '' ? blank : parseJsonText(text, path)
+  return blank !== undefined && text.trim() === '' ? blank : parseJsonText(text, path, parse)
 }

@@ -1,3 +1,4 @@
+import { stringifyJson } from './exact-json.js'
 import type { LogLevel } from './log.js'
 
 /** The names and colours are those of dockerd's log. */
@@ -14,8 +15,8 @@ const COLOUR: Readonly<Record<LogLevel, number>> = { debug: 37, info: 36, warn: 
 export type LineFormat = (time: string, level: LogLevel, message: string, fields: object) => string
 
 function pair(key: string, v: unknown): string {
-  const text = typeof v === 'string' ? v : JSON.stringify(v)
-  return `${key}=${/^[\w\-./@^+]+$/.test(text) ? text : JSON.stringify(text)}`
+  const text = typeof v === 'string' ? v : stringifyJson(v)
+  return `${key}=${/^[\w\-./@^+]+$/.test(text) ? text : stringifyJson(text)}`
 }
 
 const pairs = (fields: object): string[] =>

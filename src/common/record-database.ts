@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path'
 import { Level } from 'level'
 import { damagedError } from './damage.js'
 import { internal, isOutOfSpace } from './errors.js'
+import { parseJson, stringifyJson } from './exact-json.js'
 import { scanLevelDb } from './leveldb/scan.js'
 import { readSyncMark, SyncMark } from './leveldb/sync-mark.js'
 import { RemovalJournal } from './removal-journal.js'
@@ -258,5 +259,12 @@ export class RecordDatabase<V> {
 
 const nextTick = (): Promise<void> => new Promise((resolve) => setImmediate(resolve))
 
+const EXACT_JSON = { name: 'exact-json', format: 'utf8', encode: stringifyJson } as const
+
 const levelAt = <V>(path: string, { valueEncoding = 'json' }: RecordDatabaseOptions): Level<string, V> =>
-  new Level(path, { valueEncoding, writeBufferSize: WRITE_BUFFER_BYTES, cacheSize: 1 << 20 })
+  new Level(path, {
+    valueEncoding:
+      valueEncoding === 'json' ? { ...EXACT_JSON, decode: (text: string) => parseJson(text) as V } : valueEncoding,
+    writeBufferSize: WRITE_BUFFER_BYTES,
+    cacheSize: 1 << 20,
+  })

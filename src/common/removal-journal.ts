@@ -1,4 +1,5 @@
 import { rm } from 'node:fs/promises'
+import { parseJson, stringifyJson } from './exact-json.js'
 import { scanLevelDb } from './leveldb/scan.js'
 import { PreallocatedJournal } from './preallocated-journal.js'
 
@@ -31,7 +32,7 @@ export class RemovalJournal<Change> {
   async read(lastSequence: number): Promise<Change[]> {
     const { records } = await this.#journal.read()
     return records
-      .map((record) => JSON.parse(record.toString()) as Removal<Change>)
+      .map((record) => parseJson(record.toString()) as Removal<Change>)
       .flatMap(({ sequence, changes }) => (sequence >= lastSequence ? changes : []))
   }
 
@@ -44,7 +45,7 @@ export class RemovalJournal<Change> {
   async append(changes: readonly Change[]): Promise<void> {
     const { lastSequence } = await scanLevelDb(this.databasePath, { syncedSequence: 0 })
     const removal: Removal<Change> = { sequence: lastSequence, changes }
-    await this.#journal.append(Buffer.from(JSON.stringify(removal)))
+    await this.#journal.append(Buffer.from(stringifyJson(removal)))
   }
 
   /** Call it when the database has the changes. Never rejects, since `read` ignores them from then on. */

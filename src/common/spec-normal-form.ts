@@ -1,6 +1,7 @@
 // Clients write the same service in several ways: with or without defaults, in another order, with a slash after a path.
 // The rules here name fields in lower case, so that they apply both to the Engine API's JSON and to stored messages.
 import { posix } from 'node:path'
+import { stringifyJson } from './exact-json.js'
 
 /** The delay that Docker's clients show as default, in ms. */
 export const DEFAULT_RESTART_DELAY_MS = 5_000
@@ -15,7 +16,7 @@ export const normalForm = (spec: object | null | undefined): unknown => normaliz
 
 /** Whether two specifications, or the same part of each, have the same meaning. */
 export const isEquivalent = (a: object | null | undefined, b: object | null | undefined): boolean =>
-  JSON.stringify(normalForm(a)) === JSON.stringify(normalForm(b))
+  stringifyJson(normalForm(a)) === stringifyJson(normalForm(b))
 
 /** An image's name as docker writes it into a service: without docker.io and library, and with a tag. */
 export function serviceImageName(image: string): string {
@@ -79,7 +80,7 @@ const sortedBy =
       .map((entry): [string, unknown] => [key(entry), entry])
       .sort(byKey)
       .map(([, entry]) => entry)
-const unordered = sortedBy((entry) => JSON.stringify(entry))
+const unordered = sortedBy((entry) => stringifyJson(entry))
 const unique: ListRule = (entries) => [...new Set(entries)]
 const set: ListRule = (entries) => unordered(unique(entries))
 

@@ -1,3 +1,4 @@
+import type { Int64 } from '../common/int64.js'
 import { MAX_DEPENDENCY_DEPTH } from './limits.js'
 import type { Service } from './model.js'
 import type { Project } from './project.js'
@@ -98,7 +99,7 @@ function checkConflicts(s: Service, fail: Fail): void {
   if (s.container_name && (s.scale ?? replicas ?? 1) > 1)
     fail(['container_name'], 'container names must be unique: remove container_name, or scale to 1')
   const { limits, reservations } = s.deploy?.resources ?? {}
-  const agree = (key: keyof Service, own: number | undefined, other: number | undefined, otherKey: string): void => {
+  const agree = (key: keyof Service, own: Int64 | undefined, other: Int64 | undefined, otherKey: string): void => {
     if (own && other !== undefined && own !== other)
       fail([key], `conflicts with deploy.resources.${otherKey}: set only one of them`)
   }

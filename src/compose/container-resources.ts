@@ -1,6 +1,7 @@
+import type { Int64 } from '../common/int64.js'
 import type { Service } from './model.js'
 
-const throttled = (all: readonly { path?: string; rate?: number }[] | undefined): object[] | undefined =>
+const throttled = (all: readonly { path?: string; rate?: Int64 }[] | undefined): object[] | undefined =>
   all?.map((d) => ({ Path: d.path, Rate: d.rate }))
 
 /** The limits and devices of a container, as HostConfig has them. */

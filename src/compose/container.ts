@@ -1,3 +1,4 @@
+import { parseInt64 } from '../common/int64.js'
 import { parseJsonText } from '../common/json-file.js'
 import { configHash } from './config-hash.js'
 import { type Body, injectedFilesHash, mounts } from './container-mounts.js'
@@ -72,7 +73,7 @@ export function containerBody(p: Project, r: ContainerRequest): Body {
     WorkingDir: s.working_dir ?? '',
     Labels: labels(p, s, r),
     ...(s.stop_signal ? { StopSignal: s.stop_signal } : {}),
-    ...(s.stop_grace_period === undefined ? {} : { StopTimeout: Math.ceil(s.stop_grace_period / 1e9) }),
+    ...(s.stop_grace_period === undefined ? {} : { StopTimeout: Math.ceil(Number(s.stop_grace_period) / 1e9) }),
     ...healthcheck(s),
     HostConfig: {
       ...mounts(p, s, r),
@@ -175,7 +176,7 @@ function restartPolicy(s: Service): object {
     return { Name: RESTART[name] ?? name, MaximumRetryCount: name === 'on-failure' ? (policy.max_attempts ?? 0) : 0 }
   }
   const [name = '', attempts = '0'] = (s.restart ?? '').split(':')
-  return { Name: RESTART[name] ?? name, MaximumRetryCount: Number(attempts) || 0 }
+  return { Name: RESTART[name] ?? name, MaximumRetryCount: parseInt64(attempts ?? '') ?? (Number(attempts) || 0) }
 }
 
 /** The networks of a container, by priority and then by name. The first one becomes its network mode. */

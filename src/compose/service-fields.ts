@@ -1,3 +1,4 @@
+import type { Int64 } from '../common/int64.js'
 import { list, map, type Schema, struct, type TypeOf } from './schema.js'
 import { isMapping } from './tree.js'
 import {
@@ -10,12 +11,14 @@ import {
   flag,
   given,
   hosts,
+  int64,
   oneOf,
   size,
   stringOrList,
   text,
   textOrNumber,
   texts,
+  uint64,
   whole,
 } from './values.js'
 
@@ -30,12 +33,12 @@ export const nullable = <T>(of: Schema<T>): Schema<T | null> => ({
   isZero: () => false,
 })
 
-const single = struct({ soft: whole, hard: whole })
+const single = struct({ soft: int64, hard: int64 })
 /** One limit for a container's processes. A single number stands for both the soft and the hard limit. */
-export const ulimit: Schema<{ readonly soft: number; readonly hard: number; readonly isSingle: boolean }> = {
+export const ulimit: Schema<{ readonly soft: Int64; readonly hard: Int64; readonly isSingle: boolean }> = {
   read: (v, at) => {
     if (!isMapping(v)) {
-      const both = whole.read(v, at)
+      const both = int64.read(v, at)
       return { soft: both, hard: both, isSingle: both !== 0 }
     }
     const { soft = 0, hard = 0 } = single.read(v, at)
@@ -132,7 +135,7 @@ export const blkio = struct({
 })
 
 const update = struct({
-  parallelism: given(whole),
+  parallelism: given(uint64),
   delay: duration,
   failure_action: text,
   monitor: duration,
@@ -142,10 +145,10 @@ const update = struct({
 const resource = struct({
   cpus: decimal,
   memory: size,
-  pids: whole,
+  pids: int64,
   devices: deviceRequests,
   generic_resources: list(
-    struct({ discrete_resource_spec: struct({ kind: always(text, ''), value: always(whole, 0) }) }),
+    struct({ discrete_resource_spec: struct({ kind: always(text, ''), value: always(int64, 0) }) }),
   ),
 })
 /** How a service is deployed. A swarm uses all of it, `compose up` only a part. */
@@ -159,11 +162,11 @@ export const deploy = struct({
   restart_policy: struct({
     condition: text,
     delay: given(duration),
-    max_attempts: given(whole),
+    max_attempts: given(uint64),
     window: given(duration),
   }),
   placement: struct(
-    { constraints: list(text), preferences: list(struct({ spread: text })), max_replicas_per_node: whole },
+    { constraints: list(text), preferences: list(struct({ spread: text })), max_replicas_per_node: uint64 },
     { isEmbedded: true },
   ),
   endpoint_mode: text,
@@ -184,7 +187,7 @@ export const healthcheck = struct({
   test,
   timeout: given(duration),
   interval: given(duration),
-  retries: given(whole),
+  retries: given(int64),
   start_period: given(duration),
   start_interval: given(duration),
   disable: flag,
@@ -243,7 +246,7 @@ export type Mount = TypeOf<typeof volume>
 
 export const ENDPOINT_FIELDS = {
   priority: whole,
-  gw_priority: whole,
+  gw_priority: int64,
   aliases: list(text),
   ipv4_address: text,
   ipv6_address: text,

@@ -1,12 +1,13 @@
-import { goDuration, parseDuration } from '../common/duration.js'
-import { parseSize } from '../common/size.js'
+import { goDuration, parseExactDuration } from '../common/duration.js'
+import { clampInteger, type Int64, type IntegerType, isInRange, parseInt64, rangeText } from '../common/int64.js'
+import { parseExactSize } from '../common/size.js'
 import { numberText, scalarText } from './scalar.js'
 import { byText, jsonText, kind, naturalOrder, type Schema } from './schema.js'
 import { shellWords } from './shell-words.js'
 import { type DocumentPath, isMapping, type Tree } from './tree.js'
 import { singlePrecision } from './units.js'
 
-const scalar = <T extends string | number | boolean>(read: (v: Tree, at: DocumentPath) => T, zero: T): Schema<T> => ({
+const scalar = <T extends string | Int64 | boolean>(read: (v: Tree, at: DocumentPath) => T, zero: T): Schema<T> => ({
   read,
   json: (v) => (typeof v === 'string' ? jsonText(v) : String(v)),
   yaml: (v) => v,
@@ -72,12 +73,21 @@ export const whole = scalar((v, at): number => {
   return typeof n === 'number' && Number.isSafeInteger(n) ? n : at.fail(`must be a whole number, not ${kind(v)}`)
 }, 0)
 
+/** A whole number for a 64-bit field of the Engine API. */
+const integer = (type: IntegerType): Schema<Int64> =>
+  scalar<Int64>((v, at) => {
+    if (typeof v !== 'string' || !/^[-+]?\d{16,}$/.test(v)) return whole.read(v, at)
+    return parseInt64(v, type) ?? at.fail(`must be a whole number ${rangeText(type)}, not ${v}`)
+  }, 0)
+export const int64 = integer('int64')
+export const uint64 = integer('uint64')
+
 /** A size in bytes, such as 512m. -1 means no limit. */
-export const size: Schema<number> = {
+export const size: Schema<Int64> = {
   read: (v, at) => {
-    const n = typeof v === 'string' ? (v === '-1' ? -1 : parseSize(v)) : v
-    return typeof n === 'number' && Number.isFinite(n)
-      ? Math.trunc(n)
+    const n = typeof v === 'string' ? (v === '-1' ? -1 : parseExactSize(v)) : v
+    return (typeof n === 'number' || typeof n === 'bigint') && isInRange(n, 'int64')
+      ? clampInteger(n, 'int64')
       : at.fail(`must be a size such as 512m or 2g, not ${kind(v)}`)
   },
   json: (v) => `"${v}"`,
@@ -86,9 +96,9 @@ export const size: Schema<number> = {
 }
 
 /** A duration in nanoseconds, such as 1m30s. */
-export const duration: Schema<number> = {
+export const duration: Schema<Int64> = {
   read: (v, at) => {
-    const n = typeof v === 'string' ? parseDuration(v) : null
+    const n = typeof v === 'string' ? parseExactDuration(v) : null
     return n ?? at.fail(`must be a duration with a unit, such as 90s or 1m30s, not ${kind(v)}`)
   },
   json: (v) => jsonText(goDuration(v)),

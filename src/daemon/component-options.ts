@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import type { GenericResource } from '#proto'
 import { readFileText } from '../common/file-text.js'
-import { invalid } from '../common/index.js'
+import { invalid, parseJson } from '../common/index.js'
 import type { ContainerDefaults, EngineOptions } from '../engine/index.js'
 import { type createNetworkService, DEFAULT_ADDRESS_POOLS } from '../overlay/index.js'
 import type { DaemonOptions } from './options.js'
@@ -96,7 +96,7 @@ export const containerDefaults = (o: DaemonOptions): ContainerDefaults => ({
 
 function seccompOf(setting: string): ContainerDefaults['seccomp'] {
   if (setting === '') return 'default'
-  return setting === 'unconfined' ? setting : (JSON.parse(readFileText(setting)) as object)
+  return setting === 'unconfined' ? setting : (parseJson(readFileText(setting)) as object)
 }
 
 export const labelMap = (labels: readonly string[]): Record<string, string> =>

@@ -1,4 +1,5 @@
 import { Ajv } from 'ajv'
+import { parseJson, stringifyJson } from '../common/exact-json.js'
 import { readFileText } from '../common/file-text.js'
 import type { ShoalError } from '../common/index.js'
 import { type FieldSchema, withGoFields } from '../common/json-fields.js'
@@ -87,15 +88,22 @@ export function readConfigFile(path: string, mustExist: boolean): ConfigFile {
   return { values, mistakes, unknown, warnings }
 }
 
+/** Ajv has no type for a bigint. Large ulimits become strings, which their schema allows; other numbers are rounded. */
+function parseSettings(text: string): unknown {
+  const quoteLimit = (key: string, value: unknown): unknown =>
+    typeof value === 'bigint' && /^(soft|hard)$/i.test(key) ? String(value) : value
+  return JSON.parse(stringifyJson(parseJson(text), quoteLimit))
+}
+
 /** Like dockerd, replaces invalid UTF-8. */
 function readJson(path: string, warnings: string[]): unknown {
   try {
-    return readJsonFile(path, {})
+    return readJsonFile(path, {}, parseSettings)
   } catch (e) {
     const { code, message } = e as ShoalError
     if (code !== 'badEncoding') throw e
     warnings.push(`${message}; invalid bytes are replaced by U+FFFD`)
-    return parseJsonText(readFileText(path), path)
+    return parseJsonText(readFileText(path), path, parseSettings)
   }
 }
 

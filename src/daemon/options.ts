@@ -1,5 +1,5 @@
 import { Command, Option } from 'commander'
-import { invalid, type ProxySettings } from '../common/index.js'
+import { invalid, type ProxySettings, stringifyJson } from '../common/index.js'
 import type { LogLevel } from '../common/log.js'
 import { type BuildCacheLimits, systemdRoot } from '../runtime/index.js'
 import { type BuilderSetting, buildCacheLimits } from './build-cache.js'
@@ -232,7 +232,7 @@ export function parseOptions(argv: readonly string[], version: string): ParsedOp
 const withoutEffect = (key: string, why: string): string => `${key} is accepted without effect: ${why}`
 
 const shown = (v: unknown): string =>
-  Array.isArray(v) ? `[${v.map(shown).join(' ')}]` : v !== null && typeof v === 'object' ? JSON.stringify(v) : String(v)
+  Array.isArray(v) ? `[${v.map(shown).join(' ')}]` : v !== null && typeof v === 'object' ? stringifyJson(v) : String(v)
 
 /** Settings that are refused if they are given, with what would be missing. */
 const REFUSED: Readonly<Record<string, string>> = {

@@ -1,4 +1,4 @@
-import { redactSecrets } from '../common/index.js'
+import { redactSecrets, stringifyJson } from '../common/index.js'
 import type { DaemonOptions } from './options.js'
 
 /** The settings that SIGHUP may change, with dockerd's names. */
@@ -67,7 +67,7 @@ export interface Reload {
   readonly attributes: Readonly<Record<string, string>>
 }
 
-const text = (v: unknown): string => (typeof v === 'object' ? JSON.stringify(v) : String(v))
+const text = (v: unknown): string => (typeof v === 'object' ? stringifyJson(v) : String(v))
 
 /** Compares the running configuration with the new one; pure. */
 export function planReload(now: DaemonOptions, next: DaemonOptions): Reload {

@@ -1,4 +1,6 @@
 import { InvalidArgumentError } from 'commander'
+import type { Int64 } from '../common/int64.js'
+import { clampInteger, toInt64 } from '../common/int64.js'
 import { parseSize } from '../common/size.js'
 
 /** How a setting is given on the command line and in daemon.json. Both give the same value. */
@@ -130,19 +132,22 @@ const pools: Kind = {
 /** A limit of processes, as docker writes it. */
 export interface Ulimit {
   readonly Name: string
-  readonly Soft: number
-  readonly Hard: number
+  readonly Soft: Int64
+  readonly Hard: Int64
 }
 
 /** A whole number, with or without quotes. */
 const LIMIT = { type: ['integer', 'string'], pattern: '^-?[0-9]+$' }
+
+/** A limit beyond the range of int64 has the same effect as the highest one. */
+const limitOf = (given: Int64 | string): Int64 => clampInteger(toInt64(given), 'int64')
 
 const ulimits: Kind = {
   argument: '<ulimit>',
   parse: (text: string, before: Ulimit[] = []) => {
     const m = /^([a-z]+)=(-?\d+)(?::(-?\d+))?$/.exec(text)
     if (!m) throw bad(text, 'use NAME=SOFT[:HARD], e.g. nofile=1024:2048')
-    return [...before, { Name: m[1]!, Soft: Number(m[2]), Hard: Number(m[3] ?? m[2]) }]
+    return [...before, { Name: m[1]!, Soft: limitOf(m[2]!), Hard: limitOf(m[3] ?? m[2]!) }]
   },
   schema: {
     type: 'object',
@@ -151,9 +156,9 @@ const ulimits: Kind = {
       properties: { Name: { type: 'string' }, Soft: LIMIT, Hard: LIMIT },
     },
   },
-  fromFile: (value: Record<string, { Soft?: number | string; Hard?: number | string }>) =>
+  fromFile: (value: Record<string, { Soft?: Int64 | string; Hard?: Int64 | string }>) =>
     Object.entries(value).map(
-      ([Name, u]): Ulimit => ({ Name, Soft: Number(u.Soft ?? 0), Hard: Number(u.Hard ?? u.Soft ?? 0) }),
+      ([Name, u]): Ulimit => ({ Name, Soft: limitOf(u.Soft ?? 0), Hard: limitOf(u.Hard ?? u.Soft ?? 0) }),
     ),
 }
 

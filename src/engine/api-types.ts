@@ -1,3 +1,5 @@
+import type { Int64 } from '../common/int64.js'
+
 /**
  * JSON types of the Engine API that the engine itself accepts and returns (swagger.yaml, API 1.52). The routes pass
  * bodies on after checking their types, so the names of fields are Docker's. Absent and null both mean "not given".
@@ -5,11 +7,11 @@
 
 export interface HealthcheckConfig {
   Test?: string[] | null
-  Interval?: number
-  Timeout?: number
-  StartPeriod?: number
-  StartInterval?: number
-  Retries?: number
+  Interval?: Int64
+  Timeout?: Int64
+  StartPeriod?: Int64
+  StartInterval?: Int64
+  Retries?: Int64
 }
 
 export interface ContainerConfig {
@@ -36,7 +38,7 @@ export interface ContainerConfig {
   OnBuild?: string[] | null
   Labels?: Record<string, string> | null
   StopSignal?: string | null
-  StopTimeout?: number | null
+  StopTimeout?: Int64 | null
   Shell?: string[] | null
 }
 
@@ -64,7 +66,7 @@ export interface MountSpec {
     DriverConfig?: { Name?: string; Options?: Record<string, string> | null } | null
     Subpath?: string
   } | null
-  TmpfsOptions?: { SizeBytes?: number; Mode?: number; Options?: string[][] } | null
+  TmpfsOptions?: { SizeBytes?: Int64; Mode?: number; Options?: string[][] } | null
   ImageOptions?: { Subpath?: string } | null
 }
 
@@ -77,7 +79,7 @@ export interface DeviceMapping {
 export interface DeviceRequest {
   Driver?: string
   /** -1 for all devices. */
-  Count?: number
+  Count?: Int64
   DeviceIDs?: string[] | null
   /** Alternatives, each a list of capabilities that the driver needs to have. */
   Capabilities?: string[][] | null
@@ -90,12 +92,12 @@ export interface HostConfig {
   LogConfig?: { Type?: string; Config?: Record<string, string> | null } | null
   NetworkMode?: string
   PortBindings?: Record<string, PortBinding[] | null> | null
-  RestartPolicy?: { Name?: string; MaximumRetryCount?: number } | null
+  RestartPolicy?: { Name?: string; MaximumRetryCount?: Int64 } | null
   AutoRemove?: boolean
   VolumeDriver?: string
   VolumesFrom?: string[] | null
   Mounts?: MountSpec[] | null
-  ConsoleSize?: number[] | null
+  ConsoleSize?: Int64[] | null
   Annotations?: Record<string, string> | null
   CapAdd?: string[] | null
   CapDrop?: string[] | null
@@ -108,7 +110,7 @@ export interface HostConfig {
   IpcMode?: string
   Cgroup?: string
   Links?: string[] | null
-  OomScoreAdj?: number
+  OomScoreAdj?: Int64
   PidMode?: string
   Privileged?: boolean
   PublishAllPorts?: boolean
@@ -118,36 +120,36 @@ export interface HostConfig {
   Tmpfs?: Record<string, string> | null
   UTSMode?: string
   UsernsMode?: string
-  ShmSize?: number
+  ShmSize?: Int64
   Sysctls?: Record<string, string> | null
   Runtime?: string
   Isolation?: string
-  CpuShares?: number
-  Memory?: number
-  NanoCpus?: number
+  CpuShares?: Int64
+  Memory?: Int64
+  NanoCpus?: Int64
   CgroupParent?: string
   BlkioWeight?: number
   BlkioWeightDevice?: { Path: string; Weight: number }[] | null
-  BlkioDeviceReadBps?: { Path: string; Rate: number }[] | null
-  BlkioDeviceWriteBps?: { Path: string; Rate: number }[] | null
-  BlkioDeviceReadIOps?: { Path: string; Rate: number }[] | null
-  BlkioDeviceWriteIOps?: { Path: string; Rate: number }[] | null
-  CpuPeriod?: number
-  CpuQuota?: number
-  CpuRealtimePeriod?: number
-  CpuRealtimeRuntime?: number
+  BlkioDeviceReadBps?: { Path: string; Rate: Int64 }[] | null
+  BlkioDeviceWriteBps?: { Path: string; Rate: Int64 }[] | null
+  BlkioDeviceReadIOps?: { Path: string; Rate: Int64 }[] | null
+  BlkioDeviceWriteIOps?: { Path: string; Rate: Int64 }[] | null
+  CpuPeriod?: Int64
+  CpuQuota?: Int64
+  CpuRealtimePeriod?: Int64
+  CpuRealtimeRuntime?: Int64
   CpusetCpus?: string
   CpusetMems?: string
   Devices?: DeviceMapping[] | null
   DeviceCgroupRules?: string[] | null
   DeviceRequests?: DeviceRequest[] | null
-  KernelMemory?: number
-  MemoryReservation?: number
-  MemorySwap?: number
-  MemorySwappiness?: number | null
+  KernelMemory?: Int64
+  MemoryReservation?: Int64
+  MemorySwap?: Int64
+  MemorySwappiness?: Int64 | null
   OomKillDisable?: boolean | null
-  PidsLimit?: number | null
-  Ulimits?: { Name: string; Soft: number; Hard: number }[] | null
+  PidsLimit?: Int64 | null
+  Ulimits?: { Name: string; Soft: Int64; Hard: Int64 }[] | null
   Init?: boolean | null
   MaskedPaths?: string[] | null
   ReadonlyPaths?: string[] | null
@@ -159,15 +161,15 @@ export interface EndpointSettings {
   Aliases?: string[] | null
   MacAddress?: string
   DriverOpts?: Record<string, string> | null
-  GwPriority?: number
+  GwPriority?: Int64
   NetworkID?: string
   EndpointID?: string
   Gateway?: string
   IPAddress?: string
-  IPPrefixLen?: number
+  IPPrefixLen?: Int64
   IPv6Gateway?: string
   GlobalIPv6Address?: string
-  GlobalIPv6PrefixLen?: number
+  GlobalIPv6PrefixLen?: Int64
   DNSNames?: string[] | null
 }
 

@@ -1,5 +1,5 @@
 import type { Readable, Writable } from 'node:stream'
-import type { UserMaps } from '../common/index.js'
+import type { Int64, UserMaps } from '../common/index.js'
 import type { EndpointRecord, NetworkService, PortPublication } from '../overlay/index.js'
 import type { Digest, ImageService, RootfsPlan, SnapshotService, VolumeService } from '../runtime/index.js'
 import type {
@@ -27,7 +27,7 @@ export interface MountPoint {
 export interface ExecAttach {
   readonly tty: boolean
   readonly detachKeys: string
-  readonly consoleSize?: readonly [number, number]
+  readonly consoleSize?: readonly [Int64, Int64]
 }
 
 /** Everything known about a container. The API builds the responses of inspect and ps from it. */
@@ -105,7 +105,7 @@ export interface ExecConfig {
   readonly attachStderr: boolean
   readonly privileged: boolean
   readonly detachKeys: string
-  readonly consoleSize?: readonly [number, number]
+  readonly consoleSize?: readonly [Int64, Int64]
 }
 
 /** A piece of output with the stream that it came from. With a terminal there is only stdout. */
@@ -367,7 +367,7 @@ export interface EngineOptions {
   readonly runtimes: Readonly<Record<string, { readonly path: string; readonly runtimeArgs?: readonly string[] }>>
   readonly logDriver: string
   readonly logOptions: Readonly<Record<string, string>>
-  readonly defaultUlimits: readonly { readonly Name: string; readonly Soft: number; readonly Hard: number }[]
+  readonly defaultUlimits: readonly { readonly Name: string; readonly Soft: Int64; readonly Hard: Int64 }[]
   readonly init: boolean
   readonly defaults?: Partial<ContainerDefaults>
   /** Whether containers get SELinux labels, on a host with SELinux. */
@@ -424,8 +424,8 @@ export interface BuildCommand {
   /** Lines of /etc/hosts, as "NAME:ADDRESS". */
   readonly extraHosts: readonly string[]
   /** The size of /dev/shm; null for the usual one. */
-  readonly shmBytes: number | null
-  readonly ulimits: readonly { readonly name: string; readonly soft: number; readonly hard: number }[]
+  readonly shmBytes: Int64 | null
+  readonly ulimits: readonly { readonly name: string; readonly soft: Int64; readonly hard: Int64 }[]
   /** The parent cgroup; "" for the engine's. */
   readonly cgroupParent: string
   /** The host name. The default is BuildKit's, which users see in their prompts and logs. */

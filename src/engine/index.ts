@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto'
 import { join } from 'node:path'
+import { stringifyJson } from '../common/exact-json.js'
 import {
   type ContainerRuntimeOptions,
   createContainerRuntime,
@@ -91,7 +92,7 @@ export function createEngine(options: EngineOptions, modules: EngineModules): En
     mounts: calls,
     compileSeccomp: (profile, capabilities) =>
       calls.seccompCompile(
-        JSON.stringify(profile === 'default' ? defaultSeccompProfile(capabilities) : profile),
+        stringifyJson(profile === 'default' ? defaultSeccompProfile(capabilities) : profile),
         capabilities,
       ),
     // The profile is hashed with every condition met and with none, so a changed rule shows in one of them.

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { listIfPresent, type RepairContext } from '../common/index.js'
+import { listIfPresent, parseJson, type RepairContext, stringifyJson } from '../common/index.js'
 import type { ContainerRecord } from './container/record.js'
 
 /** The directories below the data root that have a subdirectory for each container: its logs, and its writable layer. */
@@ -37,7 +37,7 @@ export async function reconcileContainerRecords(
       )
   }
   const names = new Set<string>()
-  const parsed = [...records.values()].map((json) => JSON.parse(json.toString()) as ContainerRecord)
+  const parsed = [...records.values()].map((json) => parseJson(json.toString()) as ContainerRecord)
   for (const record of parsed.sort((a, b) => b.createdMs - a.createdMs)) {
     const dir = join(dirs[0]!, record.id)
     if (!onDisk.has(record.id)) {
@@ -48,7 +48,7 @@ export async function reconcileContainerRecords(
     if (names.has(record.name)) {
       const name = `${record.name}-${record.id.slice(0, 12)}`
       repair.report(dir, `a newer container has the name ${record.name}; renamed this one to ${name}`)
-      records.set(record.id, Buffer.from(JSON.stringify({ ...record, name })))
+      records.set(record.id, Buffer.from(stringifyJson({ ...record, name })))
     }
     names.add(record.name)
   }
@@ -57,7 +57,7 @@ export async function reconcileContainerRecords(
 /** The container's name, from the file for monitoring tools; null if that is unreadable too. */
 async function nameIn(dir: string): Promise<string | null> {
   try {
-    return (JSON.parse(await readFile(join(dir, 'config.v2.json'), 'utf8')) as { Name: string }).Name.slice(1)
+    return (parseJson(await readFile(join(dir, 'config.v2.json'), 'utf8')) as { Name: string }).Name.slice(1)
   } catch {
     return null
   }

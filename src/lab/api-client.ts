@@ -1,6 +1,6 @@
 import { request } from 'node:http'
 import type { Readable } from 'node:stream'
-import { ShoalError } from '../common/index.js'
+import { ShoalError, stringifyJson } from '../common/index.js'
 
 /**
  * Makes one call to an engine on a unix socket, with JSON both ways or a stream as body. Errors have the engine's
@@ -18,7 +18,7 @@ export function call<T = unknown>(
   } = {},
 ): Promise<T> {
   return new Promise((resolve, reject) => {
-    const json = options.body === undefined ? null : JSON.stringify(options.body)
+    const json = options.body === undefined ? null : stringifyJson(options.body)
     const r = request(
       {
         socketPath: socket,

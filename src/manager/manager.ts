@@ -455,9 +455,9 @@ class SwarmManager implements Manager {
         tickMs: this.options.tickMs,
         heartbeatTick: settings.heartbeatTick,
         electionTick: settings.electionTick,
-        snapshotInterval: () => this.#settings.snapshotInterval || settings.snapshotInterval,
-        keepOldSnapshots: () => this.#settings.keepOldSnapshots ?? settings.keepOldSnapshots,
-        entriesForSlowFollowers: settings.logEntriesForSlowFollowers,
+        snapshotInterval: () => this.#settings.snapshotInterval || Number(settings.snapshotInterval),
+        keepOldSnapshots: () => this.#settings.keepOldSnapshots ?? Number(settings.keepOldSnapshots),
+        entriesForSlowFollowers: Number(settings.logEntriesForSlowFollowers),
       },
       {
         clock: this.#clock,

@@ -41,7 +41,8 @@ export class RaftSettings {
       const read = parseWithChecksum<Partial<RaftConfig>>(text)
       const number = (name: keyof RaftConfig): number => {
         const value = read[name]
-        return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 ? value : defaults[name]
+        if (typeof value === 'bigint' && value > 0) return Number.MAX_SAFE_INTEGER
+        return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0 ? value : Number(defaults[name])
       }
       return RaftConfig.create({
         snapshotInterval: number('snapshotInterval') || defaults.snapshotInterval,
@@ -64,8 +65,8 @@ export class RaftSettings {
   follow(store: Store): void {
     const sync = (): void => {
       const raft = store.view().cluster()?.spec?.raft
-      this.snapshotInterval = raft?.snapshotInterval ?? 0
-      this.keepOldSnapshots = raft?.keepOldSnapshots ?? null
+      this.snapshotInterval = Number(raft?.snapshotInterval ?? 0)
+      this.keepOldSnapshots = raft ? Number(raft.keepOldSnapshots) : null
       const text = raft ? stringifyWithChecksum(raft) : null
       if (text === null || text === this.#saved) return
       this.#saved = text

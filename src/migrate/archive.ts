@@ -1,4 +1,5 @@
 import { createReadStream } from 'node:fs'
+import { stringifyJson } from '../common/exact-json.js'
 import { tarHeader, tarPadding } from '../common/tar-header.js'
 import type { Archive, Digest, Present } from './contract.js'
 
@@ -12,7 +13,7 @@ const hexOf = (digest: Digest): string => digest.slice('sha256:'.length)
 const blobPath = (digest: Digest): string => `blobs/sha256/${hexOf(digest)}`
 
 function document(name: string, data: Uint8Array | object): File {
-  const bytes = data instanceof Uint8Array ? data : Buffer.from(JSON.stringify(data))
+  const bytes = data instanceof Uint8Array ? data : Buffer.from(stringifyJson(data))
   return { name, bytes: bytes.length, data: () => [bytes] }
 }
 

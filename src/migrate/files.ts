@@ -1,6 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises'
 import { parseTime } from '../common/clock.js'
 import { invalid } from '../common/errors.js'
+import { parseJson } from '../common/exact-json.js'
 import { type Bucket, openBolt } from './bolt.js'
 
 const isMissing = (e: unknown): boolean => ['ENOENT', 'ENOTDIR'].includes((e as NodeJS.ErrnoException).code ?? '')
@@ -20,12 +21,12 @@ export const listIfExists = (path: string): Promise<string[]> =>
   })
 
 /** Parses a JSON document from a program or a person. Editors may add a byte order mark or write UTF-16. */
-export function parseJson(data: Buffer, path: string): Record<string, unknown> {
+export function parseJsonObject(data: Buffer, path: string): Record<string, unknown> {
   const isUtf16 = data[0] === 0xff && data[1] === 0xfe
   const text = data.toString(isUtf16 ? 'utf16le' : 'utf8').replace(/^\ufeff/, '')
   let found: unknown
   try {
-    found = JSON.parse(text)
+    found = parseJson(text)
   } catch (e) {
     throw invalid('damagedRecord', `${path} is not valid JSON: ${(e as Error).message}`, { path })
   }
@@ -37,7 +38,7 @@ export function parseJson(data: Buffer, path: string): Record<string, unknown> {
 /** Reads a JSON object; null if the file does not exist. @throws invalid `damagedRecord` */
 export async function readJson(path: string): Promise<Record<string, unknown> | null> {
   const data = await readIfExists(path)
-  return data && parseJson(data, path)
+  return data && parseJsonObject(data, path)
 }
 
 /** Reads a bbolt database; null if the file does not exist. */

@@ -70,7 +70,7 @@ export class SwarmJoin {
     const identity = await ca.issueFirst(root, {
       clusterId: newObjectId(),
       nodeId: newObjectId(),
-      expiryMs: (request.spec.ca?.nodeCertExpiry ?? 0) / 1e6,
+      expiryMs: Number(request.spec.ca?.nodeCertExpiry ?? 0) / 1e6,
       config: request.spec.ca,
     })
     await this.enter({ ...addresses, remoteManagers: [], autolock: request.spec.autoLockManagers }, identity, {

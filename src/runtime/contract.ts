@@ -1,5 +1,5 @@
 import type { Readable } from 'node:stream'
-import type { UserMaps } from '../common/index.js'
+import type { Int64, UserMaps } from '../common/index.js'
 import type { Freezer } from './freezer.js'
 import type { CopyIdentity, VolumeCopies } from './volume/copies.js'
 import type { ImageMonitor } from './volume/image-monitor.js'
@@ -47,11 +47,11 @@ export interface ImageConfig {
     readonly OnBuild?: readonly string[] | null
     readonly Healthcheck?: {
       Test?: string[]
-      Interval?: number
-      Timeout?: number
-      StartPeriod?: number
-      StartInterval?: number
-      Retries?: number
+      Interval?: Int64
+      Timeout?: Int64
+      StartPeriod?: Int64
+      StartInterval?: Int64
+      Retries?: Int64
     }
   }
   /** Docker's fields about the container that a commit was made from, and how it was configured. */
@@ -531,7 +531,7 @@ export interface LaunchSpec {
    * How the shim ends the container when the host goes down without a daemon. By default it is SIGTERM and 10 s;
    * negative means without a limit.
    */
-  readonly stop?: { readonly signal: number; readonly timeoutSeconds?: number | null }
+  readonly stop?: { readonly signal: number; readonly timeoutSeconds?: Int64 | null }
 }
 
 /** How a container has ended. */

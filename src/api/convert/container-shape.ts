@@ -5,11 +5,11 @@ import { MOUNT } from './service-shape.js'
 
 const HEALTH: ShapeOf<HealthcheckConfig> = {
   Test: 'string[]',
-  Interval: 'number',
-  Timeout: 'number',
-  StartPeriod: 'number',
-  StartInterval: 'number',
-  Retries: 'number',
+  Interval: 'int64',
+  Timeout: 'int64',
+  StartPeriod: 'int64',
+  StartInterval: 'int64',
+  Retries: 'int64',
 }
 
 /** The types of a container's settings on a network. */
@@ -19,19 +19,19 @@ export const ENDPOINT: ShapeOf<EndpointSettings> = {
   Aliases: 'string[]',
   MacAddress: 'string',
   DriverOpts: 'map',
-  GwPriority: 'number',
+  GwPriority: 'int64',
   NetworkID: 'string',
   EndpointID: 'string',
   Gateway: 'string',
   IPAddress: 'string',
-  IPPrefixLen: 'number',
+  IPPrefixLen: 'int64',
   IPv6Gateway: 'string',
   GlobalIPv6Address: 'string',
-  GlobalIPv6PrefixLen: 'number',
+  GlobalIPv6PrefixLen: 'int64',
   DNSNames: 'string[]',
 }
 
-const RATE = { Path: 'string', Rate: 'number' } as const
+const RATE = { Path: 'string', Rate: 'uint64' } as const
 
 /** The types of a host configuration. */
 export const HOST_CONFIG: ShapeOf<HostConfig> = {
@@ -40,12 +40,12 @@ export const HOST_CONFIG: ShapeOf<HostConfig> = {
   LogConfig: { Type: 'string', Config: 'map' },
   NetworkMode: 'string',
   PortBindings: { '*': [{ HostIp: 'string', HostPort: 'string' }] },
-  RestartPolicy: { Name: 'string', MaximumRetryCount: 'number' },
+  RestartPolicy: { Name: 'string', MaximumRetryCount: 'int64' },
   AutoRemove: 'boolean',
   VolumeDriver: 'string',
   VolumesFrom: 'string[]',
   Mounts: [MOUNT],
-  ConsoleSize: 'number[]',
+  ConsoleSize: 'uint64[]',
   Annotations: 'map',
   CapAdd: 'words',
   CapDrop: 'words',
@@ -58,7 +58,7 @@ export const HOST_CONFIG: ShapeOf<HostConfig> = {
   IpcMode: 'string',
   Cgroup: 'string',
   Links: 'string[]',
-  OomScoreAdj: 'number',
+  OomScoreAdj: 'int64',
   PidMode: 'string',
   Privileged: 'boolean',
   PublishAllPorts: 'boolean',
@@ -68,40 +68,52 @@ export const HOST_CONFIG: ShapeOf<HostConfig> = {
   Tmpfs: 'map',
   UTSMode: 'string',
   UsernsMode: 'string',
-  ShmSize: 'number',
+  ShmSize: 'int64',
   Sysctls: 'map',
   Runtime: 'string',
   Isolation: 'string',
-  CpuShares: 'number',
-  Memory: 'number',
-  NanoCpus: 'number',
+  CpuShares: 'int64',
+  Memory: 'int64',
+  NanoCpus: 'int64',
   CgroupParent: 'string',
-  BlkioWeight: 'number',
-  BlkioWeightDevice: [{ Path: 'string', Weight: 'number' }],
+  BlkioWeight: 'uint16',
+  BlkioWeightDevice: [{ Path: 'string', Weight: 'uint16' }],
   BlkioDeviceReadBps: [RATE],
   BlkioDeviceWriteBps: [RATE],
   BlkioDeviceReadIOps: [RATE],
   BlkioDeviceWriteIOps: [RATE],
-  CpuPeriod: 'number',
-  CpuQuota: 'number',
-  CpuRealtimePeriod: 'number',
-  CpuRealtimeRuntime: 'number',
+  CpuPeriod: 'int64',
+  CpuQuota: 'int64',
+  CpuRealtimePeriod: 'int64',
+  CpuRealtimeRuntime: 'int64',
   CpusetCpus: 'string',
   CpusetMems: 'string',
   Devices: [{ PathOnHost: 'string', PathInContainer: 'string', CgroupPermissions: 'string' }],
   DeviceCgroupRules: 'string[]',
   DeviceRequests: [DEVICE_REQUEST],
-  KernelMemory: 'number',
-  MemoryReservation: 'number',
-  MemorySwap: 'number',
-  MemorySwappiness: 'number',
+  KernelMemory: 'int64',
+  MemoryReservation: 'int64',
+  MemorySwap: 'int64',
+  MemorySwappiness: 'int64',
   OomKillDisable: 'boolean',
-  PidsLimit: 'number',
-  Ulimits: [{ Name: 'string', Soft: 'number', Hard: 'number' }],
+  PidsLimit: 'int64',
+  Ulimits: [{ Name: 'string', Soft: 'int64', Hard: 'int64' }],
   Init: 'boolean',
   MaskedPaths: 'string[]',
   ReadonlyPaths: 'string[]',
 }
+
+/** Integers of a host configuration that have no effect here. Inspect shows them, so their types are checked too. */
+export const IGNORED_INTEGERS: Shape = {
+  CpuCount: 'int64',
+  CpuPercent: 'int64',
+  IOMaximumIOps: 'uint64',
+  IOMaximumBandwidth: 'uint64',
+  KernelMemoryTCP: 'int64',
+}
+
+/** The types of a host configuration as it is stored. */
+export const STORED_HOST_CONFIG: Shape = { ...HOST_CONFIG, ...IGNORED_INTEGERS }
 
 /** The types of the body that creates a container. */
 export const CONTAINER_BODY: ShapeOf<CreateContainerBody> = {
@@ -128,7 +140,7 @@ export const CONTAINER_BODY: ShapeOf<CreateContainerBody> = {
   OnBuild: 'string[]',
   Labels: 'map',
   StopSignal: 'string',
-  StopTimeout: 'number',
+  StopTimeout: 'int64',
   Shell: 'string[]',
   HostConfig: HOST_CONFIG,
   NetworkingConfig: { EndpointsConfig: { '*': ENDPOINT } },
@@ -138,14 +150,14 @@ export const CONTAINER_BODY: ShapeOf<CreateContainerBody> = {
 export const CREATE_BODY: Shape = { Cpuset: 'string', ...HOST_CONFIG, ...CONTAINER_BODY }
 
 /** What clients of before API 1.24 may give with a start. */
-export const START_BODY: Shape = { ...HOST_CONFIG, HostConfig: HOST_CONFIG }
+export const START_BODY: Shape = { ...STORED_HOST_CONFIG, HostConfig: STORED_HOST_CONFIG }
 
 /** The types of the body that creates an exec. */
 export const EXEC_BODY: Shape = {
   AttachStdin: 'boolean',
   AttachStdout: 'boolean',
   AttachStderr: 'boolean',
-  ConsoleSize: 'number[]',
+  ConsoleSize: 'uint64[]',
   DetachKeys: 'string',
   Tty: 'boolean',
   Env: 'string[]',

@@ -1,7 +1,9 @@
-import { humanDuration, rfc3339, ZERO_TIME } from '../../common/index.js'
+import { clampInteger, humanDuration, rfc3339, ZERO_TIME } from '../../common/index.js'
 import type { ContainerView } from '../../engine/index.js'
 import type { PortPublication } from '../../overlay/index.js'
+import { withIntegersInRange } from '../body.js'
 import { atLeast } from '../streams.js'
+import { CONTAINER_BODY } from './container-shape.js'
 import { hostConfigJson } from './host-config.js'
 
 const time = (ms: number): string => (ms > 0 ? rfc3339(ms) : ZERO_TIME)
@@ -41,7 +43,7 @@ function networks(c: ContainerView): Record<string, object> {
       Aliases: e.settings.Aliases ?? null,
       MacAddress: r?.macAddress ?? e.settings.MacAddress ?? '',
       DriverOpts: e.settings.DriverOpts ?? null,
-      GwPriority: e.settings.GwPriority ?? 0,
+      GwPriority: clampInteger(e.settings.GwPriority ?? 0, 'int64'),
       NetworkID: r?.networkId ?? e.settings.NetworkID ?? '',
       EndpointID: r?.endpointId ?? '',
       Gateway: r?.gateway ?? '',
@@ -222,7 +224,7 @@ export function containerInspect(c: ContainerView, apiVersion: string): Record<s
       },
     },
     Mounts: mountsJson(c),
-    Config: { ...UNSET, ...c.config, Volumes: c.config.Volumes ?? null },
+    Config: { ...UNSET, ...withIntegersInRange(c.config, CONTAINER_BODY), Volumes: c.config.Volumes ?? null },
     NetworkSettings: {
       Bridge: '',
       SandboxID: c.sandboxKey ? c.id : '',

@@ -1,4 +1,6 @@
 import { type ContainerView, formatLinks, type HostConfig } from '../../engine/index.js'
+import { withIntegersInRange } from '../body.js'
+import { STORED_HOST_CONFIG } from './container-shape.js'
 
 /**
  * The zero value of each field of the Engine API's HostConfig, for fields that were not given. Go and Python clients
@@ -61,7 +63,7 @@ const ZERO = {
 
 /** HostConfig as GET /containers/{id}/json shows it. */
 export function hostConfigJson(c: ContainerView): Record<string, unknown> {
-  const host: HostConfig = c.hostConfig
+  const host: HostConfig = withIntegersInRange(c.hostConfig, STORED_HOST_CONFIG)
   return {
     ...ZERO,
     ...Object.fromEntries(Object.entries(host).filter(([, v]) => v !== undefined)),

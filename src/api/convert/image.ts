@@ -1,7 +1,9 @@
 import { rfc3339 } from '../../common/index.js'
 import type { Image } from '../../runtime/index.js'
+import { withIntegersInRange } from '../body.js'
 import { atLeast } from '../streams.js'
 import { UNSET } from './container.js'
+import { CONTAINER_BODY } from './container-shape.js'
 
 /** An element of GET /images/json and of /system/df. VirtualSize repeats Size up to API 1.43. */
 export function imageSummary(i: Image, apiVersion: string): Record<string, unknown> {
@@ -31,7 +33,7 @@ const CONTAINER_ONLY = {
 
 /** GET /images/{name}/json. ContainerConfig is kept at every version: docker-compose 1.29 reads it. */
 export function imageInspect(i: Image, apiVersion: string): object {
-  const c = i.config.config ?? {}
+  const c = withIntegersInRange(i.config.config ?? {}, CONTAINER_BODY)
   const config = {
     User: c.User ?? '',
     ...(c.ExposedPorts ? { ExposedPorts: c.ExposedPorts } : {}),
@@ -58,7 +60,11 @@ export function imageInspect(i: Image, apiVersion: string): object {
     DockerVersion: '',
     Author: i.config.author ?? '',
     Config: atLeast(apiVersion, '1.50') ? config : { ...CONTAINER_ONLY, ...config },
-    ContainerConfig: { ...CONTAINER_ONLY, ...config, ...i.config.container_config },
+    ContainerConfig: {
+      ...CONTAINER_ONLY,
+      ...config,
+      ...withIntegersInRange(i.config.container_config, CONTAINER_BODY),
+    },
     ...(atLeast(apiVersion, '1.45') ? {} : { Container: i.config.container ?? '' }),
     Architecture: i.config.architecture,
     ...(i.config.variant ? { Variant: i.config.variant } : {}),

@@ -1,5 +1,5 @@
 import { type HostOptions, JobResult, type JobStatus, Overlap, type Schedule } from '#proto'
-import { invalid } from '../../common/index.js'
+import { type Int64, invalid } from '../../common/index.js'
 import { checkDeviceRequests, type DeviceRequest } from '../../engine/index.js'
 import type { ShapeOf } from '../body.js'
 import { enumNames } from './enum-names.js'
@@ -13,7 +13,7 @@ export interface ScheduleJson {
   Cron?: string
   TimeZone?: string
   /** Nanoseconds. */
-  CatchUp?: number
+  CatchUp?: Int64
   Overlap?: string
 }
 
@@ -23,7 +23,7 @@ export interface TaskHostJson {
   DeviceRequests?: DeviceRequest[] | null
   DeviceCgroupRules?: string[] | null
   Privileged?: boolean
-  ShmSize?: number
+  ShmSize?: Int64
   PidMode?: string
   IpcMode?: string
   CgroupParent?: string
@@ -34,14 +34,14 @@ export interface TaskHostJson {
 export const SCHEDULE: ShapeOf<ScheduleJson> = {
   Cron: 'string',
   TimeZone: 'string',
-  CatchUp: 'number',
+  CatchUp: 'int64',
   Overlap: 'string',
 }
 
 /** The types of a request for devices. */
 export const DEVICE_REQUEST: ShapeOf<DeviceRequest> = {
   Driver: 'string',
-  Count: 'number',
+  Count: 'int64',
   DeviceIDs: 'string[]',
   Capabilities: 'string[][]',
   Options: 'map',
@@ -53,7 +53,7 @@ export const TASK_HOST: ShapeOf<TaskHostJson> = {
   DeviceRequests: [DEVICE_REQUEST],
   DeviceCgroupRules: 'string[]',
   Privileged: 'boolean',
-  ShmSize: 'number',
+  ShmSize: 'int64',
   PidMode: 'string',
   IpcMode: 'string',
   CgroupParent: 'string',

@@ -1,4 +1,6 @@
 /** JSON shapes of ServiceSpec and its parts (swagger.yaml: ServiceSpec, TaskSpec). */
+
+import type { Int64 } from '../../common/int64.js'
 import type { HealthcheckConfig, MountSpec } from '../../engine/index.js'
 import type { DriverJson } from './proto.js'
 import type { ScheduleJson, TaskHostJson } from './service-extensions.js'
@@ -6,7 +8,7 @@ import type { ScheduleJson, TaskHostJson } from './service-extensions.js'
 /** A mount of a service's containers. */
 export interface MountJson extends Partial<Omit<MountSpec, 'Type' | 'TmpfsOptions'>> {
   Type?: string
-  TmpfsOptions?: { SizeBytes?: number; Mode?: number; Options?: string[][] | null } | null
+  TmpfsOptions?: { SizeBytes?: Int64; Mode?: number; Options?: string[][] | null } | null
 }
 
 /** A health check. */
@@ -44,7 +46,7 @@ export interface ContainerSpecJson {
   ReadOnly?: boolean
   Mounts?: MountJson[] | null
   StopSignal?: string
-  StopGracePeriod?: number | null
+  StopGracePeriod?: Int64 | null
   Healthcheck?: HealthJson | null
   Hosts?: string[] | null
   DNSConfig?: { Nameservers?: string[] | null; Search?: string[] | null; Options?: string[] | null } | null
@@ -55,22 +57,22 @@ export interface ContainerSpecJson {
   Sysctls?: Record<string, string> | null
   CapabilityAdd?: string[] | null
   CapabilityDrop?: string[] | null
-  Ulimits?: { Name?: string; Soft?: number; Hard?: number }[] | null
-  OomScoreAdj?: number
+  Ulimits?: { Name?: string; Soft?: Int64; Hard?: Int64 }[] | null
+  OomScoreAdj?: Int64
   HostConfig?: TaskHostJson | null
 }
 
 /** A generic resource: a count, or one that has a name. */
 export interface GenericResourceJson {
   NamedResourceSpec?: { Kind?: string; Value?: string } | null
-  DiscreteResourceSpec?: { Kind?: string; Value?: number } | null
+  DiscreteResourceSpec?: { Kind?: string; Value?: Int64 } | null
 }
 
 /** Resources that a task may use, or that it reserves. */
 export interface ResourcesJson {
-  NanoCPUs?: number
-  MemoryBytes?: number
-  Pids?: number
+  NanoCPUs?: Int64
+  MemoryBytes?: Int64
+  Pids?: Int64
   GenericResources?: GenericResourceJson[] | null
 }
 
@@ -89,22 +91,22 @@ export interface TaskSpecJson {
   Resources?: {
     Limits?: ResourcesJson | null
     Reservations?: ResourcesJson | null
-    SwapBytes?: number | null
-    MemorySwappiness?: number | null
+    SwapBytes?: Int64 | null
+    MemorySwappiness?: Int64 | null
   } | null
   RestartPolicy?: {
     Condition?: string
-    Delay?: number | null
-    MaxAttempts?: number | null
-    Window?: number | null
+    Delay?: Int64 | null
+    MaxAttempts?: Int64 | null
+    Window?: Int64 | null
   } | null
   Placement?: {
     Constraints?: string[] | null
     Preferences?: { Spread?: { SpreadDescriptor?: string } | null }[] | null
-    MaxReplicas?: number
+    MaxReplicas?: Int64
     Platforms?: { Architecture?: string; OS?: string }[] | null
   } | null
-  ForceUpdate?: number
+  ForceUpdate?: Int64
   Runtime?: string
   Networks?: NetworkAttachmentJson[] | null
   LogDriver?: DriverJson | null
@@ -112,10 +114,10 @@ export interface TaskSpecJson {
 
 /** How updates and rollbacks go. */
 export interface UpdateConfigJson {
-  Parallelism?: number
-  Delay?: number
+  Parallelism?: Int64
+  Delay?: Int64
   FailureAction?: string
-  Monitor?: number
+  Monitor?: Int64
   MaxFailureRatio?: number
   Order?: string
 }
@@ -137,9 +139,9 @@ export interface ServiceSpecJson {
   Labels?: Record<string, string> | null
   TaskTemplate?: TaskSpecJson | null
   Mode?: {
-    Replicated?: { Replicas?: number | null } | null
+    Replicated?: { Replicas?: Int64 | null } | null
     Global?: object | null
-    ReplicatedJob?: { MaxConcurrent?: number | null; TotalCompletions?: number | null } | null
+    ReplicatedJob?: { MaxConcurrent?: Int64 | null; TotalCompletions?: Int64 | null } | null
     GlobalJob?: object | null
   } | null
   UpdateConfig?: UpdateConfigJson | null

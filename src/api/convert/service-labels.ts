@@ -1,7 +1,7 @@
 // Settings of jobs that are given as labels. Compose files have no keys for them, and Docker's clients no flags.
 import { isDeepStrictEqual } from 'node:util'
 import { Schedule, type ServiceSpec } from '#proto'
-import { invalid, parseNonNegativeDuration } from '../../common/index.js'
+import { invalid, parseExactDuration } from '../../common/index.js'
 import { findLabel, LABELS, labelGroup } from '../../common/label-table.js'
 import { scheduleFrom } from './service-extensions.js'
 
@@ -68,8 +68,9 @@ function labelledSchedule(labels: Readonly<Record<string, string>>): Schedule | 
   if (unknown) throw badLabel(unknown, `it is not known: use ${labelGroup(SCHEDULE).join(', ')}`)
   const cron = labels[SCHEDULE]?.trim()
   if (!cron) throw badLabel(SCHEDULE, 'it is missing or empty: give a cron expression, such as "0 3 * * *"')
-  const catchUp = parseNonNegativeDuration(labels[CATCH_UP] || '0')
-  if (catchUp === null) throw badLabel(CATCH_UP, `"${labels[CATCH_UP]}" is not a duration: use one such as 90m or 2h`)
+  const catchUp = parseExactDuration(labels[CATCH_UP] || '0')
+  if (catchUp === null || catchUp < 0)
+    throw badLabel(CATCH_UP, `"${labels[CATCH_UP]}" is not a duration: use one such as 90m or 2h`)
   return scheduleFrom({ Cron: cron, TimeZone: timeZoneOf(labels), CatchUp: catchUp, Overlap: labels[OVERLAP] ?? '' })
 }
 

@@ -28,7 +28,7 @@ export const MOUNT: ShapeOf<MountJson> = {
     ReadOnlyForceRecursive: 'boolean',
   },
   VolumeOptions: { NoCopy: 'boolean', Labels: 'map', DriverConfig: DRIVER, Subpath: 'string' },
-  TmpfsOptions: { SizeBytes: 'number', Mode: 'number', Options: 'string[][]' },
+  TmpfsOptions: { SizeBytes: 'int64', Mode: 'uint32', Options: 'string[][]' },
   ImageOptions: { Subpath: 'string' },
 }
 
@@ -41,7 +41,7 @@ const PRIVILEGES: ShapeOf<PrivilegesJson> = {
 }
 
 const FILE: ShapeOf<FileRefJson> = {
-  File: { Name: 'string', UID: 'string', GID: 'string', Mode: 'number' },
+  File: { Name: 'string', UID: 'string', GID: 'string', Mode: 'uint32' },
   Runtime: 'object',
 }
 
@@ -61,14 +61,14 @@ const CONTAINER: ShapeOf<ContainerSpecJson> = {
   ReadOnly: 'boolean',
   Mounts: [MOUNT],
   StopSignal: 'string',
-  StopGracePeriod: 'number',
+  StopGracePeriod: 'int64',
   Healthcheck: {
     Test: 'string[]',
-    Interval: 'number',
-    Timeout: 'number',
-    Retries: 'number',
-    StartPeriod: 'number',
-    StartInterval: 'number',
+    Interval: 'int64',
+    Timeout: 'int64',
+    Retries: 'int64',
+    StartPeriod: 'int64',
+    StartInterval: 'int64',
   },
   Hosts: 'string[]',
   DNSConfig: { Nameservers: 'string[]', Search: 'string[]', Options: 'string[]' },
@@ -79,19 +79,19 @@ const CONTAINER: ShapeOf<ContainerSpecJson> = {
   Sysctls: 'map',
   CapabilityAdd: 'string[]',
   CapabilityDrop: 'string[]',
-  Ulimits: [{ Name: 'string', Soft: 'number', Hard: 'number' }],
-  OomScoreAdj: 'number',
+  Ulimits: [{ Name: 'string', Soft: 'int64', Hard: 'int64' }],
+  OomScoreAdj: 'int64',
   HostConfig: TASK_HOST,
 }
 
 const RESOURCES: ShapeOf<ResourcesJson> = {
-  NanoCPUs: 'number',
-  MemoryBytes: 'number',
-  Pids: 'number',
+  NanoCPUs: 'int64',
+  MemoryBytes: 'int64',
+  Pids: 'int64',
   GenericResources: [
     {
       NamedResourceSpec: { Kind: 'string', Value: 'string' },
-      DiscreteResourceSpec: { Kind: 'string', Value: 'number' },
+      DiscreteResourceSpec: { Kind: 'string', Value: 'int64' },
     },
   ],
 }
@@ -102,25 +102,25 @@ const TASK: ShapeOf<TaskSpecJson> = {
   PluginSpec: 'object',
   ContainerSpec: CONTAINER,
   NetworkAttachmentSpec: { ContainerID: 'string' },
-  Resources: { Limits: RESOURCES, Reservations: RESOURCES, SwapBytes: 'number', MemorySwappiness: 'number' },
-  RestartPolicy: { Condition: 'string', Delay: 'number', MaxAttempts: 'number', Window: 'number' },
+  Resources: { Limits: RESOURCES, Reservations: RESOURCES, SwapBytes: 'int64', MemorySwappiness: 'int64' },
+  RestartPolicy: { Condition: 'string', Delay: 'int64', MaxAttempts: 'uint64', Window: 'int64' },
   Placement: {
     Constraints: 'string[]',
     Preferences: [{ Spread: { SpreadDescriptor: 'string' } }],
-    MaxReplicas: 'number',
+    MaxReplicas: 'uint64',
     Platforms: [{ Architecture: 'string', OS: 'string' }],
   },
-  ForceUpdate: 'number',
+  ForceUpdate: 'uint64',
   Runtime: 'string',
   Networks: [NETWORK],
   LogDriver: DRIVER,
 }
 
 const UPDATE: ShapeOf<UpdateConfigJson> = {
-  Parallelism: 'number',
-  Delay: 'number',
+  Parallelism: 'uint64',
+  Delay: 'int64',
   FailureAction: 'string',
-  Monitor: 'number',
+  Monitor: 'int64',
   MaxFailureRatio: 'float',
   Order: 'string',
 }
@@ -131,9 +131,9 @@ export const SERVICE_BODY: ShapeOf<ServiceSpecJson> = {
   Labels: 'map',
   TaskTemplate: TASK,
   Mode: {
-    Replicated: { Replicas: 'number' },
+    Replicated: { Replicas: 'uint64' },
     Global: 'object',
-    ReplicatedJob: { MaxConcurrent: 'number', TotalCompletions: 'number' },
+    ReplicatedJob: { MaxConcurrent: 'uint64', TotalCompletions: 'uint64' },
     GlobalJob: 'object',
   },
   UpdateConfig: UPDATE,
@@ -145,8 +145,8 @@ export const SERVICE_BODY: ShapeOf<ServiceSpecJson> = {
       {
         Name: 'string',
         Protocol: 'string',
-        TargetPort: 'number',
-        PublishedPort: 'number',
+        TargetPort: 'uint32',
+        PublishedPort: 'uint32',
         PublishMode: 'string',
         HostIP: 'string',
       },

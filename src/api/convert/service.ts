@@ -69,13 +69,16 @@ function modeFrom(m: ServiceSpecJson['Mode']): ServiceMode {
   if (m?.Global) return { ...none, global: {} }
   if (m?.GlobalJob) return { ...none, globalJob: {} }
   if (m?.ReplicatedJob) {
-    const concurrent = m.ReplicatedJob.MaxConcurrent ?? 1
+    const concurrent = Number(m.ReplicatedJob.MaxConcurrent ?? 1)
     return {
       ...none,
-      replicatedJob: { maxConcurrent: concurrent, totalCompletions: m.ReplicatedJob.TotalCompletions ?? concurrent },
+      replicatedJob: {
+        maxConcurrent: concurrent,
+        totalCompletions: Number(m.ReplicatedJob.TotalCompletions ?? concurrent),
+      },
     }
   }
-  return { ...none, replicated: { replicas: m?.Replicated?.Replicas ?? 1 } }
+  return { ...none, replicated: { replicas: Number(m?.Replicated?.Replicas ?? 1) } }
 }
 
 function modeJson(m: ServiceMode | null): object {

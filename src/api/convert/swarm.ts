@@ -17,7 +17,7 @@ import {
   type SecretSpec,
   UpdateOrder,
 } from '#proto'
-import { invalid } from '../../common/index.js'
+import { type Int64, invalid } from '../../common/index.js'
 import type { ShapeOf } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { dataPathJson, nodeDataPathJson } from './data-path.js'
@@ -42,21 +42,21 @@ export const DEFAULTS = {
 export interface ClusterSpecJson {
   Name?: string
   Labels?: Record<string, string> | null
-  Orchestration?: { TaskHistoryRetentionLimit?: number | null } | null
+  Orchestration?: { TaskHistoryRetentionLimit?: Int64 | null } | null
   Raft?: {
-    SnapshotInterval?: number
-    KeepOldSnapshots?: number | null
-    LogEntriesForSlowFollowers?: number
+    SnapshotInterval?: Int64
+    KeepOldSnapshots?: Int64 | null
+    LogEntriesForSlowFollowers?: Int64
     ElectionTick?: number
     HeartbeatTick?: number
   } | null
-  Dispatcher?: { HeartbeatPeriod?: number } | null
+  Dispatcher?: { HeartbeatPeriod?: Int64 } | null
   CAConfig?: {
-    NodeCertExpiry?: number
+    NodeCertExpiry?: Int64
     ExternalCAs?: { Protocol?: string; URL?: string; Options?: Record<string, string> | null; CACert?: string }[] | null
     SigningCACert?: string
     SigningCAKey?: string
-    ForceRotate?: number
+    ForceRotate?: Int64
   } | null
   TaskDefaults?: { LogDriver?: DriverJson | null } | null
   EncryptionConfig?: { AutoLockManagers?: boolean } | null
@@ -72,21 +72,21 @@ export interface ClusterSpecJson {
 export const CLUSTER_SPEC_BODY: ShapeOf<ClusterSpecJson> = {
   Name: 'string',
   Labels: 'map',
-  Orchestration: { TaskHistoryRetentionLimit: 'number' },
+  Orchestration: { TaskHistoryRetentionLimit: 'int64' },
   Raft: {
-    SnapshotInterval: 'number',
-    KeepOldSnapshots: 'number',
-    LogEntriesForSlowFollowers: 'number',
-    ElectionTick: 'number',
-    HeartbeatTick: 'number',
+    SnapshotInterval: 'uint64',
+    KeepOldSnapshots: 'uint64',
+    LogEntriesForSlowFollowers: 'uint64',
+    ElectionTick: 'uint32',
+    HeartbeatTick: 'uint32',
   },
-  Dispatcher: { HeartbeatPeriod: 'number' },
+  Dispatcher: { HeartbeatPeriod: 'int64' },
   CAConfig: {
-    NodeCertExpiry: 'number',
+    NodeCertExpiry: 'int64',
     ExternalCAs: [{ Protocol: 'string', URL: 'string', Options: 'map', CACert: 'string' }],
     SigningCACert: 'string',
     SigningCAKey: 'string',
-    ForceRotate: 'number',
+    ForceRotate: 'uint64',
   },
   TaskDefaults: { LogDriver: DRIVER },
   EncryptionConfig: { AutoLockManagers: 'boolean' },

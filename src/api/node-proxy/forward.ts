@@ -2,7 +2,7 @@ import { request as ask, type IncomingHttpHeaders, type IncomingMessage, type Re
 import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import { ShoalError } from '../../common/index.js'
+import { parseJson, ShoalError, stringifyJson } from '../../common/index.js'
 import { readsResponse } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
 import { reportInterruption } from '../interruption.js'
@@ -47,7 +47,7 @@ export async function forward(
   connection: Duplex,
   { path, isStream, onResponse }: ForwardOptions,
 ): Promise<void> {
-  const json = request.hasJson ? Buffer.from(JSON.stringify(request.body)) : null
+  const json = request.hasJson ? Buffer.from(stringifyJson(request.body)) : null
   const length = request.headers['content-length']
   const options: RequestOptions = {
     createConnection: () => connection,
@@ -96,7 +96,7 @@ async function answer(
   if (onResponse && response.statusCode === 201) {
     const parts: Buffer[] = []
     for await (const b of response) parts.push(b as Buffer)
-    onResponse(JSON.parse(Buffer.concat(parts).toString('utf8')))
+    onResponse(parseJson(Buffer.concat(parts).toString('utf8')))
     reply.raw.end(Buffer.concat(parts))
     return
   }
@@ -112,7 +112,7 @@ async function readJson(response: IncomingMessage): Promise<object> {
     if (size > JSON_BYTES_MAX) throw nodeLostError(new Error(`its response is larger than ${JSON_BYTES_MAX} bytes`))
     parts.push(part as Buffer)
   }
-  return JSON.parse(Buffer.concat(parts).toString('utf8')) as object
+  return parseJson(Buffer.concat(parts).toString('utf8')) as object
 }
 
 async function proxyUpgrade(

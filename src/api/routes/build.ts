@@ -8,7 +8,7 @@ import { parseClientJson } from '../client-json.js'
 import type { ApiModules } from '../contract.js'
 import { progress } from '../progress.js'
 import { pruneEvent } from '../prune.js'
-import { bool, Filters, int, list, type Query, text } from '../query.js'
+import { bool, Filters, int, int64, list, type Query, text } from '../query.js'
 import { stringList, stringMap, ulimitList } from '../query-json.js'
 import { clientAgent } from '../registry-auth.js'
 import { atLeast, bodyOf } from '../streams.js'
@@ -130,17 +130,17 @@ function buildRequest(request: FastifyRequest, isExperimental: boolean): BuildRe
 /** The settings for the containers of a build. Sizes are in bytes. */
 function hostConfig(q: Query): HostConfig {
   return {
-    Memory: int(q, 'memory', 0),
-    MemorySwap: int(q, 'memswap', 0),
-    CpuShares: int(q, 'cpushares', 0),
-    CpuPeriod: int(q, 'cpuperiod', 0),
-    CpuQuota: int(q, 'cpuquota', 0),
+    Memory: int64(q, 'memory'),
+    MemorySwap: int64(q, 'memswap'),
+    CpuShares: int64(q, 'cpushares'),
+    CpuPeriod: int64(q, 'cpuperiod'),
+    CpuQuota: int64(q, 'cpuquota'),
     CpusetCpus: text(q, 'cpusetcpus'),
     CpusetMems: text(q, 'cpusetmems'),
     CgroupParent: text(q, 'cgroupparent'),
     NetworkMode: text(q, 'networkmode'),
     ExtraHosts: list(q, 'extrahosts'),
-    ShmSize: int(q, 'shmsize', 0),
+    ShmSize: int64(q, 'shmsize'),
     Ulimits: ulimitList(q),
   }
 }

@@ -1,7 +1,7 @@
 import type { Writable } from 'node:stream'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { runInSlices } from '../../common/index.js'
+import { runInSlices, stringifyJson } from '../../common/index.js'
 import type { ServiceCondition } from '../../common/service-condition.js'
 import type { ChangeBatch, Changes, Kind, Monitoring, Problem } from '../../manager/index.js'
 import { filterResponse } from '../access/index.js'
@@ -93,7 +93,7 @@ async function sendChanges(
         ...(hasNewProblems && { Problems: problems }),
       }
       hasNewProblems = isKeepAliveDue = false
-      out.write(`${JSON.stringify(filterResponse(request, line))}\n`)
+      out.write(`${stringifyJson(filterResponse(request, line))}\n`)
       await (tracker.hasChanges ? nextIteration() : clock.sleep(COALESCE_MS))
     }
   } finally {

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto'
 import type { FastifyInstance } from 'fastify'
-import { isKind } from '../../common/index.js'
+import { isKind, stringifyJson } from '../../common/index.js'
 import type { ApiModules } from '../contract.js'
 import { list, type Query } from '../query.js'
 
@@ -32,7 +32,7 @@ export function registerComposeState(app: FastifyInstance, { engine }: ApiModule
       ...own.map((c) => ['container', c.id, c.name, c.state.status]).sort(),
       ...networks.networks().flatMap((n) => (names.includes(n.name) ? [['network', n.id, n.name]] : [])),
     ]
-    const State = createHash('sha256').update(JSON.stringify(all)).digest('hex')
+    const State = createHash('sha256').update(stringifyJson(all)).digest('hex')
     reply.header('ETag', `"${State}"`)
     if (request.headers['if-none-match'] === `"${State}"`) return reply.code(304).send()
     return { State }

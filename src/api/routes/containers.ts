@@ -7,7 +7,7 @@ import { CONTAINER_FILTERS, checkContainerFilters, matchesContainer } from '../c
 import { summariesWithSize, summary } from '../container-summaries.js'
 import type { ApiModules } from '../contract.js'
 import { containerInspect, withNewerFields } from '../convert/container.js'
-import { CONTAINER_BODY, CREATE_BODY } from '../convert/container-shape.js'
+import { CONTAINER_BODY, CREATE_BODY, IGNORED_INTEGERS } from '../convert/container-shape.js'
 import { createBodyOf, createWarnings } from '../convert/legacy-requests.js'
 import { legacyInspect } from '../convert/legacy-responses.js'
 import { pruneEvent, pruneUntil, Removals } from '../prune.js'
@@ -52,6 +52,7 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
   app.post('/containers/create', async (request, reply) => {
     const q = request.query as Query
     const given = object<CreateContainerBody>(request.body, CREATE_BODY, 'container')
+    object(given, { HostConfig: IGNORED_INTEGERS }, 'container')
     const body = createBodyOf(given, request.apiVersion)
     await ensureNetworks(m, networksOf(body))
     const made = await containers.create(body, {

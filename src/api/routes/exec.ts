@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { conflict, invalid, ShoalError } from '../../common/index.js'
+import { conflict, type Int64, invalid, ShoalError } from '../../common/index.js'
 import { type ContainerView, parseDetachKeys } from '../../engine/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
@@ -11,7 +11,7 @@ interface ExecBody {
   AttachStdin?: boolean
   AttachStdout?: boolean
   AttachStderr?: boolean
-  ConsoleSize?: [number, number] | null
+  ConsoleSize?: [Int64, Int64] | null
   DetachKeys?: string
   Tty?: boolean
   Env?: string[] | null
@@ -53,9 +53,9 @@ export function registerExec(app: FastifyInstance, m: ApiModules): void {
   })
 
   app.post<{ Params: { id: string } }>('/exec/:id/start', async (request, reply) => {
-    const b = object<{ Detach?: boolean; Tty?: boolean; ConsoleSize?: [number, number] | null }>(
+    const b = object<{ Detach?: boolean; Tty?: boolean; ConsoleSize?: [Int64, Int64] | null }>(
       request.body,
-      { Detach: 'boolean', Tty: 'boolean', ConsoleSize: 'number[]' },
+      { Detach: 'boolean', Tty: 'boolean', ConsoleSize: 'uint64[]' },
       'exec start',
     )
     const exec = containers.execInspect(request.params.id)

@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import { rfc3339 } from '../../common/index.js'
+import { rfc3339, stringifyJson } from '../../common/index.js'
 import type { ClusterStatus, StatusSource } from '../../manager/index.js'
 import { filterResponse, isServiceVisible } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
@@ -42,18 +42,18 @@ export function registerStatus(app: FastifyInstance, m: ApiModules): void {
     const out = startStream(request, reply, 'application/json')
     try {
       for (let sent = ''; !gone.aborted; ) {
-        const json = JSON.stringify(report)
+        const json = stringifyJson(report)
         const isChanged = json !== sent
         sent = json
         // The listener is added before the write, so that a change during a slow write is not missed.
         const changed = nextEvaluation(m, source())
-        if (isChanged && !(await writeChunk(out, `${JSON.stringify(withTime(report))}\n`))) break
+        if (isChanged && !(await writeChunk(out, `${stringifyJson(withTime(report))}\n`))) break
         await changed
         report = reportOf(source()?.current())
       }
     } catch (e) {
       // This node has become a worker.
-      await writeChunk(out, `${JSON.stringify({ Error: (e as Error).message })}\n`)
+      await writeChunk(out, `${stringifyJson({ Error: (e as Error).message })}\n`)
     }
     out.end()
     return reply

@@ -1,6 +1,6 @@
 /** Formats values as Go does. The results are in the histories of images, which clients compare. */
 
-import { scanDuration } from '../../common/index.js'
+import { type Int64, scanExactDuration } from '../../common/index.js'
 
 const NAMED: Readonly<Record<string, string>> = {
   '\x07': '\\a',
@@ -38,8 +38,8 @@ export const goQuoteRune = (code: number): string => `'${escaped(String.fromCode
 export const goList = (list: readonly string[]): string => `[${list.join(' ')}]`
 
 /** The nanoseconds of a duration such as "1h2m3.5s", or Go's error. */
-export function goDuration(text: string): { readonly nanos: number } | { readonly error: string } {
-  const result = scanDuration(text)
+export function goDuration(text: string): { readonly nanos: Int64 } | { readonly error: string } {
+  const result = scanExactDuration(text)
   if ('nanos' in result) return result
   if (result.unit === null) return { error: `time: invalid duration ${goQuote(text)}` }
   if (result.unit === '') return { error: `time: missing unit in duration ${goQuote(text)}` }

@@ -1,4 +1,4 @@
-import { goDuration as goDurationText } from '../../common/index.js'
+import { goDuration as goDurationText, type Int64 } from '../../common/index.js'
 import { dockerfileError } from './errors.js'
 import { Flags } from './flags.js'
 import { goDuration, goQuote, goQuoteList, goQuoteRune } from './go-text.js'
@@ -24,7 +24,7 @@ const FLAGS = {
 type Time = keyof typeof TIMES
 
 /** A health check as images have it. */
-type Healthcheck = { Test: string[]; Retries?: number } & { [T in Time]?: number }
+type Healthcheck = { Test: string[]; Retries?: Int64 } & { [T in Time]?: Int64 }
 
 /** The flags of HEALTHCHECK, the text after them, and the command if that is a JSON list. */
 interface HealthcheckArgs {
@@ -57,7 +57,7 @@ export function readHealthcheck({ flags, rest, list }: HealthcheckArgs): Healthc
 }
 
 /** 0 stands for the default, as it does in an image. */
-function readDuration(name: string, text: string): number {
+function readDuration(name: string, text: string): Int64 {
   if (text === '') return 0
   const read = goDuration(text)
   if ('error' in read) throw dockerfileError(read.error)
@@ -77,8 +77,8 @@ function readRetries(text: string): number {
 
 /** A health check as an image's history shows it. */
 export function healthcheckText(
-  health: { readonly Test?: readonly string[] | null; readonly Retries?: number } & { readonly [T in Time]?: number },
+  health: { readonly Test?: readonly string[] | null; readonly Retries?: Int64 } & { readonly [T in Time]?: Int64 },
 ): string {
   const shown = (Object.keys(TIMES) as Time[]).map((time) => goQuote(goDurationText(health[time] ?? 0)))
-  return `&{${goQuoteList(health.Test)} ${shown.join(' ')} ${goQuoteRune(health.Retries ?? 0)}}`
+  return `&{${goQuoteList(health.Test)} ${shown.join(' ')} ${goQuoteRune(Number(health.Retries ?? 0))}}`
 }

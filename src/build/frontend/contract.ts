@@ -1,3 +1,4 @@
+import type { Int64 } from '../../common/int64.js'
 import type { Descriptor, Digest, ImageConfig, ImagePlatform } from '../../runtime/index.js'
 import type { BuildFile, BuildWarning, Plan, SourceRange } from '../graph.js'
 
@@ -25,8 +26,8 @@ export interface FrontendOptions {
   /** The context: "" for the client's directory `context`, a URL, or `input:KEY`. */
   readonly context: string
   readonly extraHosts: readonly { readonly host: string; readonly ip: string }[]
-  readonly shmSizeBytes: number | null
-  readonly ulimits: readonly { readonly name: string; readonly soft: number; readonly hard: number }[]
+  readonly shmSizeBytes: Int64 | null
+  readonly ulimits: readonly { readonly name: string; readonly soft: Int64; readonly hard: Int64 }[]
   readonly cgroupParent: string
   /** The host name of the commands; by default docker's. */
   readonly hostname?: string

@@ -1,5 +1,5 @@
 import { isIP } from 'node:net'
-import { invalid, ShoalError } from '../../common/index.js'
+import { type Int64, invalid, parseInt64, rangeText, ShoalError } from '../../common/index.js'
 import { type ImagePlatform, parsePlatform } from '../../runtime/index.js'
 import type { FrontendOptions } from './contract.js'
 import { csvFields } from './values.js'
@@ -32,7 +32,8 @@ function ulimits(text: string | undefined): FrontendOptions['ulimits'] {
   return fields(text).map((field) => {
     const [, name = '', first = '', second = first] = /^([a-z]+)=(-?\d+)(?::(-?\d+))?$/.exec(field) ?? []
     if (name === '') throw refuse('ulimit', field, 'use NAME=SOFT[:HARD]')
-    const [soft, hard] = [Number(first), Number(second)]
+    const [soft, hard] = [parseInt64(first), parseInt64(second)]
+    if (soft === null || hard === null) throw refuse('ulimit', field, `use limits ${rangeText('int64')}`)
     if (hard !== -1 && (soft === -1 || soft > hard))
       throw refuse('ulimit', field, 'the soft limit must be less than or equal to the hard limit')
     return { name, soft, hard }
@@ -48,10 +49,11 @@ function platformOf(text: string, host: ImagePlatform): ImagePlatform {
   }
 }
 
-function sizeOf(text: string): number | null {
+function sizeOf(text: string): Int64 | null {
   if (text === '' || text === '0') return null
-  if (!/^\d{1,15}$/.test(text)) throw refuse('shm-size', text, 'use a number of bytes')
-  return Number(text)
+  const bytes = parseInt64(text)
+  if (bytes === null || bytes < 0) throw refuse('shm-size', text, 'use a number of bytes')
+  return bytes
 }
 
 function hostnameOf(text: string): Pick<FrontendOptions, 'hostname'> {

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto'
 import { normalPlatform, type Plan, platformText, type Solved } from '../../build/index.js'
-import { type Clock, notFound } from '../../common/index.js'
+import { type Clock, notFound, stringifyJson } from '../../common/index.js'
 
 /** One planned target. It is built once, when it is first needed. */
 export class BuildResult {
@@ -47,7 +47,7 @@ export interface BuildOutcome {
 
 /** The metadata that clients look for beside the references of the results. */
 export function metadataOf(results: readonly BuildResult[], isIndex: boolean): Record<string, Uint8Array> {
-  const json = (content: unknown): Buffer => Buffer.from(JSON.stringify(content))
+  const json = (content: unknown): Buffer => Buffer.from(stringifyJson(content))
   if (!isIndex) return { 'containerimage.config': json(results[0]!.plan.config) }
   const platforms = results.map(({ plan }) => ({ ID: platformId(plan), Platform: normalPlatform(plan.platform) }))
   const configs = results.map(({ plan }) => [`containerimage.config/${platformId(plan)}`, json(plan.config)])

@@ -51,7 +51,7 @@ function readCondition(text: string, nowMs: number): Test {
   const compare = COMPARE[operator]
   if (!numberOf || !compare) throw bad(text)
   const duration = goDuration(value)
-  const ms = 'nanos' in duration ? duration.nanos / 1e6 : Number.NaN
+  const ms = 'nanos' in duration ? Number(duration.nanos) / 1e6 : Number.NaN
   // A duration as a point of time is one before now.
   const wanted =
     field === 'duration' ? ms : Number.isNaN(ms) ? (parseUserTimeMs(value, nowMs) ?? Number.NaN) : nowMs - ms

@@ -1,4 +1,6 @@
-import { type Command, collect, size, sizeOrUnlimited, whole } from '../command.js'
+import type { Int64 } from '../../common/int64.js'
+import { type Command, collect } from '../command.js'
+import { int64, size64, size64OrUnlimited } from '../int64-flags.js'
 
 const joined = (v: string, before?: string): string => (before ? `${before},${v}` : v)
 
@@ -17,9 +19,9 @@ export interface BuildFlags {
   readonly cgroupParent?: string
   readonly check?: boolean
   readonly compress?: boolean
-  readonly cpuPeriod?: number
-  readonly cpuQuota?: number
-  readonly cpuShares?: number
+  readonly cpuPeriod?: Int64
+  readonly cpuQuota?: Int64
+  readonly cpuShares?: Int64
   readonly cpusetCpus?: string
   readonly cpusetMems?: string
   readonly file?: string
@@ -28,8 +30,8 @@ export interface BuildFlags {
   readonly isolation?: string
   readonly label?: string[]
   readonly load?: boolean
-  readonly memory?: number
-  readonly memorySwap?: number
+  readonly memory?: Int64
+  readonly memorySwap?: Int64
   readonly metadataFile?: string
   readonly network: string
   readonly noCacheFilter?: string[]
@@ -44,7 +46,7 @@ export interface BuildFlags {
   readonly sbom?: string
   readonly secret?: string[]
   readonly securityOpt?: string[]
-  readonly shmSize?: number
+  readonly shmSize?: Int64
   readonly squash?: boolean
   readonly ssh?: string[]
   readonly tag?: string[]
@@ -76,9 +78,9 @@ export const buildFlags = (c: Command): Command =>
     .option('--cgroup-parent <cgroup>', 'set the parent cgroup for the RUN instructions during build')
     .option('--check', 'shorthand for --call=check')
     .option('--compress', 'compress the build context using gzip')
-    .option('--cpu-period <microseconds>', 'limit the CPU CFS period', whole)
-    .option('--cpu-quota <microseconds>', 'limit the CPU CFS quota', whole)
-    .option('-c, --cpu-shares <weight>', 'CPU shares (relative weight)', whole)
+    .option('--cpu-period <microseconds>', 'limit the CPU CFS period', int64)
+    .option('--cpu-quota <microseconds>', 'limit the CPU CFS quota', int64)
+    .option('-c, --cpu-shares <weight>', 'CPU shares (relative weight)', int64)
     .option('--cpuset-cpus <cpus>', 'CPUs in which to allow execution (0-3, 0,1)')
     .option('--cpuset-mems <nodes>', 'MEMs in which to allow execution (0-3, 0,1)')
     .option('-f, --file <file>', 'name of the Dockerfile (default: PATH/Dockerfile)')
@@ -87,8 +89,8 @@ export const buildFlags = (c: Command): Command =>
     .option('--isolation <isolation>', 'container isolation technology')
     .option('--label <label>', 'set metadata for an image', collect)
     .option('--load', 'shorthand for --output=type=docker')
-    .option('-m, --memory <bytes>', 'memory limit', size)
-    .option('--memory-swap <bytes>', 'memory and swap; -1 for no limit', sizeOrUnlimited)
+    .option('-m, --memory <bytes>', 'memory limit', size64)
+    .option('--memory-swap <bytes>', 'memory and swap; -1 for no limit', size64OrUnlimited)
     .option('--metadata-file <file>', 'write build result metadata to a file')
     .option('--network <mode>', 'set the networking mode for the RUN instructions during build', 'default')
     .option('--no-cache', 'do not use cache when building the image')
@@ -104,7 +106,7 @@ export const buildFlags = (c: Command): Command =>
     .option('--sbom <value>', 'shorthand for --attest=type=sbom')
     .option('--secret <secret>', 'secret to expose to the build (id=mysecret[,src=/local/secret][,env=NAME])', collect)
     .option('--security-opt <option>', 'security options', collect)
-    .option('--shm-size <bytes>', 'size of /dev/shm', size)
+    .option('--shm-size <bytes>', 'size of /dev/shm', size64)
     .option('--squash', 'squash newly built layers into a single new layer')
     .option('--ssh <agent>', 'SSH agent socket to expose to the build (default|<id>[=<socket>])', collect)
     .option('-t, --tag <name>', 'name and optionally a tag (NAME[:TAG])', collect)

@@ -1,4 +1,5 @@
 import { writeFileSync } from 'node:fs'
+import { stringifyJson } from '../../common/exact-json.js'
 import type { Api } from '../api.js'
 import { proxyVariables } from '../client-proxies.js'
 import { type Cli, type Command, confirm, Exit, filterFlag, filters, pairs, size } from '../command.js'
@@ -100,7 +101,7 @@ function query(f: BuildFlags, remote: string, dockerfile: string, engine: string
     cpusetmems: f.cpusetMems,
     cgroupparent: f.cgroupParent,
     shmsize: f.shmSize,
-    ulimits: JSON.stringify((f.ulimit ?? []).map(ulimit)),
+    ulimits: stringifyJson((f.ulimit ?? []).map(ulimit)),
     buildargs: JSON.stringify({ ...args, ...proxyVariables(engine, Object.keys(args)) }),
     labels: JSON.stringify(pairs(f.label)),
     cachefrom: JSON.stringify(f.cacheFrom ?? []),

@@ -5,6 +5,7 @@ import { resolve } from 'node:path'
 import type { CacheOption, Definition } from '#proto/buildkit'
 import { fileTooLarge, readBounded } from '../../common/bounded-read.js'
 import { commaFields } from '../../common/comma-fields.js'
+import type { Int64 } from '../../common/int64.js'
 import { namedFields } from '../../common/named-fields.js'
 import { proxyVariables } from '../client-proxies.js'
 import { Exit, pairs } from '../command.js'
@@ -97,9 +98,9 @@ async function optionsOf(f: BuildFlags, place: RequestEnvironment): Promise<Reco
   const proxies = proxyVariables(place.engine, Object.keys(args))
   const below = (prefix: string, all: Record<string, string>): Record<string, string> =>
     Object.fromEntries(Object.entries(all).map(([name, value]) => [`${prefix}:${name}`, value]))
-  const set = (name: string, value: string | number | undefined): Record<string, string> =>
+  const set = (name: string, value: string | Int64 | undefined): Record<string, string> =>
     value === undefined || value === '' ? {} : { [name]: String(value) }
-  const limits = (f.ulimit ?? []).map((text) => ulimit(text) as { Name: string; Soft: number; Hard: number })
+  const limits = (f.ulimit ?? []).map((text) => ulimit(text) as { Name: string; Soft: Int64; Hard: Int64 })
   const hosts = await Promise.all((f.addHost ?? []).map((text) => hostField(text, place)))
   return {
     ...set('target', f.target),

@@ -116,7 +116,7 @@ function policyOf(policy: string, image: Image | undefined, service: string, s: 
       `services.${service}.pull_policy: ${JSON.stringify(policy)} is not one of always, missing, never, build, daily, weekly, every_DURATION, refresh`,
     )
   const since = Date.parse(image?.Metadata?.LastTagTime ?? '')
-  return since > 0 && Date.now() - since < age / 1e6 ? 'missing' : 'always'
+  return since > 0 && Date.now() - since < Number(age) / 1e6 ? 'missing' : 'always'
 }
 
 export async function pullImage(

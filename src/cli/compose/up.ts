@@ -1,3 +1,4 @@
+import { TIMER_MAX_MS } from '../../common/clock.js'
 import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
 import type { Condition } from '../../compose/executor/run-table.js'
 import type { Project } from '../../compose/index.js'
@@ -87,7 +88,7 @@ async function up(context: Context, services: readonly string[], f: UpFlags): Pr
     const { project, ids } = await bringUp(context, api, services, f, { progress, states })
     if (!f.wait) return
     const hint = f.waitTimeout ? '' : ': waiting until it runs (set a limit with --wait-timeout)'
-    const signal = f.waitTimeout ? AbortSignal.timeout(f.waitTimeout * 1000) : undefined
+    const signal = f.waitTimeout ? AbortSignal.timeout(Math.min(f.waitTimeout * 1000, TIMER_MAX_MS)) : undefined
     await Promise.all(
       [...ids].map(async ([name, id]) => {
         progress.report(`Container ${name}`, 'Waiting')

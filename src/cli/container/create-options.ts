@@ -1,37 +1,29 @@
 import { Option } from 'commander'
 import { isCdiName } from '../../common/cdi-name.js'
 import { commaFields } from '../../common/comma-fields.js'
+import { parseJson, stringifyJson } from '../../common/exact-json.js'
+import type { Int64 } from '../../common/int64.js'
+import { toInt64 } from '../../common/int64.js'
 import { readJsonFile } from '../../common/json-file.js'
-import {
-  type Command,
-  collect,
-  collectAs,
-  cpus,
-  duration,
-  Exit,
-  environment,
-  pairs,
-  size,
-  sizeOrUnlimited,
-  whole,
-} from '../command.js'
+import { type Command, collect, collectAs, cpus, Exit, environment, pairs, whole } from '../command.js'
+import { duration64, int64, size64, size64OrUnlimited } from '../int64-flags.js'
 import { envFile, labelFile } from '../key-value-file.js'
 import { gpuRequest } from './gpus.js'
 
 /** Adds the flags for a health check, which containers and services share. */
-export const healthFlags = (c: Command, retries: (text: string) => number): Command =>
+export const healthFlags = (c: Command, retries: (text: string) => Int64): Command =>
   c
     .option('--health-cmd <command>', 'command to run to check health')
-    .option('--health-interval <duration>', 'time between health checks', duration)
+    .option('--health-interval <duration>', 'time between health checks', duration64)
     .option('--health-retries <n>', 'consecutive failures needed to report unhealthy', retries)
-    .option('--health-start-interval <duration>', 'time between health checks during the start period', duration)
-    .option('--health-start-period <duration>', 'start period in which failed health checks do not count', duration)
-    .option('--health-timeout <duration>', 'maximum time to allow one health check to run', duration)
+    .option('--health-start-interval <duration>', 'time between health checks during the start period', duration64)
+    .option('--health-start-period <duration>', 'start period in which failed health checks do not count', duration64)
+    .option('--health-timeout <duration>', 'maximum time to allow one health check to run', duration64)
     .option('--no-healthcheck', "disable the image's health check")
 
 /** Adds the flags of `create` and `run`, with docker's names. */
 export function containerFlags(c: Command): Command {
-  return healthFlags(c, whole)
+  return healthFlags(c, int64)
     .option('-a, --attach <stream>', 'attach to STDIN, STDOUT or STDERR (repeatable)', collect)
     .option('--add-host <host:ip>', 'add a custom host-to-IP mapping (repeatable)', collect)
     .option('--annotation <key=value>', 'OCI annotation (repeatable)', collect)
@@ -40,11 +32,11 @@ export function containerFlags(c: Command): Command {
     .option('--cgroup-parent <path>', 'parent cgroup', '')
     .option('--cgroupns <mode>', 'cgroup namespace: host or private', '')
     .option('--cidfile <file>', 'write the container ID to a file')
-    .option('--cpu-period <us>', 'CFS period', whole)
-    .option('--cpu-quota <us>', 'CFS quota', whole)
-    .option('-c, --cpu-shares <n>', 'relative weight', whole)
-    .option('--cpu-rt-period <us>', 'limit CPU real-time period', whole)
-    .option('--cpu-rt-runtime <us>', 'limit CPU real-time runtime', whole)
+    .option('--cpu-period <us>', 'CFS period', int64)
+    .option('--cpu-quota <us>', 'CFS quota', int64)
+    .option('-c, --cpu-shares <n>', 'relative weight', int64)
+    .option('--cpu-rt-period <us>', 'limit CPU real-time period', int64)
+    .option('--cpu-rt-runtime <us>', 'limit CPU real-time runtime', int64)
     .option('--cpus <n>', 'number of CPUs', cpus)
     .option('--cpuset-cpus <list>', 'CPUs to run on', '')
     .option('--cpuset-mems <list>', 'memory nodes', '')
@@ -79,10 +71,10 @@ export function containerFlags(c: Command): Command {
     .option('--log-driver <driver>', 'log driver')
     .option('--log-opt <key=value>', 'log option (repeatable)', collect)
     .option('--mac-address <mac>', 'MAC address')
-    .option('-m, --memory <bytes>', 'memory limit', size)
-    .option('--memory-reservation <bytes>', 'soft limit', size)
-    .option('--memory-swap <bytes>', 'memory and swap; -1 unlimited', sizeOrUnlimited)
-    .option('--memory-swappiness <n>', 'tune memory swappiness (0 to 100)', whole)
+    .option('-m, --memory <bytes>', 'memory limit', size64)
+    .option('--memory-reservation <bytes>', 'soft limit', size64)
+    .option('--memory-swap <bytes>', 'memory and swap; -1 unlimited', size64OrUnlimited)
+    .option('--memory-swappiness <n>', 'tune memory swappiness (0 to 100)', int64)
     .option('--mount <spec>', 'type=bind|volume|tmpfs,src=...,dst=... (repeatable)', mountFlag)
     .option('--name <name>', 'name', '')
     .option('--network <network>', 'network (repeatable)', collect)
@@ -90,9 +82,9 @@ export function containerFlags(c: Command): Command {
     .addOption(new Option('--net-alias <name>').argParser(collect).hideHelp())
     .option('--network-alias <name>', 'alias on the network (repeatable)', collect)
     .option('--oom-kill-disable', 'disable the OOM killer')
-    .option('--oom-score-adj <n>', 'tune the OOM score adjustment (-1000 to 1000)', whole)
+    .option('--oom-score-adj <n>', 'tune the OOM score adjustment (-1000 to 1000)', int64)
     .option('--pid <mode>', 'PID mode', '')
-    .option('--pids-limit <n>', 'maximum number of processes', whole)
+    .option('--pids-limit <n>', 'maximum number of processes', int64)
     .option('--platform <platform>', 'OS/ARCH[/VARIANT]', '')
     .option('--privileged', 'give extended privileges to the container')
     .option('-p, --publish <ports>', '[IP:][HOST:]CONTAINER[/PROTO] (repeatable)', collect)
@@ -104,9 +96,9 @@ export function containerFlags(c: Command): Command {
     .option('--rm', 'automatically remove the container when it exits')
     .option('--runtime <name>', 'OCI runtime', '')
     .option('--security-opt <option>', 'security option (repeatable)', collect)
-    .option('--shm-size <bytes>', 'size of /dev/shm', size)
+    .option('--shm-size <bytes>', 'size of /dev/shm', size64)
     .option('--stop-signal <signal>', 'signal to stop the container')
-    .option('--stop-timeout <seconds>', 'timeout in seconds to stop the container', whole)
+    .option('--stop-timeout <seconds>', 'timeout in seconds to stop the container', int64)
     .option('--storage-opt <key=value>', 'storage option (repeatable)', collect)
     .option('--sysctl <key=value>', 'sysctl (repeatable)', collect)
     .option('--tmpfs <path[:options]>', 'tmpfs (repeatable)', collect)
@@ -269,11 +261,11 @@ export function createBody(
 }
 
 /** Parses "no", "on-failure:3", "always" or "unless-stopped". */
-export function restartPolicy(text: string): { Name: string; MaximumRetryCount: number } {
+export function restartPolicy(text: string): { Name: string; MaximumRetryCount: Int64 } {
   const [Name = '', count, ...more] = text.split(':')
   if (count !== undefined && (!/^\d+$/.test(count) || more.length > 0))
     throw new Exit(125, `invalid restart policy format: maximum retry count must be an integer`)
-  return { Name, MaximumRetryCount: Number(count ?? 0) }
+  return { Name, MaximumRetryCount: toInt64(count ?? 0) }
 }
 
 /** Parses a network's name, or "name=NET,alias=A,ip=IP,driver-opt=K=V,mac-address=M,gw-priority=N". */
@@ -292,7 +284,7 @@ function parseNetwork(text: string): { target: string; endpoint: Record<string, 
     else if (key === 'ip6') e.IPAMConfig = { ...e.IPAMConfig, IPv6Address: value }
     else if (key === 'link-local-ip') e.IPAMConfig = { ...e.IPAMConfig, LinkLocalIPs: [value] }
     else if (key === 'mac-address') e.MacAddress = value
-    else if (key === 'gw-priority') e.GwPriority = whole(value)
+    else if (key === 'gw-priority') e.GwPriority = int64(value)
     else throw new Exit(125, `invalid argument "${text}" for "--network" flag: invalid field key ${key}`)
   }
   if (target === '')
@@ -300,15 +292,15 @@ function parseNetwork(text: string): { target: string; endpoint: Record<string, 
   return { target, endpoint: e }
 }
 
-function rate(text: string): { Path: string; Rate: number } {
+function rate(text: string): { Path: string; Rate: Int64 } {
   const i = text.lastIndexOf(':')
   if (i <= 0 || !/^\d+$/.test(text.slice(i + 1))) throw new Exit(125, `bad format: ${text}: use DEVICE:RATE`)
-  return { Path: text.slice(0, i), Rate: Number(text.slice(i + 1)) }
+  return { Path: text.slice(0, i), Rate: toInt64(text.slice(i + 1)) }
 }
 
-function byteRate(text: string): { Path: string; Rate: number } {
+function byteRate(text: string): { Path: string; Rate: Int64 } {
   const i = text.lastIndexOf(':')
-  return rate(`${text.slice(0, i)}:${size(text.slice(i + 1))}`)
+  return rate(`${text.slice(0, i)}:${size64(text.slice(i + 1))}`)
 }
 
 function healthcheck(f: ContainerFlags): object {
@@ -404,7 +396,7 @@ export function parseMount(spec: string): Record<string, unknown> {
     } else if (key === 'volume-label')
       sub('VolumeOptions').Labels = { ...(sub('VolumeOptions').Labels as object), ...pairs([value]) }
     else if (key === 'image-subpath') sub('ImageOptions').Subpath = value
-    else if (key === 'tmpfs-size') sub('TmpfsOptions').SizeBytes = size(value)
+    else if (key === 'tmpfs-size') sub('TmpfsOptions').SizeBytes = size64(value)
     else if (key === 'tmpfs-mode') sub('TmpfsOptions').Mode = Number.parseInt(value, 8)
     else throw new Exit(125, `unexpected key '${key}' in '${part}'`)
   }
@@ -440,12 +432,12 @@ export function device(spec: string): object {
 export function ulimit(spec: string): object {
   const m = /^([a-z]+)=(-?\d+)(?::(-?\d+))?$/.exec(spec)
   if (!m) throw new Exit(125, `invalid ulimit argument: ${spec}`)
-  return { Name: m[1], Soft: Number(m[2]), Hard: Number(m[3] ?? m[2]) }
+  return { Name: m[1], Soft: toInt64(m[2]!), Hard: toInt64(m[3] ?? m[2]!) }
 }
 
 /** A security option. A seccomp profile is read here, since the daemon may be on another host. */
 export function securityOption(option: string): string {
   const m = /^seccomp[=:](.*)$/.exec(option)
   if (!m || m[1] === 'unconfined' || m[1] === 'builtin') return option
-  return `seccomp=${JSON.stringify(readJsonFile(m[1]!))}`
+  return `seccomp=${stringifyJson(readJsonFile(m[1]!, undefined, parseJson))}`
 }

@@ -1,3 +1,4 @@
+import type { Int64 } from '../../common/int64.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, Exit, jsonObjects, printList } from '../command.js'
 import { binarySize, humanSize } from '../format/units.js'
@@ -5,11 +6,11 @@ import { binarySize, humanSize } from '../format/units.js'
 interface StatsJson {
   id: string
   name: string
-  cpu_stats: { cpu_usage: { total_usage: number }; system_cpu_usage?: number; online_cpus?: number }
-  precpu_stats: { cpu_usage: { total_usage: number }; system_cpu_usage?: number }
-  memory_stats: { usage?: number; limit?: number; stats?: Record<string, number> }
-  networks?: Record<string, { rx_bytes: number; tx_bytes: number }>
-  blkio_stats: { io_service_bytes_recursive?: { op: string; value: number }[] | null }
+  cpu_stats: { cpu_usage: { total_usage: Int64 }; system_cpu_usage?: Int64; online_cpus?: number }
+  precpu_stats: { cpu_usage: { total_usage: Int64 }; system_cpu_usage?: Int64 }
+  memory_stats: { usage?: number; limit?: Int64; stats?: Record<string, number> }
+  networks?: Record<string, { rx_bytes: Int64; tx_bytes: Int64 }>
+  blkio_stats: { io_service_bytes_recursive?: { op: string; value: Int64 }[] | null }
   pids_stats: { current?: number }
 }
 
@@ -34,13 +35,13 @@ function memoryUsed(m: StatsJson['memory_stats']): number {
 
 /** A table row from one sample. `requested` is the reference that the user gave. */
 export function statsRow(s: StatsJson, requested: string, trunc: boolean): Record<string, string> {
-  const cpu = s.cpu_stats.cpu_usage.total_usage - s.precpu_stats.cpu_usage.total_usage
-  const system = (s.cpu_stats.system_cpu_usage ?? 0) - (s.precpu_stats.system_cpu_usage ?? 0)
+  const cpu = Number(s.cpu_stats.cpu_usage.total_usage) - Number(s.precpu_stats.cpu_usage.total_usage)
+  const system = Number(s.cpu_stats.system_cpu_usage ?? 0) - Number(s.precpu_stats.system_cpu_usage ?? 0)
   const percent = system > 0 && cpu > 0 ? (cpu / system) * (s.cpu_stats.online_cpus ?? 1) * 100 : 0
   const used = memoryUsed(s.memory_stats)
-  const limit = s.memory_stats.limit ?? 0
+  const limit = Number(s.memory_stats.limit ?? 0)
   const net = Object.values(s.networks ?? {})
-  const sum = (v: readonly number[]): number => v.reduce((a, b) => a + b, 0)
+  const sum = (v: readonly Int64[]): number => v.reduce((a: number, b) => a + Number(b), 0)
   const io = (op: string): number =>
     sum((s.blkio_stats.io_service_bytes_recursive ?? []).filter((e) => e.op.toLowerCase() === op).map((e) => e.value))
   return {

@@ -1,18 +1,20 @@
-import { type Cli, type Command, cpus, Exit, forEach, size, sizeOrUnlimited, whole } from '../command.js'
+import type { Int64 } from '../../common/int64.js'
+import { type Cli, type Command, cpus, Exit, forEach, whole } from '../command.js'
+import { int64, size64, size64OrUnlimited } from '../int64-flags.js'
 import { restartPolicy } from './create-options.js'
 
 interface UpdateFlags {
   blkioWeight?: number
-  cpuPeriod?: number
-  cpuQuota?: number
-  cpuShares?: number
+  cpuPeriod?: Int64
+  cpuQuota?: Int64
+  cpuShares?: Int64
   cpus?: number
   cpusetCpus?: string
   cpusetMems?: string
-  memory?: number
-  memoryReservation?: number
-  memorySwap?: number
-  pidsLimit?: number
+  memory?: Int64
+  memoryReservation?: Int64
+  memorySwap?: Int64
+  pidsLimit?: Int64
   restart?: string
 }
 
@@ -23,20 +25,20 @@ export function registerUpdate(parent: Command, cli: Cli): void {
     .description('Update configuration of one or more containers')
     .argument('<container...>')
     .option('--blkio-weight <n>', 'block IO weight, between 10 and 1000', whole)
-    .option('--cpu-period <us>', 'limit CPU CFS period', whole)
-    .option('--cpu-quota <us>', 'limit CPU CFS quota', whole)
-    .option('-c, --cpu-shares <n>', 'CPU shares (relative weight)', whole)
+    .option('--cpu-period <us>', 'limit CPU CFS period', int64)
+    .option('--cpu-quota <us>', 'limit CPU CFS quota', int64)
+    .option('-c, --cpu-shares <n>', 'CPU shares (relative weight)', int64)
     .option('--cpus <n>', 'number of CPUs', cpus)
     .option('--cpuset-cpus <list>', 'CPUs in which to allow execution (0-3, 0,1)')
     .option('--cpuset-mems <list>', 'MEMs in which to allow execution (0-3, 0,1)')
-    .option('-m, --memory <bytes>', 'memory limit', size)
-    .option('--memory-reservation <bytes>', 'memory soft limit', size)
+    .option('-m, --memory <bytes>', 'memory limit', size64)
+    .option('--memory-reservation <bytes>', 'memory soft limit', size64)
     .option(
       '--memory-swap <bytes>',
       'swap limit equal to memory plus swap: -1 to enable unlimited swap',
-      sizeOrUnlimited,
+      size64OrUnlimited,
     )
-    .option('--pids-limit <n>', 'tune container pids limit (set -1 for unlimited)', whole)
+    .option('--pids-limit <n>', 'tune container pids limit (set -1 for unlimited)', int64)
     .option('--restart <policy>', 'restart policy to apply when a container exits')
     .action(async (ids: string[], f: UpdateFlags) => {
       const given = {

@@ -1,3 +1,4 @@
+import { stringifyJson } from '../../common/exact-json.js'
 import { printable } from '../../common/printable.js'
 import { compile, ROW } from './template.js'
 
@@ -57,7 +58,7 @@ export function formatList(rows: readonly Row[], f: ListFormat): string {
 /** A row as Go writes it: sorted keys, and characters that are special in HTML escaped. */
 export function jsonRow(row: Row): string {
   const sorted = Object.fromEntries(Object.entries(row).sort(([a], [b]) => (a < b ? -1 : 1)))
-  return JSON.stringify(sorted).replace(
+  return stringifyJson(sorted).replace(
     /[<>&\u2028\u2029]/g,
     (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
   )

@@ -1,3 +1,4 @@
+import type { Int64 } from '../../common/int64.js'
 import {
   type Cli,
   type Command,
@@ -13,8 +14,8 @@ import {
   listFlags,
   pairs,
   printList,
-  whole,
 } from '../command.js'
+import { int64 } from '../int64-flags.js'
 import { registerDoctor } from './doctor.js'
 import { printUsage } from './usage.js'
 
@@ -33,7 +34,7 @@ interface NetworkJson {
 interface ConnectFlags {
   alias?: string[]
   driverOpt?: string[]
-  gwPriority?: number
+  gwPriority?: Int64
   ip?: string
   ip6?: string
   link?: string[]
@@ -187,7 +188,7 @@ export function registerNetwork(parent: Command, cli: Cli): void {
     .argument('<container>')
     .option('--alias <name>', 'add network-scoped alias for the container (repeatable)', collect)
     .option('--driver-opt <key=value>', 'driver options for the network (repeatable)', collect)
-    .option('--gw-priority <n>', 'highest gw-priority provides the default gateway', whole)
+    .option('--gw-priority <n>', 'highest gw-priority provides the default gateway', int64)
     .option('--ip <address>', 'IPv4 address')
     .option('--ip6 <address>', 'IPv6 address')
     .option('--link <container>', 'add link to another container (repeatable)', collect)

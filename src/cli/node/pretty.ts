@@ -1,3 +1,4 @@
+import type { Int64 } from '../../common/int64.js'
 import { binarySize } from '../format/units.js'
 
 interface Node {
@@ -7,7 +8,7 @@ interface Node {
   Description: {
     Hostname: string
     Platform: { OS: string; Architecture: string }
-    Resources?: { NanoCPUs?: number; MemoryBytes?: number }
+    Resources?: { NanoCPUs?: Int64; MemoryBytes?: Int64 }
     Engine: {
       EngineVersion: string
       Labels?: Record<string, string> | null
@@ -70,7 +71,7 @@ export function prettyNode(node: object): string {
     ` Operating System:\t${d.Platform.OS}`,
     ` Architecture:\t\t${d.Platform.Architecture}`,
     'Resources:',
-    ` CPUs:\t\t\t${(d.Resources?.NanoCPUs ?? 0) / 1e9}`,
+    ` CPUs:\t\t\t${Number(d.Resources?.NanoCPUs ?? 0) / 1e9}`,
     ` Memory:\t\t${binarySize(d.Resources?.MemoryBytes ?? 0)}`,
     'Plugins:',
   )

@@ -1,3 +1,4 @@
+import { stringifyJson } from '../../common/exact-json.js'
 import {
   type FailureForecast,
   type Forecast,
@@ -27,7 +28,7 @@ export function registerWhatIf(parent: Command, cli: Cli): void {
       const forecast = await api.get<Forecast>('/shoal/forecast', { node }).catch((e: unknown) => {
         throw e instanceof ApiError && e.status === 404 ? new Exit(1, NO_FORECAST) : e
       })
-      cli.out(f.json ? `${JSON.stringify(forecast)}\n` : forecast.Failures.map(sectionText).join('\n'))
+      cli.out(f.json ? `${stringifyJson(forecast)}\n` : forecast.Failures.map(sectionText).join('\n'))
       if (!forecast.Survives) throw new Exit(1)
     })
 }

@@ -1,4 +1,5 @@
 import { BLOCKED_TIMEOUT_MS } from '../../common/deployment.js'
+import { stringifyJson } from '../../common/exact-json.js'
 import { printable } from '../../common/printable.js'
 import type { ConditionReason } from '../../common/service-condition.js'
 import { isJob } from '../../compose/stack/index.js'
@@ -54,7 +55,7 @@ export async function waitForConvergence(
     const rollback =
       !acceptsRollback && service.UpdateStatus?.State?.startsWith('rollback') ? service.UpdateStatus : null
     // A restart by somebody else changes only the counter.
-    const template = JSON.stringify({ ...TaskTemplate, ForceUpdate: 0 })
+    const template = stringifyJson({ ...TaskTemplate, ForceUpdate: 0 })
     sent ??= template
     if (template !== sent && !rollback) throw failure(`service ${Name}: another update has replaced this one`)
     if (UPDATE_FAILURES[Reason]) throw failure(`service ${UPDATE_FAILURES[Reason]}: ${Message}`)

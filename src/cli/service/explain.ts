@@ -1,3 +1,4 @@
+import { stringifyJson } from '../../common/exact-json.js'
 import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { lastLogLines, quotedLog } from '../task-log.js'
@@ -52,7 +53,7 @@ export function registerExplain(parent: Command, cli: Cli): void {
             t.Log = await lastLogLines(api, t.ExitedTaskID!)
           }),
       )
-      cli.out(f.format ? `${JSON.stringify(v)}\n` : explanation(v))
+      cli.out(f.format ? `${stringifyJson(v)}\n` : explanation(v))
     })
 }
 

@@ -1,21 +1,10 @@
+import { stringifyJson } from '../../common/exact-json.js'
+import { type Int64, incrementUint64, toInt64 } from '../../common/int64.js'
 import { scaleSpec } from '../../common/service-updates.js'
-import {
-  type Command,
-  collect,
-  collectAs,
-  cpus,
-  decimal,
-  duration,
-  Exit,
-  environment,
-  pairs,
-  size,
-  sizeOrUnlimited,
-  unsigned,
-  whole,
-} from '../command.js'
+import { type Command, collect, collectAs, cpus, decimal, Exit, environment, pairs, unsigned } from '../command.js'
 import { device, healthFlags, parseMount, securityOption, ulimit } from '../container/create-options.js'
 import { gpuRequest } from '../container/gpus.js'
+import { duration64, int64, size64, size64OrUnlimited, uint64 } from '../int64-flags.js'
 import { envFile } from '../key-value-file.js'
 import { withAutoscale } from './autoscale-flag.js'
 import { withDomains } from './domain-flags.js'
@@ -25,7 +14,7 @@ type Json = Record<string, unknown>
 
 /** Adds the flags that `create` and `update` share. */
 function commonFlags(c: Command): Command {
-  return healthFlags(c, unsigned)
+  return healthFlags(c, uint64)
     .option('-d, --detach', 'exit immediately instead of waiting for the service to converge')
     .option('-q, --quiet', 'suppress progress output')
     .option('--endpoint-mode <mode>', 'endpoint mode: vip or dnsrr')
@@ -33,25 +22,25 @@ function commonFlags(c: Command): Command {
     .option('--hostname <name>', 'host name')
     .option('--init', 'run an init process in each container')
     .option('--limit-cpu <n>', 'limit CPUs', cpus)
-    .option('--limit-memory <bytes>', 'limit memory', size)
-    .option('--memory-swap <bytes>', 'swap on top of memory: -1 for unlimited', sizeOrUnlimited)
-    .option('--memory-swappiness <n>', 'tune memory swappiness (0 to 100)', whole)
-    .option('--limit-pids <n>', 'maximum number of processes', unsigned)
+    .option('--limit-memory <bytes>', 'limit memory', size64)
+    .option('--memory-swap <bytes>', 'swap on top of memory: -1 for unlimited', size64OrUnlimited)
+    .option('--memory-swappiness <n>', 'tune memory swappiness (0 to 100)', int64)
+    .option('--limit-pids <n>', 'maximum number of processes', uint64)
     .option('--reserve-cpu <n>', 'reserve CPUs', cpus)
-    .option('--reserve-memory <bytes>', 'reserve memory', size)
+    .option('--reserve-memory <bytes>', 'reserve memory', size64)
     .option('--log-driver <driver>', 'log driver')
     .option('--log-opt <key=value>', 'log option (repeatable)', collect)
-    .option('--oom-score-adj <n>', 'tune the OOM score adjustment (-1000 to 1000)', whole)
+    .option('--oom-score-adj <n>', 'tune the OOM score adjustment (-1000 to 1000)', int64)
     .option('--read-only', 'mount the root filesystem as read-only')
     .option('--replicas <n>', 'number of tasks', unsigned)
     .option('--autoscale <policy>', "scale by CPU usage, in percent of --reserve-cpu: min=2,max=20,cpu=60, or 'none'")
     .option('--max-concurrent <n>', 'number of job tasks to run concurrently', unsigned)
-    .option('--replicas-max-per-node <n>', 'maximum number of tasks per node', unsigned)
+    .option('--replicas-max-per-node <n>', 'maximum number of tasks per node', uint64)
     .option('--restart-condition <when>', 'restart when condition is met: none, on-failure or any')
-    .option('--restart-delay <duration>', 'delay between restart attempts', duration)
-    .option('--restart-max-attempts <n>', 'maximum number of restarts before giving up', unsigned)
-    .option('--restart-window <duration>', 'window used to evaluate the restart policy', duration)
-    .option('--stop-grace-period <duration>', 'time to wait before force killing a container', duration)
+    .option('--restart-delay <duration>', 'delay between restart attempts', duration64)
+    .option('--restart-max-attempts <n>', 'maximum number of restarts before giving up', uint64)
+    .option('--restart-window <duration>', 'window used to evaluate the restart policy', duration64)
+    .option('--stop-grace-period <duration>', 'time to wait before force killing a container', duration64)
     .option('--stop-signal <signal>', 'signal to stop the container')
     .option('-t, --tty', 'allocate a pseudo-TTY')
     .option('-u, --user <user>', 'user[:group]')
@@ -60,30 +49,30 @@ function commonFlags(c: Command): Command {
     .option('--no-resolve-image', 'do not query the registry to resolve the image digest')
     .option('--cap-add <cap>', 'add a capability (repeatable)', collect)
     .option('--cap-drop <cap>', 'drop a capability (repeatable)', collect)
-    .option('--update-delay <duration>', 'delay between updates', duration)
+    .option('--update-delay <duration>', 'delay between updates', duration64)
     .option('--update-failure-action <action>', 'action on update failure: pause, continue or rollback')
     .option('--update-max-failure-ratio <n>', 'failure rate to tolerate during an update', decimal)
-    .option('--update-monitor <duration>', 'duration after each task update to monitor for failure', duration)
+    .option('--update-monitor <duration>', 'duration after each task update to monitor for failure', duration64)
     .option('--update-order <order>', 'update order: stop-first or start-first')
-    .option('--update-parallelism <n>', 'maximum number of tasks updated simultaneously (0 for all)', unsigned)
-    .option('--rollback-delay <duration>', 'delay between task rollbacks', duration)
+    .option('--update-parallelism <n>', 'maximum number of tasks updated simultaneously (0 for all)', uint64)
+    .option('--rollback-delay <duration>', 'delay between task rollbacks', duration64)
     .option('--rollback-failure-action <action>', 'action on rollback failure: pause or continue')
     .option('--rollback-max-failure-ratio <n>', 'failure rate to tolerate during a rollback', decimal)
-    .option('--rollback-monitor <duration>', 'duration after each task rollback to monitor for failure', duration)
+    .option('--rollback-monitor <duration>', 'duration after each task rollback to monitor for failure', duration64)
     .option('--rollback-order <order>', 'rollback order: stop-first or start-first')
-    .option('--rollback-parallelism <n>', 'maximum number of tasks rolled back simultaneously (0 for all)', unsigned)
+    .option('--rollback-parallelism <n>', 'maximum number of tasks rolled back simultaneously (0 for all)', uint64)
     .option(
       '--gpus <request>',
       'number of GPUs to reserve for each task; "all" or device=ID shares the GPUs of the node',
     )
     .option('--privileged', 'give extended privileges to the containers')
-    .option('--shm-size <bytes>', 'size of /dev/shm', size)
+    .option('--shm-size <bytes>', 'size of /dev/shm', size64)
     .option('--pid <mode>', 'PID namespace: host or private')
     .option('--ipc <mode>', 'IPC namespace: host, private, shareable or none')
     .option('--cgroup-parent <path>', 'parent cgroup of the containers')
     .option('--schedule <cron>', 'cron schedule of a job; "" removes the schedule')
     .option('--schedule-zone <zone>', 'time zone of the schedule, as Europe/Berlin (default UTC)')
-    .option('--catch-up <duration>', 'how late a missed scheduled run may still start', duration)
+    .option('--catch-up <duration>', 'how late a missed scheduled run may still start', duration64)
     .option('--overlap <what>', 'action if the previous run is still active: skip, wait or replace')
 }
 
@@ -209,7 +198,7 @@ const LISTS: readonly ListField[] = [
     what: 'generic resource',
     path: ['TaskTemplate', 'Resources', 'Reservations', 'GenericResources'],
     parse: parseGeneric,
-    key: (g) => JSON.stringify(g),
+    key: (g) => stringifyJson(g),
   },
 ]
 /** Flags with KEY=VALUE. `update` has `--X-add` and `--X-rm` for each, as for lists. */
@@ -336,7 +325,7 @@ function parseNetwork(text: string): Json {
 function parseGeneric(text: string): Json {
   const [Kind, Value = ''] = text.split('=')
   return /^\d+$/.test(Value)
-    ? { DiscreteResourceSpec: { Kind, Value: Number(Value) } }
+    ? { DiscreteResourceSpec: { Kind, Value: toInt64(Value) } }
     : { NamedResourceSpec: { Kind, Value } }
 }
 
@@ -527,7 +516,8 @@ export function updateSpec(old: Json, f: Json): Json {
   scalars(spec, f)
   put(spec, ['TaskTemplate', 'ContainerSpec', 'Image'], f.image)
   if (f.args !== undefined) put(spec, ['TaskTemplate', 'ContainerSpec', 'Args'], words(String(f.args)))
-  if (f.force) put(spec, ['TaskTemplate', 'ForceUpdate'], Number((spec.TaskTemplate as Json).ForceUpdate ?? 0) + 1)
+  if (f.force)
+    put(spec, ['TaskTemplate', 'ForceUpdate'], incrementUint64(((spec.TaskTemplate as Json).ForceUpdate ?? 0) as Int64))
   if (f.replicas !== undefined) scaleSpec(spec, Number(f.replicas))
   for (const l of LISTS) {
     const add = ((f[camel(`${l.flag}-add`)] as unknown[] | undefined) ?? []).flat()

@@ -1,4 +1,5 @@
 import { versionNeededFor } from '../../common/features.js'
+import type { Int64 } from '../../common/int64.js'
 import type { ConditionJson } from '../../common/service-condition.js'
 import { pinImage, scaleSpec, tagged } from '../../common/service-updates.js'
 import { isEquivalent } from '../../common/spec-normal-form.js'
@@ -44,7 +45,7 @@ export interface ServiceJson {
       ReplicatedJob?: { MaxConcurrent: number; TotalCompletions: number }
       GlobalJob?: object
     }
-    Schedule?: { Cron?: string; TimeZone?: string; CatchUp?: number; Overlap?: string }
+    Schedule?: { Cron?: string; TimeZone?: string; CatchUp?: Int64; Overlap?: string }
   }
   JobStatus?: { NextExecution?: string; Runs?: readonly RunJson[] }
   Endpoint?: { Ports?: { Protocol: string; TargetPort: number; PublishedPort?: number; PublishMode: string }[] }

@@ -1,20 +1,21 @@
 import { goDuration } from '../../common/duration.js'
+import type { Int64 } from '../../common/int64.js'
 import { printable } from '../../common/printable.js'
 import { ago, binarySize } from '../format/units.js'
 import type { ServiceJson } from './index.js'
 
 interface Update {
-  Parallelism: number
-  Delay?: number
+  Parallelism: Int64
+  Delay?: Int64
   FailureAction?: string
-  Monitor?: number
+  Monitor?: Int64
   MaxFailureRatio?: number
   Order?: string
 }
 interface Resources {
-  NanoCPUs?: number
-  MemoryBytes?: number
-  Pids?: number
+  NanoCPUs?: Int64
+  MemoryBytes?: Int64
+  Pids?: Int64
 }
 interface Container {
   Image: string
@@ -27,7 +28,7 @@ interface Container {
   Mounts?: { Type: string; Source?: string; Target: string; ReadOnly?: boolean }[]
   Configs?: { ConfigName: string; File?: { Name: string } }[]
   Secrets?: { SecretName: string; File?: { Name: string } }[]
-  Healthcheck?: { Test?: string[]; Interval?: number; Timeout?: number; Retries?: number; StartPeriod?: number }
+  Healthcheck?: { Test?: string[]; Interval?: Int64; Timeout?: Int64; Retries?: Int64; StartPeriod?: Int64 }
 }
 interface LogDriver {
   Name?: string
@@ -39,7 +40,7 @@ interface Task {
   Placement?: {
     Constraints?: string[]
     Preferences?: { Spread?: { SpreadDescriptor: string } }[]
-    MaxReplicas?: number
+    MaxReplicas?: Int64
   }
   Resources?: { Limits?: Resources; Reservations?: Resources }
 }
@@ -188,7 +189,7 @@ function resources(title: string, r: Resources | undefined): string[] {
   if (!r || !(r.NanoCPUs || r.MemoryBytes || r.Pids)) return []
   return [
     ` ${title}:`,
-    ...(r.NanoCPUs ? [`  CPU:\t\t${r.NanoCPUs / 1e9}`] : []),
+    ...(r.NanoCPUs ? [`  CPU:\t\t${Number(r.NanoCPUs) / 1e9}`] : []),
     ...(r.MemoryBytes ? [`  Memory:\t${binarySize(r.MemoryBytes)}`] : []),
     ...(r.Pids ? [`  PIDs:\t\t${r.Pids}`] : []),
   ]

@@ -1,3 +1,4 @@
+import { stringifyJson } from '../../common/exact-json.js'
 import { type Service, type State, stateOf, type Task } from '../../compose/stack/index.js'
 import { NOTICE_DELAY_MS, type Poller, Stopwatch } from '../polling.js'
 
@@ -53,7 +54,7 @@ export class Rollout {
   observe(service: Service, { upToDate, outdated }: Tasks, nowMs: number): Observation {
     const isRolledBack = this.isNew && service.UpdateStatus?.State?.startsWith('rollback') === true
     // A restart by somebody else changes only the counter.
-    const template = JSON.stringify({ ...service.Spec.TaskTemplate, ForceUpdate: 0 })
+    const template = stringifyJson({ ...service.Spec.TaskTemplate, ForceUpdate: 0 })
     this.#template ??= template
     const isSuperseded = template !== this.#template && !isRolledBack
 

@@ -8,6 +8,7 @@ import {
   LIMITS_OF_0_3_0,
 } from '../../common/deployment.js'
 import { isUnknownRoute } from '../../common/engine-client.js'
+import { stringifyJson } from '../../common/exact-json.js'
 import { versionNeededFor } from '../../common/features.js'
 import { compareVersions } from '../../compose/index.js'
 import { type Api, ApiError } from '../api.js'
@@ -77,7 +78,7 @@ export const sizeOf = (body: DeploymentBody): DeploymentSize => ({
   // Item by item, since all of a request that is past the limit may not fit into a string.
   bytes: Object.values(body)
     .flat()
-    .reduce((sum: number, item) => sum + Buffer.byteLength(JSON.stringify(item ?? '')), 0),
+    .reduce((sum: number, item) => sum + Buffer.byteLength(stringifyJson(item ?? '')), 0),
 })
 
 /** "" unless the managers are too old for a deployment of this size. @throws invalid if it is too large for any */

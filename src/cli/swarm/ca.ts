@@ -1,5 +1,7 @@
 import { readPemFile } from '../../common/file-text.js'
-import { type Cli, type Command, collect, duration, Exit } from '../command.js'
+import { type Int64, incrementUint64 } from '../../common/int64.js'
+import { type Cli, type Command, collect, Exit } from '../command.js'
+import { duration64 } from '../int64-flags.js'
 import {
   DOWN_NODE_TIMEOUT_MS,
   downText,
@@ -27,7 +29,7 @@ interface NodeTlsJson extends NodeJson {
 interface CaFlags {
   caCert?: string
   caKey?: string
-  certExpiry?: number
+  certExpiry?: Int64
   detach?: boolean
   externalCa?: string[]
   quiet?: boolean
@@ -43,7 +45,7 @@ export function registerCa(parent: Command, cli: Cli): void {
     .description('Display and rotate the root CA')
     .option('--ca-cert <file>', 'path to the PEM-formatted root CA certificate to use for the new cluster')
     .option('--ca-key <file>', 'path to the PEM-formatted root CA key to use for the new cluster')
-    .option('--cert-expiry <duration>', 'validity period for node certificates', duration)
+    .option('--cert-expiry <duration>', 'validity period for node certificates', duration64)
     .option('-d, --detach', 'exit immediately instead of waiting for the root rotation to converge')
     .option('--external-ca <spec>', 'specifications of one or more certificate signing endpoints', collect)
     .option('-q, --quiet', 'suppress progress output')
@@ -72,7 +74,7 @@ export function registerCa(parent: Command, cli: Cli): void {
       } else {
         config.SigningCACert = ''
         config.SigningCAKey = ''
-        config.ForceRotate = Number(config.ForceRotate ?? 0) + 1
+        config.ForceRotate = incrementUint64((config.ForceRotate ?? 0) as Int64)
       }
       await api.post('/swarm/update', {
         query: { version: swarm.Version.Index },

@@ -1,7 +1,9 @@
 import { parseDataPathMtu, parseDataPathName } from '../../common/data-path.js'
 import { versionNeededFor } from '../../common/features.js'
-import { type Cli, type Command, collect, duration, Exit, unsigned } from '../command.js'
+import type { Int64 } from '../../common/int64.js'
+import { type Cli, type Command, collect, Exit, unsigned } from '../command.js'
 import { helpText } from '../flags.js'
+import { duration64, uint64 } from '../int64-flags.js'
 import { readKey } from '../stdin.js'
 import { registerBackup } from './backup.js'
 import { externalCa, registerCa } from './ca.js'
@@ -36,26 +38,26 @@ function specFlags(c: Command): Command {
   return c
     .option('--auto-rebalance', 'rebalance tasks when the nodes have been stable for five minutes after a change')
     .option('--autolock', 'require an unlock key to start a stopped manager')
-    .option('--cert-expiry <duration>', 'validity period for node certificates', duration)
-    .option('--dispatcher-heartbeat <duration>', 'heartbeat period', duration)
+    .option('--cert-expiry <duration>', 'validity period for node certificates', duration64)
+    .option('--dispatcher-heartbeat <duration>', 'heartbeat period', duration64)
     .option('--external-ca <spec>', 'protocol=cfssl,url=... (repeatable)', collect)
-    .option('--max-snapshots <n>', 'number of additional Raft snapshots to retain', unsigned)
+    .option('--max-snapshots <n>', 'number of additional Raft snapshots to retain', uint64)
     .option('--reboot-schedule <cron>', 'when to reboot the nodes that require it, such as "0 4 * * 0", or "off"')
-    .option('--snapshot-interval <n>', 'log entries between Raft snapshots', unsigned)
-    .option('--task-history-limit <n>', 'task history retention limit per slot', unsigned)
+    .option('--snapshot-interval <n>', 'log entries between Raft snapshots', uint64)
+    .option('--task-history-limit <n>', 'task history retention limit per slot', uint64)
     .option('--volume-homes', 'tasks wait for the node that has their volume, instead of failing over without it')
 }
 
 interface SpecFlags {
   autoRebalance?: boolean
   autolock?: boolean
-  certExpiry?: number
-  dispatcherHeartbeat?: number
+  certExpiry?: Int64
+  dispatcherHeartbeat?: Int64
   externalCa?: string[]
-  maxSnapshots?: number
+  maxSnapshots?: Int64
   rebootSchedule?: string
-  snapshotInterval?: number
-  taskHistoryLimit?: number
+  snapshotInterval?: Int64
+  taskHistoryLimit?: Int64
   volumeHomes?: boolean
 }
 

@@ -1,3 +1,4 @@
+import { stringifyJson } from '../../common/exact-json.js'
 import type { Cli, Command } from '../command.js'
 import { compile } from '../format/template.js'
 import { binarySize } from '../format/units.js'
@@ -16,7 +17,7 @@ export function registerInfo(parent: Command, cli: Cli): void {
         Record<string, unknown> & { Warnings?: string[] | null; Swarm: { Warnings?: string[] | null } }
       >('/info')
       const warnings = new Set([...(info.Warnings ?? []), ...(info.Swarm.Warnings ?? [])])
-      if (f.format === 'json') cli.out(`${JSON.stringify({ ...info, ClientInfo: client })}\n`)
+      if (f.format === 'json') cli.out(`${stringifyJson({ ...info, ClientInfo: client })}\n`)
       else if (f.format) cli.out(`${compile(f.format)({ ...info, ClientInfo: client })}\n`)
       else {
         cli.out(`Client:\n Context:    ${Context}\n Debug Mode: ${client.Debug}\n\n`)

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises'
+import { stringifyJson } from '../../common/exact-json.js'
 import { SHOAL_0_2_0 } from '../../common/features.js'
 import { printable } from '../../common/printable.js'
 import { type Api, ApiError, withOwnCommands } from '../api.js'
@@ -68,7 +69,7 @@ export function statusJson({ Nodes, Services, Problems, Volumes }: StatusReport)
     taskId: p.TaskID,
     log: p.Log,
   }))
-  return `${JSON.stringify({ Nodes, Services, Wrong, Problems, Volumes })}\n`
+  return `${stringifyJson({ Nodes, Services, Wrong, Problems, Volumes })}\n`
 }
 
 /** Prints each new status until the command is interrupted, also across restarts of the daemon. */

@@ -1,4 +1,6 @@
 // Values as Go's package fmt prints them.
+
+import type { Int64 } from '../int64.js'
 import { TemplateError } from './error.js'
 
 /** The longest string, in characters, that a function builds. The limits of an execution apply to its result too. */
@@ -73,7 +75,7 @@ function formatValue(v: unknown, d: Directive): string {
     checkLength(v.length * (d.width + (d.precision ?? 0)))
     return `[${v.map((x) => formatValue(x, d)).join(' ')}]`
   }
-  if (typeof v === 'number') return formatNumber(v, d)
+  if (typeof v === 'number' || typeof v === 'bigint') return formatNumber(v, d)
   const text = typeof v === 'string' && d.precision !== null ? [...v].slice(0, d.precision).join('') : show(v)
   if (d.verb === 'f' && typeof v === 'string' && Number.isFinite(Number(v))) return formatNumber(Number(v), d)
   if (d.verb === 'q' || (d.verb === 'v' && d.flags.includes('#') && typeof v === 'string'))
@@ -86,7 +88,8 @@ function formatValue(v: unknown, d: Directive): string {
 /** The radix of each verb for integers, and the prefix that the flag # adds. */
 const RADIXES: Readonly<Record<string, readonly [number, string]>> = { b: [2, '0b'], o: [8, '0'], x: [16, '0x'] }
 
-function formatNumber(n: number, d: Directive): string {
+function formatNumber(exact: Int64, d: Directive): string {
+  const n = Number(exact)
   const isCodePoint = Number.isInteger(n) && n >= 0 && n <= 0x10ffff
   if (d.verb === 'c' && isCodePoint) return pad('', String.fromCodePoint(n), d)
   if (d.verb === 'q' && isCodePoint) return pad('', quote(String.fromCodePoint(n), "'"), d)
@@ -101,7 +104,8 @@ function formatNumber(n: number, d: Directive): string {
     digits = size
       .toExponential(decimals)
       .replace(/e([-+])(\d)$/, (_all, sign: string, digit: string) => `e${sign}0${digit}`)
-  else if (Number.isInteger(n) && verb !== 'g') digits = size.toString(radix).padStart(d.precision ?? 0, '0')
+  else if (Number.isInteger(n) && verb !== 'g')
+    digits = (exact < 0 ? -exact : exact).toString(radix).padStart(d.precision ?? 0, '0')
   else digits = String(d.precision ? Number(size.toPrecision(decimals)) : size)
   const sign = n < 0 ? '-' : d.flags.includes('+') ? '+' : d.flags.includes(' ') ? ' ' : ''
   const text = pad(sign + (d.flags.includes('#') ? marker : ''), digits, d)
@@ -132,6 +136,7 @@ function quote(text: string, mark: '"' | "'"): string {
 /** The name of a value's type, for %T and for errors, which must not show values: they may be secrets. */
 export function typeName(v: unknown): string {
   if (v === null || v === undefined) return '<nil>'
+  if (typeof v === 'bigint') return 'int'
   if (typeof v === 'number') return Number.isInteger(v) ? 'int' : 'float64'
   if (typeof v === 'object') return Array.isArray(v) ? '[]interface {}' : 'map[string]interface {}'
   return typeof v === 'boolean' ? 'bool' : typeof v

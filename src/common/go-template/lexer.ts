@@ -1,3 +1,4 @@
+import { type Int64, toInt64 } from '../int64.js'
 import { TemplateError } from './error.js'
 
 /** A token of an action. `isAdjacent`: no white space precedes it, which is how fields are chained. */
@@ -93,10 +94,12 @@ function readToken(source: string, at: number, isAdjacent: boolean): Token {
   }
 }
 
-function parseNumber(text: string): number {
+function parseNumber(text: string): Int64 {
   const digits = text.replace(/^[-+]/, '').replaceAll('_', '')
-  const value = Number(/^0\d+$/.test(digits) ? `0o${digits}` : digits)
-  if (!Number.isFinite(value)) throw new TemplateError(`illegal number syntax: "${text}"`)
+  const value = /^[1-9]\d{15,19}$/.test(digits)
+    ? toInt64(digits)
+    : Number(/^0\d+$/.test(digits) ? `0o${digits}` : digits)
+  if (!Number.isFinite(Number(value))) throw new TemplateError(`illegal number syntax: "${text}"`)
   return text.startsWith('-') ? -value : value
 }
 

@@ -1,4 +1,5 @@
-import { parseSize } from '../../common/size.js'
+import type { Int64 } from '../../common/int64.js'
+import { parseExactSize } from '../../common/size.js'
 import type { Project } from '../project.js'
 import type { Mount } from '../service-fields.js'
 import { type Json, STACK } from './types.js'
@@ -61,12 +62,12 @@ export function tmpfsMount(entry: string): Json {
   const [Target, list = ''] = entry.split(/:(.*)/s)
   const Options: string[][] = []
   let ReadOnly: true | undefined
-  let SizeBytes: number | undefined
+  let SizeBytes: Int64 | undefined
   let Mode: number | undefined
   for (const option of list.split(',').filter(Boolean)) {
     const [name, value = ''] = option.split('=')
     if (option === 'ro' || option === 'rw') ReadOnly = option === 'ro' || undefined
-    else if (name === 'size' && parseSize(value)) SizeBytes = parseSize(value)!
+    else if (name === 'size' && parseExactSize(value)) SizeBytes = parseExactSize(value)!
     else if (name === 'mode' && /^0*[1-7][0-7]{0,3}$/.test(value)) Mode = Number.parseInt(value, 8)
     else Options.push(option.split('='))
   }

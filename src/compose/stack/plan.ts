@@ -1,3 +1,4 @@
+import { incrementUint64 } from '../../common/int64.js'
 import { isEquivalent } from '../../common/spec-normal-form.js'
 import type { ExistingNetwork } from '../drift.js'
 import type { Project } from '../project.js'
@@ -104,7 +105,7 @@ function withStoredNotation(spec: ServiceSpec, old: Service | null): ServiceSpec
 
 const forceUpdate = (spec: ServiceSpec): ServiceSpec => ({
   ...spec,
-  TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: (spec.TaskTemplate.ForceUpdate ?? 0) + 1 },
+  TaskTemplate: { ...spec.TaskTemplate, ForceUpdate: incrementUint64(spec.TaskTemplate.ForceUpdate ?? 0) },
 })
 
 /** A step as a line for people. */

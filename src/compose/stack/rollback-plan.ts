@@ -1,3 +1,4 @@
+import { stringifyJson } from '../../common/exact-json.js'
 import type { ServiceStep } from './plan.js'
 import { differences } from './spec-diff.js'
 import { deployedSpec, isJob, modeName, type Service, type ServiceSpec } from './types.js'
@@ -13,7 +14,7 @@ export interface RollbackPlan {
 
 /** The differences between two specifications as the API returns them. */
 export function specChanges(before: ServiceSpec, after: ServiceSpec): string[] {
-  const isSameSchedule = JSON.stringify(before.Schedule) === JSON.stringify(after.Schedule)
+  const isSameSchedule = stringifyJson(before.Schedule) === stringifyJson(after.Schedule)
   return [...differences(before, after), ...(isSameSchedule ? [] : ['Schedule'])]
 }
 

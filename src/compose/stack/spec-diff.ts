@@ -1,3 +1,4 @@
+import { stringifyJson } from '../../common/exact-json.js'
 import { normalForm } from '../../common/spec-normal-form.js'
 import type { Json, ServiceSpec } from './types.js'
 
@@ -41,7 +42,7 @@ interface Change {
 const isObject = (v: unknown): v is Json => typeof v === 'object' && v !== null && !Array.isArray(v)
 
 function* changes(before: unknown, after: unknown, path: readonly string[]): Generator<Change> {
-  if (JSON.stringify(before) === JSON.stringify(after)) return
+  if (stringifyJson(before) === stringifyJson(after)) return
   const [a, b] = [before ?? {}, after ?? {}]
   if (isObject(a) && isObject(b))
     for (const key of Object.keys({ ...a, ...b })) yield* changes(a[key], b[key], [...path, key])
@@ -67,6 +68,6 @@ function describe({ setting, before, after }: Change): string {
 }
 
 function without(list: unknown = [], others: unknown = []): unknown[] {
-  const known = new Set((others as unknown[]).map((entry) => JSON.stringify(entry)))
-  return (list as unknown[]).filter((entry) => !known.has(JSON.stringify(entry)))
+  const known = new Set((others as unknown[]).map((entry) => stringifyJson(entry)))
+  return (list as unknown[]).filter((entry) => !known.has(stringifyJson(entry)))
 }

@@ -1,4 +1,5 @@
 import { labelReference, TLS_LABEL, versionLabel } from '../../common/domain-labels.js'
+import { addInt64, clampInteger, type Int64, parseInt64 } from '../../common/int64.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import type { FileReference, Port } from '../service-fields.js'
@@ -191,7 +192,7 @@ function capabilities(s: Service): Json {
 
 function resources(s: Service): Json {
   const { limits, reservations } = s.deploy?.resources ?? {}
-  const part = (cpus: number | undefined, memory: number | undefined, more: Json = {}): Json => ({
+  const part = (cpus: number | undefined, memory: Int64 | undefined, more: Json = {}): Json => ({
     NanoCPUs: cpus ? Math.round(cpus * 1e9) : undefined,
     MemoryBytes: memory || undefined,
     ...more,
@@ -217,7 +218,9 @@ function resources(s: Service): Json {
         }
       : {}),
     // In the file this is the sum of memory and swap, in a service it is swap alone.
-    ...(s.memswap_limit ? { SwapBytes: s.memswap_limit < 0 ? -1 : Math.max(s.memswap_limit - memory, 0) } : {}),
+    ...(s.memswap_limit
+      ? { SwapBytes: s.memswap_limit < 0 ? -1 : clampInteger(addInt64(s.memswap_limit, -memory), 'uint64') }
+      : {}),
     ...(s.mem_swappiness === undefined ? {} : { MemorySwappiness: s.mem_swappiness }),
   }
 }
@@ -234,7 +237,10 @@ function restartPolicy(s: Service, isOnce: boolean): (Json & { Condition?: strin
   const policy = r
     ? { Condition: r.condition, Delay: r.delay, MaxAttempts: r.max_attempts, Window: r.window }
     : CONDITIONS[name]
-      ? { Condition: CONDITIONS[name], MaxAttempts: Number(attempts) || undefined }
+      ? {
+          Condition: CONDITIONS[name],
+          MaxAttempts: (parseInt64(attempts ?? '', 'uint64') ?? Number(attempts)) || undefined,
+        }
       : undefined
   if (!isOnce) return policy
   // By default, a service that others wait for fails at the first error, as with `compose up`.

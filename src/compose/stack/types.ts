@@ -1,4 +1,5 @@
 import { SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
+import type { Int64 } from '../../common/int64.js'
 import type { ConditionJson } from '../../common/service-condition.js'
 
 /** The labels in which `docker stack` records a service's stack and requested image. */
@@ -21,13 +22,13 @@ export interface ServiceSpec {
   readonly Labels: Readonly<Record<string, string>>
   readonly TaskTemplate: {
     readonly ContainerSpec: Json & { readonly Image: string }
-    readonly RestartPolicy?: Json & { readonly Condition?: string; readonly MaxAttempts?: number }
+    readonly RestartPolicy?: Json & { readonly Condition?: string; readonly MaxAttempts?: Int64 }
     readonly Placement?: Json
     readonly Networks?: readonly { readonly Target: string }[]
-    readonly ForceUpdate?: number
+    readonly ForceUpdate?: Int64
   } & Json
   readonly Mode: ServiceMode
-  readonly UpdateConfig?: Json & { readonly FailureAction?: string; readonly Monitor?: number }
+  readonly UpdateConfig?: Json & { readonly FailureAction?: string; readonly Monitor?: Int64 }
   readonly EndpointSpec?: Json & { readonly Ports?: readonly Json[] }
   /** Set by the API from the label `shoal.schedule`, or by `service update --schedule`. */
   readonly Schedule?: Json | undefined

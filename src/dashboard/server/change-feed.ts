@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { WebSocket } from 'ws'
 import type { Clock, Timer } from '../../common/clock.js'
+import { stringifyJson } from '../../common/exact-json.js'
 import { USAGE_INTERVAL_MS } from '../../common/usage.js'
 import type { ChangeMessage, LabView, UserView } from '../protocol.js'
 import { ClusterState } from './cluster-state.js'
@@ -62,7 +63,7 @@ export class ChangeFeed {
   }
 
   subscribe(socket: WebSocket): void {
-    const subscriber = new Subscriber(socket, () => JSON.stringify(this.#snapshot()))
+    const subscriber = new Subscriber(socket, () => stringifyJson(this.#snapshot()))
     this.#subscribers.add(subscriber)
     socket.once('close', () => this.#subscribers.delete(subscriber))
   }
@@ -115,7 +116,7 @@ export class ChangeFeed {
 
   #broadcast(message: ChangeMessage): void {
     if (this.#subscribers.size === 0) return
-    const text = JSON.stringify(message)
+    const text = stringifyJson(message)
     for (const subscriber of this.#subscribers) subscriber.send(text)
   }
 }

@@ -1,4 +1,5 @@
 // The lines of `GET /shoal/changes`, as far as the server reads them (docs/api.md).
+import type { Int64 } from '../../common/int64.js'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -15,7 +16,7 @@ export interface NodeJson {
   }
   readonly Description: {
     readonly Hostname: string
-    readonly Resources?: { readonly NanoCPUs?: number; readonly MemoryBytes?: number }
+    readonly Resources?: { readonly NanoCPUs?: Int64; readonly MemoryBytes?: Int64 }
     readonly Engine?: { readonly EngineVersion?: string }
     readonly Disk?: {
       readonly TotalBytes: number

@@ -1,4 +1,5 @@
 import type { EngineClient } from '../../common/engine-client.js'
+import { stringifyJson } from '../../common/exact-json.js'
 import { versionNeededFor } from '../../common/features.js'
 import { NO_FORECAST } from '../../common/forecast.js'
 import { redactSecrets } from '../../common/redact.js'
@@ -20,7 +21,7 @@ export async function readEngine(engine: EngineClient, path: string, query: URLS
     throw new HttpError(403, `the dashboard does not read ${path} of the Engine API`)
   const unknown = [...query.keys()].find((name) => !PARAMETERS.includes(name))
   if (unknown !== undefined)
-    throw new HttpError(400, `unknown parameter ${JSON.stringify(unknown)}: use ${PARAMETERS.join(', ')}`)
+    throw new HttpError(400, `unknown parameter ${stringifyJson(unknown)}: use ${PARAMETERS.join(', ')}`)
   const answer = await engine.get<unknown>(path, Object.fromEntries(query)).catch((e: unknown) => {
     if (path === '/shoal/forecast' && statusOf(e) === 404 && !query.has('node')) throw new HttpError(501, NO_FORECAST)
     if (path === '/shoal/timeline' && statusOf(e) === 404)
@@ -28,7 +29,7 @@ export async function readEngine(engine: EngineClient, path: string, query: URLS
     if (path !== '/shoal/audit' || statusOf(e) !== 404) throw e
     throw new HttpError(501, `this daemon has no audit log: upgrade it to ${versionNeededFor('audit')}`)
   })
-  return JSON.stringify(visiblePart(path, answer), (_, value: unknown) =>
+  return stringifyJson(visiblePart(path, answer), (_, value: unknown) =>
     typeof value === 'string' ? redactSecrets(value) : value,
   )
 }

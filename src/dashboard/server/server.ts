@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { type WebSocket, WebSocketServer } from 'ws'
 import { type Clock, systemClock } from '../../common/clock.js'
+import { stringifyJson } from '../../common/exact-json.js'
 import type { Session, UserView } from '../protocol.js'
 import { checkOrigin, checkToken, SECURITY_HEADERS, SUBPROTOCOL, tokenOf } from './access.js'
 import { runAction } from './actions.js'
@@ -122,7 +123,7 @@ class DashboardServer {
       authorizeAction(this.#requireUser(), action, this.#feed.state)
       const result = await this.#callEngine(() => runAction(action, connection.engine, this.modules.lab?.control))
       this.#feed.checkLab()
-      return json(JSON.stringify(result))
+      return json(stringifyJson(result))
     }
     if (request.method !== 'GET' && request.method !== 'HEAD')
       throw new HttpError(405, `method ${request.method} is not allowed for ${pathname}`)

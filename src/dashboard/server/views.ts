@@ -27,8 +27,8 @@ export const nodeView = (n: NodeJson): NodeView => ({
   isLeader: n.ManagerStatus?.Leader === true,
   state: n.Status.State,
   availability: n.Spec.Availability,
-  cpus: (n.Description.Resources?.NanoCPUs ?? 0) / 1e9,
-  memoryBytes: n.Description.Resources?.MemoryBytes ?? 0,
+  cpus: Number(n.Description.Resources?.NanoCPUs ?? 0) / 1e9,
+  memoryBytes: Number(n.Description.Resources?.MemoryBytes ?? 0),
   engineVersion: n.Description.Engine?.EngineVersion ?? '',
   labels: redactedLabels(n.Spec.Labels),
   ...(n.Description.Disk && {

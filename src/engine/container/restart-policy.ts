@@ -21,7 +21,7 @@ export interface RestartPolicy {
 /** The policy of a container. */
 export const policyOf = (record: Pick<ContainerRecord, 'hostConfig'>): RestartPolicy => ({
   name: record.hostConfig.RestartPolicy?.Name ?? 'no',
-  maximumRetryCount: record.hostConfig.RestartPolicy?.MaximumRetryCount ?? 0,
+  maximumRetryCount: Number(record.hostConfig.RestartPolicy?.MaximumRetryCount ?? 0),
 })
 
 /** What follows when the process has ended. */

@@ -102,7 +102,7 @@ function nvidiaHookEdits(requests: readonly DeviceRequest[]): ContainerEdits {
       ? DeviceIDs
       : Count! < 0
         ? ['all']
-        : Array.from({ length: Math.min(Count!, GPUS_MAX) }, (_, i) => String(i)),
+        : Array.from({ length: Math.min(Number(Count), GPUS_MAX) }, (_, i) => String(i)),
   )
   const wanted = requests.flatMap((r) => r.Capabilities?.flat() ?? [])
   const capabilities = NVIDIA_CAPABILITIES.filter((c) => wanted.includes(c))

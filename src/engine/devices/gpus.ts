@@ -35,5 +35,5 @@ export function requestedGpus({ Count, DeviceIDs }: DeviceRequest, names: readon
   if (count < 0) return names.includes(`${kind}=${ALL}`) ? [`${kind}=${ALL}`] : single
   if (count > single.length)
     throw invalid('notEnoughGpus', `${count} GPUs were requested, but this host has ${single.length} of kind ${kind}`)
-  return single.slice(0, count)
+  return single.slice(0, Number(count))
 }

@@ -45,6 +45,6 @@ export async function execProcess(
     apparmor: await ctx.apparmor.ensureLoaded(container.record.appArmorProfile ?? ''),
     selinux: hostConfig.Privileged ? '' : (container.record.labels?.process ?? ''),
     rlimits: rlimits(hostConfig, ctx.options.defaultUlimits),
-    oomScoreAdj: hostConfig.OomScoreAdj ?? 0,
+    oomScoreAdj: Number(hostConfig.OomScoreAdj ?? 0),
   })
 }

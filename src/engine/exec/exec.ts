@@ -78,7 +78,7 @@ export class Execs {
             handle.attach({ stdin: config.attachStdin, stdout: config.attachStdout, stderr: config.attachStderr }),
           )
         : null
-      const [height = 0, width = 0] = attach?.consoleSize ?? config.consoleSize ?? []
+      const [height = 0, width = 0] = (attach?.consoleSize ?? config.consoleSize ?? []).map(Number)
       if (config.tty && height > 0 && width > 0) await whileRunning(container, handle.resize(width, height))
       await streams
       await whileRunning(container, handle.start())

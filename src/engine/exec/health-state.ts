@@ -1,3 +1,4 @@
+import type { Int64 } from '../../common/int64.js'
 import type { ContainerState, HealthcheckConfig, HealthStatus } from '../api-types.js'
 
 const NS_PER_MS = 1e6
@@ -37,14 +38,14 @@ export function healthPlan(
   if (!kind || kind === 'NONE') return null
   const command = kind === 'CMD' ? rest : kind === 'CMD-SHELL' ? [...(shell ?? ['/bin/sh', '-c']), rest[0] ?? ''] : null
   if (!command || command.length === 0) return null
-  const ms = (ns: number | undefined, fallback: number): number => (ns && ns > 0 ? ns / NS_PER_MS : fallback)
+  const ms = (ns: Int64 | undefined, fallback: number): number => (ns && ns > 0 ? Number(ns) / NS_PER_MS : fallback)
   return {
     command,
     intervalMs: ms(config!.Interval, 30_000),
     timeoutMs: ms(config!.Timeout, 30_000),
     startPeriodMs: ms(config!.StartPeriod, 0),
     startIntervalMs: ms(config!.StartInterval, 5_000),
-    retries: config!.Retries || 3,
+    retries: Number(config!.Retries || 3),
   }
 }
 

@@ -1,6 +1,6 @@
 import { lstat, mkdir, readdir, rename, rm, symlink } from 'node:fs/promises'
 import { dirname, join, relative } from 'node:path'
-import { writeSmallFiles } from '../../common/index.js'
+import { stringifyJson, writeSmallFiles } from '../../common/index.js'
 import type { Container } from '../container/container.js'
 import type { EngineContext } from '../context.js'
 
@@ -64,7 +64,7 @@ async function writeDockerFiles(dataRoot: string, container: Container): Promise
     LogPath: container.logPath,
   }
   await writeSmallFiles([
-    { file: join(dir, 'config.v2.json'), text: JSON.stringify(description), mode: 0o600 },
+    { file: join(dir, 'config.v2.json'), text: stringifyJson(description), mode: 0o600 },
     { folder: mount, mode: 0o710 },
     { file: join(mount, 'mount-id'), text: r.id },
     { folder: layer, mode: 0o710 },

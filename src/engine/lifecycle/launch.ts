@@ -146,7 +146,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
       ctx.registry.all().filter((c) => c !== container && c.record.hostConfig.Links?.length),
     )
     const [height = 0, width = 0] = hostConfig.ConsoleSize ?? []
-    if (config.Tty && height > 0 && width > 0) await live.resize(width, height)
+    if (config.Tty && height > 0 && width > 0) await live.resize(Number(width), Number(height))
     await ctx.logPlugins.connect(container, live)
     await connectPending(container, live)
     await ctx.fences?.admit(container.view())

@@ -20,7 +20,7 @@ async function shutdown({ options, logger }: EngineContext, container: Container
   // The gateway serves the tasks of other nodes too, so it stops only with the host.
   const keepsRunning = liveRestore || (!isHostShuttingDown && isGatewayContainer(record))
   const ownSeconds = record.config.StopTimeout ?? DEFAULT_STOP_TIMEOUT_SECONDS
-  const timeoutSeconds = shutdownSeconds(ownSeconds, shutdownTimeoutSeconds)
+  const timeoutSeconds = shutdownSeconds(Number(ownSeconds), shutdownTimeoutSeconds)
   const stop = keepsRunning ? null : stopOptions(container, { timeoutSeconds })
   await lifecycle.request({ type: 'shutdown', stop, isHostShuttingDown }).catch((caught: unknown) => {
     logger.error('failed to stop container', { containerId: id, error: ShoalError.from(caught).message })

@@ -11,7 +11,7 @@ export function stopOptions(
   { record: { config } }: Container,
   given: { readonly signal?: string; readonly timeoutSeconds?: number } = {},
 ): StopOptions {
-  const timeoutMs = (given.timeoutSeconds ?? config.StopTimeout ?? DEFAULT_STOP_TIMEOUT_SECONDS) * 1000
+  const timeoutMs = Number(given.timeoutSeconds ?? config.StopTimeout ?? DEFAULT_STOP_TIMEOUT_SECONDS) * 1000
   try {
     return { signal: parseSignal(given.signal || config.StopSignal || 'SIGTERM'), timeoutMs }
   } catch (caught) {

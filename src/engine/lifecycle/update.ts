@@ -54,7 +54,7 @@ export async function updateContainer(
       if (Array.isArray(value) && value.length === 0) continue
       wanted[field] = value
     }
-    if (changes.PidsLimit != null) wanted.PidsLimit = Math.max(0, changes.PidsLimit)
+    if (changes.PidsLimit != null) wanted.PidsLimit = changes.PidsLimit > 0 ? changes.PidsLimit : 0
     const merged: HostConfig = { ...record.hostConfig, ...wanted }
     if (wanted.NanoCpus && (record.hostConfig.CpuQuota || record.hostConfig.CpuPeriod))
       throw cannotUpdate(

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { cpus } from 'node:os'
-import { invalid, validateEtcFileValues } from '../../common/index.js'
+import { addInt64, invalid, validateEtcFileValues } from '../../common/index.js'
 import type { ContainerConfig, HostConfig } from '../api-types.js'
 import { normalizeLink, parseLink } from '../container/link-spec.js'
 import type { EngineOptions } from '../contract.js'
@@ -68,7 +68,7 @@ export function checkResources(host: HostConfig): string[] {
     refuse(`Conflicting options: Nano CPUs and CPU ${host.CpuPeriod ? 'Period' : 'Quota'} cannot both be set`)
   if (host.NanoCpus && (host.NanoCpus < 0 || host.NanoCpus > CPUS * 1e9))
     refuse(
-      `range of CPUs is from 0.01 to ${CPUS.toFixed(2)}, as there are only ${CPUS} CPUs available; ${host.NanoCpus / 1e9} were asked for`,
+      `range of CPUs is from 0.01 to ${CPUS.toFixed(2)}, as there are only ${CPUS} CPUs available; ${Number(host.NanoCpus) / 1e9} were asked for`,
     )
   if (host.CpuPeriod && (host.CpuPeriod < 1000 || host.CpuPeriod > 1_000_000))
     refuse('CPU cfs period can not be less than 1ms (i.e. 1000) or larger than 1s (i.e. 1000000)')
@@ -302,7 +302,7 @@ export function withDefaults(host: HostConfig, options: EngineOptions, cgroupVer
     ShmSize: host.ShmSize || defaults.shmBytes || DEFAULT_SHM_BYTES,
     // Clients write -1 for the kernel's own value.
     MemorySwappiness: host.MemorySwappiness === -1 ? null : (host.MemorySwappiness ?? null),
-    MemorySwap: host.Memory && !host.MemorySwap ? host.Memory * 2 : (host.MemorySwap ?? 0),
+    MemorySwap: host.Memory && !host.MemorySwap ? addInt64(host.Memory, host.Memory) : (host.MemorySwap ?? 0),
     Runtime: host.Runtime || options.defaultRuntime,
     MaskedPaths: privileged ? null : (open ?? host.MaskedPaths ?? [...MASKED_PATHS]),
     ReadonlyPaths: privileged ? null : (open ?? host.ReadonlyPaths ?? [...READONLY_PATHS]),

@@ -162,7 +162,7 @@ function joinRequest(
       : [...new Set([...(settings.Aliases ?? []), ...(settings.DNSNames ?? []), shortId(container.id)])],
     ...(settings.Links?.length ? { links: Object.fromEntries(settings.Links.map(endpointLink)) } : {}),
     ...(settings.DriverOpts ? { driverOptions: settings.DriverOpts } : {}),
-    ...(settings.GwPriority ? { gatewayPriority: settings.GwPriority } : {}),
+    ...(settings.GwPriority ? { gatewayPriority: Number(settings.GwPriority) } : {}),
   }
 }
 

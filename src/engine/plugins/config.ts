@@ -1,4 +1,4 @@
-import { invalid } from '../../common/index.js'
+import { clampInteger, invalid } from '../../common/index.js'
 
 // A plugin's configuration and settings, in the words of the Engine API (swagger: Plugin). All of it is pure.
 
@@ -145,8 +145,12 @@ export function parsePluginConfig(bytes: Uint8Array): PluginConfig {
     Entrypoint: texts(doc, 'Entrypoint') ?? [],
     WorkDir: text(doc, 'WorkDir'),
     User: {
-      ...(typeof pick(user, 'UID') === 'number' ? { UID: pick(user, 'UID') as number } : {}),
-      ...(typeof pick(user, 'GID') === 'number' ? { GID: pick(user, 'GID') as number } : {}),
+      ...(typeof pick(user, 'UID') === 'number'
+        ? { UID: Number(clampInteger(pick(user, 'UID') as number, 'uint32')) }
+        : {}),
+      ...(typeof pick(user, 'GID') === 'number'
+        ? { GID: Number(clampInteger(pick(user, 'GID') as number, 'uint32')) }
+        : {}),
     },
     Network: { Type: text(fields(doc, 'Network'), 'Type') },
     Linux: {

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto'
 import { mkdir, readFile, rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { crc32c, type Logger, writeSynced } from '../../common/index.js'
+import { crc32c, type Logger, stringifyJson, writeSynced } from '../../common/index.js'
 
 /** Compiles a filter. For one version of the compiler, it depends only on its arguments. */
 export type CompileSeccomp = (profile: 'default' | object, capabilities: readonly string[]) => Promise<Uint8Array>
@@ -28,7 +28,7 @@ export class SeccompFilters {
   filter(profile: 'default' | 'unconfined' | object, capabilities: readonly string[]): Promise<Uint8Array | null> {
     if (profile === 'unconfined') return Promise.resolve(null)
     const key = createHash('sha256')
-      .update(JSON.stringify([this.version, profile, [...capabilities].sort()]))
+      .update(stringifyJson([this.version, profile, [...capabilities].sort()]))
       .digest('hex')
     const cached = this.#cache.get(key)
     if (cached) {

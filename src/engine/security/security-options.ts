@@ -1,4 +1,4 @@
-import { invalid } from '../../common/index.js'
+import { invalid, parseJson } from '../../common/index.js'
 import type { HostConfig } from '../api-types.js'
 import type { ContainerDefaults } from '../contract.js'
 
@@ -57,7 +57,7 @@ function seccompOf(value: string): SecurityOptions['seccomp'] {
   if (value === 'unconfined') return 'unconfined'
   if (value === 'builtin') return 'default'
   try {
-    return JSON.parse(value) as object
+    return parseJson(value) as object
   } catch (cause) {
     throw invalid('invalidSeccomp', `Decoding seccomp profile failed: ${(cause as Error).message}`, {}, { cause })
   }

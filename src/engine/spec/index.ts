@@ -1,4 +1,4 @@
-import type { UserMaps } from '../../common/index.js'
+import type { Int64, UserMaps } from '../../common/index.js'
 import type { OciSpec } from '../../runtime/index.js'
 import type { ContainerConfig, HostConfig } from '../api-types.js'
 import {
@@ -73,7 +73,7 @@ export interface SpecInput {
   /** The /dev/shm of another container or of the host; null for a tmpfs of the container's own. */
   readonly shmSource: string | null
   readonly hostHasMqueue: boolean
-  readonly defaultUlimits: readonly { readonly Name: string; readonly Soft: number; readonly Hard: number }[]
+  readonly defaultUlimits: readonly { readonly Name: string; readonly Soft: Int64; readonly Hard: Int64 }[]
 }
 
 /** Generates a container's OCI runtime spec (1.2), with the same content as Docker's for the same request. */
@@ -116,7 +116,7 @@ export function generateSpec(input: SpecInput): OciSpec {
       apparmor: input.apparmor,
       selinux: input.labels.process,
       rlimits: rlimits(host, input.defaultUlimits),
-      oomScoreAdj: host.OomScoreAdj ?? 0,
+      oomScoreAdj: Number(host.OomScoreAdj ?? 0),
     }),
     root: { path: input.rootPath, readonly: host.ReadonlyRootfs === true },
     ...(input.namespaces.uts === 'private'

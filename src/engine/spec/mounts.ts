@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import type { IdRange, UserMaps } from '../../common/index.js'
+import type { IdRange, Int64, UserMaps } from '../../common/index.js'
 import type { HostConfig } from '../api-types.js'
 
 /** A mount in the form of the OCI document. */
@@ -75,7 +75,7 @@ const m = (destination: string, type: string, source: string, options: readonly 
 export function baseMounts(options: {
   readonly privileged: boolean
   readonly writableCgroups: boolean
-  readonly shm: { readonly bytes: number } | null
+  readonly shm: { readonly bytes: Int64 } | null
   /** "host": bound from there. "none": left out, since the host has none to share. */
   readonly mqueue: 'own' | 'host' | 'none'
 }): OciMount[] {
@@ -171,5 +171,5 @@ export function rootPropagation(mounts: readonly SpecMount[]): string | undefine
 }
 
 /** The size of the container's /dev/shm, in bytes. */
-export const shmBytes = (host: HostConfig): number =>
+export const shmBytes = (host: HostConfig): Int64 =>
   host.ShmSize && host.ShmSize > 0 ? host.ShmSize : DEFAULT_SHM_BYTES

@@ -1,3 +1,4 @@
+import type { Int64 } from '../../common/int64.js'
 import type { HostConfig } from '../api-types.js'
 
 /** The numbers of a device, as stat gives them. */
@@ -36,7 +37,7 @@ export function limits(host: HostConfig, deviceNumber: (path: string) => DeviceN
     swappiness: host.MemorySwappiness != null && host.MemorySwappiness >= 0 ? host.MemorySwappiness : undefined,
     disableOOMKiller: host.OomKillDisable ? true : undefined,
   })
-  const nano = host.NanoCpus ? nanoCpusToQuota(host.NanoCpus) : null
+  const nano = host.NanoCpus ? nanoCpusToQuota(Number(host.NanoCpus)) : null
   const cpu = drop({
     shares: positive(host.CpuShares),
     period: nano?.period ?? positive(host.CpuPeriod),
@@ -46,7 +47,7 @@ export function limits(host: HostConfig, deviceNumber: (path: string) => DeviceN
     cpus: host.CpusetCpus || undefined,
     mems: host.CpusetMems || undefined,
   })
-  const throttle = (list: readonly { Path: string; Rate: number }[] | null | undefined) =>
+  const throttle = (list: readonly { Path: string; Rate: Int64 }[] | null | undefined) =>
     list?.length
       ? list.map(({ Path, Rate }) => {
           const { major, minor } = deviceNumber(Path)
@@ -111,7 +112,7 @@ export function parseDeviceRule(text: string): DeviceRule | null {
   }) as DeviceRule
 }
 
-const positive = (n: number | null | undefined): number | undefined => (n && n > 0 ? n : undefined)
+const positive = (n: Int64 | null | undefined): Int64 | undefined => (n && n > 0 ? n : undefined)
 
 function drop<T extends Record<string, unknown>>(o: T): Partial<T> {
   return Object.fromEntries(Object.entries(o).filter(([, v]) => v !== undefined)) as Partial<T>

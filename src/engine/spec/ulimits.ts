@@ -9,8 +9,7 @@ export const mergedUlimits = (host: HostConfig, defaults: readonly Readonly<Ulim
 
 /** The same in the form of the OCI document. */
 export function rlimits(host: HostConfig, defaults: readonly Readonly<Ulimit>[]): object[] {
-  // Users write "unlimited" as -1, and the kernel as the largest number, which JSON cannot carry exactly. The shim
-  // understands -1.
+  // Users write "unlimited" as -1, and the kernel as the largest number. The shim understands -1.
   return mergedUlimits(host, defaults).map((u) => ({
     type: `RLIMIT_${u.Name.toUpperCase()}`,
     soft: u.Soft,

@@ -74,7 +74,7 @@ export function requireNodesForAutoscale(view: ReadView): void {
 
 /** What a user may not expect of autoscaling with this spec. */
 export function policyWarnings(spec: ServiceSpec, { cpuPercent, min, max }: AutoscalePolicy): string[] {
-  const limitPercent = (100 * (spec.task?.resources?.limits?.nanoCpus ?? 0)) / 1e9 / reservedCpus(spec)
+  const limitPercent = (100 * Number(spec.task?.resources?.limits?.nanoCpus ?? 0)) / 1e9 / reservedCpus(spec)
   const isUnreachable = limitPercent > 0 && limitPercent <= cpuPercent * (1 + TOLERANCE)
   const perSlot = volumeUses(sampleTask({ id: '', spec })).find((use) => use.isWritable && use.isPerSlot)
   return [

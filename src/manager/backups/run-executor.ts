@@ -521,7 +521,7 @@ function startError(tasks: readonly Task[], volume: string, copyId: string): str
 }
 
 const stopGraceMs = (tasks: readonly Task[]): number =>
-  Math.max(0, ...tasks.map((t) => t.spec?.container?.stopGracePeriod ?? DEFAULT_STOP_GRACE_NANOS)) / 1e6
+  Math.max(0, ...tasks.map((t) => Number(t.spec?.container?.stopGracePeriod ?? DEFAULT_STOP_GRACE_NANOS))) / 1e6
 
 /** A node that knows `BackupRetention` records the node's id from it. */
 const isOfOlderNode = ({ snapshots }: BackupResult): boolean => snapshots[0]?.nodeId === ''

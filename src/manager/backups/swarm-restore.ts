@@ -88,7 +88,7 @@ async function issue(cluster: Cluster, nodeId: string, nowMs: number): Promise<N
     clusterId: cluster.id,
     role: 'manager',
     nowMs,
-    expiryMs: (cluster.spec?.ca?.nodeCertExpiry ?? 0) / NANOS_PER_MS,
+    expiryMs: Number(cluster.spec?.ca?.nodeCertExpiry ?? 0) / NANOS_PER_MS,
     intermediate,
   })
   return readIdentity({ key, cert, ca: trust })

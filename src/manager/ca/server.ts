@@ -189,7 +189,7 @@ export class CertificateAuthority {
     return signLeaf(root, csr, {
       ...leaf,
       nowMs: this.clock.now(),
-      expiryMs: (cluster.spec?.ca?.nodeCertExpiry ?? 0) / NANOS_PER_MS,
+      expiryMs: Number(cluster.spec?.ca?.nodeCertExpiry ?? 0) / NANOS_PER_MS,
       intermediate,
     })
   }

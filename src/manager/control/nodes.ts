@@ -100,7 +100,7 @@ export class NodeControl {
       const cluster = tx.cluster()
       if (cluster) {
         const now = this.clock.now()
-        const lifeMs = (cluster.spec?.ca?.nodeCertExpiry ?? 0) / NANOS_PER_MS
+        const lifeMs = Number(cluster.spec?.ca?.nodeCertExpiry ?? 0) / NANOS_PER_MS
         const kept = cluster.removedNodes.filter((r) => (r.forgetAfter?.seconds ?? 0) * 1000 > now)
         const forgetAfter = timestamp(now + lifeMs + FORGET_AFTER_EXPIRY_MS)
         tx.update('cluster', {

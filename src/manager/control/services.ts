@@ -23,7 +23,7 @@ import {
   UpdateStatus,
   Version,
 } from '#proto'
-import { type Clock, isKind, newObjectId, unimplemented } from '../../common/index.js'
+import { type Clock, incrementUint64, isKind, newObjectId, unimplemented } from '../../common/index.js'
 import { timestamp } from '../ca/index.js'
 import type { Admission, AdmittedService, PlannedSpecs, ServiceChange } from '../feature/index.js'
 import {
@@ -262,7 +262,7 @@ export class ServiceControl {
   operate(request: OperateRequest, caller: Caller | null = null): Promise<void> {
     return applyServiceAction({ store: this.store, clock: this.clock }, { ...request, caller }, (tx, service) => {
       const task = service.spec?.task
-      const spec = { ...service.spec!, task: task ? { ...task, forceUpdate: task.forceUpdate + 1 } : null }
+      const spec = { ...service.spec!, task: task ? { ...task, forceUpdate: incrementUint64(task.forceUpdate) } : null }
       return this.replaced(tx, service, spec)
     })
   }

@@ -122,7 +122,7 @@ function checkLimits(limits: Resources | null): void {
 function checkResources(r: Resources | null): void {
   if (!r) return
   if (r.nanoCpus !== 0 && r.nanoCpus < MIN_NANO_CPUS)
-    throw badSpec(`invalid cpu value ${r.nanoCpus / 1e9}: Must be at least ${MIN_NANO_CPUS / 1e9}`)
+    throw badSpec(`invalid cpu value ${Number(r.nanoCpus) / 1e9}: Must be at least ${MIN_NANO_CPUS / 1e9}`)
   if (r.memoryBytes !== 0 && r.memoryBytes < MIN_MEMORY_BYTES)
     throw badSpec(`invalid memory value ${r.memoryBytes}: Must be at least 4MiB`)
   if (r.pids < 0) throw badSpec(`invalid pids limit ${r.pids}: must not be negative`)

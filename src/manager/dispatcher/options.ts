@@ -13,7 +13,7 @@ const NODE_DOWN_MIN_MS = 3_000
 export const nodeDownMs = (cluster: Cluster | null): number =>
   Math.max(
     NODE_DOWN_MIN_MS,
-    (NODE_DOWN_MS * (cluster?.spec?.dispatcherHeartbeatPeriod || DEFAULT_PERIOD_NANOS)) / DEFAULT_PERIOD_NANOS,
+    (NODE_DOWN_MS * Number(cluster?.spec?.dispatcherHeartbeatPeriod || DEFAULT_PERIOD_NANOS)) / DEFAULT_PERIOD_NANOS,
   )
 /** A node is unresponsive after this long without a heartbeat, in ms. Load balancers then avoid its tasks. */
 const UNRESPONSIVE_MS = 3_000

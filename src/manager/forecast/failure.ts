@@ -60,7 +60,7 @@ export function startMs(tasks: readonly Task[]): number {
   const tookMs = (task: Task): number =>
     Math.min(
       statusMs(task) - Math.max(createdMs(task), clusterMs(task.startAfter)),
-      START_MAX_MS + (task.spec?.container?.healthcheck?.startPeriod ?? 0) / NANOS_PER_MS,
+      START_MAX_MS + Number(task.spec?.container?.healthcheck?.startPeriod ?? 0) / NANOS_PER_MS,
     )
   return REPLACEMENT_MS + tasks.reduce((ms, task) => Math.max(ms, tookMs(task)), 0)
 }

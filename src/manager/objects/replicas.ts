@@ -33,7 +33,7 @@ export function specPolicy(spec: ServiceSpec | null): AutoscalePolicy | null {
 
 /** The CPU reservation of each task, in cores. */
 export const reservedCpus = (spec: ServiceSpec | null): number =>
-  (spec?.task?.resources?.reservations?.nanoCpus ?? 0) / 1e9
+  Number(spec?.task?.resources?.reservations?.nanoCpus ?? 0) / 1e9
 
 export const clampReplicas = (replicas: number, { min, max }: AutoscalePolicy): number =>
   Math.min(max, Math.max(min, replicas))

@@ -20,9 +20,9 @@ export interface UpdateRules {
 /** The rules for a service's update settings. */
 export function updateRules(config: UpdateConfig | null): UpdateRules {
   return {
-    parallelism: config === null ? 1 : config.parallelism || Number.POSITIVE_INFINITY,
-    delayMs: (config?.delay ?? 0) / NANOS_PER_MS,
-    monitorMs: config?.monitor == null ? DEFAULT_MONITOR_MS : config.monitor / NANOS_PER_MS,
+    parallelism: config === null ? 1 : Number(config.parallelism) || Number.POSITIVE_INFINITY,
+    delayMs: Number(config?.delay ?? 0) / NANOS_PER_MS,
+    monitorMs: config?.monitor == null ? DEFAULT_MONITOR_MS : Number(config.monitor) / NANOS_PER_MS,
     onFailure: config?.failureAction ?? UpdateFailureAction.FAILURE_PAUSE,
     maxFailureRatio: config?.maxFailureRatio ?? 0,
     order: config?.order ?? UpdateOrder.STOP_FIRST,

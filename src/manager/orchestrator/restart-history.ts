@@ -41,7 +41,7 @@ export function restartHistory(task: Task, earlier: readonly Task[]): RestartHis
   return { records: [...records] }
 }
 
-const windowMsOf = (task: Task): number => (task.spec?.restart?.window ?? 0) / NANOS_PER_MS
+const windowMsOf = (task: Task): number => Number(task.spec?.restart?.window ?? 0) / NANOS_PER_MS
 
 const withinWindow = (records: readonly RestartRecord[], windowMs: number, nowMs: number): readonly RestartRecord[] =>
   windowMs > 0 ? records.filter((r) => clusterMs(r.last) > nowMs - windowMs) : records

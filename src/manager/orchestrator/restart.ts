@@ -45,8 +45,8 @@ export function restartRules(spec: TaskSpec | null, job: boolean): RestartRules 
   const condition = policy?.condition ?? RestartCondition.RESTART_ANY
   return {
     condition: job && condition === RestartCondition.RESTART_ANY ? RestartCondition.RESTART_ON_FAILURE : condition,
-    delayMs: policy?.delay == null ? DEFAULT_RESTART_DELAY_MS : policy.delay / NANOS_PER_MS,
-    maxAttempts: policy?.maxAttempts ?? 0,
+    delayMs: policy?.delay == null ? DEFAULT_RESTART_DELAY_MS : Number(policy.delay) / NANOS_PER_MS,
+    maxAttempts: Number(policy?.maxAttempts ?? 0),
   }
 }
 
@@ -180,5 +180,5 @@ function stopBlockingPredecessor(draft: ServiceDraft, slot: readonly Task[]): vo
 
 const graceMs = (task: Task): number => {
   const grace = task.spec?.container?.stopGracePeriod ?? null
-  return grace === null ? DEFAULT_STOP_GRACE_MS : grace / NANOS_PER_MS
+  return grace === null ? DEFAULT_STOP_GRACE_MS : Number(grace) / NANOS_PER_MS
 }

@@ -115,7 +115,7 @@ export function* planSchedule(draft: ServiceDraft, nodes: readonly Node[], plan:
   if (isDue && !(isBusy && schedule.overlap === Overlap.OVERLAP_WAIT)) {
     const dueMs = lastDue(schedule, nextMs, nowMs)
     const mayBegin =
-      nowMs - dueMs <= GRACE_MS + schedule.catchUp / NANOS_PER_MS || hasWaited(status, schedule.overlap, dueMs)
+      nowMs - dueMs <= GRACE_MS + Number(schedule.catchUp) / NANOS_PER_MS || hasWaited(status, schedule.overlap, dueMs)
     if (mayBegin && (!isBusy || isReplaced)) status = beginRun(status, nodes, spec, { now, dueMs })
     else {
       const result = mayBegin ? JobResult.RUN_SKIPPED : JobResult.RUN_MISSED

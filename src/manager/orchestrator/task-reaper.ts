@@ -17,7 +17,7 @@ export const DEFAULT_HISTORY = 5
  */
 export function* planReaping(draft: ServiceDraft, memory: UpdateProgress, stackTaskCount = 0): Steps {
   const isLingering = yield* shouldLinger(draft, memory, stackTaskCount)
-  const limit = draft.cluster?.spec ? draft.cluster.spec.taskHistoryRetentionLimit : DEFAULT_HISTORY
+  const limit = draft.cluster?.spec ? Number(draft.cluster.spec.taskHistoryRetentionLimit) : DEFAULT_HISTORY
   for (const slot of draft.slots.values()) {
     yield
     // Removed tasks, such as those of a job's last run, do not displace the history.
@@ -66,7 +66,7 @@ function* shouldLinger(draft: ServiceDraft, memory: UpdateProgress, stackTaskCou
  */
 function neededForRestarts(draft: ServiceDraft, slot: readonly Task[]): number {
   const newest = slot.at(-1)!
-  const attempts = newest.spec?.restart?.maxAttempts ?? 0
+  const attempts = Number(newest.spec?.restart?.maxAttempts ?? 0)
   if (attempts > 0 && newest.restartHistory === null) return attempts + 1
   return restartsExhausted(draft)(newest, slot) ? 1 : 0
 }

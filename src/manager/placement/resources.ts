@@ -33,8 +33,8 @@ export const isEmptyReservation = (r: Reservation): boolean =>
 export function totalsOf(node: Node): ResourcePool {
   const resources: Resources | null = node.description?.resources ?? null
   const pool: ResourcePool = {
-    nanoCpus: resources?.nanoCpus ?? 0,
-    memoryBytes: resources?.memoryBytes ?? 0,
+    nanoCpus: Number(resources?.nanoCpus ?? 0),
+    memoryBytes: Number(resources?.memoryBytes ?? 0),
     generic: new Map(),
   }
   for (const r of resources?.generic ?? []) addGeneric(pool, r)
@@ -46,8 +46,8 @@ export function reservationsOf(task: Task): Reservation {
   const reserved = task.spec?.resources?.reservations
   if (!reserved && task.assignedGenericResources.length === 0) return NOTHING
   return {
-    nanoCpus: reserved?.nanoCpus ?? 0,
-    memoryBytes: reserved?.memoryBytes ?? 0,
+    nanoCpus: Number(reserved?.nanoCpus ?? 0),
+    memoryBytes: Number(reserved?.memoryBytes ?? 0),
     generic: task.assignedGenericResources.length > 0 ? task.assignedGenericResources : (reserved?.generic ?? []),
   }
 }
@@ -58,7 +58,7 @@ export function reservedBeyond(wants: Reservation, predecessor: Reservation | un
   const generic = wants.generic.flatMap((r) => {
     const shared = predecessor.generic.find((p) => p.kind === r.kind && p.value === r.value)
     if (shared === undefined) return r
-    return r.count > shared.count ? { ...r, count: r.count - shared.count } : []
+    return r.count > shared.count ? { ...r, count: Number(r.count) - Number(shared.count) } : []
   })
   return {
     nanoCpus: Math.max(0, wants.nanoCpus - predecessor.nanoCpus),
@@ -91,7 +91,7 @@ export function subtractResources(pool: ResourcePool, taken: Reservation): void 
     const have = pool.generic.get(r.kind)
     if (have === undefined) continue
     if (r.value !== '') have.names.delete(r.value)
-    else have.count -= r.count
+    else have.count -= Number(r.count)
   }
 }
 
@@ -114,7 +114,8 @@ export function claimGeneric(wants: Reservation, pool: ResourcePool): GenericRes
       claimed.push(r)
       continue
     }
-    for (const value of [...have.names].sort().slice(0, r.count)) claimed.push({ kind: r.kind, value, count: 0 })
+    for (const value of [...have.names].sort().slice(0, Number(r.count)))
+      claimed.push({ kind: r.kind, value, count: 0 })
   }
   return claimed
 }
@@ -126,5 +127,5 @@ function addGeneric(pool: ResourcePool, r: GenericResource): void {
     pool.generic.set(r.kind, have)
   }
   if (r.value !== '') have.names.add(r.value)
-  else have.count += r.count
+  else have.count += Number(r.count)
 }

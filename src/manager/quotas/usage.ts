@@ -42,7 +42,7 @@ export function usageOf(
     raise(
       amounts,
       nameOf(spec),
-      key === 'replicas' ? tasks : tasks * Math.max(limits?.[key] ?? 0, reservations?.[key] ?? 0),
+      key === 'replicas' ? tasks : tasks * Math.max(Number(limits?.[key] ?? 0), Number(reservations?.[key] ?? 0)),
     )
     if (key !== 'replicas' && !limits?.[key])
       raise(

@@ -8,7 +8,7 @@ import {
   StepAction,
   StepState,
 } from '#proto'
-import { ShoalError } from '../../common/index.js'
+import { incrementUint64, ShoalError } from '../../common/index.js'
 import type { PlannedSpecs } from '../feature/index.js'
 import { isGlobal } from '../objects/index.js'
 import type { Kind, Transaction } from '../store/index.js'
@@ -76,7 +76,7 @@ export class ServiceBatch {
     }
     if (service && action === StepAction.STEP_UPDATE) {
       // The service may have been restarted since the deployment began.
-      const forceUpdate = service.spec!.task!.forceUpdate + Number(isForced)
+      const forceUpdate = incrementUint64(service.spec!.task!.forceUpdate, Number(isForced))
       const next = { ...spec!, task: spec!.task && { ...spec!.task, forceUpdate } }
       return writer.updateService(tx, service, next, caller, this.#planned)
     }

@@ -125,10 +125,10 @@ export class UsageCollector {
 /** Why the report cannot be true; null if it is plausible. */
 function validate(node: Node, { intervalMs, tasks, domains, diskUsedPercent }: UsageReport): string | null {
   const { nanoCpus = 0, memoryBytes = 0 } = node.description?.resources ?? {}
-  const cpus = nanoCpus / 1e9
+  const cpus = Number(nanoCpus) / 1e9
   const limits: readonly (readonly [keyof Figures, number])[] = [
     ['cpus', cpus * CPU_MARGIN],
-    ['memoryBytes', Math.fround(memoryBytes)],
+    ['memoryBytes', Math.fround(Number(memoryBytes))],
     ['receivedBytesPerSecond', TRAFFIC_MAX],
     ['sentBytesPerSecond', TRAFFIC_MAX],
   ]

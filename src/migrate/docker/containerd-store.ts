@@ -4,7 +4,7 @@ import { chainIds } from '../../common/digest.js'
 import { type Blob, layoutArchive } from '../archive.js'
 import type { Bucket } from '../bolt.js'
 import type { Digest, ImageSource, Skipped } from '../contract.js'
-import { parseJson, readBolt, readIfExists } from '../files.js'
+import { parseJsonObject, readBolt, readIfExists } from '../files.js'
 import { repositoryOf } from '../names.js'
 import type { ContainerLayers } from './containers.js'
 
@@ -105,7 +105,7 @@ class ContainerdStore {
   ): Promise<void> {
     const id = config.digest
     const data = await this.#blob(id)
-    const { rootfs } = parseJson(data, id) as { rootfs?: { diff_ids?: readonly Digest[] } }
+    const { rootfs } = parseJsonObject(data, id) as { rootfs?: { diff_ids?: readonly Digest[] } }
     const chain = chainIds(rootfs?.diff_ids ?? [])
     const parentId = (n.parent && this.#ids.get(n.parent)) || null
     const parent = parentId && parentId !== id ? { id: parentId, config: await this.#blob(parentId) } : null
@@ -148,7 +148,7 @@ class ContainerdStore {
    */
   async #manifestOf(target: Digest): Promise<{ manifest: Descriptor; config: Blob; layers: readonly Blob[] }> {
     const data = await this.#blob(target)
-    const top = parseJson(data, target) as unknown as Manifest & { mediaType?: string }
+    const top = parseJsonObject(data, target) as unknown as Manifest & { mediaType?: string }
     if (top.config && top.layers) {
       for (const l of [top.config, ...top.layers]) await this.#checkBlob(l)
       const mediaType = top.mediaType ?? 'application/vnd.oci.image.manifest.v1+json'

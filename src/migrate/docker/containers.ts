@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import type { Int64 } from '../../common/int64.js'
 import type { ContainerSource, HostConfig, ImageSource, MountSource, Skipped } from '../contract.js'
 import { listIfExists, millisOf, readJson, stringMap } from '../files.js'
 
@@ -30,7 +31,7 @@ interface Endpoint {
   readonly Links?: string[] | null
   readonly Aliases?: string[] | null
   readonly DriverOpts?: object | null
-  readonly GwPriority?: number
+  readonly GwPriority?: Int64
   readonly DesiredMacAddress?: string
 }
 

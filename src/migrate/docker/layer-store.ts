@@ -3,7 +3,7 @@ import { chainIds, digestOf } from '../../common/digest.js'
 import { invalid } from '../../common/errors.js'
 import { type ConfigFile, dockerArchive, type LayerFile } from '../archive.js'
 import type { Digest, ImageSource, KnownLayer, LayerSource, Skipped } from '../contract.js'
-import { listIfExists, parseJson, readIfExists, readJson } from '../files.js'
+import { listIfExists, parseJsonObject, readIfExists, readJson } from '../files.js'
 import { assembleTar, tarBytes } from '../tar-split.js'
 import type { ContainerLayers } from './containers.js'
 
@@ -92,7 +92,7 @@ async function configOf(store: string, id: Digest): Promise<{ config: Buffer; di
   const path = join(store, 'imagedb/content/sha256', hexOf(id))
   const config = (await readIfExists(path)) ?? Buffer.alloc(0)
   if (digestOf(config) !== id) throw new Error(`${path} does not have the content of its digest: pull the image again`)
-  const { rootfs } = parseJson(config, path) as { rootfs?: { diff_ids?: readonly Digest[] | null } }
+  const { rootfs } = parseJsonObject(config, path) as { rootfs?: { diff_ids?: readonly Digest[] | null } }
   return { config, diffIds: rootfs?.diff_ids ?? [] }
 }
 

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import type { NetworkSource, PoolSource, Skipped } from '../contract.js'
-import { parseJson, readBolt, stringMap } from '../files.js'
+import { parseJsonObject, readBolt, stringMap } from '../files.js'
 
 const PREFIX = 'docker/network/v1.0/network/'
 /** libkv writes the number of the last change before each value. */
@@ -42,7 +42,7 @@ export async function readNetworks(root: string): Promise<FoundNetworks> {
     if (!key.startsWith(PREFIX)) continue
     const id = key.slice(PREFIX.length).replace(/\/$/, '')
     try {
-      const record = parseJson(value.subarray(INDEX_BYTES), `the record of network ${id}`)
+      const record = parseJsonObject(value.subarray(INDEX_BYTES), `the record of network ${id}`)
       if (record.name === 'none') noneId = id
       if (record.scope !== 'local' || record.inDelete === true || PREDEFINED.includes(String(record.name))) continue
       const { network, reason } = networkOf(id, record)

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Skipped, VolumeSource } from '../contract.js'
-import { listIfExists, parseJson, readBolt, readJson, stringMap } from '../files.js'
+import { listIfExists, parseJsonObject, readBolt, readJson, stringMap } from '../files.js'
 
 /**
  * The label that dockerd gives to volumes without a name since version 23. For older ones only the form of the name
@@ -34,7 +34,7 @@ export async function readVolumes(root: string): Promise<{ volumes: VolumeSource
   }
   for (const [name, value] of records)
     try {
-      const r = parseJson(value, `the record of volume ${name}`)
+      const r = parseJsonObject(value, `the record of volume ${name}`)
       known.set(name, {
         driver: String(r.Driver || 'local'),
         labels: stringMap(r.Labels),

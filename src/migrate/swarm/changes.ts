@@ -1,5 +1,6 @@
 // What was changed in one engine too late for the other. `switch` and `revert` list it, and do not import it.
 import { createHash } from 'node:crypto'
+import { stringifyJson } from '../../common/exact-json.js'
 import type { EngineApi } from './engine-api.js'
 import type { Payload, Service } from './objects.js'
 
@@ -43,7 +44,7 @@ function digestsOfObjects(objects: Objects): Digests {
   for (const kind of ['service', 'secret', 'config'] as const)
     for (const { ID, Spec } of objects[`${kind}s`])
       digests[`${kind} ${Spec.Name}`] = createHash('sha256')
-        .update(JSON.stringify([ID, Spec]))
+        .update(stringifyJson([ID, Spec]))
         .digest('hex')
   return digests
 }

@@ -1,4 +1,6 @@
 // Compares what runs after a switch or a revert with the record of what ran before.
+
+import { stringifyJson } from '../../common/exact-json.js'
 import type { Engine, MigrationModules } from './contract.js'
 import { EngineApi, onNodes, TASK_CONTAINERS } from './engine-api.js'
 import {
@@ -67,7 +69,7 @@ export async function compareTasks(
 /** Whether the operator has changed the image or the mounts, after the service had failed the switch. */
 function isCorrected(imported: ServiceSpec, task: Task): boolean {
   const summary = (spec: ServiceSpec): string =>
-    JSON.stringify([
+    stringifyJson([
       spec.TaskTemplate.ContainerSpec?.Image,
       mountsOf(spec).map(({ Source, Target }) => [Source || '', Target]),
     ])

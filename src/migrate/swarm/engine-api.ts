@@ -1,5 +1,6 @@
 import type { Clock } from '../../common/clock.js'
 import { unavailable } from '../../common/errors.js'
+import { stringifyJson } from '../../common/exact-json.js'
 import type { Engine, HostOperations, Method, NodeAddress } from './contract.js'
 import { TASK_LABEL, type Versioned } from './objects.js'
 import { DAEMON_TIMEOUT_MS, POLL_MS } from './options.js'
@@ -42,7 +43,7 @@ export class EngineApi {
       const object = await this.find<Versioned<Spec>>(path)
       if (object === null) return
       const spec = change(object.Spec)
-      if (JSON.stringify(spec) === JSON.stringify(object.Spec)) return
+      if (stringifyJson(spec) === stringifyJson(object.Spec)) return
       try {
         return await this.post(`${path}/update?version=${object.Version.Index}`, spec)
       } catch (caught) {
@@ -62,7 +63,7 @@ export class EngineApi {
 
 export const dockerOf = (host: HostOperations): EngineApi => new EngineApi(host, 'docker')
 export const shoalOf = (host: HostOperations): EngineApi => new EngineApi(host, 'shoal')
-export const filterQuery = (filters: object): string => `filters=${encodeURIComponent(JSON.stringify(filters))}`
+export const filterQuery = (filters: object): string => `filters=${encodeURIComponent(stringifyJson(filters))}`
 /** The path that lists the running containers of tasks. */
 export const TASK_CONTAINERS = `/containers/json?${filterQuery({ label: [TASK_LABEL] })}`
 

@@ -1,5 +1,6 @@
 // The Engine API's objects, as far as the migration reads them. Other fields are passed on unchanged.
 import { posix } from 'node:path'
+import type { Int64 } from '../../common/int64.js'
 
 export type Labels = Readonly<Record<string, string>>
 
@@ -29,7 +30,7 @@ export interface Cluster
     readonly Orchestration?: object
     readonly Dispatcher?: object
     readonly TaskDefaults?: { readonly LogDriver?: Driver | null }
-    readonly CAConfig?: { readonly NodeCertExpiry?: number; readonly ExternalCAs?: readonly object[] | null }
+    readonly CAConfig?: { readonly NodeCertExpiry?: Int64; readonly ExternalCAs?: readonly object[] | null }
     readonly EncryptionConfig?: { readonly AutoLockManagers?: boolean }
   }> {
   readonly DefaultAddrPool?: readonly string[] | null
@@ -73,21 +74,21 @@ export interface Port {
 export interface ContainerSpec {
   readonly Image: string
   readonly Mounts?: readonly Mount[]
-  readonly StopGracePeriod?: number
+  readonly StopGracePeriod?: Int64
   readonly Secrets?: readonly { readonly SecretID: string; readonly SecretName: string }[]
   readonly Configs?: readonly { readonly ConfigID: string; readonly ConfigName: string }[]
 }
 
 export interface Placement {
   readonly Constraints?: readonly string[] | null
-  readonly MaxReplicas?: number
+  readonly MaxReplicas?: Int64
   readonly Platforms?: readonly { readonly OS?: string }[] | null
 }
 
 export interface UpdateConfig {
-  readonly Parallelism?: number
-  readonly Delay?: number
-  readonly Monitor?: number
+  readonly Parallelism?: Int64
+  readonly Delay?: Int64
+  readonly Monitor?: Int64
   readonly FailureAction?: string
   readonly Order?: string
 }
@@ -100,10 +101,10 @@ export interface ServiceSpec {
     readonly ContainerSpec?: ContainerSpec
     readonly Placement?: Placement
     readonly Resources?: { readonly Reservations?: object | null }
-    readonly RestartPolicy?: { readonly Condition?: string; readonly MaxAttempts?: number }
+    readonly RestartPolicy?: { readonly Condition?: string; readonly MaxAttempts?: Int64 }
     readonly Networks?: readonly { readonly Target: string }[]
     readonly LogDriver?: Driver | null
-    readonly ForceUpdate?: number
+    readonly ForceUpdate?: Int64
   }
   readonly Mode: {
     readonly Replicated?: { readonly Replicas?: number }

@@ -1,4 +1,6 @@
 // What differs in an import whose other managers run Shoal 0.2.0. Any of them may be the leader during the switch. No I/O.
+
+import { stringifyJson } from '../../common/exact-json.js'
 import { compareShoalVersions } from '../../common/shoal-version.js'
 import { hostnameOf, isBind, mountsOf, type Service } from './objects.js'
 import type { Inventory } from './plan.js'
@@ -44,7 +46,7 @@ function knowsSlot({ configs, secrets }: Inventory, { Spec: { TaskTemplate } }: 
   const { Configs, Secrets } = TaskTemplate.ContainerSpec ?? {}
   const ids = [...(Configs ?? []).map((c) => c.ConfigID), ...(Secrets ?? []).map((s) => s.SecretID)]
   return (
-    /\.Task\.(Slot|Name)\b/.test(JSON.stringify(TaskTemplate)) ||
+    /\.Task\.(Slot|Name)\b/.test(stringifyJson(TaskTemplate)) ||
     [...configs, ...secrets].some(({ ID, Spec }) => ids.includes(ID) && Spec.Templating?.Name)
   )
 }

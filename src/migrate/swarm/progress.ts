@@ -3,6 +3,7 @@ import { dirname } from 'node:path'
 import { parseWithChecksum, stringifyWithChecksum } from '../../common/checksummed-json.js'
 import { replaceFile, syncDirectory } from '../../common/durable-file.js'
 import { invalid } from '../../common/errors.js'
+import type { Int64 } from '../../common/int64.js'
 import { readIfExists } from '../files.js'
 import type { MigrationModules, NodeAddress, Ports } from './contract.js'
 import type { Labels, Placement, Port, ServiceSpec, UpdateConfig } from './objects.js'
@@ -91,7 +92,7 @@ export interface ServiceRecord {
   /** Constraints that it has in Docker from the switch to the revert. */
   readonly pins: readonly string[]
   /** The value of ForceUpdate that starts its tasks again; null if its restart policy does. */
-  readonly forceUpdate: number | null
+  readonly forceUpdate: Int64 | null
   /** Null if it is skipped. */
   readonly imported: ImportedService | null
 }

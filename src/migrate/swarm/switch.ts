@@ -1,5 +1,6 @@
 // `switch`: the phases `draining`, `copying` and `starting` (progress.ts).
 import { conflict, unavailable } from '../../common/errors.js'
+import { incrementUint64 } from '../../common/int64.js'
 import { UNFINISHED_SWITCH_LABEL } from '../../common/switch-label.js'
 import { changesBetween, digestsOf, digestsOfDocker, readObjects } from './changes.js'
 import { membersOf, showUnlockKey } from './cluster.js'
@@ -163,9 +164,10 @@ async function recordOf(
     original: { platforms: TaskTemplate.Placement?.Platforms, updateConfig: service.Spec.UpdateConfig },
     bindSources: plan.bindSources,
     endpoints,
-    stopGraceMs: graceNs === undefined ? STOP_GRACE_MS : graceNs / 1e6,
+    stopGraceMs: graceNs === undefined ? STOP_GRACE_MS : Number(graceNs) / 1e6,
     pins: pinsFor(service.Spec, nodeIds, [...shoalNodeIds.keys()]),
-    forceUpdate: running.length > 0 && !restartsAlways(service.Spec) ? (TaskTemplate.ForceUpdate ?? 0) + 1 : null,
+    forceUpdate:
+      running.length > 0 && !restartsAlways(service.Spec) ? incrementUint64(TaskTemplate.ForceUpdate ?? 0) : null,
     imported: spec && state ? { spec, state, pins, assignedPorts: assignedPortsOf(service) } : null,
   }
 }

@@ -54,7 +54,7 @@ export async function verifyServices(
     )
   }
   const monitorsMs =
-    engine === 'shoal' ? expected.map(({ imported }) => (imported?.spec.UpdateConfig?.Monitor ?? 0) / 1e6) : []
+    engine === 'shoal' ? expected.map(({ imported }) => Number(imported?.spec.UpdateConfig?.Monitor ?? 0) / 1e6) : []
   if (expected.length > 0) await poll(clock, check, timeoutMs + Math.max(MONITOR_MS, ...monitorsMs))
   return sinceMs ?? clock.now()
 }

@@ -1,3 +1,5 @@
+import { stringifyJson } from '../../common/exact-json.js'
+
 /**
  * Frames of the shim's control protocol (docs/internals/shim-protocol.md): 4 bytes big-endian payload length, 1 byte type, payload.
  */
@@ -30,7 +32,7 @@ export const encodeFrame = (type: FrameType, payload: Uint8Array): Buffer =>
   Buffer.concat([frameHeader(type, payload.length), payload])
 
 /** Creates a frame with a JSON message. */
-export const encodeJson = (message: object): Buffer => encodeFrame('J', Buffer.from(JSON.stringify(message)))
+export const encodeJson = (message: object): Buffer => encodeFrame('J', Buffer.from(stringifyJson(message)))
 
 /** The bytes do not form frames, with the reason. The connection cannot be used any more. */
 export class FrameError extends Error {

@@ -1,7 +1,7 @@
 import { mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { readdir, readFile, rm, rmdir, stat, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
-import { conflict, type UserMaps, withMounter } from '../../common/index.js'
+import { conflict, stringifyJson, type UserMaps, withMounter } from '../../common/index.js'
 import type { ExitRecord, LaunchSpec } from '../contract.js'
 import type { DataRootName } from './options.js'
 import { isAlive } from './processes.js'
@@ -59,8 +59,8 @@ export class RunDir {
         )
       } else throw caught
     }
-    this.#put('config.json', JSON.stringify(launch.spec))
-    this.#put('shim.json', JSON.stringify(shimConfig(launch, dataRoot)))
+    this.#put('config.json', stringifyJson(launch.spec))
+    this.#put('shim.json', stringifyJson(shimConfig(launch, dataRoot)))
     if (launch.seccomp) this.#put('seccomp.bpf', launch.seccomp)
   }
 

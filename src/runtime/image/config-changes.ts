@@ -1,4 +1,4 @@
-import { invalid, parseNonNegativeDuration } from '../../common/index.js'
+import { type Int64, invalid, parseExactDuration, parseInt64, toInt64 } from '../../common/index.js'
 import type { ImageConfig } from '../contract.js'
 
 type Config = NonNullable<ImageConfig['config']>
@@ -97,9 +97,9 @@ function whole(line: string, rest: string, env: readonly string[]): string {
   return text
 }
 
-function durationNanos(line: string, text: string): number {
-  const nanos = parseNonNegativeDuration(text)
-  if (nanos === null) throw bad(line, `"${text}" is no duration`)
+function durationNanos(line: string, text: string): Int64 {
+  const nanos = parseExactDuration(text)
+  if (nanos === null || text.startsWith('-')) throw bad(line, `"${text}" is no duration`)
   return nanos
 }
 
@@ -113,7 +113,7 @@ function healthcheck(line: string, rest: string): NonNullable<Config['Healthchec
     else if (m[1] === 'timeout') h.Timeout = durationNanos(line, value)
     else if (m[1] === 'start-period') h.StartPeriod = durationNanos(line, value)
     else if (m[1] === 'start-interval') h.StartInterval = durationNanos(line, value)
-    else if (m[1] === 'retries' && /^\d+$/.test(value)) h.Retries = Number(value)
+    else if (m[1] === 'retries' && /^\d+$/.test(value) && parseInt64(value) !== null) h.Retries = toInt64(value)
     else throw bad(line, `unknown or bad option --${m[1]}=${value}`)
   }
   if (/^none$/i.test(left)) return { Test: ['NONE'] }

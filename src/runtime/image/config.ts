@@ -1,4 +1,4 @@
-import { invalid } from '../../common/index.js'
+import { invalid, parseJson, stringifyJson } from '../../common/index.js'
 import { isDigest } from '../content/blob-store.js'
 import type { ImageConfig } from '../contract.js'
 import { hostPlatform } from '../registry/media-types.js'
@@ -11,7 +11,7 @@ import { hostPlatform } from '../registry/media-types.js'
 export function parseConfig(raw: Uint8Array): ImageConfig {
   let doc: unknown
   try {
-    doc = JSON.parse(Buffer.from(raw).toString('utf8'))
+    doc = parseJson(Buffer.from(raw).toString('utf8'))
   } catch (cause) {
     throw invalid('badConfig', "the image's config is not valid JSON", {}, { cause })
   }
@@ -36,7 +36,7 @@ export function withDefaultPlatform(config: ImageConfig): ImageConfig {
 
 /** Whether a valid configuration names its architecture itself. */
 export const namesArchitecture = (raw: Uint8Array): boolean =>
-  Boolean((JSON.parse(Buffer.from(raw).toString('utf8')) as ImageConfig).architecture)
+  Boolean((parseJson(Buffer.from(raw).toString('utf8')) as ImageConfig).architecture)
 
 /** A value as JSON in UTF-8. */
-export const encodeJson = (doc: unknown): Buffer => Buffer.from(JSON.stringify(doc))
+export const encodeJson = (doc: unknown): Buffer => Buffer.from(stringifyJson(doc))

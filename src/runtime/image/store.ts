@@ -9,6 +9,7 @@ import {
   Limiter,
   Mutex,
   notFound,
+  parseJson,
   ShoalError,
   withAnySignal,
 } from '../../common/index.js'
@@ -252,7 +253,7 @@ export class ImageStore {
     const known = this.#configs.get(id)
     if (known) return known
     const raw = await this.blobs.read(id)
-    const read = { config: withDefaultPlatform(JSON.parse(Buffer.from(raw).toString('utf8')) as ImageConfig), raw }
+    const read = { config: withDefaultPlatform(parseJson(Buffer.from(raw).toString('utf8')) as ImageConfig), raw }
     if (this.db.images.has(id)) this.#configs.set(id, read)
     return read
   }

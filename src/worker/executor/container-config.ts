@@ -8,7 +8,7 @@ import {
   PublishMode,
   type Task,
 } from '#proto'
-import { withoutInvalidSize, withSizeLabel } from '../../common/index.js'
+import { addInt64, type Int64, withoutInvalidSize, withSizeLabel } from '../../common/index.js'
 import type { CreateContainerBody, EndpointSettings, HostConfig, MountSpec, PortBinding } from '../../engine/index.js'
 import { taskName } from '../dependencies/index.js'
 import { TASK_LABEL } from '../task-label.js'
@@ -127,7 +127,7 @@ function hostConfig(
     ...(limits?.memoryBytes
       ? {
           Memory: limits.memoryBytes,
-          ...(swap !== null ? { MemorySwap: swap < 0 ? -1 : limits.memoryBytes + swap } : {}),
+          ...(swap !== null ? { MemorySwap: swap < 0 ? -1 : addInt64(limits.memoryBytes, swap) } : {}),
         }
       : {}),
     ...(swappiness !== null ? { MemorySwappiness: swappiness } : {}),
@@ -141,9 +141,10 @@ function hostConfig(
 const SOFT_LIMIT_MIN_BYTES = 6 * 1024 * 1024
 
 /** A reservation is meant for the scheduler, and may exceed the limit. The engine's soft limit may not. 0 means none. */
-function softMemoryLimit(task: Task): number {
+function softMemoryLimit(task: Task): Int64 {
   const { limits, reservations } = task.spec?.resources ?? {}
-  const bytes = Math.min(reservations?.memoryBytes ?? 0, limits?.memoryBytes || Number.POSITIVE_INFINITY)
+  const reserved = reservations?.memoryBytes ?? 0
+  const bytes = limits?.memoryBytes && limits.memoryBytes < reserved ? limits.memoryBytes : reserved
   return bytes < SOFT_LIMIT_MIN_BYTES ? 0 : bytes
 }
 

@@ -305,7 +305,7 @@ export class ContainerController implements TaskController {
     if (state?.isInterrupted || state?.status === 'created')
       return { exitCode, message: 'its host or daemon went down', isInterrupted: true }
     const oomKilled = state?.oomKilled ?? false
-    const oom = oomMessage({ oomKilled, exitCode }, this.#task.spec?.resources?.limits?.memoryBytes ?? 0)
+    const oom = oomMessage({ oomKilled, exitCode }, Number(this.#task.spec?.resources?.limits?.memoryBytes ?? 0))
     return { exitCode, message: oom || error || (exitCode === 0 ? '' : `task: non-zero exit (${exitCode})`) }
   }
 
@@ -339,7 +339,7 @@ export class ContainerController implements TaskController {
     await this.modules.stoppedForBackup?.forget(c.id)
     const grace = this.#task.spec?.container?.stopGracePeriod ?? null
     await this.engine.containers
-      .stop(c.id, grace !== null ? { timeoutSeconds: Math.ceil(grace / 1e9) } : {})
+      .stop(c.id, grace !== null ? { timeoutSeconds: Math.ceil(Number(grace) / 1e9) } : {})
       .catch((e: unknown) => {
         if (!isKind(e, 'notModified') && !isKind(e, 'notFound')) throw e
       })

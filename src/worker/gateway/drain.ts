@@ -17,7 +17,7 @@ export async function drainTask(
   const address = gatewayAddressOf(task)
   if (!address || pid === 0) return
   const grace = task.spec?.container?.stopGracePeriod ?? null
-  const deadlineMs = clock.monotonic() + (grace === null ? DRAIN_DEFAULT_MS : grace / 1e6)
+  const deadlineMs = clock.monotonic() + (grace === null ? DRAIN_DEFAULT_MS : Number(grace) / 1e6)
   while (clock.monotonic() < deadlineMs) {
     if (!hasConnections(await readSockets(pid), address)) return
     await clock.sleep(DRAIN_POLL_MS, signal)

@@ -27,7 +27,7 @@ test('the root rotates by cross-signing: nodes renew, nothing is cut off, then t
     await until('both are connected', () => worker.session && late.session)
     const before = await lab.cluster()
     const epoch = worker.session!.certificateEpoch
-    const ca = { ...before.spec!.ca!, forceRotate: before.spec!.ca!.forceRotate + 1 }
+    const ca = { ...before.spec!.ca!, forceRotate: Number(before.spec!.ca!.forceRotate) + 1 }
     await at.manager.control.update(
       UpdateRequest.create({
         kind: ObjectKind.KIND_CLUSTER,

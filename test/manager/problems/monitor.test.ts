@@ -317,7 +317,7 @@ test('a service that cron starts is a problem only after a run that has failed',
     await c.updateService(id, (spec) => ({
       ...spec,
       mode: { ...spec.mode!, replicated: { replicas: 1 } },
-      task: { ...spec.task!, forceUpdate: spec.task!.forceUpdate + 1 },
+      task: { ...spec.task!, forceUpdate: Number(spec.task!.forceUpdate) + 1 },
     }))
     await c.clock.advance(20_000)
     const early = lines(monitor)

@@ -51,7 +51,7 @@ const using = (mounts: Mount[], options: ServiceOptions = {}): ServiceOptions =>
 })
 const forced = (spec: ServiceSpec): ServiceSpec => ({
   ...spec,
-  task: { ...spec.task!, forceUpdate: spec.task!.forceUpdate + 1 },
+  task: { ...spec.task!, forceUpdate: Number(spec.task!.forceUpdate) + 1 },
 })
 const START_FIRST = { spec: { update: UpdateConfig.create({ order: UpdateOrder.START_FIRST, parallelism: 1 }) } }
 

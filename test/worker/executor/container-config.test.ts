@@ -118,7 +118,7 @@ test('the command [""] clears the image\'s entrypoint and keeps its command', (t
 
 test('a memory reservation becomes a soft limit that the engine accepts', (t) => {
   const MIB = 2 ** 20
-  const softLimit = (reserved: number, limit: number): number | undefined => {
+  const softLimit = (reserved: number, limit: number): number | bigint | undefined => {
     const [reservations, limits] = [reserved, limit].map((mib) => Resources.create({ memoryBytes: mib * MIB }))
     const spec = TaskSpec.create({
       container,

@@ -1,3 +1,4 @@
+import { stringifyJson } from '../../../common/exact-json.js'
 import {
   type Descriptor,
   type Digest,
@@ -60,7 +61,7 @@ class ImageWriter {
   }
 
   #json(content: object, mediaType: string): Promise<Descriptor> {
-    return writeSmallBlob(this.parts.store, this.lease, Buffer.from(JSON.stringify(content)), mediaType)
+    return writeSmallBlob(this.parts.store, this.lease, Buffer.from(stringifyJson(content)), mediaType)
   }
 
   async member(m: ImageMember): Promise<WrittenMember> {

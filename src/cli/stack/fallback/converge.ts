@@ -20,7 +20,7 @@ export async function convergeService(
   await watch.until(Name, {
     isNew,
     isMet: ({ is }) => goals.includes(is),
-    forMs: (UpdateConfig?.Monitor ?? DEFAULT_MONITOR_NS) / 1e6,
+    forMs: Number(UpdateConfig?.Monitor ?? DEFAULT_MONITOR_NS) / 1e6,
     onState: (state, reason) => {
       last = state.is
       const text = stateText(step, state) + (reason && `: ${printable(reason)}`)

@@ -1,3 +1,4 @@
+import { incrementUint64 } from '../../../common/int64.js'
 import { deployedSpec, type Service, type ServiceSpec, specChanges } from '../../../compose/stack/index.js'
 import type { Api } from '../../api.js'
 
@@ -24,7 +25,7 @@ export async function updateService(
   let current = old
   for (let attempt = 1; ; attempt++) {
     // An older counter would restart the tasks once more.
-    const ForceUpdate = forceUpdateOf(spec) + forceUpdateOf(current.Spec) - forceUpdateOf(old.Spec)
+    const ForceUpdate = incrementUint64(forceUpdateOf(current.Spec), forceUpdateOf(spec) - forceUpdateOf(old.Spec))
     try {
       const response = await api.post<{ Warnings?: string[] | null } | undefined>(`/services/${old.ID}/update`, {
         query: { version: current.Version.Index, registryAuthFrom: 'spec' },
@@ -44,4 +45,4 @@ export async function updateService(
   }
 }
 
-const forceUpdateOf = (spec: ServiceSpec): number => spec.TaskTemplate.ForceUpdate ?? 0
+const forceUpdateOf = (spec: ServiceSpec): bigint => BigInt(spec.TaskTemplate.ForceUpdate ?? 0)

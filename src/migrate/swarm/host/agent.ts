@@ -3,6 +3,7 @@ import type { ChildProcessWithoutNullStreams } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
 import { unavailable } from '../../../common/errors.js'
+import { parseJson, stringifyJson } from '../../../common/exact-json.js'
 import type { HostOperations } from '../contract.js'
 import type { Session } from './operations.js'
 
@@ -24,10 +25,10 @@ const STDERR_CHARACTERS_MAX = 4096
 
 /** Serves requests until the input ends. The caller then exits, as if it were killed: every operation can be repeated. */
 export async function serveAgent(session: Session, input: Readable, output: Writable): Promise<void> {
-  const respond = (response: Response): void => void output.write(`\n${RESPONSE_MARK}${JSON.stringify(response)}\n`)
+  const respond = (response: Response): void => void output.write(`\n${RESPONSE_MARK}${stringifyJson(response)}\n`)
   output.on('error', () => {}) // the input ends too
   for await (const line of createInterface({ input })) {
-    const { id, operation, args } = JSON.parse(line) as Request
+    const { id, operation, args } = parseJson(line) as Request
     const call = session.operations[operation] as (...all: unknown[]) => Promise<unknown>
     call(...args).then(
       (result) => respond({ id, result }),
@@ -52,7 +53,7 @@ export function remoteSession(start: () => ChildProcessWithoutNullStreams): Sess
     child.stdin.on('error', () => {}) // its exit is reported
     createInterface({ input: child.stdout }).on('line', (line) => {
       if (!line.startsWith(RESPONSE_MARK) || !line.endsWith('}')) return
-      const response = JSON.parse(line.slice(RESPONSE_MARK.length)) as Response
+      const response = parseJson(line.slice(RESPONSE_MARK.length)) as Response
       pending.get(response.id)?.(response)
     })
     const ended = new Promise<string>((resolve) => {
@@ -71,7 +72,7 @@ export function remoteSession(start: () => ChildProcessWithoutNullStreams): Sess
       const response = await new Promise<Response>((resolve) => {
         pending.set(id, resolve)
         void ended.then((reason) => resolve({ id, error: `no connection to the host: ${reason}` }))
-        child.stdin.write(`${JSON.stringify({ id, operation, args } satisfies Request)}\n`)
+        child.stdin.write(`${stringifyJson({ id, operation, args } satisfies Request)}\n`)
       })
       pending.delete(id)
       if (response.error !== undefined) throw unavailable('hostFailed', response.error)

@@ -8,6 +8,7 @@ import { dirname, join } from 'node:path'
 import type { Clock } from '../../../common/clock.js'
 import { replaceFile, syncDirectory } from '../../../common/durable-file.js'
 import { conflict, invalid, unavailable } from '../../../common/errors.js'
+import { stringifyJson } from '../../../common/exact-json.js'
 import { findDockerRoot } from '../../docker/data-root.js'
 import { readDocker } from '../../docker/inventory.js'
 import { dockerdOf, isContainerProcess } from '../../docker/processes.js'
@@ -31,7 +32,7 @@ export class Daemons {
   async configureShoal(settings: Settings): Promise<void> {
     if (Object.keys(settings).length === 0) await run('systemctl', 'start', 'shoald.service')
     else {
-      const merged = `${JSON.stringify({ ...(await readJson(SHOAL_SETTINGS)), ...settings }, null, 2)}\n`
+      const merged = `${stringifyJson({ ...(await readJson(SHOAL_SETTINGS)), ...settings }, null, 2)}\n`
       const candidate = `${SHOAL_SETTINGS}.imported`
       await mkdir(dirname(SHOAL_SETTINGS), { recursive: true })
       await replaceFile(candidate, merged, { mode: settingsMode(settings, [DOCKER_SETTINGS, SHOAL_SETTINGS]) })

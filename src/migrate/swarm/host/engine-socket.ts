@@ -1,5 +1,6 @@
 import { request } from 'node:http'
 import { unavailable } from '../../../common/errors.js'
+import { parseJson, stringifyJson } from '../../../common/exact-json.js'
 import type { HostOperations, Method } from '../contract.js'
 import { DAEMON_TIMEOUT_MS, DOCKER_SOCKET, SHOAL_SOCKET } from '../options.js'
 
@@ -27,14 +28,14 @@ export function requestSocket(
       response.on('end', () => resolve(parse(response.statusCode!, Buffer.concat(chunks).toString())))
     })
     sent.on('timeout', () => sent.destroy(new Error('timed out')))
-    sent.on('error', fail).end(body ? JSON.stringify(body) : undefined)
+    sent.on('error', fail).end(body ? stringifyJson(body) : undefined)
   })
 }
 
 function parse(status: number, text: string): { status: number; body: unknown } {
   const last = text.trim().split('\n').at(-1)!
   try {
-    const body = last === '' ? null : (JSON.parse(last) as { error?: unknown } | null)
+    const body = last === '' ? null : (parseJson(last) as { error?: unknown } | null)
     return typeof body?.error === 'string' ? { status: 500, body: { message: body.error } } : { status, body }
   } catch {
     return { status: Math.max(status, 500), body: { message: text.trim() } }

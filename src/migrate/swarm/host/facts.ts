@@ -1,6 +1,7 @@
 // Reads a host with its shell and the docker command, since `plan` installs nothing.
 import { isIP } from 'node:net'
-import { parseJson } from '../../files.js'
+import { parseJson } from '../../../common/exact-json.js'
+import { parseJsonObject } from '../../files.js'
 import type { HostFacts } from '../contract.js'
 import { type Info, type MountPoint, TASK_LABEL, type Volume } from '../objects.js'
 import { AGENT_PROTOCOL, DOCKER_SOCKET, SHOAL_ROOT, SHOAL_SOCKET, STAGING_PREFIX } from '../options.js'
@@ -59,10 +60,10 @@ show free "$(stat -f -c '%a %S' "$target")"
 export function parseFacts(output: string): HostFacts {
   const all = (key: string): string[] =>
     output.split('\n').flatMap((line) => (line.startsWith(`${key} `) ? [line.slice(key.length + 1)] : []))
-  const objects = <T>(key: string): T[] => all(key).map((text) => JSON.parse(text) as T)
+  const objects = <T>(key: string): T[] => all(key).map((text) => parseJson(text) as T)
   const file = (key: string, name: string): Record<string, unknown> => {
     const data = Buffer.from(all(key)[0] ?? '', 'base64')
-    return data.toString().trim() === '' ? {} : parseJson(data, name)
+    return data.toString().trim() === '' ? {} : parseJsonObject(data, name)
   }
   const [docker] = objects<Info>('docker')
   const [blocks, blockBytes] = all('free')[0]?.split(' ').map(Number) ?? []

@@ -19,7 +19,7 @@ const updateCluster = (sim: Simulation, change: (spec: ClusterSpec) => Partial<C
   })
 
 export const rotateCa = (sim: Simulation): Promise<unknown> =>
-  updateCluster(sim, ({ ca }) => ({ ca: { ...ca!, forceRotate: ca!.forceRotate + 1 } }))
+  updateCluster(sim, ({ ca }) => ({ ca: { ...ca!, forceRotate: Number(ca!.forceRotate) + 1 } }))
 
 /** Turning it on again rotates the unlock key. */
 export const setAutolock = (sim: Simulation, isOn: boolean): Promise<unknown> =>

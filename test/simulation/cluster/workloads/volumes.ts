@@ -64,7 +64,7 @@ export const volumes: Workload = {
       run: ({ sim, rng }) =>
         updateService(sim, pick(rng, ['ledger', 'kv', 'shop_db']), (s) => ({
           ...s,
-          task: { ...s.task!, forceUpdate: s.task!.forceUpdate + 1 },
+          task: { ...s.task!, forceUpdate: Number(s.task!.forceUpdate) + 1 },
         })),
     },
     {

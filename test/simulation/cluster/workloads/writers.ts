@@ -24,7 +24,7 @@ const deploy = (sim: Simulation, name: string, prune: boolean): Promise<unknown>
 
 const forced = (spec: ServiceSpec): ServiceSpec => ({
   ...spec,
-  task: { ...spec.task!, forceUpdate: spec.task!.forceUpdate + 1 },
+  task: { ...spec.task!, forceUpdate: Number(spec.task!.forceUpdate) + 1 },
 })
 
 function* releaseDefects({ kind, object, old }: StoreEvent, sim: Simulation): Iterable<string> {
