@@ -16,7 +16,7 @@ Installed-Size: ${kib}
 Section: admin
 Priority: optional
 Depends: init-system-helpers (>= 1.54~), libc6 (>= 2.31), passwd
-Suggests: apparmor, btrfs-progs, docker-cli, git, haproxy (>= 2.6), restic
+Suggests: apparmor, btrfs-progs, docker-cli, git, haproxy (>= 2.6), lego, restic
 Shoal-Data-Format: ${FORMAT}
 Shoal-Rollback-Min: ${toDebianVersion(ROLLBACK_MIN)}
 Description: containers on one host and on a cluster of hosts, with Docker's commands

@@ -19,6 +19,9 @@ export interface RouteJson {
 export interface DomainJson {
   readonly Name: string
   readonly TLS: string
+  /** Older managers send neither this nor `Wildcard`. */
+  readonly Challenge?: string
+  readonly Wildcard?: string
   readonly Services: readonly string[]
   readonly Routes: readonly RouteJson[]
   readonly RedirectTo: string

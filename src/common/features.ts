@@ -68,6 +68,7 @@ const SINCE_0_4_0: readonly string[] = [
   'file-numbers',
   'extended-units',
   'volume-files',
+  'acme-dns',
 ]
 
 /** The features by the release that added them, the oldest first. */

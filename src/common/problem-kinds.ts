@@ -355,6 +355,13 @@ const DEFINITIONS = {
     remedy: 'Upgrade it, then restart those services',
     isPublic: true,
   },
+  lego_unusable: {
+    subjects: ['node'],
+    severity: 'warning',
+    meaning:
+      'A manager lacks lego or the DNS provider, so it cannot order certificates by DNS-01 when it is the leader',
+    remedy: 'Install the same lego on all managers',
+  },
   domain_label_invalid: {
     subjects: ['service'],
     severity: 'warning',

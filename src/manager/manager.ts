@@ -528,6 +528,11 @@ class SwarmManager implements Manager {
       selfId,
       readBarrier: (signal) => raft.readBarrier(signal),
       openTunnel: (nodeId, endpoint) => tunnels.open(nodeId, endpoint, selfId()),
+      dialManager(nodeId) {
+        const address = raft.status().members.find((member) => member.nodeId === nodeId)?.address
+        return address ? dial({ address, identity: identity() }) : null
+      },
+      acme,
       history: new SegmentStore({
         disk: this.#io.disk(),
         dir: `${this.options.dir}/history`,

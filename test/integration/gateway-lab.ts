@@ -1,6 +1,6 @@
 // Three managers that are gateways. Their CA and DNS server run on the lab's switch, which has no route to anywhere else.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { netnsPath } from '../../src/lab/kernel.js'
@@ -67,6 +67,35 @@ export class GatewayLab {
     t.teardown(() => g.#killPrograms())
     await g.#startCa()
     return g
+  }
+
+  /** The same with Knot DNS as the hosts' name server. It has the zone example.com, and takes updates with the TSIG key "lego". */
+  static async withDnsUpdates(l: Lab, t: Teardowns, tsigSecret: string): Promise<GatewayLab> {
+    const g = new GatewayLab(l)
+    t.teardown(() => g.#killPrograms())
+    const dir = g.file('knot')
+    mkdirSync(dir)
+    writeFileSync(join(dir, 'example.com.zone'), `@ 1 SOA ns ops 1 60 60 60 1\n@ 1 NS ns\nns 1 A ${g.outside}\n`)
+    const config = [
+      `server:\n  rundir: ${dir}\n  listen: [${g.outside}@53, ${g.outside}@8053]`,
+      `database:\n  storage: ${dir}`,
+      `key:\n  - id: lego\n    algorithm: hmac-sha256\n    secret: ${tsigSecret}`,
+      'acl:\n  - id: update\n    key: lego\n    action: update',
+      `zone:\n  - domain: example.com\n    storage: ${dir}\n    acl: update\n`,
+    ]
+    writeFileSync(join(dir, 'knot.conf'), config.join('\n'))
+    const knot = g.#spawn(['knotd', '-c', join(dir, 'knot.conf')])
+    await until('Knot has loaded the zone', WAIT_S, async () => {
+      if (!/example\.com\.\] loaded/.test(knot.output)) throw new Error(knot.output)
+      return true
+    })
+    await g.#startPebble()
+    return g
+  }
+
+  /** The records of Knot's zone. */
+  async zone(): Promise<string> {
+    return (await run('knotc', ['-s', this.file('knot/knot.sock'), 'zone-read', 'example.com'])).stdout
   }
 
   async down(): Promise<void> {
@@ -181,7 +210,7 @@ export class GatewayLab {
   async served(name: string, oldSerial = ''): Promise<string> {
     const domain = await until(`all gateways serve ${name}`, WAIT_S, async () => {
       const found = await this.domain(name)
-      if (found?.ServedBy.length === 3 && found.Certificate?.Serial !== oldSerial) return found
+      if (found?.ServedBy.length === this.hosts.length && found.Certificate?.Serial !== oldSerial) return found
       throw new Error(JSON.stringify(found))
     })
     return domain.Certificate?.Serial ?? ''
@@ -225,6 +254,13 @@ export class GatewayLab {
   }
 
   async #startCa(): Promise<void> {
+    const unused = ['-http01', '-https01', '-tlsalpn01', '-defaultIPv4', '-defaultIPv6'].flatMap((flag) => [flag, ''])
+    this.#spawn(['pebble-challtestsrv', ...unused, '-dns01', `${this.outside}:8053`, '-management', '127.0.0.1:8055'])
+    await this.#startPebble()
+    await until('its DNS server answers', WAIT_S, () => this.setAddress('example.com', '').then(() => true))
+  }
+
+  async #startPebble(): Promise<void> {
     const [certificate, privateKey, config] = ['ca.crt', 'ca.key', 'pebble.json'].map((name) => this.file(name))
     selfSigned(`IP:${this.outside}`, certificate!, privateKey!)
     const addresses = { listenAddress: `${this.outside}:14000`, managementListenAddress: `${this.outside}:15000` }
@@ -232,14 +268,11 @@ export class GatewayLab {
       config!,
       JSON.stringify({ pebble: { ...addresses, certificate, privateKey, httpPort: 80, tlsPort: 443 } }),
     )
-    const unused = ['-http01', '-https01', '-tlsalpn01', '-defaultIPv4', '-defaultIPv6'].flatMap((flag) => [flag, ''])
-    this.#spawn(['pebble-challtestsrv', ...unused, '-dns01', `${this.outside}:8053`, '-management', '127.0.0.1:8055'])
     // Each order needs a validation of its own, and a fifth of all nonces is rejected.
     const env = { PEBBLE_VA_NOSLEEP: '1', PEBBLE_AUTHZREUSE: '0', PEBBLE_WFE_NONCEREJECT: '20' }
     this.#pebble = this.#spawn(['pebble', '-config', config!, '-dnsserver', `${this.outside}:8053`], env)
     const root = ['curl', '-fsS', '--noproxy', '*', '--cacert', certificate!, `https://${this.outside}:15000/roots/0`]
     this.trust(await until('pebble answers', WAIT_S, () => this.lab.inNetns(this.lab.plan.switchNetns, root)))
-    await until('its DNS server answers', WAIT_S, () => this.setAddress('example.com', '').then(() => true))
   }
 }
 

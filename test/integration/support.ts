@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { systemClock } from '../../src/common/index.js'
 import { call, Lab, type LabHost, labDir, WEB_CHANGES, webRootfs } from '../../src/lab/index.js'
 import { startTicks } from '../../src/lab/kernel.js'
+import { planLab } from '../../src/lab/plan.js'
 import { DOCKERS } from '../support/docker-clients.js'
 import { SHOALD } from '../support/programs.js'
 import { type Result, run } from '../support/run.js'
@@ -52,6 +53,7 @@ export async function lab(
   engineFlags: readonly string[] = [],
   engine = SHOALD,
   diskBytes?: number,
+  isolated = false,
 ): Promise<Lab> {
   requireProgram('docker')
   const maker = join(labDir(name), 'maker')
@@ -62,7 +64,10 @@ export async function lab(
     await Lab.open(name, clock).down()
   }
   const sign = (): void => writeFileSync(maker, `${process.pid} ${startTicks(process.pid)}`)
-  return failOnCrash(await Lab.up({ name, subnet, managers, workers, engine, engineFlags, diskBytes }, clock, sign))
+  const options = { name, subnet, managers, workers, engine, engineFlags, diskBytes }
+  if (!isolated) return failOnCrash(await Lab.up(options, clock, sign))
+  const plan = { ...planLab(options), isolated }
+  return failOnCrash(await Lab.create({ plan, engine: { path: engine, flags: engineFlags } }, clock, sign))
 }
 
 /** The lab's busybox image with a web page, on the host and in the registry. */

@@ -146,10 +146,10 @@ export function domain(json: DomainJson, scope: Scope): object {
   return visible
 }
 
-/** Without the account at the ACME server. */
+/** Without the account at the ACME server, and the DNS provider's secret and domains. */
 export const gateway = (json: { readonly Spec: object }): object => ({
   ...json,
-  Spec: { ...json.Spec, Email: '', ACMEEABKeyID: '' },
+  Spec: { ...json.Spec, Email: '', ACMEEABKeyID: '', DNSCredentials: '', DNSDomains: [] },
 })
 
 interface ProblemJson {

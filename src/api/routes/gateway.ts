@@ -1,5 +1,5 @@
 import type { FastifyInstance } from 'fastify'
-import type { GatewaySpec } from '#proto'
+import type { DnsSpec, GatewaySpec } from '#proto'
 import { GATEWAY_NAME } from '../../common/gateway.js'
 import { invalid, notFound, rfc3339 } from '../../common/index.js'
 import type { DomainSummary, GatewayApi, GatewaySummary } from '../../manager/index.js'
@@ -21,6 +21,12 @@ interface GatewayBody {
   readonly ACMEEABKeyID?: string
   /** No response contains it. */
   readonly ACMEEABHMACKey?: string
+  readonly DNSProvider?: string
+  /** The name of a secret. */
+  readonly DNSCredentials?: string
+  readonly DNSDomains?: string[]
+  /** In ns. */
+  readonly DNSPropagationWait?: number
   readonly TrustedProxies?: string[]
   readonly InternalSuffixes?: string[]
   readonly Resolvers?: string[]
@@ -35,6 +41,10 @@ const GATEWAY_BODY: ShapeOf<GatewayBody> = {
   ACMEProfile: 'string',
   ACMEEABKeyID: 'string',
   ACMEEABHMACKey: 'string',
+  DNSProvider: 'string',
+  DNSCredentials: 'string',
+  DNSDomains: 'string[]',
+  DNSPropagationWait: 'number',
   TrustedProxies: 'string[]',
   InternalSuffixes: 'string[]',
   Resolvers: 'string[]',
@@ -54,7 +64,13 @@ export function registerGateway(app: FastifyInstance, m: ApiModules): void {
     const body = strictObject<GatewayBody>(request.body ?? {}, GATEWAY_BODY, 'gateway')
     const rebind = Array.isArray(body.Constraints)
     return gatewayJson(
-      await control.enable((spec) => changedSpec(spec, body), body.Subnet ?? '', body.ACMEEABHMACKey, rebind),
+      await control.enable(
+        (spec) => changedSpec(spec, body),
+        body.Subnet ?? '',
+        body.ACMEEABHMACKey,
+        rebind,
+        Boolean(body.DNSCredentials),
+      ),
     )
   })
 
@@ -120,7 +136,18 @@ export function changedSpec(spec: GatewaySpec, body: GatewayBody): GatewaySpec {
     internalSuffixes: body.InternalSuffixes ?? spec.internalSuffixes,
     resolvers: body.Resolvers ?? spec.resolvers,
     disableAccessLog: !(body.AccessLog ?? !spec.disableAccessLog),
+    dns: changedDns(body.DNSProvider === '' ? null : spec.dns, body),
   }
+}
+
+function changedDns(old: DnsSpec | null, body: GatewayBody): DnsSpec | null {
+  const dns = {
+    provider: body.DNSProvider ?? old?.provider ?? '',
+    credentialsSecret: body.DNSCredentials ?? old?.credentialsSecret ?? '',
+    domains: body.DNSDomains ?? old?.domains ?? [],
+    propagationWaitMs: Math.ceil((body.DNSPropagationWait ?? (old?.propagationWaitMs ?? 0) * 1e6) / 1e6),
+  }
+  return dns.provider || dns.credentialsSecret || dns.domains.length > 0 || dns.propagationWaitMs ? dns : null
 }
 
 const gatewayJson = ({ enabled, spec, internalCa, nodes }: GatewaySummary): object => ({
@@ -132,6 +159,10 @@ const gatewayJson = ({ enabled, spec, internalCa, nodes }: GatewaySummary): obje
     ACMERootCA: spec.acmeCa,
     ACMEProfile: spec.acmeProfile,
     ACMEEABKeyID: spec.acmeEabKeyId,
+    DNSProvider: spec.dns?.provider ?? '',
+    DNSCredentials: spec.dns?.credentialsSecret ?? '',
+    DNSDomains: spec.dns?.domains ?? [],
+    DNSPropagationWait: (spec.dns?.propagationWaitMs ?? 0) * 1e6,
     TrustedProxies: spec.trustedProxies,
     InternalSuffixes: spec.internalSuffixes,
     Resolvers: spec.resolvers,
@@ -151,6 +182,8 @@ const gatewayJson = ({ enabled, spec, internalCa, nodes }: GatewaySummary): obje
 const domainJson = (d: DomainSummary, nowMs: number): object => ({
   Name: d.name,
   TLS: d.tls,
+  Challenge: d.challenge,
+  Wildcard: d.wildcard,
   Services: d.services,
   Routes: d.routes.map((r) => ({
     Path: r.path || '/',

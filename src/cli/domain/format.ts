@@ -48,7 +48,8 @@ export function explanationText(d: ExplanationJson, nowMs: number): string {
   const { Certificate: certificate, NextAttempt: next } = d
   const attempts = d.FailedAttempts > 1 ? ` (${d.FailedAttempts} attempts)` : ''
   const routes = d.Routes.flatMap(routeLines)
-  const needsDnsFix = d.TLS === 'acme' && (d.DNSError !== '' || d.Addresses.some((a) => a.Error))
+  const needsDnsFix =
+    d.TLS === 'acme' && d.Challenge !== 'dns-01' && (d.DNSError !== '' || d.Addresses.some((a) => a.Error))
   const sections: readonly (readonly [string, readonly string[]])[] = [
     ['Domain', [d.Name]],
     ['Status', [domainStatus(d, nowMs)]],
@@ -60,6 +61,8 @@ export function explanationText(d: ExplanationJson, nowMs: number): string {
     ['DNS', [d.DNSError || d.Addresses.map((a) => a.Address).join(', ')]],
     ['Port 80', d.Addresses.map((a) => `${a.Address}: ${a.Error || `gateway ${a.Gateway}`}`)],
     ['TLS', [d.TLS]],
+    ['Challenge', d.Challenge === 'dns-01' ? [d.Challenge] : []],
+    ['Wildcard', d.Wildcard ? [d.Wildcard] : []],
     ['Issuer', certificate ? [certificate.Issuer] : []],
     ['Serial', certificate ? [certificate.Serial] : []],
     ['Expires', certificate ? [exact(certificate.NotAfter)] : []],

@@ -1,5 +1,5 @@
 import { readFileText } from '../../common/file-text.js'
-import { type Cli, type Command, collect, Exit, inspectAll, type ListFlags, printList } from '../command.js'
+import { type Cli, type Command, collect, duration, Exit, inspectAll, type ListFlags, printList } from '../command.js'
 import { readPassword } from '../stdin.js'
 import { registerGatewayLogs } from './logs.js'
 import { type GatewayJson, getGateway } from './summary.js'
@@ -11,6 +11,10 @@ interface EnableFlags {
   readonly acmeProfile?: string
   readonly acmeEabKid?: string
   readonly acmeEabHmacKey?: string
+  readonly dnsProvider?: string
+  readonly dnsCredentials?: string
+  readonly dnsDomain?: string[]
+  readonly dnsPropagationWait?: number
   readonly constraint?: string[]
   readonly trustedProxy?: string[]
   readonly internalSuffix?: string[]
@@ -31,6 +35,18 @@ export function registerGateway(parent: Command, cli: Cli): void {
     .option('--acme-profile <name>', 'certificate profile of the CA')
     .option('--acme-eab-kid <id>', 'key ID for external account binding, if the CA requires it')
     .option('--acme-eab-hmac-key <key>', 'HMAC key for external account binding, or "-" to read it from stdin')
+    .option('--dns-provider <name>', 'DNS provider of lego, for DNS-01 challenges ("" turns them off)')
+    .option('--dns-credentials <secret>', "secret with the DNS provider's variables, as NAME=VALUE lines")
+    .option(
+      '--dns-domain <domain>',
+      'domain whose names use DNS-01; those of a wildcard share its certificate (repeatable)',
+      collect,
+    )
+    .option(
+      '--dns-propagation-wait <duration>',
+      "wait this long for a TXT record instead of asking the zone's name servers",
+      duration,
+    )
     .option('--constraint <constraint>', 'nodes that are gateways (default: the managers; repeatable)', collect)
     .option('--trusted-proxy <cidr>', 'proxies whose X-Forwarded-* headers are kept (repeatable)', collect)
     .option('--internal-suffix <suffix>', 'further domain suffix for the internal CA (repeatable)', collect)
@@ -39,6 +55,8 @@ export function registerGateway(parent: Command, cli: Cli): void {
     .option('--subnet <cidr>', 'subnet of the network between gateways and tasks')
     .action(async (f: EnableFlags) => {
       const body = await enableBody(f)
+      if (process.stderr.isTTY && (f.dnsProvider || f.dnsCredentials || f.dnsDomain))
+        cli.err('Testing the DNS provider with a TXT record. This can take some minutes.\n')
       const gateway = await (await cli.api()).post<GatewayJson>('/shoal/gateway/enable', { body })
       printGateways(cli, gateway, {})
       if (!gateway.Spec.ACMEDirectory)
@@ -84,6 +102,10 @@ const enableBody = async (f: EnableFlags): Promise<object> => ({
   ACMEProfile: f.acmeProfile,
   ACMEEABKeyID: f.acmeEabKid,
   ACMEEABHMACKey: f.acmeEabHmacKey === '-' ? (await readPassword()).trim() : f.acmeEabHmacKey,
+  DNSProvider: f.dnsProvider,
+  DNSCredentials: f.dnsCredentials,
+  DNSDomains: f.dnsDomain?.filter(Boolean),
+  DNSPropagationWait: f.dnsPropagationWait,
   Constraints: f.constraint?.filter(Boolean),
   TrustedProxies: f.trustedProxy?.filter(Boolean),
   InternalSuffixes: f.internalSuffix?.filter(Boolean),

@@ -1,9 +1,9 @@
 import { createHash, randomBytes } from 'node:crypto'
 import { posix } from 'node:path'
 import { BackupRepository, type BackupTarget } from '#proto'
-import { fileText, invalid, notFound, type ShoalError } from '../../common/index.js'
+import { invalid, notFound, type ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { clusterMs } from '../objects/index.js'
+import { clusterMs, credentialLines, credentialValue } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 
 /** What is needed to open a target's repositories. */
@@ -75,37 +75,23 @@ export function parseTargetUrl(given: string): string {
  */
 export function parseCredentials(data: Uint8Array, source: string): Record<string, string> {
   const credentials: Record<string, string> = {}
-  for (const [i, raw] of fileText(data)
-    .split(/\r\n?|\n/)
-    .entries()) {
-    const line = raw.trim()
-    if (line === '' || /^([#;]|\[default\]\s*($|[#;]))/.test(line)) continue
-    const [, given = '', value = ''] = /^(?:export\s+)?(\w+)\s*=([^\0]*)$/.exec(line) ?? []
+  for (const { number, name: given, text } of credentialLines(data)) {
+    const where = `${source}, line ${number}`
     const name = given.toUpperCase().replace(/^(AWS_)?REGION$/, 'AWS_DEFAULT_REGION')
     if (!CREDENTIALS.includes(name))
+      throw invalid('badCredentials', `${where}: expected NAME=VALUE with one of ${CREDENTIALS.join(', ')}`)
+    const value = credentialValue(text, where)
+    // Some servers let users choose any password as the secret key.
+    if (name !== 'AWS_SECRET_ACCESS_KEY' && /\s/.test(value))
       throw invalid(
         'badCredentials',
-        `${source}, line ${i + 1}: expected NAME=VALUE with one of ${CREDENTIALS.join(', ')}`,
+        `${where}: ${name} has a space in it: put each variable on its own line, and "#" before a comment`,
       )
-    credentials[name] = credentialValue(name, value, `${source}, line ${i + 1}`)
+    credentials[name] = value
   }
   const missing = REQUIRED_CREDENTIALS.filter((name) => !credentials[name])
   if (missing.length > 0) throw invalid('badCredentials', `${source} has no ${missing.join(' and no ')}`)
   return credentials
-}
-
-/** What follows the "=", without quotes and without a comment, which begins with "#" or ";" after a space. */
-function credentialValue(name: string, text: string, where: string): string {
-  const bad = (why: string): ShoalError => invalid('badCredentials', `${where}: ${why}`)
-  const [, quote, quoted] = /^\s*(["'])(.*?)\1\s*;?(\s+[#;].*)?$/.exec(text) ?? []
-  if (!quote && /^\s*["']/.test(text)) throw bad('a quote is not closed, or text follows it')
-  const value = quoted ?? text.replace(/\s[#;].*$/, '').trim()
-  if (quote !== "'" && /^\$(\{\w+\}|[A-Z_]+$)/.test(value))
-    throw bad('variables are not expanded: give the value itself')
-  // Some servers let users choose any password as the secret key.
-  if (name !== 'AWS_SECRET_ACCESS_KEY' && /\s/.test(value))
-    throw bad(`${name} has a space in it: put each variable on its own line, and "#" before a comment`)
-  return value
 }
 
 /** The lines from which `parseCredentials` reads these values. */

@@ -268,6 +268,8 @@ function removeUnneeded(tx: Transaction, kind: PayloadKind, groups: readonly (re
   )
   const names = new Set(specs.flatMap((spec) => namesInLabels(spec, kind)))
   for (const target of tx.list('backupTarget')) names.add(target.credentialsSecret)
+  const dns = tx.cluster()?.gateway?.spec?.dns
+  if (dns) names.add(dns.credentialsSecret)
   const isNeeded = ({ id, spec }: Payload): boolean =>
     ids.has(id) || names.has(spec!.annotations!.name) || findPausedUser(tx, (s) => refersTo(s, kind, id)) !== null
   for (const { id } of groups.filter((group) => !group.some(isNeeded)).flat()) tx.remove(kind, id)

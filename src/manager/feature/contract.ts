@@ -21,7 +21,7 @@ import type { Clock, Rng } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { SegmentStore } from '../history/index.js'
 import type { LeaderCallModules } from '../leader/index.js'
-import type { Probe } from '../objects/index.js'
+import type { DnsSolver, Probe } from '../objects/index.js'
 import type { ProblemRule } from '../problems/contract.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 
@@ -101,6 +101,9 @@ export interface ApiModules extends LeaderCallModules {
   readonly history: SegmentStore
   /** On the leader: the last lines of a task, from its node. @throws unavailable if that has no session */
   readonly tailOf: (task: Task, lines: number, signal: AbortSignal) => AsyncIterable<ServiceLogsResponse>
+  /** A new connection to another manager, which the caller closes; null if the node is no member of Raft. */
+  readonly dialManager: (nodeId: string) => grpc.Client | null
+  readonly acme?: LoopModules['acme']
   /** Opens a tunnel to a node's agent. */
   readonly openTunnel: (nodeId: string, endpoint: TunnelEndpoint) => Promise<Duplex>
   /** The image that nodes have under a name; `digest` is empty if none has one. */
@@ -128,8 +131,10 @@ export interface LoopModules {
   readonly rng: Rng
   readonly logger: Logger
   readonly newId: () => string
-  /** Replaces the checks of domains, and the connections to ACME servers. */
-  readonly acme?: { readonly probe: Probe; readonly createAgent: (ca: string) => Dispatcher } | undefined
+  /** Replaces the checks of domains, the connections to ACME servers, and lego. */
+  readonly acme?:
+    | { readonly probe: Probe; readonly createAgent: (ca: string) => Dispatcher; readonly solver?: DnsSolver }
+    | undefined
   /** Whether the node has a session with some manager. */
   readonly isConnected: (nodeId: string) => boolean
 }

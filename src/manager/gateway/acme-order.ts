@@ -15,6 +15,8 @@ const AUTHORIZATION_POLL_MAX_MS = 30_000
 const REASON_POLLS_MAX = 5
 const ORDER_STATUSES: readonly string[] = ['pending', 'ready', 'processing', 'valid', 'invalid']
 
+type ChallengeType = 'http-01' | 'dns-01'
+
 interface OrderJson {
   readonly status: string
   readonly authorizations: readonly string[]
@@ -25,6 +27,7 @@ interface OrderJson {
 
 interface ChallengeJson {
   readonly type?: string
+  readonly token?: string
   readonly url: string
   readonly status?: string
   readonly error?: AcmeProblem
@@ -33,7 +36,7 @@ interface ChallengeJson {
 interface Authorization {
   readonly url: string
   readonly status: string | undefined
-  /** Its HTTP-01 challenge. */
+  /** Its challenge of the type that is used. */
   readonly challenge: ChallengeJson | undefined
   readonly retryAtMs: number | null
 }
@@ -76,7 +79,11 @@ export async function createOrder(
  */
 export async function completeOrder(
   client: AcmeClient,
-  { name, order }: { readonly name: string; readonly order: DomainOrder },
+  {
+    name,
+    order,
+    type = 'http-01',
+  }: { readonly name: string; readonly order: DomainOrder; readonly type?: ChallengeType },
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<string> {
   const deadlineMs = clock.monotonic() + ACME_POLL_TIMEOUT_MS
@@ -95,7 +102,7 @@ export async function completeOrder(
     if (!ORDER_STATUSES.includes(status))
       throw new AcmeError('unreadable', `the CA sent an order with the status "${printable(String(status), 20)}"`)
     const needsAuthorization = status === 'invalid' || (status === 'pending' && !isFinalized)
-    const authorization = needsAuthorization ? await readAuthorization(client, authorizations, status) : null
+    const authorization = needsAuthorization ? await readAuthorization(client, authorizations, status, type) : null
     if (authorization?.status === 'invalid')
       throw new AcmeError(
         'validation',
@@ -105,7 +112,7 @@ export async function completeOrder(
       const isReasonLate = authorization?.status === 'pending' && !error && ++reasonPolls <= REASON_POLLS_MAX
       if (!isReasonLate) throw new AcmeError('refused', `the order is invalid: ${problemText(error)}`)
     } else if (authorization?.status === 'pending' && !isChallengePosted) {
-      await postChallenge(client, authorization)
+      await postChallenge(client, authorization, type)
       isChallengePosted = true
     }
     const nowMs = clock.now()
@@ -122,6 +129,42 @@ export async function completeOrder(
   }
 }
 
+/** The token of the order's DNS-01 challenge; null if it needs none, since the CA has validated the name. */
+export async function dnsTokenOf(client: AcmeClient, order: DomainOrder): Promise<string | null> {
+  const { authorization } = await readPending(client, order)
+  if (!authorization) return null
+  const token = authorization.challenge?.token
+  if (typeof token !== 'string' || !/^[\w-]{1,1024}$/.test(token)) throw notOffered('dns-01')
+  return token
+}
+
+/**
+ * Deactivates the order's authorization if that is pending (RFC 8555, 7.5.2), so that the next order gets another token.
+ * Returns false if the name was validated, and the order can be completed.
+ */
+export async function abandonUnlessValidated(client: AcmeClient, order: DomainOrder): Promise<boolean> {
+  const { status, authorization } = await readPending(client, order)
+  if (!authorization) return status === 'invalid'
+  await client.post(authorization.url, { status: 'deactivated' }).catch((caught: unknown) => {
+    // Its validation may just have failed.
+    if (!isRefusal(caught)) throw caught
+  })
+  return true
+}
+
+/** The order's status, and its authorization if that is pending. */
+async function readPending(
+  client: AcmeClient,
+  order: DomainOrder,
+): Promise<{ status: string; authorization: Authorization | null }> {
+  const { status = '', authorizations } = jsonOf<OrderJson>(await read(client, order.url))
+  const authorization = status === 'pending' ? await readAuthorization(client, authorizations, status, 'dns-01') : null
+  return { status, authorization: authorization?.status === 'pending' ? authorization : null }
+}
+
+const notOffered = (type: ChallengeType): AcmeError =>
+  new AcmeError('refused', `the CA does not offer the ${type.toUpperCase()} challenge for this name`)
+
 /** Reads an order or its certificate. A refusal does not show that no certificate was issued. */
 async function read(client: AcmeClient, url: string): Promise<AcmeResponse> {
   try {
@@ -136,13 +179,14 @@ async function readAuthorization(
   client: AcmeClient,
   urls: unknown,
   orderStatus: string,
+  type: ChallengeType,
 ): Promise<Authorization | null> {
   const url: string | undefined = Array.isArray(urls) ? urls[0] : undefined
   if (url === undefined) return null
   try {
     const response = await client.post(url, null)
     const { status, challenges } = jsonOf<{ status: string; challenges: ChallengeJson[] }>(response)
-    const challenge = Array.isArray(challenges) ? challenges.find((c) => c?.type === 'http-01') : undefined
+    const challenge = Array.isArray(challenges) ? challenges.find((c) => c?.type === type) : undefined
     return { url, status, challenge, retryAtMs: response.retryAtMs }
   } catch (caught) {
     // Boulder does not return an expired authorization. The order's own error is then the reason.
@@ -151,9 +195,13 @@ async function readAuthorization(
   }
 }
 
-/** Asks the CA to validate, unless it already does. Gateways compute the response themselves, so none is deployed. */
-async function postChallenge(client: AcmeClient, { url, challenge }: Authorization): Promise<void> {
-  if (!challenge) throw new AcmeError('refused', 'the CA does not offer the HTTP-01 challenge for this name')
+/** Asks the CA to validate, unless it already does. */
+async function postChallenge(
+  client: AcmeClient,
+  { url, challenge }: Authorization,
+  type: ChallengeType,
+): Promise<void> {
+  if (!challenge) throw notOffered(type)
   if (challenge.status !== 'pending') return
   try {
     await client.post(challenge.url, {})
@@ -161,7 +209,7 @@ async function postChallenge(client: AcmeClient, { url, challenge }: Authorizati
     // An earlier attempt may have posted it. Boulder answers 409 while it validates, and 400 after a failure.
     if (!isRefusal(caught)) throw caught
     if (caught.fields.status === 409) return
-    const current = await readAuthorization(client, [url], 'pending')
+    const current = await readAuthorization(client, [url], 'pending', type)
     if (current?.status === 'pending' && current.challenge?.status === 'pending') throw caught
   }
 }

@@ -2,10 +2,13 @@ import { createSecureContext } from 'node:tls'
 import { Gateway, type Secret } from '#proto'
 import { proxySettingsOf } from '../../common/index.js'
 import { OutboundAgent } from '../../common/outbound.js'
-import { type Feature, forComponent } from '../feature/index.js'
+import { type Feature, forComponent, type LoopModules } from '../feature/index.js'
+import type { DnsSolver } from '../objects/index.js'
+import { DnsChecks, LegoMonitor } from './dns-checks.js'
 import { failingDomainProblems } from './failing-domains.js'
 import { GatewayControl } from './gateway-control.js'
 import { CertificateIssuer } from './issuer.js'
+import { Lego } from './lego.js'
 import { gatewayProblems } from './problems.js'
 import { probeDomain } from './reachability.js'
 import { DomainReconciler } from './reconciler.js'
@@ -33,15 +36,28 @@ export const gateway: Feature<GatewayControl> = {
     },
   },
   problems: [gatewayProblems, failingDomainProblems],
-  api: { service: Gateway, create: (modules) => new GatewayControl(modules) },
-  startLoops(given) {
+  api: {
+    service: Gateway,
+    create: (modules) => new GatewayControl(modules, new DnsChecks({ ...modules, solver: solverOf(modules) })),
+  },
+  startLoops(given, { dnsChecks }) {
     const modules = forComponent(given, 'domains')
     return [
       new DomainReconciler(modules),
-      new CertificateIssuer({ ...modules, probe: probeDomain, createAgent: createAcmeAgent, ...given.acme }),
+      new CertificateIssuer({
+        ...modules,
+        probe: probeDomain,
+        createAgent: createAcmeAgent,
+        ...given.acme,
+        solver: solverOf(modules),
+      }),
+      new LegoMonitor(dnsChecks!, modules),
     ]
   },
 }
+
+const solverOf = (modules: Pick<LoopModules, 'acme' | 'clock' | 'logger'>): DnsSolver =>
+  modules.acme?.solver ?? new Lego(process.env, modules)
 
 /** The daemon puts its proxy settings into the environment (daemon/proxies.ts). */
 export const createAcmeAgent = (ca: string): OutboundAgent =>

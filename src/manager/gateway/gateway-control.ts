@@ -11,21 +11,24 @@ import {
   type RenewDomainRequest,
   type Timestamp,
 } from '#proto'
+import { peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, conflict, notFound, unavailable } from '../../common/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { holdsNode, requireManagers } from '../objects/index.js'
+import { equal, holdsNode, requireManagers } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { thumbprintOf } from './acme-client.js'
 import { bindingFor, constraintsOf, isSelected, unboundNodes } from './binding.js'
 import { newKey } from './certificate.js'
+import type { DnsChecks } from './dns-checks.js'
+import { checkOutsideStacks, DNS_FEATURE, dnsProviderOf, validatedName } from './dns-settings.js'
 import { EAB_FEATURE, withExternalAccount } from './external-account.js'
 import { GATEWAY_FEATURE, selectedNodes } from './gateway-nodes.js'
 import { internalSuffixes, normalName, quoted, secretOf } from './labels.js'
 import { ensureGatewayNetwork } from './network.js'
 import { ENABLE_TIMEOUT_MS } from './options.js'
 import { probeDomain } from './reachability.js'
-import { serviceName } from './routing-table.js'
-import { isInUse, renewalRefusal, sourceFor } from './schedule.js'
+import { RoutingTable, serviceName } from './routing-table.js'
+import { certificateOwner, isManaged, renewalRefusal, sourceFor } from './schedule.js'
 import { normalizeGatewaySpec } from './settings.js'
 import {
   certificateError,
@@ -40,7 +43,9 @@ import { isGatewayPort } from './validate.js'
 import { createInternalRoot } from './x509.js'
 
 /** The gateway's API on any manager. */
-export type GatewayApi = Omit<GatewayControl, 'handlers'>
+export type GatewayApi = Omit<GatewayControl, 'handlers' | 'stop' | 'dnsChecks'>
+
+type LeaderMethods = Omit<typeof Gateway, 'CheckLego'>
 
 export interface GatewayControlModules extends LeaderCallModules {
   readonly store: Store
@@ -51,10 +56,14 @@ export interface GatewayControlModules extends LeaderCallModules {
 
 /** Changes the gateway's settings through the leader, and reports on gateways and domains from this manager's store. */
 export class GatewayControl {
-  readonly #calls: LeaderCalls<typeof Gateway>
+  readonly #calls: LeaderCalls<LeaderMethods>
 
-  constructor(private readonly modules: GatewayControlModules) {
-    this.#calls = new LeaderCalls(modules, Gateway, {
+  constructor(
+    private readonly modules: GatewayControlModules,
+    /** Null: settings for DNS-01 are stored without a test. */
+    readonly dnsChecks: DnsChecks | null = null,
+  ) {
+    this.#calls = new LeaderCalls<LeaderMethods>(modules, Gateway, {
       Configure: (request) => this.#storeSettings(request),
       Renew: (request) => this.#requestRenewal(request),
     })
@@ -67,7 +76,8 @@ export class GatewayControl {
   /**
    * Enables the gateway or changes its settings, and waits for the gateways' status. `change` gets the stored settings.
    * They lack the HMAC key of the external account binding, which stays the same if `eabHmacKey` is "". With `rebind`,
-   * unchanged constraints are bound again, to the nodes that meet them now.
+   * unchanged constraints are bound again, to the nodes that meet them now. With `retestDns`, unchanged settings for
+   * DNS-01 are tested again.
    *
    * @throws invalid; conflict `gatewayFailed` if it was disabled and no node can run it. It then stays disabled.
    */
@@ -76,11 +86,14 @@ export class GatewayControl {
     subnet: string,
     eabHmacKey = '',
     rebind = false,
+    retestDns = false,
   ): Promise<GatewaySummary> {
     const before = await this.inspect()
+    const spec = change(before.spec)
+    if (spec.dns) await this.#testDns(normalizeGatewaySpec(spec), before.spec, retestDns)
     await this.#configure({
       enabled: true,
-      spec: change(before.spec),
+      spec,
       subnet,
       eabHmacKey,
       rebind,
@@ -104,7 +117,7 @@ export class GatewayControl {
     const nodes = selectedNodes(view)
     return view
       .list('domain')
-      .filter(isInUse)
+      .filter((domain) => isManaged(domain, view.cluster()?.gateway))
       .map((domain) => summarizeDomain(view, domain, this.modules.store.now(), nodes))
   }
 
@@ -128,7 +141,30 @@ export class GatewayControl {
   }
 
   handlers(): grpc.UntypedServiceImplementation {
-    return this.#calls.handlers()
+    const CheckLego = unary(async (spec: GatewaySpec, call) => {
+      this.modules.authorise(peerOf(call), 'manager')
+      await this.modules.readBarrier()
+      return spec.dns && this.dnsChecks ? this.dnsChecks.checkHost(spec) : { error: '' }
+    })
+    return { ...this.#calls.handlers(), CheckLego }
+  }
+
+  stop(): void {
+    this.dnsChecks?.stop()
+  }
+
+  /** Tests what has changed, so that an outage of the DNS provider blocks no other setting. */
+  async #testDns(spec: GatewaySpec, old: GatewaySpec, retest: boolean): Promise<void> {
+    const view = this.modules.store.view()
+    checkDns(view, spec)
+    const providerOf = ({ dns, resolvers }: GatewaySpec): object => ({ ...dns, domains: [], resolvers })
+    const tested = equal(providerOf(spec), providerOf(old)) ? old.dns!.domains : []
+    // A test could replace the record of an order in progress.
+    const ordered = new Set(view.list('domain').flatMap(({ id, order }) => (order ? validatedName(id) : [])))
+    const domains = spec.dns!.domains.filter(
+      (name) => !tested.includes(name) || (retest && !ordered.has(validatedName(name))),
+    )
+    if (retest || domains.length > 0) await this.dnsChecks?.checkSettings(spec, domains)
   }
 
   async #view(): Promise<ReadView> {
@@ -177,6 +213,7 @@ export class GatewayControl {
       if (request.enabled) {
         requireFeatures(tx, request)
         checkPlacement(tx, next)
+        checkDns(tx, spec)
         ensureGatewayNetwork(tx, request.subnet)
       }
       tx.update('cluster', { ...cluster, gateway: next })
@@ -186,7 +223,7 @@ export class GatewayControl {
 
   async #requestRenewal({ name }: RenewDomainRequest): Promise<Empty> {
     await this.modules.store.update((tx) => {
-      const domain = findDomain(tx, name)
+      const domain = certificateOwner(tx, findDomain(tx, name))
       const refusal = whyNoRenewal(tx, domain, tx.now)
       if (refusal) throw conflict('notRenewable', `cannot renew ${domain.id}: ${refusal}`)
       tx.update('domain', { ...domain, renewalRequested: true })
@@ -200,6 +237,24 @@ function requireFeatures(view: ReadView, { spec, eabHmacKey }: ConfigureGatewayR
   if (spec?.acmeEabKeyId || eabHmacKey) requireManagers(view, EAB_FEATURE, 'external account binding')
 }
 
+/** Refuses a secret that cannot be used, and settings without which a service's domain would not be served. */
+function checkDns(view: ReadView, spec: GatewaySpec): void {
+  const old = view.cluster()?.gateway?.spec?.dns ?? null
+  if (equal(old, spec.dns)) return
+  if (spec.dns) {
+    requireManagers(view, DNS_FEATURE, 'DNS-01')
+    const { secretName } = dnsProviderOf(view, spec)
+    if (secretName !== old?.credentialsSecret) checkOutsideStacks(view, secretName)
+  }
+  const known = new RoutingTable(view).errors
+  for (const [id, error] of new RoutingTable(view, '', spec).errors)
+    if (!known.has(id))
+      throw conflict(
+        'domainInUse',
+        `service ${serviceName(view.get('service', id))} needs the present settings for DNS-01. With the new ones, ${error}`,
+      )
+}
+
 function requireCluster(view: ReadView): Cluster {
   const cluster = view.cluster()
   if (!cluster) throw unavailable('noCluster', 'the cluster is not set up yet; try again')
@@ -208,7 +263,7 @@ function requireCluster(view: ReadView): Cluster {
 
 function findDomain(view: ReadView, name: string): Domain {
   const domain = view.get('domain', normalName(name))
-  if (domain && isInUse(domain)) return domain
+  if (domain && isManaged(domain, view.cluster()?.gateway)) return domain
   throw notFound('domainNotFound', `domain ${quoted(name)} not found: see \`shoal domain ls\``)
 }
 
@@ -235,6 +290,7 @@ async function withKeys(
   return {
     ...state,
     spec,
+    legoErrors: spec.dns?.provider === state.spec?.dns?.provider ? state.legoErrors : {},
     accountThumbprint: await thumbprintOf(state.accountKey),
     internalCaCert: keepsRoot ? state.internalCaCert : await createInternalRoot(root),
   }

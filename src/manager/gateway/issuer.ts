@@ -1,20 +1,22 @@
 import { setMaxListeners } from 'node:events'
 import type { Dispatcher } from 'undici'
-import type { Domain, DomainCertificate, GatewayState, Timestamp } from '#proto'
+import type { Domain, DomainCertificate, DomainOrder, GatewayState, Timestamp } from '#proto'
 import { type Clock, isKind, type Rng, ShoalError, type Timer, timeText } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { clusterMs, millis, WorkLoop } from '../objects/index.js'
+import { clusterMs, type DnsSolver, millis, WorkLoop } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { AcmeClient } from './acme-client.js'
 import { AcmeError } from './acme-error.js'
-import { completeOrder, createOrder, fetchRenewalWindow } from './acme-order.js'
+import { abandonUnlessValidated, completeOrder, createOrder, dnsTokenOf, fetchRenewalWindow } from './acme-order.js'
 import { newKey, parseKeyPair, toDomainCertificate } from './certificate.js'
+import { dnsProviderOf, usesDns, validatedName } from './dns-settings.js'
 import { isServing } from './gateway-nodes.js'
 import {
   ARI_INTERVAL,
   CHECK_GRACE_MS,
   CHECK_RETRY_MS,
   CLOCK_SKEW_MS,
+  DNS_ORDERS_MAX,
   HOUR_MS,
   INTERNAL_ISSUES_MAX,
   ORDERS_MAX,
@@ -30,6 +32,8 @@ import {
   sourceFor,
   withCertificate,
   withFailure,
+  withoutBackoff,
+  withoutOrder,
 } from './schedule.js'
 import { issueInternal } from './x509.js'
 
@@ -42,6 +46,7 @@ export interface IssuerModules {
   readonly rng: Rng
   readonly logger: Logger
   readonly probe: Probe
+  readonly solver: DnsSolver
   /** Creates the HTTP agent for the CA. `ca`: its roots in PEM; "" for the system's. */
   readonly createAgent: (ca: string) => Dispatcher
   /** Whether the node has a session with a manager of this cluster. */
@@ -61,8 +66,8 @@ interface Progress {
 
 interface Job {
   readonly atMs: number
-  /** Whether it talks to the CA or the network, so that it may take long. */
-  readonly isRemote: boolean
+  /** `remote` talks to the CA or the network, so that it may take long. `dns` also runs lego. */
+  readonly kind: 'local' | 'remote' | 'dns'
   readonly run: () => Promise<unknown>
 }
 
@@ -70,7 +75,7 @@ interface Job {
 export class CertificateIssuer {
   readonly #loop: WorkLoop
   readonly #stop = new AbortController()
-  readonly #running = new Map<string, { readonly isRemote: boolean; readonly done: Promise<unknown> }>()
+  readonly #running = new Map<string, { readonly kind: Job['kind']; readonly done: Promise<unknown> }>()
   readonly #progress = new Map<string, Progress>()
   #acme: { readonly key: string; readonly client: AcmeClient; readonly agent: Dispatcher } | null = null
   #timer: Timer | null = null
@@ -109,14 +114,14 @@ export class CertificateIssuer {
     // Timers are bounded, and the wall clock may be stepped.
     let wakeMs = nowMs + HOUR_MS
     // Counted apart, so that a CA that hangs does not delay internal certificates.
-    const free = { remote: ORDERS_MAX, local: INTERNAL_ISSUES_MAX }
-    for (const job of this.#running.values()) free[job.isRemote ? 'remote' : 'local']--
+    const free = { remote: ORDERS_MAX, dns: DNS_ORDERS_MAX, local: INTERNAL_ISSUES_MAX }
+    for (const job of this.#running.values()) free[job.kind]--
     for (const domain of view.list('domain')) {
       const job = this.#running.has(domain.id) ? null : this.#nextJob(domain, gateway, now)
-      if (!job || (job.isRemote && !canValidate)) continue
+      if (!job || (job.kind !== 'local' && !canValidate)) continue
       const atMs = Math.max(job.atMs, this.#progressOf(domain.id).pausedUntilMs)
       if (atMs > nowMs) wakeMs = Math.min(wakeMs, atMs)
-      else if (free[job.isRemote ? 'remote' : 'local']-- > 0) this.#start(domain.id, job)
+      else if (free[job.kind]-- > 0) this.#start(domain.id, job)
     }
     this.#timer = clock.after(wakeMs - nowMs, () => this.#loop.kick())
   }
@@ -127,13 +132,17 @@ export class CertificateIssuer {
     const { certificate, failure } = domain
     if (domain.tls === 'internal') {
       const isNotYetValid = certificate !== null && certificate.notBeforeMs > millis(now)
-      return { atMs: isNotYetValid ? 0 : atMs, isRemote: false, run: () => this.#issueInternal(domain, gateway) }
+      return { atMs: isNotYetValid ? 0 : atMs, kind: 'local', run: () => this.#issueInternal(domain, gateway) }
     }
     const { ari, recheckAtMs } = this.#progressOf(domain.id)
-    let job = { atMs, run: () => this.#order(domain, gateway) }
+    let job: Job = {
+      atMs,
+      kind: usesDns(gateway.spec, domain.id) ? 'dns' : 'remote',
+      run: () => this.#order(domain, gateway),
+    }
     // An order that is due comes first.
-    const consider = (other: typeof job): void => {
-      if (job.atMs > Math.max(other.atMs, clusterMs(now))) job = other
+    const consider = (other: Omit<Job, 'kind'>): void => {
+      if (job.atMs > Math.max(other.atMs, clusterMs(now))) job = { ...other, kind: 'remote' }
     }
     if (failure?.checkError)
       consider({ atMs: Math.max(recheckAtMs, earliestRetryMs(domain)), run: () => this.#recheck(domain, gateway) })
@@ -142,10 +151,10 @@ export class CertificateIssuer {
         atMs: ari?.serial === certificate.serial ? ari.atMs : 0,
         run: () => this.#updateRenewalTime(domain.id, certificate, gateway),
       })
-    return { ...job, isRemote: true }
+    return job
   }
 
-  #start(name: string, { isRemote, run }: Job): void {
+  #start(name: string, { kind, run }: Job): void {
     const { logger } = this.modules
     const done = run()
       .catch((caught: unknown) => {
@@ -157,7 +166,7 @@ export class CertificateIssuer {
         this.#running.delete(name)
         this.#loop.kick()
       })
-    this.#running.set(name, { isRemote, done })
+    this.#running.set(name, { kind, done })
   }
 
   async #issueInternal({ id: name }: Domain, gateway: GatewayState): Promise<void> {
@@ -175,11 +184,18 @@ export class CertificateIssuer {
     const name = domain.id
     const progress = this.#progressOf(name)
     const client = this.#client(gateway)
+    const isDns = usesDns(gateway.spec, name)
+    const isWanted = (d: Domain): boolean => d.tls === 'acme' && d.wildcard === ''
     let checkError = domain.failure?.checkError ?? ''
     try {
       let order = currentOrder(domain, gateway)
+      // The lego of an earlier attempt may have left the record for this order, or may still remove it.
+      if (order && isDns && (await abandonUnlessValidated(client, order))) {
+        await this.#update(name, withoutOrder)
+        return
+      }
       if (!order) {
-        const verdict = await this.#check(name, gateway)
+        const verdict = isDns ? { error: '', isForeign: false } : await this.#check(name, gateway)
         checkError = verdict.error
         if (checkError !== '' && !domain.failure && !domain.renewalRequested) {
           progress.checkFailedMs ??= this.#nowMs()
@@ -191,13 +207,15 @@ export class CertificateIssuer {
         const replaces = domain.certificate?.source === client.options.directory ? domain.certificate.chain : null
         order = await createOrder(client, { name, profile: gateway.spec!.acmeProfile, replaces })
         // This commit comes before the order is finalized. If it fails, no certificate is issued for the order.
-        if (!(await this.#update(name, (d) => ({ ...d, order })))) return
+        if (!(await this.#update(name, (d) => (d.wildcard === '' ? { ...d, order } : d)))) return
       }
-      const chain = await completeOrder(client, { name, order }, { clock, signal: this.#stop.signal })
+      const chain = isDns
+        ? await this.#completeByDns(client, { name, order }, gateway)
+        : await completeOrder(client, { name, order }, { clock, signal: this.#stop.signal })
       const certificate = acceptChain(chain + order.key, { name, source: order.directory, nowMs: clock.now() })
       checkReplacement(domain.certificate, certificate, clock.now())
       // If this commit fails, the order is still stored, and the next attempt downloads the same certificate.
-      await this.#update(name, (d, now) => (d.tls === 'acme' ? withCertificate(d, certificate, now) : d))
+      await this.#update(name, (d, now) => (isWanted(d) ? withCertificate(d, certificate, now) : d))
       logger.info('certificate issued', { domain: name, serial: certificate.serial, issuer: certificate.issuer })
     } catch (caught) {
       if (!(caught instanceof AcmeError) || this.#stop.signal.aborted) throw caught
@@ -205,7 +223,32 @@ export class CertificateIssuer {
       logger.warn('failed to obtain certificate', { domain: name, error: caught.message })
       progress.recheckAtMs = this.#nowMs() + RECHECK_MS
       const attempt = { settings: settingsOf(domain, gateway), checkError, now: store.now(), random: rng.random() }
-      await this.#update(name, (d) => (d.tls === 'acme' ? withFailure(d, caught, attempt) : d))
+      await this.#update(name, (d) => {
+        if (!isWanted(d)) return d
+        const failed = withFailure(d, caught, attempt)
+        return d.dnsSettings === domain.dnsSettings ? failed : withoutBackoff(failed)
+      })
+    }
+  }
+
+  async #completeByDns(
+    client: AcmeClient,
+    { name, order }: { readonly name: string; readonly order: DomainOrder },
+    { spec, accountKey }: GatewayState,
+  ): Promise<string> {
+    const { store, clock, solver } = this.modules
+    const { signal } = this.#stop
+    const complete = (): Promise<string> => completeOrder(client, { name, order, type: 'dns-01' }, { clock, signal })
+    const token = await dnsTokenOf(client, order)
+    if (token === null) return complete()
+    const challenge = { name: validatedName(name), token, accountKey }
+    try {
+      return await solver.withRecord(dnsProviderOf(store.view(), spec!), challenge, signal, complete)
+    } catch (caught) {
+      // The record may be left, and some providers refuse an equal one. The first error is the one to report.
+      if (caught instanceof AcmeError && caught.kind === 'validation')
+        await abandonUnlessValidated(client, order).catch(() => {})
+      throw caught
     }
   }
 
@@ -213,8 +256,7 @@ export class CertificateIssuer {
   async #recheck({ id: name }: Domain, gateway: GatewayState): Promise<void> {
     const { error } = await this.#check(name, gateway)
     this.#progressOf(name).recheckAtMs = this.#nowMs() + RECHECK_MS
-    if (error === '')
-      await this.#update(name, (d) => ({ ...d, failure: d.failure && { ...d.failure, checkError: '', retryAtMs: 0 } }))
+    if (error === '') await this.#update(name, withoutBackoff)
   }
 
   async #check(name: string, gateway: GatewayState): Promise<Verdict> {

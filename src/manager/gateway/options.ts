@@ -56,6 +56,17 @@ export const CHECK_RETRY_MS = 2_000
 /** The interval between checks after a failed order, in ms. The order is retried as soon as one passes. */
 export const RECHECK_MS = MINUTE_MS
 
+/** How many orders use DNS-01 at a time. Some providers replace all TXT records of a name, or the whole zone. */
+export const DNS_ORDERS_MAX = 1
+/** The size limit of the secret with a DNS provider's variables, in bytes. Linux allows 128 KiB for one variable. */
+export const DNS_CREDENTIALS_BYTES_MAX = 32 * 1024
+/** The longest fixed wait for a TXT record, in ms. */
+export const PROPAGATION_WAIT_MS_MAX = 30 * MINUTE_MS
+/** When lego is killed, in ms. Its slowest providers wait an hour for a record to propagate. */
+export const LEGO_TIMEOUT_MS = 75 * MINUTE_MS
+/** The timeout of the check whether a manager's lego has a provider, in ms. */
+export const LEGO_CHECK_MS = 20_000
+
 /** The backoff after the CA has refused an order, in ms. It doubles, so that an hour has at most four failures. */
 export const REFUSED_BACKOFF = { minMs: 5 * MINUTE_MS, maxMs: 12 * HOUR_MS } as const
 /** The backoff while the CA is unavailable, in ms. */

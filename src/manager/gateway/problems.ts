@@ -6,6 +6,7 @@ import {
   hasFeature,
   holdsNode,
   isLostNode,
+  isManager,
   joinsGateway,
   maintenanceDeadlineMs,
   usesGateway,
@@ -25,7 +26,7 @@ import {
 import { secretOf } from './labels.js'
 import { EXPIRY_WARNING_MS, START_OVERDUE_MS } from './options.js'
 import { RoutingTable, serviceName } from './routing-table.js'
-import { isInUse } from './schedule.js'
+import { isInUse, isManaged } from './schedule.js'
 import { certificateError } from './summaries.js'
 
 /** Gateways that do not serve, labels that do not apply, failed orders, and certificates near their expiry. */
@@ -49,7 +50,11 @@ export const gatewayProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) 
     ...unboundProblems(view),
     ...nodes.flatMap((node) => nodeProblems(view, node, clusterNowMs)),
     ...nodes.flatMap((node) => versionProblems(node, domains)),
-    ...domains.flatMap((domain) => [...failureProblems(view, domain, nodes), ...expiryProblems(domain, nowMs)]),
+    ...legoProblems(view),
+    ...view
+      .list('domain')
+      .filter((domain) => isManaged(domain, view.cluster()?.gateway))
+      .flatMap((domain) => [...failureProblems(view, domain, nodes), ...expiryProblems(domain, nowMs)]),
   ]
 }
 
@@ -81,6 +86,18 @@ function unboundProblems(view: ReadView): Problem[] {
       remedy: `if it is meant to get the domains' private keys: shoal gateway enable ${flags.join(' ')}`,
     }))
 }
+
+const legoProblems = (view: ReadView): Problem[] =>
+  Object.entries(view.cluster()!.gateway!.legoErrors).flatMap(([id, error]) => {
+    const node = view.get('node', id)
+    if (!node || !isManager(node)) return []
+    return {
+      kind: 'lego_unusable',
+      subject: { type: 'node', name: nodeName(node), id },
+      cause: `cannot order certificates by DNS-01 when it is the leader: ${error}`,
+      remedy: 'install the same lego on all managers',
+    }
+  })
 
 function versionProblems(node: Node, domains: readonly Domain[]): Problem[] {
   const domain = hasFeature(node, GATEWAY_FEATURE) ? domains.find((d) => !supportsDomain(node, d)) : null
@@ -140,8 +157,9 @@ function failureProblems(view: ReadView, domain: Domain, nodes: readonly Node[])
   ]
 }
 
-function expiryProblems({ id, tls, certificate }: Domain, nowMs: number): Problem[] {
-  if (!certificate || tls === 'none') return []
+function expiryProblems({ id, tls, certificate, wildcard }: Domain, nowMs: number): Problem[] {
+  // A shared certificate is reported once, for its wildcard.
+  if (!certificate || tls === 'none' || certificate.source === `wildcard:${wildcard}`) return []
   const { notBeforeMs, notAfterMs, renewAtMs } = certificate
   const sinceMs = Math.max(renewAtMs, notAfterMs - Math.min(EXPIRY_WARNING_MS, (notAfterMs - notBeforeMs) / 6))
   if (nowMs < sinceMs) return []

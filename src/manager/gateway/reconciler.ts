@@ -1,4 +1,6 @@
+import { createHash } from 'node:crypto'
 import { Domain, DomainFailure, type Timestamp } from '#proto'
+import { isWildcard } from '../../common/gateway.js'
 import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
@@ -14,10 +16,12 @@ import {
 import type { ReadView, Store, StoreEvent, Transaction } from '../store/index.js'
 import { bindStoredSettings } from './binding.js'
 import { certificateOfSecret } from './certificate.js'
+import { sharedWildcards, usesDns } from './dns-settings.js'
 import { secretOf } from './labels.js'
 import { ensureGatewayNetwork, reconcileAttachments } from './network.js'
 import { DAY_MS, HOUR_MS } from './options.js'
 import { type DesiredDomain, RoutingTable } from './routing-table.js'
+import { withoutBackoff } from './schedule.js'
 import { withTaskPorts } from './task-ports.js'
 
 /** Keeps the store's domains in line with services and secrets, and the gateways' attachments with the nodes. */
@@ -72,6 +76,7 @@ const isLiveUser = (service: Parameters<typeof usesGateway>[0] & { pendingDelete
   !service.pendingDelete && usesGateway(service)
 
 function affectsDomains(e: StoreEvent): boolean {
+  if (e.kind === 'domain') return isWildcard(e.object.id) && e.object.certificate?.chain !== e.old?.certificate?.chain
   if (e.kind !== 'service') return e.kind === 'secret' || e.kind === 'config' || e.kind === 'cluster'
   return usesGateway(e.object) || (e.old !== null && usesGateway(e.old))
 }
@@ -81,7 +86,7 @@ const affectsAttachments = (e: StoreEvent): boolean =>
 
 /** The writes that bring the domains up to date. Each reads its domain again, since the issuer writes them too. */
 function planDomains(view: ReadView, now: Timestamp): ((tx: Transaction) => void)[] {
-  const { domains } = new RoutingTable(view)
+  const domains = desiredDomains(view)
   const names = new Set([...domains.keys(), ...view.list('domain').map((d) => d.id)])
   return [...names].flatMap((name) => {
     const next = (at: ReadView): Domain | null => nextDomain(at, name, domains.get(name) ?? null, now)
@@ -94,20 +99,57 @@ function planDomains(view: ReadView, now: Timestamp): ((tx: Transaction) => void
   })
 }
 
-function nextDomain(view: ReadView, name: string, desired: DesiredDomain | null, now: Timestamp): Domain | null {
+type PlannedDomain = DesiredDomain & Pick<Domain, 'wildcard' | 'dnsSettings'>
+
+/** The domains of services and the shared wildcards, with the way in which each gets its certificate. */
+function desiredDomains(view: ReadView): Map<string, PlannedDomain> {
+  const spec = view.cluster()?.gateway?.spec
+  const { domains } = new RoutingTable(view)
+  for (const name of sharedWildcards(spec))
+    if (!domains.has(name)) domains.set(name, { routes: [], redirectTo: '', tls: 'acme', serviceIds: [] })
+  // A service may have had the wildcard first, with its own certificate.
+  const shared = new Set(sharedWildcards(spec).filter((name) => domains.get(name)!.tls === 'acme'))
+  const digest = dnsDigest(view)
+  return new Map(
+    [...domains].map(([name, domain]) => {
+      const isDns = domain.tls === 'acme' && usesDns(spec, name)
+      const parent = name.replace(/^[^.]+/, '*')
+      const wildcard = isDns && parent !== name && shared.has(parent) ? parent : ''
+      return [name, { ...domain, wildcard, dnsSettings: isDns && wildcard === '' ? digest : '' }]
+    }),
+  )
+}
+
+/** Identifies everything that the operator can change to make a DNS-01 challenge succeed. */
+function dnsDigest(view: ReadView): string {
+  const { spec, legoErrors = {} } = view.cluster()?.gateway ?? {}
+  if (!spec?.dns) return ''
+  const secretId = view.byName('secret', spec.dns.credentialsSecret)?.id
+  const settings = [
+    spec.dns.provider,
+    secretId,
+    spec.dns.propagationWaitMs,
+    spec.resolvers,
+    Object.keys(legoErrors).sort(),
+  ]
+  return createHash('sha256').update(JSON.stringify(settings)).digest('hex').slice(0, 16)
+}
+
+function nextDomain(view: ReadView, name: string, desired: PlannedDomain | null, now: Timestamp): Domain | null {
   const stored = view.get('domain', name) ?? Domain.create({ id: name })
   if (!desired)
     return isWorthKeeping(stored, now)
       ? { ...stored, routes: [], redirectTo: '', serviceIds: [], renewalRequested: false }
       : null
-  const isSameMode = stored.tls === desired.tls
+  const isSameMode = stored.tls === desired.tls && stored.wildcard === desired.wildcard
   // The old certificate is served until the new mode has one.
   const domain = {
-    ...stored,
+    ...(stored.dnsSettings === desired.dnsSettings ? stored : withoutBackoff(stored)),
     ...desired,
     routes: desired.routes.map((route) => withTaskPorts(view, route, stored.routes)),
     ...(isSameMode ? {} : { order: null, failure: null, renewalRequested: false }),
   }
+  if (domain.wildcard !== '') return withWildcard(view, domain, millis(now))
   const secretName = secretOf(domain.tls)
   return secretName === null ? domain : withSecret(view, domain, secretName, millis(now))
 }
@@ -117,6 +159,13 @@ const isWorthKeeping = ({ certificate, failure, order, meta }: Domain, now: Time
   (!!certificate?.source.startsWith('https://') && certificate.notAfterMs > millis(now)) ||
   (!!failure?.settings && failure.retryAtMs + HOUR_MS > clusterMs(now)) ||
   (order !== null && clusterMs(meta?.updatedAt) + DAY_MS > clusterMs(now))
+
+/** Only a certificate that the cluster has ordered is shared. The domain keeps its own until there is one. */
+function withWildcard(view: ReadView, domain: Domain, nowMs: number): Domain {
+  const certificate = view.get('domain', domain.wildcard)?.certificate
+  if (!certificate?.source.startsWith('https://') || certificate.notAfterMs <= nowMs) return domain
+  return { ...domain, certificate: { ...certificate, source: `wildcard:${domain.wildcard}`, renewAtMs: 0 } }
+}
 
 function withSecret(view: ReadView, domain: Domain, secretName: string, nowMs: number): Domain {
   const secret = view.byName('secret', secretName)

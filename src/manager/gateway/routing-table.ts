@@ -1,9 +1,10 @@
-import { DomainRoute, RouteAccess, type Service } from '#proto'
+import { DomainRoute, type GatewaySpec, RouteAccess, type Service } from '#proto'
 import { TLS_LABEL } from '../../common/domain-labels.js'
 import { isWildcard, RESTRICTED_SERVICE_ID } from '../../common/gateway.js'
 import { ShoalError } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
-import { type DomainLabels, hasSuffix, internalSuffixes, secretOf, storedDomainLabels } from './labels.js'
+import { defaultTls, usesDns } from './dns-settings.js'
+import { type DomainLabels, secretOf, storedDomainLabels } from './labels.js'
 import { findFile, scopedName } from './route-files.js'
 
 /** What the services' labels say about one name. */
@@ -31,14 +32,13 @@ export class RoutingTable {
   readonly errors = new Map<string, string>()
   /** By service id: why its routes have the default error page instead of its own. */
   readonly pageErrors = new Map<string, string>()
-  readonly #suffixes: readonly string[]
 
   /** `exceptId`: a service to leave out, since it is about to be updated. */
   constructor(
     private readonly view: ReadView,
     exceptId = '',
+    private readonly settings: GatewaySpec | null = view.cluster()?.gateway?.spec ?? null,
   ) {
-    this.#suffixes = internalSuffixes(view.cluster()?.gateway?.spec)
     for (const service of view.list('service')) {
       if (service.pendingDelete || service.id === exceptId || !service.spec) continue
       const labels = storedDomainLabels(service.spec)
@@ -58,7 +58,7 @@ export class RoutingTable {
         const other = this.domains.get(name)
         if (other) return this.#inUse(name, other.serviceIds[0]!)
         const tls = this.tlsOf(service, labels, name)
-        const error = wildcardError(name, tls)
+        const error = wildcardError(name, tls, this.settings)
         if (error) return error
         this.domains.set(name, { routes: [], redirectTo: labels.routes[0]!.name, tls, serviceIds: [service.id] })
         return null
@@ -81,7 +81,7 @@ export class RoutingTable {
   }
 
   #addRoute(name: string, route: DomainRoute, tls: string): string | null {
-    const error = wildcardError(name, tls)
+    const error = wildcardError(name, tls, this.settings)
     if (error) return error
     const domain = this.domains.get(name) ?? { routes: [], redirectTo: '', tls, serviceIds: [] }
     if (domain.redirectTo !== '') return this.#inUse(name, domain.serviceIds[0]!)
@@ -104,7 +104,7 @@ export class RoutingTable {
 
   /** Where the service's labels say that the name's certificate comes from. */
   tlsOf({ spec }: Pick<Service, 'spec'>, { tls }: DomainLabels, name: string): string {
-    if (tls === '') return hasSuffix(name, this.#suffixes) ? 'internal' : 'acme'
+    if (tls === '') return defaultTls(this.settings, name)
     const secret = secretOf(tls)
     return secret ? `secret:${scopedName(this.view, spec, 'secret', secret)}` : tls
   }
@@ -113,10 +113,10 @@ export class RoutingTable {
 /** `stack deploy` stores a certificate for other domains as NAME.v2, and updates its services one after another. */
 const withoutVersion = (tls: string): string => tls.replace(/\.v\d+$/, '')
 
-function wildcardError(name: string, tls: string): string | null {
+function wildcardError(name: string, tls: string, settings: GatewaySpec | null): string | null {
   if (!isWildcard(name) || tls === 'none') return null
   if (name.split('.').length < 3)
     return `clients accept no certificate for ${name}: use a longer name, such as *.apps${name.slice(1)}`
-  if (tls !== 'acme') return null
-  return `domain ${name} cannot get a certificate by ACME, which needs DNS challenges for wildcards: put one into a secret, and set ${TLS_LABEL}=secret:NAME`
+  if (tls !== 'acme' || usesDns(settings, name)) return null
+  return `domain ${name} cannot get a certificate by ACME, which needs DNS challenges for wildcards: add it to the --dns-domain flags of \`shoal gateway enable\`, or put a certificate into a secret and set ${TLS_LABEL}=secret:NAME`
 }

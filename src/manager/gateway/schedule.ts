@@ -12,8 +12,10 @@ import {
 } from '#proto'
 import { timeText } from '../../common/index.js'
 import { clusterMs, millis, toClusterMs, toWallMs } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
 import type { AcmeError } from './acme-error.js'
 import type { RenewalWindow } from './acme-order.js'
+import { sharedWildcards } from './dns-settings.js'
 import { hasSuffix, internalSuffixes } from './labels.js'
 import {
   BACKOFF_JITTER,
@@ -30,6 +32,14 @@ const WEEK_MS = 7 * DAY_MS
 
 /** Whether a service's labels name the domain. */
 export const isInUse = (domain: Domain): boolean => domain.serviceIds.length > 0
+
+/** Whether the domain is in use, or is a wildcard whose certificate is kept for other domains. */
+export const isManaged = (domain: Domain, gateway: GatewayState | null | undefined): boolean =>
+  isInUse(domain) || sharedWildcards(gateway?.spec).includes(domain.id)
+
+/** The domain that has the orders and failures for this one's certificate: its wildcard, or itself. */
+export const certificateOwner = (view: ReadView, domain: Domain): Domain =>
+  view.get('domain', domain.wildcard) ?? domain
 
 /** The `source` that a certificate issued now would have; null if the cluster cannot issue one for the domain. */
 export function sourceFor(domain: Domain, { spec }: GatewayState): string | null {
@@ -52,11 +62,14 @@ export function currentOrder({ order }: Domain, { spec, accountThumbprint }: Gat
 
 /** When the next attempt to get a certificate is due, in cluster time; null if there will be none. */
 export function nextAttemptMs(domain: Domain, gateway: GatewayState, now: Timestamp): number | null {
-  const source = gateway.enabled && isInUse(domain) ? sourceFor(domain, gateway) : null
+  const source =
+    gateway.enabled && isManaged(domain, gateway) && domain.wildcard === '' ? sourceFor(domain, gateway) : null
   if (source === null) return null
   const { certificate, failure, order, renewalRequested } = domain
   const isUrgent = certificate?.source !== source || renewalRequested || order !== null
   const dueMs = isUrgent ? 0 : toClusterMs(certificate.renewAtMs, now)
+  // Interrupted DNS-01 orders count against the limit without being a failure.
+  if (!failure && domain.dnsSettings !== '') return Math.max(dueMs, earliestRetryMs(domain))
   if (!failure || failure.settings !== settingsOf(domain, gateway)) return dueMs
   // Also if the certificate is not due: a renewal on request is retried like any other.
   return Math.max(renewalRequested ? 0 : failure.retryAtMs, earliestRetryMs(domain))
@@ -139,6 +152,19 @@ export function withFailure(
     }),
   }
 }
+
+/** The domain after the cause of its failure may have been corrected. The CA's limits still apply. */
+export const withoutBackoff = (domain: Domain): Domain => ({
+  ...domain,
+  failure: domain.failure && { ...domain.failure, checkError: '', retryAtMs: 0 },
+})
+
+/** The domain without its order, whose authorization was deactivated. Let's Encrypt counts that as a failed validation. */
+export const withoutOrder = (domain: Domain, now: Timestamp): Domain => ({
+  ...domain,
+  order: null,
+  failedValidationsMs: [...domain.failedValidationsMs, clusterMs(now)].slice(-FAILED_VALIDATIONS_PER_HOUR),
+})
 
 /** The order has the only copy of the certificate's key, so it is given up only if the CA has ended or lost it. */
 function orderAfterFailure(order: DomainOrder | null, kind: AcmeError['kind'], nowMs: number): DomainOrder | null {

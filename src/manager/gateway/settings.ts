@@ -5,6 +5,7 @@ import { formatCidr } from '../../common/ip.js'
 import { parseCidr } from '../ipam/cidr.js'
 import { checkConstraint } from '../objects/index.js'
 import { parseCertificates } from './certificate.js'
+import { normalizeDnsSpec } from './dns-settings.js'
 import { isDomainName, normalName, quoted } from './labels.js'
 import { SETTINGS_LIST_MAX } from './options.js'
 
@@ -37,6 +38,7 @@ export function normalizeGatewaySpec(spec: GatewaySpec): GatewaySpec {
     trustedProxies: trustedProxies.map(normalizeProxy),
     internalSuffixes: internalSuffixes.map(normalizeSuffix),
     resolvers: resolvers.map(checkResolver),
+    dns: normalizeDnsSpec(spec),
   }
 }
 

@@ -1,4 +1,5 @@
 // The gateway and the domains as operators see them: without keys. Pure.
+
 import {
   type Domain,
   type DomainCertificate,
@@ -10,11 +11,12 @@ import {
 } from '#proto'
 import { isReady, toWallMs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
+import { usesDns } from './dns-settings.js'
 import { currentStatus, gatewayError, isServing, nodeName, selectedNodes, supportsDomain } from './gateway-nodes.js'
 import { secretOf } from './labels.js'
 import { healthIdOf, type Reachability } from './reachability.js'
 import { serviceIdOf, serviceName } from './routing-table.js'
-import { nextAttemptMs, sourceFor } from './schedule.js'
+import { certificateOwner, isInUse, nextAttemptMs, sourceFor } from './schedule.js'
 import { NO_ACME } from './validate.js'
 
 export interface GatewaySummary {
@@ -52,6 +54,10 @@ export interface RouteSummary {
 export interface DomainSummary {
   readonly name: string
   readonly tls: string
+  /** "" unless its certificate is ordered by ACME. */
+  readonly challenge: '' | 'http-01' | 'dns-01'
+  /** The domain whose certificate it shares; "" if it has its own. */
+  readonly wildcard: string
   readonly services: readonly string[]
   readonly routes: readonly RouteSummary[]
   readonly redirectTo: string
@@ -111,16 +117,21 @@ export function summarizeDomain(
   nodes = selectedNodes(view),
 ): DomainSummary {
   const gateway = view.cluster()?.gateway
-  const attemptMs = gateway ? nextAttemptMs(domain, gateway, now) : null
+  const owner = certificateOwner(view, domain)
+  // Gateways get a wildcard without services only as the certificate of other domains.
+  const sent = isInUse(domain) ? [domain] : view.list('domain').filter((d) => d.wildcard === domain.id && isInUse(d))
+  const attemptMs = gateway ? nextAttemptMs(owner, gateway, now) : null
   const certificate = domain.tls === 'none' ? null : domain.certificate
   const servedBy = nodes.filter((node) => {
     const status = isServing(view, node) && supportsDomain(node, domain) ? currentStatus(view, node) : null
-    const isApplied = !!status && status.domainsVersion >= (domain.meta?.version?.index ?? 0)
+    const isApplied = !!status && sent.every((d) => status.domainsVersion >= (d.meta?.version?.index ?? 0))
     return isApplied && !Object.hasOwn(status.rejected, domain.id) && (certificate !== null || domain.tls === 'none')
   })
   return {
     name: domain.id,
     tls: domain.tls,
+    challenge: domain.tls !== 'acme' ? '' : usesDns(gateway?.spec, domain.id) ? 'dns-01' : 'http-01',
+    wildcard: domain.wildcard,
     services: domain.serviceIds.map((id) => serviceName(view.get('service', id))),
     routes: domain.routes.map((route) => ({
       ...summarizeRoute(view, route),
@@ -134,8 +145,8 @@ export function summarizeDomain(
       notAfterMs: certificate.notAfterMs,
     },
     nextAttemptMs: attemptMs && toWallMs(attemptMs, now),
-    error: certificateError(view, domain, nodes),
-    failedAttempts: domain.failure?.count ?? 0,
+    error: certificateError(view, domain, nodes) || (owner === domain ? '' : certificateError(view, owner, nodes)),
+    failedAttempts: owner.failure?.count ?? 0,
     servedBy: servedBy.map(nodeName).sort(),
     gateways: nodes.length,
   }

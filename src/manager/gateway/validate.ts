@@ -1,4 +1,5 @@
 // What the control API checks of services and secrets for the gateway's sake.
+
 import { type PortConfig, PortProtocol, PublishMode, type Secret, type Service, type ServiceSpec } from '#proto'
 import { ALLOW_LABEL, AUTH_LABEL, CHECK_LABEL, DOMAIN_LABEL, TLS_LABEL } from '../../common/domain-labels.js'
 import { versionNeededFor } from '../../common/features.js'
@@ -7,6 +8,7 @@ import {
   badSpec,
   equal,
   hasFeature,
+  isDnsCredentials,
   networksOf,
   payloadReferences,
   refused,
@@ -15,6 +17,7 @@ import {
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { certificateOfSecret, hasIntermediate, secretLacksIssuer } from './certificate.js'
+import { dnsProviderOf, sharedWildcards } from './dns-settings.js'
 import { CHECKS_FEATURE, GATEWAY_FEATURE, nodeName, ROUTE_OPTIONS_FEATURE, selectedNodes } from './gateway-nodes.js'
 import {
   type DomainLabels,
@@ -83,7 +86,12 @@ function checkFile(view: ReadView, spec: ServiceSpec | null, labels: DomainLabel
 }
 
 function checkTls(view: ReadView, name: string, tls: string, nowMs: number): void {
-  const suffixes = internalSuffixes(view.cluster()?.gateway?.spec)
+  const settings = view.cluster()?.gateway?.spec
+  if (tls !== 'acme' && sharedWildcards(settings).includes(name))
+    throw badSpec(
+      `label ${TLS_LABEL}: other domains share the certificate of ${name}, which is ordered by DNS-01: remove the label`,
+    )
+  const suffixes = internalSuffixes(settings)
   if (tls === 'internal' && !hasSuffix(name, suffixes))
     throw badSpec(
       `label ${TLS_LABEL}: the internal CA issues only for names under ${suffixes.join(', ')}, not for ${name}: add a suffix with: shoal gateway enable --internal-suffix SUFFIX`,
@@ -201,9 +209,10 @@ const NO_INTERMEDIATE =
 const domainsOfSecret = (view: ReadView, secretName: string) =>
   [...new RoutingTable(view).domains].filter(([, d]) => secretOf(d.tls)?.toLowerCase() === secretName.toLowerCase())
 
-/** @throws invalid if the secret's new value is no certificate for the domains that use it */
+/** @throws invalid if the secret's new value is no certificate for the domains that use it, or of no use to the DNS provider */
 export function checkSecretForDomains(view: ReadView, secret: Secret, nowMs: number): void {
   const secretName = secret.spec?.annotations?.name ?? ''
+  if (isDnsCredentials(view, secretName)) dnsProviderOf(view, view.cluster()!.gateway!.spec!)
   for (const [name] of domainsOfSecret(view, secretName)) {
     certificateOfSecret(secret, name, nowMs)
     const served = view.get('domain', name)?.certificate
@@ -212,8 +221,13 @@ export function checkSecretForDomains(view: ReadView, secret: Secret, nowMs: num
   }
 }
 
-/** @throws invalid `secretInUse` if the secret is a domain's certificate */
+/** @throws invalid `secretInUse` if the secret is a domain's certificate, or has the DNS provider's credentials */
 export function checkSecretRemoval(view: ReadView, secretName: string): void {
+  if (isDnsCredentials(view, secretName))
+    throw refused(
+      'secretInUse',
+      `secret '${secretName}' is in use by the gateway's DNS provider: first run shoal gateway enable with another --dns-credentials, or with --dns-provider ""`,
+    )
   const [used] = domainsOfSecret(view, secretName)
   if (!used) return
   const service = serviceName(view.get('service', used[1].serviceIds[0]!))

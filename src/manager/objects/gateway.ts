@@ -28,3 +28,30 @@ export interface Reachability {
 
 /** Finds out how a CA would reach the name. `resolvers`: the DNS servers to ask; none for the host's. Never rejects. */
 export type Probe = (name: string, resolvers: readonly string[]) => Promise<Reachability>
+
+/** One of lego's DNS providers, with its settings. */
+export interface DnsProvider {
+  readonly name: string
+  /** For messages: where the variables come from. */
+  readonly secretName: string
+  readonly variables: Readonly<Record<string, string>>
+  readonly resolvers: readonly string[]
+  /** How long to wait for a record instead of asking the zone's name servers; 0 to ask them. */
+  readonly propagationWaitMs: number
+}
+
+/** What determines the TXT record of a DNS-01 challenge (RFC 8555, 8.4). */
+export interface DnsChallenge {
+  /** Without a wildcard's "*.". */
+  readonly name: string
+  readonly token: string
+  readonly accountKey: string
+}
+
+/** Creates the TXT records of DNS-01 challenges. Both methods throw AcmeError, or the signal's reason. */
+export interface DnsSolver {
+  /** Checks that this host has the provider. It creates no record. */
+  checkProvider(provider: DnsProvider, signal: AbortSignal): Promise<void>
+  /** Creates the record, calls `use` when it has propagated, and removes it. */
+  withRecord<T>(provider: DnsProvider, challenge: DnsChallenge, signal: AbortSignal, use: () => Promise<T>): Promise<T>
+}

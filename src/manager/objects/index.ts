@@ -1,6 +1,7 @@
 export * from './backup-jobs.js'
 export * from './constraints.js'
 export * from './crash-loop.js'
+export { credentialLines, credentialValue, isDnsCredentials } from './credentials.js'
 export * from './data-path.js'
 export * from './disruption-budget.js'
 export * from './equal.js'

@@ -158,6 +158,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     what: 'the domains of services with the label shoal.domain.check',
     isInUse: (view) => view.list('domain').some((domain) => domain.routes.some((route) => route.checkPath !== '')),
   },
+  {
+    feature: 'acme-dns',
+    what: 'the settings for DNS-01',
+    isInUse: (view) => Boolean(view.cluster()?.gateway?.spec?.dns),
+  },
   { feature: 'stack-policy', what: 'the grants of stacks', isInUse: (view) => view.list('stackAllowlist').length > 0 },
   {
     feature: 'maintenance',

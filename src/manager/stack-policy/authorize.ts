@@ -51,8 +51,8 @@ export function authorizeObject(
   if (!mayDeploy(caller, stack))
     throw forbidden('otherStack', `${object} does not belong to a stack that user ${caller.user} may deploy`)
   const scope = new StackScope(view, stack)
-  if (kind === 'secret' && scope.isBackupCredentials(spec?.annotations?.name ?? ''))
-    throw forbidden('adminRequired', `${object} has the credentials of a backup target: only an admin may change it`)
+  const user = kind === 'secret' && scope.credentialsUser(spec?.annotations?.name ?? '')
+  if (user) throw forbidden('adminRequired', `${object} has the credentials of ${user}: only an admin may change it`)
   if (!next) return
   if (stackOf(next) === '') throw missingLabel(caller, `update ${object}`, stack)
   const violations = violationsOf(next.annotations!, ANNOTATIONS, scope).map((v) => ({ ...v, object }))

@@ -1,7 +1,7 @@
 import type { Service, StackGrant } from '#proto'
 import { isStackPattern } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { stackOf } from '../objects/index.js'
+import { isDnsCredentials, stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type GrantKind, isGrantable, isNameGranted } from './grants.js'
 
@@ -83,6 +83,9 @@ export class StackScope {
   checkReference(kind: Exclude<StackKind, 'service'>, id: string, givenName: string): Denial[] {
     const object = this.view.get(kind, id) ?? this.view.byName(kind, givenName)
     const name = (object && 'replaced' in object && object.replaced) || object?.spec?.annotations?.name || givenName
+    // No grant allows it, since it gives certificates for every name in the zone.
+    if (kind === 'secret' && isDnsCredentials(this.view, name))
+      return denied(`secret ${shown(name)} has the credentials of the DNS provider`)
     if (isNameGranted(this.view, this.stack, kind, name)) return []
     if (kind === 'secret' && this.isBackupCredentials(name))
       return denied(`secret ${shown(name)} has the credentials of a backup target`)
@@ -92,6 +95,12 @@ export class StackScope {
 
   isBackupCredentials(secret: string): boolean {
     return this.view.list('backupTarget').some((t) => t.credentialsSecret.toLowerCase() === secret.toLowerCase())
+  }
+
+  /** What the cluster itself uses the secret for, as text for messages; null for nothing. */
+  credentialsUser(secret: string): string | null {
+    if (isDnsCredentials(this.view, secret)) return 'the DNS provider'
+    return this.isBackupCredentials(secret) ? 'a backup target' : null
   }
 
   #others(): readonly string[] {

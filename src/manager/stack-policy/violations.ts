@@ -32,10 +32,8 @@ export const objectText = (kind: StackKind, annotations: Annotations | null | un
 export function specViolations(scope: StackScope, object: StackSpec, isNew: boolean): ObjectViolation[] {
   const { annotations } = object.spec
   const name = annotations?.name ?? ''
-  const ofName = [
-    ...(isNew ? scope.checkName(name) : []),
-    ...(object.kind === 'secret' && scope.isBackupCredentials(name) ? [{ reason: 'a backup target uses it' }] : []),
-  ]
+  const user = object.kind === 'secret' && scope.credentialsUser(name)
+  const ofName = [...(isNew ? scope.checkName(name) : []), ...(user ? [{ reason: `${user} uses it` }] : [])]
   const all = [...ofName.map((denial) => ({ ...denial, field: 'Name' })), ...fieldViolations(scope, object)]
   return all.map((violation) => ({ ...violation, object: objectText(object.kind, annotations) }))
 }

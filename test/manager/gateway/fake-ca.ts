@@ -40,6 +40,7 @@ interface Payload {
   readonly replaces?: string
   readonly profile?: string
   readonly csr?: string
+  readonly status?: string
 }
 
 type Request = Pick<IncomingMessage, 'url' | 'method' | 'headers'>
@@ -74,6 +75,8 @@ export class FakeCa {
   /** The unused HMAC keys by key ID. Null: accounts need no binding. */
   externalAccounts: Map<string, Buffer> | null = null
   unreachableNames = new Set<string>()
+  /** The TXT records that the CA sees, each as "NAME TOKEN". */
+  readonly records = new Set<string>()
   /** Answers instead of the CA. */
   intercept: (resource: string) => Reply | null = () => null
   /** Called when a request was carried out. With true, its response is withheld. */
@@ -162,7 +165,14 @@ export class FakeCa {
     if (order?.account !== account) return problem(404, 'malformed')
     if (resource === 'certificate') return { body: order.chain }
     if (order.expiresMs < this.clock.now()) return problem(404, 'malformed')
-    if (resource === 'challenge') return this.#validate(order)
+    if (resource === 'challenge') return this.#validate(order, !this.unreachableNames.has(order.name))
+    if (resource === 'dnsChallenge')
+      return this.#validate(order, this.records.has(`${order.name.replace('*.', '')} token${id}`))
+    if (resource === 'authz' && payload.status === 'deactivated') {
+      this.failedValidations++
+      Object.assign(order, { status: 'invalid', next: null })
+      return { body: payload }
+    }
     if (resource === 'finalize') return this.#finalize(order, payload.csr!)
     if (jws.payload !== '') return problem(400, 'malformed')
     return resource === 'authz' ? this.#authorization(order) : this.#poll(order)
@@ -213,11 +223,11 @@ export class FakeCa {
   }
 
   /** The challenge stays pending during its validation, which cannot be requested again. */
-  #validate(order: Order): Reply {
+  #validate(order: Order, isValid: boolean): Reply {
     if (order.status === 'invalid') return problem(400, 'malformed')
     if (order.status !== 'pending') return { body: { status: 'valid' } }
     if (order.next) return problem(409, 'conflict')
-    order.next = { status: this.unreachableNames.has(order.name) ? 'invalid' : 'ready', polls: POLLS }
+    order.next = { status: isValid ? 'ready' : 'invalid', polls: POLLS }
     return { body: { status: 'pending' } }
   }
 
@@ -242,11 +252,12 @@ export class FakeCa {
   #authorization(order: Order): Reply {
     const status = ['pending', 'invalid'].includes(order.status) ? order.status : 'valid'
     const error = status === 'invalid' ? problem(400, 'connection').body : undefined
+    const id = this.orders.indexOf(order)
     const challenges = [
-      { type: 'dns-01', url: `${ORIGIN}/other`, status },
-      { type: 'http-01', url: `${ORIGIN}/challenge/${this.orders.indexOf(order)}`, status, error },
+      { type: 'dns-01', url: `${ORIGIN}/dnsChallenge/${id}`, token: `token${id}`, status, error },
+      { type: 'http-01', url: `${ORIGIN}/challenge/${id}`, status, error },
     ]
-    return { body: { status, challenges } }
+    return { body: { status, challenges: order.name.startsWith('*.') ? challenges.slice(0, 1) : challenges } }
   }
 
   #orderReply(order: Order): Reply {

@@ -1,6 +1,7 @@
 import type { ExecutionContext } from 'ava'
 import { type Domain, GatewaySpec, GatewayStatus, NodeRole, type Service } from '#proto'
 import { type Clock, nullLogger } from '../../../src/common/index.js'
+import { DnsChecks } from '../../../src/manager/gateway/dns-checks.js'
 import { GatewayControl } from '../../../src/manager/gateway/index.js'
 import { CertificateIssuer } from '../../../src/manager/gateway/issuer.js'
 import { ACME_REQUEST_MS } from '../../../src/manager/gateway/options.js'
@@ -10,6 +11,7 @@ import { until } from '../../support/until.js'
 import { ControlLab, named, spec } from '../control/lab.js'
 import { FakeClock } from '../support/fake-clock.js'
 import { DIRECTORY, FakeCa } from './fake-ca.js'
+import { FakeLego } from './fake-lego.js'
 
 export const NODE_ID = 'gateway1'
 /** The probe's result for a name that points to this address, where the node with this id answers. */
@@ -21,6 +23,7 @@ export const pointingTo = (nodeId: string): Reachability => ({
 /** A leader with one gateway node and a fake CA, on a fake clock. */
 export class DomainLab {
   readonly ca
+  readonly lego: FakeLego
   readonly gateway: GatewayControl
   reachability = pointingTo(NODE_ID)
   probes = 0
@@ -31,13 +34,23 @@ export class DomainLab {
     readonly clock: FakeClock,
   ) {
     this.ca = new FakeCa(this.clock)
-    this.gateway = new GatewayControl({
+    this.lego = new FakeLego(() => this.ca)
+    const checks = new DnsChecks({
       store: control.store,
-      clock: this.clock,
-      link: { leading: true, call: (local) => local(), read: (local) => local() },
-      authorise: (peer) => peer!,
-      readBarrier: async () => {},
+      solver: this.lego,
+      selfId: () => NODE_ID,
+      dialManager: () => null,
     })
+    this.gateway = new GatewayControl(
+      {
+        store: control.store,
+        clock: this.clock,
+        link: { leading: true, call: (local) => local(), read: (local) => local() },
+        authorise: (peer) => peer!,
+        readBarrier: async () => {},
+      },
+      checks,
+    )
   }
 
   static async create(t: ExecutionContext): Promise<DomainLab> {
@@ -45,7 +58,7 @@ export class DomainLab {
     const lab = new DomainLab(await ControlLab.create(clock), clock)
     await lab.control.node(
       { id: NODE_ID, role: NodeRole.MANAGER },
-      { hostname: 'm1', features: ['gateway', 'acme-eab', 'gateway-route-options'] },
+      { hostname: 'm1', features: ['gateway', 'acme-eab', 'acme-dns', 'gateway-route-options'] },
     )
     await lab.ca.start()
     const reconciler = new DomainReconciler({ store: lab.store, clock: lab.clock, logger: nullLogger })
@@ -92,6 +105,7 @@ export class DomainLab {
         this.probes++
         return this.reachability
       },
+      solver: this.lego,
       createAgent: () => this.ca.agent(),
       isConnected: (nodeId) => nodeId === NODE_ID,
     })

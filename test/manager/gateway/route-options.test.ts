@@ -91,7 +91,7 @@ test('a password file is read as editors save it; errors name the line and none 
     t.notRegex(t.throws(() => parseHtpasswd(Buffer.from(text)), { message }).message, /hunter2|bob/)
 })
 
-test('a wildcard gets its certificate from the internal CA or a secret, and never by ACME', async (t) => {
+test('a wildcard gets its certificate from the internal CA or a secret, and not by HTTP-01', async (t) => {
   const lab = await DomainLab.create(t)
   await lab.enable()
   lab.startIssuer()

@@ -1,27 +1,43 @@
+import { DnsSpec, SecretSpec } from '#proto'
 import { pick } from '../../../integration/operations/generator.js'
 import { DOMAIN_ACTIONS } from '../../../integration/operations/shared/actions.js'
 import type { DomainDriver } from '../../../integration/operations/shared/driver.js'
 import { DIRECTORY } from '../../../manager/gateway/fake-ca.js'
-import { annotations, createService, updateService } from '../commands.js'
+import { annotations, create, createService, updateService } from '../commands.js'
 import type { StepContext, Workload } from '../contract.js'
 import { sharedActions } from '../driver.js'
+import type { Simulation } from '../simulation.js'
 
-const DOMAINS = ['www.example.com', 'blog.example.com']
+export const WILDCARD = '*.preview.example.com'
+const DOMAINS = ['www.example.com', 'blog.example.com', 'pr-1.preview.example.com']
+const DNS = DnsSpec.create({ provider: 'fake', credentialsSecret: 'dns', domains: [WILDCARD] })
 const labels = (domain: string) => ({ 'shoal.domain': `${domain}:80` })
+
+const failureOf = (sim: Simulation, name: string) =>
+  sim.view().get('domain', sim.view().get('domain', name)?.wildcard || name)?.failure
+
+export function createDnsSecret(sim: Simulation): Promise<unknown> {
+  const secret = SecretSpec.create({ annotations: annotations('dns'), data: Buffer.from('API_TOKEN=first-token') })
+  return create(sim, { secret })
+}
+
+export const enableGateway = (sim: Simulation): Promise<unknown> =>
+  sim.call(({ features }) => features.gateway.enable((spec) => ({ ...spec, acmeDirectory: DIRECTORY, dns: DNS }), ''))
 
 const domainDriver = ({ sim }: StepContext): DomainDriver => ({
   names: DOMAINS,
   renew: (name) => sim.call(({ features }) => features.gateway.renew(name)),
   async certificate(name) {
     const domain = sim.view().get('domain', name)
-    return domain?.routes.length && !domain.failure ? JSON.stringify(domain.certificate) : null
+    return domain?.routes.length && !failureOf(sim, name) ? JSON.stringify(domain.certificate) : null
   },
 })
 
 export const gateway: Workload = {
   features: ['gateway'],
   async setUp(sim) {
-    await sim.call(({ features }) => features.gateway.enable((spec) => ({ ...spec, acmeDirectory: DIRECTORY }), ''))
+    await createDnsSecret(sim)
+    await enableGateway(sim)
     await createService(sim, 'site', { labels: labels(DOMAINS[0]!) })
     await sim.until('the domain has a certificate', () => sim.view().get('domain', DOMAINS[0]!)?.certificate, 120_000)
   },
@@ -46,7 +62,7 @@ export const gateway: Workload = {
           const isWanted = spec!.annotations!.labels['shoal.domain']!.startsWith(name)
           if (isWanted !== !!domain?.routes.some((route) => route.serviceId === id))
             fail(`${name} has the wrong routes`)
-          if (isWanted && !domain?.certificate && !domain?.failure)
+          if (isWanted && !domain?.certificate && !failureOf(sim, name))
             fail(`${name} has neither a certificate nor an error`)
         }
       },
