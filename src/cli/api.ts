@@ -8,7 +8,8 @@ import { readOptionalConfig } from './config-file.js'
 import { type Dialer, dialerFor, socketOf } from './dial.js'
 import type { Failover } from './failover.js'
 import { getOnce, isPlainPath } from './get-once.js'
-import { resolveTarget, type Target } from './host.js'
+import { DEFAULT_HOST, resolveTarget, type Target } from './host.js'
+import { IS_CLI_ONLY } from './version.js'
 
 export { ApiError, type CallOptions, type QueryValue }
 
@@ -28,8 +29,8 @@ async function failoverFor(target: Target, command: string, warn: (text: string)
     import('./failover.js'),
     import('../common/clock.js'),
   ])
-  const dial = (host: string): Duplex => new Api({ host, tls: target.tls }).dialer.dial()
-  return new Failover([target.host, ...(target.otherHosts ?? [])], command, { clock, dial, warn })
+  const dial = (host: string): Duplex => new Api({ ...target, host }).dialer.dial()
+  return new Failover([target.host, ...(target.otherHosts ?? [])], command, { clock, dial, warn }, target.swarmId)
 }
 
 /** Calls the Engine API of one host. */
@@ -192,6 +193,11 @@ export class Api implements EngineClient {
   }
 
   #explain(error: NodeJS.ErrnoException, what: string): Error {
+    if (IS_CLI_ONLY && error.code === 'ENOENT' && this.host === DEFAULT_HOST)
+      return new ApiError(
+        'This machine has no Shoal daemon: run "shoal swarm create USER@HOST", or "shoal context use NAME"',
+        0,
+      )
     if (error.code === 'ECONNREFUSED' || error.code === 'ENOENT')
       return new ApiError(`Cannot connect to the Shoal daemon at ${this.host}. Is shoald running?`, 0)
     if (error.code === 'EACCES')

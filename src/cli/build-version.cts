@@ -1,10 +1,10 @@
 /** Reads build/src/version.json. This is CommonJS because the bundle has `require` and no `import.meta`. */
-function buildVersion(): string {
+function buildVersion(): { version: string; isCliOnly?: boolean } {
   try {
-    return (require('../version.json') as { version: string }).version
+    return require('../version.json')
   } catch {
     // An incomplete copy still runs every other command.
-    return 'unknown'
+    return { version: 'unknown' }
   }
 }
 

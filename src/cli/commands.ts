@@ -8,6 +8,8 @@ interface Entry {
   readonly text: string
   /** Whether the command is left out of the list of commands, as docker does with its older names. */
   readonly hidden?: boolean
+  /** Whether it needs the daemon's programs on this machine, which the package shoal-cli lacks. */
+  readonly needsHost?: boolean
   /**
    * Loads the module. `words` are the words that follow, if they are known, so that a noun can declare only the verb
    * that is needed.
@@ -34,6 +36,14 @@ const container = async (): Promise<Register> => {
     files.registerFiles(parent, cli)
     stats.registerStats(parent, cli)
     update.registerUpdate(parent, cli)
+  }
+}
+
+const swarm = async (): Promise<Register> => {
+  const [verbs, create] = await Promise.all([import('./swarm/index.js'), import('./node/create-swarm.js')])
+  return (parent, cli) => {
+    verbs.registerSwarm(parent, cli)
+    create.registerCreateSwarm(parent, cli)
   }
 }
 
@@ -77,6 +87,7 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
   image: { text: 'Manage images', load: async () => (await import('./image/index.js')).registerImage },
   lab: {
     text: 'Run a test cluster of simulated hosts on this host',
+    needsHost: true,
     load: async () => (await import('./lab/index.js')).registerLab,
   },
   manifest: {
@@ -85,6 +96,7 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
   },
   migrate: {
     text: 'Migrate from another container engine',
+    needsHost: true,
     load: async () => (await import('./migrate/index.js')).registerMigrate,
   },
   network: { text: 'Manage networks', load: async () => (await import('./network/index.js')).registerNetwork },
@@ -96,7 +108,7 @@ export const NOUNS: Readonly<Record<string, Entry>> = {
     text: 'Manage Swarm stacks',
     load: async () => (await import('./stack/index.js')).registerStack,
   },
-  swarm: { text: 'Manage Swarm', load: async () => (await import('./swarm/index.js')).registerSwarm },
+  swarm: { text: 'Manage Swarm', load: swarm },
   system: { text: 'Manage Shoal', load: async () => (await import('./system/index.js')).registerSystem },
   user: { text: 'Manage users and their roles', load: async () => (await import('./access/users.js')).registerUser },
   volume: { text: 'Manage volumes', load: async () => (await import('./volume/index.js')).registerVolume },

@@ -8,6 +8,9 @@ const REMOTE_COMMAND = `sh -c 'echo ${LOGGED_IN.trim()} >&2; command -v shoal >/
 /** Ctrl-C reaches the whole process group, but the command still needs its connections to stop what it has started. */
 const LOCAL_COMMAND = `trap '' INT; exec ssh "$@"`
 
+/** Makes ssh end about 20 s after its host has lost power. */
+export const KEEPALIVE = ['-o', 'ServerAliveInterval=5', '-o', 'ServerAliveCountMax=3']
+
 /** By default, sshd drops connections while ten others have not logged in yet (MaxStartups). */
 const LOGINS_MAX = 4
 /** After this time the next login begins anyway, in ms. A forced command on the server prints no `LOGGED_IN`. */

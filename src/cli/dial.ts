@@ -1,7 +1,7 @@
 import { connect, isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
-import { dialSsh, sshArguments } from './dial-ssh.js'
+import { dialSsh, KEEPALIVE, sshArguments } from './dial-ssh.js'
 import type { Target } from './host.js'
 
 /** How to reach a daemon. */
@@ -21,7 +21,7 @@ export function dialerFor(t: Target): Dialer | null {
   if (path !== null) return { authority: 'docker', dial: () => connect({ path }) }
   if (t.host.startsWith('ssh://')) {
     const args = sshArguments(t.host)
-    return args && { authority: 'docker', dial: () => dialSsh(args) }
+    return args && { authority: 'docker', dial: () => dialSsh(t.swarmId ? [...KEEPALIVE, ...args] : args) }
   }
   const [, host, given] = /^(?:tcp|http|https):\/\/\[?([^\]/]*?)\]?(?::(\d+))?\/?$/.exec(t.host) ?? []
   if (!host) return null

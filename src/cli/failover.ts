@@ -14,9 +14,9 @@ export const PROBE_TIMEOUT_MS = 20_000
 /** After this time without data on a connection, its manager is probed, in ms. */
 export const IDLE_MS = 5000
 
-/** Commands that do the same on every manager. */
+/** Commands that do the same on every manager. Those of `node` refuse `self` after a failover. */
 const CLUSTER_COMMAND =
-  /^((access|alert|audit|config|domain|login|secret|service|stack|status|user)( |$)|backup (?!rebuild)|node ls$|volume (move|restore)$)/
+  /^((access|alert|audit|config|dashboard|domain|gateway|login|node|secret|service|stack|status|timeline|user)( |$)|backup (?!rebuild)|volume (move|restore)$)/
 
 export interface FailoverModules {
   readonly clock: Clock
@@ -26,6 +26,8 @@ export interface FailoverModules {
 
 export class Failover {
   #current: string
+  /** Until this monotonic time, new connections need no probe. */
+  #checkedUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(
     /** The context's own host is the first. */
@@ -33,6 +35,8 @@ export class Failover {
     /** Such as "stack deploy". */
     private readonly command: string,
     private readonly modules: FailoverModules,
+    /** Set if the hosts are reached by SSH, as an admin. */
+    private readonly swarmId?: string,
   ) {
     this.#current = hosts[0]!
   }
@@ -44,10 +48,19 @@ export class Failover {
 
   /** @throws with the error of each manager, if none is available */
   async connect(): Promise<Duplex> {
-    const host = await this.#choose()
+    const { clock } = this.modules
+    const isChecked = clock.monotonic() < this.#checkedUntilMs
+    const host = isChecked ? this.#current : await this.#choose()
     if (host !== this.#current) this.modules.warn(`the manager at ${this.#current} is not available: using ${host}`)
     this.#current = host
     const socket = this.modules.dial(host) as Socket
+    if (this.swarmId) {
+      // Each probe is a login, so its result is reused, and ssh's keepalives detect a host that is down.
+      if (!isChecked) this.#checkedUntilMs = clock.monotonic() + IDLE_MS
+      return socket.once('error', () => {
+        this.#checkedUntilMs = Number.NEGATIVE_INFINITY
+      })
+    }
     // It ends by rejecting when the socket closes.
     this.#closeWhenDown(host, socket).catch(() => {})
     return socket
@@ -80,19 +93,25 @@ export class Failover {
 
   /** A manager that refuses the user counts as available: the request then gets the reason. */
   async #check(host: string, signal: AbortSignal): Promise<string> {
-    const { status, Role, message } = await this.#probe(host, signal)
+    const { status, Role, ID, message } = await this.#probe(host, signal)
     if (status >= 500) throw new ApiError(message ?? `status ${status}`, status)
+    if (host === this.hosts[0]) return host
+    if (this.swarmId && ID !== this.swarmId) throw new Error(message ?? 'not used, since it is in another swarm')
     // An admin's `volume prune` or `swarm leave` must not reach another host than the one that was meant.
-    if (host !== this.hosts[0] && Role === 'admin' && !CLUSTER_COMMAND.test(this.command))
-      throw new Error(`not used, since "shoal ${this.command}" may act on one host`)
+    if ((this.swarmId || Role === 'admin') && !CLUSTER_COMMAND.test(this.command))
+      throw new Error(
+        `not used, since "shoal ${this.command}" may act on one host${this.swarmId ? `: choose it with shoal -H ${host}` : ''}`,
+      )
     return host
   }
 
-  #probe(host: string, signal: AbortSignal): Promise<{ status: number; Role?: string; message?: string }> {
+  #probe(host: string, signal: AbortSignal): Promise<{ status: number; Role?: string; ID?: string; message?: string }> {
     signal.throwIfAborted()
     return new Promise((resolve, reject) => {
       const createConnection = (): Socket => this.modules.dial(host) as Socket
-      const probe = request({ path: '/shoal/whoami', createConnection, signal }, (response) => {
+      // On the daemon's socket, whoami succeeds without a quorum, and even without a swarm.
+      const path = this.swarmId ? '/swarm' : '/shoal/whoami'
+      const probe = request({ path, createConnection, signal }, (response) => {
         json(response).then((body) => resolve({ ...(body as object), status: response.statusCode! }), reject)
       })
       const timer = this.modules.clock.after(PROBE_TIMEOUT_MS, () =>

@@ -13,6 +13,8 @@ export interface Target {
   readonly host: string
   /** Other addresses of the cluster's managers. */
   readonly otherHosts?: readonly string[]
+  /** The swarm that `otherHosts` must belong to. It is set for SSH, where no CA proves that. */
+  readonly swarmId?: string
   /** Without `ca`, the system's CAs are trusted. */
   readonly tls: {
     readonly ca?: string
@@ -58,9 +60,12 @@ export function resolveTarget(flags: HostFlags): Target {
   const files = tlsFilesIn(join(contextDirs(name).tls, 'docker'))
   if (skipsVerify) return { host, tls: { ...files, rejectUnauthorized: false } }
   // After `context update`, the list may be that of another cluster.
-  const managers = Array.isArray(Metadata?.ShoalManagers) && files.ca ? Metadata.ShoalManagers : []
-  const otherHosts = managers.includes(host) ? managers.filter((h) => h !== host && /^tcp:\/\//.test(h)) : []
-  return { host, tls: Object.keys(files).length > 0 ? files : null, ...(otherHosts.length > 0 && { otherHosts }) }
+  const swarmId = host.startsWith('ssh://') ? Metadata?.ShoalSwarmID : undefined
+  const managers = Array.isArray(Metadata?.ShoalManagers) && (files.ca || swarmId) ? Metadata.ShoalManagers : []
+  const scheme = swarmId ? /^ssh:\/\// : /^tcp:\/\//
+  const otherHosts = managers.includes(host) ? managers.filter((h) => h !== host && scheme.test(h)) : []
+  const tls = Object.keys(files).length > 0 ? files : null
+  return { host, tls, ...(otherHosts.length > 0 && { otherHosts }), ...(swarmId && { swarmId }) }
 }
 
 /** Those of ca.pem, cert.pem and key.pem that a directory has. */

@@ -10,7 +10,7 @@ import { Command, checkArguments, helpText, readFlags, UsageError } from './flag
 import { globalFlags } from './global-flags.js'
 import type { HostFlags } from './host.js'
 import { writerFor } from './output.js'
-import { CLIENT_VERSION } from './version.js'
+import { CLIENT_VERSION, IS_CLI_ONLY } from './version.js'
 
 function usage(program: Command): string {
   const rows = (of: Readonly<Record<string, { text: string; hidden?: boolean }>>): string =>
@@ -83,6 +83,8 @@ async function main(argv: readonly string[], cli: Cli & { flags: HostFlags }): P
   }
   const read = readFlags(command, rest)
   if (help || read.help) return cli.out(helpText(command))
+  if (IS_CLI_ONLY && noun?.needsHost)
+    throw new Exit(1, `"${command.path}" is not in the package shoal-cli: run it on a Linux host that has shoald`)
   checkArguments(command, read.rest.length)
   applyConfigDefaults(command, path.join(' '))
   commandPath = path.join(' ')

@@ -13,7 +13,7 @@ interface NodeJson {
  * that is not.
  */
 export async function findNodes<N extends NodeJson>(api: Api, reference: string, wanted: 'up' | 'down'): Promise<N[]> {
-  const id = reference === 'self' ? (await api.get<{ Swarm: { NodeID: string } }>('/info')).Swarm.NodeID : reference
+  const id = reference === 'self' ? await selfId(api) : reference
   try {
     return [await api.get<N>(`/nodes/${encodeURIComponent(id)}`)]
   } catch (e) {
@@ -26,6 +26,14 @@ export async function findNodes<N extends NodeJson>(api: Api, reference: string,
     const ids = named.map((n) => `${n.ID} (${n.Status.State})`).join(', ')
     throw new Exit(1, `${(e as Error).message}; use an ID: ${ids}`)
   }
+}
+
+/** The ID of the node that the user has connected to. @throws Exit after a failover, when another node answers */
+export async function selfId(api: Api): Promise<string> {
+  const { Swarm } = await api.get<{ Swarm: { NodeID: string } }>('/info')
+  if (api.host !== api.target.host)
+    throw new Exit(1, `"self" is the node at ${api.target.host}, which is not available: specify a node's name`)
+  return Swarm.NodeID
 }
 
 /** Gets the one node that a reference means. */

@@ -16,7 +16,7 @@ import { showWarnings } from './warnings.js'
 /** Runs a build with BuildKit's protocol. */
 export async function buildWithBuildKit(cli: Cli, api: Api, path: string, given: BuildFlags): Promise<void> {
   const f = { ...given, quiet: given.quiet || ['quiet', 'none'].includes(given.progress ?? '') }
-  const engine = await BuildKitClient.open(api.target)
+  const engine = await BuildKitClient.open({ ...api.target, host: api.host })
   let request: BuildRequest | null = null
   try {
     request = await readRequest(path, f, {

@@ -15,7 +15,8 @@ _shoal() {
     local last=\${words[\${#words[@]}-1]%_}
     words[\${#words[@]}-1]=$last
     local before=\${last%"$current"}
-    mapfile -t found < <(shoal __complete -- "\${words[@]:1}" 2>/dev/null | cut -f1)
+    # The bash 3.2 of macOS has neither mapfile nor compopt.
+    while IFS= read -r word; do found+=("$word"); done < <(shoal __complete -- "\${words[@]:1}" 2>/dev/null | cut -f1)
     COMPREPLY=()
     # bash inserts candidates as they are, so each is quoted.
     for word in "\${found[@]}"; do
@@ -23,7 +24,7 @@ _shoal() {
         [[ $word ]] && printf -v word %q "$word"
         COMPREPLY+=("$word")
     done
-    [[ \${#found[@]} -eq 1 && $found == *[:=] ]] && compopt -o nospace
+    [[ \${#found[@]} -eq 1 && $found == *[:=] ]] && compopt -o nospace 2>/dev/null
 }
 complete -o default -F _shoal shoal
 `

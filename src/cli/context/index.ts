@@ -26,7 +26,19 @@ const OVERRIDE = ['SHOAL_HOST', 'DOCKER_HOST']
 const overridden = (env: string): string =>
   `Warning: ${env} environment variable overrides the active context. To use a context, either set the global --context flag, or unset ${env} environment variable.\n`
 
-function checkName(name: string): void {
+/** Makes a context the current one. `output` is printed before the notices. */
+export function useContext(cli: Cli, name: string, output = ''): void {
+  changeConfig((c) => {
+    if (name === 'default') delete c.currentContext
+    else c.currentContext = name
+  })
+  cli.out(output)
+  const env = OVERRIDE.find((v) => process.env[v])
+  if (env && name !== 'default') cli.err(overridden(env))
+  cli.err(`Current context is now "${name}"\n`)
+}
+
+export function checkName(name: string): void {
   if (name === 'default') throw new Exit(1, '"default" is a reserved context name')
   if (!/^[a-zA-Z0-9][a-zA-Z0-9_.+-]+$/.test(name))
     throw new Exit(
@@ -188,14 +200,7 @@ export function registerContext(parent: Command, cli: Cli): void {
     .argument('<context>')
     .action((name: string) => {
       if (name !== 'default') readContext(name)
-      changeConfig((c) => {
-        if (name === 'default') delete c.currentContext
-        else c.currentContext = name
-      })
-      cli.out(`${name}\n`)
-      const env = OVERRIDE.find((v) => process.env[v])
-      if (env && name !== 'default') cli.err(overridden(env))
-      cli.err(`Current context is now "${name}"\n`)
+      useContext(cli, name, `${name}\n`)
     })
   parent
     .command('show')

@@ -9,7 +9,7 @@ import { removeTemporary, temporaryBeside } from '../temporary-files.js'
 export interface ContextMeta {
   Name: string
   /** The docker command keeps fields that it does not know. `ShoalManagers` has the hosts for a failover. */
-  Metadata: { Description?: string; ShoalManagers?: string[] }
+  Metadata: { Description?: string; ShoalManagers?: string[]; ShoalSwarmID?: string }
   Endpoints: { docker?: { Host?: string; SkipTLSVerify?: boolean } }
 }
 

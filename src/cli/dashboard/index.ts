@@ -5,6 +5,7 @@ import type { Dashboard, DashboardOptions } from '../../dashboard/server/index.j
 import { Api } from '../api.js'
 import type { Cli, Command } from '../command.js'
 import { socketOf } from '../dial.js'
+import { IS_CLI_ONLY } from '../version.js'
 
 export function registerDashboard(parent: Command, cli: Cli): void {
   parent
@@ -35,7 +36,8 @@ function port(text: string): number {
 export async function serveDashboard(api: Api, options: Omit<DashboardOptions, 'engineName'>): Promise<Dashboard> {
   const { startDashboard } = await import('../../dashboard/server/index.js')
   const socket = socketOf(api.target)
-  const isInLab = socket !== null && existsSync(socket) && realpathSync(socket).startsWith('/var/lib/shoal-lab/')
+  const isInLab =
+    !IS_CLI_ONLY && socket !== null && existsSync(socket) && realpathSync(socket).startsWith('/var/lib/shoal-lab/')
   const control = isInLab ? (await import('../../lab/index.js')).LabControl.forSocket(socket) : null
   if (!control) return startDashboard({ ...options, engineName: api.host }, { engine: api })
   const connect = (host: string): Api => new Api({ host, tls: null }, api.headers)

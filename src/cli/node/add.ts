@@ -1,28 +1,43 @@
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
+import { saveManager, swarmContext } from '../context/swarm.js'
+import { contextName } from '../host.js'
 import { NOTICE_DELAY_MS } from '../polling.js'
-import { checkPackage, installScript, quoted, ROOT, runScript, sshCommand } from './ssh.js'
+import { RemoteHost, type SwarmInfo } from './remote-host.js'
+import { checkPackage } from './ssh.js'
 
-interface Flags {
+interface JoinOptions {
   role: string
-  package?: string
-  advertiseAddr?: string
-  sshOption?: string[]
+  advertiseAddr?: string | undefined
   manager?: string
+  /** The ID that the host has already. If that is a node of this swarm, it does not join again. */
+  nodeId?: string | undefined
 }
 
-interface Info {
-  Swarm: { NodeID: string; NodeAddr: string; RemoteManagers: { NodeID: string; Addr: string }[] | null }
+interface Flags extends Omit<JoinOptions, 'nodeId'> {
+  package?: string
+  dependencies?: boolean
+  sshOption?: string[]
 }
-interface NodeJson {
+
+export interface SwarmJson {
   ID: string
+  JoinTokens: { Worker: string; Manager: string }
+  DataPath?: string
+}
+export interface NodeJson {
+  ID: string
+  Spec?: { Role: string }
   Description: { Hostname: string }
   Status: { State: string }
 }
 
 const POLL_MS = 200
 const READY_TIMEOUT_MS = 60_000
-const CHECK_INSTALLED = `command -v shoald >/dev/null && echo there || echo missing`
+
+export const PACKAGE_HELP =
+  "the .deb or .tar.gz for hosts without Shoal (default: this version's, in . or build/package)"
+export const DEPENDENCIES_HELP = 'install HAProxy, restic and btrfs-progs with apt'
 
 export function registerAdd(parent: Command, cli: Cli): void {
   parent
@@ -30,7 +45,8 @@ export function registerAdd(parent: Command, cli: Cli): void {
     .description('Install Shoal on hosts over ssh if needed, and join them to this swarm')
     .argument('<user@host...>')
     .option('--role <role>', 'worker or manager', 'worker')
-    .option('--package <file>', 'package of Shoal for hosts without it: .deb, or .tar.gz with install.sh')
+    .option('--package <file>', PACKAGE_HELP)
+    .option('--dependencies', `${DEPENDENCIES_HELP} (default true in a context of swarm create)`)
     .option('--manager <address>', 'address at which the hosts reach this manager')
     .option('--advertise-addr <address>', 'address or interface that the new node advertises')
     .option('--ssh-option <option>', "option for ssh's -o (repeatable)", collect)
@@ -40,10 +56,11 @@ export function registerAdd(parent: Command, cli: Cli): void {
       if (f.advertiseAddr !== undefined && hosts.length > 1)
         throw new Exit(1, '--advertise-addr applies to one node: add the hosts one at a time')
       const api = await cli.api()
+      const context = contextName(parent.parent?.opts() ?? {})
       const failures: string[] = []
       for (const host of hosts)
         try {
-          cli.out(`${host}: ${await add(api, cli, host, f)}\n`)
+          await add(api, cli, new RemoteHost(cli, host, f.sshOption), { ...f, context })
         } catch (e) {
           failures.push(`${host}: ${(e as Error).message}`)
         }
@@ -51,33 +68,49 @@ export function registerAdd(parent: Command, cli: Cli): void {
     })
 }
 
-async function add(api: Api, cli: Cli, host: string, f: Flags): Promise<string> {
-  const ssh = (script: string, input?: string): Promise<string> =>
-    runScript(sshCommand(host, f.sshOption ?? [], script), input)
-  const found = await ssh(CHECK_INSTALLED)
-  if (/^missing/m.test(found)) {
-    if (f.package === undefined)
-      throw new Error(
-        'Shoal is not installed: specify a package with --package FILE (docs/manual/install.md), or install it there first',
-      )
-    cli.out(`${host}: installing ${f.package}\n`)
-    await ssh(installScript(f.package), f.package)
+async function add(api: Api, cli: Cli, host: RemoteHost, f: Flags & { context: string }): Promise<void> {
+  const { ID: swarmId, DataPath } = await api.get<SwarmJson>('/swarm')
+  // In a context of `swarm create`, later hosts are set up like the first ones.
+  const isSwarmContext = swarmContext(f.context, swarmId) !== null
+  if (isSwarmContext) host.acceptNewKey()
+  const state = await host.inspect(f.package)
+  if (f.dependencies ?? isSwarmContext) await host.installDependencies(state, DataPath)
+  await host.installShoal(state)
+  await joinHost(api, cli, host, { ...f, nodeId: state.swarm?.NodeID })
+  if (!isSwarmContext || f.role !== 'manager') return
+  if (host.url === null)
+    return cli.err(
+      `WARNING: context "${f.context}" cannot fail over to ${host.name}: move its options to ~/.ssh/config\n`,
+    )
+  await host.allowSocket(state)
+  saveManager(f.context, { swarmId, url: host.url })
+}
+
+/** Resolves with the host's node ID. */
+async function joinOnce(api: Api, host: RemoteHost, f: JoinOptions): Promise<string> {
+  const member = f.nodeId && (await api.get<NodeJson[]>('/nodes')).find((n) => n.ID === f.nodeId)
+  if (member) {
+    if (member.Spec?.Role === f.role) return member.ID
+    const remedy = `shoal node ${f.role === 'manager' ? 'promote' : 'demote'} ${member.Description.Hostname}`
+    throw new Error(`is a ${member.Spec?.Role} of this swarm already: to change that, run ${remedy}`)
   }
-  const { JoinTokens } = await api.get<{ JoinTokens: { Worker: string; Manager: string } }>('/swarm')
+  const { JoinTokens } = await api.get<SwarmJson>('/swarm')
   const token = f.role === 'manager' ? JoinTokens.Manager : JoinTokens.Worker
-  const { Swarm } = await api.get<Info>('/info')
+  const { Swarm } = await api.get<{ Swarm: SwarmInfo }>('/info')
   const own = Swarm.RemoteManagers?.find((r) => r.NodeID === Swarm.NodeID)?.Addr ?? `${Swarm.NodeAddr}:2377`
-  const address = f.advertiseAddr === undefined ? '' : ` --advertise-addr ${quoted(f.advertiseAddr)}`
-  const joined = await ssh(`${ROOT}
-$as_root shoal swarm join${address} --token ${quoted(token)} ${quoted(f.manager ?? own)} >&2 || exit 1
-$as_root shoal info --format '{{.Swarm.NodeID}}'`)
-  const id = joined.trim().split('\n').at(-1) ?? ''
+  return host.join({ token, manager: f.manager ?? own, advertiseAddr: f.advertiseAddr })
+}
+
+/** Joins a host to the swarm of `api`, and waits until its node is ready. */
+export async function joinHost(api: Api, cli: Cli, host: RemoteHost, f: JoinOptions): Promise<void> {
+  const id = await joinOnce(api, host, f)
   const deadline = performance.now() + READY_TIMEOUT_MS
   for (let attempt = 1; ; attempt++) {
     const node = (await api.get<NodeJson[]>('/nodes')).find((n) => n.ID === id)
-    if (node?.Status.State === 'ready') return `${node.Description.Hostname} is a ${f.role} of this swarm (${id})`
+    if (node?.Status.State === 'ready')
+      return cli.out(`${host.name}: ${node.Description.Hostname} is a ${f.role} of this swarm (${id})\n`)
     if (performance.now() > deadline) throw new Error(`joined as node ${id}, which is not ready yet; see shoal node ls`)
-    if (attempt === NOTICE_DELAY_MS / POLL_MS) cli.err(`${host}: waiting for node ${id} to become ready\n`)
+    if (attempt === NOTICE_DELAY_MS / POLL_MS) cli.err(`${host.name}: waiting for node ${id} to become ready\n`)
     await new Promise((resolve) => setTimeout(resolve, POLL_MS))
   }
 }

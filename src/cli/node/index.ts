@@ -12,7 +12,7 @@ import {
   pairs,
   printList,
 } from '../command.js'
-import { findNodes, getNode } from '../node-reference.js'
+import { findNodes, getNode, selfId } from '../node-reference.js'
 import { printTasks, type TaskJson } from '../task-rows.js'
 import { registerAdd } from './add.js'
 import { demoteIfDown, selfLast, waitUntilDemoted } from './demote.js'
@@ -82,7 +82,9 @@ async function updateAddresses(cli: Cli, name: string, f: UpdateFlags): Promise<
     throw new Exit(1, `addresses can only be changed on the node itself; run there: shoal node update ... self`)
   const others = [f.availability, f.labelAdd, f.labelRm, f.role, f.order, f.wait]
   if (others.some((v) => v !== undefined)) throw new Exit(1, 'address flags cannot be combined with other flags')
-  const warning = await (await cli.api()).postForWarning('/shoal/node/address', { query })
+  const api = await cli.api()
+  if (api.target.otherHosts) await selfId(api)
+  const warning = await api.postForWarning('/shoal/node/address', { query })
   if (warning !== null) cli.err(`WARNING: ${warning}\n`)
   cli.out('self\n')
   return true

@@ -1,6 +1,6 @@
 // Runs shell scripts on other hosts, and installs Shoal there.
 import { spawn } from 'node:child_process'
-import { createReadStream, existsSync } from 'node:fs'
+import { createReadStream, statSync } from 'node:fs'
 import { Exit } from '../command.js'
 
 /** A program and its arguments. */
@@ -8,23 +8,44 @@ export type CommandLine = readonly [string, ...string[]]
 
 /** A prefix for commands that need root. Other users need sudo without a password. */
 export const ROOT = `as_root=; [ "$(id -u)" = 0 ] || as_root='sudo -n'`
-/** The script that installs the package, which follows it on standard input. */
-const RECEIVE = `${ROOT}
-dir=$(mktemp -d) && trap 'rm -rf "$dir"' EXIT && cat >"$dir/PACKAGE" || exit 1`
+/** `unattended` discards a command's output once the connection is lost, so that SIGPIPE does not interrupt dpkg. */
+const PREPARE = `${ROOT}
+dir=$(mktemp -d) && trap 'rm -rf "$dir"' EXIT || exit 1
+unattended() {
+  { "$@" 2>&1; echo $? >"$dir/status"; } | { cat >&2; cat >/dev/null; }
+  [ "$(cat "$dir/status")" = 0 ] || exit 1
+}`
 /** Waits for dpkg's lock, keeps an existing daemon.json, restarts no other service, and needs no network. */
 const APT_GET = `env DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -o DPkg::Lock::Timeout=300 \
 -o Dpkg::Options::=--force-confdef -o Dpkg::Options::=--force-confold -o APT::Install-Recommends=false`
-const DEB = `${RECEIVE.replace('PACKAGE', 'shoal.deb')}
-chmod 755 "$dir"; $as_root ${APT_GET} install -y "$dir/shoal.deb" >&2`
-const TAR = `${RECEIVE.replace('PACKAGE', 'shoal.tar.gz')}
-tar -C "$dir" -xzf "$dir/shoal.tar.gz" && $as_root "$dir"/shoal-*/install.sh >&2`
+/** apt refuses to run while dpkg's journal has entries. If another dpkg is writing them, this fails, and apt waits. */
+const RESUME_DPKG = `[ -z "$(ls /var/lib/dpkg/updates)" ] ||
+  $as_root env DEBIAN_FRONTEND=noninteractive dpkg --force-confdef --force-confold --configure -a >/dev/null 2>&1`
+const DEB = `${PREPARE}
+cat >"$dir/shoal.deb" || exit 1
+dpkg-deb --contents "$dir/shoal.deb" >/dev/null 2>&1 || { echo "the package is damaged: copy or build it again" >&2; exit 1; }
+${RESUME_DPKG}
+chmod 755 "$dir"; unattended $as_root ${APT_GET} install -y "$dir/shoal.deb"`
+const TAR = `${PREPARE}
+cat >"$dir/shoal.tar.gz" && tar -C "$dir" -xzf "$dir/shoal.tar.gz" && unattended $as_root "$dir"/shoal-*/install.sh`
 
+/** The script that installs the package, which follows it on standard input. */
 export const installScript = (file: string): string => (file.endsWith('.deb') ? DEB : TAR)
+
+/** The script that installs packages from the host's apt sources. The gateway needs HAProxy's program, not its service. */
+export const aptInstallScript = (names: readonly string[]): string => `${PREPARE}
+${RESUME_DPKG}
+$as_root ${APT_GET} update >/dev/null 2>&1
+unattended $as_root ${APT_GET} install -y ${names.join(' ')}
+${names.includes('haproxy') ? '$as_root systemctl disable --now haproxy >/dev/null 2>&1 || true' : ''}`
 
 /** @throws Exit unless the file can be a package of Shoal */
 export function checkPackage(file: string): void {
   if (!/\.(deb|tar\.gz|tgz)$/.test(file)) throw new Exit(1, `package ${file}: expected a .deb or a .tar.gz of Shoal`)
-  if (!existsSync(file)) throw new Exit(1, `package ${file}: no such file`)
+  if (/shoal-(cli-[^/]*|[^/]*-npm-linux-\w+)\.tgz$/.test(file))
+    throw new Exit(1, `package ${file} is for npm: specify the .deb or the .tar.gz`)
+  if (statSync(file, { throwIfNoEntry: false })?.isDirectory() ?? true)
+    throw new Exit(1, `package ${file}: no such file`)
 }
 
 export const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`
@@ -57,6 +78,12 @@ export function runScript([program, ...args]: CommandLine, inputFile?: string): 
     // If the script does not read its input, its exit status says why.
     p.stdin.on('error', () => {})
     if (inputFile === undefined) p.stdin.end()
-    else createReadStream(inputFile).pipe(p.stdin)
+    else
+      createReadStream(inputFile)
+        .on('error', (e) => {
+          reject(e)
+          p.kill()
+        })
+        .pipe(p.stdin)
   })
 }

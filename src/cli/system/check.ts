@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path'
 import { type Finding, findingLines } from '../../host-check/finding.js'
 import { ApiError } from '../api.js'
 import { type Cli, type Command, Exit } from '../command.js'
+import { IS_CLI_ONLY } from '../version.js'
 
 /** `system check` lists what keeps containers from working on the engine's host. */
 export function registerCheck(parent: Command, cli: Cli): void {
@@ -29,7 +30,7 @@ async function findings(cli: Cli): Promise<readonly Finding[]> {
   } catch (e) {
     if (!(e instanceof ApiError)) throw e
     if (e.status === 404) throw new Exit(1, `the daemon at ${api.host} is not shoald, or does not support this check`)
-    if (e.status !== 0 || !api.host.startsWith('unix://') || process.getuid?.() !== 0) throw e
+    if (IS_CLI_ONLY || e.status !== 0 || !api.host.startsWith('unix://') || process.getuid?.() !== 0) throw e
     cli.err(`${e.message} Results of shoald --check:\n`)
     return ownFindings()
   }
