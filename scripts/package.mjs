@@ -1,22 +1,20 @@
-// npm run package [-- OPTIONS]: what is installed on hosts, all of it from one staged tree (packaging/README.md).
-import { execFileSync } from 'node:child_process'
+// npm run package [-- OPTIONS]: the packages for hosts, and the one with only the command (packaging/README.md).
+// It checks its prerequisites before it builds, so modules that need node_modules or build/ are imported later.
+import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fail, parseOptions } from './options.mjs'
-import { deb } from './package/deb.mjs'
 import { nodeRelease } from './package/node-release.mjs'
-import { npmPackage } from './package/npm.mjs'
-import { DEBIAN_ARCHITECTURES, stage } from './package/stage.mjs'
-import { tarball } from './package/tarball.mjs'
+import { chooseRuntime, DEBIAN_ARCHITECTURES, runtime, runtimeSources } from './package/runtime.mjs'
 import { buildVersion, isVersion } from './version.mjs'
 
-const FORMATS = { deb, tar: tarball, npm: npmPackage }
+const FORMATS = ['deb', 'tar', 'npm', 'cli']
 const COMPRESSIONS = ['xz', 'gzip', 'none']
 
 const values = parseOptions({
   arch: { type: 'string', default: process.arch },
   compression: { type: 'string', default: 'xz' },
-  format: { type: 'string', multiple: true, default: Object.keys(FORMATS) },
+  format: { type: 'string', multiple: true, default: FORMATS },
   level: { type: 'string', default: '6' },
   node: { type: 'string' },
   out: { type: 'string', default: 'build/package' },
@@ -30,30 +28,75 @@ if (!architecture)
 if (!/^\d$/.test(values.level)) fail(`--level ${values.level}: specify a compression level, 0 to 9`)
 if (!COMPRESSIONS.includes(compression)) fail(`--compression ${compression}: specify one of ${COMPRESSIONS.join(', ')}`)
 for (const format of values.format)
-  if (!Object.hasOwn(FORMATS, format)) fail(`--format ${format}: specify one of ${Object.keys(FORMATS).join(', ')}`)
+  if (!FORMATS.includes(format)) fail(`--format ${format}: specify one of ${FORMATS.join(', ')}`)
 for (const version of values.version ?? [])
   if (!isVersion(version)) fail(`--version ${version}: specify a version such as 1.2.3 or 1.2.3-rc.1`)
-let release
-try {
-  release = values.node && nodeRelease({ path: values.node, arch, scratch: join(out, `node-${arch}`) })
-} catch (e) {
-  fail(e.message)
-}
-
-mkdirSync(out, { recursive: true })
-execFileSync('make', ['-s', '-C', 'native', '-j2', `ARCH=${architecture}`, 'all'], { stdio: 'inherit' })
-const tree = `${out}/tree-${arch}`
-const setVersion = await stage({ arch, out: tree, release })
-
-// Development builds have a new name at each commit, so they would accumulate.
-const developmentPackage = new RegExp(`^shoal[_-].*[~-]dev\\b.*[_-](${architecture}\\.deb|${arch}\\.(tar\\.gz|tgz))$`)
-for (const name of readdirSync(out)) if (developmentPackage.test(name)) rmSync(join(out, name))
 
 const build = buildVersion()
-for (const version of values.version ?? [build.version]) {
-  await setVersion({ ...build, version })
-  for (const format of values.format) {
-    const file = FORMATS[format]({ tree, arch, version, out, compression, level: Number(values.level) })
-    console.log(`${(statSync(file).size / 1e6).toFixed(1).padStart(6)} MB  ${file}`)
+const versions = values.version ?? [build.version]
+const hostFormats = values.format.filter((format) => format !== 'cli')
+const isMissing = (program) => spawnSync(program, ['--version']).error !== undefined
+const report = (file) => console.log(`${(statSync(file).size / 1e6).toFixed(1).padStart(6)} MB  ${file}`)
+
+function run(program, ...args) {
+  const { error, status } = spawnSync(program, args, { stdio: 'inherit' })
+  if (error) fail(`failed to run ${program}: ${error.message}`)
+  // It has printed its own error.
+  if (status !== 0) process.exit(1)
+}
+
+/** Development builds have a new name at each commit, so they would accumulate. */
+function removeDevelopmentBuilds(pattern) {
+  mkdirSync(out, { recursive: true })
+  for (const name of readdirSync(out)) if (/[~-]dev\b/.test(name) && pattern.test(name)) rmSync(join(out, name))
+}
+
+/** Installs the build tools and fetches Node.js. Returns `release` as runtime() takes it. */
+function prepareHostBuild() {
+  if (process.platform !== 'linux' || isMissing('dpkg-deb'))
+    fail('packages for hosts are built on Debian or Ubuntu; for only the command, run: npm run package -- --format cli')
+  const triplet = `${{ arm64: 'aarch64', x64: 'x86_64' }[arch]}-linux-gnu`
+  if (arch !== process.arch && isMissing(`${triplet}-g++`))
+    fail(`--arch ${values.arch} needs a cross compiler: apt install g++-${triplet.replace('_', '-')}`)
+  try {
+    const { release, warning } = values.node ? {} : chooseRuntime(runtimeSources(arch))
+    run('sh', 'scripts/setup.sh', '--build-tools')
+    if (values.node) return nodeRelease({ path: values.node, arch, scratch: join(out, `node-${arch}`) })
+    if (warning) console.error(`warning: ${warning}`)
+    if (!release) runtime(arch)
+    return release
+  } catch (e) {
+    return fail(
+      e.status ? 'failed to fetch Node.js from conda-forge: name an archive of it with --node FILE' : e.message,
+    )
   }
+}
+
+if (hostFormats.length > 0) {
+  const release = prepareHostBuild()
+  run('sh', 'scripts/setup.sh', '--build-only')
+  run('make', '-s', '-C', 'native', '-j2', `ARCH=${architecture}`, 'all')
+  const writers = {
+    deb: (await import('./package/deb.mjs')).deb,
+    tar: (await import('./package/tarball.mjs')).tarball,
+    npm: (await import('./package/npm.mjs')).npmPackage,
+  }
+  const tree = `${out}/tree-${arch}`
+  const setVersion = await (await import('./package/stage.mjs')).stage({ arch, out: tree, release })
+  removeDevelopmentBuilds(new RegExp(`^shoal[_-].*[_-](${architecture}\\.deb|${arch}\\.(tar\\.gz|tgz))$`))
+  for (const version of versions) {
+    await setVersion({ ...build, version })
+    for (const format of hostFormats)
+      report(writers[format]({ tree, arch, version, out, compression, level: Number(values.level) }))
+  }
+} else {
+  if (values.node) fail('--node does not apply to --format cli, which brings no Node.js: omit it')
+  run('sh', 'scripts/setup.sh', '--npm-only')
+  for (const part of ['proto', 'cli']) run(process.execPath, 'scripts/build.mjs', part)
+}
+
+if (values.format.includes('cli')) {
+  const { cliPackage } = await import('./package/cli.mjs')
+  removeDevelopmentBuilds(/^shoal-cli-.*\.tgz$/)
+  for (const version of versions) report(await cliPackage({ build: { ...build, version }, out }))
 }

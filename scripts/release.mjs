@@ -55,6 +55,9 @@ function buildPackages(out) {
     // It has printed its own error.
     if (spawnSync(process.execPath, args, { cwd: top, stdio: 'inherit' }).status !== 0) process.exit(1)
   }
+  // The command's package is the same for all architectures, so an earlier run may have released it.
+  const cli = `shoal-cli-${version}.tgz`
+  if (checksumsOf(out, version).has(cli)) rmSync(join(dir, cli))
   return readdirSync(dir)
     .filter((name) => name.startsWith('shoal'))
     .map((name) => join(dir, name))

@@ -1,7 +1,8 @@
 #!/bin/sh
 # Everything Shoal needs on a fresh Debian 12 (or Ubuntu) host with Node 20.19 or newer: system packages, npm packages,
 # native and TypeScript build. Does nothing when that is done already. --quiet prints only what takes time.
-# --npm-only installs only the npm packages, which needs no root.
+# --npm-only installs only the npm packages, which needs no root and works on macOS too.
+# --build-only leaves out the system packages that only tests need; --build-tools installs the others, and stops.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -19,11 +20,12 @@ stamp=build/.setup
 
 missing=''
 # A program or file that shows a package is there, the package, what it is for.
-while read -r file package _; do
+while read -r file package use; do
+  case ${1-} in --build-*) [ "$use" = build ] || continue ;; esac
   [ -e "$file" ] || missing="$missing $package"
 done <scripts/packages.txt
 if [ -n "$missing" ] && [ "${1-}" != --npm-only ]; then
-  if [ "$(id -u)" != 0 ]; then say "Shoal needs root to install:$missing"; exit 1; fi
+  if [ "$(id -u)" != 0 ]; then say "Shoal needs system packages; run: sudo apt-get update && sudo apt-get install$missing"; exit 1; fi
   if ! command -v apt-get >/dev/null; then say "Shoal installs its packages with apt-get, which is not here; install by hand:$missing"; exit 1; fi
   say "installing system packages:$missing"
   log=$(mktemp)
@@ -32,9 +34,10 @@ if [ -n "$missing" ] && [ "${1-}" != --npm-only ]; then
   # Debian starts a service without listeners with this package. The gateway only needs the program.
   case "$missing " in *" haproxy "*) [ ! -d /run/systemd/system ] || systemctl -q disable --now haproxy || true ;; esac
 fi
+[ "${1-}" != --build-tools ] || exit 0
 
 # Serializes concurrent runs in one checkout.
-if mkdir -p build 2>/dev/null && [ -w build ]; then
+if mkdir -p build 2>/dev/null && [ -w build ] && command -v flock >/dev/null; then
   exec 9>build/.lock
   flock -n 9 || { say "waiting for another run that builds in this checkout"; flock 9; }
 fi
@@ -42,7 +45,9 @@ fi
 if [ ! -e node_modules/.package-lock.json ] || [ package-lock.json -nt node_modules/.package-lock.json ]; then
   if [ -L node_modules ]; then say "node_modules is a link: npm ci would empty what it points to; install there first"; exit 1; fi
   say "installing npm packages"
-  npm ci --no-audit --no-fund --loglevel=error >&2
+  # package.json allows only Linux, for the daemon's sake.
+  force=; [ "$(uname)" = Linux ] || force=--force
+  npm ci $force --no-audit --no-fund --loglevel=error >&2
   touch node_modules/.package-lock.json
 fi
 [ "${1-}" != --npm-only ] || exit 0
@@ -54,7 +59,7 @@ if [ ! -e "$stamp" ] || [ -n "$(find src test native proto scripts bench package
   node scripts/build.mjs >&2
   mv "$stamp.new" "$stamp"
 fi
-if [ "${1-}" != --quiet ]; then
+if [ "${1-}" != --quiet ] && [ "${1-}" != --build-only ]; then
   [ "${node_version%%.*}" -ge 22 ] || say "Node $node_version gets no security fixes any more: Node 24 does"
   say "Shoal is set up: npm start, npm test, bin/shoald, bin/shoal"
 fi

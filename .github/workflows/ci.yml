@@ -44,3 +44,34 @@ jobs:
         with:
           name: test.log
           path: build/test.log
+
+  # The README's first command, with only what the README names.
+  packages:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+          fetch-depth: 0 # the version has the number of commits
+      - run: >-
+          docker run --rm --volume "$PWD:/src/shoal" --workdir /src/shoal node:24-bookworm
+          sh -c 'git config --global safe.directory /src/shoal && npm run package'
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages
+          path: build/package/shoal*
+
+  cli-macos:
+    runs-on: macos-15
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 24
+      - run: npm run package -- --format cli
+      - run: node scripts/build.mjs ts
+      - run: npx ava build/test/package/cli.test.js build/test/cli/{failover,node-add,swarm-create}.test.js

@@ -43,17 +43,23 @@ NOTICE names the projects whose work Shoal follows. THIRD-PARTY-LICENSES has
 the copyright notices and licences of the other software in this package.
 `
 
-/**
- * The licences of all other software in a package.
- * @param {{ modules: ReadonlySet<string>, node: string }} of directories of npm packages, the runtime's LICENSE
- */
-export function thirdPartyLicenses({ modules, node }) {
+/** @param {ReadonlySet<string>} modules directories of npm packages */
+export function moduleLicenses(modules) {
   const parts = ['Shoal is distributed together with the following software.\n']
   for (const dir of [...modules].sort()) {
     const { name, version, license = 'see below' } = JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8'))
     const files = readdirSync(dir).filter((f) => /^(licen[cs]e|copying|notice)/i.test(f))
     parts.push(`${name} ${version}: ${license}\n\n${files.map((f) => readFileSync(join(dir, f), 'utf8')).join('\n')}`)
   }
+  return parts.join(LINE)
+}
+
+/**
+ * The licences of all other software in a package.
+ * @param {{ modules: ReadonlySet<string>, node: string }} of directories of npm packages, the runtime's LICENSE
+ */
+export function thirdPartyLicenses({ modules, node }) {
+  const parts = [moduleLicenses(modules)]
   for (const [name, file] of Object.entries(COMPILED)) parts.push(`${name}\n\n${readFileSync(file, 'utf8')}`)
   for (const name of LINKED) {
     // biome-ignore lint/suspicious/noTemplateCurlyInString: dpkg-query's own fields

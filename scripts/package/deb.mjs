@@ -5,7 +5,7 @@ import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeF
 import { join, relative } from 'node:path'
 import { FORMAT, ROLLBACK_MIN } from '../../build/src/daemon/data-root-format.js'
 import { toDebianVersion } from '../version.mjs'
-import { DEBIAN_ARCHITECTURES } from './stage.mjs'
+import { DEBIAN_ARCHITECTURES } from './runtime.mjs'
 
 // No Recommends: apt would have to fetch them, and the package installs on hosts without a network.
 const control = ({ version, architecture, kib }) => `Package: shoal

@@ -22,10 +22,14 @@ export function npmPackage({ tree, arch, out }) {
     `${JSON.stringify({ ...own, bin: { shoal: 'bin/shoal', shoald: 'bin/shoald' }, files: ['bin', 'build', 'certs', ...DOCUMENTS] }, null, 2)}\n`,
   )
   for (const name of DOCUMENTS) copyFileSync(join(tree, 'usr/share/doc/shoal', name), join(root, name))
+  return pack(root, join(out, `shoal-${staged.version}-npm-linux-${arch}.tgz`))
+}
+
+/** Packs the directory `root` into `file`, and removes it. */
+export function pack(root, file) {
   const [packed] = JSON.parse(
     execFileSync('npm', ['pack', '--json', '--ignore-scripts'], { cwd: root, encoding: 'utf8' }),
   )
-  const file = join(out, `shoal-${staged.version}-npm-linux-${arch}.tgz`)
   renameSync(join(root, packed.filename), file)
   rmSync(root, { recursive: true })
   return file

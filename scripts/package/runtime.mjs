@@ -1,4 +1,4 @@
-// The Node.js that a package brings: conda-forge's build with its shared libraries, without what only its developers need.
+// The Node.js that a package brings: an official build, or conda-forge's with its shared libraries.
 import { execFileSync } from 'node:child_process'
 import {
   chmodSync,
@@ -18,16 +18,49 @@ const { node: VERSION } = JSON.parse(readFileSync(new URL('../../packaging/runti
 /** The installation path. OpenSSL reads its configuration below it, so only root may write there. */
 const INSTALLED = '/usr/lib/shoal/runtime'
 export const PLATFORMS = { x64: 'linux-64', arm64: 'linux-aarch64' }
+/** Maps Node's architecture names to those of the Makefile and Debian. */
+export const DEBIAN_ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' }
+const LINE = Number.parseInt(VERSION, 10)
+
+const findProgram = (names) =>
+  names.find((name) => process.env.PATH.split(':').some((dir) => existsSync(join(dir, name))))
+const cacheDir = (arch) => join('build/package/runtime', `${VERSION}-${arch}`)
+/** In an archive of Node.js, and in NodeSource's packages. */
+const licenseOf = (prefix) => ['LICENSE', 'share/doc/nodejs/LICENSE'].map((f) => join(prefix, f)).find(existsSync)
 
 export function installer() {
-  const found = ['micromamba', 'mamba', 'conda'].find((name) =>
-    process.env.PATH.split(':').some((dir) => existsSync(join(dir, name))),
-  )
+  const found = findProgram(['micromamba', 'mamba', 'conda'])
   if (found) return found
-  throw new Error(
-    'npm run package takes Node.js from conda-forge and found no micromamba on the PATH: install it ' +
-      '(https://mamba.readthedocs.io), or name a release of Node.js with --node ARCHIVE',
-  )
+  throw new Error('micromamba is not on the PATH: install it (https://mamba.readthedocs.io)')
+}
+
+/** The sources of a Node.js for `arch` on this machine, for `chooseRuntime`. */
+export function runtimeSources(arch) {
+  const prefix = dirname(dirname(process.execPath))
+  // A distribution's build needs that distribution's libraries.
+  const isShared = Object.entries(process.config.variables).some(([k, v]) => k.startsWith('node_shared') && v === true)
+  const isPortable = arch === process.arch && !isShared && licenseOf(prefix)
+  return {
+    // conda itself cannot relocate an environment.
+    hasConda: existsSync(cacheDir(arch)) || findProgram(['micromamba', 'mamba']) !== undefined,
+    running: isPortable ? { prefix, version: process.versions.node } : null,
+  }
+}
+
+/**
+ * Chooses the Node.js that runs the build if it is a newer one of the line in runtime.json, or if there is no other.
+ * @param {{ hasConda: boolean, running: { prefix: string, version: string } | null }} sources
+ * @returns {{ release?: string, warning?: string }} without `release` for conda-forge's
+ */
+export function chooseRuntime({ hasConda, running }) {
+  const remedy = `run this with the newest Node.js ${LINE} from nodejs.org, or name its archive with --node FILE`
+  if (!running) {
+    if (hasConda) return {}
+    throw new Error(`the packages bring Node.js, and this build of it would not run on the hosts: ${remedy}`)
+  }
+  const { prefix: release, version } = running
+  if (version.startsWith(`${LINE}.`) && version.localeCompare(VERSION, 'en', { numeric: true }) >= 0) return { release }
+  return hasConda ? {} : { release, warning: `the packages bring Node.js ${version}; for production, ${remedy}` }
 }
 
 /** Names of the shared libraries that a program or library asks for. */
@@ -81,7 +114,7 @@ function licences(packages) {
  * @param {string} [release] an unpacked release of Node.js to take instead
  */
 export function runtime(arch, release) {
-  const kept = join('build/package/runtime', `${VERSION}-${arch}`)
+  const kept = cacheDir(arch)
   if (!release && existsSync(join(kept, 'packages.json'))) return kept
   const work = resolve(`${kept}.new`)
   rmSync(work, { recursive: true, force: true })
@@ -90,14 +123,14 @@ export function runtime(arch, release) {
   const strip = arch === process.arch ? 'strip' : `${machine}-linux-gnu-strip`
   if (release) {
     copyProgram(resolve(release), work, strip)
-    cpSync(join(release, 'LICENSE'), join(work, 'LICENSE'))
+    cpSync(licenseOf(release), join(work, 'LICENSE'))
     writeFileSync(join(work, 'packages.json'), '[]')
     return work
   }
   const root = join(work, 'root')
   const tree = join(work, 'tree')
   const words = ['create', '-y', '-q', '-p', tree, '-c', 'conda-forge', '--platform', PLATFORMS[arch]]
-  execFileSync(installer(), [...words, '--relocate-prefix', INSTALLED, `nodejs=${VERSION}`], {
+  execFileSync(installer(), [...words, '--relocate-prefix', INSTALLED, `nodejs>=${VERSION},<${LINE + 1}`], {
     env: { ...process.env, MAMBA_ROOT_PREFIX: root, CONDA_PKGS_DIRS: join(root, 'pkgs') },
     stdio: ['ignore', 'ignore', 'inherit'],
   })

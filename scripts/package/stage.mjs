@@ -17,7 +17,7 @@ import { bundleDashboard } from '../bundle-dashboard.mjs'
 import { bundle, bundleScript, modulesOf, writeCodeCache } from './bundle.mjs'
 import { copyright, thirdPartyLicenses } from './copyright.mjs'
 import { writeManuals } from './man.mjs'
-import { runtime } from './runtime.mjs'
+import { DEBIAN_ARCHITECTURES, runtime } from './runtime.mjs'
 import { SBOM_PATH, sbom } from './sbom.mjs'
 
 /** Programs of build/native that run on hosts; the others there serve tests. */
@@ -36,8 +36,6 @@ const NATIVE = [
   'shoal-shim',
   'shoal-tls',
 ]
-/** Maps Node's architecture names to those of the Makefile and Debian. */
-export const DEBIAN_ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' }
 
 const COMPLETIONS = {
   bash: 'usr/share/bash-completion/completions/shoal',
@@ -65,7 +63,7 @@ function runner(arch) {
 }
 
 /** @param {import('../version.mjs').BuildVersion} build */
-function writeVersion(lib, build) {
+export function writeVersion(lib, build) {
   const { name, description, license } = JSON.parse(readFileSync('package.json', 'utf8'))
   const manifest = { name, version: build.version, sourceVersion: build.sourceVersion, description, license }
   put(join(lib, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
@@ -80,6 +78,17 @@ function runtimeVersions(node, release) {
   return { node: [...header.matchAll(/define NODE_(?:MAJOR|MINOR|PATCH)_VERSION (\d+)/g)].map((m) => m[1]).join('.') }
 }
 
+/** The command with the modules that it loads on demand, except the lab. Returns the npm packages in them. */
+export async function stageCommand(lib) {
+  copy('build/src/cli/start.cjs', join(lib, 'build/src/cli/start.cjs'))
+  const files = await bundleCli(lib)
+  for (const module of ['dashboard/server/index.js', 'common/outbound.js'])
+    files.push(...(await bundle(`build/src/${module}`, lib)))
+  files.push(...(await bundleDashboard()))
+  copy('build/dashboard', join(lib, 'build/dashboard'))
+  return modulesOf(files)
+}
+
 /**
  * The product alone, below `lib`: bundles, native programs, commands. `node` runs it, as a command line, or null where nothing
  * here can; V8's code is then left out, and each start takes longer.
@@ -87,15 +96,14 @@ function runtimeVersions(node, release) {
 export async function stageProgram({ arch, lib, node }) {
   writeVersion(lib, JSON.parse(readFileSync('build/src/version.json', 'utf8')))
   for (const command of ['certs', 'shoal', 'shoald']) copy(`bin/${command}`, join(lib, 'bin', command))
-  for (const file of ['build/.built', 'build/src/cli/start.cjs']) if (existsSync(file)) copy(file, join(lib, file))
+  if (existsSync('build/.built')) copy('build/.built', join(lib, 'build/.built'))
   // The default settings of a lab's hosts.
   copy('packaging/daemon.json', join(lib, 'packaging/daemon.json'))
   copy('packaging/upgrade.sh', join(lib, 'packaging/upgrade.sh'))
-  const files = await bundleCli(lib)
-  for (const module of ['daemon/start.js', 'lab/index.js', 'dashboard/server/index.js', 'simulator/main.js'])
+  const commandModules = await stageCommand(lib)
+  const files = []
+  for (const module of ['daemon/start.js', 'lab/index.js', 'simulator/main.js'])
     files.push(...(await bundle(`build/src/${module}`, lib)))
-  files.push(...(await bundleDashboard()))
-  copy('build/dashboard', join(lib, 'build/dashboard'))
   files.push(...(await bundleScript('certs/make.mjs', lib)))
 
   const native = arch === process.arch ? 'build/native' : `build/native-${DEBIAN_ARCHITECTURES[arch]}`
@@ -108,7 +116,7 @@ export async function stageProgram({ arch, lib, node }) {
     await keepCliCode(node, lib)
     writeCodeCache({ node, tree: lib, command: 'shoald', bundle: 'build/src/daemon/start.cjs', words: ['--validate'] })
   }
-  return modulesOf(files)
+  return new Set([...commandModules, ...modulesOf(files)])
 }
 
 /**

@@ -34,7 +34,9 @@ export function artifactsOf(file) {
   if (!existsSync(file)) throw refusal('no such file')
   if (!file.endsWith('.deb')) {
     const name = basename(file)
-    const version = /^shoal-(.+?)-(?:linux-\w+\.tar\.gz|npm-linux-\w+\.tgz)$/.exec(name)?.[1] ?? ''
+    const version =
+      (/^shoal-cli-(.+)\.tgz$/.exec(name) ??
+        /^shoal-(.+?)-(?:linux-\w+\.tar\.gz|npm-linux-\w+\.tgz)$/.exec(name))?.[1] ?? ''
     if (!isVersion(version)) throw refusal('not the name of a package or archive of Shoal')
     try {
       run('gzip', ['--test', '--', file])

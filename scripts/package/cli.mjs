@@ -1,0 +1,47 @@
+// The npm package with only the command. It is the same file for every platform, and is built with Node.js alone.
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { moduleLicenses } from './copyright.mjs'
+import { pack } from './npm.mjs'
+import { stageCommand, writeVersion } from './stage.mjs'
+
+/**
+ * Both a shell script and JavaScript. Without "--" Node takes --env-file for its own, but BusyBox has no `env -S` to pass
+ * it. Node resolves npm's link, since older macOS has no `readlink -f`.
+ */
+const LAUNCHER = `#!/bin/sh
+':' //; exec node --no-warnings -- "$0" "$@"
+const [major, minor] = process.versions.node.split('.').map(Number)
+if (major < 20 || (major === 20 && minor < 19)) {
+  console.error('shoal needs Node.js 20.19 or newer, and this is ' + process.versions.node + ': upgrade it')
+  process.exit(1)
+}
+const { compile, run } = require('../build/src/cli/start.cjs')
+run(compile())
+`
+
+/**
+ * @param {{ build: import('../version.mjs').BuildVersion, out: string }} options
+ * @returns {Promise<string>} the package's path
+ */
+export async function cliPackage({ build, out }) {
+  const root = join(out, 'cli')
+  rmSync(root, { recursive: true, force: true })
+  mkdirSync(join(root, 'bin'), { recursive: true })
+  writeFileSync(join(root, 'bin/shoal.cjs'), LAUNCHER, { mode: 0o755 })
+  writeVersion(root, { ...build, isCliOnly: true })
+  writeFileSync(join(root, 'THIRD-PARTY-LICENSES'), moduleLicenses(await stageCommand(root)))
+  for (const name of ['README.md', 'LICENSE', 'NOTICE']) cpSync(name, join(root, name))
+  const { engines, license } = JSON.parse(readFileSync('package.json', 'utf8'))
+  const manifest = {
+    name: 'shoal-cli',
+    version: build.version,
+    description: 'The shoal command, without the daemon',
+    license,
+    engines,
+    os: ['!win32'],
+    bin: { shoal: 'bin/shoal.cjs' },
+  }
+  writeFileSync(join(root, 'package.json'), `${JSON.stringify(manifest, null, 2)}\n`)
+  return pack(root, join(out, `shoal-cli-${build.version}.tgz`))
+}
