@@ -146,8 +146,9 @@ test('apt refuses a site that another key has signed, and a package that was cha
 
 test('the commands of the manual verify an archive, and refuse changed checksums or a changed archive', async (t) => {
   const name = 'shoal-0.2.0-linux-x64.tar.gz'
+  const commands = manualBlock('gpgv').replaceAll(/\d+\.\d+\.\d+/g, '0.2.0')
   succeeded(t, await release('archives', 'test-first', put(join(dir, name), gzipSync('archive'))))
-  const verify = (): Promise<Result> => makeHost('archives')(manualBlock('gpgv'))
+  const verify = (): Promise<Result> => makeHost('archives')(commands)
   t.is(succeeded(t, await verify()), `${name}: OK\n`)
   appendFileSync(join(dir, 'archives/releases/0.2.0', name), 'x')
   t.like(await verify(), { status: 1, stdout: `${name}: FAILED\n` })
