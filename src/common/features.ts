@@ -69,6 +69,7 @@ const SINCE_0_4_0: readonly string[] = [
   'extended-units',
   'volume-files',
   'acme-dns',
+  'secret-env',
 ]
 
 /** The features by the release that added them, the oldest first. */

@@ -14,6 +14,7 @@ const NAMES = Object.entries(LABELS)
 const LABEL_LENGTH_MAX = 100
 const WHERE: Partial<Record<LabelPlace, string>> = {
   service: 'a service (--label, or deploy.labels in a stack file)',
+  container: 'the containers (--container-label, or labels in a stack file)',
   volume: 'a volume (volume-label in --mount, or labels under the top-level volumes of a stack file)',
 }
 

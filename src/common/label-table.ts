@@ -318,6 +318,17 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'If the last run is not over: `skip` the new one, let it `wait`, or `replace` the old one',
     usage: { default: '`skip`', example: 'wait' },
   },
+  'shoal.secret-env': {
+    places: ['container'],
+    role: 'deployer',
+    meaning:
+      "[Environment variables](secrets.md#environment-variables) from the service's secrets: `VARIABLE=SECRET`, separated by commas",
+    usage: { default: 'none', example: 'DB_PASSWORD=password' },
+    syntax: {
+      matches: (value) => value === '' || value.includes('='),
+      remedy: 'give entries of the form VARIABLE=SECRET',
+    },
+  },
   'shoal.simulated': {
     places: [],
     role: 'admin',

@@ -1,5 +1,6 @@
 import type { Readable, Writable } from 'node:stream'
 import type { Int64, UserMaps } from '../common/index.js'
+import type { SecretVariable } from '../common/secret-env.js'
 import type { EndpointRecord, NetworkService, PortPublication } from '../overlay/index.js'
 import type { Digest, ImageService, RootfsPlan, SnapshotService, VolumeService } from '../runtime/index.js'
 import type {
@@ -226,6 +227,8 @@ export interface ContainerService {
       readonly inherited?: MigratedContainer
       /** Another container replaces this one after a power failure, so nothing of it has to be flushed to the disk. */
       readonly isReplaceable?: boolean
+      /** For a task: variables of all its processes, with the host's files that have their values. */
+      readonly secretEnv?: readonly (SecretVariable & { readonly path: string })[]
       /** Submounts of read-only mounts stay writable unless a mount says otherwise, as before API 1.44. */
       readonly hasWritableSubmounts?: boolean
     },

@@ -16,6 +16,7 @@ import { protection } from './protection/index.js'
 import { quotas } from './quotas/index.js'
 import { rebalance } from './rebalance/index.js'
 import { registries } from './registries/index.js'
+import { secretEnv } from './secrets/index.js'
 import { stackPolicy } from './stack-policy/index.js'
 import { stacks } from './stacks/index.js'
 import type { Term } from './term.js'
@@ -26,6 +27,7 @@ import { volumes } from './volumes/index.js'
 const BY_NAME = {
   access,
   labels,
+  secretEnv,
   nodeReports,
   gateway,
   volumes,

@@ -512,6 +512,8 @@ export interface ShimLog {
 export interface LaunchSpec {
   readonly id: string
   readonly spec: OciSpec
+  /** The environment has values of secrets, so the run directory must be in memory. */
+  readonly hasSecrets?: boolean
   readonly rootfs: RootfsPlan | null
   /** The SELinux label of all files; "" or absent to keep their own. */
   readonly mountLabel?: string

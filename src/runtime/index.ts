@@ -54,6 +54,7 @@ export {
 } from './registry/reference.js'
 export { type FetchedManifest, fetched } from './registry/repository.js'
 export * from './seccomp-profile.js'
+export { type MountCalls, mountSecretTmpfs } from './secret-tmpfs.js'
 export { bootId } from './snapshot/boot-id.js'
 export type { CachedLayers, LayerDraft } from './snapshot/cached-layers.js'
 export { openDetachedMount } from './snapshot/detached-mount.js'

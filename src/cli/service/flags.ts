@@ -225,6 +225,7 @@ export function createFlags(c: Command): Command {
       'secret to expose: NAME or source=NAME,target=FILE,uid=,gid=,mode= (repeatable)',
       collect,
     )
+    .option('--secret-env <variable=secret>', 'secret to expose, also as an environment variable (repeatable)', collect)
     .option('--config <config>', 'config to expose, in the same format as --secret (repeatable)', collect)
 }
 
@@ -235,6 +236,8 @@ export function updateFlags(c: Command): Command {
     .option('--image <image>', 'image')
     .option('--domain-add <domain>', 'add: domain, as NAME[/PATH][:PORT] (repeatable)', collect)
     .option('--domain-rm <domain>', 'remove: domain, as NAME[/PATH] (repeatable)', collect)
+    .option('--secret-env-add <variable=secret>', 'add: environment variable from a secret (repeatable)', collect)
+    .option('--secret-env-rm <variable>', 'remove: environment variable from a secret (repeatable)', collect)
     .option('--force', 'force update even if no changes require it')
     .option('--rollback', 'roll back to the previous specification')
   for (const l of LISTS)

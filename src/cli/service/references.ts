@@ -1,5 +1,6 @@
 import type { Api } from '../api.js'
 import { Exit, filters } from '../command.js'
+import { applySecretEnvFlags, checkSecretEnvSupport } from './secret-env.js'
 
 type Json = Record<string, unknown>
 interface Named {
@@ -35,6 +36,14 @@ export async function resolveReferences(api: Api, spec: Json, f: Json): Promise<
   const networks = template.Networks as { Target: string }[] | undefined
   if (networks && networks.length > 0 && (f.network || f.networkAdd))
     template.Networks = await Promise.all(networks.map(async (n) => ({ ...n, Target: await networkId(api, n.Target) })))
+  await resolveFiles(api, template, f)
+  await resolveFiles(api, template, { secretAdd: applySecretEnvFlags(template, f) })
+  await checkSecretEnvSupport(api, [
+    (template.ContainerSpec as { Labels?: Record<string, string> } | undefined)?.Labels,
+  ])
+}
+
+async function resolveFiles(api: Api, template: Json, f: Json): Promise<void> {
   for (const kind of ['secret', 'config'] as const) {
     const [list, idField, nameField] =
       kind === 'secret' ? ['Secrets', 'SecretID', 'SecretName'] : ['Configs', 'ConfigID', 'ConfigName']

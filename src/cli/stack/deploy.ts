@@ -15,6 +15,7 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
+import { checkSecretEnvSupport } from '../service/secret-env.js'
 import { buildMissingImages } from './build.js'
 import { cancelDeployment, cancelOnInterrupt, requireCancelById } from './cancel.js'
 import { canSubmitDeployment, sizeWarning } from './capabilities.js'
@@ -66,6 +67,10 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
     await checkPermissions(api, p.name, plannedChanges(p, planStack(p, existing, finder(files)), files))
     throw new Exit(1, missing)
   }
+  await checkSecretEnvSupport(
+    api,
+    Object.values(p.services).map((s) => s.labels),
+  )
   await checkDefinitions(api, p, existing, context.warn)
   const images = new ImageResolver(api, f.resolveImage, once(context.warn), f.withRegistryAuth)
   await images.resolveAll(p, existing.services)

@@ -1,4 +1,5 @@
 import { newerFormat, RecordDatabase, unavailable } from '../../common/index.js'
+import type { SecretVariable } from '../../common/secret-env.js'
 import type { Digest } from '../../runtime/index.js'
 import type { ContainerConfig, ContainerStatus, EndpointSettings, HostConfig } from '../api-types.js'
 import type { MountPoint } from '../contract.js'
@@ -64,6 +65,8 @@ export interface ContainerRecord extends StoredState {
   networkMode: string
   /** The container is a task's, and of no more use after a power failure. */
   readonly isReplaceable?: boolean
+  /** Variables from secrets, with the files on the task's tmpfs that have their values; absent if there are none. */
+  readonly secretEnv?: readonly (SecretVariable & { readonly path: string })[]
   /** The profile of the last run; "" on a host without AppArmor, absent in older records. */
   appArmorProfile?: string
   /** What the devices of the last run add to every process; absent if nothing. */

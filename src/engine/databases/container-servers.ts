@@ -43,10 +43,12 @@ export class ContainerServers {
 
   /** By its command. */
   expected(hasRun = false): Promise<Expectation> {
-    const { path, args, config } = this.container.record
+    const { path, args, config, secretEnv = [] } = this.container.record
+    // The result can be part of an error message, so it must not depend on a secret's value.
+    const env = [...(config.Env ?? []), ...secretEnv.map(({ name }) => `${name}=${UNKNOWN}`)]
     return expectedServers({
       argv: [path, ...args],
-      env: processEnvironment({ hostname: this.hostname, tty: false, links: [], env: config.Env ?? [], home: '/' }),
+      env: processEnvironment({ hostname: this.hostname, tty: false, links: [], env, home: '/' }),
       cwd: config.WorkingDir || '/',
       hasRun,
       read: (file) => this.#read(file).catch(() => null),

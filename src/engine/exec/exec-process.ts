@@ -1,4 +1,5 @@
 import type { Container } from '../container/container.js'
+import { readSecretEnv } from '../container/secret-env.js'
 import type { EngineContext } from '../context.js'
 import type { ExecConfig } from '../contract.js'
 import { hostnameOf } from '../network/endpoints.js'
@@ -26,7 +27,7 @@ export async function execProcess(
     hostname: hostnameOf(container.id, config),
     tty: exec.tty,
     links: linkEnvironment(ctx, container),
-    env: [...(config.Env ?? []), ...(deviceProcess?.env ?? [])],
+    env: [...(config.Env ?? []), ...(await readSecretEnv(container.record)), ...(deviceProcess?.env ?? [])],
     home: user.home,
   })
   return processSpec({

@@ -1,3 +1,4 @@
+import { SECRET_ENV_LABEL } from '../../common/secret-env.js'
 import type { ImageConfig } from '../../runtime/index.js'
 import { applyChanges, type Digest } from '../../runtime/index.js'
 import type { ContainerConfig } from '../api-types.js'
@@ -16,7 +17,9 @@ export async function commitContainer(
 ): Promise<Digest> {
   return container.lifecycle.locked(async () => {
     const { record, live } = container
-    const own = imageConfig(record.config)
+    // The image has none of the task's secrets.
+    const { [SECRET_ENV_LABEL]: _, ...Labels } = record.config.Labels ?? {}
+    const own = imageConfig(record.secretEnv ? { ...record.config, Labels } : record.config)
     const config = applyChanges(options.config ? imageConfig(mergeConfig(options.config, own)) : own, options.changes)
     const pauses = options.pause && live !== null && record.status === 'running'
     if (pauses) {

@@ -2,6 +2,7 @@ import { mkdir, rm } from 'node:fs/promises'
 import { hostname } from 'node:os'
 import { join } from 'node:path'
 import { conflict, invalid, isKind, newHexId, shortId, writeSmallFiles } from '../../common/index.js'
+import { SECRET_ENV_LABEL, usesSecretEnv } from '../../common/secret-env.js'
 import { cgroupSupport } from '../../host-check/index.js'
 import { hostPlatform, type Image, type ImageConfig, parsePlatform } from '../../runtime/index.js'
 import type { ContainerConfig, CreateContainerBody, HostConfig } from '../api-types.js'
@@ -61,6 +62,11 @@ export async function createContainer(
   }
   const name = options.name === '' ? null : checkName(options.name)
   const { inherited } = options
+  if (usesSecretEnv(userConfig.Labels) && !options.secretEnv && !inherited)
+    throw invalid(
+      'badSecretEnv',
+      `label ${SECRET_ENV_LABEL} works only for services: use shoal service create or shoal stack deploy, or replace the label with --env-file`,
+    )
   // Another image may have the name by now.
   const platform = parsePlatform(options.platform ?? '')
   const image = options.onNothing
@@ -142,6 +148,7 @@ export async function createContainer(
       hasBeenManuallyStopped: false,
       labels,
       ...(options.isReplaceable ? { isReplaceable: true } : {}),
+      ...(options.secretEnv?.length ? { secretEnv: options.secretEnv } : {}),
       ...inherited?.state,
       ...(inherited?.state.hasBeenStartedBefore ? { status: 'exited' } : {}),
     }

@@ -6,6 +6,7 @@ import { cgroupBelow, defaultSeccompProfile, type LiveContainer } from '../../ru
 import type { ContainerConfig } from '../api-types.js'
 import type { Container } from '../container/container.js'
 import { sharedWith } from '../container/record.js'
+import { readSecretEnv } from '../container/secret-env.js'
 import type { EngineContext } from '../context.js'
 import { refuseSecondServer } from '../databases/second-server.js'
 import { requestedDeviceEdits } from '../devices/device-requests.js'
@@ -47,6 +48,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
   })
   let users: UserNamespace | null = null
   try {
+    const secretEnv = await readSecretEnv(record)
     const runtime = await runtimeProgram(hostConfig.Runtime || ctx.options.defaultRuntime, ctx.options)
     const edits = await requestedDeviceEdits(ctx.cdi, hostConfig)
     record.deviceProcess = edits ? { env: edits.env, additionalGids: edits.additionalGids } : undefined
@@ -85,7 +87,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
     const rootPath = join(ctx.options.execRoot, 'rootfs')
     const spec = generateSpec({
       id: container.id,
-      config,
+      config: { ...config, Env: [...(config.Env ?? []), ...secretEnv] },
       host: hostConfig,
       path: record.path,
       args: record.args,
@@ -123,6 +125,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
       ctx.runtime.create({
         id: container.id,
         spec,
+        hasSecrets: secretEnv.length > 0,
         rootfs: container.rootfs,
         mountLabel: labels.mount,
         users,

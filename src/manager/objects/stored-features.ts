@@ -5,6 +5,7 @@ import { versionNeededFor } from '../../common/features.js'
 import { FORECAST, mustSurviveHost, SURVIVE_LABEL } from '../../common/forecast.js'
 import { conflict, FAILOVER_AFTER, failoverAfterMs, labelledSizeBytes } from '../../common/index.js'
 import { usesReadiness } from '../../common/readiness.js'
+import { SECRET_ENV, SECRET_ENV_LABEL, usesSecretEnv } from '../../common/secret-env.js'
 import { VOLUME_WRITERS, WRITERS_LABEL, writersOf } from '../../common/volume-writers.js'
 import type { ReadView } from '../store/index.js'
 import { activeBackupRun, hasReplicasLabel } from './backup-jobs.js'
@@ -42,6 +43,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: FORECAST,
     what: `the checks of the label ${SURVIVE_LABEL}`,
     isInUse: (view) => view.list('service').some(({ spec }) => mustSurviveHost(spec?.annotations?.labels)),
+  },
+  {
+    feature: SECRET_ENV,
+    what: `the checks of the label ${SECRET_ENV_LABEL}`,
+    isInUse: (view) => view.list('service').some(({ spec }) => usesSecretEnv(spec?.task?.container?.labels)),
   },
   {
     feature: 'ssh-names',

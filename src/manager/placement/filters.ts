@@ -1,6 +1,7 @@
 import type { Task } from '#proto'
 import { MountType, NodeAvailability, NodeState, PortProtocol } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
+import { SECRET_ENV, SECRET_ENV_LABEL, usesSecretEnv } from '../../common/secret-env.js'
 import { VOLUME_WRITERS, WRITERS_LABEL, writersOf } from '../../common/volume-writers.js'
 import {
   constraintValue,
@@ -268,6 +269,15 @@ const version: Filter = {
     lacksWriters(task, node) ? `${WRITERS_LABEL} needs ${versionNeededFor(VOLUME_WRITERS)}` : '',
 }
 
+const secretEnv: Filter = {
+  name: 'version',
+  fits: (task, { node }) => !usesSecretEnv(task.spec?.container?.labels) || hasFeature(node, SECRET_ENV),
+  explain: on(`Shoal too old for the label ${SECRET_ENV_LABEL}`),
+  requested: (task) => (usesSecretEnv(task.spec?.container?.labels) ? versionNeededFor(SECRET_ENV) : ''),
+  compare: (task, node) =>
+    secretEnv.fits(task, node) ? '' : `${SECRET_ENV_LABEL} needs ${versionNeededFor(SECRET_ENV)}`,
+}
+
 /**
  * The filters in the order in which they are asked. The first one that refuses a node is the reason that is counted for
  * it.
@@ -284,6 +294,7 @@ export const FILTERS: readonly Filter[] = [
   maxTasks,
   disk,
   version,
+  secretEnv,
 ]
 
 /** `FILTERS`, and after them those for the affinity labels of the task's service. */

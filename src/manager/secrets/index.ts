@@ -1,1 +1,2 @@
+export { secretEnv } from './feature.js'
 export * from './providers.js'

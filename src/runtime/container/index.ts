@@ -55,7 +55,7 @@ class ShimRuntime implements ContainerRuntime {
 
   async #create(launch: LaunchSpec): Promise<LiveContainer> {
     const dir = new RunDir(this.#root, launch.id)
-    dir.write(launch, this.options.dataRoot ?? null)
+    await dir.write(launch, this.options.dataRoot ?? null)
     let shim: { readonly pid: number; readonly ticks: number | null } | null = null
     try {
       const logFd = dir.openLog()

@@ -3,8 +3,13 @@ import { readdir, readFile, rm, rmdir, stat, unlink } from 'node:fs/promises'
 import { join } from 'node:path'
 import { conflict, stringifyJson, type UserMaps, withMounter } from '../../common/index.js'
 import type { ExitRecord, LaunchSpec } from '../contract.js'
+import { native } from '../native.js'
+import { mountSecretTmpfs } from '../secret-tmpfs.js'
 import type { DataRootName } from './options.js'
 import { isAlive } from './processes.js'
+
+/** A flag of umount2(2). */
+const MNT_DETACH = 2
 
 /** The content of state.json, which the shim writes. */
 export interface ShimState {
@@ -40,10 +45,10 @@ export class RunDir {
   }
 
   /**
-   * Creates the directory and its files. No fsync, since no container survives a power failure. Synchronous: four small
-   * files, usually on tmpfs, take less time than a round trip through the thread pool.
+   * Creates the directory and its files. No fsync, since no container survives a power failure. The writes are
+   * synchronous: small files, usually on tmpfs, take less time than a round trip through the thread pool.
    */
-  write(launch: LaunchSpec, dataRoot: DataRootName | null): void {
+  async write(launch: LaunchSpec, dataRoot: DataRootName | null): Promise<void> {
     try {
       mkdirSync(this.path, { mode: 0o700 })
     } catch (caught) {
@@ -59,6 +64,8 @@ export class RunDir {
         )
       } else throw caught
     }
+    // The exec root may be on a disk. An external runtime also keeps its state, its execs and a copy of itself here.
+    if (launch.hasSecrets) await mountSecretTmpfs(native(), this.path, 'mode=0700', { allowsExec: true })
     this.#put('config.json', stringifyJson(launch.spec))
     this.#put('shim.json', stringifyJson(shimConfig(launch, dataRoot)))
     if (launch.seccomp) this.#put('seccomp.bpf', launch.seccomp)
@@ -117,6 +124,7 @@ export class RunDir {
     try {
       await rmdir(this.path)
     } catch (caught) {
+      if ((caught as NodeJS.ErrnoException).code === 'EBUSY') await native().umount(this.path, MNT_DETACH)
       // Another runtime that was stopped half-way may still write there.
       if (!isGone(caught)) await rm(this.path, { recursive: true, force: true, maxRetries: 5 })
     }

@@ -2,18 +2,16 @@ import { chmod, chown, mkdir, readdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { ContainerSpec, FileTarget, Node, Task } from '#proto'
 import { hostIdOf, invalid, ShoalError, type UserMaps } from '../../common/index.js'
-import { type HostMounts, removeMount } from '../../engine/index.js'
+import { removeMount } from '../../engine/index.js'
+import { type MountCalls, mountSecretTmpfs } from '../../runtime/index.js'
 import type { Dependencies } from '../contract.js'
 import { payloadFor } from './index.js'
 
-/** Flags of mount(2). */
-const [MS_NOSUID, MS_NODEV, MS_NOEXEC] = [2, 4, 8]
 /** Extra tmpfs space for the file system itself, on top of one page for each file and its inode. */
 const SLACK_BYTES = 64 * 1024
 const SECRETS_DIR = '/run/secrets'
 
-/** mount(2) and umount2(2) from the addon. */
-export type MountCalls = Pick<HostMounts, 'mount' | 'umount'>
+export type { MountCalls }
 
 /** A secret or config in the form that the task's container gets. */
 export interface DeliveredFile {
@@ -47,7 +45,7 @@ function fileOf(what: string, name: string, target: FileTarget, dir: string, dat
 
 /**
  * The files for a task, with their templates expanded. Secrets with a relative target go below /run/secrets, configs
- * below the root.
+ * below the root. The secrets come first, in the order of the specification.
  *
  * @throws notFound `secretMissing` or `configMissing`, with the name of what no manager has sent
  */
@@ -145,22 +143,5 @@ export class TaskFiles {
       throw caught
     }
     for (const id of ids) if (!this.#written.has(id) && !hasContainer(id)) await this.remove(id)
-  }
-}
-
-/** Mounts a tmpfs for secrets. Swap is a disk too, so kernels from 6.4 on keep it in memory. */
-export async function mountSecretTmpfs(
-  calls: MountCalls,
-  target: string,
-  data: string,
-  { allowsExec = false } = {},
-): Promise<void> {
-  const flags = MS_NOSUID | MS_NODEV | (allowsExec ? 0 : MS_NOEXEC)
-  const request = { source: 'tmpfs', target, type: 'tmpfs', flags }
-  try {
-    await calls.mount({ ...request, data: `${data},noswap` })
-  } catch (caught) {
-    if ((caught as NodeJS.ErrnoException).code !== 'EINVAL') throw caught
-    await calls.mount({ ...request, data })
   }
 }

@@ -14,6 +14,7 @@ import { type Clock, isKind, millisOf, ShoalError, type SingleFlight } from '../
 import type { Logger } from '../../common/log.js'
 import { usesReadiness } from '../../common/readiness.js'
 import { hasLogin } from '../../common/registry-login.js'
+import { secretEnvironment, secretVariables } from '../../common/secret-env.js'
 import { VOLUME_HAS_WRITER } from '../../common/volume-writers.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
@@ -153,7 +154,10 @@ export class ContainerController implements TaskController {
     const { files, fetchSecret, dependencies: given } = this.modules
     const node = await this.modules.node()
     const dependencies = fetchSecret ? await withDriverSecrets(this.#task, given, fetchSecret) : given
-    const wanted = filesOf(this.#task, expandContainerSpec(this.#task, node), node, dependencies)
+    const spec = expandContainerSpec(this.#task, node)
+    const wanted = filesOf(this.#task, spec, node, dependencies)
+    // The managers could not check the values of drivers and templates.
+    secretEnvironment(secretVariables(spec).map((variable) => ({ ...variable, data: wanted[variable.index]!.data })))
     const paths = await files.write(this.#task.id, wanted)
     return wanted.map((f, i) => ({ source: paths[i]!, target: f.target }))
   }
@@ -167,6 +171,10 @@ export class ContainerController implements TaskController {
       await this.engine.containers.create(containerBody(this.#task, spec, mounts), {
         name: taskName(this.#task),
         isReplaceable: true,
+        secretEnv: secretVariables(spec).map(({ index, ...variable }) => ({
+          ...variable,
+          path: mounts[index]!.source,
+        })),
       })
     } catch (e) {
       await this.modules.files.remove(this.#task.id)

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { chmod, chown, mkdir, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { removeMount } from '../../engine/index.js'
-import { type MountCalls, mountSecretTmpfs } from '../dependencies/task-files.js'
+import { type MountCalls, mountSecretTmpfs } from '../../runtime/index.js'
 import { CERTIFICATES_DIR, certificateFile } from './haproxy-config.js'
 import { FILES_BYTES_MAX, PROXY_ID } from './options.js'
 

@@ -1,0 +1,20 @@
+import { readFile } from 'node:fs/promises'
+import { conflict } from '../../common/index.js'
+import { secretEnvironment } from '../../common/secret-env.js'
+import type { ContainerRecord } from './record.js'
+
+/**
+ * The entries `NAME=VALUE` that a task's processes get from secrets. They are read for each process from the task's tmpfs,
+ * which outlives the daemon. Callers must not store or log them.
+ */
+export async function readSecretEnv({ secretEnv = [] }: ContainerRecord): Promise<string[]> {
+  const variables = []
+  for (const variable of secretEnv) {
+    const data = await readFile(variable.path).catch((caught: NodeJS.ErrnoException) => {
+      if (caught.code !== 'ENOENT') throw caught
+      throw conflict('secretGone', `secret ${variable.secretName} is not available: the container's task has ended`)
+    })
+    variables.push({ ...variable, data })
+  }
+  return secretEnvironment(variables)
+}
