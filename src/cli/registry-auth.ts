@@ -35,17 +35,29 @@ export function registryAuthHeader(reference: string): Record<string, string> {
 
 /** The header X-Registry-Config, with all logins of the user. */
 export function registryConfigHeader(): Record<string, string> {
+  return { 'X-Registry-Config': Buffer.from(JSON.stringify(allCredentials())).toString('base64url') }
+}
+
+/** The text of a config.json with all logins of the user, for a client that has no credential helpers. */
+export function clientConfigText(): string {
+  const auths = Object.entries(allCredentials()).map(([registry, { username, password, identitytoken }]) => [
+    registry,
+    { auth: username ? Buffer.from(`${username}:${password}`).toString('base64') : undefined, identitytoken },
+  ])
+  return JSON.stringify({ auths: Object.fromEntries(auths) })
+}
+
+function allCredentials(): Record<string, Record<string, string>> {
   let known: string[] = []
   try {
     known = knownRegistries()
   } catch (e) {
     process.stderr.write(`WARNING: ${withoutControls((e as Error).message)}\n`)
   }
-  const all = Object.fromEntries(
+  return Object.fromEntries(
     known.flatMap((registry) => {
       const own = credentials(registry)
       return own ? [[registry, own]] : []
     }),
   )
-  return { 'X-Registry-Config': Buffer.from(JSON.stringify(all)).toString('base64url') }
 }

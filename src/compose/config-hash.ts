@@ -102,8 +102,9 @@ export function configHash(
     // `z` in the short form of a named volume gives it a `bind` section.
     return v.type !== 'bind' && v.bind ? { ...v, bind: { create_host_path: false, ...v.bind } } : v
   })
+  const pre_start = s.pre_start?.map((hook) => ({ ...hook, image: hook.image || s.image }))
   return createHash('sha256')
-    .update(schema.json({ ...s, deploy: s.deploy && deploy, label_file: s.labelFiles, volumes }))
+    .update(schema.json({ ...s, deploy: s.deploy && deploy, label_file: s.labelFiles, volumes, pre_start }))
     .digest('hex')
 }
 

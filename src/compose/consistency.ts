@@ -1,8 +1,10 @@
+import { isImageReference } from '../common/image-reference.js'
 import type { Int64 } from '../common/int64.js'
+import { SECRET_ENV_LABEL, usesSecretEnv } from '../common/secret-env.js'
 import { MAX_DEPENDENCY_DEPTH } from './limits.js'
 import type { Service } from './model.js'
 import type { Project } from './project.js'
-import { DocumentPath, isMapping, type Key, type Mapping, type Tree } from './tree.js'
+import { composeError, DocumentPath, isMapping, type Key, type Mapping, type Tree } from './tree.js'
 
 /** Finds the place in the files of the value at `path`, or of the nearest value above it whose place is known. */
 export function locate(model: Mapping, path: readonly Key[]): DocumentPath {
@@ -36,6 +38,25 @@ export function checkProject(project: Project, model: Mapping, hasContainerNames
     if (other)
       locate(model, ['services', name, 'container_name']).fail(`the service ${other} has the same container name`)
     owner.set(own, name)
+  }
+}
+
+/** Refuses what containers outside a swarm cannot have, before any is created. @throws invalid `composeFile` */
+export function checkForContainers(p: Project): void {
+  for (const [name, s] of Object.entries(p.services)) {
+    const refuse = (key: string, why: string): never => {
+      throw composeError(p.withLocation(['services', name, key], why))
+    }
+    if (usesSecretEnv(s.labels))
+      refuse(
+        'labels',
+        `${SECRET_ENV_LABEL} works only in a stack: use shoal stack deploy, or set the label to "" in compose.override.yaml and give the variables there`,
+      )
+    if (s.use_api_socket && s.read_only)
+      refuse(
+        'use_api_socket',
+        'registry logins cannot be copied into a container with read_only: true: mount /var/run/docker.sock instead',
+      )
   }
 }
 
@@ -109,6 +130,12 @@ function checkConflicts(s: Service, fail: Fail): void {
     agree('pids_limit', s.pids_limit, limits.pids ?? 0, 'limits.pids')
   }
   if (reservations) agree('mem_reservation', s.mem_reservation, reservations.memory ?? 0, 'reservations.memory')
+  for (const [i, hook] of (s.pre_start ?? []).entries())
+    if (hook.image && !isImageReference(hook.image))
+      fail(
+        ['pre_start', i, 'image'],
+        `invalid reference format ${JSON.stringify(hook.image)}: write [REGISTRY/]NAME[:TAG], with NAME in lower case`,
+      )
   for (const [i, w] of (s.develop?.watch ?? []).entries())
     if (!w.target && w.action !== 'rebuild' && w.action !== 'restart')
       fail(['develop', 'watch', i], `the action ${w.action} needs a target`)

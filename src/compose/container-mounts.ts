@@ -1,5 +1,6 @@
 import { scryptSync } from 'node:crypto'
 import { posix } from 'node:path'
+import { API_SOCKET_CONFIG } from './api-socket.js'
 import type { ContainerRequest } from './container.js'
 import type { FileObject, Service } from './model.js'
 import type { Project } from './project.js'
@@ -63,8 +64,9 @@ export function injectedFiles(p: Project, s: Service): InjectedFile[] {
  * is no such file, or if its variable is not set. The hash is slow, since whoever inspects the container can read it.
  */
 export function injectedFilesHash(p: Project, s: Service): string | undefined {
-  const contents = [...files(p, s)].flatMap(({ file, path }) =>
-    file.file || file.external ? [] : [[path, file.content]],
+  // A credential helper may return another token each time.
+  const contents = [...files(p, s)].flatMap(({ file, use, path }) =>
+    file.file || file.external || use.source === API_SOCKET_CONFIG ? [] : [[path, file.content]],
   )
   if (contents.length === 0 || contents.some(([, content]) => content === undefined)) return undefined
   return scryptSync(JSON.stringify(contents), p.name, 16).toString('hex')

@@ -6,6 +6,8 @@ import { resources } from './container-resources.js'
 import { imageMountsLabel } from './image-mounts.js'
 import { LABEL } from './labels.js'
 import type { Service } from './model.js'
+import { imageOf } from './plan.js'
+import type { PreStartRun } from './pre-start.js'
 import type { Project } from './project.js'
 import { type Containers, resolveReferences } from './references.js'
 import { endpointOptions } from './service-fields.js'
@@ -47,7 +49,10 @@ export function containerBody(p: Project, r: ContainerRequest): Body {
   const s = resolveReferences(p.services[r.service]!, r.containers)
   if (!s) throw composeError(`${r.service}: a service that it refers to has no container`)
   const links = linksOf(p, s, r)
-  const networks = endpoints(p, s, r, links)
+  const networks = endpoints(p, s, links, (own) => [
+    r.name,
+    ...((r.oneOff?.usesAliases ?? true) ? [r.service, ...own] : []),
+  ])
   const { unconfined, options: securityOptions } = security(p, s, r)
   return {
     Hostname: s.hostname ?? '',
@@ -64,9 +69,7 @@ export function containerBody(p: Project, r: ContainerRequest): Body {
     Tty: s.tty ?? false,
     OpenStdin: s.stdin_open ?? false,
     StdinOnce: (r.oneOff?.attachesStdin ?? false) && (s.stdin_open ?? false),
-    Env: Object.entries(s.environment ?? {})
-      .map(([k, v]) => (v === null ? k : `${k}=${v}`))
-      .sort(),
+    Env: envOf(s.environment),
     Cmd: s.command ?? null,
     Entrypoint: s.entrypoint ?? null,
     Image: r.image.name,
@@ -94,7 +97,7 @@ export function containerBody(p: Project, r: ContainerRequest): Body {
       Dns: s.dns,
       DnsSearch: s.dns_search,
       DnsOptions: s.dns_opt,
-      ExtraHosts: [...(s.extra_hosts ?? [])].sort().map((h) => h.replace('=', ':')),
+      ExtraHosts: extraHosts(s),
       SecurityOpt: securityOptions,
       ...(unconfined ? { MaskedPaths: [], ReadonlyPaths: [] } : {}),
       StorageOpt: s.storage_opt,
@@ -113,6 +116,42 @@ export function containerBody(p: Project, r: ContainerRequest): Body {
     ...(networks.config ? { NetworkingConfig: { EndpointsConfig: networks.config } } : {}),
   }
 }
+
+/** The same for the container of a `pre_start` hook. It has no aliases, so that it gets none of the service's requests. */
+export function hookContainerBody(p: Project, service: string, run: PreStartRun, containers: Containers): Body {
+  const s = p.services[service]!
+  const hook = s.pre_start![run.index]!
+  const shared = resolveReferences(s.network_mode ? { network_mode: s.network_mode } : {}, containers)
+  if (!shared) throw composeError(`${service}: a service that it refers to has no container`)
+  const networks = endpoints(p, { ...s, ...shared }, [], () => [])
+  return {
+    Image: hook.image || imageOf(p, service),
+    Cmd: hook.command ?? null,
+    User: hook.user ?? (hook.image ? '' : (s.user ?? '')),
+    WorkingDir: hook.working_dir ?? s.working_dir ?? '',
+    Env: envOf({ ...s.environment, ...hook.environment }),
+    // Without a hash, neither command takes it for a replica.
+    Labels: { [LABEL.project]: p.name, [LABEL.service]: service, [LABEL.hook]: 'pre_start' },
+    Healthcheck: { Test: ['NONE'] },
+    HostConfig: {
+      Privileged: hook.privileged ?? false,
+      VolumesFrom: [run.container],
+      NetworkMode: networks.mode,
+      Dns: s.dns,
+      DnsSearch: s.dns_search,
+      DnsOptions: s.dns_opt,
+      ExtraHosts: extraHosts(s),
+    },
+    ...(networks.config ? { NetworkingConfig: { EndpointsConfig: networks.config } } : {}),
+  }
+}
+
+const envOf = (environment: Service['environment']): string[] =>
+  Object.entries(environment ?? {})
+    .map(([k, v]) => (v === null ? k : `${k}=${v}`))
+    .sort()
+
+const extraHosts = (s: Service): string[] => [...(s.extra_hosts ?? [])].sort().map((h) => h.replace('=', ':'))
 
 const exposed = (port: string): string => (port.includes('/') ? port : `${port}/tcp`)
 
@@ -183,8 +222,8 @@ function restartPolicy(s: Service): object {
 function endpoints(
   p: Project,
   s: Service,
-  r: ContainerRequest,
   links: readonly string[],
+  aliases: (own: readonly string[]) => string[],
 ): { mode: string; config: object | null } {
   if (s.network_mode) return { mode: s.network_mode, config: null }
   const priority = (n: string): number => s.networks?.[n]?.priority ?? 0
@@ -192,11 +231,10 @@ function endpoints(
   if (names.length === 0) return { mode: 'none', config: null }
   const config = names.map((n, i): [string, object] => {
     const e = s.networks![n]
-    const usesAliases = r.oneOff?.usesAliases ?? true
     return [
       p.networks[n]!.name!,
       {
-        Aliases: [r.name, ...(usesAliases ? [r.service, ...(e?.aliases ?? [])] : [])],
+        Aliases: aliases(e?.aliases ?? []),
         ...(links.length > 0 ? { Links: links } : {}),
         IPAMConfig: { IPv4Address: e?.ipv4_address, IPv6Address: e?.ipv6_address, LinkLocalIPs: e?.link_local_ips },
         MacAddress: e?.mac_address ?? (i === 0 ? s.mac_address : undefined) ?? '',

@@ -10,6 +10,7 @@ export const LABEL = {
   files: 'com.docker.compose.project.config_files',
   environmentFile: 'com.docker.compose.project.environment_file',
   isOneOff: 'com.docker.compose.oneoff',
+  hook: 'com.docker.compose.hook',
   slug: 'com.docker.compose.slug',
   image: 'com.docker.compose.image',
   imageMounts: 'com.docker.compose.image-volume-digest',

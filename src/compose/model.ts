@@ -21,8 +21,6 @@ import {
 const refused = {
   provider: 'services run by a provider are not supported: give the service an image or a build',
   models: 'models are not supported: run the model as a service of its own',
-  use_api_socket: 'mount the socket instead: volumes: [/var/run/docker.sock:/var/run/docker.sock]',
-  pre_start: 'pre_start hooks are not supported: use a service that others wait for (service_completed_successfully)',
 }
 
 /** The keys must stay in the order of docker's own type, because the hash depends on it. */
@@ -108,12 +106,14 @@ export const SERVICE_FIELDS = {
   tmpfs: stringOrList,
   tty: flag,
   ulimits: parts.ulimits,
+  use_api_socket: flag,
   user: text,
   userns_mode: text,
   uts: text,
   volumes: parts.volumes,
   volumes_from: list(text),
   working_dir: text,
+  pre_start: parts.preStartHooks,
   post_start: parts.hooks,
   pre_stop: parts.hooks,
 }

@@ -3,6 +3,7 @@ import { hasCurrentMounts, injectedFilesHash } from './container-mounts.js'
 import { imageMountsLabel } from './image-mounts.js'
 import { COMPOSE_VERSION, LABEL } from './labels.js'
 import type { Service } from './model.js'
+import { preStartRuns } from './pre-start.js'
 import type { Project } from './project.js'
 import { type ContainerRef, referredServices, resolveReferences } from './references.js'
 import { resources } from './resources.js'
@@ -125,6 +126,22 @@ export function planUp(p: Project, existing: Existing, o: PlanOptions): Plan {
     const dependencies = Object.entries(s.depends_on ?? {}).filter(([d]) => d in p.services)
     const after = dependencies.flatMap(([d]) => containers(d).map((c) => `start ${c.name}`))
     const mustRestart = dependencies.some(([d, { restart }]) => restart && containers(d).some((c) => c.id === null))
+    const runs = preStartRuns(
+      s,
+      starts.map((start) => ({ name: start.name, state: start.container?.State ?? 'created' })),
+    )
+    if (runs.length > 0) {
+      const id = `pre_start ${name}`
+      const removals = present.slice(wanted).map((c) => `remove ${c.Id}`)
+      steps.push({
+        id,
+        after: [...after, ...removals, ...starts.flatMap((start) => start.after)],
+        do: 'preStart',
+        service: name,
+        runs,
+      })
+      after.push(id)
+    }
     for (const { name: as, container, after: own } of starts) {
       const isUp = container?.State === 'running'
       if (isUp && !mustRestart) continue

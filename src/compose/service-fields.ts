@@ -199,6 +199,11 @@ export const hooks = list(struct(hookFields))
 /** One such command as it was read. */
 export type Hook = TypeOf<typeof hooks>[number]
 
+/** Init containers, which run to completion before a service starts. */
+export const preStartHooks = list(
+  struct({ command, image: text, user: text, privileged: flag, working_dir: text, environment, per_replica: flag }),
+)
+
 export const WATCH_FIELDS = {
   path: always(text, ''),
   action: always(oneOf('sync', 'rebuild', 'restart', 'sync+restart', 'sync+exec'), ''),

@@ -1,6 +1,7 @@
 import type { ExistingNetwork, ExistingVolume } from './drift.js'
 import { LABEL } from './labels.js'
 import type { Network, Volume } from './model.js'
+import type { PreStartRun } from './pre-start.js'
 
 /** A container as the Engine API lists it. */
 export interface Container {
@@ -40,6 +41,7 @@ export type Step = { readonly id: string; readonly after: readonly string[] } & 
       readonly name: string
       readonly replaces: Container | null
     }
+  | { readonly do: 'preStart'; readonly service: string; readonly runs: readonly PreStartRun[] }
   | { readonly do: 'remove' | 'rename'; readonly name: string; readonly container: Container }
   | {
       readonly do: 'start' | 'restart'
@@ -91,6 +93,8 @@ export function stepText(s: Step): string {
       return `Volume ${s.volume.name}  Create`
     case 'create':
       return `Container ${s.name}  ${s.replaces ? 'Recreate' : 'Create'}`
+    case 'preStart':
+      return `Service ${s.service}  Run pre_start`
     case 'remove':
     case 'rename':
       return `Container ${s.name}  ${s.do === 'remove' ? 'Remove' : 'Rename'}`

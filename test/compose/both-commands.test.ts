@@ -8,6 +8,7 @@ import { waitingVerbs } from './blocking-commands.js'
 import { composeState } from './compose-state.js'
 import { ctrlC } from './ctrl-c.js'
 import { jobs } from './jobs.js'
+import { preStart } from './pre-start.js'
 import { Turns, whyNoHost } from './shared-host.js'
 import { exitCodeFrom, restartingContainer } from './up-exits.js'
 import { upFlags } from './up-flags.js'
@@ -253,3 +254,5 @@ onHost('up: --exit-code-from waits for the jobs of its service, and fails if tha
 onHost('up: a container that keeps restarting is followed', (t) => restartingContainer(t, h))
 
 onHost('the state of a project changes with its containers and images, and only then', (t) => composeState(t, h))
+
+onHost('pre_start hooks run before their service, and their failure keeps it from starting', (t) => preStart(t, h))

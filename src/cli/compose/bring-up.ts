@@ -4,6 +4,7 @@ import { fetchExisting, idsOf } from '../../compose/executor/engine.js'
 import type { Run } from '../../compose/executor/run-plan.js'
 import {
   type Container,
+  checkForContainers,
   containerName,
   hashVersion,
   isTrue,
@@ -13,9 +14,11 @@ import {
   planUp,
   type Recreate,
   stepText,
+  withApiSocket,
 } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import { type Command, collect, Exit } from '../command.js'
+import { clientConfigText } from '../registry-auth.js'
 import type { Context } from './context.js'
 import { dockerComposeVersion } from './docker-compose-version.js'
 import { ensureImages, type ImageFlags } from './images.js'
@@ -146,7 +149,8 @@ export async function bringUp(
 ): Promise<Up> {
   check(f)
   if (f.renewAnonVolumes && !f.recreate) context.warn('--renew-anon-volumes has no effect with --no-recreate')
-  const project = withScaleAndPlatform(context.project(services, f.deps), f.scale)
+  const project = withApiSocket(withScaleAndPlatform(context.project(services, f.deps), f.scale), clientConfigText)
+  checkForContainers(project)
   const { images, ...existing } = await fetchExisting(api, project)
   // Query the version of the host's docker compose while images are pulled. The `await` below reports an error.
   const installed = existing.containers.length === 0 ? dockerComposeVersion(project) : undefined
@@ -181,23 +185,25 @@ export async function bringUp(
     ? hashVersion(existing.containers, await (installed ?? dockerComposeVersion(project)))
     : plan.version
   const { runPlan } = await import('../../compose/executor/run-plan.js')
-  const ids = await runPlan(
-    {
-      api,
-      project,
-      images,
-      progress: o.progress,
-      states: o.states ?? new ContainerWatcher(api, project.name),
-      timeout: f.timeout,
-      renewsAnonymousVolumes: f.renewAnonVolumes ?? false,
-      envFiles: context.flags().envFile ?? [],
-      warn: context.warn,
-      limited: context.limited,
-      beforeStart: o.beforeStart ?? (async () => {}),
-      ...(o.aroundStart ? { aroundStart: o.aroundStart } : {}),
-      ...(o.hookOutput ? { hookOutput: o.hookOutput } : {}),
-    },
-    { ...plan, version },
-  )
-  return { project, ids }
+  const { withInterruptibleHooks } = await import('./interrupt-hooks.js')
+  const run = (aroundStart: NonNullable<Run['aroundStart']>): Promise<Map<string, string>> =>
+    runPlan(
+      {
+        api,
+        project,
+        images,
+        progress: o.progress,
+        states: o.states ?? new ContainerWatcher(api, project.name),
+        timeout: f.timeout,
+        renewsAnonymousVolumes: f.renewAnonVolumes ?? false,
+        envFiles: context.flags().envFile ?? [],
+        warn: context.warn,
+        limited: context.limited,
+        beforeStart: o.beforeStart ?? (async () => {}),
+        aroundStart,
+        ...(o.hookOutput ? { hookOutput: o.hookOutput } : {}),
+      },
+      { ...plan, version },
+    )
+  return { project, ids: await (o.aroundStart ? run(o.aroundStart) : withInterruptibleHooks(api, project, run)) }
 }

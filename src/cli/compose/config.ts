@@ -3,6 +3,7 @@ import { disk } from '../../compose/host-files.js'
 import {
   COMPOSE_VERSION,
   configHash,
+  hookImages,
   imageOf,
   type Project,
   projectJson,
@@ -95,7 +96,8 @@ async function shown(context: Context, services: readonly string[], f: ConfigFla
   if (f.volumes) return lines(Object.keys(whole.volumes))
   const project = withoutUnused(selectServices(whole, services))
   if (f.services) return lines(Object.keys(project.services))
-  if (f.images) return lines(Object.keys(project.services).map((s) => imageOf(project, s)))
+  if (f.images)
+    return lines(Object.entries(project.services).flatMap(([name, s]) => [imageOf(project, name), ...hookImages(s)]))
   if (f.hash) {
     const names = f.hash === '*' ? Object.keys(project.services).sort() : f.hash.split(',')
     for (const n of names) if (!(n in project.services)) throw new Exit(1, `no such service: ${n}`)
@@ -111,14 +113,16 @@ async function shown(context: Context, services: readonly string[], f: ConfigFla
 /** Replaces the tags of images by the digests of this engine's copies. */
 async function pinned(context: Context, p: Project): Promise<Project> {
   const images = await findImages(await context.api(), p)
-  const services = Object.entries(p.services).map(([name, s]) => {
-    const digest = (images.get(imageOf(p, name)) as { RepoDigests?: string[] } | undefined)?.RepoDigests?.[0]?.split(
-      '@',
-    )[1]
-    if (!s.image || s.image.includes('@')) return [name, s]
+  const pin = <T extends { readonly image?: string }>(s: T): T => {
+    if (!s.image || s.image.includes('@')) return s
+    const digest = (images.get(s.image) as { RepoDigests?: string[] } | undefined)?.RepoDigests?.[0]?.split('@')[1]
     if (!digest) throw new Exit(1, `the image ${s.image} is not available locally, or has no digest: pull it first`)
-    return [name, { ...s, image: `${s.image}@${digest}` }]
-  })
+    return { ...s, image: `${s.image}@${digest}` }
+  }
+  const services = Object.entries(p.services).map(([name, s]) => [
+    name,
+    { ...pin(s), pre_start: s.pre_start?.map(pin) },
+  ])
   return { ...p, services: Object.fromEntries(services) }
 }
 

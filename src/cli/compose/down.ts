@@ -1,5 +1,6 @@
 import { remove, stop } from '../../compose/executor/engine.js'
 import { runHooks } from '../../compose/executor/hooks.js'
+import { hookContainers, removeHookContainers } from '../../compose/executor/pre-start.js'
 import { inDependencyOrder } from '../../compose/executor/stop.js'
 import {
   type Container,
@@ -58,17 +59,21 @@ export async function down(context: Context, services: readonly string[], flags:
     if (project && !(s in project.services) && !(s in project.disabled)) throw new Exit(1, `no such service: ${s}`)
   const api = await context.api()
   const label = { label: [`${LABEL.project}=${name}`] }
-  const [all, labelledNetworks, labelledVolumes] = await Promise.all([
+  const [all, labelledNetworks, labelledVolumes, allHooks] = await Promise.all([
     // Services that depend on a named one are removed too.
     context.containers(name, { services: withDependents(project, services), oneOff: f.removeOrphans }),
     services.length > 0 ? [] : api.get<Named[]>('/networks', { filters: label }),
     f.volumes ? api.get<{ Volumes: Named[] | null }>('/volumes', { filters: label }).then((v) => v.Volumes ?? []) : [],
+    hookContainers(api, name),
   ])
   const isOrphan = (c: Container): boolean =>
     project !== null &&
     !(c.Labels[LABEL.service]! in project.services) &&
     !(c.Labels[LABEL.service]! in project.disabled)
   const containers = all.filter((c) => f.removeOrphans || !isOrphan(c))
+  const leftHooks = allHooks.filter(
+    (c) => services.length === 0 || withDependents(project, services).includes(c.Labels[LABEL.service]!),
+  )
   const external = Object.values(project?.networks ?? {}).flatMap((n) => (n.external ? [n.name] : []))
   const networks = labelledNetworks.filter((n) => !external.includes(n.Name))
   const isRemoved = removedVolumes(project, services, containers)
@@ -83,13 +88,13 @@ export async function down(context: Context, services: readonly string[], flags:
       context.warn(`--volumes discards ${volume}`)
   if (f.dryRun || context.flags().dryRun) {
     const lines = [
-      ...containers.map((c) => `Container ${containerName(c)}`),
+      ...[...leftHooks, ...containers].map((c) => `Container ${containerName(c)}`),
       ...volumes.map((v) => `Volume ${v.Name}`),
       ...networks.map((n) => `Network ${n.Name}`),
     ]
     return context.cli.out(lines.map((l) => `DRY-RUN MODE -  ${l}  Remove\n`).join(''))
   }
-  if (containers.length + networks.length + volumes.length === 0 && !f.rmi)
+  if (leftHooks.length + containers.length + networks.length + volumes.length === 0 && !f.rmi)
     return context.cli.err(`Warning: No resource found to remove for project "${name}".\n`)
   const progress = new Progress(context.cli, style(context))
   const removeResource = async (resource: string, path: string, query: Record<string, boolean> = {}): Promise<void> => {
@@ -106,6 +111,7 @@ export async function down(context: Context, services: readonly string[], flags:
     }
   }
   try {
+    await removeHookContainers(api, leftHooks)
     // A container can be stopped once its dependents have stopped. Their removal goes on in the meantime.
     const removals: Promise<void>[] = []
     await inDependencyOrder('dependents', project, containers, async (c) => {

@@ -6,6 +6,7 @@ import { findImage, type Image } from '../../compose/executor/engine.js'
 import {
   COMPOSE_VERSION,
   type FileReference,
+  hookImages,
   imageOf,
   LABEL,
   mountedImages,
@@ -66,6 +67,13 @@ export async function ensureImages(
       if (builders.has(image) || (images.has(image) && policy !== 'always')) continue
       if (policy === 'never') throw notLocal(image, name)
       if (!pulls.has(image)) pulls.set(image, s)
+    }
+  for (const { name, s } of services)
+    for (const image of hookImages(s)) {
+      const policy = policyOf(f.pull === 'policy' ? (s.pull_policy ?? 'missing') : f.pull, images.get(image), name, s)
+      if (builders.has(image) || pulls.has(image) || (images.has(image) && policy !== 'always')) continue
+      if (policy === 'never') throw notLocal(image, name)
+      pulls.set(image, { image })
     }
   const changed = new Set<string>()
   await Promise.all(

@@ -1,12 +1,25 @@
 import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
 import { dependencyWaiter } from '../../compose/executor/dependencies.js'
 import { removeAnonymousVolumes } from '../../compose/executor/engine.js'
+import { runPreStart } from '../../compose/executor/pre-start.js'
+import type { Run } from '../../compose/executor/run-plan.js'
 import { inDependencyOrder, stopAll } from '../../compose/executor/stop.js'
-import { type Container, containerName, inOrder, LABEL, type Project, withDependents } from '../../compose/index.js'
+import {
+  type Container,
+  containerName,
+  inOrder,
+  LABEL,
+  type Project,
+  preStartRuns,
+  withApiSocket,
+  withDependents,
+} from '../../compose/index.js'
 import type { Api } from '../api.js'
 import { type Command, confirm, Exit, whole } from '../command.js'
+import { clientConfigText } from '../registry-auth.js'
 import { style } from './bring-up.js'
 import type { Context, SelectedContainers } from './context.js'
+import { withInterruptibleHooks } from './interrupt-hooks.js'
 import { Progress } from './progress.js'
 
 /** Registers `stop`, `start`, `restart`, `kill`, `pause`, `unpause`, `rm` and `wait`. */
@@ -51,11 +64,13 @@ export function registerLifecycle(parent: Command, context: Context): void {
     }),
   )
   verb('start', 'Start services').action((services: string[]) =>
-    withProgress(async (progress) => {
+    withProgress(async (progress, api) => {
       const chosen = await context.selectContainers(services)
       if (chosen.containers.length === 0)
         throw new Exit(1, `the project ${chosen.name} has no container to start: shoal compose up creates them`)
-      await startAll(context, chosen, progress)
+      await withInterruptibleHooks(api, chosen.project, (aroundStart) =>
+        startAll(context, chosen, progress, aroundStart),
+      )
     }),
   )
   timed(verb('restart', 'Restart service containers'))
@@ -151,6 +166,7 @@ async function startAll(
   context: Context,
   { name, project, containers }: SelectedContainers,
   progress: Progress,
+  aroundStart: NonNullable<Run['aroundStart']>,
 ): Promise<void> {
   const api = await context.api()
   const states = new ContainerWatcher(api, name)
@@ -164,9 +180,26 @@ async function startAll(
         containers: (service) => containersOf(service).map((c) => [containerName(c), c.Id]),
       })
     : async () => {}
+  const preStart = async (service: string): Promise<void> => {
+    const s = project?.services[service] ?? project?.disabled[service]
+    if (!project || !s?.pre_start) return
+    // `network_mode` may name a service that was not selected.
+    const all = await context.containers(name)
+    const replicasOf = (of: string): { id: string; name: string; state: string }[] =>
+      all
+        .filter((c) => c.Labels[LABEL.service] === of)
+        .map((c) => ({ id: c.Id, name: containerName(c), state: c.State }))
+    const own = withApiSocket({ ...project, services: { [service]: s } }, clientConfigText)
+    await runPreStart(
+      { api, project: own, progress, aroundStart, containers: replicasOf },
+      service,
+      preStartRuns(s, replicasOf(service)),
+    )
+  }
   const start = async (service: string): Promise<void> => {
     await Promise.all(Object.keys(project?.services[service]?.depends_on ?? {}).map((d) => done.get(d)))
     await waits(service)
+    await preStart(service)
     await Promise.all(
       containersOf(service)
         .filter((c) => c.State !== 'running')

@@ -13,9 +13,11 @@ import {
   LABEL,
   type Project,
   type Service,
+  withApiSocket,
 } from '../../compose/index.js'
 import { type Command, collect, Exit } from '../command.js'
 import { exitStatus } from '../container/session.js'
+import { clientConfigText } from '../registry-auth.js'
 import { proxySignals, streamTerminal } from '../streams.js'
 import { bringUp, type CreateFlags, style } from './bring-up.js'
 import type { Context } from './context.js'
@@ -131,7 +133,7 @@ async function run(context: Context, service: string, command: readonly string[]
     removeOrphans: f.removeOrphans,
     quietPull: f.quietPull,
   } as CreateFlags
-  const whole = context.project([service])
+  const whole = withApiSocket(context.project([service]), clientConfigText)
   const needs = f.deps ? Object.keys(whole.services[service]!.depends_on ?? {}).filter((d) => d in whole.services) : []
   const states = new ContainerWatcher(api, whole.name)
   let running: Container[]

@@ -1,5 +1,5 @@
 import { findImages, type Image } from '../../compose/executor/engine.js'
-import { imageOf, type Service } from '../../compose/index.js'
+import { hookImages, imageOf, type Service } from '../../compose/index.js'
 import { type Command, collect, Exit } from '../command.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { style } from './bring-up.js'
@@ -49,14 +49,23 @@ export function registerTransfer(parent: Command, context: Context): void {
       const api = await context.api()
       const project = context.project(services, f.includeDeps ?? services.length === 0)
       const policyOf = (s: Service): string => f.policy ?? s.pull_policy ?? 'always'
-      const areSomeKept = Object.values(project.services).some((s) => KEEPING.has(policyOf(s)))
+      const built = Object.keys(project.services).flatMap((n) =>
+        project.services[n]!.build ? imageOf(project, n) : [],
+      )
+      const hooks = Object.values(project.services).flatMap((s) =>
+        hookImages(s)
+          .filter((image) => !built.includes(image))
+          .map((image): Service => ({ image, pull_policy: policyOf(s) === 'build' ? 'missing' : policyOf(s) })),
+      )
+      const all = [...hooks, ...Object.values(project.services)]
+      const areSomeKept = all.some((s) => KEEPING.has(policyOf(s)))
       const here = areSomeKept ? await findImages(api, project) : new Map<string, Image>()
-      const wanted = Object.entries(project.services).filter(([n, s]) => {
+      const wanted = all.filter((s) => {
         if (!s.image || (f.ignoreBuildable && s.build) || policyOf(s) === 'never' || policyOf(s) === 'build')
           return false
-        return !(KEEPING.has(policyOf(s)) && here.has(imageOf(project, n)) && !isLatest(s.image))
+        return !(KEEPING.has(policyOf(s)) && here.has(s.image) && !isLatest(s.image))
       })
-      await each(context, f.quiet, [...new Map(wanted.map(([, s]) => [s.image!, s]))], async ([image, s], progress) => {
+      await each(context, f.quiet, [...new Map(wanted.map((s) => [s.image!, s]))], async ([image, s], progress) => {
         try {
           await pullImage(api, image, s.platform ?? project.platform, progress)
         } catch (e) {

@@ -1,5 +1,6 @@
 import { systemClock } from '../../common/clock.js'
 import { ContainerWatcher } from '../../compose/executor/container-watcher.js'
+import { cancelPreStart } from '../../compose/executor/pre-start.js'
 import { isStopped, type Row, type RunTable, serviceOf } from '../../compose/executor/run-table.js'
 import { stopAll } from '../../compose/executor/stop.js'
 import { type Container, containerName } from '../../compose/index.js'
@@ -106,6 +107,7 @@ export async function upAttached(
     Promise.all((await left()).map((c) => api.post(`/containers/${c.Id}/kill`).catch(warn)))
   const afterStarts = async (stop: () => Promise<unknown>): Promise<void> => {
     await Promise.allSettled(starts)
+    if (policy) await cancelPreStart(api, policy.project).catch(warn)
     await stop().catch(warn)
     await states.refresh().catch(warn)
     phase = 'stopped'
@@ -155,6 +157,7 @@ export async function upAttached(
       },
       hookOutput: (container, service) => {
         if (!policy?.shown.has(service)) return undefined
+        if (phase === 'starting') beginOutput()
         const prefix = `${short(container)} ->`
         return { out: printer.writer(prefix, process.stdout), err: printer.writer(prefix, process.stderr) }
       },

@@ -3,6 +3,7 @@ import type { EngineClient } from '../../common/engine-client.js'
 import {
   type Container,
   type Existing,
+  hookImages,
   type InjectedFile,
   imageOf,
   LABEL,
@@ -37,7 +38,11 @@ export const findImage = (api: EngineClient, name: string): Promise<Image | null
 
 /** The images that services run or mount, by name. Those that the engine does not have are left out. */
 export async function findImages(api: EngineClient, p: Project): Promise<Map<string, Image>> {
-  const names = [...new Set(Object.entries(p.services).flatMap(([name, s]) => [imageOf(p, name), ...mountedImages(s)]))]
+  const names = [
+    ...new Set(
+      Object.entries(p.services).flatMap(([name, s]) => [imageOf(p, name), ...mountedImages(s), ...hookImages(s)]),
+    ),
+  ]
   const found = await Promise.all(names.map((n) => findImage(api, n)))
   return new Map(names.flatMap((n, i) => (found[i] ? [[n, found[i]]] : [])))
 }
@@ -120,7 +125,7 @@ export async function stop(api: EngineClient, c: Container, timeout: number | un
 }
 
 /** Removes a container, and its anonymous volumes with `volumes`. */
-export async function remove(api: EngineClient, c: Container, volumes: boolean): Promise<void> {
+export async function remove(api: EngineClient, c: Pick<Container, 'Id' | 'Mounts'>, volumes: boolean): Promise<void> {
   await api.delete(`/containers/${c.Id}`, { force: true, v: volumes }).catch(ignoreNotFound)
   if (volumes) await removeAnonymousVolumes(api, c)
 }
@@ -129,7 +134,7 @@ export async function remove(api: EngineClient, c: Container, volumes: boolean):
  * Removes the anonymous volumes that a container has taken over from the one that it replaced. They were passed to the
  * engine by name, so it does not remove them with the container.
  */
-export async function removeAnonymousVolumes(api: EngineClient, c: Container): Promise<void> {
+export async function removeAnonymousVolumes(api: EngineClient, c: Pick<Container, 'Mounts'>): Promise<void> {
   const left = (c.Mounts ?? []).filter((m) => m.Type === 'volume' && /^[0-9a-f]{64}$/.test(m.Name ?? ''))
   const isUsedOrGone = (e: unknown): void => {
     if (!isMissing(e) && (e as { status?: number }).status !== 409) throw e

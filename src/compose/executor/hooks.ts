@@ -1,4 +1,4 @@
-import { Writable } from 'node:stream'
+import { type Readable, Writable } from 'node:stream'
 import type { EngineClient } from '../../common/engine-client.js'
 import { demux } from '../../common/engine-client.js'
 import { Exit } from '../../common/exit.js'
@@ -47,6 +47,17 @@ async function runHook(api: EngineClient, hook: Hook, id: string, to: HookOutput
     },
   })
   const stream = await api.stream('POST', `/exec/${exec.Id}/start`, { body: { Detach: false, Tty: false } })
+  const lastLine = await showOutput(stream, to)
+  const { ExitCode } = await api.get<{ ExitCode: number }>(`/exec/${exec.Id}/json`)
+  if (ExitCode !== 0)
+    throw new Exit(
+      1,
+      `the hook ${JSON.stringify(hook.command)} exited with status ${ExitCode}${lastLine === '' ? '' : `: ${lastLine}`}`,
+    )
+}
+
+/** Copies a hook's multiplexed output. Returns its last line. */
+export async function showOutput(stream: Readable, to: HookOutput | undefined): Promise<string> {
   let tail = ''
   const tee = (shown: Writable | undefined): Writable =>
     new Writable({
@@ -57,11 +68,5 @@ async function runHook(api: EngineClient, hook: Hook, id: string, to: HookOutput
       },
     })
   await demux(stream, tee(to?.out), tee(to?.err))
-  const { ExitCode } = await api.get<{ ExitCode: number }>(`/exec/${exec.Id}/json`)
-  const lastLine = tail.trimEnd().split('\n').at(-1)!
-  if (ExitCode !== 0)
-    throw new Exit(
-      1,
-      `the hook ${JSON.stringify(hook.command)} exited with status ${ExitCode}${lastLine === '' ? '' : `: ${lastLine}`}`,
-    )
+  return tail.trimEnd().split('\n').at(-1)!
 }

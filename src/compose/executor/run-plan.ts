@@ -3,6 +3,7 @@ import { Exit } from '../../common/exit.js'
 import { readFileText } from '../../common/file-text.js'
 import {
   type Container,
+  type Containers,
   containerBody,
   containerName,
   imageOf,
@@ -16,6 +17,7 @@ import type { ContainerWatcher } from './container-watcher.js'
 import { dependencyWaiter } from './dependencies.js'
 import { createNetwork, createVolume, type Image, idsOf, inject, remove, stop } from './engine.js'
 import { type HookOutput, runHooks } from './hooks.js'
+import { runPreStart } from './pre-start.js'
 import type { Reporter } from './reporter.js'
 
 /** What is needed to carry out a plan. */
@@ -124,6 +126,9 @@ async function perform(
             recreate(run, s, s.replaces!, ids, services),
           )
         : withProgress(`Container ${s.name}`, 'Creating', 'Created', () => create(run, s, s.name, ids, services))
+    case 'preStart':
+      await waits(s.service)
+      return runPreStart({ ...run, containers: containersOf(ids, services) }, s.service, s.runs)
     default: {
       await waits(s.service)
       const id = ids.get(s.name)!
@@ -161,6 +166,11 @@ function withLocation(p: Project, service: string, e: unknown): unknown {
 const rename = (api: EngineClient, id: string, name: string): Promise<unknown> =>
   api.post(`/containers/${id}/rename`, { query: { name } })
 
+const containersOf =
+  (ids: ReadonlyMap<string, string>, services: ReadonlyMap<string, string>): Containers =>
+  (service) =>
+    [...services].filter(([, of]) => of === service).map(([name]) => ({ name, id: ids.get(name) ?? null }))
+
 type Create = Extract<Step, { do: 'create' }>
 
 async function create(
@@ -179,8 +189,7 @@ async function create(
     name: s.name,
     image: { name, id: image.Id, volumes: Object.keys(image.Config?.Volumes ?? {}) },
     replaces: run.renewsAnonymousVolumes && s.replaces ? { ...s.replaces, Mounts: [] } : s.replaces,
-    containers: (service) =>
-      [...services].filter(([, of]) => of === service).map(([n]) => ({ name: n, id: ids.get(n) ?? null })),
+    containers: containersOf(ids, services),
     imageIds: idsOf(run.images),
     oneOff: null,
     version: run.version,

@@ -42,6 +42,9 @@ const REFUSED: Readonly<Partial<Record<Key, string>>> = {
   cpu_quota: LIMITS,
   cpu_shares: LIMITS,
   cpuset: LIMITS,
+  pre_start:
+    'use a job: move the command to a service of its own, and wait for that with depends_on: {NAME: {condition: service_completed_successfully}}',
+  use_api_socket: 'mount the socket instead: volumes: [/var/run/docker.sock:/var/run/docker.sock]',
   volumes_from: 'tasks are on different nodes: name a volume at the top of the file, and mount it in both services',
 }
 
