@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import test from 'ava'
 import { SHOAL } from '../../src/lab/index.js'
 import { run } from '../support/run.js'
@@ -54,7 +54,8 @@ for (const [runtime, flags] of Object.entries({
         found.some((path) => path.endsWith('config.json')),
         'the search reaches the run directory',
       )
-      for (const path of found) {
+      // The file of a health check's exec may be gone by now.
+      for (const path of found.map(dirname)) {
         t.false(
           roots.some((root) => statSync(root).dev === statSync(path).dev),
           path,
