@@ -540,7 +540,7 @@ test.serial(
     t.is(await ok(m1, 'network', 'inspect', '-f', '{{.Scope}} {{.Driver}}', 'each'), 'swarm bridge')
     t.regex(await ok(m1, 'network', 'inspect', '-f', '{{range .IPAM.Config}}{{.Subnet}}{{end}}', 'each'), /^10\.112\./)
     const { IPAM } = await call<{ IPAM: object }>(m1.socket, 'GET', '/networks/ingress')
-    t.like(IPAM, { Config: [{ Subnet: '10.55.240.0/20' }], Options: { 'com.docker.network.ipam.serial': 'true' } })
+    t.like(IPAM, { Config: [{ Subnet: '10.55.240.0/20' }], Options: null })
     await ok(m1, 'network', 'create', '-d', 'overlay', '--attachable', 'joined')
     await ok(m1, 'run', '-d', '--name', 'single', '--network', 'joined', image, 'sleep', '600')
     await ok(m1, 'swarm', 'leave', '--force')

@@ -73,7 +73,8 @@ export function swarmNetworkRecord(n: Network): NetworkRecord {
     ...(spec?.ipv4Disabled ? { isIpv4Disabled: true } : {}),
     ipam: {
       driver: n.ipam?.driver?.name || 'default',
-      options: n.ipam?.driver?.options ?? {},
+      // Stored allocations may have an option that was not requested.
+      options: spec?.ipam?.driver?.options ?? {},
       pools:
         (n.ipam ?? spec?.ipam)?.configs.map((c) => ({
           subnet: c.subnet,

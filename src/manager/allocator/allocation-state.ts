@@ -13,8 +13,6 @@ export const PORT_MAX = 32_767
 /** The range of nodes' ingress indexes. They are used in packet marks. */
 const INDEX_MAX = 65_000
 
-/** The option that shows clients that addresses are allocated serially. */
-const SERIAL_OPTION = 'com.docker.network.ipam.serial'
 const DEFAULT_POOL = ['10.0.0.0/8']
 const DEFAULT_SUBNET_BITS = 24
 /** Stands for an IPv6 subnet that is still to be chosen. */
@@ -243,7 +241,7 @@ export class AllocationState {
       ipam: {
         driver: {
           name: spec?.ipam?.driver?.name || 'default',
-          options: { ...spec?.ipam?.driver?.options, [SERIAL_OPTION]: 'true' },
+          options: spec?.ipam?.driver?.options ?? {},
         },
         configs,
       },

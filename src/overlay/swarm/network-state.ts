@@ -6,7 +6,7 @@ import type { LocalNetworkSpec, NetworkRecord } from '../contract.js'
 import { type NameTableBuilder, withStackNames } from '../dns/name-table.js'
 import { isV6 } from '../ip.js'
 import { InvertedIndex } from './inverted-index.js'
-import { subnetsOf } from './segments.js'
+import { ipamConfigsOf, subnetsOf } from './segments.js'
 
 /** Everything that this node knows of one cluster network. It is plain data, and is on disk in this form. */
 export interface NetworkState {
@@ -298,8 +298,11 @@ export function recordOf(s: Pick<NetworkState, 'network'>): NetworkRecord {
     ...(n.spec?.ipv4Disabled ? { isIpv4Disabled: true } : {}),
     ipam: {
       driver: n.ipam?.driver?.name || 'default',
-      options: n.ipam?.driver?.options ?? {},
-      pools: subnetsOf(n).map((g) => ({ subnet: g.subnet, gateway: g.gateway })),
+      options: n.spec?.ipam?.driver?.options ?? {},
+      pools: subnetsOf(n).map(({ index, subnet, gateway }) => {
+        const { range, reserved } = ipamConfigsOf(n)[index]!
+        return { subnet, gateway, ...(range && { range }), ...(Object.keys(reserved).length > 0 && { reserved }) }
+      }),
     },
     options: { ...n.spec?.driverConfig?.options, ...n.driverState?.options },
     labels: n.spec?.annotations?.labels ?? {},

@@ -1,4 +1,4 @@
-import type { Network } from '#proto'
+import type { IPAMConfig, Network } from '#proto'
 import { addressAt, contains, isV6, parseCidr, parseIp } from '../ip.js'
 
 /** A subnet of a network, with its VXLAN id. */
@@ -11,13 +11,16 @@ export interface Segment {
 
 /** The network's subnets, as they were allocated. */
 export function subnetsOf(n: Network): Segment[] {
-  const configs = n.ipam?.configs.length ? n.ipam.configs : (n.spec?.ipam?.configs ?? [])
-  return configs.flatMap((c, index) => {
+  return ipamConfigsOf(n).flatMap((c, index) => {
     const block = parseCidr(c.subnet)
     const gateway = c.gateway.split('/')[0] || (block ? addressAt(block, 1) : '')
     return block ? [{ index, subnet: c.subnet, gateway, vni: n.vnis[index] ?? 0 }] : []
   })
 }
+
+/** What the managers have allocated, or else what was requested. */
+export const ipamConfigsOf = (n: Network): readonly IPAMConfig[] =>
+  n.ipam?.configs.length ? n.ipam.configs : (n.spec?.ipam?.configs ?? [])
 
 /**
  * The subnets that have a bridge of their own. An endpoint has one interface for both families: that of its IPv4
