@@ -1,4 +1,4 @@
-// npm run soak -- differential [BUNDLES=200] [SEED=1]: generated bundles run by shoal-runtime, crun and runc must look alike from inside.
+// npm run soak -- runtimes [BUNDLES=200] [SEED=1]: generated bundles run by shoal-runtime, crun and runc must look alike from inside.
 
 import { canRunContainers } from '../support/root.js'
 import { soakSeed } from '../support/seed.js'
