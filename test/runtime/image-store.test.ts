@@ -334,6 +334,17 @@ test("an image in use is kept, with docker's reasons, and its layers outlive a f
   t.deepEqual(readdirSync(join(host.root, 'layers')), ['empty'])
 })
 
+test('an image with two tags of one repository is not removed by its id without force', async (t) => {
+  const host = await newHost(t)
+  const { id } = await importTar(host, tarOf([{ name: 'a', data: '1' }]), 'app:1')
+  await host.images.tag(id, 'app:stable')
+  await t.throwsAsync(host.images.remove(id, unused), { message: /must be forced/ })
+  t.deepEqual((await host.images.get(id)).repoTags, ['app:1', 'app:stable'])
+  await host.images.remove('app:1', unused)
+  await host.images.remove(id, unused)
+  t.deepEqual(await host.images.list(), [])
+})
+
 test('images are found by name, id and unique beginnings', async (t) => {
   const host = await newHost(t)
   const image = await importTar(host, tarOf([{ name: 'a', data: '1' }]), 'repo/x:1')

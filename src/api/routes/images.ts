@@ -237,8 +237,8 @@ function narrowed(i: Image, f: Filters): Image | null {
 }
 
 /**
- * Whether the name matches a shell pattern for "repo", "repo:tag" or their last part. As in Go's path.Match, wildcards
- * do not match slashes.
+ * Whether the name matches a shell pattern for "repo" or "repo:tag". As in Go's path.Match, wildcards do not match
+ * slashes.
  */
 function referenceMatches(pattern: string, name: string): boolean {
   const re = new RegExp(
@@ -248,7 +248,7 @@ function referenceMatches(pattern: string, name: string): boolean {
       .replace(/\?/g, '[^/]')}$`,
   )
   const repo = name.replace(/@.*$/, '').replace(/:[^:/]*$/, '')
-  return [name, repo].some((n) => re.test(n) || re.test(n.slice(n.lastIndexOf('/') + 1)))
+  return re.test(name) || re.test(repo)
 }
 
 /** Splits a path into the name, which may contain slashes, and the last word, which says what to do with the image. */

@@ -24,12 +24,20 @@ function refuse(id: Digest, hard: boolean, reason: string, container: string | n
   )
 }
 
-function checkDeletable(store: ImageStore, record: ImageRecord, repositories: number, o: RemoveOptions): void {
+const repository = (r: ReferenceRecord): string => repositoryOf(parseReference(r.name))
+const isTag = (r: ReferenceRecord): boolean => parseReference(r.name).tag !== null
+
+/** A tag and the digests of its repository count as one name. */
+const hasSeveralNames = (references: readonly ReferenceRecord[]): boolean =>
+  references.filter(isTag).length > 1 || new Set(references.map(repository)).size > 1
+
+function checkDeletable(store: ImageStore, record: ImageRecord, o: RemoveOptions): void {
   if (childrenOf(store, record.id).length > 0) throw refuse(record.id, true, 'image has dependent child images', null)
   const user = o.inUse(record.id)
   if (user?.running)
     throw refuse(record.id, true, `image is being used by running container ${shortId(user.container)}`, user.container)
-  if (repositories > 1 && !o.force) throw refuse(record.id, false, 'image is referenced in multiple repositories', null)
+  if (hasSeveralNames(store.referencesOf(record.id)) && !o.force)
+    throw refuse(record.id, false, 'image is referenced in multiple repositories', null)
   if (user && !o.force)
     throw refuse(
       record.id,
@@ -68,8 +76,7 @@ function checkPlatforms(reference: string, has: readonly ImagePlatform[], wanted
 
 /**
  * Removes an image. A name is removed by itself, and the image with its last name. An id removes all names of the
- * image, if they belong to one repository or with `force`. Layers that a container uses stay until the container is
- * removed.
+ * image, which needs `force` if it has several. Layers that a container uses stay until the container is removed.
  */
 export async function removeImage(
   store: ImageStore,
@@ -90,8 +97,6 @@ export async function removeImage(
     if (named) {
       remaining = all.filter((r) => r !== named)
       const ref = parseReference(named.name)
-      const repository = (r: ReferenceRecord): string => repositoryOf(parseReference(r.name))
-      const isTag = (r: ReferenceRecord): boolean => parseReference(r.name).tag !== null
       // The digests of a repository are removed with its last tag.
       const doomed =
         ref.tag && !remaining.some((r) => isTag(r) && repository(r) === repositoryOf(ref))
@@ -113,8 +118,7 @@ export async function removeImage(
       if (remaining.length === 0 && (o.inUse(record.id)?.running || childrenOf(store, record.id).length > 0))
         return finish(store, record, changes, report, [], 1)
     } else {
-      const repositories = new Set(all.map((r) => repositoryOf(parseReference(r.name))))
-      checkDeletable(store, record, repositories.size, o)
+      checkDeletable(store, record, o)
       all.forEach(untag)
       remaining = []
     }
