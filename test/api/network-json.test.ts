@@ -1,6 +1,7 @@
 import test from 'ava'
-import { IPAMConfig, Network, NetworkSpec } from '#proto'
+import { IPAMConfig, Network, NetworkAttachment, NetworkSpec, Task } from '#proto'
 import { networkJson, swarmNetworkRecord } from '../../src/api/convert/network.js'
+import { taskJson } from '../../src/api/convert/task.js'
 import type { NetworkService } from '../../src/overlay/index.js'
 import { recordOf } from '../../src/overlay/swarm/network-state.js'
 
@@ -27,4 +28,13 @@ test('a stored network shows only the IPAM options that were requested', (t) => 
 test('a network shows its range and auxiliary addresses, also on a node that has a task on it', (t) => {
   for (const ipam of shownIpam({}))
     t.like(ipam, { Config: [{ IPRange: '10.1.0.0/25', AuxiliaryAddresses: { a: '10.1.0.5' } }] })
+})
+
+test('a task shows the range of its network', (t) => {
+  const ipam = { driver: null, configs }
+  const network = Network.create({ spec: NetworkSpec.create({ ipam }), ipam })
+  const IPAMOptions = { Configs: [{ Range: '10.1.0.0/25' }] }
+  t.like(taskJson(Task.create({ networks: [NetworkAttachment.create({ network })] })), {
+    NetworksAttachments: [{ Network: { IPAMOptions, Spec: { IPAMOptions } } }],
+  })
 })

@@ -5,6 +5,7 @@ import { serviceSpecFrom, serviceSpecJson } from '../../src/api/convert/service.
 import { withServiceDefaults } from '../../src/api/convert/service-defaults.js'
 import type { ServiceSpecJson } from '../../src/api/convert/service-json.js'
 import { SERVICE_BODY } from '../../src/api/convert/service-shape.js'
+import { warnings } from '../../src/api/routes/services.js'
 import { isKind } from '../../src/common/index.js'
 
 const FULL: ServiceSpecJson = {
@@ -202,4 +203,30 @@ test('fields that no table knows are named, nulls and other spellings are not', 
     'TaskTemplate.ContainerSpec.Zip',
     'TaskTemplate.Networks[0].New',
   ])
+})
+
+test('a failure ratio that is sent back as it was shown stays the same', (t) => {
+  for (const [MaxFailureRatio, shown] of [
+    [0.1, 0.1],
+    [1 / 3, 0.33333334],
+  ]) {
+    const stored = serviceSpecFrom({ UpdateConfig: { MaxFailureRatio } }, '')
+    t.is(serviceSpecJson(stored).UpdateConfig!.MaxFailureRatio, shown)
+    t.deepEqual(serviceSpecFrom(serviceSpecJson(stored), ''), stored)
+  }
+})
+
+test('privileges are shown with their false and empty fields', (t) => {
+  const Privileges = {
+    CredentialSpec: { Config: '', File: 'spec.json', Registry: '' },
+    SELinuxContext: { Disable: false, User: 'u', Role: '', Type: '', Level: '' },
+    NoNewPrivileges: false,
+  }
+  const shown = serviceSpecJson(serviceSpecFrom({ TaskTemplate: { ContainerSpec: { Privileges } } }, ''))
+  t.deepEqual(shown.TaskTemplate!.ContainerSpec!.Privileges, Privileges)
+})
+
+test('an unknown runtime gets a warning', (t) => {
+  t.is(warnings([], { TaskTemplate: { Runtime: 'container' } }), null)
+  t.regex(warnings([], { TaskTemplate: { Runtime: 'runsc' } })![0]!, /Runtime "runsc" has no effect/)
 })

@@ -55,3 +55,10 @@ test('--force-new-cluster outside a swarm creates one, and says that it is empty
   t.regex(String(answer.headers.warning), /the new swarm is empty/)
   t.like(requests[0], { forceNewCluster: false, dataPathPort: 7777 })
 })
+
+test('an update with another name than default is applied, with a warning', async (t) => {
+  const { updates, post } = await manager(t)
+  t.is((await post('/swarm/update?version=7', { Name: 'default' })).headers.warning, undefined)
+  t.regex(String((await post('/swarm/update?version=7', { Name: 'other' })).headers.warning), /Name has no effect/)
+  t.is(updates.length, 2)
+})

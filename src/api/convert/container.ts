@@ -92,7 +92,7 @@ const mountsJson = (c: ContainerView): object[] =>
   c.mounts.map((p) => ({
     Type: p.type,
     ...(p.type === 'volume' || p.type === 'image' ? { Name: p.name } : {}),
-    Source: p.source,
+    Source: p.source.replace(/(?<=[^/])\/+$/, ''),
     Destination: p.destination,
     ...(p.driver ? { Driver: p.driver } : {}),
     Mode: p.mode,

@@ -52,12 +52,17 @@ const updateFrom = (u: UpdateConfigJson | null | undefined): UpdateConfig | null
       }
     : null
 
+/** The shortest decimal number that is read as the same float32. Nine digits always are. */
+const float32Json = (value: number): number =>
+  [6, 7, 8, 9].map((digits) => Number(value.toPrecision(digits))).find((n) => Math.fround(n) === Math.fround(value)) ??
+  value
+
 const updateJson = (u: UpdateConfig): UpdateConfigJson => ({
   Parallelism: u.parallelism,
   ...(u.delay ? { Delay: u.delay } : {}),
   FailureAction: failureActions.to(u.failureAction),
   ...(u.monitor !== null ? { Monitor: u.monitor } : {}),
-  MaxFailureRatio: Number(u.maxFailureRatio.toPrecision(7)),
+  MaxFailureRatio: float32Json(u.maxFailureRatio),
   Order: orders.to(u.order),
 })
 

@@ -6,6 +6,7 @@ import {
   type Config,
   type ConfigSpec,
   type DiskStatus,
+  type IPAMConfig,
   type NetworkSpec,
   type Node,
   NodeAvailability,
@@ -399,6 +400,13 @@ export const configJson = (c: Config): object => ({
   },
 })
 
+/** A subnet of a network, as tasks show it. */
+export const ipamConfigJson = (c: IPAMConfig): object => ({
+  Subnet: c.subnet,
+  ...(c.range ? { Range: c.range } : {}),
+  ...(c.gateway ? { Gateway: c.gateway } : {}),
+})
+
 /** A network's specification as docker writes it. */
 export const networkSpecJson = (s: NetworkSpec): object => ({
   ...annotationsJson(s.annotations),
@@ -409,7 +417,7 @@ export const networkSpecJson = (s: NetworkSpec): object => ({
   ...(s.ingress ? { Ingress: true } : {}),
   IPAMOptions: {
     Driver: driverJson(s.ipam?.driver ?? null) ?? {},
-    Configs: (s.ipam?.configs ?? []).map((c) => ({ Subnet: c.subnet, ...(c.gateway ? { Gateway: c.gateway } : {}) })),
+    Configs: (s.ipam?.configs ?? []).map(ipamConfigJson),
   },
   Scope: 'swarm',
 })

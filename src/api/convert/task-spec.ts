@@ -137,26 +137,26 @@ const privilegesFrom = (p: PrivilegesJson): Privileges => ({
 
 function privilegesJson(p: Privileges | null): PrivilegesJson | undefined {
   if (!p) return undefined
-  const credential = omitEmpty({
+  const credential = {
     Config: p.credentialSpecConfig,
     File: p.credentialSpecFile,
     Registry: p.credentialSpecRegistry,
-  })
-  const selinux = omitEmpty({
+  }
+  const selinux = {
     Disable: p.selinuxDisable,
     User: p.selinuxUser,
     Role: p.selinuxRole,
     Type: p.selinuxType,
     Level: p.selinuxLevel,
-  })
+  }
   return {
-    CredentialSpec: Object.keys(credential).length > 0 ? credential : null,
-    SELinuxContext: Object.keys(selinux).length > 0 ? selinux : null,
+    CredentialSpec: Object.values(credential).some(Boolean) ? credential : null,
+    SELinuxContext: Object.values(selinux).some(Boolean) ? selinux : null,
     ...(p.seccomp
       ? { Seccomp: { Mode: p.seccomp.mode, Profile: Buffer.from(p.seccomp.profile).toString('base64') } }
       : {}),
     ...(p.apparmorMode ? { AppArmor: { Mode: p.apparmorMode } } : {}),
-    ...(p.noNewPrivileges ? { NoNewPrivileges: true } : {}),
+    NoNewPrivileges: p.noNewPrivileges,
   }
 }
 

@@ -1,6 +1,6 @@
 import { type NetworkAttachment, type Task, TaskEndReason, TaskReadiness, TaskState } from '#proto'
 import { annotationsJson, driverJson, metaJson, timeJson, versionJson } from './proto.js'
-import { networkSpecJson } from './swarm.js'
+import { ipamConfigJson, networkSpecJson } from './swarm.js'
 import { genericJson, portJson, taskSpecJson } from './task-spec.js'
 
 const STATES: Record<TaskState, string> = {
@@ -31,10 +31,7 @@ const attachmentJson = (a: NetworkAttachment): object => ({
         DriverState: driverJson(a.network.driverState) ?? {},
         IPAMOptions: {
           Driver: { Name: 'default' },
-          Configs: (a.network.ipam?.configs ?? []).map((c) => ({
-            Subnet: c.subnet,
-            ...(c.gateway ? { Gateway: c.gateway } : {}),
-          })),
+          Configs: (a.network.ipam?.configs ?? []).map(ipamConfigJson),
         },
       }
     : {},

@@ -190,6 +190,8 @@ export function warnings(given: readonly string[], body: ServiceSpecJson): reado
   const all = [...given, ...ignored, ...forWindows]
   const { SwapBytes, Limits } = body.TaskTemplate?.Resources ?? {}
   if ((SwapBytes ?? -1) >= 0 && !Limits?.MemoryBytes) all.push('SwapBytes has no effect without a memory limit')
+  const runtime = body.TaskTemplate?.Runtime || 'container'
+  if (runtime !== 'container') all.push(`Runtime ${JSON.stringify(runtime)} has no effect: tasks run as containers`)
   return all.length > 0 ? all : null
 }
 

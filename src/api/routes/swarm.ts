@@ -178,6 +178,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
     const q = request.query as Query
     const b = object<Parameters<typeof clusterSpecFrom>[0]>(request.body, CLUSTER_SPEC_BODY, 'swarm update')
     warnUnknownFields(m, reply, b, CLUSTER_SPEC_BODY)
+    if (b.Name && b.Name !== 'default') warnInHeader(reply, 'Name has no effect: a swarm is always named default')
     const before = await cluster()
     await control().update(
       update(ObjectKind.KIND_CLUSTER, before.id, q, AnySpec.create({ cluster: clusterSpecFrom(b) }), {
