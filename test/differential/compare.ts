@@ -5,6 +5,8 @@ export interface Outcome {
   readonly status: number
   readonly lines: readonly string[]
   readonly message: string
+  /** What is wrong in Shoal's outcome even if dockerd's is the same. */
+  readonly violations?: readonly string[]
 }
 
 /** A step with two outcomes. Each has only the lines that the other one lacks. */
@@ -36,7 +38,7 @@ export interface Comparison {
   readonly comparedSteps: number
 }
 
-const READS_ONLY = /^(copy_out|changes|exported|inside|ports|reach|remaining)\b/
+const READS_ONLY = /^(copy_out|changes|exported|inside|ports|reach|remaining|inspect|list)\b/
 
 function without({ lines, ...rest }: Outcome, other: Outcome): Outcome {
   const left = [...lines]
@@ -67,6 +69,7 @@ export function compare(
       lines: whole[engine].lines.filter((text) => !isListed((entry) => entry.explainsLine?.(text, engine, whole))),
     })
     const difference = { ...whole, docker: unexplained('docker'), shoal: unexplained('shoal') }
+    if (shoal.violations?.length) return { difference, deliberate, comparedSteps: index + 1 }
     const isEqual =
       docker.status === shoal.status && difference.docker.lines.length + difference.shoal.lines.length === 0
     const readsOnly = READS_ONLY.test(line)

@@ -104,17 +104,6 @@ export const DELIBERATE: readonly DeliberateDifference[] = [
       pathsIn(d.history, / ln (\/\S+)/g).some((file) => contains(text.slice(2), realPath(file))),
   },
   {
-    docker: '`volume prune` keeps the anonymous volumes of `--mount`',
-    shoal: 'it removes them like those of `-v`',
-    explainsLine: (text, engine, d) =>
-      engine === 'docker' && text === 'anonymous' && /--mount dst=.*(volume|system) prune/s.test(d.history),
-  },
-  {
-    docker: '`cp -a` fails for `--user USER:GROUP` and unlisted ids',
-    shoal: 'the files get the ids that the container runs with',
-    explains: (d) => d.line.startsWith('docker cp -a') && d.docker.message.includes('getent'),
-  },
-  {
     docker: '`--volumes-from` fails if the other container has a `--mount type=tmpfs`',
     shoal: 'the tmpfs is left out',
     explains: (d) => d.line.includes('--volumes-from') && d.docker.message.includes('get: no such volume'),
@@ -152,25 +141,9 @@ export const DELIBERATE: readonly DeliberateDifference[] = [
     explains: (d) => d.docker.status === 0 && d.shoal.message.includes('sharing network namespace'),
   },
   {
-    docker: 'a container with the sysctl `disable_ipv6=1` is still given IPv6 addresses, and names resolve to them',
-    shoal: 'it uses only IPv4, also for the choice of its gateway',
-    explainsLine: (text, _, d) =>
-      /disable_ipv6=1.* dual /s.test(d.history) &&
-      d.history.includes('network connect') &&
-      /^(address fd00:|gateway )/.test(text),
-    explains: (d) => d.line.startsWith('reach') && d.shoal.status === 0 && /disable_ipv6=1.* dual /s.test(d.history),
-  },
-  {
-    docker: '`--sysctl net.ipv4.conf.default.*` misses the first interfaces',
-    shoal: 'it applies to all interfaces',
-    explainsLine: (text, engine, d) =>
-      d.history.includes('conf.default.arp_ignore=1') && text.endsWith(`arp_ignore:${engine === 'docker' ? 0 : 1}`),
-  },
-  {
-    docker: 'after `network disconnect`, the next interface gets a new number',
-    shoal: 'it gets the lowest free one, such as `eth0`',
-    explainsLine: (text, engine, d) =>
-      engine === 'shoal' && text.includes('/eth0/') && /network disconnect.*network connect/s.test(d.history),
+    docker: 'from API 1.48, `--sysctl` refuses the settings of one interface, such as `net.ipv4.conf.eth0.*`',
+    shoal: 'it applies them',
+    explains: (d) => d.docker.message.includes('interface specific sysctl setting'),
   },
   {
     docker: '`run` exits with 127, as for a missing command, if a sysctl does not exist',

@@ -14,6 +14,8 @@ export const DOCKERD_FLAGS = ['--exec-opt', 'native.cgroupdriver=cgroupfs']
 const SEQUENCE_TIMEOUT_S = 180
 const END_OF_STEP = '--- status '
 
+export type RunSequence = (steps: readonly Step[]) => Promise<Outcome[]>
+
 interface EngineOptions {
   readonly name: string
   readonly subnet: string

@@ -1,5 +1,5 @@
 // Arguments of the soaks that run on dockerd.
-import { findPrograms } from '../support/skip.js'
+import { spawnSync } from 'node:child_process'
 
 export function refuse(message: string): never {
   console.error(message)
@@ -12,5 +12,16 @@ export function wholeNumber(name: string, text: string): number {
     : refuse(`invalid ${name} "${text}": give a number from 1 to 999999999`)
 }
 
-export const findDockerd = (): string =>
-  process.env.DOCKERD ?? findPrograms('dockerd')[0] ?? refuse('dockerd not found: install it, or set DOCKERD')
+/** The one that DOCKERD names, or else the newest of Debian, which is downloaded once. */
+export function findDockerd(): string {
+  if (process.env.DOCKERD) return process.env.DOCKERD
+  const { status, stdout } = spawnSync('test/vm/images/dockerd.sh', ['forky'], {
+    encoding: 'utf8',
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  if (status !== 0) refuse("failed to get Debian's dockerd: set DOCKERD to the path of one")
+  const dir = stdout.trim()
+  // It looks for its containerd and docker-proxy there.
+  process.env.PATH = `${dir}/sbin:${dir}/bin:${process.env.PATH}`
+  return `${dir}/sbin/dockerd`
+}

@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import test from 'ava'
+import { DELIBERATE_ANSWERS } from './api/deliberate.js'
 import { compare, type DeliberateDifference, type Outcome } from './compare.js'
 import { DELIBERATE } from './deliberate.js'
 import { generate, lineOf, type Step, step } from './sequence.js'
@@ -65,11 +66,13 @@ test('a deliberate difference ends the comparison only if its step changes somet
 })
 
 test('the manual lists exactly the deliberate differences', (t) => {
-  const section = readFileSync('docs/reference/docker-differences.md', 'utf8')
-    .split('## Containers and their files')[1]!
-    .split('\n#')[0]!
-  t.deepEqual(
-    section.match(/^\| .*/gm)!.slice(1),
-    DELIBERATE.map((d) => `| ${d.docker} | ${d.shoal} |`),
-  )
+  const page = readFileSync('docs/reference/docker-differences.md', 'utf8')
+  const lists = { 'Containers and their files': DELIBERATE, 'Answers of the API': DELIBERATE_ANSWERS }
+  for (const [heading, list] of Object.entries(lists)) {
+    const section = page.split(`## ${heading}`)[1]!.split('\n#')[0]!
+    t.deepEqual(
+      section.match(/^\| .*/gm)!.slice(1),
+      list.map((d) => `| ${d.docker} | ${d.shoal} |`),
+    )
+  }
 })
