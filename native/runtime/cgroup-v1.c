@@ -81,6 +81,8 @@ static int blkio(const struct cgroup_tree *t, const struct json *b, struct err *
   J_EACH(d, j_get(b, "weightDevice")) {
     snprintf(s, sizeof s, "%lld:%lld %lld", (long long)j_int(j_get(d, "major"), 0), (long long)j_int(j_get(d, "minor"), 0),
              (long long)j_int(j_get(d, "weight"), 0));
+    if (bfq && !j_int(j_get(d, "weight"), 0))  // BFQ refuses 0
+      snprintf(s, sizeof s, "%lld:%lld default", (long long)j_int(j_get(d, "major"), 0), (long long)j_int(j_get(d, "minor"), 0));
     if (cgroup_write(t, bfq ? "blkio.bfq.weight_device" : "blkio.weight_device", s, e) < 0) return -1;
   }
   for (int i = 0; i < 4; i++)

@@ -248,6 +248,6 @@ export interface ApiModules {
 }
 
 /** The newest version of Docker's API that is served. */
-export const API_VERSION = '1.52'
+export const API_VERSION = '1.55'
 /** The oldest one. */
 export const MIN_API_VERSION = '1.12'

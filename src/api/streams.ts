@@ -2,6 +2,7 @@ import { once } from 'node:events'
 import { type Duplex, PassThrough, type Readable, type Writable } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { createWebSocketStream, WebSocket, WebSocketServer } from 'ws'
+import { atLeast } from '../common/api-version.js'
 import { invalid } from '../common/index.js'
 import type { Attachment, OutputChunk } from '../engine/index.js'
 import type { ApiModules } from './contract.js'
@@ -25,12 +26,7 @@ export const RAW = 'application/vnd.docker.raw-stream'
 export const streamType = (apiVersion: string, tty: boolean): string =>
   !tty && atLeast(apiVersion, '1.42') ? MULTIPLEXED : RAW
 
-/** Compares API versions by their numbers: 1.9 is before 1.10. */
-export function atLeast(version: string, wanted: string): boolean {
-  const [a, b] = version.split('.').map(Number)
-  const [c, d] = wanted.split('.').map(Number)
-  return a! > c! || (a === c && b! >= d!)
-}
+export { atLeast }
 
 /** Aborts when the client hangs up. */
 export function clientGone(request: FastifyRequest): AbortSignal {

@@ -42,7 +42,7 @@ test('_ping says what this engine is, and its place in a swarm', async (t) => {
   const get = await ask(path, 'GET', '/_ping')
   t.is(get.text, 'OK')
   for (const [name, value] of Object.entries({
-    'api-version': '1.52',
+    'api-version': '1.55',
     ostype: 'linux',
     'docker-experimental': 'false',
     'builder-version': '2',
@@ -131,7 +131,7 @@ test('every answer names the API version, also a refusal; a version out of range
   const path = await serve(t)
   const old = await ask(path, 'GET', '/v1.11/info')
   t.is(old.status, 400)
-  t.is(old.headers['api-version'], '1.52')
+  t.is(old.headers['api-version'], '1.55')
   t.is(old.headers['content-type'], 'text/plain; charset=utf-8')
   t.is(
     old.text,
@@ -139,8 +139,8 @@ test('every answer names the API version, also a refusal; a version out of range
   )
   const young = await ask(path, 'GET', '/v1.99/containers/json')
   t.is(young.status, 400)
-  t.is(message(young), 'client version 1.99 is too new. Maximum supported API version is 1.52')
-  for (const prefix of ['', '/v1.12', '/v1.24', '/v1.43', '/v1.50', '/v1.52']) {
+  t.is(message(young), 'client version 1.99 is too new. Maximum supported API version is 1.55')
+  for (const prefix of ['', '/v1.12', '/v1.24', '/v1.43', '/v1.50', '/v1.52', '/v1.55']) {
     const list = await ask(path, 'GET', `${prefix}/containers/json`)
     t.is(list.status, 200)
     t.is(list.text, '[]\n')

@@ -320,7 +320,7 @@ async function one(
     Object.assign(headers, { Connection: 'Upgrade', Upgrade: 'tcp' })
   const version = chance(rng, 0.6)
     ? ''
-    : `/v${pick(rng, ['1.24', '1.30', '1.41', '1.43', '1.47', '1.52', '1.53', '1.23', '2.0', '0.1', '1.999'])}`
+    : `/v${pick(rng, ['1.24', '1.30', '1.41', '1.43', '1.47', '1.52', '1.55', '1.56', '1.23', '2.0', '0.1', '1.999'])}`
   const line = `${o.method} ${version}${path}${query.size > 0 ? `?${query}` : ''}`
   const shown = `${line} ${data ? data.toString('utf8').slice(0, 400) : ''}`
   const a = await send(h, agent, {

@@ -271,7 +271,7 @@ export class Walk {
               `${v.operation} ${v.pointer.replace(/\/\d+(?=\/|$)/g, '/*')}: ${v.message} (${x.url.split('/')[1]})`,
               v,
             )
-        t.is(x.headers['api-version'], '1.52', x.url)
+        t.is(x.headers['api-version'], '1.55', x.url)
         if (!x.isUpgraded) continue
         t.is(x.status, 101, x.url)
         t.is(x.headers.upgrade, 'tcp')

@@ -2,6 +2,7 @@ import { request as ask, type IncomingHttpHeaders, type IncomingMessage, type Re
 import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
+import { atLeast, BASELINE_API_VERSION } from '../../common/api-version.js'
 import { parseJson, ShoalError, stringifyJson } from '../../common/index.js'
 import { readsResponse } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
@@ -29,6 +30,15 @@ const endToEndHeaders = (headers: IncomingHttpHeaders): Record<string, string | 
 
 const nodeLostError = (e: unknown): ShoalError =>
   new ShoalError('unavailable', 'nodeLost', `the task's node did not answer: ${(e as Error).message}`, {}, { cause: e })
+
+/**
+ * The version in the path of a forwarded request. The node may be older than this one, and would refuse a version that it
+ * lacks. The forwarded routes last changed in 1.52, so from there on the node answers with its own newest version.
+ */
+export const versionPrefix = ({ apiVersion }: Pick<FastifyRequest, 'apiVersion'>): string =>
+  atLeast(apiVersion, '1.52')
+    ? ''
+    : `/v${atLeast(apiVersion, BASELINE_API_VERSION) ? BASELINE_API_VERSION : apiVersion}`
 
 /** How a client's request is passed on to another node, whose answer the client gets. */
 export interface ForwardOptions {

@@ -3,7 +3,7 @@ import { conflict, isKind, notFound } from '../../common/index.js'
 import type { TaskContainer } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { clientGone } from '../streams.js'
-import { forward } from './forward.js'
+import { forward, versionPrefix } from './forward.js'
 
 const CONTAINER = /^\/containers\/([^/?]+)(?:\/([a-z]+(?:\/ws)?))?(\?.*)?$/
 const EXEC = /^\/exec\/([^/?]+)\/([a-z]+)(\?.*)?$/
@@ -39,7 +39,7 @@ export function registerTaskProxy(app: FastifyInstance, m: ApiModules): void {
     }
     try {
       await forward(m, request, reply, connection, {
-        path: `/v${request.apiVersion}${to.path}`,
+        path: `${versionPrefix(request)}${to.path}`,
         isStream,
         ...(to.verb === 'exec' && { onResponse: onExecCreated }),
       })

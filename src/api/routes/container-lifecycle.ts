@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { invalid, isKind, ShoalError, unimplemented } from '../../common/index.js'
-import { type HostConfig, UPDATABLE_FIELDS } from '../../engine/index.js'
+import { DEVICE_LIMITS, type HostConfig, UPDATABLE_FIELDS } from '../../engine/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { HOST_CONFIG, START_BODY } from '../convert/container-shape.js'
@@ -83,6 +83,9 @@ export function registerContainerLifecycle(app: FastifyInstance, m: ApiModules):
   app.post<{ Params: Params }>('/containers/:id/update', async (request) => {
     const body = object<HostConfig>(request.body, HOST_CONFIG, 'update')
     if (!atLeast(request.apiVersion, '1.40')) delete body.PidsLimit
+    // Before 1.55, an empty list of device limits leaves them as they are.
+    if (!request.hasVersionInPath || !atLeast(request.apiVersion, '1.55'))
+      for (const field of DEVICE_LIMITS) if (body[field]?.length === 0) delete body[field]
     const updated = await containers.update(request.params.id, body)
     // Some clients send the whole configuration back.
     const present = containers.get(request.params.id).hostConfig as Record<string, unknown>

@@ -10,6 +10,7 @@ import { decorated, logQuery } from '../log-lines.js'
 import { bool, type Query, text } from '../query.js'
 import {
   acceptWebSocket,
+  atLeast,
   clientGone,
   frame,
   hijack,
@@ -26,7 +27,7 @@ type Params = { id: string }
 export function registerContainerStreams(app: FastifyInstance, m: ApiModules): void {
   const { containers } = m.engine
 
-  app.get<{ Params: Params }>('/containers/:id/logs', async (request, reply) => {
+  app.get<{ Params: Params }>('/containers/:id/logs', { preValidation: refuseLogFormat }, async (request, reply) => {
     const q = request.query as Query
     const query = logQuery(q, m.clock.now())
     const c = containers.get(request.params.id)
@@ -140,4 +141,11 @@ export function registerContainerStreams(app: FastifyInstance, m: ApiModules): v
       )
     }
   })
+}
+
+/** dockerd has the experimental `format=json` from API 1.54 on. This runs before a request is forwarded to another node. */
+async function refuseLogFormat({ query, apiVersion, hasVersionInPath }: FastifyRequest): Promise<void> {
+  const format = text(query as Query, 'format')
+  if (format && hasVersionInPath && atLeast(apiVersion, '1.54'))
+    throw invalid('badParameter', `unsupported log format ${JSON.stringify(format)}: leave the parameter out`)
 }

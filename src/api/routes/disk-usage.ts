@@ -38,7 +38,7 @@ const TYPES: Readonly<Record<string, ObjectType>> = {
   },
 }
 
-/** `GET /system/df`. API 1.52 answers in both layouts, unless `verbose` shows that the client knows the new one. */
+/** `GET /system/df`. From API 1.52 on it answers in both layouts, unless `verbose` shows that the client knows the new one. */
 export function registerDiskUsage(app: FastifyInstance, m: ApiModules): void {
   app.get('/system/df', async ({ query, apiVersion }) => {
     const wanted = atLeast(apiVersion, '1.42') ? list(query as Query, 'type') : []

@@ -30,9 +30,10 @@ const JSON_LINES = 'application/x-ndjson'
 
 /** From API 1.52 on, the client chooses by `Accept`: the first of the types with the highest weight. */
 function streamTypeOf({ headers, apiVersion, hasVersionInPath }: FastifyRequest): string {
+  const offered = [JSON_SEQUENCE, JSON_LINES, ...(atLeast(apiVersion, '1.53') ? ['application/jsonl'] : [])]
   const accepted = (atLeast(apiVersion, '1.52') ? (headers.accept ?? '').toLowerCase().split(',') : [])
     .map((entry) => ({ type: entry.split(';')[0]!.trim(), weight: Number(/;\s*q=([\d.]+)/.exec(entry)?.[1] ?? 1) }))
-    .filter(({ type, weight }) => [JSON_SEQUENCE, JSON_LINES].includes(type) && weight > 0)
+    .filter(({ type, weight }) => offered.includes(type) && weight > 0)
     .sort((a, b) => b.weight - a.weight)
   return accepted[0]?.type ?? (hasVersionInPath && atLeast(apiVersion, '1.52') ? JSON_LINES : 'application/json')
 }

@@ -5,7 +5,7 @@ import { invalid, notFound, rfc3339 } from '../../common/index.js'
 import type { DomainSummary, GatewayApi, GatewaySummary } from '../../manager/index.js'
 import { type ShapeOf, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
-import { forward } from '../node-proxy/forward.js'
+import { forward, versionPrefix } from '../node-proxy/forward.js'
 import { clientGone } from '../streams.js'
 
 /** Used only if a request gives an email address and no directory. */
@@ -85,7 +85,7 @@ export function registerGateway(app: FastifyInstance, m: ApiModules): void {
     if (!node)
       throw notFound('noSuchGateway', `node ${JSON.stringify(name)} is not a gateway: see \`shoal gateway ls\``)
     const connection = await m.cluster.nodeProxy()!.connect(node.nodeId, clientGone(request))
-    const path = `/v${request.apiVersion}/containers/${GATEWAY_NAME}/logs${/\?.*/.exec(request.url)?.[0] ?? ''}`
+    const path = `${versionPrefix(request)}/containers/${GATEWAY_NAME}/logs${/\?.*/.exec(request.url)?.[0] ?? ''}`
     await forward(m, request, reply, connection, { path, isStream: false }).catch((caught: unknown) => {
       connection.destroy()
       throw caught

@@ -29,6 +29,8 @@ export function registerImages(app: FastifyInstance, m: ApiModules): void {
   app.get('/images/json', async (request) => {
     const q = request.query as Query
     const f = Filters.parse(q, ['before', 'dangling', 'label', 'reference', 'since', 'until'])
+    if (request.hasVersionInPath && atLeast(request.apiVersion, '1.54') && bool(q, 'identity') && !bool(q, 'manifests'))
+      throw invalid('badParameter', 'conflicting options: identity requires manifests=1')
     const all = await images.list()
     const before = f.has('before') ? (await images.get(f.values('before')[0]!)).createdMs : Number.POSITIVE_INFINITY
     const since = f.has('since') ? (await images.get(f.values('since')[0]!)).createdMs : Number.NEGATIVE_INFINITY
@@ -179,7 +181,10 @@ export function registerImages(app: FastifyInstance, m: ApiModules): void {
       reply.type('application/x-tar')
       return reply.send(await images.save([name], platformOf(request)))
     }
-    throw unimplemented('attestations', 'attestations are not kept by this engine')
+    throw unimplemented(
+      'attestations',
+      'this engine does not list attestations: push the image, and read them with `docker buildx imagetools inspect`',
+    )
   })
 
   app.post<{ Params: { '*': string } }>('/images/*', async (request, reply) => {

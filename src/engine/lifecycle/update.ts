@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs'
 import { conflict } from '../../common/index.js'
 import { cgroupSupport } from '../../host-check/index.js'
 import type { HostConfig } from '../api-types.js'
@@ -10,14 +11,19 @@ import { deviceNumber } from '../host-info.js'
 import { limits } from '../spec/resources.js'
 import { checkResources, checkRestartPolicy } from './validate.js'
 
-/** The settings that `docker update` can change; 0 and "" leave them as they are. */
-const RESOURCE_FIELDS = [
-  'BlkioWeight',
+/** Lists of I/O limits. An update replaces a list, and an empty one removes its limits. */
+export const DEVICE_LIMITS = [
   'BlkioWeightDevice',
   'BlkioDeviceReadBps',
   'BlkioDeviceWriteBps',
   'BlkioDeviceReadIOps',
   'BlkioDeviceWriteIOps',
+] as const
+
+/** The settings that `docker update` can change; 0 and "" leave them as they are. */
+const RESOURCE_FIELDS = [
+  'BlkioWeight',
+  ...DEVICE_LIMITS,
   'CpuShares',
   'CpuPeriod',
   'CpuQuota',
@@ -51,7 +57,6 @@ export async function updateContainer(
     for (const field of RESOURCE_FIELDS) {
       const value = changes[field]
       if (value === undefined || value === null || value === 0 || value === '') continue
-      if (Array.isArray(value) && value.length === 0) continue
       wanted[field] = value
     }
     if (changes.PidsLimit != null) wanted.PidsLimit = changes.PidsLimit > 0 ? changes.PidsLimit : 0
@@ -95,7 +100,17 @@ export async function updateContainer(
     if (container.live && Object.keys(wanted).length > 0)
       await whileRunning(
         container,
-        container.live.update(limits({ ...wanted, ...swapWith(wanted, merged), ...pidsOf(wanted) }, deviceNumber)),
+        container.live.update(
+          limits(
+            {
+              ...wanted,
+              ...swapWith(wanted, merged),
+              ...pidsOf(wanted),
+              ...withRemovedDevices(wanted, record.hostConfig),
+            },
+            deviceNumber,
+          ),
+        ),
       )
     record.hostConfig = merged
     await ctx.store.put(record)
@@ -106,6 +121,17 @@ export async function updateContainer(
 
 /** A limit that is removed has to be written too, as -1. */
 const pidsOf = (wanted: HostConfig): HostConfig => (wanted.PidsLimit === 0 ? { PidsLimit: -1 } : {})
+
+/** The kernel keeps a device's limit until 0 is written. Removals come first, since two paths may name one device. */
+function withRemovedDevices(wanted: HostConfig, before: HostConfig): HostConfig {
+  const lists = DEVICE_LIMITS.flatMap((field) => {
+    const list = wanted[field]
+    if (!list) return []
+    const removed = (before[field] ?? []).filter(({ Path }) => !list.some((d) => d.Path === Path) && existsSync(Path))
+    return [[field, [...removed.map(({ Path }) => ({ Path, Rate: 0, Weight: 0 })), ...list]]]
+  })
+  return Object.fromEntries(lists)
+}
 
 const cannotUpdate = (container: Container, reason: string): Error =>
   conflict('cannotUpdate', `Cannot update container ${container.id}: ${reason}`, { id: container.id })
