@@ -1,6 +1,13 @@
 import { Agent, type AgentOptions, type IncomingMessage, request } from 'node:http'
 import { Duplex, type Readable } from 'node:stream'
-import { ApiError, type CallOptions, type EngineClient, type QueryValue } from '../common/engine-client.js'
+import { BASELINE_API_VERSION } from '../common/api-version.js'
+import {
+  ApiError,
+  type CallOptions,
+  type EngineClient,
+  isUnknownRoute,
+  type QueryValue,
+} from '../common/engine-client.js'
 import { parseJson, stringifyJson } from '../common/exact-json.js'
 import { LOG_DRIVERS } from '../common/log-drivers.js'
 import { printable } from '../common/printable.js'
@@ -9,11 +16,13 @@ import { type Dialer, dialerFor, socketOf } from './dial.js'
 import type { Failover } from './failover.js'
 import { getOnce, isPlainPath } from './get-once.js'
 import { DEFAULT_HOST, resolveTarget, type Target } from './host.js'
+import { Negotiation } from './negotiation.js'
+import { RepeatableUpload } from './repeatable-upload.js'
 import { IS_CLI_ONLY } from './version.js'
+import { convertRequest, dependsOnDaemon, needsShoal, requirementsOf, versionFor } from './versioned-options.js'
 
 export { ApiError, type CallOptions, type QueryValue }
 
-const VERSION = '/v1.50'
 const REVOCATION_TIMEOUT_MS = 10_000
 
 /** Statuses that are not errors. 304 means that the object was in the wanted state already. */
@@ -23,6 +32,8 @@ const ACCEPTED: Readonly<Record<number, true>> = { 101: true, 200: true, 201: tr
 let hasWarned = false
 /** They all use the same manager. */
 let sharedFailover: Promise<Failover> | null = null
+/** And they negotiate once. */
+let sharedNegotiation: Negotiation | null = null
 
 async function failoverFor(target: Target, command: string, warn: (text: string) => void): Promise<Failover> {
   const [{ Failover }, { systemClock: clock }] = await Promise.all([
@@ -43,6 +54,7 @@ export class Api implements EngineClient {
     /** Headers for each request. */
     readonly headers: Readonly<Record<string, string>> = {},
     private readonly failover: Failover | null = null,
+    readonly negotiation: Negotiation = new Negotiation(),
   ) {
     const dialer = dialerFor(target)
     if (!dialer)
@@ -69,20 +81,81 @@ export class Api implements EngineClient {
       if (!hasWarned) process.stderr.write(`WARNING: ${printable(message)}\n`)
       hasWarned = true
     })
-    return new Api(target, HttpHeaders, await sharedFailover)
+    sharedNegotiation ??= new Negotiation()
+    return new Api(target, HttpHeaders, await sharedFailover, sharedNegotiation)
   }
 
   async get<T>(path: string, query?: CallOptions['query'], headers?: CallOptions['headers']): Promise<T> {
     const socket = socketOf(this.target)
-    const full = requestTarget(path, query)
-    if (socket === null || !isPlainPath(full) || Object.keys({ ...this.headers, ...headers }).length > 0)
+    if (socket === null || !isPlainPath(path) || Object.keys({ ...this.headers, ...headers }).length > 0)
       return (await this.#call('GET', path, { query, ...(headers && { headers }) })) as T
     const what = `GET ${path}`
-    const { status, body } = await getOnce(socket, full).catch((e: Error) => {
-      throw this.#explain(e, what)
+    return this.#negotiate(what, { query }, async (version) => {
+      const answer = await getOnce(socket, requestTarget(path, query, version)).catch((e: Error) => {
+        throw this.#explain(e, what)
+      })
+      this.negotiation.readHeaders(answer.headers)
+      if (!ACCEPTED[answer.status]) throw refusal(answer.status, answer.body, what)
+      return parsed(answer.body) as T
     })
-    if (!ACCEPTED[status]) throw refusal(status, body, what)
-    return parsed(body) as T
+  }
+
+  /**
+   * Checks that the daemon has the options of a request, and returns the API version for it.
+   *
+   * @param route such as "POST /services/create"
+   * @throws Exit
+   */
+  async checkOptions(route: string, options: CallOptions): Promise<string> {
+    const requirements = requirementsOf(route, options)
+    if (!this.negotiation.isIdentified && requirements.some(dependsOnDaemon)) await this.#ping()
+    return versionFor(requirements, this.negotiation, this.host)
+  }
+
+  async isDockerd(): Promise<boolean> {
+    if (!this.negotiation.isIdentified) await this.#ping()
+    return this.negotiation.isDockerd
+  }
+
+  /** Only the headers matter, which a refusal has too. */
+  async #ping(): Promise<void> {
+    await this.get('/_ping').catch((e: ApiError) => {
+      if (!e.status) throw e
+    })
+  }
+
+  /** Sends a request, and once more if the daemon has refused its API version. */
+  async #negotiate<T>(
+    route: string,
+    o: CallOptions,
+    send: (version: string, o: CallOptions) => Promise<T>,
+  ): Promise<T> {
+    const { negotiation } = this
+    const upload = o.stream && !negotiation.isIdentified ? new RepeatableUpload(o.stream) : null
+    const attempt = (version: string, stream: Readable | undefined): Promise<T> =>
+      send(version, convertRequest(route, { ...o, ...(stream && { stream }) }, version)).catch(async (e: unknown) => {
+        throw await this.#explainUnknownRoute(e, route)
+      })
+    const first = await this.checkOptions(route, o)
+    try {
+      return await attempt(first, upload?.first ?? o.stream)
+    } catch (e) {
+      if (!(e instanceof ApiError) || negotiation.fixed) throw e
+      if (e.status === 400) negotiation.readRefusal(e.message)
+      // dockerd closes the connection of an upload that it refuses, so a write can fail before the response is read.
+      else if (e.status === 0 && upload) await this.#ping().catch(() => Promise.reject(e))
+      else throw e
+      const second = await this.checkOptions(route, o)
+      if (second === first) throw e
+      const stream = upload?.repeat() ?? undefined
+      if (o.stream && !stream) throw new ApiError(`${e.message}: set DOCKER_API_VERSION=${second}`, e.status)
+      return attempt(second, stream)
+    }
+  }
+
+  async #explainUnknownRoute(e: unknown, route: string): Promise<unknown> {
+    if (!isUnknownRoute(e) || !route.includes(' /shoal/') || !(await this.isDockerd())) return e
+    return new ApiError(`${e.message}: ${needsShoal('this command', this.host)}`, e.status)
   }
 
   post<T>(path: string, options: CallOptions = {}): Promise<T> {
@@ -151,7 +224,11 @@ export class Api implements EngineClient {
   }
 
   /** Resolves when the response headers have arrived. @throws ApiError */
-  async #send(method: string, path: string, o: CallOptions): Promise<IncomingMessage> {
+  #send(method: string, path: string, options: CallOptions): Promise<IncomingMessage> {
+    return this.#negotiate(`${method} ${path}`, options, (version, o) => this.#request(method, path, version, o))
+  }
+
+  async #request(method: string, path: string, version: string, o: CallOptions): Promise<IncomingMessage> {
     const what = `${method} ${path}`
     // Without a `servername`, Node compiles a regular expression to find one, which takes 2 ms.
     this.#agent ??= Object.assign(new Agent({ keepAlive: true, servername: '' } as AgentOptions), {
@@ -168,7 +245,7 @@ export class Api implements EngineClient {
       ...o.headers,
     }
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
-      const req = request({ agent, method, path: requestTarget(path, o.query), headers }, resolve)
+      const req = request({ agent, method, path: requestTarget(path, o.query, version), headers }, resolve)
       req.on('error', reject)
       req.on('upgrade', (res, socket, head) => {
         if (head.length > 0) socket.unshift(head)
@@ -179,6 +256,7 @@ export class Api implements EngineClient {
     }).catch((e: Error) => {
       throw this.#explain(e, what)
     })
+    this.negotiation.readHeaders(response.headers)
     if (ACCEPTED[response.statusCode!]) return response
     throw refusal(response.statusCode!, await this.#read(response, what), what)
   }
@@ -217,7 +295,9 @@ export const withOwnCommands = (message: string): string =>
 const withRemedy = (message: string): string =>
   /no log driver named '.*' is registered$/.test(message)
     ? `${message}: use ${LOG_DRIVERS.join(', ')} or an enabled plugin`
-    : message
+    : process.env.DOCKER_API_VERSION && /^client version \S+ is too (new|old)/.test(message)
+      ? `${message}: change or unset DOCKER_API_VERSION`
+      : message
 
 /** The error for a response with this status and body. */
 export function refusal(status: number, body: string, what: string): ApiError {
@@ -230,8 +310,8 @@ export function refusal(status: number, body: string, what: string): ApiError {
   )
 }
 
-/** The path and query for the request line. A path that has the API's version stays as it is. */
-export function requestTarget(path: string, query: CallOptions['query'] = {}): string {
+/** The path and query for the request line. */
+export function requestTarget(path: string, query: CallOptions['query'] = {}, version = BASELINE_API_VERSION): string {
   const given = Object.entries(query).filter(([, v]) => v !== undefined && v !== '' && v !== false)
   const search = given.flatMap(([k, v]): [string, string][] =>
     Array.isArray(v)
@@ -239,7 +319,7 @@ export function requestTarget(path: string, query: CallOptions['query'] = {}): s
       : [[k, typeof v === 'object' ? JSON.stringify(v) : v === true ? '1' : String(v)]],
   )
   const text = new URLSearchParams(search).toString()
-  return `${path.startsWith(VERSION) ? '' : VERSION}${path}${text ? `?${text}` : ''}`
+  return `/v${version}${path}${text ? `?${text}` : ''}`
 }
 
 /** The body as JSON, or as text if it is not JSON; null if it is empty. */

@@ -20,6 +20,7 @@ import { pollerFor } from '../polling.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { requireNewerDaemon } from '../require-daemon.js'
 import { printTasks, shortImage, type TaskJson } from '../task-rows.js'
+import { needsShoal } from '../versioned-options.js'
 import { checkAutoscaleSupport } from './autoscale-flag.js'
 import { waitForAll, waitForConvergence } from './converge.js'
 import { registerExplain } from './explain.js'
@@ -138,6 +139,7 @@ export function registerService(parent: Command, cli: Cli): void {
         const template = spec.TaskTemplate as { Placement?: object }
         template.Placement = { ...template.Placement, Platforms: resolved.platforms }
       }
+      await checkDomains(api, f)
       const created = await api.post<{ ID: string; Warnings: string[] | null }>('/services/create', {
         body: spec,
         headers: auth,
@@ -154,6 +156,7 @@ export function registerService(parent: Command, cli: Cli): void {
       await checkGpus(api, f)
       await checkAutoscaleSupport(api, f)
       const s = await getService(api, name)
+      await checkDomains(api, f)
       let acceptsRollback = f.rollback === true
       if (f.rollback) await rollBack(api, cli, s)
       else {
@@ -297,6 +300,11 @@ export function registerService(parent: Command, cli: Cli): void {
 }
 
 const detached = (f: Record<string, unknown>): boolean => f.detach === true
+
+/** dockerd would store the label, but has no gateway. */
+async function checkDomains(api: Api, { domain, domainAdd }: Record<string, unknown>): Promise<void> {
+  if ((domain || domainAdd) && (await api.isDockerd())) throw new Exit(1, needsShoal('--domain', api.host))
+}
 
 /** An older daemon would create the tasks without their GPUs. */
 async function checkGpus(api: Api, { gpus }: Record<string, unknown>): Promise<void> {

@@ -1,3 +1,4 @@
+import { atLeast, BASELINE_API_VERSION } from '../../common/api-version.js'
 import type { Cli, Command } from '../command.js'
 import { compile } from '../format/template.js'
 import { contextName } from '../host.js'
@@ -28,8 +29,8 @@ export function registerVersion(parent: Command, cli: Cli): void {
       const Client = {
         Platform: { Name: '' },
         Version: CLIENT_VERSION,
-        ApiVersion: '1.50',
-        DefaultAPIVersion: '1.50',
+        ApiVersion: BASELINE_API_VERSION,
+        DefaultAPIVersion: BASELINE_API_VERSION,
         GoVersion: `node${process.version}`,
         Os: process.platform,
         Arch: process.arch === 'x64' ? 'amd64' : process.arch,
@@ -38,7 +39,10 @@ export function registerVersion(parent: Command, cli: Cli): void {
       let Server: ServerVersion | null = null
       let failure: Error | null = null
       try {
-        Server = await (await cli.api()).get<ServerVersion>('/version')
+        const api = await cli.api()
+        Server = await api.get<ServerVersion>('/version').finally(() => {
+          Client.ApiVersion = api.negotiation.version
+        })
       } catch (e) {
         failure = e as Error
       }
@@ -47,8 +51,11 @@ export function registerVersion(parent: Command, cli: Cli): void {
           `${f.format === 'json' ? JSON.stringify({ Client, Server }) : compile(f.format, { strict: true })({ Client, Server })}\n`,
         )
       else {
+        const downgrade = atLeast(Client.ApiVersion, BASELINE_API_VERSION)
+          ? ''
+          : ` (downgraded from ${BASELINE_API_VERSION})`
         cli.out(
-          `Client:\n${row('Version', Client.Version, ' ')}${row('API version', Client.ApiVersion, ' ')}${row('Node version', process.version, ' ')}${row('OS/Arch', `${Client.Os}/${Client.Arch}`, ' ')}${row('Context', Client.Context, ' ')}`,
+          `Client:\n${row('Version', Client.Version, ' ')}${row('API version', Client.ApiVersion + downgrade, ' ')}${row('Node version', process.version, ' ')}${row('OS/Arch', `${Client.Os}/${Client.Arch}`, ' ')}${row('Context', Client.Context, ' ')}`,
         )
         if (Server) cli.out(`\n${serverText(Server)}`)
       }
@@ -58,7 +65,7 @@ export function registerVersion(parent: Command, cli: Cli): void {
 
 function serverText(s: ServerVersion): string {
   const text = (v: unknown): string => (v === undefined || v === null ? '' : String(v))
-  let out = `Server: ${s.Platform?.Name || 'Shoal'}\n Engine:\n`
+  let out = `Server: ${s.Platform?.Name || (s.Components?.some((c) => c.Name === 'containerd') ? 'Docker Engine' : 'Shoal')}\n Engine:\n`
   out += row('Version', text(s.Version), '  ')
   out += row('API version', `${text(s.ApiVersion)} (minimum version ${text(s.MinAPIVersion)})`, '  ')
   for (const [field, name] of DETAILS) out += row(name, text(s[field]), '  ')

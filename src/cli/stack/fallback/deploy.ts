@@ -51,6 +51,10 @@ export async function deployFromClient(
 ): Promise<void> {
   const planned = (): StackPlan => planStack(p, existing, finder(files), pin)
   const plan = planned()
+  for (const step of plan.services)
+    await api.checkOptions('POST /services/create', { body: step.spec }).catch((e: Error) => {
+      throw new Exit(1, `service ${step.spec.Name}: ${e.message}\nNothing was changed.`)
+    })
   const poller = new Poller(api, (line) => progress.warn(line))
   const watch = new StackWatcher(poller, p.name, (f.waitTimeout ?? Number.POSITIVE_INFINITY) * 1000, existing)
   const undos: Undo[] = []
