@@ -104,6 +104,7 @@ test('from API 1.52 on, the client chooses the format of the stream', async (t) 
     )) as [IncomingMessage]
     return `${response.headers['content-type']} ${(await text(response)).split(':')[0]}`
   }
+  t.is(await read('v1.53', 'application/jsonl'), 'application/jsonl {"status"')
   t.is(await read('v1.52', '*/*'), 'application/x-ndjson {"status"')
   t.is(await read('v1.52', 'application/x-ndjson;q=0.5, application/json-seq'), 'application/json-seq \x1e{"status"')
   t.is(await read('v1.51', 'application/json-seq'), 'application/json {"status"')

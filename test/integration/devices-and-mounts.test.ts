@@ -151,6 +151,31 @@ test.serial('containers get CDI devices by --device and --gpus', async (t) => {
   t.regex(await done('info'), /Discovered Devices:\n {2}cdi: vendor.com\/gpu=0\n {2}cdi: vendor.com\/gpu=1\n/)
 })
 
+test.serial(
+  'API 1.54 connects with a MAC address, and 1.55 removes device limits of a running container',
+  async (t) => {
+    t.timeout(300_000)
+    writeFileSync(join(dir, 'disk'), Buffer.alloc(4096))
+    const device = execFileSync('losetup', ['-f', '--show', join(dir, 'disk')], { encoding: 'utf8' }).trim()
+    t.teardown(() => void execFileSync('losetup', ['-d', device]))
+    const id = await done('run', '-d', '--device-read-bps', `${device}:7654321`, image)
+    const read = (files: string): Promise<string> => done('exec', id, 'sh', '-c', `cat ${files} 2>/dev/null; true`)
+    const limitsAfter = async (version: string): Promise<string> => {
+      await call(h.socket, 'POST', `/v${version}/containers/${id}/update`, { body: { BlkioDeviceReadBps: [] } })
+      return read('/sys/fs/cgroup/io.max /sys/fs/cgroup/blkio/blkio.throttle.read_bps_device')
+    }
+    t.regex(await limitsAfter('1.54'), /7654321/)
+    t.notRegex(await limitsAfter('1.55'), /7654321/)
+    await done('network', 'create', 'second')
+    const MacAddress = '02:00:00:00:00:54'
+    await call(h.socket, 'POST', '/v1.54/networks/second/connect', {
+      body: { Container: id, EndpointConfig: { MacAddress } },
+    })
+    t.is(await read('/sys/class/net/eth1/address'), MacAddress)
+    await done('rm', '-f', id)
+  },
+)
+
 test.serial('API 1.52 adds its own fields, and keeps those of older versions', async (t) => {
   t.timeout(300_000)
   const fieldsOf = async (v: string): Promise<Record<string, boolean>> => {
@@ -178,6 +203,18 @@ test.serial('API 1.52 adds its own fields, and keeps those of older versions', a
   t.is(await present('/v1.51'), 'address parent containers event layers counted')
   t.is(await present('/v1.52'), 'address parent containers event usage health status system counted')
   t.is(await present(''), 'address parent containers event usage health status system counted')
+  for (const path of [
+    '/containers/gpus/json',
+    `/images/${image}/json`,
+    '/images/json',
+    '/networks',
+    '/system/df',
+    '/info',
+  ]) {
+    const names = async (v: string): Promise<Set<string>> =>
+      new Set(JSON.stringify(await get(v + path)).match(/"\w+":/g))
+    for (const v of ['', '/v1.55']) t.deepEqual(await names(v), await names('/v1.52'), v + path)
+  }
   await done('network', 'create', '--subnet', '10.93.71.0/28', 'small')
   await done('run', '-d', '--network', 'small', image)
   t.deepEqual((await get('/v1.52/networks/small')).Status.IPAM.Subnets, {
