@@ -46,17 +46,18 @@ async function sweep(host: LabHost): Promise<void> {
   await ok(host, 'volume', 'prune', '-af')
 }
 
-const tools = installTools()
+const chosen = words.length > 0 ? words : [...scripts.keys()]
+const tools = installTools(chosen)
 const logs = join(tools, 'logs')
 const config = join(tools, 'docker')
 mkdirSync(logs, { recursive: true })
 rmSync(config, { recursive: true, force: true })
 mkdirSync(join(config, 'cli-plugins'), { recursive: true })
-symlinkSync(join(tools, 'env/bin/docker-compose'), join(config, 'cli-plugins/docker-compose'))
+for (const plugin of ['docker-buildx', 'docker-compose'])
+  symlinkSync(join(tools, 'env/bin', plugin), join(config, 'cli-plugins', plugin))
 
 const l = await lab('tools', '10.92.70', 1, 0)
 let failed = 0
-const chosen = words.length > 0 ? words : [...scripts.keys()]
 try {
   const host = l.plan.hosts[0]!
   const env = {

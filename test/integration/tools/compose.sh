@@ -1,4 +1,5 @@
 # Compose builds, starts in order, scales, executes and takes down a project.
+PATH=$TOOLS/env/bin:$PATH
 web=http://127.0.0.1:18080
 printf 'FROM %s\nRUN echo built >/var/www/built\n' "$IMAGE" >Dockerfile
 cat >compose.yaml <<YAML

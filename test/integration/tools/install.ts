@@ -3,6 +3,10 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join, resolve } from 'node:path'
 
+/** Docker's own clients and OpenTofu, which are small and always installed, and the scripts that need no more. */
+const CLIENTS = ['docker-buildx', 'docker-cli', 'docker-compose', 'opentofu', 'terraform-provider-docker']
+const CLIENT_SCRIPTS = ['compose', 'docker-buildx', 'docker-cli', 'opentofu']
+
 /** By registry: what people install there. Each script in this folder needs some of them. */
 const PACKAGES = {
   /** Programs, with micromamba, which brings their libraries along. */
@@ -11,7 +15,6 @@ const PACKAGES = {
     'ansible',
     'cwltool',
     'dive',
-    'docker-compose',
     'docker-py',
     'nodejs=24',
     'prometheus',
@@ -39,19 +42,21 @@ export function versionOf(name: string): string | null {
 }
 
 /** Only what is missing is asked for. Gives the folder. */
-export function installTools(): string {
+export function installTools(scripts: readonly string[]): string {
+  const needsAll = scripts.some((name) => !CLIENT_SCRIPTS.includes(name))
+  const conda = [...CLIENTS, ...(needsAll ? PACKAGES.conda : [])]
   const missing = (wishes: readonly string[]): boolean => wishes.some((w) => versionOf(nameOf(w)) === null)
   const options = { stdio: ['ignore', 'ignore', 'inherit'] as ['ignore', 'ignore', 'inherit'] }
   mkdirSync(join(ROOT, 'npm'), { recursive: true })
-  if (missing(PACKAGES.npm)) {
+  if (needsAll && missing(PACKAGES.npm)) {
     writeFileSync(join(ROOT, 'npm/package.json'), '{ "private": true }\n')
     const quiet = ['--no-audit', '--no-fund', '--ignore-scripts', '--loglevel=error']
     execFileSync('npm', ['install', ...quiet, ...PACKAGES.npm], { ...options, cwd: join(ROOT, 'npm') })
   }
-  if (missing(PACKAGES.conda)) {
+  if (missing(conda)) {
     const verb = existsSync(join(ROOT, 'env/conda-meta')) ? 'install' : 'create'
     const from = ['--override-channels', '-c', 'conda-forge']
-    execFileSync('micromamba', [verb, '-y', '-q', '-p', join(ROOT, 'env'), ...from, ...PACKAGES.conda], options)
+    execFileSync('micromamba', [verb, '-y', '-q', '-p', join(ROOT, 'env'), ...from, ...conda], options)
   }
   return ROOT
 }
