@@ -1,4 +1,5 @@
 import { InvalidArgumentError } from 'commander'
+import { commaFields } from '../common/comma-fields.js'
 import { parseNonNegativeDuration } from '../common/duration.js'
 import { stringifyJson } from '../common/exact-json.js'
 import { Exit } from '../common/exit.js'
@@ -24,6 +25,9 @@ export interface Cli {
 
 /** Collects the values of a flag that can be given several times. */
 export const collect = (v: string, all: string[] = []): string[] => [...all, v]
+
+/** The same for a flag that also takes several values with commas between them. */
+export const collectList = (v: string, all: string[] = []): string[] => [...all, ...commaFields(v)]
 
 /** The same for values that `parse` reads. What it throws is reported as an invalid flag value. */
 export const collectAs =

@@ -1,3 +1,4 @@
+import { resolve } from 'node:path'
 import { Option } from 'commander'
 import { isCdiName } from '../../common/cdi-name.js'
 import { commaFields } from '../../common/comma-fields.js'
@@ -41,6 +42,7 @@ export function containerFlags(c: Command): Command {
     .option('--cpuset-cpus <list>', 'CPUs to run on', '')
     .option('--cpuset-mems <list>', 'memory nodes', '')
     .option('--blkio-weight <n>', 'block IO weight, between 10 and 1000', whole)
+    .option('--blkio-weight-device <device:weight>', 'block IO weight for a device (repeatable)', collect)
     .option('--device <path>', 'host device (repeatable)', collect)
     .option('--device-cgroup-rule <rule>', 'rule for the devices cgroup (repeatable)', collect)
     .option('--device-read-bps <device:rate>', 'limit read rate from a device (repeatable)', collect)
@@ -127,7 +129,24 @@ export interface ContainerFlags {
   readonly cidfile?: string
 }
 
+/** Of the elements with the same key, the last one. */
+export const lastOfEach = <T>(all: readonly T[], key: (element: T) => string): T[] => [
+  ...new Map(all.map((x) => [key(x), x])).values(),
+]
+
 const strings = (v: unknown): string[] => (v as string[] | undefined) ?? []
+
+/** The source of a mount. One that starts with a dot is relative to the working directory, and no volume's name. */
+const hostPath = (source: string): string => (source.startsWith('.') ? resolve(source) : source)
+
+/** Reads NAME:ADDRESS or NAME=ADDRESS. The address may be IPv6, also in brackets. */
+export function hostMapping(text: string): [name: string, address: string] | null {
+  const [, name, address] = /^([^:=]+)[:=]\[?(.+?)\]?$/.exec(text) ?? []
+  return name && address ? [name, address] : null
+}
+
+/** The API has two empty lists of paths in place of this option. */
+const UNCONFINED_PATHS = 'systempaths=unconfined'
 
 /** The body of POST /containers/create. `attached` are the streams that this program will be connected to. */
 export function createBody(
@@ -141,12 +160,15 @@ export function createBody(
   const binds: string[] = []
   const volumes: Record<string, object> = {}
   for (const v of strings(f.volume)) {
-    if (v.includes(':')) binds.push(v)
+    if (v.includes(':')) binds.push(v.replace(/^[^:]*/, hostPath))
     else volumes[v] = {}
   }
   // Flags without a network's name describe the first network.
   const aliases = [...strings(f.networkAlias), ...strings(f.netAlias)]
+  const [first] = networks
+  const isUserDefined = first && !/^(default|bridge|host|none|container:.*)$/.test(first.target)
   const ipam = {
+    ...(first?.endpoint.IPAMConfig as object | undefined),
     ...(f.ip ? { IPv4Address: f.ip } : {}),
     ...(f.ip6 ? { IPv6Address: f.ip6 } : {}),
     ...(f.linkLocalIp ? { LinkLocalIPs: f.linkLocalIp } : {}),
@@ -154,6 +176,7 @@ export function createBody(
   const endpoint = {
     ...(Object.keys(ipam).length > 0 ? { IPAMConfig: ipam } : {}),
     ...(aliases.length > 0 ? { Aliases: aliases } : {}),
+    ...(f.link && isUserDefined ? { Links: f.link } : {}),
     ...(f.macAddress ? { MacAddress: f.macAddress } : {}),
   }
   if (networks.length === 0 && Object.keys(endpoint).length > 0) networks.push({ target: 'default', endpoint: {} })
@@ -200,11 +223,14 @@ export function createBody(
       CapAdd: strings(f.capAdd),
       CapDrop: strings(f.capDrop),
       GroupAdd: strings(f.groupAdd),
-      SecurityOpt: strings(f.securityOpt).map(securityOption),
+      SecurityOpt: strings(f.securityOpt)
+        .filter((o) => o !== UNCONFINED_PATHS)
+        .map(securityOption),
+      ...(strings(f.securityOpt).includes(UNCONFINED_PATHS) ? { MaskedPaths: [], ReadonlyPaths: [] } : {}),
       Dns: strings(f.dns),
       DnsOptions: [...strings(f.dnsOption), ...strings(f.dnsOpt)],
       DnsSearch: strings(f.dnsSearch),
-      ExtraHosts: strings(f.addHost),
+      ExtraHosts: strings(f.addHost).map((text) => hostMapping(text)?.join(':') ?? text),
       Links: strings(f.link),
       Devices: strings(f.device)
         .filter((d) => !isCdiName(d))
@@ -215,6 +241,13 @@ export function createBody(
         ...(cdiNames.length > 0 ? [{ Driver: 'cdi', DeviceIDs: cdiNames }] : []),
       ],
       BlkioWeight: f.blkioWeight ?? 0,
+      ...(f.blkioWeightDevice
+        ? {
+            BlkioWeightDevice: strings(f.blkioWeightDevice)
+              .map(rate)
+              .map(({ Path, Rate }) => ({ Path, Weight: Rate })),
+          }
+        : {}),
       BlkioDeviceReadBps: strings(f.deviceReadBps).map(byteRate),
       BlkioDeviceWriteBps: strings(f.deviceWriteBps).map(byteRate),
       BlkioDeviceReadIOps: strings(f.deviceReadIops).map(rate),
@@ -223,7 +256,7 @@ export function createBody(
       ...(f.memorySwappiness !== undefined ? { MemorySwappiness: f.memorySwappiness } : {}),
       CpuRealtimePeriod: f.cpuRtPeriod ?? 0,
       CpuRealtimeRuntime: f.cpuRtRuntime ?? 0,
-      Ulimits: f.ulimit ?? [],
+      Ulimits: lastOfEach((f.ulimit ?? []) as { Name: string }[], (u) => u.Name),
       Sysctls: pairs(strings(f.sysctl)),
       Annotations: pairs(strings(f.annotation)),
       CgroupParent: f.cgroupParent,
@@ -272,8 +305,12 @@ export function restartPolicy(text: string): { Name: string; MaximumRetryCount: 
 function parseNetwork(text: string): { target: string; endpoint: Record<string, unknown> } {
   if (!text.includes('=')) return { target: text, endpoint: {} }
   let target = ''
-  const e: { Aliases?: string[]; DriverOpts?: Record<string, string>; IPAMConfig?: object; [more: string]: unknown } =
-    {}
+  const e: {
+    Aliases?: string[]
+    DriverOpts?: Record<string, string>
+    IPAMConfig?: { IPv4Address?: string; IPv6Address?: string; LinkLocalIPs?: string[] }
+    [more: string]: unknown
+  } = {}
   for (const part of commaFields(text)) {
     const key = part.slice(0, part.indexOf('=')).trim().toLowerCase()
     const value = part.slice(part.indexOf('=') + 1).trim()
@@ -282,7 +319,8 @@ function parseNetwork(text: string): { target: string; endpoint: Record<string, 
     else if (key === 'driver-opt') e.DriverOpts = { ...e.DriverOpts, ...pairs([value]) }
     else if (key === 'ip') e.IPAMConfig = { ...e.IPAMConfig, IPv4Address: value }
     else if (key === 'ip6') e.IPAMConfig = { ...e.IPAMConfig, IPv6Address: value }
-    else if (key === 'link-local-ip') e.IPAMConfig = { ...e.IPAMConfig, LinkLocalIPs: [value] }
+    else if (key === 'link-local-ip')
+      e.IPAMConfig = { ...e.IPAMConfig, LinkLocalIPs: [...(e.IPAMConfig?.LinkLocalIPs ?? []), value] }
     else if (key === 'mac-address') e.MacAddress = value
     else if (key === 'gw-priority') e.GwPriority = int64(value)
     else throw new Exit(125, `invalid argument "${text}" for "--network" flag: invalid field key ${key}`)
@@ -311,7 +349,7 @@ function healthcheck(f: ContainerFlags): object {
     StartPeriod: f.healthStartPeriod,
     StartInterval: f.healthStartInterval,
   }
-  const none = f.healthCmd === undefined && Object.values(given).every((v) => v === undefined)
+  const none = !f.healthCmd && Object.values(given).every((v) => !v)
   if (f.healthcheck === false) {
     if (!none) throw new Exit(125, '--no-healthcheck conflicts with --health-* options')
     return { Healthcheck: { Test: ['NONE'] } }
@@ -319,7 +357,7 @@ function healthcheck(f: ContainerFlags): object {
   if (none) return {}
   return {
     Healthcheck: {
-      ...(f.healthCmd !== undefined ? { Test: ['CMD-SHELL', f.healthCmd] } : {}),
+      ...(f.healthCmd ? { Test: ['CMD-SHELL', f.healthCmd] } : {}),
       ...Object.fromEntries(Object.entries(given).filter(([, v]) => v !== undefined)),
     },
   }
@@ -342,7 +380,7 @@ export function ports(
     const [lo, hi] = range(text!, 'range format for --expose')
     for (let p = lo; p <= hi; p++) out.exposed[`${p}/${proto.toLowerCase()}`] = {}
   }
-  for (const p of published) {
+  for (const p of published.map(shortPort)) {
     const slash = p.lastIndexOf('/')
     const proto = (slash < 0 ? 'tcp' : p.slice(slash + 1)).toLowerCase()
     const parts = /^(?:(?:(\[[^\]]*\]|[^[:]*):)?([^:]*):)?([^:]+)$/.exec(slash < 0 ? p : p.slice(0, slash))
@@ -365,6 +403,15 @@ export function ports(
   return out
 }
 
+/** From "published=8080,target=80,protocol=udp" to "8080:80/udp". */
+function shortPort(text: string): string {
+  if (!text.includes('=')) return text
+  const { published = '', target, protocol = 'tcp', ...others } = pairs(text.split(','))
+  if (!target || Object.keys(others).length > 0)
+    throw new Exit(125, `invalid publish opts format '${text}': use [published=PORT,]target=PORT[,protocol=PROTOCOL]`)
+  return `${published}:${target}/${protocol}`
+}
+
 /** Parses "type=bind,src=/a,dst=/b,readonly" into the API's mount object, for `run` and `service create`. */
 export function parseMount(spec: string): Record<string, unknown> {
   const m: Record<string, unknown> = { Type: 'volume' }
@@ -378,16 +425,17 @@ export function parseMount(spec: string): Record<string, unknown> {
     if (i < 0 && !['readonly', 'ro', 'volume-nocopy', 'bind-nonrecursive', 'bind-create-src'].includes(key))
       throw new Exit(125, `invalid field '${part}' must be a key=value pair`)
     const value = i < 0 ? 'true' : part.slice(i + 1)
-    if (key === 'type') m.Type = value
-    else if (key === 'source' || key === 'src') m.Source = value
+    const isOn = !/^(0|f|false)$/i.test(value)
+    if (key === 'type') m.Type = value.toLowerCase()
+    else if (key === 'source' || key === 'src') m.Source = hostPath(value)
     else if (key === 'target' || key === 'dst' || key === 'destination') m.Target = value
-    else if (key === 'readonly' || key === 'ro') m.ReadOnly = value !== 'false' && value !== '0'
-    else if (key === 'consistency') m.Consistency = value
-    else if (key === 'bind-propagation') sub('BindOptions').Propagation = value
-    else if (key === 'bind-nonrecursive') sub('BindOptions').NonRecursive = value !== 'false'
-    else if (key === 'bind-create-src') sub('BindOptions').CreateMountpoint = value !== 'false'
+    else if (key === 'readonly' || key === 'ro') m.ReadOnly = isOn
+    else if (key === 'consistency') m.Consistency = value.toLowerCase()
+    else if (key === 'bind-propagation') sub('BindOptions').Propagation = value.toLowerCase()
+    else if (key === 'bind-nonrecursive') sub('BindOptions').NonRecursive = isOn
+    else if (key === 'bind-create-src') sub('BindOptions').CreateMountpoint = isOn
     else if (key === 'bind-recursive') recursive(sub('BindOptions'), value)
-    else if (key === 'volume-nocopy') sub('VolumeOptions').NoCopy = value !== 'false'
+    else if (key === 'volume-nocopy') sub('VolumeOptions').NoCopy = isOn
     else if (key === 'volume-subpath') sub('VolumeOptions').Subpath = value
     else if (key === 'volume-driver') sub('DriverConfig', sub('VolumeOptions')).Name = value
     else if (key === 'volume-opt') {

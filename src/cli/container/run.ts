@@ -69,6 +69,16 @@ async function create(
   return created.Id
 }
 
+/** The streams that -a names, or else both outputs. -i adds standard input. */
+function attachedStreams(f: ContainerFlags): { stdin: boolean; stdout: boolean; stderr: boolean } {
+  const streams = f.attach?.map((s) => s.toLowerCase()) ?? ['stdout', 'stderr']
+  return {
+    stdin: f.interactive || streams.includes('stdin'),
+    stdout: streams.includes('stdout'),
+    stderr: streams.includes('stderr'),
+  }
+}
+
 type RunFlags = ContainerFlags & { detach?: boolean; detachKeys: string; sigProxy: boolean }
 
 /** Registers `create` and `run`. */
@@ -78,7 +88,7 @@ export function registerRun(parent: Command, cli: Cli): void {
     .argument('[command...]')
     .stopAtFirstArgument('IMAGE [COMMAND] [ARG...]')
     .action(async (image: string, command: string[], f: ContainerFlags) => {
-      const attached = { stdin: f.interactive ?? false, stdout: true, stderr: true }
+      const attached = attachedStreams(f)
       cli.out(`${await create(cli, await cli.api(), image, command, f, attached)}\n`)
     })
 
@@ -110,11 +120,7 @@ async function run(cli: Cli, image: string, command: string[], f: RunFlags): Pro
   if (f.tty && f.interactive && !f.detach && process.stdin.isTTY !== true)
     throw new Exit(1, 'the input device is not a TTY')
   const api = await cli.api()
-  const attached = f.detach
-    ? { stdin: false, stdout: false, stderr: false }
-    : streams.length > 0
-      ? { stdin: streams.includes('stdin'), stdout: streams.includes('stdout'), stderr: streams.includes('stderr') }
-      : { stdin: f.interactive ?? false, stdout: true, stderr: true }
+  const attached = f.detach ? { stdin: false, stdout: false, stderr: false } : attachedStreams(f)
   const id = await create(cli, api, image, command, f, attached)
   if (f.detach) {
     await api.post(`/containers/${id}/start`)

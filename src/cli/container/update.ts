@@ -7,6 +7,8 @@ interface UpdateFlags {
   blkioWeight?: number
   cpuPeriod?: Int64
   cpuQuota?: Int64
+  cpuRtPeriod?: Int64
+  cpuRtRuntime?: Int64
   cpuShares?: Int64
   cpus?: number
   cpusetCpus?: string
@@ -27,6 +29,8 @@ export function registerUpdate(parent: Command, cli: Cli): void {
     .option('--blkio-weight <n>', 'block IO weight, between 10 and 1000', whole)
     .option('--cpu-period <us>', 'limit CPU CFS period', int64)
     .option('--cpu-quota <us>', 'limit CPU CFS quota', int64)
+    .option('--cpu-rt-period <us>', 'limit CPU real-time period', int64)
+    .option('--cpu-rt-runtime <us>', 'limit CPU real-time runtime', int64)
     .option('-c, --cpu-shares <n>', 'CPU shares (relative weight)', int64)
     .option('--cpus <n>', 'number of CPUs', cpus)
     .option('--cpuset-cpus <list>', 'CPUs in which to allow execution (0-3, 0,1)')
@@ -45,6 +49,8 @@ export function registerUpdate(parent: Command, cli: Cli): void {
         BlkioWeight: f.blkioWeight,
         CpuPeriod: f.cpuPeriod,
         CpuQuota: f.cpuQuota,
+        CpuRealtimePeriod: f.cpuRtPeriod,
+        CpuRealtimeRuntime: f.cpuRtRuntime,
         CpuShares: f.cpuShares,
         NanoCPUs: f.cpus === undefined ? undefined : Math.round(f.cpus * 1e9),
         CpusetCpus: f.cpusetCpus,

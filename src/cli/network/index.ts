@@ -3,8 +3,8 @@ import {
   type Cli,
   type Command,
   collect,
+  collectList,
   confirm,
-  Exit,
   filterFlag,
   filters,
   forEach,
@@ -17,6 +17,7 @@ import {
 } from '../command.js'
 import { int64 } from '../int64-flags.js'
 import { registerDoctor } from './doctor.js'
+import { type IpamFlags, ipamConfig } from './ipam.js'
 import { printUsage } from './usage.js'
 
 interface NetworkJson {
@@ -53,6 +54,10 @@ const COLUMNS = {
   CreatedAt: 'CREATED AT',
 }
 
+/** docker needs quotes around an option whose value has commas. Here it also works without them. */
+const driverOptions = (text: string, all?: string[]): string[] =>
+  (/(^|,)"/.test(text) ? collectList : collect)(text, all)
+
 export function registerNetwork(parent: Command, cli: Cli): void {
   registerDoctor(parent, cli)
   listFlags(parent.command('ls').alias('list').description('List networks'))
@@ -84,10 +89,10 @@ export function registerNetwork(parent: Command, cli: Cli): void {
     .option('--config-from <network>', 'copy the configuration of a network')
     .option('--config-only', 'create a configuration-only network')
     .option('-d, --driver <driver>', 'bridge, overlay, macvlan, ipvlan', 'bridge')
-    .option('--gateway <ip>', 'gateway of a subnet (repeatable)', collect)
+    .option('--gateway <ip>', 'gateway of a subnet (repeatable)', collectList)
     .option('--ingress', 'create the swarm routing mesh network')
     .option('--internal', 'restrict external access to the network')
-    .option('--ip-range <cidr>', 'allocate container IPs from a sub-range (repeatable)', collect)
+    .option('--ip-range <cidr>', 'allocate container IPs from a sub-range (repeatable)', collectList)
     .option('--ipam-driver <driver>', 'IP address management driver', 'default')
     .option('--ipam-opt <key=value>', 'IPAM driver option (repeatable)', collect)
     .option('--ipv4', 'enable or disable IPv4 address assignment', true)
@@ -95,12 +100,9 @@ export function registerNetwork(parent: Command, cli: Cli): void {
     .option('--label <key=value>', 'label (repeatable)', collect)
     .option('-o, --opt <key=value>', 'option of the driver (repeatable)', collect)
     .option('--scope <scope>', 'local or swarm')
-    .option('--subnet <cidr>', 'subnet (repeatable)', collect)
+    .option('--subnet <cidr>', 'subnet (repeatable)', collectList)
     .action(async (name: string, f: Record<string, unknown>) => {
       const list = (v: unknown): string[] => (v as string[] | undefined) ?? []
-      const subnets = list(f.subnet)
-      if (subnets.length === 0 && list(f.gateway).length + list(f.ipRange).length > 0)
-        throw new Exit(1, 'every ip-range or gateway must have a corresponding subnet')
       const created = await (await cli.api()).post<{ Id: string; Warning: string }>('/networks/create', {
         body: {
           Name: name,
@@ -116,12 +118,7 @@ export function registerNetwork(parent: Command, cli: Cli): void {
           IPAM: {
             Driver: f.ipamDriver,
             Options: pairs(list(f.ipamOpt)),
-            Config: subnets.map((Subnet, i) => ({
-              Subnet,
-              ...(list(f.gateway)[i] ? { Gateway: list(f.gateway)[i] } : {}),
-              ...(list(f.ipRange)[i] ? { IPRange: list(f.ipRange)[i] } : {}),
-              ...(i === 0 ? { AuxiliaryAddresses: pairs(list(f.auxAddress)) } : {}),
-            })),
+            Config: ipamConfig(f as IpamFlags),
           },
           Options: pairs(list(f.opt)),
           Labels: pairs(list(f.label)),
@@ -186,13 +183,13 @@ export function registerNetwork(parent: Command, cli: Cli): void {
     .description('Connect a container to a network')
     .argument('<network>')
     .argument('<container>')
-    .option('--alias <name>', 'add network-scoped alias for the container (repeatable)', collect)
-    .option('--driver-opt <key=value>', 'driver options for the network (repeatable)', collect)
+    .option('--alias <name>', 'add network-scoped alias for the container (repeatable)', collectList)
+    .option('--driver-opt <key=value>', 'driver options for the network (repeatable)', driverOptions)
     .option('--gw-priority <n>', 'highest gw-priority provides the default gateway', int64)
     .option('--ip <address>', 'IPv4 address')
     .option('--ip6 <address>', 'IPv6 address')
     .option('--link <container>', 'add link to another container (repeatable)', collect)
-    .option('--link-local-ip <ip>', 'add a link-local address for the container (repeatable)', collect)
+    .option('--link-local-ip <ip>', 'add a link-local address for the container (repeatable)', collectList)
     .action(async (network: string, Container: string, f: ConnectFlags) => {
       const ipam = {
         ...(f.ip ? { IPv4Address: f.ip } : {}),

@@ -2,11 +2,20 @@ import { stringifyJson } from '../../common/exact-json.js'
 import { type Int64, incrementUint64, toInt64 } from '../../common/int64.js'
 import { scaleSpec } from '../../common/service-updates.js'
 import { type Command, collect, collectAs, cpus, decimal, Exit, environment, pairs, unsigned } from '../command.js'
-import { device, healthFlags, parseMount, securityOption, ulimit } from '../container/create-options.js'
+import {
+  device,
+  healthFlags,
+  hostMapping,
+  lastOfEach,
+  parseMount,
+  securityOption,
+  ulimit,
+} from '../container/create-options.js'
 import { gpuRequest } from '../container/gpus.js'
 import { duration64, int64, size64, size64OrUnlimited, uint64 } from '../int64-flags.js'
 import { envFile } from '../key-value-file.js'
 import { withAutoscale } from './autoscale-flag.js'
+import { updateCapabilities } from './capabilities.js'
 import { withDomains } from './domain-flags.js'
 import { expandPortRanges } from './port-ranges.js'
 
@@ -84,7 +93,10 @@ interface ListField {
   readonly path: readonly string[]
   /** Returns one element, or an array of several. */
   readonly parse: (text: string) => unknown
+  /** An added element replaces those with its key. */
   readonly key: (element: unknown) => string
+  /** Whether a value of --X-rm removes an element. By default the value is its key. */
+  readonly removes?: (text: string) => (element: unknown) => boolean
 }
 
 const same = (x: unknown): string => String(x)
@@ -120,7 +132,8 @@ const LISTS: readonly ListField[] = [
     what: 'published port',
     path: ['EndpointSpec', 'Ports'],
     parse: (t) => expandPortRanges(t).map(parsePort),
-    key: (p) => `${(p as Json).TargetPort}/${(p as Json).Protocol}`,
+    key: (p) => `${(p as Json).PublishedPort ?? 0}:${(p as Json).TargetPort}/${(p as Json).Protocol}`,
+    removes: removesPort,
   },
   {
     flag: 'network',
@@ -135,6 +148,7 @@ const LISTS: readonly ListField[] = [
     path: ['TaskTemplate', 'ContainerSpec', 'Hosts'],
     parse: parseHost,
     key: same,
+    removes: (text) => (line) => [line, String(line).split(' ')[1]].includes(parseHost(text)) || line === text,
   },
   {
     flag: 'dns',
@@ -190,15 +204,17 @@ const LISTS: readonly ListField[] = [
     flag: 'placement-pref',
     what: 'placement preference',
     path: ['TaskTemplate', 'Placement', 'Preferences'],
-    parse: (t) => ({ Spread: { SpreadDescriptor: t.replace(/^spread=/, '') } }),
+    parse: parsePreference,
     key: (p) => JSON.stringify(p),
+    removes: (text) => (p) => [text, JSON.stringify(parsePreference(text))].includes(JSON.stringify(p)),
   },
   {
     flag: 'generic-resource',
     what: 'generic resource',
     path: ['TaskTemplate', 'Resources', 'Reservations', 'GenericResources'],
     parse: parseGeneric,
-    key: (g) => stringifyJson(g),
+    key: (g) => ((g as Json).DiscreteResourceSpec ? kindOf(g) : stringifyJson(g)),
+    removes: (text) => (g) => text === kindOf(g) || [text, stringifyJson(parseGeneric(text))].includes(stringifyJson(g)),
   },
 ]
 /** Flags with KEY=VALUE. `update` has `--X-add` and `--X-rm` for each, as for lists. */
@@ -290,21 +306,23 @@ export function parsePort(text: string): Json {
   return out
 }
 
-/** From NAME:ADDRESS or NAME=ADDRESS to a line of /etc/hosts. The address may be IPv6, also in brackets. */
+/** From NAME:ADDRESS to a line of /etc/hosts. */
 function parseHost(text: string): string {
-  const [, name, address] = /^([^:=]+)[:=]\[?(.+?)\]?$/.exec(text) ?? []
-  return name ? `${address} ${name}` : text
+  return hostMapping(text)?.reverse().join(' ') ?? text
 }
 
-/** The values of --host-rm that remove a line of /etc/hosts: the line, NAME, or NAME with its address. */
-function hostKeys(line: string): string[] {
-  const [address, name] = line.split(' ')
-  return [line, ...['', `:${address}`, `=${address}`].map((suffix) => `${name}${suffix}`)]
+/** A value of --publish-rm has a form of --publish. It removes the ports that match in all that it names. */
+function removesPort(text: string): (port: unknown) => boolean {
+  const patterns = expandPortRanges(text).map((one) => {
+    const pattern = parsePort(one)
+    if (!pattern.TargetPort && !pattern.PublishedPort)
+      throw new Exit(125, `--publish-rm ${text} names no port: add target=PORT`)
+    if (!/\/|protocol=/.test(one)) delete pattern.Protocol
+    if (!one.includes('mode=')) delete pattern.PublishMode
+    return Object.entries(pattern)
+  })
+  return (port) => patterns.some((fields) => fields.every(([name, value]) => (port as Json)[name] === value))
 }
-
-/** The values of --publish-rm that remove a port: [PUBLISHED:]TARGET[/PROTOCOL]. Without a protocol, any matches. */
-const portKeys = ({ PublishedPort, TargetPort, Protocol }: Json): string[] =>
-  [`${TargetPort}`, `${PublishedPort}:${TargetPort}`].flatMap((ports) => [ports, `${ports}/${Protocol}`])
 
 function portNumber(text: string): number {
   if (!/^\d+$/.test(text) || Number(text) > 65535) throw new Exit(125, `invalid port number ${text}`)
@@ -323,6 +341,15 @@ function parseNetwork(text: string): Json {
     else throw new Exit(125, `invalid field key ${key}`)
   }
   return out
+}
+
+function parsePreference(text: string): Json {
+  return { Spread: { SpreadDescriptor: text.replace(/^spread=/, '') } }
+}
+
+function kindOf(resource: unknown): string {
+  const { DiscreteResourceSpec, NamedResourceSpec } = resource as Record<string, Json | undefined>
+  return String((DiscreteResourceSpec ?? NamedResourceSpec)?.Kind)
 }
 
 function parseGeneric(text: string): Json {
@@ -368,11 +395,14 @@ function scalars(spec: Json, f: Json): void {
   put(spec, [...c, 'StopSignal'], f.stopSignal)
   put(spec, [...c, 'StopGracePeriod'], f.stopGracePeriod)
   put(spec, [...c, 'OomScoreAdj'], f.oomScoreAdj)
-  put(spec, [...c, 'CapabilityAdd'], f.capAdd)
-  put(spec, [...c, 'CapabilityDrop'], f.capDrop)
+  if (f.capAdd || f.capDrop) {
+    const container = copyAlongPath(spec, c)
+    Object.assign(container, updateCapabilities(container, (f.capAdd ?? []) as string[], (f.capDrop ?? []) as string[]))
+  }
   if (f.entrypoint !== undefined) put(spec, [...c, 'Command'], words(String(f.entrypoint)))
+  if (f.healthCmd === '') put(spec, [...c, 'Healthcheck', 'Test'], [])
   if (f.healthcheck === false) put(spec, [...c, 'Healthcheck'], { Test: ['NONE'] })
-  if (f.healthCmd !== undefined) put(spec, [...c, 'Healthcheck', 'Test'], ['CMD-SHELL', f.healthCmd])
+  if (f.healthCmd) put(spec, [...c, 'Healthcheck', 'Test'], ['CMD-SHELL', f.healthCmd])
   put(spec, [...c, 'Healthcheck', 'Interval'], f.healthInterval)
   put(spec, [...c, 'Healthcheck', 'Timeout'], f.healthTimeout)
   put(spec, [...c, 'Healthcheck', 'Retries'], f.healthRetries)
@@ -393,7 +423,7 @@ function scalars(spec: Json, f: Json): void {
   put(spec, ['TaskTemplate', 'Placement', 'MaxReplicas'], f.replicasMaxPerNode)
   if (f.logDriver !== undefined || f.logOpt !== undefined)
     put(spec, ['TaskTemplate', 'LogDriver'], {
-      Name: f.logDriver ?? '',
+      Name: f.logDriver ?? ((spec.TaskTemplate as Json).LogDriver as Json | undefined)?.Name ?? '',
       Options: pairs(f.logOpt as string[] | undefined),
     })
   put(spec, ['EndpointSpec', 'Mode'], f.endpointMode)
@@ -439,19 +469,20 @@ function gpus(spec: Json, text: string): void {
   if (sharesGpus(text) || host?.DeviceRequests)
     put(spec, [...HOST, 'DeviceRequests'], sharesGpus(text) ? [request] : [])
   const reserved = copyAlongPath(spec, ['TaskTemplate', 'Resources', 'Reservations'])
-  const others = ((reserved.GenericResources as Json[] | null | undefined) ?? []).filter(
-    (g) => ((g.DiscreteResourceSpec ?? g.NamedResourceSpec) as Json | undefined)?.Kind !== 'gpu',
-  )
+  const others = ((reserved.GenericResources as Json[] | null | undefined) ?? []).filter((g) => kindOf(g) !== 'gpu')
   reserved.GenericResources = [
     ...others,
     ...(count > 0 ? [{ DiscreteResourceSpec: { Kind: 'gpu', Value: count } }] : []),
   ]
 }
 
-/** Splits a command line as a shell does. */
+/** A quoted part of a word, or an escaped character. */
+const QUOTED = /"((?:[^"\\]|\\.)*)"|'([^']*)'|\\(.)/gs
+
+/** Splits a command line as a shell does. A quote that is not closed is an ordinary character. */
 export function words(text: string): string[] {
-  return [...text.matchAll(/"((?:[^"\\]|\\.)*)"|'([^']*)'|(\S+)/g)].map(
-    (m) => m[1]?.replace(/\\(.)/g, '$1') ?? m[2] ?? m[3]!,
+  return (text.match(new RegExp(`(?:${QUOTED.source}|\\S)+`, 'gs')) ?? []).map((word) =>
+    word.replace(QUOTED, (_, double, single, escaped) => double?.replace(/\\(.)/gs, '$1') ?? single ?? escaped),
   )
 }
 
@@ -477,7 +508,7 @@ export function createSpec(image: string, args: readonly string[], f: Json): Jso
   if (f.entrypoint === '') put(spec, ['TaskTemplate', 'ContainerSpec', 'Command'], [''])
   for (const l of LISTS) {
     const given = f[camel(l.flag)] as unknown[] | undefined
-    if (given) put(spec, l.path, given.flat())
+    if (given) put(spec, l.path, l.flag === 'ulimit' ? lastOfEach(given, l.key) : given.flat())
   }
   if (f.gpus !== undefined) gpus(spec, String(f.gpus))
   const fromFiles = ((f.envFile as string[] | undefined) ?? []).flatMap(envFile)
@@ -522,6 +553,8 @@ export function updateSpec(old: Json, f: Json): Json {
   if (f.force)
     put(spec, ['TaskTemplate', 'ForceUpdate'], incrementUint64(((spec.TaskTemplate as Json).ForceUpdate ?? 0) as Int64))
   if (f.replicas !== undefined) scaleSpec(spec, Number(f.replicas))
+  if ((spec.Mode as Json | undefined)?.ReplicatedJob)
+    put(spec, ['Mode', 'ReplicatedJob', 'MaxConcurrent'], f.maxConcurrent)
   for (const l of LISTS) {
     const add = ((f[camel(`${l.flag}-add`)] as unknown[] | undefined) ?? []).flat()
     const rm = (f[camel(`${l.flag}-rm`)] as string[] | undefined) ?? []
@@ -534,13 +567,11 @@ export function updateSpec(old: Json, f: Json): Json {
       delete spec.Networks
     }
     const added = new Set(add.map(l.key))
-    const removedKeys = new Set(l.flag === 'publish' ? rm.flatMap(expandPortRanges) : rm)
-    const keysOf = (x: unknown): string[] =>
-      l.flag === 'publish' ? portKeys(x as Json) : l.flag === 'host' ? hostKeys(x as string) : [l.key(x)]
-    const removed = (x: unknown): boolean => keysOf(x).some((key) => removedKeys.has(key))
+    const matchers = rm.map((text) => l.removes?.(text) ?? ((x: unknown) => l.key(x) === text))
+    const removed = (x: unknown): boolean => matchers.some((matches) => matches(x))
     parent[name] = [
       ...((parent[name] as unknown[] | undefined) ?? []).filter((x) => !removed(x) && !added.has(l.key(x))),
-      ...add,
+      ...(['ulimit', 'mount'].includes(l.flag) ? lastOfEach(add, l.key) : add),
     ]
     if (SORTED.includes(l.flag)) (parent[name] as string[]).sort()
   }
@@ -550,18 +581,12 @@ export function updateSpec(old: Json, f: Json): Json {
     if (!add && !rm) continue
     const parent = copyAlongPath(spec, m.path.slice(0, -1))
     const name = m.path[m.path.length - 1]!
-    const value = { ...((parent[name] as Record<string, string> | undefined) ?? {}), ...pairs(add) }
-    for (const r of rm ?? []) delete value[r]
-    parent[name] = value
+    const value = { ...((parent[name] as Record<string, string> | undefined) ?? {}) }
+    for (const r of rm ?? []) delete value[m.flag === 'sysctl' ? keyOfPair(r) : r]
+    parent[name] = { ...value, ...pairs(add) }
   }
   if (typeof f.autoscale === 'string') spec.Labels = withAutoscale(spec.Labels as object | undefined, f.autoscale)
   const { domainAdd, domainRm } = f as { domainAdd?: string[]; domainRm?: string[] }
   if (domainAdd || domainRm) spec.Labels = withDomains({ ...(spec.Labels as object) }, domainAdd ?? [], domainRm ?? [])
   return spec
 }
-
-/**
- * Changes the number of replicas in a specification.
- *
- * @throws Exit for a global service
- */

@@ -129,6 +129,7 @@ export function registerService(parent: Command, cli: Cli): void {
       const api = await cli.api()
       const auth = f.withRegistryAuth ? registryAuthHeader(image) : {}
       const spec = createSpec(tagged(image), args, f)
+      warnOfConcurrency(cli, spec, f)
       await checkGpus(api, f)
       await checkAutoscaleSupport(api, f)
       await resolveReferences(api, spec, f)
@@ -162,12 +163,20 @@ export function registerService(parent: Command, cli: Cli): void {
       else {
         const wanted = (f.image as string | undefined) ?? s.Spec.TaskTemplate.ContainerSpec?.Image ?? ''
         const auth = f.withRegistryAuth ? registryAuthHeader(wanted) : {}
-        const image =
-          typeof f.image === 'string' && f.resolveImage !== false
-            ? (await pinned(api, cli, f.image, auth)).image
-            : f.image
+        const resolved =
+          typeof f.image === 'string' && f.resolveImage !== false ? await pinned(api, cli, f.image, auth) : null
+        const image = resolved?.image ?? f.image
         if (f.force && !f.image) cli.err(await newerImageWarning(api, { image: wanted, updatedAt: s.UpdatedAt }))
         const body = updateSpec(s.Spec, { ...(await resolveRemoved(api, f)), image })
+        // The platforms of the old image would keep the new one from the nodes that can run it.
+        const { Placement } = body.TaskTemplate as { Placement?: { Platforms?: object[] } }
+        if (
+          Placement?.Platforms?.length &&
+          resolved?.platforms.length &&
+          image !== s.Spec.TaskTemplate.ContainerSpec?.Image
+        )
+          Placement.Platforms = resolved.platforms
+        warnOfConcurrency(cli, body, f)
         await resolveReferences(api, body, f)
         // A rollback goes on if the update only scales.
         acceptsRollback =
@@ -300,6 +309,11 @@ export function registerService(parent: Command, cli: Cli): void {
 }
 
 const detached = (f: Record<string, unknown>): boolean => f.detach === true
+
+function warnOfConcurrency(cli: Cli, spec: Record<string, unknown>, f: Record<string, unknown>): void {
+  if (f.maxConcurrent !== undefined && !(spec as ServiceJson['Spec']).Mode.ReplicatedJob)
+    cli.err('WARNING: --max-concurrent has no effect without --mode replicated-job\n')
+}
 
 /** dockerd would store the label, but has no gateway. */
 async function checkDomains(api: Api, { domain, domainAdd }: Record<string, unknown>): Promise<void> {

@@ -1,3 +1,4 @@
+import { commaFields } from '../../common/comma-fields.js'
 import { readPemFile } from '../../common/file-text.js'
 import { type Int64, incrementUint64 } from '../../common/int64.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
@@ -97,7 +98,7 @@ export function externalCa(text: string): {
   Options: Record<string, string>
 } {
   const parts = Object.fromEntries(
-    text.split(',').map((p) => [p.slice(0, p.indexOf('=')).toLowerCase(), p.slice(p.indexOf('=') + 1)]),
+    commaFields(text).map((p) => [p.slice(0, p.indexOf('=')).toLowerCase(), p.slice(p.indexOf('=') + 1)]),
   )
   const { protocol, url, cacert, ...Options } = parts as Record<string, string>
   if (!protocol || !url)

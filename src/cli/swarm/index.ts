@@ -1,9 +1,9 @@
 import { parseDataPathMtu, parseDataPathName } from '../../common/data-path.js'
 import { versionNeededFor } from '../../common/features.js'
 import type { Int64 } from '../../common/int64.js'
-import { type Cli, type Command, collect, Exit, unsigned } from '../command.js'
+import { type Cli, type Command, collect, collectList, Exit, unsigned } from '../command.js'
 import { helpText } from '../flags.js'
-import { duration64, uint64 } from '../int64-flags.js'
+import { duration64, int64, uint64 } from '../int64-flags.js'
 import { readKey } from '../stdin.js'
 import { registerBackup } from './backup.js'
 import { externalCa, registerCa } from './ca.js'
@@ -44,7 +44,7 @@ function specFlags(c: Command): Command {
     .option('--max-snapshots <n>', 'number of additional Raft snapshots to retain', uint64)
     .option('--reboot-schedule <cron>', 'when to reboot the nodes that require it, such as "0 4 * * 0", or "off"')
     .option('--snapshot-interval <n>', 'log entries between Raft snapshots', uint64)
-    .option('--task-history-limit <n>', 'task history retention limit per slot', uint64)
+    .option('--task-history-limit <n>', 'task history retention limit per slot (-1 for no limit)', int64)
     .option('--volume-homes', 'tasks wait for the node that has their volume, instead of failing over without it')
 }
 
@@ -119,7 +119,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     .option('--data-path-addr <address>', 'address or interface of container traffic', '')
     .option('--data-path-mtu <bytes>', 'MTU of the path between nodes (default with wireguard: 1500)', unsigned)
     .option('--data-path-port <port>', 'UDP port of container traffic', unsigned, 0)
-    .option('--default-addr-pool <cidr>', 'pool for overlay networks (repeatable)', collect)
+    .option('--default-addr-pool <cidr>', 'pool for overlay networks (repeatable)', collectList)
     .option('--default-addr-pool-mask-length <bits>', 'subnet mask length of the default address pool', unsigned, 24)
     .option('--force-new-cluster', 'force create a new cluster from the current state')
     .option('--listen-addr <address>', 'address to listen on', LISTEN)

@@ -1,9 +1,11 @@
+import { Option } from 'commander'
 import { ignoredLabels, labelWarning } from '../../common/known-labels.js'
 import {
   type Cli,
   type Command,
   collect,
   confirm,
+  Exit,
   filterFlag,
   filters,
   forEach,
@@ -90,13 +92,18 @@ export function registerVolume(parent: Command, cli: Cli): void {
     .option('-d, --driver <driver>', 'volume driver', 'local')
     .option('--label <key=value>', 'label (repeatable)', collect)
     .option('-o, --opt <key=value>', 'option of the driver (repeatable)', collect)
-    .action(async (name: string | undefined, f: { driver: string; label?: string[]; opt?: string[] }) => {
-      const v = await (await cli.api()).post<VolumeJson>('/volumes/create', {
-        body: { Name: name ?? '', Driver: f.driver, DriverOpts: pairs(f.opt), Labels: pairs(f.label) },
-      })
-      for (const label of ignoredLabels(pairs(f.label), 'volume')) cli.err(`WARNING: ${labelWarning(label)}\n`)
-      cli.out(`${v.Name}\n`)
-    })
+    .addOption(new Option('--name <name>').hideHelp())
+    .action(
+      async (name: string | undefined, f: { driver: string; label?: string[]; opt?: string[]; name?: string }) => {
+        if (name && f.name)
+          throw new Exit(1, `conflicting options: give either --name ${f.name} or the argument ${name}`)
+        const v = await (await cli.api()).post<VolumeJson>('/volumes/create', {
+          body: { Name: name ?? f.name ?? '', Driver: f.driver, DriverOpts: pairs(f.opt), Labels: pairs(f.label) },
+        })
+        for (const label of ignoredLabels(pairs(f.label), 'volume')) cli.err(`WARNING: ${labelWarning(label)}\n`)
+        cli.out(`${v.Name}\n`)
+      },
+    )
   parent
     .command('inspect')
     .description('Display detailed information on volumes')
