@@ -1,12 +1,13 @@
 import { Agent, type AgentOptions, type IncomingMessage, request } from 'node:http'
 import { Duplex, type Readable } from 'node:stream'
-import { BASELINE_API_VERSION } from '../common/api-version.js'
+import { atLeast, BASELINE_API_VERSION } from '../common/api-version.js'
 import {
   ApiError,
   type CallOptions,
   type EngineClient,
   isUnknownRoute,
   type QueryValue,
+  ShoalOnlyError,
 } from '../common/engine-client.js'
 import { parseJson, stringifyJson } from '../common/exact-json.js'
 import { LOG_DRIVERS } from '../common/log-drivers.js'
@@ -109,7 +110,9 @@ export class Api implements EngineClient {
   async checkOptions(route: string, options: CallOptions): Promise<string> {
     const requirements = requirementsOf(route, options)
     if (!this.negotiation.isIdentified && requirements.some(dependsOnDaemon)) await this.#ping()
-    return versionFor(requirements, this.negotiation, this.host)
+    const version = versionFor(requirements, this.negotiation, this.host)
+    // After 1.52, dockerd leaves out the fields that `system df` reads.
+    return route === 'GET /system/df' && atLeast(version, '1.53') ? '1.52' : version
   }
 
   async isDockerd(): Promise<boolean> {
@@ -155,7 +158,7 @@ export class Api implements EngineClient {
 
   async #explainUnknownRoute(e: unknown, route: string): Promise<unknown> {
     if (!isUnknownRoute(e) || !route.includes(' /shoal/') || !(await this.isDockerd())) return e
-    return new ApiError(`${e.message}: ${needsShoal('this command', this.host)}`, e.status)
+    return new ShoalOnlyError(`${e.message}: ${needsShoal('this command', this.host)}`, e.status)
   }
 
   post<T>(path: string, options: CallOptions = {}): Promise<T> {

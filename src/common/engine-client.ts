@@ -27,6 +27,9 @@ export class ApiError extends Error {
   }
 }
 
+/** dockerd's 404 for one of Shoal's routes. Its message says so, and no upgrade would help. */
+export class ShoalOnlyError extends ApiError {}
+
 /** Whether the daemon lacks the route, as dockerd and older versions do. Only the text tells that from a missing object. */
 export const isUnknownRoute = (e: unknown): e is ApiError =>
   e instanceof ApiError && e.status === 404 && e.message.includes('page not found')

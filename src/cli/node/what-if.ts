@@ -1,3 +1,4 @@
+import { ShoalOnlyError } from '../../common/engine-client.js'
 import { stringifyJson } from '../../common/exact-json.js'
 import {
   type FailureForecast,
@@ -26,7 +27,7 @@ export function registerWhatIf(parent: Command, cli: Cli): void {
       const api = await cli.api()
       const node = await Promise.all(names.map(async (name) => (await getNode(api, name)).ID))
       const forecast = await api.get<Forecast>('/shoal/forecast', { node }).catch((e: unknown) => {
-        throw e instanceof ApiError && e.status === 404 ? new Exit(1, NO_FORECAST) : e
+        throw e instanceof ApiError && e.status === 404 && !(e instanceof ShoalOnlyError) ? new Exit(1, NO_FORECAST) : e
       })
       cli.out(f.json ? `${stringifyJson(forecast)}\n` : forecast.Failures.map(sectionText).join('\n'))
       if (!forecast.Survives) throw new Exit(1)

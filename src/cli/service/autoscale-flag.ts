@@ -1,7 +1,9 @@
 import { AUTOSCALE_LABEL } from '../../common/autoscale.js'
+import { ShoalOnlyError } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
+import { needsShoal } from '../versioned-options.js'
 
 /** The value of `--autoscale` that turns autoscaling off. */
 const NONE = 'none'
@@ -18,6 +20,7 @@ export async function checkAutoscaleSupport(api: Api, { autoscale }: Record<stri
   if (autoscale === undefined || autoscale === NONE) return
   // Any other error is that of the missing parameter, or comes again with the request itself.
   const error = await api.get('/shoal/usage').catch((e: unknown) => e)
+  if (error instanceof ShoalOnlyError) throw new Exit(1, needsShoal('--autoscale', api.host))
   if (error instanceof ApiError && error.status === 404)
     throw new Exit(
       1,

@@ -1,4 +1,4 @@
-import { isUnknownRoute } from '../../common/engine-client.js'
+import { isUnknownRoute, ShoalOnlyError } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
 import { QUOTA_RESOURCES, type QuotaJson } from '../../common/quota.js'
 import { parseSize } from '../../common/size.js'
@@ -110,5 +110,7 @@ function rowOf({ Name, Stack, Shared, Constraints, Limits, Usage }: QuotaJson): 
 }
 
 function explain(e: unknown): never {
-  throw isUnknownRoute(e) ? new Exit(1, `quotas need ${versionNeededFor('quotas')}: upgrade the daemon`) : e
+  throw isUnknownRoute(e) && !(e instanceof ShoalOnlyError)
+    ? new Exit(1, `quotas need ${versionNeededFor('quotas')}: upgrade the daemon`)
+    : e
 }

@@ -1,4 +1,5 @@
 import { timeText } from '../../common/clock.js'
+import { ShoalOnlyError } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
 import { printable } from '../../common/printable.js'
 import {
@@ -57,7 +58,7 @@ export function registerTimeline(parent: Command, cli: Cli): void {
       const { Entries, Truncated } = await (await cli.api())
         .get<TimelineJson>('/shoal/timeline', query)
         .catch((e: unknown) => {
-          if (!(e instanceof ApiError) || e.status !== 404) throw e
+          if (!(e instanceof ApiError) || e.status !== 404 || e instanceof ShoalOnlyError) throw e
           throw new Exit(1, `this daemon has no timeline: upgrade it to ${versionNeededFor('timeline')}`)
         })
       if (json) cli.out(`${JSON.stringify(Entries, null, 2)}\n`)
