@@ -53,8 +53,8 @@ const config = join(tools, 'docker')
 mkdirSync(logs, { recursive: true })
 rmSync(config, { recursive: true, force: true })
 mkdirSync(join(config, 'cli-plugins'), { recursive: true })
-for (const plugin of ['docker-buildx', 'docker-compose'])
-  symlinkSync(join(tools, 'env/bin', plugin), join(config, 'cli-plugins', plugin))
+// buildx is no plugin here: conda-forge's build reports no version, and Compose refuses to build with it.
+symlinkSync(join(tools, 'env/bin/docker-compose'), join(config, 'cli-plugins/docker-compose'))
 
 const l = await lab('tools', '10.92.70', 1, 0)
 let failed = 0

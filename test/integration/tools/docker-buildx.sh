@@ -2,7 +2,7 @@
 PATH=$TOOLS/env/bin:$PATH
 printf 'FROM %s AS app\nRUN --mount=type=secret,id=s cp /run/secrets/s /built\nFROM scratch\nCOPY --from=app /built /\n' "$IMAGE" >Dockerfile
 echo value >secret
-docker buildx build --secret id=s,src=secret --target app -t "$REGISTRY/built:1" .
+docker-buildx build --secret id=s,src=secret --target app -t "$REGISTRY/built:1" .
 docker run --rm "$REGISTRY/built:1" cat /built | grep value
 cat >docker-bake.hcl <<HCL
 target "default" {
@@ -10,7 +10,7 @@ target "default" {
   output = ["out"]
 }
 HCL
-docker buildx bake
+docker-buildx bake
 grep value out/built
-docker buildx du | grep Total
-docker buildx prune -af
+docker-buildx du | grep Total
+docker-buildx prune -af

@@ -3,6 +3,8 @@ export CHECKPOINT_DISABLE=1 TF_CLI_ARGS=-no-color TF_INPUT=0 TF_VAR_image="$IMAG
 docker swarm init --advertise-addr "$ADDRESS"
 trap 'docker swarm leave --force' EXIT
 cp "$HERE/opentofu.tf" .
+# The package installs the provider as HOST/NAMESPACE/TYPE, which has to be its source.
+sed -i "s|hashicorp/docker|$(cd "$TOOLS/env/plugins" && echo */*/docker)|" opentofu.tf
 tofu init -plugin-dir "$TOOLS/env/plugins"
 for release in 1 2; do
   export TF_VAR_release=$release

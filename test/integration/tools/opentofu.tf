@@ -1,6 +1,5 @@
 terraform {
   required_providers {
-    # Where the provider's package puts it in the plugin directory.
     docker = { source = "hashicorp/docker" }
   }
 }
@@ -22,7 +21,9 @@ resource "docker_network" "automatic" {
 resource "docker_network" "bridge" {
   name = "subnet-bridge"
   ipam_config {
-    subnet = "10.92.71.0/24"
+    # The provider replaces a network that shows a gateway which is not given here.
+    subnet  = "10.92.71.0/24"
+    gateway = "10.92.71.1"
   }
 }
 
@@ -81,7 +82,7 @@ resource "docker_service" "web" {
   name = "web"
   task_spec {
     container_spec {
-      image = docker_image.web.name
+      image = docker_image.web.repo_digest
       env   = { RELEASE = var.release }
       secrets {
         secret_id   = docker_secret.password.id
@@ -95,7 +96,7 @@ resource "docker_service" "web" {
       }
     }
     networks_advanced {
-      name = docker_network.overlay.id
+      id = docker_network.overlay.id
     }
   }
   endpoint_spec {
