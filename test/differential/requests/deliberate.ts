@@ -115,13 +115,12 @@ export const DELIBERATE: readonly Deliberate[] = [
     matches: (d, line) => lastName(d) === 'platforms' && d.shoal === '' && line.startsWith('service update'),
   },
   {
-    docker: 'the first `--update-*` or `--rollback-*` flag in an update leaves the other settings empty',
-    shoal: 'sets their defaults, as `service create` does',
+    docker: 'an update of one DNS setting sorts the name servers and the search domains',
+    shoal: 'sorts only the list that is changed',
     matches: (d, line) =>
-      /(update|rollback)config\./.test(d.field) &&
-      d.docker === '' &&
-      /^(1|5000000000|"pause"|"stop-first")$/.test(d.shoal) &&
-      line.startsWith('service update'),
+      d.field.includes('.dnsconfig.') &&
+      line.startsWith('service update') &&
+      elements(d.shoal).sort().join() === elements(d.docker).join(),
   },
   {
     docker: '`--label-file` skips a name without a value',
