@@ -214,7 +214,8 @@ const LISTS: readonly ListField[] = [
     path: ['TaskTemplate', 'Resources', 'Reservations', 'GenericResources'],
     parse: parseGeneric,
     key: (g) => ((g as Json).DiscreteResourceSpec ? kindOf(g) : stringifyJson(g)),
-    removes: (text) => (g) => text === kindOf(g) || [text, stringifyJson(parseGeneric(text))].includes(stringifyJson(g)),
+    removes: (text) => (g) =>
+      text === kindOf(g) || [text, stringifyJson(parseGeneric(text))].includes(stringifyJson(g)),
   },
 ]
 /** Flags with KEY=VALUE. `update` has `--X-add` and `--X-rm` for each, as for lists. */
