@@ -444,3 +444,9 @@ test('a mount or device of a plugin can be set only where its configuration has 
   t.throws(() => set('m2.source=/b'), { message: 'Plugin config has no mount source: m2' })
   t.throws(() => set('d.path=/dev/x'), { message: 'Plugin config has no device path: d' })
 })
+
+test('a container of an image that was committed from a task is not that task', (t) => {
+  const Labels = { 'com.docker.swarm.task.id': 'old', team: 'shop' }
+  t.deepEqual(mergeConfig({}, { Labels }).Labels, { team: 'shop' })
+  t.deepEqual(mergeConfig({ Labels }).Labels, Labels)
+})

@@ -18,6 +18,8 @@ export function mergeConfig(user: ContainerConfig, image: ImageConfig['config'] 
   if (!userEntrypoint?.length && !userCmd?.length) cmd = image.Cmd?.length ? [...image.Cmd] : userCmd
   // `--entrypoint ""` arrives as [""], and means no entrypoint at all.
   if (entrypoint?.length === 1 && entrypoint[0] === '') entrypoint = null
+  // An image that was committed from a task has its labels, and the agent would manage a container with this one.
+  const { 'com.docker.swarm.task.id': _, ...imageLabels } = image.Labels ?? {}
   return {
     ...user,
     User: user.User || image.User || '',
@@ -27,7 +29,7 @@ export function mergeConfig(user: ContainerConfig, image: ImageConfig['config'] 
     Cmd: cmd,
     Volumes: nonEmpty({ ...image.Volumes, ...user.Volumes }),
     WorkingDir: normalizeDir(user.WorkingDir || image.WorkingDir || ''),
-    Labels: { ...image.Labels, ...user.Labels },
+    Labels: { ...imageLabels, ...user.Labels },
     StopSignal: user.StopSignal || image.StopSignal || undefined,
     Healthcheck: mergeHealthcheck(user.Healthcheck, image.Healthcheck),
     OnBuild: user.OnBuild ?? null,
