@@ -10,6 +10,9 @@ const LASTING_MS = 21_000
 /** After this long without it, it has to be recorded again. */
 const ABSENT_MS = 45_000
 
+/** From about this many entries, an hour can be at its size limit, and then loses its oldest ones. */
+const FULL_ENTRIES = 600
+
 /** How often each problem has occurred, according to `shoal status` on the leader of the moment. */
 class Episodes {
   readonly counts = new Map<string, number>()
@@ -46,13 +49,11 @@ class Episodes {
 }
 
 async function violationsOn(sim: Simulation, host: Host): Promise<string[]> {
-  const { entries } = await sim.call(
-    ({ features }) => features.timeline.list({ kinds: ['problem'], limit: 10_000 }),
-    host,
-  )
+  const { entries: all } = await sim.call(({ features }) => features.timeline.list({ limit: 10_000 }), host)
+  const entries = all.filter((entry) => entry.problem)
   const episodes = sim.state(Episodes)
   const violations: string[] = []
-  for (const [key, count] of episodes.counts) {
+  for (const [key, count] of all.length < FULL_ENTRIES ? episodes.counts : []) {
     const own = entries
       .filter((e) => e.problem!.key === key)
       .sort((a, b) => a.problem!.recordedClusterMs - b.problem!.recordedClusterMs)
