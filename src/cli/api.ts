@@ -151,7 +151,7 @@ export class Api implements EngineClient {
       const second = await this.checkOptions(route, o)
       if (second === first) throw e
       const stream = upload?.repeat() ?? undefined
-      if (o.stream && !stream) throw new ApiError(`${e.message}: set DOCKER_API_VERSION=${second}`, e.status)
+      if (o.stream && !stream) throw new ApiError(`${e.message}: set SHOAL_API_VERSION=${second}`, e.status)
       return attempt(second, stream)
     }
   }
@@ -298,8 +298,8 @@ export const withOwnCommands = (message: string): string =>
 const withRemedy = (message: string): string =>
   /no log driver named '.*' is registered$/.test(message)
     ? `${message}: use ${LOG_DRIVERS.join(', ')} or an enabled plugin`
-    : process.env.DOCKER_API_VERSION && /^client version \S+ is too (new|old)/.test(message)
-      ? `${message}: change or unset DOCKER_API_VERSION`
+    : process.env.SHOAL_API_VERSION && /^client version \S+ is too (new|old)/.test(message)
+      ? `${message}: change or unset SHOAL_API_VERSION`
       : message
 
 /** The error for a response with this status and body. */

@@ -8,7 +8,7 @@ const VERSION = /^\d+\.\d+$/
  * that lacks it refuses the request without acting on it and names its own, with which the request is sent again.
  */
 export class Negotiation {
-  /** From DOCKER_API_VERSION, which turns negotiation off. */
+  /** From SHOAL_API_VERSION, which turns negotiation off. */
   readonly fixed: string | null
   /** Whether a response has had the daemon's headers. dockerd sends none for an unknown route. */
   isIdentified = false
@@ -18,10 +18,10 @@ export class Negotiation {
   #preferred = BASELINE_API_VERSION
 
   /** @throws Exit if the value is no version */
-  constructor(given = process.env.DOCKER_API_VERSION ?? '') {
+  constructor(given = process.env.SHOAL_API_VERSION ?? '') {
     this.fixed = given.trim().replace(/^v(?=\d)/, '') || null
     if (this.fixed !== null && !VERSION.test(this.fixed))
-      throw new Exit(1, `invalid DOCKER_API_VERSION ${JSON.stringify(given)}: give a version such as 1.45, or unset it`)
+      throw new Exit(1, `invalid SHOAL_API_VERSION ${JSON.stringify(given)}: give a version such as 1.45, or unset it`)
   }
 
   get version(): string {

@@ -207,7 +207,7 @@ export function versionFor(requirements: readonly Requirement[], daemon: Negotia
     if (since === SHOAL) throw new Exit(1, needsShoal(name, host))
     if (atLeast(version, since)) continue
     const needs = `${name} requires API version ${since}`
-    if (daemon.fixed) throw new Exit(1, `${needs}, but DOCKER_API_VERSION is ${version}: raise or unset it`)
+    if (daemon.fixed) throw new Exit(1, `${needs}, but SHOAL_API_VERSION is ${version}: raise or unset it`)
     if (!atLeast(daemon.maximum, since))
       throw new Exit(1, `${needs}, but the daemon at ${host} has ${daemon.maximum}: upgrade the daemon`)
     version = since

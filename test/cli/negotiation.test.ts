@@ -84,14 +84,14 @@ test('a request that fails for another reason is not repeated', async (t) => {
   }
 })
 
-test('DOCKER_API_VERSION turns negotiation off', async (t) => {
+test('SHOAL_API_VERSION turns negotiation off', async (t) => {
   const { api, seen } = await daemon(t, '1.45', { fixed: ' v1.47 ' })
   await t.throwsAsync(api.get('/a'), { message: /1.47 is too new/ })
   await t.throwsAsync(api.get('/images/a/json', { platform: 'linux' }), {
-    message: '--platform requires API version 1.49, but DOCKER_API_VERSION is 1.47: raise or unset it',
+    message: '--platform requires API version 1.49, but SHOAL_API_VERSION is 1.47: raise or unset it',
   })
   t.deepEqual(seen, ['/v1.47/a'])
-  t.throws(() => new Negotiation('latest'), { message: /invalid DOCKER_API_VERSION "latest"/ })
+  t.throws(() => new Negotiation('latest'), { message: /invalid SHOAL_API_VERSION "latest"/ })
 })
 
 test('an option that the version lacks is refused', async (t) => {

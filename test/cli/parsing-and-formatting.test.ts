@@ -457,6 +457,7 @@ test('references, filters, statuses and words', (t) => {
   t.is(startStatus('exec: "/etc": is a directory'), 126)
   t.is(startStatus('port is already allocated'), 125)
   t.deepEqual(words(`a "b c" 'd e'`), ['a', 'b c', 'd e'])
+  t.deepEqual(words('--json={"a":1} ^\\d+$'), ['--json={"a":1}', '^\\d+$'])
 })
 
 test('a sample of stats becomes a row', (t) => {

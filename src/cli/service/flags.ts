@@ -480,10 +480,15 @@ function gpus(spec: Json, text: string): void {
 /** A quoted part of a word, or an escaped character. */
 const QUOTED = /"((?:[^"\\]|\\.)*)"|'([^']*)'|\\(.)/gs
 
-/** Splits a command line as a shell does. A quote that is not closed is an ordinary character. */
+/**
+ * Splits a command line as a shell does. A quote that is not closed is an ordinary character, and so are quotes and
+ * backslashes inside a word without spaces, as in JSON and regular expressions.
+ */
 export function words(text: string): string[] {
   return (text.match(new RegExp(`(?:${QUOTED.source}|\\S)+`, 'gs')) ?? []).map((word) =>
-    word.replace(QUOTED, (_, double, single, escaped) => double?.replace(/\\(.)/gs, '$1') ?? single ?? escaped),
+    /^["']|\s/.test(word)
+      ? word.replace(QUOTED, (_, double, single, escaped) => double?.replace(/\\(.)/gs, '$1') ?? single ?? escaped)
+      : word,
   )
 }
 

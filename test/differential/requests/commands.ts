@@ -234,7 +234,7 @@ export function sequenceOf(seed: number): Invocation[] {
   const create = { ...SERVICE, 'env-file': 'vars', mode: 'global|replicated-job|replicated-job|global-job' }
   const update = {
     ...SERVICE,
-    args: `|a 'b c'|--x="a b"`,
+    args: `|a 'b c'|--x="a b"|--json={"a":1}`,
     force: BOOLEAN,
     image: 'registry.test/app:2|registry.test/arm',
   }

@@ -110,6 +110,11 @@ export const DELIBERATE: readonly Deliberate[] = [
     matches: (d, line) => lastName(d) === 'command' && d.docker === '' && /^service create.* --entrypoint= /.test(line),
   },
   {
+    docker: "removes all quotes and backslashes from a service's `--args` and `--entrypoint`, as a shell does",
+    shoal: 'keeps those inside a word without spaces, such as `--json={"a":1}`',
+    matches: (d) => ['args', 'command'].includes(lastName(d)) && d.shoal.replaceAll('\\"', '') === d.docker,
+  },
+  {
     docker: "`service update --image` restricts the service to the image's platforms",
     shoal: 'only if it was restricted to those of the old image',
     matches: (d, line) => lastName(d) === 'platforms' && d.shoal === '' && line.startsWith('service update'),
