@@ -33,6 +33,14 @@ static bool parse_key(uint8_t *key, const char *hex) {
   return true;
 }
 
+static union address parse_address(const char *text, uint16_t port) {
+  union address v4 = {.v4 = {.sin_family = AF_INET, .sin_port = htons(port)}};
+  union address v6 = {.v6 = {.sin6_family = AF_INET6, .sin6_port = htons(port)}};
+  if (inet_pton(AF_INET, text, &v4.v4.sin_addr) == 1) return v4;
+  if (inet_pton(AF_INET6, text, &v6.v6.sin6_addr) == 1) return v6;
+  return (union address){.any = {.sa_family = AF_UNSPEC}};
+}
+
 // Returns NULL if a field is invalid.
 static struct lease *configure_lease(bool is_home, char **fields) {
   if (strlen(fields[1]) >= ID_SIZE) return NULL;
@@ -61,8 +69,7 @@ static struct lease *configure_home(char **fields) {
   if (!lease) return NULL;
   lease->namespaces_size = 0;
   lease->fence_error = 0;
-  lease->standby = (struct sockaddr_in){.sin_family = AF_INET};
-  if (inet_pton(AF_INET, fields[4], &lease->standby.sin_addr) == 1) lease->standby.sin_port = htons(atoi(fields[5]));
+  lease->standby = parse_address(fields[4], atoi(fields[5]));
   return copy_text(lease->table, ID_SIZE, fields[6]) && copy_text(lease->path, PATH_MAX, fields[7]) ? lease : NULL;
 }
 

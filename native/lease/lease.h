@@ -9,6 +9,13 @@
 
 enum { ID_SIZE = 64, KEY_SIZE = 32 };
 
+// A UDP address of either family, or with AF_UNSPEC none.
+union address {
+  struct sockaddr_in6 v6;
+  struct sockaddr_in v4;
+  struct sockaddr any;
+};
+
 // One side of a volume's lease.
 struct lease {
   struct lease *next;
@@ -24,7 +31,7 @@ struct lease {
   int64_t created_at;
 
   // The home only.
-  struct sockaddr_in standby;
+  union address standby;
   char table[ID_SIZE];
   char path[PATH_MAX];  // on the volume
   char *namespaces;     // their paths, each with its NUL

@@ -49,12 +49,12 @@ static void compute_mac(const struct lease *lease, const struct datagram *d, uin
 #endif
 }
 
-static void send_datagram(const struct lease *lease, struct datagram d, const struct sockaddr_in *to) {
+static void send_datagram(const struct lease *lease, struct datagram d, const union address *to) {
   memcpy(d.magic, MAGIC, sizeof MAGIC);
   memcpy(d.id, lease->id, ID_SIZE);
   d.challenge = lease->challenge;
   compute_mac(lease, &d, d.mac);
-  sendto(udp, &d, sizeof d, 0, (const struct sockaddr *)to, sizeof *to);  // an error is the same as a lost datagram
+  sendto(udp, &d, sizeof d, 0, &to->any, sizeof *to);  // an error is the same as a lost datagram
 }
 
 static void send_request(const struct lease *lease) {
@@ -71,7 +71,7 @@ void update_fences(struct lease *lease) {
   }
 }
 
-static void handle_request(struct lease *lease, struct datagram d, const struct sockaddr_in *from) {
+static void handle_request(struct lease *lease, struct datagram d, const union address *from) {
   uint64_t epoch = be64toh(d.epoch);
   if (epoch != 0 && epoch <= lease->epoch) return;
   d.type = d.challenge == lease->challenge ? GRANT : CHALLENGE;
@@ -102,9 +102,9 @@ static void receive(struct source *source, uint32_t events) {
   (void)source, (void)events;
   for (int i = 0; i < DATAGRAMS_PER_POLL; i++) {
     struct datagram d;
-    struct sockaddr_in from;
+    union address from;
     socklen_t from_size = sizeof from;
-    ssize_t size = recvfrom(udp, &d, sizeof d, MSG_TRUNC, (struct sockaddr *)&from, &from_size);
+    ssize_t size = recvfrom(udp, &d, sizeof d, MSG_TRUNC, &from.any, &from_size);
     if (size < 0) return;
     if (size != sizeof d || memcmp(d.magic, MAGIC, sizeof MAGIC) != 0) continue;
     struct lease *lease = leases;
@@ -123,10 +123,17 @@ void protocol_init(uint16_t port) { udp_port = port; }
 int protocol_listen(void) {
   static struct source source = {.ready = receive};
   if (udp >= 0) return 0;
-  int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+  // Linux lets a dual-stack socket send to AF_INET addresses too.
+  union address local = {.v6 = {.sin6_family = AF_INET6, .sin6_port = htons(udp_port)}};
+  int type = SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, off = 0;
+  int fd = socket(AF_INET6, type, 0);
+  bool has_ipv6 = fd >= 0 || errno != EAFNOSUPPORT;
+  if (!has_ipv6) {
+    local.v4 = (struct sockaddr_in){.sin_family = AF_INET, .sin_port = htons(udp_port)};
+    fd = socket(AF_INET, type, 0);
+  }
   if (fd < 0) return errno;
-  struct sockaddr_in any = {.sin_family = AF_INET, .sin_port = htons(udp_port)};
-  if (bind(fd, (struct sockaddr *)&any, sizeof any) < 0) {
+  if ((has_ipv6 && setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off) < 0) || bind(fd, &local.any, sizeof local) < 0) {
     int error = errno;
     close(fd);
     return error;
@@ -154,7 +161,7 @@ int64_t protocol_send_due(void) {
       }
       lease->next_send_at = now + renew_ms / SENDS_PER_RENEWAL;
       lease->has_volume_failed = has_failed(lease->path);
-      if (is_listening && lease->standby.sin_port != 0 && !lease->has_volume_failed) send_request(lease);
+      if (is_listening && lease->standby.any.sa_family != AF_UNSPEC && !lease->has_volume_failed) send_request(lease);
     }
     if (lease->next_send_at < next) next = lease->next_send_at;
   }

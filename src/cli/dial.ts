@@ -1,6 +1,7 @@
 import { connect, isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
+import { joinHostPort } from '../common/host-port.js'
 import { dialSsh, KEEPALIVE, sshArguments } from './dial-ssh.js'
 import type { Target } from './host.js'
 
@@ -28,7 +29,7 @@ export function dialerFor(t: Target): Dialer | null {
   const isTls = t.tls !== null || t.host.startsWith('https://')
   const port = Number(given ?? (isTls ? 2376 : 2375))
   return {
-    authority: `${host.includes(':') ? `[${host}]` : host}:${port}`,
+    authority: joinHostPort({ host, port }),
     dial: () =>
       (isTls
         ? connectTls({ host, port, servername: isIP(host) ? '' : host, ...t.tls })

@@ -1,6 +1,6 @@
 // The options of a cluster's data path, as the daemon and the lab read them; pure.
 import { invalid } from './errors.js'
-import { contains, parseCidr, parseIp } from './ip.js'
+import { contains, isV6, parseCidr, parseIp } from './ip.js'
 
 /** The names of the modes, in the order of DataPathMode in proto/objects.proto. */
 export const DATA_PATH_MODES = ['vxlan', 'wireguard'] as const
@@ -48,3 +48,18 @@ export function isPublicAddress(address: string): boolean {
   const ip = parseIp(address)
   return ip !== null && !NOT_PUBLIC.some((block) => contains(parseCidr(block)!, ip))
 }
+
+/** Unspecified, multicast and reserved addresses. Of IPv6 also ::1, and link-local ones, which need an interface. */
+const UNUSABLE = ['0.0.0.0/8', '224.0.0.0/3', '::/64', 'fe80::/10', 'ff00::/8'].map((block) => parseCidr(block)!)
+
+/** Whether the text is an IP address that VXLAN and WireGuard packets can be sent to. */
+export function isDataPathAddress(address: string): boolean {
+  const ip = parseIp(address)
+  return ip !== null && !UNUSABLE.some((block) => contains(block, ip))
+}
+
+/** Nodes exchange overlay traffic only if their data path addresses have the same family. */
+export const addressFamily = (address: string): 'IPv4' | 'IPv6' => (isV6(address) ? 'IPv6' : 'IPv4')
+
+/** The command that gives a node another data path address. */
+export const CHANGE_DATA_PATH_ADDRESS = 'shoal node update --data-path-addr ADDRESS self'

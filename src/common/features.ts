@@ -70,6 +70,7 @@ const SINCE_0_4_0: readonly string[] = [
   'volume-files',
   'acme-dns',
   'secret-env',
+  'ipv6-data-path',
 ]
 
 /** The features by the release that added them, the oldest first. */

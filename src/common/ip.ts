@@ -53,6 +53,9 @@ export function parseIp(text: string): Ip | null {
   return value === null ? null : { bits, value }
 }
 
+/** Whether the text, a block or an address, is one of IPv6. */
+export const isV6 = (text: string): boolean => text.includes(':')
+
 /** Whether the text is an IPv4 address. */
 export const isIpv4 = (text: string): boolean => parseIp(text)?.bits === 32
 
@@ -71,6 +74,13 @@ export function formatIp({ bits, value }: Ip): string {
   }
   if (best.length === 1) return groups.join(':')
   return `${groups.slice(0, best.at).join(':')}::${groups.slice(best.at + best.length).join(':')}`
+}
+
+/** An IP address as the kernel prints it, and an IPv4-mapped one as IPv4. Any other text is returned as it is. */
+export function canonicalIp(text: string): string {
+  const ip = text.includes(':') ? parseIp(text) : null
+  if (!ip) return text
+  return formatIp(ip.value >> 32n === 0xffffn ? { bits: 32, value: ip.value & 0xffffffffn } : ip)
 }
 
 /** The number of addresses in a block. */

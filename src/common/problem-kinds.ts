@@ -163,6 +163,14 @@ const DEFINITIONS = {
     remedy: 'Open the UDP ports between them. `shoal network doctor` finds the cause',
     isPublic: true,
   },
+  data_path_unavailable: {
+    subjects: ['node'],
+    severity: 'critical',
+    meaning:
+      'A ready node is outside the data path: its address is unusable or of another family than those of most nodes, it has no WireGuard keys, or it cannot set up a device, a tunnel or its firewall rules',
+    remedy:
+      'For an address, run `shoal node update --data-path-addr ADDRESS self` there. Otherwise correct what the cause names',
+  },
   routes_diverted: {
     subjects: ['node'],
     severity: 'critical',

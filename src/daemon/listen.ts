@@ -145,11 +145,7 @@ function open(
   return new Promise((resolve, reject) => {
     server.once('error', (e: NodeJS.ErrnoException) => {
       const name =
-        'path' in where
-          ? `unix://${where.path}`
-          : 'fd' in where
-            ? `fd://${where.fd}`
-            : `tcp://${where.host}:${where.port}`
+        'path' in where ? `unix://${where.path}` : 'fd' in where ? `fd://${where.fd}` : `tcp://${joinHostPort(where)}`
       reject(
         e.code === 'EADDRINUSE'
           ? conflict('addressInUse', `${name} is in use by another program; choose another address with --host`)

@@ -2,6 +2,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
 import { createSecureContext } from 'node:tls'
 import { readPemFile } from '../common/file-text.js'
+import { parseHostPort } from '../common/host-port.js'
 import { invalid, ShoalError, shownProxy, validateEtcFileValues } from '../common/index.js'
 import { readJsonFile } from '../common/json-file.js'
 import { BUILT_IN_RUNTIMES, checkLogDriver } from '../engine/index.js'
@@ -32,7 +33,7 @@ export function parseHost(text: string, tls: boolean): ListenAddress {
     case 'fd':
       return { kind: 'fd', which: rest }
     case 'tcp': {
-      if (!tls && !/:\d+$/.test(rest))
+      if (!tls && (parseHostPort(rest)?.port ?? null) === null)
         throw invalid(
           'badHost',
           `--host "${text}": without TLS the port must be named (tcp://127.0.0.1:2375); with --tlsverify it is 2376`,

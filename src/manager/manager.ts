@@ -16,6 +16,7 @@ import {
   UserControl,
 } from '#proto'
 import { addressOf, type Peer, peerOf, serviceDefinition, toServiceError } from '../common/grpc/index.js'
+import { hostOf, parseHostPort } from '../common/host-port.js'
 import { type Clock, Emitter, forbidden, invalid, rfc3339, ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { createRaftHub, forgetRaftState, type RaftHub, type RaftNode, type RaftNodeStatus } from '../raft/index.js'
@@ -336,11 +337,12 @@ class SwarmManager implements Manager {
   // ---------------------------------------------------------------- the listener
 
   async #listen(): Promise<void> {
-    const at = /^(.*):(\d+)$/.exec(this.options.listenAddress)
-    if (!at) throw invalid('badAddress', `listen address ${this.options.listenAddress} is not host:port`)
+    const at = parseHostPort(this.options.listenAddress)
+    if (!at || at.port === null)
+      throw invalid('badAddress', `listen address ${this.options.listenAddress} is not host:port`)
     this.#server = await this.#io.listen({
-      host: at[1]!.replace(/^\[|\]$/g, ''),
-      port: Number(at[2]),
+      host: at.host,
+      port: at.port,
       identity: this.#identity,
       register: (server) => this.#register(server),
       onCertificateOutsideValidity: rejectedCertificateLogger(this.modules),
@@ -501,7 +503,7 @@ class SwarmManager implements Manager {
     const reporter = new Reporter(link, tracker, this.#identity.nodeId, clock, logger)
     const self = {
       nodeId: this.#identity.nodeId,
-      address: this.options.advertiseAddress.replace(/:\d+$/, '').replace(/^\[|\]$/g, ''),
+      address: hostOf(this.options.advertiseAddress),
     }
     const catchUp = (signal: AbortSignal): Promise<void> => raft.readBarrier(signal)
     const onUsage = (nodeId: string, report: UsageReport): void => features.apis.usage.report(nodeId, report)

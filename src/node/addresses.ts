@@ -1,30 +1,27 @@
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import { createServer, isIP, isIPv4 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { SwarmMoveRequest } from '../api/index.js'
+import { isDataPathAddress } from '../common/data-path.js'
+import { hostOf, isUnspecified, joinHostPort, parseHostPort, splitHostPort } from '../common/host-port.js'
 import { invalid } from '../common/index.js'
+import { canonicalIp, isV6, parseIp } from '../common/ip.js'
 import type { NodeState } from './node-state-store.js'
 
-/** An address of the command line or of daemon.json, taken apart. */
-export interface HostPort {
-  readonly host: string
-  readonly port: number
-}
+/** IFA_F_TEMPORARY, IFA_F_DADFAILED and IFA_F_DEPRECATED of linux/if_addr.h. */
+const UNSTABLE_FLAGS = 0x01 | 0x08 | 0x20
 
-/**
- * Reads "host:port", "host", ":port" or "[v6]:port". The host may also be the name of an interface. `what` names the
- * setting in errors. @throws invalid `badAddress`
- */
-export function splitHostPort(value: string, defaultPort: number, what: string): HostPort {
-  const m = /^(?:\[([^\]]*)\]|([^:]*))(?::(\d+))?$/.exec(value)
-  if (!m) throw invalid('badAddress', `${what} "${value}": use ADDRESS[:PORT] or INTERFACE[:PORT]`)
-  const port = m[3] === undefined ? defaultPort : Number(m[3])
-  if (port < 1 || port > 65535) throw invalid('badAddress', `${what} "${value}": the port must be between 1 and 65535`)
-  return { host: m[1] ?? m[2] ?? '', port }
+/** Whether other hosts can rely on this IPv6 address of the host. Privacy extensions replace theirs every day. */
+function isStableIpv6(address: string): boolean {
+  if (!isV6(address) || !isDataPathAddress(address)) return false
+  const hex = parseIp(address)!.value.toString(16).padStart(32, '0')
+  // The columns: address, interface index, prefix length, scope, flags, interface name.
+  const line = readFileSync('/proc/net/if_inet6', 'utf8')
+    .split('\n')
+    .find((l) => l.startsWith(hex))
+  return (Number.parseInt(line?.split(/ +/)[4] ?? '0', 16) & UNSTABLE_FLAGS) === 0
 }
-
-export const joinHostPort = (a: HostPort): string =>
-  a.host.includes(':') ? `[${a.host}]:${a.port}` : `${a.host}:${a.port}`
 
 /** The address of an interface named in place of an address; addresses are passed through. */
 function resolveInterface(host: string, what: string): string {
@@ -36,7 +33,7 @@ function resolveInterface(host: string, what: string): string {
       'severalAddresses',
       `interface ${host} has more than one IPv4 address (${v4.map((a) => a.address).join(' and ')}): name one with ${what}`,
     )
-  const found = v4[0] ?? addresses[0]
+  const found = v4[0] ?? addresses.find((a) => isStableIpv6(a.address)) ?? addresses[0]
   if (!found) throw invalid('noSuchAddress', `${what} "${host}": neither an IP address nor an interface with one`)
   return found.address
 }
@@ -49,7 +46,7 @@ export function resolveListenAddress(value: string): string {
 
 /**
  * What other nodes dial: the given one, the configured default, the listen address where it is a particular one, or
- * this host's only address.
+ * this host's only address. IPv6 addresses count only on a host without IPv4.
  */
 export function resolveAdvertiseAddress(given: string, listen: string, configuredDefault: string): string {
   const listening = splitHostPort(listen, 2377, 'listen address')
@@ -57,19 +54,21 @@ export function resolveAdvertiseAddress(given: string, listen: string, configure
   if (wanted !== '') {
     const a = splitHostPort(wanted, listening.port, 'advertise address')
     const host = resolveInterface(a.host, '--advertise-addr')
-    if (host === '0.0.0.0' || host === '::' || host === '')
+    if (isUnspecified(host))
       throw invalid(
         'badAddress',
         'advertise address must be a non-zero IP address or network interface (with optional port number)',
       )
     return joinHostPort({ host, port: a.port })
   }
-  if (listening.host !== '0.0.0.0' && listening.host !== '::') return joinHostPort(listening)
-  const own = Object.entries(networkInterfaces()).flatMap(([name, all]) =>
+  if (!isUnspecified(listening.host)) return joinHostPort(listening)
+  const external = Object.entries(networkInterfaces()).flatMap(([name, all]) =>
     /^(docker|shoal|br-|veth)/.test(name)
       ? []
-      : (all ?? []).filter((a) => !a.internal && isIPv4(a.address)).map((a) => ({ name, address: a.address })),
+      : (all ?? []).filter((a) => !a.internal).map((a) => ({ name, address: a.address })),
   )
+  const v4 = external.filter((a) => isIPv4(a.address))
+  const own = v4.length > 0 ? v4 : external.filter((a) => isStableIpv6(a.address))
   if (own.length === 0)
     throw invalid('noAddress', "could not find the system's IP address - specify it with --advertise-addr")
   if (own.length > 1) {
@@ -84,14 +83,15 @@ export function resolveAdvertiseAddress(given: string, listen: string, configure
   return joinHostPort({ host: own[0]!.address, port: listening.port })
 }
 
-/** The IPv4 address that this node's VXLAN packets are sent from and to; by default the one that it advertises. */
+/** The address that this node's VXLAN packets are sent from and to; by default the one that it advertises. */
 export function resolveDataPathAddress(given: string, advertise: string): string {
   if (given === '') return splitHostPort(advertise, 2377, 'advertise address').host
-  const host = given.includes(':') ? '' : resolveInterface(given, '--data-path-addr')
-  if (!isIPv4(host) || host === '0.0.0.0')
+  const parsed = parseHostPort(given)
+  const host = parsed?.port === null ? resolveInterface(parsed.host, '--data-path-addr') : ''
+  if (isUnspecified(host) || (isV6(host) && !isDataPathAddress(host)))
     throw invalid(
       'badAddress',
-      `--data-path-addr "${given}": the data path address must be a non-zero IP address or network interface; IPv4 is needed`,
+      `--data-path-addr "${given}": the data path address must be a non-zero IP address or network interface, without a port; an IPv6 address must be global or unique local`,
     )
   return host
 }
@@ -107,9 +107,15 @@ export function chooseAddresses(given: NodeAddresses, defaultAdvertiseAddr: stri
   return { listenAddress, advertiseAddress, dataPathAddress }
 }
 
+/** What the node's listeners bind. Clients send 0.0.0.0 by default, so it includes IPv6 if the node advertises that. */
+export function bindAddress({ listenAddress, advertiseAddress }: NodeAddresses): string {
+  if (hostOf(listenAddress) !== '0.0.0.0' || !isV6(hostOf(advertiseAddress))) return listenAddress
+  return joinHostPort({ ...splitHostPort(listenAddress, 2377, 'listen address'), host: '::' })
+}
+
 /** The data path address if the operator has chosen another than the advertised one; otherwise "". */
 export const separateDataPathAddress = ({ advertiseAddress, dataPathAddress }: NodeAddresses): string =>
-  dataPathAddress === resolveDataPathAddress('', advertiseAddress) ? '' : dataPathAddress
+  canonicalIp(dataPathAddress) === resolveDataPathAddress('', advertiseAddress) ? '' : dataPathAddress
 
 const isHost = (host: string): boolean =>
   isIP(host) !== 0 || (/^[\p{L}\p{N}_.-]+$/u.test(host) && !/^\d+(?:\.\d+)+$/.test(host))
@@ -144,7 +150,7 @@ export function withNewAddresses(before: NodeState, request: SwarmMoveRequest): 
     dataPathAddress:
       request.dataPathAddress !== ''
         ? resolveDataPathAddress(request.dataPathAddress, '')
-        : before.dataPathAddress === old.host
+        : canonicalIp(before.dataPathAddress) === old.host
           ? host
           : before.dataPathAddress,
     remoteManagers: managers.length > 0 ? managers.map((address) => ({ nodeId: '', address })) : before.remoteManagers,

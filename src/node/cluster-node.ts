@@ -7,6 +7,7 @@ import type {
   SwarmMoveRequest,
   SwarmRestoreRequest,
 } from '../api/index.js'
+import { hostOf } from '../common/host-port.js'
 import { conflict, notFound, type ShoalError, unauthorized, unavailable } from '../common/index.js'
 import {
   type AttachmentClient,
@@ -24,6 +25,7 @@ import {
 } from '../manager/index.js'
 import type { Agent, AgentModules, AgentOptions, ImageDistribution, SwarmContext } from '../worker/index.js'
 import { AddressMonitor } from './address/address-monitor.js'
+import { bindAddress } from './addresses.js'
 import { CertificateRenewer } from './certificate-renewer.js'
 import type { ClusterEvent } from './cluster-events.js'
 import { DataPathMonitor } from './data-path-monitor.js'
@@ -253,7 +255,7 @@ export class ClusterNode implements ClusterBackend {
     return {
       nodeId: identity.nodeId,
       identity,
-      listenHost: hostOf(state.listenAddress),
+      listenHost: hostOf(bindAddress(state)),
       managers: managerAddresses(this.#node, this.#supervisor),
     }
   }
@@ -382,6 +384,3 @@ export class ClusterNode implements ClusterBackend {
     })
   }
 }
-
-/** The host of "host:port" or "[v6]:port". */
-const hostOf = (address: string): string => address.replace(/:\d+$/, '').replace(/^\[|\]$/g, '')

@@ -10,14 +10,15 @@ const FAILURES_MIN = 3
 
 /** The part of a node's network status that the probes give. */
 type ProbeStatus = Pick<NodeNetworkStatus, 'answersProbes' | 'unreachablePeers' | 'reachesNoPeer'>
-export type DataPathStatus = ProbeStatus & Pick<NodeNetworkStatus, 'unservedPorts' | 'divertingInterface'>
+export type DataPathStatus = ProbeStatus &
+  Pick<NodeNetworkStatus, 'unservedPorts' | 'divertingInterface' | 'dataPathError'>
 
 const HEALTHY: ProbeStatus = { answersProbes: true, unreachablePeers: [], reachesNoPeer: false }
 
 export interface DataPathMonitorModules {
   readonly clock: Clock
   readonly logger: Logger
-  readonly networks: Pick<NetworkService, 'probePeers' | 'unservedPorts' | 'divertingInterface'>
+  readonly networks: Pick<NetworkService, 'probePeers' | 'unservedPorts' | 'divertingInterface' | 'dataPathError'>
   readonly node: Pick<Membership, 'agent' | 'state'>
 }
 
@@ -30,7 +31,8 @@ export class DataPathMonitor {
   /** As of the last round. */
   #unservedPorts: ReadonlySet<string> = new Set()
   #divertingInterface = ''
-  #status: DataPathStatus = { ...HEALTHY, unservedPorts: [], divertingInterface: '' }
+  #hadError = false
+  #status: DataPathStatus = { ...HEALTHY, unservedPorts: [], divertingInterface: '', dataPathError: '' }
   #timer: Timer | null = null
   #isProbing = false
   readonly #changed = new Emitter<void>()
@@ -62,7 +64,12 @@ export class DataPathMonitor {
       const probes = node.state ? await networks.probePeers() : []
       const status = probes ? this.#evaluate(probes) : { ...HEALTHY, answersProbes: false }
       const divertingInterface = node.state ? await this.#checkRoutes() : ''
-      this.#update({ ...status, unservedPorts: this.#checkPorts(), divertingInterface })
+      this.#update({
+        ...status,
+        unservedPorts: this.#checkPorts(),
+        divertingInterface,
+        dataPathError: this.#checkSetup(),
+      })
     } catch (error) {
       logger.debug('failed to probe the data path', { error: String(error) })
     } finally {
@@ -82,6 +89,14 @@ export class DataPathMonitor {
     const before = this.#divertingInterface
     this.#divertingInterface = await this.modules.networks.divertingInterface()
     return before === this.#divertingInterface ? before : ''
+  }
+
+  /** Why the data path cannot be set up, from the second round on. The first retry may succeed. */
+  #checkSetup(): string {
+    const hadError = this.#hadError
+    const error = this.modules.node.state ? this.modules.networks.dataPathError() : ''
+    this.#hadError = error !== ''
+    return hadError ? error : ''
   }
 
   #evaluate(probes: readonly PeerProbe[]): ProbeStatus {

@@ -3,7 +3,7 @@ import { type Clock, type Rng, ShoalError, unavailable } from '../common/index.j
 import type { Logger } from '../common/log.js'
 import { parseUnlockKey, readBackup, restoreManager } from '../manager/index.js'
 import type { NetworkService } from '../overlay/index.js'
-import { checkCanListen, separateDataPathAddress, withNewAddresses } from './addresses.js'
+import { bindAddress, checkCanListen, separateDataPathAddress, withNewAddresses } from './addresses.js'
 import { checkHost, checkUnchanged } from './data-path.js'
 import { requireLogSpace } from './disk-space.js'
 import type { SwarmJoin } from './join.js'
@@ -59,8 +59,7 @@ export class DisasterRecovery {
       await runner.cleanUp()
       await requireLogSpace(this.dir)
       const wasMember = node.status !== 'inactive'
-      if (wasMember)
-        await checkCanListen(addresses.listenAddress, supervisor.manager ? node.state!.listenAddress : null)
+      if (wasMember) await checkCanListen(bindAddress(addresses), supervisor.manager ? node.state!.listenAddress : null)
       const staged = this.#staged
       await staged.wipe()
       try {

@@ -1,4 +1,5 @@
 import type { SwarmInitRequest, SwarmJoinRequest } from '../api/index.js'
+import { withDefaultPort } from '../common/host-port.js'
 import { type Clock, invalid, isOutOfSpace, newObjectId, type ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import {
@@ -119,7 +120,7 @@ export class SwarmJoin {
     const hasWireGuard = await this.deps.networks.hasWireGuard()
     let failure: unknown = null
     for (const address of remoteAddresses) {
-      const remote = /:\d+$/.test(address) ? address : `${address}:2377`
+      const remote = withDefaultPort(address, 2377)
       try {
         const identity = await this.deps.ca.join({ remote, token, availability, hasWireGuard, isBehindNat, ...as })
         return { identity, remote }

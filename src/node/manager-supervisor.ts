@@ -4,6 +4,7 @@ import type { Logger } from '../common/log.js'
 import { removeTree } from '../common/state-files.js'
 import type { Manager, ManagerModules, ManagerOptions } from '../manager/index.js'
 import { forgetRaftState } from '../raft/index.js'
+import { bindAddress } from './addresses.js'
 import { type ClusterEvent, watchClusterEvents } from './cluster-events.js'
 import { diskFullMessage, hasLogSpace } from './disk-space.js'
 import type { Membership } from './membership.js'
@@ -104,7 +105,8 @@ export class ManagerSupervisor {
   ): Promise<void> {
     signal.throwIfAborted()
     const { node, clock, rng, logger, publish, secretDriver } = this.deps
-    const { listenAddress, advertiseAddress } = node.state!
+    const { advertiseAddress } = node.state!
+    const listenAddress = bindAddress(node.state!)
     const manager = this.deps.createManager(
       { ...this.options, identity: node.identity!, listenAddress, advertiseAddress, bootstrap, unlockKey },
       {

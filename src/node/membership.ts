@@ -1,3 +1,4 @@
+import { isUnspecified, joinHostPort, parseHostPort } from '../common/host-port.js'
 import { Emitter, Mutex } from '../common/index.js'
 import type { NodeIdentity } from '../manager/index.js'
 import type { Agent } from '../worker/index.js'
@@ -52,8 +53,9 @@ export class Membership {
   /** The address of this process's own manager, which its agent prefers. */
   get localAddress(): string {
     const { listenAddress, advertiseAddress } = this.state!
-    return /^(0\.0\.0\.0|\[::\]|::):/.test(listenAddress)
-      ? `127.0.0.1:${listenAddress.slice(listenAddress.lastIndexOf(':') + 1)}`
+    const listening = parseHostPort(listenAddress)
+    return listening?.port && isUnspecified(listening.host)
+      ? joinHostPort({ host: '127.0.0.1', port: listening.port })
       : listenAddress || advertiseAddress
   }
 

@@ -12,7 +12,6 @@ import type { NameTableBuilder } from './dns/name-table.js'
 import type { ExpectedNetwork, LocalContainer } from './doctor/expected-state.js'
 import type { Attachment, NetworkDriver } from './drivers/driver.js'
 import { removeAddresses } from './drivers/interface-setup.js'
-import { TUNNEL_OVERHEAD } from './encryption/wireguard-keys.js'
 import { Tunnels } from './encryption/wireguard-tunnels.js'
 import type { IngressMesh } from './ingress/mesh.js'
 import { ingressPlan, meshPorts } from './ingress/mesh-rules.js'
@@ -141,8 +140,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     }
     // The table is written with the ports in it, so that what the last process published continues without
     // interruption.
-    const { members, port } = this.#membership.underlay
-    this.mesh.setMembers(members, port, this.#provisioner.encryptedOverlays)
+    this.mesh.setMembers(this.#membership.underlay, this.#provisioner.encryptedOverlays)
     for (const e of this.#entries.values()) {
       for (const a of isNodeLocal(e.record) ? [] : this.#sandboxes!.attachmentsOf(e.record.id))
         e.locals.set(a.record.endpointId, ownAddresses(a))
@@ -157,8 +155,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
 
   /** Sets who may send frames to this node. */
   async #syncMembers(): Promise<void> {
-    const { underlay } = this.#membership
-    this.mesh.setMembers(underlay.members, underlay.port, this.#provisioner.encryptedOverlays)
+    this.mesh.setMembers(this.#membership.underlay, this.#provisioner.encryptedOverlays)
     await this.mesh.apply()
   }
 
@@ -244,7 +241,14 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     const known = this.#membership.self
     if (known && known.nodeId !== self.nodeId) await this.clusterLeft()
     await this.#membership.join(self)
-    if (known?.nodeId === self.nodeId && known.dataPathAddress !== self.dataPathAddress) await this.#reconcileAll()
+    const { dataPathAddress } = this.#membership.self!
+    // The rules for IPv4 do not filter IPv6, so they are replaced before a device listens there.
+    if (isV6(dataPathAddress)) await this.#syncMembers()
+    if (known?.nodeId === self.nodeId && known.dataPathAddress !== dataPathAddress)
+      // The agent has to start all the same, since it reports the failure.
+      await this.#reconcileAll().catch((error: unknown) =>
+        this.ctx.log.error('failed to move cluster networks to the new address', { error: String(error) }),
+      )
     await this.#syncMembers()
   }
 
@@ -267,7 +271,24 @@ export class ClusterNetworks implements ClusterNetworkProvider {
   }
 
   get memberCount(): number {
-    return this.#membership.members.length
+    return this.#membership.members.length + this.#membership.otherFamily.length
+  }
+
+  get membership(): Pick<Membership, 'self' | 'members' | 'otherFamily'> {
+    return this.#membership
+  }
+
+  /** What this node has failed to set up of the data path; "" if nothing. */
+  get error(): string {
+    if (this.mesh.error) return `cannot write the firewall rules of overlay networks: ${this.mesh.error}`
+    if (this.tunnels.error) return `cannot set up the WireGuard tunnels: ${this.tunnels.error}`
+    return [...this.#entries.values()].map((e) => this.#provisioner.errorOf(e)).find(Boolean) ?? ''
+  }
+
+  /** Tries again what `error` reports. The tunnels have their own timer. */
+  async retrySetup(): Promise<void> {
+    if (this.mesh.error && this.#membership.self) await this.#syncMembers()
+    await this.#reconcileAll((e) => this.#provisioner.errorOf(e) !== '' && this.#entries.get(e.record.id) === e)
   }
 
   get dataPath(): DataPath | null {
@@ -449,7 +470,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
           netns: sandbox.netns,
           wire: sandbox.layout.wire,
           packetMtu: sandbox.layout.packetMtu,
-          isEncrypted: this.#membership.encrypts(state.network),
+          ...this.#membership.encapsulationOf(state.network),
           nodeId,
           self: this.#membership.members.find((m) => m.nodeId === nodeId) ?? null,
           peers: this.#membership.members.filter((m) => m.nodeId !== nodeId),
@@ -490,11 +511,11 @@ export class ClusterNetworks implements ClusterNetworkProvider {
   // ------------------------------------------------------------ creating and removing
 
   /** To be called when the members have changed, or this node's place among them. */
-  async #reconcileAll(): Promise<void> {
+  async #reconcileAll(isMeant: (e: Entry) => boolean = () => true): Promise<void> {
     const results = await Promise.allSettled(
-      [...this.#entries.values()].map((e) =>
+      [...this.#entries.values()].filter(isMeant).map((e) =>
         this.#locked(e, async () => {
-          if (isNodeLocal(e.record) || (e.withdrawn && !e.sandbox)) return
+          if (!isMeant(e) || isNodeLocal(e.record) || (e.withdrawn && !e.sandbox)) return
           await this.#provisioner.ensure(e)
           await this.#reconcile(e, UNKNOWN)
         }),
@@ -591,11 +612,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
             `network ${n.name} is not usable yet: this node has not received its ingress index`,
           )
         if (a.record.ipv6Address !== '')
-          checkIpv6Mtu(
-            n.name,
-            e.sandbox.layout.packetMtu,
-            this.#membership.encrypts(e.state.network) ? TUNNEL_OVERHEAD : 0,
-          )
+          checkIpv6Mtu(n.name, e.sandbox.layout.packetMtu, this.#membership.encapsulationOf(e.state.network))
         if (n.isGateway) await addGatewayIsolation(this.ctx, a.record, segment.subnet, netns)
         await e.sandbox.attach(segment, a, netns)
         if (n.ingress) await addReturnPath(this.ctx, a, segment, netns)

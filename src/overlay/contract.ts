@@ -297,6 +297,8 @@ export interface NetworkService {
   pingFrom(netns: string, addresses: readonly string[]): Promise<ReadonlySet<string>>
   /** The interface, such as a VPN's, to which the host wrongly routes packets for its own containers; "" if none. */
   divertingInterface(): Promise<string>
+  /** Why this node cannot set up the devices, tunnels or firewall rules of overlay networks; "" if it can. */
+  dataPathError(): string
   /** The ports of the routing mesh, such as "tcp/22", that something else on this host has bound. */
   unservedPorts(): readonly string[]
   /** The cluster's networks that overlap a route of this host, as of the last `hostRoutes`. */

@@ -5,9 +5,6 @@ export * from '../common/ip.js'
 /** The beginning of MAC addresses on networks of one host. On those of the cluster, and on dockerd's, it is 02:42. */
 export const LOCAL_MAC = '02:53'
 
-/** Whether the text, a block or an address, is one of IPv6. */
-export const isV6 = (text: string): boolean => text.includes(':')
-
 /**
  * The MAC address of an interface, derived from its IPv4 address. An endpoint that moves to another node keeps it, so
  * the neighbour entries of others stay right. If the endpoint has only an IPv6 address, it is made of that one's last

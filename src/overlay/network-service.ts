@@ -7,6 +7,7 @@ import { ClusterNetworks } from './cluster-networks.js'
 import type { OverlayContext, OverlayModules } from './context.js'
 import type { EndpointRecord, NetworkRecord, NetworkService } from './contract.js'
 import { divertedRoutesProblem, findDivertingInterface } from './diverted-routes.js'
+import { checkAddresses } from './doctor/check-addresses.js'
 import { Doctor, rootCauses } from './doctor/doctor.js'
 import { NetworkSetup } from './doctor/setup-failures.js'
 import { linkAlias } from './drivers/link-alias.js'
@@ -80,6 +81,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
   const hostReconciler = new HostReconciler(ctx, {
     'IP forwarding': () => forwarding.restore(),
     'link to the routing mesh': () => cluster.restoreIngressLink(),
+    'overlay networks': () => cluster.retrySetup(),
   })
 
   const setup = new NetworkSetup(ctx, cluster)
@@ -92,7 +94,6 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
   })
   const discovery = new NodeDiscovery(ctx, calls, () => local.networkPlugins())
   const routes = new HostRoutes(ctx)
-  let ownAddress = ''
 
   const networks = (): NetworkRecord[] => [...local.list(), ...cluster.list()]
 
@@ -194,10 +195,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     deleteSandbox: (id) => sandboxes.delete(id),
     stats: (id) => sandboxes.stats(id),
     rename: (id, name) => sandboxes.rename(id, name),
-    async clusterJoined(self) {
-      ownAddress = self.dataPathAddress
-      await cluster.clusterJoined(self)
-    },
+    clusterJoined: (self) => cluster.clusterJoined(self),
     async clusterLeft() {
       await cluster.clusterLeft()
       await probes.sync()
@@ -208,7 +206,8 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       await cluster.applyMembers(members)
       void probes.sync()
       await reconciler.sync()
-      discovery.set(new Map(members.members.map((m) => [m.dataPathAddress, m.dataPathAddress === ownAddress])))
+      const { self, members: reachable } = cluster.membership
+      discovery.set(new Map(reachable.map((m) => [m.dataPathAddress, m.dataPathAddress === self?.dataPathAddress])))
     },
     memberCount: () => cluster.memberCount,
     async applyNetworkUpdate(update) {
@@ -233,6 +232,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     probePeers: () => probes.probe(),
     pingFrom: (netns, addresses) => pingAll(ctx, netns, addresses),
     divertingInterface,
+    dataPathError: () => cluster.error,
     unservedPorts: () => [...mesh.refused.keys()],
     subnetConflicts: () => routes.conflicts(cluster.list()),
     async requireDriver(driver) {
@@ -242,7 +242,12 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     async examine(ids, repair) {
       await routes.read()
       const conflicts = routes.conflicts(cluster.list().filter((n) => ids.length === 0 || ids.includes(n.id)))
-      const found = [...conflicts, ...(await setup.faults(ids, repair)), ...(await doctor.examine(ids, repair))]
+      const found = [
+        ...conflicts,
+        ...checkAddresses(cluster.membership),
+        ...(await setup.faults(ids, repair)),
+        ...(await doctor.examine(ids, repair)),
+      ]
       // Without one of its own routes, the host uses the default route too.
       const diverting = found.some((f) => f.kind === 'device') ? '' : await divertingInterface()
       return diverting ? rootCauses([...found, divertedRoutesProblem(diverting)]) : found

@@ -1,10 +1,11 @@
 import { join } from 'node:path'
+import { ShoalError } from '../common/index.js'
 import type { OverlayContext } from './context.js'
-import { TUNNEL_OVERHEAD } from './encryption/wireguard-keys.js'
 import type { Tunnels } from './encryption/wireguard-tunnels.js'
 import type { IngressMesh } from './ingress/mesh.js'
 import { type EncryptedOverlays, gateways, INGRESS_GATEWAYS, NO_ENCRYPTION } from './ingress/mesh-rules.js'
 import { isV6 } from './ip.js'
+import { tunnelMtu } from './mtu.js'
 import { PROBE_VNIS } from './probes/probe-network.js'
 import type { Membership } from './swarm/membership.js'
 import type { Entry } from './swarm/network-entry.js'
@@ -25,6 +26,7 @@ export interface SandboxProvisionerModules {
 /** Creates the namespaces of the cluster's networks, and the routing mesh or WireGuard tunnels that they need. */
 export class SandboxProvisioner {
   readonly gateways = gateways(INGRESS_GATEWAYS)
+  readonly #failures = new WeakMap<Entry, ShoalError>()
 
   constructor(
     private readonly ctx: OverlayContext,
@@ -42,6 +44,25 @@ export class SandboxProvisioner {
 
   /** Creates what is missing, and recreates what has an outdated port, address, MTU or ingress index. */
   async ensure(e: Entry): Promise<void> {
+    try {
+      await this.#ensure(e)
+      this.#failures.delete(e)
+    } catch (error) {
+      this.#failures.set(e, ShoalError.from(error))
+      throw error
+    }
+  }
+
+  /** Why the last `ensure` has failed, if the managers still want the network here; else "". */
+  errorOf(e: Entry): string {
+    const error = this.#failures.get(e)
+    if (!error || e.withdrawn || e.state.version === 0) return ''
+    return error.code === 'overlaySetup'
+      ? error.message
+      : `cannot set up overlay network ${e.record.name} on this node: ${error.message}`
+  }
+
+  async #ensure(e: Entry): Promise<void> {
     const { membership, mesh } = this.deps
     const { nodeId } = membership.self!
     const { ingress, name, id } = e.record
@@ -52,9 +73,11 @@ export class SandboxProvisioner {
     const usesTunnels = membership.encrypts(e.state.network)
     if (usesTunnels) await this.syncEncryption()
     const { wire, packetMtu } = await vxlanConfigOf(this.ctx.native, e.record, membership.underlay, usesTunnels)
-    const made = e.sandbox?.layout
-    if (!e.sandbox || !made || !sameVxlanConfig(made.wire, wire) || made.bridgeMac !== mac || this.isResized(e)) {
-      const fresh = e.wire !== null && !sameVxlanConfig(e.wire, wire)
+    const hasIncompleteDevices = this.#failures.get(e)?.code === 'overlaySetup'
+    const made = hasIncompleteDevices ? undefined : e.sandbox?.layout
+    const isSame = made && sameVxlanConfig(made.wire, wire) && made.packetMtu === packetMtu && made.bridgeMac === mac
+    if (!e.sandbox || !isSame || this.isResized(e)) {
+      const fresh = hasIncompleteDevices || (e.wire !== null && !sameVxlanConfig(e.wire, wire))
       const sandbox = new OverlaySandbox(this.ctx, this.path(id), name, {
         segments: segmentsOf(e.state.network),
         wire,
@@ -95,8 +118,9 @@ export class SandboxProvisioner {
     const { membership, mesh, tunnels } = this.deps
     await mesh.secure(this.encryptedOverlays)
     if (this.encryptedOverlays === NO_ENCRYPTION) return tunnels.remove()
-    const mtu = (await underlayMtu(this.ctx.native, membership.underlay)) - TUNNEL_OVERHEAD
+    const pathMtu = await underlayMtu(this.ctx.native, membership.underlay)
     const { members, self, underlay } = membership
+    const mtu = tunnelMtu(pathMtu, underlay.isOverIpv6)
     await tunnels.ensure({ nodeId: self!.nodeId, members, dataPathPort: underlay.port, mtu })
   }
 }

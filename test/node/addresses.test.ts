@@ -1,5 +1,5 @@
 import test from 'ava'
-import { withNewAddresses } from '../../src/node/addresses.js'
+import { bindAddress, chooseAddresses, withNewAddresses } from '../../src/node/addresses.js'
 
 const before = {
   listenAddress: '0.0.0.0:2377',
@@ -45,4 +45,26 @@ test('a node that finds no manager is given their addresses', (t) => {
   t.throws(() => withNewAddresses(before, { ...nothing, advertiseAddress: '0.0.0.0' }), {
     message: /non-zero IP address/,
   })
+})
+
+test('a node that advertises IPv6 uses it for the data path, and listens on it by default', (t) => {
+  const chosen = chooseAddresses({ ...nothing, advertiseAddress: 'FD00:0::5' }, '')
+  t.like(chosen, { advertiseAddress: '[fd00::5]:2377', dataPathAddress: 'fd00::5' })
+  t.deepEqual([chosen, before, { ...chosen, listenAddress: '10.0.0.5:99' }].map(bindAddress), [
+    '[::]:2377',
+    '0.0.0.0:2377',
+    '10.0.0.5:99',
+  ])
+})
+
+test('an IPv6 data path address has no port, and is one that other hosts can reach', (t) => {
+  const given = (dataPathAddress: string) => withNewAddresses(before, { ...nothing, dataPathAddress }).dataPathAddress
+  for (const good of ['fd00::5', '[FD00::05]']) t.is(given(good), 'fd00::5')
+  for (const bad of ['::', '::1', 'fe80::1', 'fe80::1%eth0', 'ff02::1', '[fd00::5]:4789', '[]'])
+    t.throws(() => given(bad), { code: 'badAddress' })
+})
+
+test('a data path address that was stored as typed follows the advertised one', (t) => {
+  const stored = { ...before, advertiseAddress: '[FD00::05]:2377', dataPathAddress: 'FD00::05' }
+  t.is(withNewAddresses(stored, { ...nothing, advertiseAddress: 'fd00::6' }).dataPathAddress, 'fd00::6')
 })

@@ -10,6 +10,7 @@ function start() {
   let silent: readonly string[] | null = []
   const unserved: string[] = []
   const routes = { diverting: '' }
+  const setup = { error: '' }
   const monitor = new DataPathMonitor({
     clock,
     logger: nullLogger,
@@ -17,6 +18,7 @@ function start() {
     networks: {
       unservedPorts: () => unserved,
       divertingInterface: async () => routes.diverting,
+      dataPathError: () => setup.error,
       probePeers: async () =>
         silent && ['a', 'b'].map((nodeId) => ({ nodeId, isTunnel: false, isReachable: !silent!.includes(nodeId) })),
     },
@@ -28,7 +30,7 @@ function start() {
     await clock.advance(count * PROBE_INTERVAL_MS)
     return monitor.status.unreachablePeers.map((peer) => peer.nodeId)
   }
-  return { monitor, agent, rounds, unserved, routes }
+  return { monitor, agent, rounds, unserved, routes, setup }
 }
 
 test('a peer is reported once, after three failures in a row, until it answers', async (t) => {
@@ -80,4 +82,15 @@ test('diverted routes are reported from their second round, until they are resto
     reported.push(monitor.status.divertingInterface)
   }
   t.deepEqual(reported, ['', '', '', 'vpn0', ''])
+})
+
+test('a failure to set up the data path is reported from its second round until it is over', async (t) => {
+  const { monitor, rounds, setup } = start()
+  const reported: string[] = []
+  for (const error of ['no device', '', 'no device', 'no device', '']) {
+    setup.error = error
+    await rounds(1, [])
+    reported.push(monitor.status.dataPathError)
+  }
+  t.deepEqual(reported, ['', '', '', 'no device', ''])
 })

@@ -245,6 +245,7 @@ run('a plugin that connects beyond the host is notified of the nodes', async (t)
     answersProbes: false,
     dataPathKeys: [],
     isBehindNat: false,
+    dataPathIpv6Address: '',
   })
   const told = (method: string): unknown[] => plugin.calls(method).map((c) => c.DiscoveryData)
   await h.service.clusterJoined({ nodeId: 'n1', dataPathAddress: h.address })

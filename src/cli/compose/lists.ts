@@ -1,3 +1,4 @@
+import { joinHostPort } from '../../common/host-port.js'
 import { findImage } from '../../compose/executor/engine.js'
 import { type Container, containerName, LABEL } from '../../compose/index.js'
 import { type Cli, type Command, collect, Exit, filters, labels, printList, whole } from '../command.js'
@@ -75,7 +76,7 @@ export function registerLists(parent: Command, context: Context): void {
       const known = c.Ports.filter((p) => p.PublicPort).map((p) => `${p.PublicPort}/${p.Type}`)
       if (!found)
         throw new Exit(1, `no port ${port}/${f.protocol} for container ${containerName(c)}: ${known.join(', ')}`)
-      cli.out(`${found.IP?.includes(':') ? `[${found.IP}]` : found.IP}:${found.PublicPort}\n`)
+      cli.out(`${joinHostPort({ host: found.IP ?? '', port: Number(found.PublicPort) })}\n`)
     })
   parent
     .command('top')

@@ -1,4 +1,5 @@
 import { Option } from 'commander'
+import { joinHostPort } from '../../common/host-port.js'
 import { type Cli, type Command, confirm, Exit, filterFlag, filters, forEach, inspectAll, whole } from '../command.js'
 import { alignTop } from '../format/table.js'
 import { humanSize } from '../format/units.js'
@@ -133,8 +134,8 @@ export function registerLifecycle(parent: Command, cli: Cli): void {
       if (wanted !== null && rows.length === 0) throw new Exit(1, `Error: No public port '${port}' published for ${id}`)
       for (const [key, bindings] of rows)
         for (const b of bindings!) {
-          const address = b.HostIp.includes(':') ? `[${b.HostIp}]` : b.HostIp
-          cli.out(`${wanted === null ? `${key} -> ` : ''}${address}:${b.HostPort}\n`)
+          const address = joinHostPort({ host: b.HostIp, port: Number(b.HostPort) })
+          cli.out(`${wanted === null ? `${key} -> ` : ''}${address}\n`)
         }
     })
 

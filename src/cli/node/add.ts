@@ -1,3 +1,4 @@
+import { joinHostPort } from '../../common/host-port.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { saveManager, swarmContext } from '../context/swarm.js'
@@ -97,7 +98,9 @@ async function joinOnce(api: Api, host: RemoteHost, f: JoinOptions): Promise<str
   const { JoinTokens } = await api.get<SwarmJson>('/swarm')
   const token = f.role === 'manager' ? JoinTokens.Manager : JoinTokens.Worker
   const { Swarm } = await api.get<{ Swarm: SwarmInfo }>('/info')
-  const own = Swarm.RemoteManagers?.find((r) => r.NodeID === Swarm.NodeID)?.Addr ?? `${Swarm.NodeAddr}:2377`
+  const own =
+    Swarm.RemoteManagers?.find((r) => r.NodeID === Swarm.NodeID)?.Addr ??
+    joinHostPort({ host: Swarm.NodeAddr, port: 2377 })
   return host.join({ token, manager: f.manager ?? own, advertiseAddr: f.advertiseAddr })
 }
 

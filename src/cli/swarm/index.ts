@@ -1,5 +1,6 @@
 import { parseDataPathMtu, parseDataPathName } from '../../common/data-path.js'
 import { versionNeededFor } from '../../common/features.js'
+import { joinHostPort } from '../../common/host-port.js'
 import type { Int64 } from '../../common/int64.js'
 import { type Cli, type Command, collect, collectList, Exit, unsigned } from '../command.js'
 import { helpText } from '../flags.js'
@@ -101,7 +102,7 @@ async function showKey(cli: Cli): Promise<void> {
 async function joinCommand(cli: Cli, role: 'worker' | 'manager', token: string): Promise<string> {
   const { Swarm } = await (await cli.api()).get<Info>('/info')
   const own = Swarm.RemoteManagers?.find((r) => r.NodeID === Swarm.NodeID)
-  return `To add a ${role} to this swarm, run the following command:\n\n    shoal swarm join --token ${token} ${own?.Addr ?? `${Swarm.NodeAddr}:2377`}\n\n`
+  return `To add a ${role} to this swarm, run the following command:\n\n    shoal swarm join --token ${token} ${own?.Addr ?? joinHostPort({ host: Swarm.NodeAddr, port: 2377 })}\n\n`
 }
 
 /** The error when an older daemon has entered a swarm without an option that it does not know. */

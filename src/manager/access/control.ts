@@ -11,6 +11,7 @@ import {
   UserResponse,
   Users,
 } from '#proto'
+import { hostOf, joinHostPort } from '../../common/host-port.js'
 import { conflict, invalid, isStackPattern, unavailable } from '../../common/index.js'
 import { keyFingerprint } from '../../common/key-fingerprint.js'
 import type { RootKeyPair } from '../ca/index.js'
@@ -185,10 +186,8 @@ const isHostName = (name: string): boolean => (isIP(name) !== 0 && !name.include
 
 /** A manager's certificate is valid for the names, and for its advertised address. */
 function hostsOf(view: ReadView, { names, port }: AccessState): string[] {
-  const addresses = view
-    .list('node')
-    .flatMap((node) => /^\[?(.+?)\]?:\d+$/.exec(node.managerStatus?.address ?? '')?.[1] ?? [])
-  return [...new Set([...names, ...addresses])].map((name) => `tcp://${isIP(name) === 6 ? `[${name}]` : name}:${port}`)
+  const addresses = view.list('node').flatMap((node) => hostOf(node.managerStatus?.address ?? '') || [])
+  return [...new Set([...names, ...addresses])].map((host) => `tcp://${joinHostPort({ host, port })}`)
 }
 
 function requireState(state: AccessState | null): AccessState {

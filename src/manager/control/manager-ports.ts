@@ -1,4 +1,5 @@
 import { PortProtocol, type ServiceSpec } from '#proto'
+import { parseHostPort } from '../../common/host-port.js'
 import { badSpec, hostnameOf, ingressPortsOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 
@@ -18,7 +19,7 @@ export function checkManagerPorts(view: ReadView, spec: ServiceSpec, stored: Ser
   for (const port of tcpIngressPorts(stored)) added.delete(port)
   if (added.size === 0) return
   for (const node of view.list('node')) {
-    const port = node.managerStatus ? Number(node.managerStatus.address.split(':').at(-1)) : Number.NaN
+    const port = parseHostPort(node.managerStatus?.address ?? '')?.port ?? Number.NaN
     if (port > 0 && added.has(port))
       throw badSpec(
         `port '${port}' is already in use by the swarm manager on ${hostnameOf(node)}: publish another port`,

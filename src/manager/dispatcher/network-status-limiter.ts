@@ -5,6 +5,7 @@ import { equal } from '../objects/index.js'
 
 /** Longer than a node id, an interface name and an IPv6 address. */
 const TEXT_MAX = 48
+const ERROR_MAX = 300
 const ADDRESSES_MAX = 4
 const PORTS_MAX = 32
 const PORT_PATTERN = /^[a-z]{3,4}\/\d{1,5}$/
@@ -45,6 +46,7 @@ function truncate(status: NodeNetworkStatus): NodeNetworkStatus {
       .map(({ nodeId, isTunnel }) => ({ nodeId: text(nodeId), isTunnel })),
     unservedPorts: status.unservedPorts.slice(0, PORTS_MAX).filter((port) => PORT_PATTERN.test(port)),
     divertingInterface: text(status.divertingInterface),
+    dataPathError: printable(status.dataPathError.slice(0, ERROR_MAX), ERROR_MAX),
     missingAddress: missing && {
       use: missing.use,
       address: text(missing.address),

@@ -1,7 +1,7 @@
 // What the leader decides. The numbers are those of docs/internals/failover.md, "Rules". Pure.
 
 import { FailoverRequest, type GrantReport, type Volume, type VolumeFailover, VolumeLease } from '#proto'
-import { equal, hostnameOf, isLostNode, managersSupport } from '../objects/index.js'
+import { dataPathAddressOf, equal, hostnameOf, isLostNode, managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { standbyStatus, VolumeIndex } from '../volumes/index.js'
 import { standbyObstacle } from '../volumes/standby-placement.js'
@@ -39,10 +39,9 @@ export function planFailover(
     return { action: 'promote', loss: { maxLossMs: expired.maxLossMs, isAutomatic: !isManual } }
 
   const automatic = expired && !expired.refusal ? FailoverRequest.FAILOVER_AUTOMATIC : FailoverRequest.FAILOVER_NONE
-  const address = view.get('node', volume.standby?.nodeId ?? '')?.description?.dataPathAddress ?? ''
   const next = VolumeLease.create({
     ...(lease ?? newLease()),
-    standbyAddress: /^[\d.]{7,15}$/.test(address) ? address : '',
+    standbyAddress: dataPathAddressOf(view.get('node', volume.standby?.nodeId ?? '')),
     obstacle: armingObstacle(view, volume),
     request: isManual ? FailoverRequest.FAILOVER_MANUAL : automatic,
     refusal,

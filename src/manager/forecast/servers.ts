@@ -1,5 +1,6 @@
 // Registries and S3 servers that run on the cluster's own hosts.
 import { type Node, PortProtocol } from '#proto'
+import { hostOf } from '../../common/host-port.js'
 import { serviceIdOf } from '../gateway/routing-table.js'
 import { hostnameOf, isReady } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -8,7 +9,7 @@ import type { ReadView } from '../store/index.js'
 export function nodesOfServer(view: ReadView, url: string): string[][] {
   if (!URL.canParse(url)) return []
   const { hostname, port, protocol } = new URL(url)
-  const name = hostname.replace(/^\[|\]$/g, '')
+  const name = hostOf(hostname)
   const isNamed = (node: Node): boolean =>
     [hostnameOf(node).toLowerCase(), node.status?.address, node.description?.dataPathAddress].includes(name)
   const named = view

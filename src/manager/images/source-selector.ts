@@ -7,6 +7,7 @@ import {
   NodeRole,
   type PermitImageRequest,
 } from '#proto'
+import { joinHostPort } from '../../common/host-port.js'
 import { type Clock, forbidden, invalid } from '../../common/index.js'
 import { directAddressOf, hostnameOf, isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
@@ -228,7 +229,7 @@ export class ImageSourceSelector {
   #source(nodeId: string, { port }: ImageAnswer, isSpare: boolean): ImageSource {
     const node = this.modules.store.view().get('node', nodeId)
     const host = directAddressOf(node)
-    const address = port === 0 || host === '' ? '' : `${host.includes(':') ? `[${host}]` : host}:${port}`
+    const address = port === 0 || host === '' ? '' : joinHostPort({ host, port })
     return ImageSource.create({ nodeId, address, isSpare, hostname: node?.description?.hostname ?? '' })
   }
 

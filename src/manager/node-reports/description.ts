@@ -1,4 +1,5 @@
 import { type Node, NodeDescription, RejectedReport } from '#proto'
+import { canonicalIp } from '../../common/ip.js'
 import { printable } from '../../common/printable.js'
 import { isManager, limitSize, usesWireGuard } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -13,7 +14,11 @@ import { DESCRIPTION_BYTES_MAX, HOSTNAME_LENGTH_MAX } from './options.js'
 export function withDescription(view: ReadView, node: Node, reported: NodeDescription, address: string): Node {
   const hostname = printable(reported.hostname.slice(0, HOSTNAME_LENGTH_MAX), HOSTNAME_LENGTH_MAX)
   const { message, cleared } = limitSize(NodeDescription, { ...reported, hostname }, DESCRIPTION_BYTES_MAX)
-  const description = { ...message, dataPath: view.cluster()?.dataPath ?? null }
+  const description = {
+    ...message,
+    dataPathAddress: canonicalIp(message.dataPathAddress),
+    dataPath: view.cluster()?.dataPath ?? null,
+  }
   const rejected = RejectedReport.create({ oversizedFields: [...cleared] })
   const stored = node.description
   if (stored && !isManager(node)) {

@@ -1,6 +1,7 @@
 import { BlockList, isIP } from 'node:net'
 import type { Node, Platform, Service, Task } from '#proto'
 import { NodeRole } from '#proto'
+import { hostOf } from '../../common/host-port.js'
 import { badSpec } from './errors.js'
 
 /** A constraint, taken apart. */
@@ -115,7 +116,7 @@ const compare = (a: string, b: string): boolean => a.toLowerCase() === b.toLower
 
 /** The value is an address or a range; the node's address may have a port or brackets. */
 function isAddressIn(address: string, value: string): boolean {
-  const plain = address.replace(/^\[(.*)\](:\d+)?$/, '$1').replace(/^(\d+\.\d+\.\d+\.\d+):\d+$/, '$1')
+  const plain = hostOf(address)
   const [base = '', prefix] = value.split('/')
   const family = isIP(base) === 6 ? 'ipv6' : 'ipv4'
   if (isIP(base) === 0 || isIP(plain) === 0) return false

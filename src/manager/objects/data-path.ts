@@ -1,9 +1,10 @@
 // The rules for nodes that follow from the cluster's data path (docs/internals/overlay-networks.md, "The data path").
 import { type Cluster, DataPathMode, type IssueNodeCertificateRequest, type Node, NodeRole } from '#proto'
-import { INSTALL_WIREGUARD } from '../../common/data-path.js'
+import { INSTALL_WIREGUARD, isDataPathAddress } from '../../common/data-path.js'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, invalid, type ShoalError } from '../../common/index.js'
-import { hostnameOf } from './nodes.js'
+import { canonicalIp, isV6 } from '../../common/ip.js'
+import { hasFeature, hostnameOf } from './nodes.js'
 
 /** A node without this feature would send overlay traffic in clear text. */
 const WIREGUARD_DATA_PATH = 'wireguard-data-path'
@@ -56,3 +57,27 @@ export function checkPromotion(node: Node): void {
 /** The address for connections to a node's own ports. Empty if it can only be reached through the managers. */
 export const directAddressOf = (node: Node | null | undefined): string =>
   node?.description?.isBehindNat ? '' : (node?.status?.address ?? '')
+
+/** A node without this feature has no firewall rules for VXLAN over IPv6. */
+export const IPV6_DATA_PATH = 'ipv6-data-path'
+
+/**
+ * The address at which a node takes the data plane's packets; "" if it has reported none that can be used. Each node
+ * writes all of them into its tables in one transaction, so a single bad address would stop the networks of all.
+ */
+export function dataPathAddressOf(node: Node | null): string {
+  if (!node?.description) return ''
+  const reported = node.description.dataPathAddress
+  if (isV6(reported) && !hasFeature(node, IPV6_DATA_PATH)) return ''
+  const address = canonicalIp(reported)
+  return isDataPathAddress(address) ? address : ''
+}
+
+/** 32 bytes in base64. `wg` refuses a key whose two padding bits are not zero. */
+const KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/
+
+/** The node's public keys, or none if one is malformed. Nodes would refuse it together with the keys of all others. */
+export const dataPathKeysOf = (node: Node): string[] => {
+  const keys = node.description?.dataPathKeys ?? []
+  return keys.length === 2 && keys.every((k) => KEY.test(k)) ? keys : []
+}

@@ -2,6 +2,7 @@ import { isIPv4 } from 'node:net'
 import { type Node, NodeState } from '#proto'
 import { udpPortsText } from '../../common/data-path-probes.js'
 import type { Problem, ProblemRule } from './contract.js'
+import { nodesOutsideDataPath } from './data-path-membership.js'
 import { nodeNames } from './node-names.js'
 import { nodeName } from './node-rules.js'
 
@@ -17,18 +18,25 @@ interface BrokenPair {
   readonly isTunnel: boolean
 }
 
-/**
- * Pairs of ready nodes that exchange no overlay traffic. A probe needs both directions, so it fails on both nodes, and
- * both must report it. That way no node can give another one a problem, and a node that has just started is in none.
- */
+/** Ready nodes that are outside the data path, and broken paths between the others. */
 export const dataPathProblems: ProblemRule = (view) => {
   // A node without its address has a problem that names the cause.
   const nodes = view
     .list('node')
     .filter((n) => n.status?.state === NodeState.NODE_READY && !n.description?.networkStatus?.missingAddress)
+  const outside = nodesOutsideDataPath(nodes, view.cluster())
+  const outsideIds = new Set(outside.map(({ subject }) => subject.id))
+  const inside = nodes.filter((node) => !outsideIds.has(node.id))
+  return [...outside, ...brokenPaths(inside, view.cluster()?.dataPathPort || DEFAULT_DATA_PATH_PORT)]
+}
+
+/**
+ * Pairs of ready nodes that exchange no overlay traffic. A probe needs both directions, so it fails on both nodes, and
+ * both must report it. That way no node can give another one a problem, and a node that has just started is in none.
+ */
+function brokenPaths(nodes: readonly Node[], port: number): Problem[] {
   const pairs = brokenPairs(nodes)
   if (pairs.length === 0) return []
-  const port = view.cluster()?.dataPathPort || DEFAULT_DATA_PATH_PORT
   const affected = [...new Set(pairs.flatMap((pair) => pair.nodes))]
   const isTotal = affected.length > 2 && affected.every(reachesNoPeer)
   const groups = isTotal ? null : groupByNode(pairs)

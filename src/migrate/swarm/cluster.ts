@@ -1,6 +1,6 @@
 // Forms Shoal's cluster on the nodes of Docker's.
-import { isIPv6 } from 'node:net'
 import { conflict, unavailable } from '../../common/errors.js'
+import { joinHostPort } from '../../common/host-port.js'
 import type { HostFacts, MigrationModules, NodeAddress, Ports } from './contract.js'
 import { onNodes, poll, shoalOf } from './engine-api.js'
 import type { Survey } from './inventory.js'
@@ -61,7 +61,7 @@ export async function formCluster(modules: MigrationModules, survey: Survey): Pr
   return new Map(members.map((node, i) => [node.id, ids[i]!]))
 }
 
-const withPort = (address: string, port: number): string => `${isIPv6(address) ? `[${address}]` : address}:${port}`
+const withPort = (host: string, port: number): string => joinHostPort({ host, port })
 const dataPathAddress = ({ facts }: Member): string => facts.dataPathAddress || facts.docker.Swarm.NodeAddr
 
 /**

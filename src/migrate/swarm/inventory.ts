@@ -1,5 +1,6 @@
 // Reads Docker's swarm, its hosts, and what an earlier run has left.
 import { conflict, invalid, ShoalError } from '../../common/errors.js'
+import { hostOf } from '../../common/host-port.js'
 import type { HostFacts, MigrationModules, MigrationOptions, NodeAddress, Ports } from './contract.js'
 import { dockerOf, type EngineApi, EngineError, filterQuery, shoalOf } from './engine-api.js'
 import {
@@ -120,7 +121,7 @@ async function readSecretValues(
 
 function addressOf(node: Node, local: Info): NodeAddress {
   // The status of a manager may have the address 0.0.0.0.
-  const address = node.ManagerStatus?.Addr.replace(/:\d+$/, '').replace(/^\[|\]$/g, '') ?? node.Status.Addr ?? ''
+  const address = hostOf(node.ManagerStatus?.Addr ?? node.Status.Addr ?? '')
   return { id: node.ID, hostname: hostnameOf(node), address, isLocal: node.ID === local.Swarm.NodeID }
 }
 

@@ -2,8 +2,10 @@
 import { AddressUse, type MissingAddress } from '#proto'
 import type { SwarmMoveRequest } from '../../api/index.js'
 import { isPublicAddress } from '../../common/data-path.js'
+import { joinHostPort, splitHostPort } from '../../common/host-port.js'
+import { canonicalIp, isV6 } from '../../common/ip.js'
 import type { HostAddress } from '../../overlay/index.js'
-import { joinHostPort, type NodeAddresses, splitHostPort } from '../addresses.js'
+import type { NodeAddresses } from '../addresses.js'
 import type { AddressOrigin, NodeState } from '../node-state-store.js'
 
 /** How many other addresses of an interface are remembered. With this many, none replaces the node's own. */
@@ -11,7 +13,6 @@ const OTHERS_MAX = 32
 
 /** A host gives itself such an address while it has no lease. */
 const isLinkLocal = (address: string): boolean => /^(169\.254\.|fe80:)/.test(address)
-const isIpv6 = (address: string): boolean => address.includes(':')
 
 /** An address that was on an interface, and is on none now. */
 export interface LostAddress extends MissingAddress {
@@ -22,14 +23,14 @@ export interface LostAddress extends MissingAddress {
 function hostsOf(state: NodeAddresses): [AddressUse, string][] {
   return [
     [AddressUse.ADDRESS_ADVERTISE, splitHostPort(state.advertiseAddress, 2377, 'advertise address').host],
-    [AddressUse.ADDRESS_DATA_PATH, state.dataPathAddress],
+    [AddressUse.ADDRESS_DATA_PATH, canonicalIp(state.dataPathAddress)],
     [AddressUse.ADDRESS_LISTEN, splitHostPort(state.listenAddress, 2377, 'listen address').host],
   ]
 }
 
 /** The addresses of an interface that are of the same family as `like`, and that other hosts could use. */
 const addressesOn = (present: readonly HostAddress[], dev: string, like: string): HostAddress[] =>
-  present.filter((a) => a.dev === dev && isIpv6(a.address) === isIpv6(like) && !isLinkLocal(a.address))
+  present.filter((a) => a.dev === dev && isV6(a.address) === isV6(like) && !isLinkLocal(a.address))
 
 /**
  * The interfaces of the node's addresses, to be saved. `isEstablished`: whether an address has been on the host for so
@@ -56,7 +57,7 @@ export function originsOf(
       .map((a) => a.address)
       .filter((address) => !isKnown || isEstablished(address))
     // IPv6 addresses come and go, and none is replaced.
-    const others = isIpv6(host) ? [] : [...new Set([...before, ...beside])].filter((address) => address !== host)
+    const others = isV6(host) ? [] : [...new Set([...before, ...beside])].filter((address) => address !== host)
     origins[host] = { dev: own.dev, prefix: own.prefix, others: others.slice(0, OTHERS_MAX) }
   }
   return origins
@@ -80,7 +81,7 @@ export function lostAddresses(state: NodeState, present: readonly HostAddress[])
 
 /** Only the same interface counts, so a cluster on a VPN never moves to another network. */
 function replacementOf(address: string, origin: AddressOrigin, current: readonly HostAddress[]): string | null {
-  if (isIpv6(address) || origin.others.length >= OTHERS_MAX) return null
+  if (isV6(address) || origin.others.length >= OTHERS_MAX) return null
   // A /32 on an interface that had a subnet is a floating address, such as keepalived's.
   const [only, second] = current.filter(
     (a) => !origin.others.includes(a.address) && (a.prefix < 32 || origin.prefix === 32),

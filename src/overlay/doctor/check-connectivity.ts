@@ -1,9 +1,9 @@
 import { ClusterMember } from '#proto'
 import type { OverlayContext } from '../context.js'
 import type { NetworkProblem } from '../contract.js'
-import { TUNNEL_OVERHEAD, tunnelPorts } from '../encryption/wireguard-keys.js'
+import { tunnelPorts } from '../encryption/wireguard-keys.js'
 import { mappedAddress } from '../ingress/host-route.js'
-import { VXLAN_OVERHEAD } from '../mtu.js'
+import { overheadOf } from '../mtu.js'
 import type { DataPathProbes } from '../probes/data-path-probes.js'
 import { addressesOf } from '../swarm/network-state.js'
 import type { ExpectedNetwork } from './expected-state.js'
@@ -87,7 +87,7 @@ async function checkPath(
 
 /** `bytes`: the largest packet of containers that passes. */
 function mtuProblem(n: ExpectedNetwork, peer: ClusterMember, bytes: number): NetworkProblem {
-  const overhead = VXLAN_OVERHEAD + (usesEncryption(n) ? TUNNEL_OVERHEAD : 0)
+  const overhead = overheadOf(n)
   const measured = bytes + overhead
   const mtu = KNOWN_MTUS.find((known) => known <= measured && measured <= known + VLAN_TAG_BYTES) ?? measured
   return problem({

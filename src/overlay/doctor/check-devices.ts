@@ -1,6 +1,8 @@
+import { CHANGE_DATA_PATH_ADDRESS } from '../../common/data-path.js'
+import { isUnspecified } from '../../common/host-port.js'
 import type { OverlayContext } from '../context.js'
 import type { NetworkProblem } from '../contract.js'
-import { VXLAN_OVERHEAD } from '../mtu.js'
+import { overheadOf } from '../mtu.js'
 import { hasErrno, type LinkState } from '../native.js'
 import type { ExpectedNetwork, LocalContainer } from './expected-state.js'
 import { problem, REPAIR_HINT } from './problem.js'
@@ -12,7 +14,7 @@ export async function checkUnderlay(
   { native }: Native,
   networks: readonly ExpectedNetwork[],
 ): Promise<NetworkProblem[]> {
-  const local = networks.find((n) => n.wire.local !== '')?.wire.local
+  const local = networks.find((n) => !isUnspecified(n.wire.local))?.wire.local
   if (!local) return []
   const dev = (await native.netAddresses(null)).find((a) => a.address === local)?.dev
   const link = (await native.netLinks(null)).find((l) => l.name === dev)
@@ -21,7 +23,7 @@ export async function checkUnderlay(
       problem({
         kind: 'dataPath',
         cause: `no interface of this node has its data path address ${local}`,
-        remedy: 'give an interface that address, or run there: shoal node update --data-path-addr ADDRESS self',
+        remedy: `give an interface that address, or run there: ${CHANGE_DATA_PATH_ADDRESS}`,
       }),
     ]
   if (!link.up)
@@ -29,12 +31,12 @@ export async function checkUnderlay(
       problem({ kind: 'dataPath', cause: `interface ${link.name} is down`, remedy: `ip link set ${link.name} up` }),
     ]
   return networks
-    .filter((n) => n.packetMtu + VXLAN_OVERHEAD > link.mtu)
+    .filter((n) => n.packetMtu + overheadOf(n) > link.mtu)
     .map((n) =>
       problem({
         kind: 'pathMtu',
         network: n.record.name,
-        cause: `its packets have up to ${n.packetMtu + VXLAN_OVERHEAD} bytes, interface ${link.name} carries ${link.mtu}`,
+        cause: `its packets have up to ${n.packetMtu + overheadOf(n)} bytes, interface ${link.name} carries ${link.mtu}`,
         remedy: `recreate the network with --opt com.docker.network.driver.mtu=${link.mtu}, or raise the interface's MTU`,
       }),
     )

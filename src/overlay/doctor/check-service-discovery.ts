@@ -36,7 +36,9 @@ async function checkNames(
   names: NameTable,
 ): Promise<NetworkProblem[]> {
   const { name: container } = c.attachment.record
-  const wanted = [...names.addresses].filter(([, a]) => a.some((x) => !x.includes(':'))).slice(0, NAMES_TO_CHECK)
+  const wanted = [...names.addresses]
+    .filter(([name, a]) => isQueryable(name) && a.some((x) => !x.includes(':')))
+    .slice(0, NAMES_TO_CHECK)
   for (const [name, addresses] of wanted) {
     const answer = await addressesFor(ctx, c.netns, `${name}.${n.record.name}`)
     const cause =
@@ -49,6 +51,9 @@ async function checkNames(
   }
   return []
 }
+
+/** A DNS label has 1 to 63 bytes. The name that managers give to a standalone container's endpoint is no such name. */
+const isQueryable = (name: string): boolean => name.split('.').every((l) => l !== '' && Buffer.byteLength(l) <= 63)
 
 /** The IPv4 addresses that a container gets for a name; null if there is no answer. */
 async function addressesFor(ctx: Context, netns: string, name: string): Promise<string[] | null> {

@@ -1,5 +1,6 @@
 import { generateKeyPairSync } from 'node:crypto'
 import type { ClusterMember } from '#proto'
+import { joinHostPort } from '../../common/host-port.js'
 import { addressAt, contains, parseCidr, parseIp } from '../ip.js'
 
 /**
@@ -49,9 +50,6 @@ export const tunnelAddress = (index: number, slot: Slot): string => addressAt(BL
 /** The tunnels' UDP ports: those that follow the data path's. */
 export const tunnelPorts = (dataPathPort: number): readonly number[] => SLOTS.map((s) => dataPathPort + 1 + s)
 
-/** How many bytes WireGuard over IPv4 adds to a packet. */
-export const TUNNEL_OVERHEAD = 60
-
 /** Another node, as its tunnels need to know it. */
 export interface TunnelPeer {
   readonly index: number
@@ -100,7 +98,7 @@ export function tunnelConfig(slot: Slot, key: Key, peers: readonly TunnelPeer[],
         '[Peer]',
         `PublicKey = ${p.keys[slot]}`,
         `AllowedIPs = ${tunnelAddress(p.index, slot)}/32`,
-        ...(p.address === '' ? [] : [`Endpoint = ${p.address}:${port}`]),
+        ...(p.address === '' ? [] : [`Endpoint = ${joinHostPort({ host: p.address, port })}`]),
         ...(p.needsKeepalive ? [`PersistentKeepalive = ${KEEPALIVE_S}`] : []),
       ].join('\n'),
     )

@@ -87,6 +87,11 @@ export class Tunnels {
     return `${this.ctx.options.instance}wg${own}${slot}`
   }
 
+  /** Why the tunnels could not be restored; "" if they are up or not needed. */
+  get error(): string {
+    return this.#wanted && this.#appliedConfig === '' ? this.#lastError : ''
+  }
+
   get slot(): Slot {
     return this.isSlotFixed() ? 0 : slotAt(this.ctx.clock.now())
   }

@@ -1,4 +1,5 @@
 import { closeSync } from 'node:fs'
+import { joinHostPort } from '../../common/host-port.js'
 import { conflict, internal, invalid, ShoalError, unavailable } from '../../common/index.js'
 import type { PortPublication } from '../contract.js'
 import { formatIp, isV6, parseIp } from '../ip.js'
@@ -313,7 +314,7 @@ function samePortGroups(ports: readonly PortPublication[], withIpv6: boolean): P
   return [...byRequest.values()].flat()
 }
 
-const socketText = (ip: string, port: number): string => (isV6(ip) ? `[${ip}]:${port}` : `${ip}:${port}`)
+const socketText = (host: string, port: number): string => joinHostPort({ host, port })
 
 function normalAddresses(p: PortPublication, withIpv6: boolean): string[] {
   const ip = parseIp(p.hostIp)

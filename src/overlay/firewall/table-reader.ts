@@ -2,7 +2,7 @@ import type { NetNative } from '../native.js'
 import type { ListedChain, ListedRule, Verdict } from './foreign/chains.js'
 import { type NetlinkAttributes, type NetlinkMessage, readMessages } from './netlink-reader.js'
 import { type Attributes, NetlinkWriter } from './netlink-writer.js'
-import { PASS_BIT, USER_CHAIN } from './pass-mark.js'
+import { PASS_AND_NODE_BITS, PASS_BIT, USER_CHAIN } from './pass-mark.js'
 import { FAMILIES, type TableFamily } from './rule-expressions.js'
 import { HOOKS } from './table-batch.js'
 import { VERDICTS } from './table-sets.js'
@@ -112,13 +112,14 @@ function ruleOf(rule: NetlinkAttributes): ListedRule {
   const conditions = expressions.slice(0, -1)
   const last = expressions.at(-1)
   const verdict = last ? verdictOf(last) : null
+  const jumpsToUserChain = (maskBits: number): boolean =>
+    verdict?.kind === 'jump' &&
+    verdict.to === USER_CHAIN &&
+    conditions.some((_, i) => matchesPassBit(conditions.slice(i), maskBits))
   return {
     verdict: last && (conditions.length === 0 || isImpliedBy(last, conditions)) ? verdict : null,
     isOurs: verdict?.kind === 'accept' && matchesPassBit(conditions),
-    isRelayFilter:
-      verdict?.kind === 'jump' &&
-      verdict.to === USER_CHAIN &&
-      conditions.some((_, i) => matchesPassBit(conditions.slice(i))),
+    relayFilter: jumpsToUserChain(PASS_AND_NODE_BITS) ? 'current' : jumpsToUserChain(PASS_BIT) ? 'outdated' : null,
     handle: rule.number(3) ?? 0,
   }
 }
@@ -139,15 +140,16 @@ function isImpliedBy(last: ListedExpression, conditions: readonly ListedExpressi
 }
 
 /** Whether the conditions are those of ACCEPT_PASSED. After iptables-restore they may be an extension of iptables. */
-function matchesPassBit(conditions: readonly ListedExpression[]): boolean {
-  const isBit = (bytes: Buffer, at = 0): boolean => bytes.length >= at + 4 && bytes.readUInt32LE(at) === PASS_BIT
+function matchesPassBit(conditions: readonly ListedExpression[], maskBits = PASS_BIT): boolean {
+  const has = (bytes: Buffer, bits: number, at = 0): boolean =>
+    bytes.length >= at + 4 && bytes.readUInt32LE(at) === bits
   const [first, mask, value] = conditions
   const names = conditions.map((e) => e.name).join()
-  if (names === 'match mark') return isBit(first!.data.bytes(3)) && isBit(first!.data.bytes(3), 4)
+  if (names === 'match mark') return has(first!.data.bytes(3), PASS_BIT) && has(first!.data.bytes(3), maskBits, 4)
   return (
     names === 'meta,bitwise,cmp' &&
     first!.data.number(2) === META_MARK &&
-    isBit(mask!.data.nested(4).bytes(1)) &&
-    isBit(value!.data.nested(3).bytes(1))
+    has(mask!.data.nested(4).bytes(1), maskBits) &&
+    has(value!.data.nested(3).bytes(1), PASS_BIT)
   )
 }

@@ -3,7 +3,7 @@ import { PortProtocol, PublishMode } from '#proto'
 import { LEASE_PORT } from '../../common/volume-failover.js'
 import { slotStatement, slotsOf } from '../balancer/backend-slots.js'
 import { TUNNEL_BLOCK, tunnelPorts } from '../encryption/wireguard-keys.js'
-import { PASS_CHAINS, PASS_PRIORITY } from '../firewall/pass-mark.js'
+import { PASS_CHAINS, PASS_FROM_NODE, PASS_PRIORITY } from '../firewall/pass-mark.js'
 import { renderReplace, type TableModel } from '../firewall/table-model.js'
 import { addressAt, macOf, parseCidr } from '../ip.js'
 import { type ForwardingPlan, type PlanEntry, planOf } from '../swarm/forwarding-plan.js'
@@ -236,41 +236,54 @@ export function meshPorts(s: NetworkState, nodeId = ''): MeshPort[] {
   )
 }
 
+/** The family of the members' addresses, as nft names it. */
+type NodeFamily = 'ip' | 'ip6'
+const ACCEPT_FROM_NODE: Readonly<Record<NodeFamily, string>> = { ip: 'goto pass', ip6: PASS_FROM_NODE }
+
 /**
  * Guards against forged overlay frames. Only the sender's address, that of a member, tells genuine frames from forged
  * ones. So nobody else on this host may send under such an address: neither containers and virtual machines that use a
  * member's address as their own, nor those that get this host's address by masquerading, nor programs. The kernel's own
  * frames have no socket of this namespace. Frames that the host forwards between members pass, masqueraded or not.
  */
-function frameGuards(dataPathPort: number, s: EncryptedOverlays): Record<'guard' | 'vx-in' | 'vx-out', string[]> {
+function frameGuards(
+  dataPathPort: number,
+  s: EncryptedOverlays,
+  ip: NodeFamily,
+): Record<'guard' | 'vx-in' | 'vx-out', string[]> {
   const vxlan = `udp dport ${dataPathPort}`
-  const encryption = encryptionGuards(dataPathPort, s)
+  const encryption = encryptionGuards(dataPathPort, s, ip)
   return {
     guard: [
       'type filter hook prerouting priority raw; policy accept;',
       'ip daddr 127.0.0.0/8 iifname != "lo" drop',
       // The reverse path is checked only for such links, since hosts with two uplinks may route asymmetrically.
-      `${vxlan} ip saddr @nodes meta iifkind { "bridge", "veth", "tun" } fib saddr . iif oif missing drop`,
+      `${vxlan} ${ip} saddr @nodes meta iifkind { "bridge", "veth", "tun" } fib saddr . iif oif missing drop`,
     ],
     'vx-in': [
       `type filter hook input priority ${PASS_PRIORITY}; policy accept;`,
       ...encryption.input,
-      `${vxlan} ip saddr @nodes goto pass`,
-      `meta nfproto ipv4 ${vxlan} drop`,
-      `udp dport ${LEASE_PORT} ip saddr @nodes goto pass`,
+      `${vxlan} ${ip} saddr @nodes ${ACCEPT_FROM_NODE[ip]}`,
+      // A node with IPv6 listens on IPv4 too, for the frames inside its tunnels.
+      ip === 'ip6' ? `${vxlan} drop` : `meta nfproto ipv4 ${vxlan} drop`,
+      `udp dport ${LEASE_PORT} ${ip} saddr @nodes ${ACCEPT_FROM_NODE[ip]}`,
     ],
     'vx-out': [
       `type filter hook postrouting priority ${LEAVING_PRIORITY}; policy accept;`,
       ...encryption.output,
       // The conditions that genuine frames do not meet come first, since each costs every frame a little.
-      `${vxlan} ct status snat ip saddr @nodes ct original ip saddr != @nodes drop`,
-      `${vxlan} meta skuid 0-4294967295 ct status & dnat == 0 ip saddr @nodes drop`,
+      `${vxlan} ct status snat ${ip} saddr @nodes ct original ${ip} saddr != @nodes drop`,
+      `${vxlan} meta skuid 0-4294967295 ct status & dnat == 0 ${ip} saddr @nodes drop`,
     ],
   }
 }
 
 /** The rules by which frames of encrypted networks come and go only by the tunnels. */
-function encryptionGuards(dataPathPort: number, s: EncryptedOverlays): Record<'input' | 'output', string[]> {
+function encryptionGuards(
+  dataPathPort: number,
+  s: EncryptedOverlays,
+  ip: NodeFamily,
+): Record<'input' | 'output', string[]> {
   // Without tunnels, the rules concern only UDP, and the host's TCP traffic need not pass them.
   if (s.links.length === 0) return { input: ['meta l4proto != udp accept'], output: ['meta l4proto != udp accept'] }
   const vxlan = `udp dport ${dataPathPort}`
@@ -281,13 +294,13 @@ function encryptionGuards(dataPathPort: number, s: EncryptedOverlays): Record<'i
   // Containers may have VXLAN traffic of their own on that port.
   const own = s.vnis === 'all' ? `${vxlan} ip daddr ${TUNNEL_BLOCK}` : encrypted
   // The outside address of a node behind NAT is unknown. WireGuard answers only peers whose keys it has.
-  const fromPeers = s.vnis === 'all' ? wireguard : `${wireguard} ip saddr @nodes`
+  const fromPeers = s.vnis === 'all' ? wireguard : `${wireguard} ${ip} saddr @nodes`
   return {
     input: [
       `iifname ${tunnels} ${encrypted} goto pass`,
       `iifname ${tunnels} drop`,
       `${encrypted} drop`,
-      `${fromPeers} goto pass`,
+      `${fromPeers} ${ACCEPT_FROM_NODE[ip]}`,
     ],
     output: [`oifname != ${tunnels} ${own} drop`, `oifname ${tunnels} meta skuid 0-4294967295 drop`],
   }
@@ -326,6 +339,7 @@ export function clusterTable(
   secured = NO_ENCRYPTION,
   isAlone = false,
   subnets: readonly string[] = [],
+  family: NodeFamily = 'ip',
 ): TableModel {
   const verdicts = new Map<string, string>()
   const be = new Map<string, string>()
@@ -349,7 +363,7 @@ export function clusterTable(
     sets: {
       nodes: {
         kind: 'set',
-        spec: `type ipv4_addr; size ${capacityFor(members.length)};`,
+        spec: `type ${family === 'ip6' ? 'ipv6_addr' : 'ipv4_addr'}; size ${capacityFor(members.length)};`,
         elements: new Map(members.map((m) => [m, ''])),
       },
       ports: { kind: 'map', spec: 'type inet_proto . inet_service : verdict;', elements: verdicts },
@@ -365,7 +379,7 @@ export function clusterTable(
       pass: PASS_CHAINS.pass,
       ...(isAlone ? { 'pass-end': PASS_CHAINS['pass-end'] } : {}),
       mesh: [RESET_REMOVED, 'ct state established,related goto pass', 'ct status dnat goto pass', 'drop'],
-      ...frameGuards(dataPathPort, secured),
+      ...frameGuards(dataPathPort, secured, family),
       'nat-pre': ['type nat hook prerouting priority dstnat; policy accept;', pick],
       'nat-out': ['type nat hook output priority -100; policy accept;', pick],
       'nat-post': [

@@ -14,6 +14,7 @@ import { TableWriter } from '../firewall/table-writer.js'
 import { meshLink } from '../interface-name.js'
 import { addressAt, parseCidr } from '../ip.js'
 import { MESH_LINK } from '../ipam/subnet-allocator.js'
+import type { Underlay } from '../swarm/membership.js'
 import type { OverlaySandbox } from '../swarm/overlay-sandbox.js'
 import { IngressRoutes, mappedAddress } from './host-route.js'
 import { MeshReservations } from './mesh-reservations.js'
@@ -49,6 +50,8 @@ export class IngressMesh {
   #retryTimer: Timer | null = null
   #members: readonly string[] = []
   #dataPathPort = 0
+  #isOverIpv6 = false
+  #error = ''
   #secured = NO_ENCRYPTION
 
   constructor(
@@ -79,7 +82,8 @@ export class IngressMesh {
     ]
     if (this.#members.length <= 1) return { members: [], dataPathPorts }
     // The host's table still drops VXLAN packets that have not come through a tunnel.
-    if (vnis === 'all') return { members: ['0.0.0.0/0'], dataPathPorts, tunnels }
+    if (vnis === 'all')
+      return { members: this.#isOverIpv6 ? ['::/0', TUNNEL_BLOCK] : ['0.0.0.0/0'], dataPathPorts, tunnels }
     return { members: tunnels.length > 0 ? [...this.#members, TUNNEL_BLOCK] : this.#members, dataPathPorts, tunnels }
   }
 
@@ -88,6 +92,11 @@ export class IngressMesh {
     if (JSON.stringify(secured) === JSON.stringify(this.#secured)) return
     this.#secured = secured
     await this.apply()
+  }
+
+  /** Why the last write of the host's table has failed; "" if it has not. */
+  get error(): string {
+    return this.#error
   }
 
   get table(): string {
@@ -162,10 +171,11 @@ export class IngressMesh {
   }
 
   /** Sets who may send VXLAN to this node, and how. It is written with the next `apply` or `syncPorts`. */
-  setMembers(members: readonly string[], dataPathPort: number, secured: EncryptedOverlays): void {
+  setMembers({ members, port, isOverIpv6 }: Underlay, secured: EncryptedOverlays): void {
     this.#secured = secured
     this.#members = members
-    this.#dataPathPort = dataPathPort
+    this.#dataPathPort = port
+    this.#isOverIpv6 = isOverIpv6
   }
 
   /** Resolves when the host's table contains what was set. */
@@ -226,6 +236,7 @@ export class IngressMesh {
   /** Removes the host's table too, when the node has left its cluster. */
   async removeTable(): Promise<void> {
     this.#members = []
+    this.#error = ''
     this.#secured = NO_ENCRYPTION
     this.#resetRules.stop()
     this.host.additions = []
@@ -233,7 +244,7 @@ export class IngressMesh {
     await this.ctx.native.netNft(null, deleteTable({ family: 'inet', name: this.table }))
   }
 
-  #write(died: readonly string[], revived: readonly string[]): Promise<void> {
+  async #write(died: readonly string[], revived: readonly string[]): Promise<void> {
     const model = clusterTable(
       this.table,
       this.link,
@@ -243,8 +254,20 @@ export class IngressMesh {
       this.#secured,
       !this.ctx.options.packetRules,
       this.#routes.subnets,
+      this.#isOverIpv6 ? 'ip6' : 'ip',
     )
-    return this.#resetRules.write(this.host, model, this.#routes.destinations(died), this.#routes.destinations(revived))
+    try {
+      await this.#resetRules.write(
+        this.host,
+        model,
+        this.#routes.destinations(died),
+        this.#routes.destinations(revived),
+      )
+      this.#error = ''
+    } catch (error) {
+      this.#error = (error as Error).message
+      throw error
+    }
   }
 }
 

@@ -1,8 +1,9 @@
 import { join } from 'node:path'
-import { type ClusterMembers, type DataPath, DataPathMode, type Network } from '#proto'
+import { type ClusterMember, type ClusterMembers, type DataPath, DataPathMode, type Network } from '#proto'
 import { conflict } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
-import { isIpv4 } from '../ip.js'
+import { canonicalIp, isV6, parseIp } from '../ip.js'
+import type { Encapsulation } from '../mtu.js'
 import { RecordStore } from '../record-store.js'
 import { MemberStore, NO_MEMBERS } from './member-store.js'
 import { isEncrypted } from './network-state.js'
@@ -23,6 +24,7 @@ export interface Self {
 /** Where this node's VXLAN packets leave and arrive, and the nodes that may send them. */
 export interface Underlay {
   readonly address: string
+  readonly isOverIpv6: boolean
   readonly isAddressMapped: boolean
   readonly port: number
   /** The MTU of the path between nodes; 0 if the cluster has none. */
@@ -41,6 +43,8 @@ export class Membership {
   readonly #members: MemberStore
   #self: Self | null = null
   #cluster = NO_MEMBERS
+  #sameFamily: ClusterMember[] = []
+  #otherFamily: ClusterMember[] = []
 
   constructor(private readonly ctx: OverlayContext) {
     const dir = join(ctx.options.root, 'cluster', 'node')
@@ -52,9 +56,11 @@ export class Membership {
     const records = await this.#store.load()
     this.#self = (records.get('self') as Self | undefined) ?? null
     this.#cluster = this.#members.restore(records)
+    this.#groupByFamily()
   }
 
-  async join({ nodeId, dataPathAddress }: Self): Promise<void> {
+  async join({ nodeId, dataPathAddress: given }: Self): Promise<void> {
+    const dataPathAddress = canonicalIp(given) // earlier versions stored it as it was typed
     const { native } = this.ctx
     const dev = (await native.netAddresses(null)).find((a) => a.address === dataPathAddress)?.dev
     const linkMtu = (await native.netLinks(null)).find((l) => l.name === dev)?.mtu ?? this.#self?.linkMtu
@@ -65,11 +71,13 @@ export class Membership {
     // A restart must need no write, since the disk may be full.
     if (JSON.stringify(self) !== JSON.stringify(this.#self)) await this.#store.put('self', self)
     this.#self = self
+    this.#groupByFamily()
   }
 
   async setMembers(members: ClusterMembers): Promise<void> {
     // A manager that was downgraded sends no data path, which must not turn encryption off.
     this.#cluster = { ...members, dataPath: members.dataPath ?? this.#cluster.dataPath }
+    this.#groupByFamily()
     await this.#members.save(this.#cluster)
   }
 
@@ -77,6 +85,23 @@ export class Membership {
   leave(): void {
     this.#self = null
     this.#cluster = NO_MEMBERS
+    this.#groupByFamily()
+  }
+
+  /** A VXLAN device has one address family, and the kernel refuses forwarding entries of the other. */
+  #groupByFamily(): void {
+    const all = this.#cluster.members.map((m) =>
+      m.dataPathIpv6Address ? { ...m, dataPathAddress: m.dataPathIpv6Address } : m,
+    )
+    // This node's own entry has its old address until the managers know the new one.
+    const isSame = (m: ClusterMember): boolean =>
+      m.nodeId === this.#self?.nodeId || isV6(m.dataPathAddress) === this.#isOverIpv6
+    this.#sameFamily = all.filter(isSame)
+    this.#otherFamily = all.filter((m) => !isSame(m))
+  }
+
+  get #isOverIpv6(): boolean {
+    return isV6(this.#self?.dataPathAddress ?? '')
   }
 
   /** Null while this node is in no cluster. */
@@ -84,8 +109,14 @@ export class Membership {
     return this.#self
   }
 
+  /** This node, and those that it can exchange overlay traffic with. `dataPathAddress` is set for both families. */
   get members(): ClusterMembers['members'] {
-    return this.#cluster.members
+    return this.#sameFamily
+  }
+
+  /** The nodes whose addresses are of the other family. */
+  get otherFamily(): readonly ClusterMember[] {
+    return this.#otherFamily
   }
 
   get dataPath(): DataPath | null {
@@ -102,15 +133,21 @@ export class Membership {
     return this.usesWireGuard || isEncrypted(network)
   }
 
+  encapsulationOf(network: Network): Encapsulation {
+    return { isOverIpv6: this.#isOverIpv6, isEncrypted: this.encrypts(network) }
+  }
+
   /** Where this node's VXLAN packets arrive, and who may send them. */
   get underlay(): Underlay {
+    const bits = this.#isOverIpv6 ? 128 : 32
     return {
       address: this.#self?.dataPathAddress ?? '',
+      isOverIpv6: this.#isOverIpv6,
       isAddressMapped: this.#self?.isAddressMapped ?? false,
       port: this.#cluster.dataPathPort || DEFAULT_DATA_PATH_PORT,
       mtu: this.dataPath?.mtu ?? 0,
       lastLinkMtu: this.#self?.linkMtu,
-      members: [...new Set(this.members.map((m) => m.dataPathAddress).filter(isIpv4))],
+      members: [...new Set(this.members.map((m) => m.dataPathAddress).filter((a) => parseIp(a)?.bits === bits))],
     }
   }
 

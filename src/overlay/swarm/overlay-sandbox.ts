@@ -13,7 +13,7 @@ import type { Segment } from './segments.js'
 /** The settings of the VXLAN devices. If they change, the devices must be recreated. */
 export interface VxlanConfig {
   readonly port: number
-  /** The source of the packets; "" to let the route decide. */
+  /** The source of the packets; "" (IPv4) or "::" (IPv6) to let the route decide. */
   readonly local: string
   /** The MTU of the devices, in bytes; containers may have less (mtu.ts). */
   readonly mtu: number
@@ -84,7 +84,9 @@ export class OverlaySandbox {
       const vnis = this.layout.segments.map((s) => s.vni).join(', ')
       const why = hasErrno(e, 'EEXIST')
         ? `VXLAN id ${vnis} on port ${this.layout.wire.port} is already in use on this host`
-        : e.message
+        : hasErrno(e, 'EADDRINUSE')
+          ? `UDP port ${this.layout.wire.port} is in use by another program or device`
+          : e.message
       throw unavailable(
         'overlaySetup',
         `cannot set up overlay network ${this.networkName} on this node: ${why}`,

@@ -1,6 +1,6 @@
 import type { ClusterMember } from '#proto'
 import type { NetworkRecord } from '../contract.js'
-import { type Slot, TUNNEL_OVERHEAD, tunnelAddress } from '../encryption/wireguard-keys.js'
+import { type Slot, tunnelAddress } from '../encryption/wireguard-keys.js'
 import { overlayMtus } from '../mtu.js'
 import type { NetNative } from '../native.js'
 import type { Underlay } from './membership.js'
@@ -14,8 +14,9 @@ const MAIN_TABLE = 254
 export async function underlayMtu(native: Listings, underlay: Underlay): Promise<number> {
   const { address, isAddressMapped, mtu, lastLinkMtu = 1500 } = underlay
   if (mtu > 0) return mtu
+  const defaultRoute = underlay.isOverIpv6 ? '::/0' : 'default'
   const dev = isAddressMapped
-    ? (await native.netRoutes(null)).find((r) => r.to === 'default' && r.table === MAIN_TABLE)?.dev
+    ? (await native.netRoutes(null)).find((r) => r.to === defaultRoute && r.table === MAIN_TABLE)?.dev
     : (await native.netAddresses(null)).find((a) => a.address === address)?.dev
   return (dev ? (await native.netLinks(null)).find((l) => l.name === dev)?.mtu : undefined) ?? lastLinkMtu
 }
@@ -27,9 +28,14 @@ export async function vxlanConfigOf(
   underlay: Underlay,
   usesTunnels: boolean,
 ): Promise<{ readonly wire: VxlanConfig; readonly packetMtu: number }> {
-  const { devices, containers } = overlayMtus(n, await underlayMtu(native, underlay), usesTunnels ? TUNNEL_OVERHEAD : 0)
+  const { isOverIpv6 } = underlay
+  const { devices, containers } = overlayMtus(n, await underlayMtu(native, underlay), {
+    isOverIpv6,
+    isEncrypted: usesTunnels,
+  })
   // The route chooses the source: the tunnel's own address, or the one that a router translates.
-  const local = usesTunnels || underlay.isAddressMapped ? '' : underlay.address
+  const anySource = isOverIpv6 && !usesTunnels ? '::' : ''
+  const local = usesTunnels || underlay.isAddressMapped ? anySource : underlay.address
   return { wire: { port: underlay.port, local, mtu: devices }, packetMtu: containers }
 }
 

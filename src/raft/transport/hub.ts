@@ -20,6 +20,7 @@ import {
   type TlsIdentity,
   toServiceError,
 } from '../../common/grpc/index.js'
+import { hostOf, isUnspecified, joinHostPort, parseHostPort } from '../../common/host-port.js'
 import {
   type Clock,
   forbidden,
@@ -245,13 +246,12 @@ function clusterIdOf(identity: () => TlsIdentity): () => string {
   }
 }
 
-const isWildcard = (address: string): boolean => /^(0\.0\.0\.0|\[::\]|):\d+$/.test(address)
+const isWildcard = (address: string): boolean => address !== '' && isUnspecified(hostOf(address))
 
 function withHost(address: string, host: string): string {
-  const m = /^(.*):(\d+)$/.exec(address)
-  if (m === null) throw invalid('badAddress', `${JSON.stringify(address)} is not host:port`)
-  if (!isWildcard(address)) return address
-  return host.includes(':') ? `[${host}]:${m[2]}` : `${host}:${m[2]}`
+  const port = parseHostPort(address)?.port ?? null
+  if (port === null) throw invalid('badAddress', `${JSON.stringify(address)} is not host:port`)
+  return isWildcard(address) ? joinHostPort({ host, port }) : address
 }
 
 async function receiveSnapshot(

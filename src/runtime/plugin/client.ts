@@ -1,6 +1,7 @@
 import { once } from 'node:events'
 import { type ClientRequest, request as httpRequest, type IncomingMessage } from 'node:http'
 import { request as httpsRequest } from 'node:https'
+import { joinHostPort } from '../../common/host-port.js'
 import { type Clock, internal, ShoalError, type Timer, unavailable } from '../../common/index.js'
 
 /** Where a plugin answers. */
@@ -45,7 +46,7 @@ export const RETRY_WAITS_MS = [1000, 2000, 4000, 8000]
 const CONNECTION_ERRORS = new Set(['ECONNREFUSED', 'ENOENT', 'ECONNRESET', 'EPIPE'])
 
 const addressText = (a: PluginAddress): string =>
-  'socket' in a ? `unix://${a.socket}` : `${a.tls ? 'https' : 'http'}://${a.host}:${a.port}`
+  'socket' in a ? `unix://${a.socket}` : `${a.tls ? 'https' : 'http'}://${joinHostPort(a)}`
 
 /** dockerd reads only the first document. So there are plugins that send more after it, on another line. */
 function firstDocument(text: string): unknown {

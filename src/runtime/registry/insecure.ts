@@ -1,5 +1,6 @@
 import { lookup } from 'node:dns/promises'
 import { isIP } from 'node:net'
+import { hostOf, parseHostPort } from '../../common/host-port.js'
 import { inRange } from '../../common/index.js'
 
 const LOOPBACK = ['127.0.0.0/8', '::1/128']
@@ -9,16 +10,20 @@ const bare = (entry: string): string => entry.replace(/^https?:\/\//i, '').repla
 
 const isRange = (entry: string): boolean => /^[\da-f.:]+\/\d+$/i.test(entry)
 
-const nameOf = (host: string): string => host.replace(/:\d+$/, '').replace(/^\[|\]$/g, '')
+/** An entry without a port stands for all ports. */
+function matches(entry: string, registry: string): boolean {
+  const port = parseHostPort(entry)?.port ?? null
+  return hostOf(entry) === hostOf(registry) && (port === null || port === parseHostPort(registry)?.port)
+}
 
 /**
  * Whether a registry may be used without TLS. This applies to loopback addresses and to those that the operator has
  * listed: names with or without a port, or ranges.
  */
 export function isInsecure(host: string, listed: readonly string[]): boolean {
-  const name = nameOf(host)
+  const name = hostOf(host)
   const entries = listed.map(bare)
-  if (name === 'localhost' || entries.some((e) => e === host || e === name)) return true
+  if (name === 'localhost' || entries.some((e) => matches(e, host))) return true
   return isIP(name) !== 0 && [...LOOPBACK, ...entries.filter(isRange)].some((range) => inRange(name, range))
 }
 
@@ -29,9 +34,9 @@ export async function resolvesToInsecure(
   find: (name: string) => Promise<readonly string[]> = addressesOf,
 ): Promise<boolean> {
   if (isInsecure(host, listed)) return true
-  if (isIP(nameOf(host)) !== 0) return false
+  if (isIP(hostOf(host)) !== 0) return false
   const ranges = [...LOOPBACK, ...listed.map(bare).filter(isRange)]
-  const addresses = await find(nameOf(host)).catch(() => [])
+  const addresses = await find(hostOf(host)).catch(() => [])
   return addresses.some((a) => ranges.some((range) => inRange(a, range)))
 }
 

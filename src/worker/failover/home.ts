@@ -1,4 +1,5 @@
 import { FenceReport, type Volume } from '#proto'
+import { joinHostPort } from '../../common/host-port.js'
 import { type Clock, conflict, isOutOfSpace, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { LEASE_PORT } from '../../common/volume-failover.js'
@@ -167,7 +168,7 @@ export class HomeLeases {
     const last = this.#progress.get(keyOf(fence)) ?? { grantedMs: nowMs, readyMs: nowMs }
     const hasGrant = status !== undefined && isGrantOf(fence.epoch, status)
     const grantedMs = hasGrant ? Math.max(last.grantedMs, nowMs - status.sinceGrantMs) : last.grantedMs
-    const timeout = `the standby does not answer at ${fence.standbyAddress}:${LEASE_PORT}/udp`
+    const timeout = `the standby does not answer at ${joinHostPort({ host: fence.standbyAddress, port: LEASE_PORT })}/udp`
     const obstacle = found || (nowMs - grantedMs >= DISARM_AFTER_MS ? timeout : '')
     const isReady = hasGrant && obstacle === ''
     const readyMs = isReady ? last.readyMs : nowMs

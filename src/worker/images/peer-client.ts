@@ -3,6 +3,7 @@ import type { Duplex } from 'node:stream'
 import { connect } from 'node:tls'
 import type { ImageSource } from '#proto'
 import { clientContext } from '../../common/grpc/index.js'
+import { parseHostPort } from '../../common/host-port.js'
 import { type Clock, notFound, unavailable } from '../../common/index.js'
 import { openImageTunnel, type SwarmContext } from './manager-client.js'
 import { DIRECT_CONNECT_TIMEOUT_MS, FETCHERS_PER_SOURCE, PEER_IDLE_TIMEOUT_MS, TUNNEL_FALLBACK_MS } from './options.js'
@@ -151,7 +152,7 @@ function dialDirectly(
   address: string,
   { clock, swarm }: Omit<DialModules, 'unreachable'>,
 ): Promise<Duplex> {
-  const [, host = '', port] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? []
+  const { host = '', port } = parseHostPort(address) ?? {}
   return new Promise((resolve, reject) => {
     const socket = connect({
       host,

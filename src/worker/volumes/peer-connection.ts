@@ -1,6 +1,7 @@
 // What the connections of moves and of standbys have in common.
 import { type IncomingMessage, request } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { joinHostPort } from '../../common/host-port.js'
 import { type ShoalError, unavailable } from '../../common/index.js'
 
 export const MOVE_PROTOCOL = 'shoal-volume/1'
@@ -11,7 +12,7 @@ export const connectionLost = (peer: string): ShoalError =>
 
 /** "" if the node can be reached only through the managers. */
 export const peerAddress = (host: string, port: number | null): string =>
-  host !== '' && port ? `${host.includes(':') ? `[${host}]` : host}:${port}` : ''
+  host !== '' && port ? joinHostPort({ host, port }) : ''
 
 export const upgradeResponse = (protocol: string): string =>
   `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${protocol}\r\n\r\n`

@@ -17,3 +17,11 @@ test('only a node whose data address can be used is announced to the others', (t
     ['n0'],
   )
 })
+
+test('an IPv6 address is announced in a field that older nodes ignore, unless its own node is older', (t) => {
+  const member = (dataPathAddress: string, features = ['ipv6-data-path']) =>
+    memberOf(Node.create({ description: NodeDescription.create({ dataPathAddress, features }) }))
+  t.like(member('FD00:0::1'), { dataPathAddress: '', dataPathIpv6Address: 'fd00::1' })
+  t.is(member('fd00::1', []), null)
+  for (const bad of ['::', '::1', 'fe80::1', 'ff02::1', 'fd00::1%eth0', 'fd00::1; x']) t.is(member(bad), null)
+})

@@ -216,6 +216,7 @@ run('every table and every change is sent by netlink, and gives the ruleset that
     ingressIndex: i,
     dataPathKeys: [],
     isBehindNat: false,
+    dataPathIpv6Address: '',
     answersProbes: false,
   })
   const mesh = (n: number) => ({
@@ -270,6 +271,19 @@ run('every table and every change is sent by netlink, and gives the ruleset that
     ],
     [clusterTable('shoal-cluster', 'ing', ['10.88.0.2'], 4789, [], { links: ['wg0', 'wg1'], vnis: [4097, 4100] })],
     [clusterTable('shoal-cluster', 'ing', ['10.88.0.2'], 4789, [], { links: ['wg0', 'wg1'], vnis: 'all' })],
+    [
+      clusterTable(
+        'shoal-cluster',
+        'ing',
+        ['fd00::2'],
+        4789,
+        [],
+        { links: ['wg0', 'wg1'], vnis: [4097, 4100] },
+        false,
+        [],
+        'ip6',
+      ),
+    ],
     [
       sandboxTables('shoal', [member(1)], 'n1', g).ip,
       sandboxTables('shoal', [member(1), member(2), member(65000)], 'n1', g).ip,

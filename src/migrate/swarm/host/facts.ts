@@ -1,6 +1,7 @@
 // Reads a host with its shell and the docker command, since `plan` installs nothing.
 import { isIP } from 'node:net'
 import { parseJson } from '../../../common/exact-json.js'
+import { hostOf } from '../../../common/host-port.js'
 import { parseJsonObject } from '../../files.js'
 import type { HostFacts } from '../contract.js'
 import { type Info, type MountPoint, TASK_LABEL, type Volume } from '../objects.js'
@@ -69,7 +70,7 @@ export function parseFacts(output: string): HostFacts {
   const [blocks, blockBytes] = all('free')[0]?.split(' ').map(Number) ?? []
   if (!docker?.Swarm || !blockBytes) throw new Error('its answer is incomplete')
   const state = file('state', 'docker-state.json')
-  const listenAddress = String(state.ListenAddr ?? '').replace(/^\[|\]?:\d+$/g, '')
+  const listenAddress = hostOf(String(state.ListenAddr ?? ''))
   const layers = new Map(all('layer').map((line) => line.split(' ') as [string, string]))
   return {
     docker,

@@ -1,4 +1,5 @@
 import { createSocket, type Socket } from 'node:dgram'
+import { existsSync } from 'node:fs'
 import { connect, isIPv6 } from 'node:net'
 import type { Clock } from '../../../common/clock.js'
 import { PROBE_TIMEOUT_MS } from '../options.js'
@@ -30,7 +31,8 @@ export function probeTcp(clock: Clock, host: string, port: number): Promise<bool
 /** Answers `probeUdp` until the socket is closed. */
 export function answerUdp(port: number): Promise<Socket> {
   return new Promise((resolve, reject) => {
-    const socket = createSocket('udp4')
+    // An IPv6 socket takes both families.
+    const socket = createSocket(existsSync('/proc/sys/net/ipv6') ? 'udp6' : 'udp4')
     socket.on('message', (message, from) => {
       if (message.toString() === REQUEST) socket.send(REPLY, from.port, from.address, () => {})
     })
@@ -39,10 +41,8 @@ export function answerUdp(port: number): Promise<Socket> {
 }
 
 export function probeUdp(clock: Clock, address: string, port: number): Promise<boolean> {
-  // Shoal's data path is IPv4, and the join refuses another address with its reason.
-  if (isIPv6(address)) return Promise.resolve(true)
   return new Promise((resolve) => {
-    const socket = createSocket('udp4')
+    const socket = createSocket(isIPv6(address) ? 'udp6' : 'udp4')
     const send = (): void => socket.send(REQUEST, port, address, () => {})
     const timers = [clock.every(RESEND_MS, send), clock.after(2 * PROBE_TIMEOUT_MS, () => end(false))]
     const end = (isOpen: boolean): void => {

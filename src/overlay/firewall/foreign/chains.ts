@@ -1,4 +1,4 @@
-import { acceptsPassed, filtersRelayed } from '../pass-mark.js'
+import { acceptsPassed, relayFilterOf } from '../pass-mark.js'
 
 /** What a rule does with every packet, if it has no condition. */
 export type Verdict =
@@ -10,8 +10,8 @@ export interface ListedRule {
   /** Null if the rule has a condition or decides nothing. */
   readonly verdict: Verdict | null
   readonly isOurs: boolean
-  /** Whether it is our jump from INPUT to DOCKER-USER. */
-  readonly isRelayFilter: boolean
+  /** Set if it is our jump from INPUT to DOCKER-USER. */
+  readonly relayFilter: 'current' | 'outdated' | null
   /** The handle that nft gives the rule; for iptables-legacy the number of the rule, from 1. */
   readonly handle: number
 }
@@ -58,7 +58,7 @@ export function parseSaved(family: 'ip' | 'ip6', saved: string): ListedChain[] {
     rules?.push({
       verdict: savedVerdict(rule!),
       isOurs: acceptsPassed(rule!),
-      isRelayFilter: filtersRelayed(rule!),
+      relayFilter: relayFilterOf(rule!),
       handle: rules.length + 1,
     })
   }

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { readFile, realpath } from 'node:fs/promises'
 import { promisify } from 'node:util'
 import { programPath } from '../../find-program.js'
-import { ACCEPT_PASSED_XT, FILTER_RELAYED_XT, USER_CHAIN } from '../pass-mark.js'
+import { ACCEPT_PASSED_XT, FILTER_RELAYED_XT, OUTDATED_FILTER_RELAYED_XT, USER_CHAIN } from '../pass-mark.js'
 import { type ListedRule, parseSaved, placeAccept } from './chains.js'
 import type { Hook } from './nftables.js'
 
@@ -50,13 +50,18 @@ export async function reconcileLegacy(
   }
   const isJump = (r: ListedRule): boolean => r.verdict !== null && 'to' in r.verdict && r.verdict.to === USER_CHAIN
   const jumps = byName.get('FORWARD')?.rules.some(isJump)
-  const filtersRelay = byName.get('INPUT')?.rules.some((r) => r.isRelayFilter)
+  const relayFilters = byName.get('INPUT')?.rules.map((r) => r.relayFilter) ?? []
+  const filtersRelay = relayFilters.includes('current')
+  const removeOutdated = async (): Promise<void> => {
+    if (relayFilters.includes('outdated')) await change('-D', 'INPUT', ...OUTDATED_FILTER_RELAYED_XT.split(' '))
+  }
   const user = byName.get(USER_CHAIN)
   if (!withUserChain) {
     // As with nftables, the chain is only removed if nobody needs it.
     if (user?.rules.length !== 0 || byName.has('DOCKER')) return
     if (jumps) await change('-D', 'FORWARD', '-j', USER_CHAIN)
     if (filtersRelay) await change('-D', 'INPUT', ...FILTER_RELAYED_XT.split(' '))
+    await removeOutdated()
     await change('-X', USER_CHAIN)
     return
   }
@@ -64,6 +69,7 @@ export async function reconcileLegacy(
   if (!user) await change('-N', USER_CHAIN)
   if (!jumps) await change('-I', 'FORWARD', '-j', USER_CHAIN)
   if (family === 'ip6' && !filtersRelay) await change('-I', 'INPUT', ...FILTER_RELAYED_XT.split(' '))
+  await removeOutdated()
 }
 
 /** Whether `iptables` on this host is this program. */

@@ -14,7 +14,7 @@ const FORWARD_JUMP = {
   rule: `counter jump ${USER_CHAIN}`,
   isJump: (r: ListedRule): boolean => r.verdict !== null && 'to' in r.verdict && r.verdict.to === USER_CHAIN,
 }
-const INPUT_JUMP = { name: 'INPUT', rule: FILTER_RELAYED, isJump: (r: ListedRule): boolean => r.isRelayFilter }
+const INPUT_JUMP = { name: 'INPUT', rule: FILTER_RELAYED, isJump: (r: ListedRule): boolean => r.relayFilter !== null }
 /** The built-in chains that jump to DOCKER-USER. */
 const USER_JUMPS = { ip: [FORWARD_JUMP], ip6: [FORWARD_JUMP, INPUT_JUMP] }
 
@@ -54,19 +54,25 @@ export class ForeignTables {
    */
   async userChain(family: 'ip' | 'ip6'): Promise<string> {
     const table = `${family} filter`
-    const missing: string[] = []
+    const commands: string[] = []
     let forward: ListedChain | null = null
     for (const { name, rule, isJump } of USER_JUMPS[family]) {
       const chain = await this.#list(`${table} ${name}`)
       if (name === 'FORWARD') forward = chain
-      if (chain?.rules.some(isJump)) continue
+      const jumps = chain?.rules.filter(isJump) ?? []
+      const outdated = jumps.filter((r) => r.relayFilter === 'outdated')
+      commands.push(...outdated.map((r) => `delete rule ${table} ${name} handle ${r.handle}`))
+      if (jumps.length > outdated.length) continue
       // The chain must be exactly as iptables creates it, or iptables could not use the table any more.
       const hook = `type filter hook ${name.toLowerCase()} priority 0; policy accept;`
-      missing.push(...(chain ? [] : [`add chain ${table} ${name} { ${hook} }`]), `insert rule ${table} ${name} ${rule}`)
+      commands.push(
+        ...(chain ? [] : [`add chain ${table} ${name} { ${hook} }`]),
+        `insert rule ${table} ${name} ${rule}`,
+      )
     }
-    if (missing.length === 0) return ''
+    if (commands.length === 0) return ''
     if (!(await usesNftables()) && !(forward && (await this.#list(`${table} ${USER_CHAIN}`)))) return ''
-    return [`add table ${table}`, `add chain ${table} ${USER_CHAIN}`, ...missing, ''].join('\n')
+    return [`add table ${table}`, `add chain ${table} ${USER_CHAIN}`, ...commands, ''].join('\n')
   }
 
   /**

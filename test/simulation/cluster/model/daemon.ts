@@ -43,6 +43,7 @@ const NETWORKS: Partial<NetworkService> = {
   probePeers: async () => [],
   unservedPorts: () => [],
   divertingInterface: async () => '',
+  dataPathError: () => '',
 }
 
 /** One run of shoald: the real node, with its agent and manager. It does the work of src/daemon. */

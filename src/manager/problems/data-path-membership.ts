@@ -1,0 +1,77 @@
+// Finds the nodes that take no part in the data path. Probes cannot: nobody probes such a node.
+import type { Cluster, Node } from '#proto'
+import {
+  addressFamily,
+  CHANGE_DATA_PATH_ADDRESS,
+  INSTALL_WIREGUARD,
+  isDataPathAddress,
+} from '../../common/data-path.js'
+import { versionNeededFor } from '../../common/features.js'
+import { isV6 } from '../../common/ip.js'
+import { printable } from '../../common/printable.js'
+import { dataPathAddressOf, dataPathKeysOf, IPV6_DATA_PATH, millis, usesWireGuard } from '../objects/index.js'
+import type { Problem } from './contract.js'
+import { nodeNames } from './node-names.js'
+import { nodeName } from './node-rules.js'
+
+type Reason = Pick<Problem, 'cause' | 'remedy'>
+
+/** The nodes whose address family counts as the swarm's. */
+interface Majority {
+  readonly family: string
+  readonly nodes: readonly Node[]
+}
+
+const reportedAddress = (node: Node): string => node.description?.dataPathAddress ?? ''
+const isLoopback = (address: string): boolean => address.startsWith('127.')
+
+/** One problem for each of these ready nodes that is outside the data path. */
+export function nodesOutsideDataPath(nodes: readonly Node[], cluster: Cluster | null): Problem[] {
+  const described = nodes.filter((node) => reportedAddress(node) !== '')
+  const majority = majorityOf(described)
+  return described.flatMap((node): Problem[] => {
+    const reason = addressReason(node, majority) ?? hostReason(node, cluster)
+    const subject = { type: 'node', name: nodeName(node), id: node.id } as const
+    return reason ? [{ kind: 'data_path_unavailable', subject, ...reason }] : []
+  })
+}
+
+/** With a tie, the oldest node decides. Null if no node has an address that another host could reach. */
+function majorityOf(all: readonly Node[]): Majority | null {
+  const usable = all.filter((n) => isDataPathAddress(reportedAddress(n)) && !isLoopback(reportedAddress(n)))
+  const oldestMs = (group: readonly Node[]): number => Math.min(...group.map((n) => millis(n.meta?.createdAt ?? null)))
+  const [nodes = []] = [false, true]
+    .map((wanted) => usable.filter((n) => isV6(reportedAddress(n)) === wanted))
+    .sort((a, b) => b.length - a.length || oldestMs(a) - oldestMs(b))
+  return nodes[0] ? { family: addressFamily(reportedAddress(nodes[0])), nodes } : null
+}
+
+function addressReason(node: Node, majority: Majority | null): Reason | null {
+  const address = reportedAddress(node)
+  const its = `is outside the data path: its address ${printable(address, 64)}`
+  const change = `run on ${nodeName(node)}, with an ${majority?.family ?? 'IP'} address that the other nodes reach: ${CHANGE_DATA_PATH_ADDRESS}`
+  if (!isDataPathAddress(address) || (majority && isLoopback(address)))
+    return { cause: `${its} cannot carry overlay traffic between hosts`, remedy: change }
+  const family = addressFamily(address)
+  if (majority && family !== majority.family)
+    return {
+      cause: `${its} is ${family}, and ${majority.family} is used by ${nodeNames(majority.nodes)}`,
+      remedy: `${change}; if it has none, change the others to ${family}`,
+    }
+  if (dataPathAddressOf(node) !== '') return null
+  return {
+    cause: `${its} is IPv6, which needs ${versionNeededFor(IPV6_DATA_PATH)}`,
+    remedy: `upgrade Shoal on ${nodeName(node)}`,
+  }
+}
+
+function hostReason(node: Node, cluster: Cluster | null): Reason | null {
+  if (usesWireGuard(cluster) && dataPathKeysOf(node).length === 0)
+    return {
+      cause: 'is outside the data path: it has no WireGuard keys',
+      remedy: `on ${nodeName(node)}, ${INSTALL_WIREGUARD}; then restart shoald`,
+    }
+  const error = node.description?.networkStatus?.dataPathError
+  if (!error) return null
+  return { cause: error, remedy: `correct that on ${nodeName(node)}, which keeps retrying; see shoal network doctor` }
+}
