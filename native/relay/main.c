@@ -1,7 +1,7 @@
 // shoal-relay [--detached] { tcp|udp FD ADDRESS PORT }...: a userland proxy from inherited sockets to addresses, for published ports
 // that DNAT cannot redirect (from IPv6 to an IPv4-only container, and from ::1). A TCP socket must be listening, a UDP
 // socket bound. It exits at EOF on stdin, whose other end the daemon holds; with --detached only by a signal.
-// ADDRESS may be an IPv4 range, FIRST+COUNT: a TCP connection goes to the first address that accepts it.
+// ADDRESS may be a range, FIRST+COUNT: a TCP connection goes to the first address that accepts it.
 //
 // One thread, level-triggered epoll. TCP data stays in the kernel (splice through one pipe per direction).
 #include <arpa/inet.h>
@@ -26,7 +26,7 @@ static bool parse_target(char *address, const char *port, struct target *t) {
   if (plus) {
     *plus = '\0';
     t->count = strtoul(plus + 1, &end, 10);
-    if (*end || t->count == 0 || t->count > 256) return false;
+    if (*end || t->count == 0 || t->count > 1024) return false;
   }
   if (inet_pton(AF_INET, address, &v4->sin_addr) == 1) {
     v4->sin_family = AF_INET;
@@ -34,7 +34,7 @@ static bool parse_target(char *address, const char *port, struct target *t) {
     t->size = sizeof *v4;
     return true;
   }
-  if (plus || inet_pton(AF_INET6, address, &v6->sin6_addr) != 1) return false;
+  if (inet_pton(AF_INET6, address, &v6->sin6_addr) != 1) return false;
   v6->sin6_family = AF_INET6;
   v6->sin6_port = htons(n);
   t->size = sizeof *v6;

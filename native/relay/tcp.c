@@ -119,8 +119,9 @@ static bool connect_next(struct link *l) {
     if (e->fd < 0) return false;
     struct sockaddr_storage name = t->name;
     if (is_range) {
-      struct in_addr *address = &((struct sockaddr_in *)&name)->sin_addr;
-      address->s_addr = htonl(ntohl(address->s_addr) + (l->first + l->attempts) % t->count);
+      uint32_t *low_bits = name.ss_family == AF_INET ? &((struct sockaddr_in *)&name)->sin_addr.s_addr
+                                                     : &((struct sockaddr_in6 *)&name)->sin6_addr.s6_addr32[3];
+      *low_bits = htonl(ntohl(*low_bits) + (l->first + l->attempts) % t->count);
       set_timeout(e->fd, l->attempts < t->count ? FIRST_PASS_MS : SECOND_PASS_MS);
     }
     l->attempts++;

@@ -5,6 +5,7 @@ import { constants } from 'node:os'
 import { resolve } from 'node:path'
 import { systemClock } from '../common/clock.js'
 import { conflict, invalid, notFound } from '../common/errors.js'
+import { parseHostPort } from '../common/host-port.js'
 import { createLab, currentManager, removeIfAbandoned, type Session, updateLab } from './apply.js'
 import { enginePath, SHOALD, shoalCommand } from './binaries.js'
 import { execCgroup } from './exec-cgroup.js'
@@ -94,6 +95,7 @@ export interface UpFlags extends LimitFlags {
   readonly workers?: number
   readonly simulated?: number
   readonly subnet?: string
+  readonly ipv6Only?: boolean
   readonly engine?: string
   readonly swarm?: boolean
   readonly disk?: string
@@ -119,6 +121,7 @@ async function describe(f: UpFlags, warn: Print): Promise<LabFile> {
     ...base,
     name: f.name ?? base.name,
     subnet: f.subnet ?? base.subnet,
+    ...(f.ipv6Only !== undefined && { ipv6Only: f.ipv6Only }),
     isolated: true,
     swarm: f.file !== undefined || (f.swarm ?? Boolean(f.simulated)),
     simulated: f.simulated ?? base.simulated,
@@ -154,7 +157,10 @@ export async function up(f: UpFlags, output: Terminal | Print, contexts?: Contex
         throw conflict('subnetChanged', `lab "${name}" has the subnet ${before.subnet}, which cannot change; ${again}`)
       if (spec.diskBytes !== undefined && spec.diskBytes !== before.diskBytes)
         throw conflict('diskChanged', `the disks of lab "${name}" cannot be added or resized; ${again}`)
-      const plan = planSpec({ ...spec, name, subnet: before.subnet, diskBytes: before.diskBytes }, before.hosts)
+      const plan = planSpec(
+        { ipv6Only: before.ipv6Only, ...spec, name, subnet: before.subnet, diskBytes: before.diskBytes },
+        before.hosts,
+      )
       checkSameNetwork(before, plan, again)
       await updateLab(existing, { plan, links }, session)
     })
@@ -566,8 +572,9 @@ export async function removeSnapshot(name: string, snapshot: string, print: Prin
 
 /** Serves the images below a directory until the process is stopped. */
 export async function registry(dir: string, address: string): Promise<never> {
-  const [, host, port] = /^([\d.]+):(\d+)$/.exec(address) ?? []
-  if (!host) throw invalid('badAddress', `registry address "${address}": use ADDRESS:PORT, such as 127.0.0.1:5000`)
-  await serveRegistry(dir, host, Number(port))
+  const { host, port = null } = parseHostPort(address) ?? {}
+  if (!host || port === null)
+    throw invalid('badAddress', `registry address "${address}": use ADDRESS:PORT, such as 127.0.0.1:5000`)
+  await serveRegistry(dir, host, port)
   return new Promise<never>(() => {})
 }

@@ -6,7 +6,7 @@ import { STANDBY_LABEL, type StandbyJson, standbyText } from '../common/volume-s
 import { hostObstacle } from '../runtime/volume/volume-image.js'
 import { call } from './api-client.js'
 import type { Lab } from './lab.js'
-import type { LabHost } from './plan.js'
+import { httpUrl, type LabHost } from './plan.js'
 import type { ProbeClient } from './probe-client.js'
 import { until } from './wait.js'
 import { BUSYBOX, isStatic } from './web-image.js'
@@ -94,7 +94,7 @@ export class FailoverDemo {
   /** The page must have kept its rows and have a new one, and each row must have its file. */
   async #showRows(host: LabHost): Promise<void> {
     const read = async (): Promise<string> => {
-      const text = await this.client.get(`http://${host.address}:${PORT}/`)
+      const text = await this.client.get(httpUrl(host, PORT))
       if (text === this.#contents || !text.startsWith(this.#contents)) throw new Error(`it has "${text.trim()}"`)
       return text
     }

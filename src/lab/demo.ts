@@ -6,7 +6,7 @@ import { onPath, SHOALD, shoalCommand } from './binaries.js'
 import { FailoverDemo } from './demo-failover.js'
 import { DEMO_DOMAIN, showHttps } from './demo-https.js'
 import { Lab } from './lab.js'
-import { type LabHost, labDir } from './plan.js'
+import { httpUrl, type LabHost, labDir } from './plan.js'
 import { ProbeClient } from './probe-client.js'
 import { lastLines } from './processes.js'
 import { formSwarm } from './swarm.js'
@@ -22,6 +22,7 @@ export interface DemoOptions {
   readonly name: string
   /** The first three bytes of the hosts' network. */
   readonly subnet: string
+  readonly ipv6Only?: boolean
   /** Whether the lab is removed after the last step. Otherwise the cluster runs until SIGINT or SIGTERM. */
   readonly once: boolean
   /** Starts a dashboard for the engine with that socket, which runs until the process ends. Resolves with its link. */
@@ -63,7 +64,15 @@ export async function demo(options: DemoOptions, print: Print): Promise<boolean>
   })
   const lab = steps.run('lab: five hosts on a switch, a registry beside them', () =>
     Lab.up(
-      { name: options.name, managers: 3, workers: 2, subnet: options.subnet, engine: SHOALD, engineFlags: [] },
+      {
+        name: options.name,
+        managers: 3,
+        workers: 2,
+        subnet: options.subnet,
+        ipv6Only: options.ipv6Only,
+        engine: SHOALD,
+        engineFlags: [],
+      },
       clock,
       (l) => print(`    ${l}`),
     ),
@@ -157,7 +166,7 @@ class Demo {
       const alive = this.#hosts.filter((h) => h !== leader)
       const apiHost = alive.find((h) => h.role === 'manager')!
       this.#client.startProbing(
-        alive.map((h) => `http://${h.address}:${PORT}/`),
+        alive.map((h) => httpUrl(h, PORT)),
         { pauseMs: 20, timeoutMs: 2000 },
       )
       await this.steps.run(`leader: ${leader.name} is switched off while a client keeps fetching the page`, () =>
@@ -232,7 +241,7 @@ class Demo {
   }
 
   #fetch(host: LabHost, path = '/'): Promise<string> {
-    return this.#client.get(`http://${host.address}:${PORT}${path}`)
+    return this.#client.get(httpUrl(host, PORT, path))
   }
 
   #waitUntilServed(host: LabHost): Promise<true> {
@@ -244,7 +253,7 @@ class Demo {
   async #page(): Promise<void> {
     for (const h of this.#hosts) {
       await this.#waitUntilServed(h)
-      this.print(`    http://${h.address}:${PORT}/ on ${h.name}: It swims`)
+      this.print(`    ${httpUrl(h, PORT)} on ${h.name}: It swims`)
     }
     const who = new Set<string>()
     for (let i = 0; i < 40; i++) who.add((await this.#fetch(this.#hosts[i % 5]!, '/cgi-bin/who')).trim())

@@ -43,6 +43,7 @@ const FILE_BYTES_MAX = 1 << 20
 const TOP_KEYS = [
   'name',
   'subnet',
+  'ipv6-only',
   'disk',
   'internet',
   'gateway',
@@ -180,12 +181,15 @@ function readLab(top: Partial<Record<(typeof TOP_KEYS)[number], Value>>, dir: st
     if (!hosts.some((h) => h.site === site)) value.at.fail(`no host has "site: ${site}": add one, or remove the site`)
     return value.fields(['nat']).nat?.boolean() ? [site] : []
   })
+  const internet = top.internet?.boolean() ?? false
   const network = {
+    ...(top['ipv6-only'] && { ipv6Only: top['ipv6-only'].boolean() }),
     ...(top['data-path'] && { dataPath: top['data-path'].parse(parseDataPathName) }),
     ...(top['data-path-mtu'] && { dataPathMtu: top['data-path-mtu'].parse(parseDataPathMtu) }),
     ...(natSites.length > 0 && { natSites }),
   }
   const planned = checkPlan(top.sites ?? top.hosts!, { hosts, ...network })
+  if (top.internet) checkPlan(top.internet, { hosts, ...network, internet })
   const simulated = top.simulated?.parse((text) => {
     if (/^\d+$/.test(text)) return Number(text)
     throw new Error(`invalid number of simulated workers ${JSON.stringify(text)}: use a whole number`)
@@ -212,7 +216,7 @@ function readLab(top: Partial<Record<(typeof TOP_KEYS)[number], Value>>, dir: st
     ...(top.name && { name: top.name.text() }),
     ...(top.subnet && { subnet: top.subnet.parse(parseSubnet) }),
     ...(top.disk && { diskBytes: top.disk.parse(parseDisk) }),
-    internet: top.internet?.boolean() ?? false,
+    internet,
     ...(top.gateway?.boolean() && { gateway: true }),
     ...network,
     hosts,
@@ -317,6 +321,7 @@ export function labFileText({ plan, faults }: LabRecord, labEngine: string | und
   const file = {
     name: plan.name,
     subnet: plan.subnet,
+    'ipv6-only': plan.ipv6Only || undefined,
     disk: sizeText(plan.diskBytes),
     internet: plan.internet || undefined,
     gateway: plan.gateway,

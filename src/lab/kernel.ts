@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import type { Clock } from '../common/clock.js'
 import { ShoalError } from '../common/errors.js'
+import { parseIp } from '../common/ip.js'
 import { mountTable, volumeLoopDevices } from '../common/mount-table.js'
 import { nativeProgram } from '../overlay/native.js'
 import { native } from './native.js'
@@ -269,12 +270,15 @@ export function startTicks(pid: number): number | null {
 
 /** Whether a socket in the process's network namespace listens on this address and port. */
 export function isListening(pid: number, address: string, port: number): boolean {
-  // proc(5): addresses are hexadecimal with IPv4's bytes reversed, and state 0A is LISTEN.
-  const hex = (n: number, digits: number): string => n.toString(16).toUpperCase().padStart(digits, '0')
-  const bytes = address.split('.').map((b) => hex(Number(b), 2))
-  const wanted = `: ${bytes.reverse().join('')}:${hex(port, 4)} 00000000:0000 0A `
+  // proc(5): addresses are hexadecimal with the bytes of each 32-bit word reversed, and state 0A is LISTEN.
+  const { bits, value } = parseIp(address)!
+  const hex = (n: number | bigint, digits: number): string => n.toString(16).padStart(digits, '0')
+  const local = Buffer.from(hex(value, bits / 4), 'hex')
+    .swap32()
+    .toString('hex')
+  const wanted = `: ${local}:${hex(port, 4)} ${hex(0, bits / 4)}:0000 0A `.toUpperCase()
   try {
-    return readFileSync(`/proc/${pid}/net/tcp`, 'utf8').includes(wanted)
+    return readFileSync(`/proc/${pid}/net/${bits === 128 ? 'tcp6' : 'tcp'}`, 'utf8').includes(wanted)
   } catch {
     return false
   }

@@ -45,11 +45,13 @@ import {
   type LabHost,
   type LabOptions,
   type LabPlan,
+  labAddress,
   labCgroup,
   labDir,
   labSocket,
   planLab,
   planSpec,
+  prefixLength,
   SIMULATED,
 } from './plan.js'
 import { spawnDaemon, startRegistry, waitForDaemon } from './processes.js'
@@ -146,7 +148,7 @@ export class Lab {
       // The record comes first, so that `down` finds whatever is created from here on.
       await writeRecord(plan.dir, lab.#record)
       await lab.#startNetwork()
-      progress(`switch ${plan.subnet}.0/24 and ${plan.hosts.length} hosts are connected`)
+      progress(`switch ${labAddress(plan, 0)}/${prefixLength(plan)} and ${plan.hosts.length} hosts are connected`)
       await settleAll([
         startRegistry(plan, clock).then(() => progress(`registry answers at ${plan.registry}`)),
         lab.#startHosts(plan.hosts),

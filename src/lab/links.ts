@@ -3,16 +3,19 @@ import { existsSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { unimplemented } from '../common/errors.js'
+import { isV6 } from '../common/ip.js'
 import { onPath } from './binaries.js'
 import { type Direction, directions, type FaultSpec } from './faults.js'
 import { netnsPath, run } from './kernel.js'
 import { betweenPorts, switchPorts } from './nat.js'
 import { native } from './native.js'
 import { portName } from './network.js'
-import type { LabHost, LabPlan } from './plan.js'
+import { type LabHost, type LabPlan, lastByte } from './plan.js'
 import { RATE_MAX } from './values.js'
 
 const TABLE = 'bridge shoal_lab'
+/** ARP, and the neighbour solicitations and advertisements of IPv6. */
+const ADDRESS_RESOLUTION = ['meta protocol arp accept', 'meta l4proto icmpv6 @th,0,8 { 135, 136 } accept']
 const MILLION = 1_000_000
 const FRAME_BYTES = 1514
 /** A class may send this much of its rate at once, so that late timers on a busy machine do not lower it. */
@@ -40,8 +43,8 @@ export function faultRules(all: readonly Direction[]): string {
   const table = [
     `add table ${TABLE}`,
     `add chain ${TABLE} forward { type filter hook forward priority 0; }`,
-    // Without ARP, a partition in one direction would block both, and senders would get errors instead of timeouts.
-    ...['meta protocol arp accept', ...rules].map((rule) => `add rule ${TABLE} forward ${rule}`),
+    // Without address resolution, a one-way partition would block both ways, and senders would get errors, not timeouts.
+    ...[...ADDRESS_RESOLUTION, ...rules].map((rule) => `add rule ${TABLE} forward ${rule}`),
   ]
   return [`add table ${TABLE}`, `delete table ${TABLE}`, ...(rules.length > 0 ? table : []), ''].join('\n')
 }
@@ -57,7 +60,10 @@ export function queueCommands(receiver: Port, all: readonly Direction[], hosts: 
   const shaped = all.filter((d) => d.to === receiver.name && (d.bitsPerSecond || hasDelay(d)))
   const classes = shaped.flatMap((d) => {
     const { address } = hosts.find((h) => h.name === d.from)!
-    const id = `1:${Number(address.split('.')[3]).toString(16)}`
+    const id = `1:${lastByte(address).toString(16)}`
+    const match = isV6(address)
+      ? `ipv6 prio 1 u32 match ip6 src ${address}/128`
+      : `ip prio 1 u32 match ip src ${address}/32`
     const rate = d.bitsPerSecond ?? RATE_MAX
     const burst = Math.max(2 * FRAME_BYTES, Math.round((rate / 8) * BURST_S))
     const [delayMs, jitterMs] = [d.delayMs ?? 0, d.jitterMs ?? 0]
@@ -69,7 +75,7 @@ export function queueCommands(receiver: Port, all: readonly Direction[], hosts: 
     return [
       `class add ${dev} parent 1: classid ${id} htb rate ${rate}bit burst ${burst} cburst ${burst} quantum ${FRAME_BYTES}`,
       `qdisc add ${dev} parent ${id} ${queue}`,
-      `filter add ${dev} parent 1: protocol ip prio 1 u32 match ip src ${address}/32 flowid ${id}`,
+      `filter add ${dev} parent 1: protocol ${match} flowid ${id}`,
     ]
   })
   return classes.length > 0 ? [`qdisc add ${dev} root handle 1: htb`, ...classes] : []

@@ -18,8 +18,13 @@ export function withNextOutsideAddress(plan: LabPlan, site: string): LabPlan {
   return { ...plan, hosts: plan.hosts.map((h) => (h.site === site ? { ...h, natAddress } : h)) }
 }
 
-/** @throws conflict if the new plan changes the data path, or the router in front of an existing host */
+/** @throws conflict if the new plan changes the address family, the data path, or the router in front of an existing host */
 export function checkSameNetwork(before: LabPlan, after: LabPlan, remedy: string): void {
+  if (Boolean(before.ipv6Only) !== Boolean(after.ipv6Only))
+    throw conflict(
+      'familyChanged',
+      `lab "${before.name}" has ${before.ipv6Only ? 'IPv6' : 'IPv4'} addresses, which cannot change; ${remedy}`,
+    )
   const dataPath = ({ dataPath = 'vxlan', dataPathMtu }: LabPlan): string =>
     dataPathMtu ? `${dataPath} with MTU ${dataPathMtu}` : dataPath
   if (dataPath(before) !== dataPath(after))

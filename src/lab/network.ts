@@ -3,7 +3,7 @@ import type { Clock } from '../common/clock.js'
 import { conflict } from '../common/errors.js'
 import { hasNetns, mountNetnsDir, NETNS_DIR, netnsPath } from './kernel.js'
 import { native } from './native.js'
-import { type LabHost, type LabPlan, lastByte, switchAddress } from './plan.js'
+import { type LabHost, type LabPlan, lastByte, prefixLength, switchAddress } from './plan.js'
 import { withFileLock } from './record.js'
 import { configureRouter, insideAddress, OUTSIDE, type Router, routerOf, routersOf } from './router.js'
 
@@ -23,9 +23,15 @@ export function checkNetnsFree(names: readonly string[]): void {
     )
 }
 
-async function replaceNetns(name: string): Promise<string> {
+/** Duplicate address detection would delay a host's first packets by a second or two. */
+const IPV6_SYSCTLS = {
+  'net.ipv6.conf.all.disable_ipv6': '0',
+  'net.ipv6.conf.default.accept_dad': '0',
+}
+
+async function replaceNetns(plan: LabPlan, name: string): Promise<string> {
   await native().netnsDelete(netnsPath(name))
-  await native().netnsCreate(netnsPath(name), {})
+  await native().netnsCreate(netnsPath(name), plan.ipv6Only ? IPV6_SYSCTLS : {})
   return netnsPath(name)
 }
 
@@ -34,14 +40,14 @@ export async function createSwitch(plan: LabPlan, clock: Clock): Promise<void> {
   await mkdir(NETNS_DIR, { recursive: true })
   // iproute2 takes the same lock.
   await withFileLock(NETNS_DIR, clock, mountNetnsDir)
-  const netns = await replaceNetns(plan.switchNetns)
+  const netns = await replaceNetns(plan, plan.switchNetns)
   await native().netLink(netns, [
     // Without an address of its own, a bridge changes to that of its lowest port whenever ports come and go.
     { op: 'linkAdd', name: 'br0', kind: 'bridge', mac: '02:53:00:00:00:fe', up: true },
-    { op: 'addrAdd', dev: 'br0', address: switchAddress(plan), prefix: 24 },
+    { op: 'addrAdd', dev: 'br0', address: switchAddress(plan), prefix: prefixLength(plan) },
   ])
   // Without internet access, every DNS query is to fail at once.
-  await native().netSysctl(netns, { 'net.ipv4.icmp_ratemask': '0' })
+  await native().netSysctl(netns, { [plan.ipv6Only ? 'net.ipv6.icmp.ratemask' : 'net.ipv4.icmp_ratemask']: '0' })
 }
 
 /** The MAC address follows from the IP address, so that ARP caches stay right when a host replaces another. */
@@ -52,7 +58,7 @@ const bridgeNetns = (plan: LabPlan, host: LabHost): string => netnsPath(routerOf
 
 /** Creates a router, and connects it to the switch. */
 export async function connectRouter(plan: LabPlan, router: Router): Promise<void> {
-  const peerNetns = await replaceNetns(router.netns)
+  const peerNetns = await replaceNetns(plan, router.netns)
   const name = portName(router.name)
   // A NAT's address changes, and another may get it.
   const mac = router.mapsTo ? { peerMac: macFor(router.outsideAddress) } : {}
@@ -68,7 +74,7 @@ export async function connectRouter(plan: LabPlan, router: Router): Promise<void
 export async function connectHost(plan: LabPlan, host: LabHost): Promise<void> {
   const router = routerOf(plan, host)
   if (router && !hasNetns(router.netns)) await connectRouter(plan, router)
-  const netns = await replaceNetns(host.netns)
+  const netns = await replaceNetns(plan, host.netns)
   const name = portName(host.name)
   await native().netLink(bridgeNetns(plan, host), [
     { op: 'linkDel', name, tolerate: ['ENODEV'] },
@@ -76,7 +82,7 @@ export async function connectHost(plan: LabPlan, host: LabHost): Promise<void> {
     { op: 'linkSet', name, master: 'br0' },
   ])
   await native().netLink(netns, [
-    { op: 'addrAdd', dev: 'eth0', address: host.privateAddress ?? host.address, prefix: 24 },
+    { op: 'addrAdd', dev: 'eth0', address: host.privateAddress ?? host.address, prefix: prefixLength(plan) },
     { op: 'linkSet', name: 'eth0', up: true },
   ])
   await setDefaultRoute(plan, host)

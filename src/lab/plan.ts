@@ -1,6 +1,8 @@
 import { join } from 'node:path'
 import type { DataPathName } from '../common/data-path.js'
 import { invalid } from '../common/errors.js'
+import { joinHostPort } from '../common/host-port.js'
+import { canonicalIp } from '../common/ip.js'
 import { workerNumber } from './simulator-files.js'
 
 /** The roles of hosts. One with `none` has a daemon, and is not part of the swarm. */
@@ -69,6 +71,8 @@ export interface LabFeatures {
   /** The options of `swarm init`. */
   readonly dataPath?: DataPathName
   readonly dataPathMtu?: number
+  /** Whether the hosts have IPv6 addresses instead of IPv4 ones. */
+  readonly ipv6Only?: boolean
   /** The sites that are behind NAT. */
   readonly natSites?: readonly string[]
   /** The number of simulated workers in the swarm. */
@@ -113,6 +117,7 @@ export interface LabOptions {
   /** With simulated workers, the hosts form a swarm. */
   readonly simulated?: number
   readonly diskBytes?: number
+  readonly ipv6Only?: boolean
   readonly subnet: string
   /** The path of an engine that takes dockerd's flags. */
   readonly engine: string
@@ -139,16 +144,26 @@ const cgroupName = (name: string): string => (name === 'tasks' ? '_tasks' : name
 export const labCgroup = (name: string): string => `/shoal-lab/${cgroupName(name)}`
 /** A link to the socket of a manager that is up. The lab's context uses it. */
 export const labSocket = (name: string): string => join(labDir(name), 'shoal.sock')
+
+type Addressing = Pick<LabSpec, 'subnet' | 'ipv6Only'>
+/** The address with this number on the switch. IPv6 has the same digits: 10.88.1.11 becomes fd00:10:88:1::11. */
+export const labAddress = ({ subnet, ipv6Only }: Addressing, number: number): string =>
+  ipv6Only ? canonicalIp(`fd00:${subnet.replaceAll('.', ':')}::${number}`) : `${subnet}.${number}`
+export const prefixLength = ({ ipv6Only }: Addressing): number => (ipv6Only ? 64 : 24)
 /** The address of the switch, on which registry and name server listen. */
-export const switchAddress = (plan: LabPlan): string => `${plan.subnet}.254`
+export const switchAddress = (plan: Addressing): string => labAddress(plan, 254)
+export const REGISTRY_PORT = 5000
+/** The URL of a page on a host. */
+export const httpUrl = ({ address }: LabHost, port: number, path = '/'): string =>
+  `http://${joinHostPort({ host: address, port })}${path}`
 
 /** The first three bytes of the networks behind routers. As with real ones, all have the same. */
 export const privateSubnet = (subnet: string): string => (subnet === '192.168.1' ? '192.168.2' : '192.168.1')
 /** The outside addresses that NATs can have. They follow those of hosts, and some are always free. */
 export const outsideAddresses = (subnet: string): string[] =>
   Array.from({ length: 2 * NAT_SITES_MAX }, (_, i) => `${subnet}.${FIRST_HOST + HOSTS_MAX + i}`)
-/** The last byte of an address. That of a host is unique in its lab. */
-export const lastByte = (address: string): number => Number(address.split('.')[3])
+/** The number that an address ends with. That of a host is unique in its lab. */
+export const lastByte = (address: string): number => Number(address.split(/[.:]/).at(-1))
 
 /** Host names that the lab uses for its own namespaces, directories and cgroups. */
 const RESERVED = ['sw', 'registry', 'shared', 'snapshots', 'tasks']
@@ -199,6 +214,7 @@ export const planLab = (o: LabOptions): LabPlan =>
     subnet: o.subnet,
     hosts: numberedHosts(o),
     ...(o.diskBytes && { diskBytes: o.diskBytes }),
+    ...(o.ipv6Only && { ipv6Only: true }),
     ...(o.simulated && { swarm: true, simulated: o.simulated }),
   })
 
@@ -210,8 +226,10 @@ export function planSpec(spec: LabSpec, existing: readonly LabHost[] = []): LabP
   checkLabName(spec.name)
   checkHosts(spec)
   checkSimulated(spec)
+  checkIpv6Only(spec)
   checkNat(spec)
   const subnet = parseSubnet(spec.subnet)
+  const addressing = { subnet, ipv6Only: spec.ipv6Only }
   const dir = labDir(spec.name)
   const free = Array.from({ length: HOSTS_MAX }, (_, i) => FIRST_HOST + i).filter(
     (byte) => !existing.some((h) => lastByte(h.address) === byte),
@@ -222,7 +240,7 @@ export function planSpec(spec: LabSpec, existing: readonly LabHost[] = []): LabP
     const old = existing.find((h) => h.name === host.name)
     const byte = old ? lastByte(old.address) : free.shift()
     if (!byte) throw invalid('badLabSize', `no address is free for host ${host.name}: remove other hosts first`)
-    const [address, privateAddress] = [`${subnet}.${byte}`, `${privateSubnet(subnet)}.${byte}`]
+    const [address, privateAddress] = [labAddress(addressing, byte), `${privateSubnet(subnet)}.${byte}`]
     if (host.hasMappedAddress) return { address, privateAddress }
     if (!isBehindNat(spec, host)) return { address }
     if (!natAddresses.has(host.site)) natAddresses.set(host.site, freeOutside.shift()!)
@@ -240,7 +258,8 @@ export function planSpec(spec: LabSpec, existing: readonly LabHost[] = []): LabP
       cgroup: `${labCgroup(spec.name)}/${cgroupName(host.name)}`,
     }),
   )
-  return { ...spec, dir, subnet, switchNetns: `${spec.name}-sw`, registry: `${subnet}.254:5000`, hosts }
+  const registry = joinHostPort({ host: switchAddress(addressing), port: REGISTRY_PORT })
+  return { ...spec, dir, subnet, switchNetns: `${spec.name}-sw`, registry, hosts }
 }
 
 function checkHosts({ hosts, publish = [] }: LabSpec): void {
@@ -270,6 +289,16 @@ function checkSimulated({ hosts, simulated = 0, dataPath }: LabSpec): void {
   const taken = hosts.find((h) => h.name === SIMULATED || workerNumber(h.name) !== null)
   if (taken && simulated > 0)
     throw invalid('badName', `host name "${taken.name}" is reserved in a lab with simulated workers: choose another`)
+}
+
+function checkIpv6Only({ ipv6Only, internet, natSites, hosts }: LabSpec): void {
+  if (!ipv6Only) return
+  const refuse = (what: string): never => {
+    throw invalid('needsIpv4', `${what} needs IPv4: leave out that or "ipv6-only"`)
+  }
+  if (internet) refuse('internet access')
+  if (natSites?.length) refuse(`the NAT of site ${natSites[0]}`)
+  for (const host of hosts) if (host.hasMappedAddress) refuse(`the mapped address of host ${host.name}`)
 }
 
 const isBehindNat = ({ natSites }: LabSpec, { site }: HostSpec): boolean =>

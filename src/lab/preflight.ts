@@ -22,7 +22,6 @@ export const DEFAULT_SUBNET = '10.88.0'
 const SUBNETS = [...Array.from({ length: 10 }, (_, i) => `10.88.${i}`), '172.31.88', '192.168.88']
 /** Shorter prefixes are default routes, or a VPN's replacement for them. */
 const ROUTE_PREFIX_MIN = 8
-const NEIGHBOUR_LIMIT = 'net.ipv4.neigh.default.gc_thresh3'
 
 /** The route of the machine that overlaps a lab's subnet; pure. */
 export function overlappingRoute(subnet: string, routes: readonly RouteState[]): RouteState | undefined {
@@ -41,6 +40,7 @@ export async function freeSubnet(): Promise<string> {
 
 /** @throws conflict if the machine routes the lab's subnet elsewhere */
 export async function checkSubnet(plan: LabPlan): Promise<void> {
+  if (plan.ipv6Only) return
   const routes = (await native().netRoutes(null)).filter((route) => route.dev !== uplinkName(plan))
   const route = overlappingRoute(plan.subnet, routes)
   if (route)
@@ -80,6 +80,8 @@ export async function checkMachine(
       'notEnoughMemory',
       `not enough memory: ${simulated} simulated workers need ${binarySize(simulated * SIMULATED_BYTES)}, and ${binarySize(availableKb * 1024)} is available; use fewer`,
     )
+  if (plan.ipv6Only && !existsSync('/proc/sys/net/ipv6'))
+    throw conflict('noIpv6', 'this kernel has no IPv6: boot it without ipv6.disable=1, or leave out "ipv6-only"')
   if (plan.diskBytes) checkDiskSupport()
   for (const host of starting) checkControllers(host)
   const own = (before?.publish ?? []).filter((p) => isPublished(plan, p))
@@ -94,10 +96,11 @@ export async function checkMachine(
       )
   }
   // All network namespaces share one neighbour table. Its setting is only visible in the machine's first one.
-  const file = `/proc/sys/${NEIGHBOUR_LIMIT.replaceAll('.', '/')}`
+  const limit = `net.${plan.ipv6Only ? 'ipv6' : 'ipv4'}.neigh.default.gc_thresh3`
+  const file = `/proc/sys/${limit.replaceAll('.', '/')}`
   const entries = plan.hosts.length * (plan.hosts.length + 1)
   if (starting.length > 0 && existsSync(file) && entries > Number(readFileSync(file, 'utf8')))
     warn(
-      `${plan.hosts.length} hosts can overflow the kernel's neighbour table; raise it with: sysctl -w ${NEIGHBOUR_LIMIT}=${4 * entries}`,
+      `${plan.hosts.length} hosts can overflow the kernel's neighbour table; raise it with: sysctl -w ${limit}=${4 * entries}`,
     )
 }

@@ -13,7 +13,7 @@ import { mountSteps } from './host-mounts.js'
 import { bootIdFile } from './host-power.js'
 import { configFile } from './host-settings.js'
 import { isListening, netnsPath, processesIn, startTicks } from './kernel.js'
-import { hostDir, LABS_DIR, type LabHost, type LabPlan, labCgroup } from './plan.js'
+import { hostDir, LABS_DIR, type LabHost, type LabPlan, labCgroup, REGISTRY_PORT, switchAddress } from './plan.js'
 import type { LabRecord } from './record.js'
 import { until } from './wait.js'
 
@@ -98,7 +98,6 @@ export async function startRegistry(plan: LabPlan, clock: Clock): Promise<void> 
   const dir = join(plan.dir, 'registry')
   const log = join(plan.dir, 'registry.log')
   await mkdir(dir, { recursive: true })
-  const [address, port] = plan.registry.split(':') as [string, string]
   let command = [SHOAL, 'lab', 'registry', dir, plan.registry]
   if (onPath('docker-registry')) {
     const config = join(plan.dir, 'registry.yml')
@@ -110,11 +109,16 @@ export async function startRegistry(plan: LabPlan, clock: Clock): Promise<void> 
   }
   const steps = ['netns', netnsPath(plan.switchNetns), 'hostname', 'registry']
   const pid = spawnBackground({ cgroups: createCgroup(cgroup), steps, command, log })
-  await until(`the registry listens at ${plan.registry}`, clock, async () => isListening(pid, address, Number(port)), {
-    check() {
-      if (startTicks(pid) === null) throw unavailable('registryEnded', `the registry exited: ${lastLines(log)}`)
+  await until(
+    `the registry listens at ${plan.registry}`,
+    clock,
+    async () => isListening(pid, switchAddress(plan), REGISTRY_PORT),
+    {
+      check() {
+        if (startTicks(pid) === null) throw unavailable('registryEnded', `the registry exited: ${lastLines(log)}`)
+      },
     },
-  })
+  )
 }
 
 /** The end of a log, for an error message. */

@@ -4,16 +4,16 @@ import { closeSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Clock } from '../common/clock.js'
 import { conflict } from '../common/errors.js'
+import { parseIp } from '../common/ip.js'
 import { hasErrno, nativeProgram } from '../overlay/native.js'
 import { createCgroup } from './host-cgroup.js'
 import { killAll, netnsPath, processesIn, removeCgroup } from './kernel.js'
 import { native } from './native.js'
-import { FIRST_HOST, HOSTS_MAX, type LabPlan, labCgroup, type PublishedPort } from './plan.js'
+import { FIRST_HOST, HOSTS_MAX, type LabPlan, labAddress, labCgroup, type PublishedPort } from './plan.js'
 import { spawnBackground } from './processes.js'
 import type { LabRecord } from './record.js'
 import { listenText } from './values.js'
 
-const TABLE = 'ip shoal_lab_relay'
 /** The user that the relay changes to (native/relay/poll.c). */
 const RELAY_UID = 65534
 
@@ -45,7 +45,7 @@ export async function listenOnMachine(p: PublishedPort): Promise<number> {
 /** Starts the relay of a port, unless it runs. Without a host, it tries every address that a host can have. */
 export async function publishPort(plan: LabPlan, p: PublishedPort): Promise<void> {
   if (isPublished(plan, p)) return
-  const target = plan.hosts.find((h) => h.name === p.host)?.address ?? `${plan.subnet}.${FIRST_HOST}+${HOSTS_MAX}`
+  const target = plan.hosts.find((h) => h.name === p.host)?.address ?? hostRange(plan)
   const socket = await listenOnMachine(p)
   try {
     spawnBackground({
@@ -60,6 +60,12 @@ export async function publishPort(plan: LabPlan, p: PublishedPort): Promise<void
   }
 }
 
+/** The addresses that hosts can have, as FIRST+COUNT. */
+function hostRange(plan: LabPlan): string {
+  const [first, last] = [labAddress(plan, FIRST_HOST), labAddress(plan, FIRST_HOST + HOSTS_MAX - 1)]
+  return `${first}+${parseIp(last)!.value - parseIp(first)!.value + 1n}`
+}
+
 export async function unpublishPort(plan: LabPlan, p: PublishedPort, clock: Clock): Promise<void> {
   await killAll(relayCgroup(plan, p), clock)
   await removeCgroup(relayCgroup(plan, p), clock)
@@ -71,15 +77,17 @@ export async function unpublishPort(plan: LabPlan, p: PublishedPort, clock: Cloc
  */
 export async function setRelayTargets({ plan, poweredOff, frozen }: LabRecord): Promise<void> {
   const serving = plan.hosts.filter((h) => !poweredOff.includes(h.name) && !frozen.includes(h.name))
+  const family = plan.ipv6Only ? 'ip6' : 'ip'
+  const table = `${family} shoal_lab_relay`
   const rules = [
-    ...serving.map((h) => `ip daddr ${h.address} accept`),
+    ...serving.map((h) => `${family} daddr ${h.address} accept`),
     `meta skuid ${RELAY_UID} meta l4proto tcp reject with tcp reset`,
   ]
   const commands = [
-    `add table ${TABLE}`,
-    `add chain ${TABLE} output { type filter hook output priority 0; }`,
-    `flush chain ${TABLE} output`,
-    ...rules.map((rule) => `add rule ${TABLE} output ${rule}`),
+    `add table ${table}`,
+    `add chain ${table} output { type filter hook output priority 0; }`,
+    `flush chain ${table} output`,
+    ...rules.map((rule) => `add rule ${table} output ${rule}`),
   ]
   await native().netNft(netnsPath(plan.switchNetns), `${commands.join('\n')}\n`)
 }

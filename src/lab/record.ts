@@ -14,6 +14,8 @@ export const RECORD = 'lab.json'
 const FORMAT = 2
 /** That of a lab with disks, whose hosts an earlier version would start with empty data roots. */
 const FORMAT_WITH_DISKS = 3
+/** That of an IPv6-only lab, whose switch an earlier version would give an IPv4 address. */
+const FORMAT_WITH_IPV6 = 4
 const LOCK_POLL_MS = 10
 /** The longest operation is a deploy that builds images. */
 const LOCK_TIMEOUT_MS = 30 * 60_000
@@ -71,15 +73,15 @@ export function readRecord(dir: string): LabRecord | null {
     throw conflict('damagedLab', `cannot read ${file}: ${message}`)
   }
   if (stored.format === undefined) return { ...EMPTY_STATE, ...stored, hasHostRules: true }
-  if (stored.format > FORMAT_WITH_DISKS) throw newerFormat(file, { found: stored.format, known: FORMAT_WITH_DISKS })
+  if (stored.format > FORMAT_WITH_IPV6) throw newerFormat(file, { found: stored.format, known: FORMAT_WITH_IPV6 })
   return { ...EMPTY_STATE, ...stored }
 }
 
+const formatOf = ({ plan, format }: LabRecord): number =>
+  plan.ipv6Only ? FORMAT_WITH_IPV6 : plan.diskBytes ? FORMAT_WITH_DISKS : format
+
 export const writeRecord = (dir: string, record: LabRecord): Promise<void> =>
-  replaceFile(
-    join(dir, RECORD),
-    JSON.stringify(record.plan.diskBytes ? { ...record, format: FORMAT_WITH_DISKS } : record, null, 1),
-  )
+  replaceFile(join(dir, RECORD), JSON.stringify({ ...record, format: formatOf(record) }, null, 1))
 
 /**
  * Runs `work` with an exclusive lock on a directory, or on a file, which is created if necessary. A process that dies

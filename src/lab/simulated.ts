@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import type { Clock } from '../common/clock.js'
 import { replaceFile } from '../common/durable-file.js'
 import { conflict, ShoalError, unavailable } from '../common/errors.js'
+import { joinHostPort } from '../common/host-port.js'
 import { call } from './api-client.js'
 import { SIMULATOR } from './binaries.js'
 import { createCgroup } from './host-cgroup.js'
@@ -120,7 +121,9 @@ async function settingsFor(plan: LabPlan, { socket }: LabHost): Promise<Simulato
   return {
     count: plan.simulated ?? 0,
     token: JoinTokens.Worker,
-    managers: plan.hosts.filter((h) => h.role === 'manager').map((h) => `${h.address}:${SWARM_PORT}`),
+    managers: plan.hosts
+      .filter((h) => h.role === 'manager')
+      .map((h) => joinHostPort({ host: h.address, port: SWARM_PORT })),
     address: switchAddress(plan),
     engineVersion: node.Description.Engine.EngineVersion,
   }

@@ -1,5 +1,6 @@
 // The tables of `lab ls` and `lab watch`.
 import { ShoalError } from '../common/errors.js'
+import { hostOf } from '../common/host-port.js'
 import { call } from './api-client.js'
 import type { Fault } from './faults.js'
 import type { Lab } from './lab.js'
@@ -111,7 +112,7 @@ export async function raftLines(lab: Lab): Promise<string[]> {
   const rows = hosts.flatMap((host, i) => {
     const status = raft[i]
     if (!status && host.role !== 'manager') return []
-    const leader = hosts.find((h) => status?.LeaderAddr?.startsWith(`${h.address}:`))?.name
+    const leader = hosts.find((h) => hostOf(status?.LeaderAddr ?? '') === h.address)?.name
     const cells = [status?.Role, status?.Term, status?.CommitIndex, leader].map((value) => String(value ?? '-'))
     return [[host.name, stateOf(lab, host), ...cells]]
   })

@@ -1,5 +1,6 @@
 // Makes the swarm on a lab's hosts match the plan, through the Engine API.
 import { ShoalError, unavailable, unimplemented } from '../common/errors.js'
+import { joinHostPort } from '../common/host-port.js'
 import { call } from './api-client.js'
 import type { Lab } from './lab.js'
 import { type LabHost, type LabPlan, nodeLabels } from './plan.js'
@@ -155,7 +156,12 @@ async function joinAll(lab: Lab, manager: LabHost, hosts: readonly LabHost[], pr
   const join = async (host: LabHost): Promise<void> => {
     const JoinToken = host.role === 'manager' ? JoinTokens.Manager : JoinTokens.Worker
     const BehindNAT = host.natAddress ? true : undefined
-    const body = { ...addresses(host), RemoteAddrs: [`${manager.address}:${SWARM_PORT}`], JoinToken, BehindNAT }
+    const body = {
+      ...addresses(host),
+      RemoteAddrs: [joinHostPort({ host: manager.address, port: SWARM_PORT })],
+      JoinToken,
+      BehindNAT,
+    }
     // On a busy machine a join can time out, and may still complete in the background.
     const outcome = await until(`${host.name} has joined the swarm`, lab.clock, () =>
       call(host.socket, 'POST', '/swarm/join', { body }).then(

@@ -2,6 +2,7 @@
 import { isIP } from 'node:net'
 import { parseNonNegativeDuration } from '../common/duration.js'
 import { invalid } from '../common/errors.js'
+import { joinHostPort } from '../common/host-port.js'
 import { parseSize } from '../common/size.js'
 import type { Impairment } from './faults.js'
 import { type HostSpec, type PublishedPort, ROLES } from './plan.js'
@@ -86,8 +87,7 @@ export function parsePublish(text: string): PublishedPort {
 }
 
 /** "127.0.0.1:8080" or "[::1]:8080". */
-export const listenText = ({ address, port }: PublishedPort): string =>
-  `${address.includes(':') ? `[${address}]` : address}:${port}`
+export const listenText = ({ address, port }: PublishedPort): string => joinHostPort({ host: address, port })
 
 /** The inverse of `parsePublish`. */
 export const publishText = (p: PublishedPort): string => `${listenText(p)}:${p.labPort}${p.host ? `@${p.host}` : ''}`

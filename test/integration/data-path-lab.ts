@@ -5,6 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { call, WEB_CHANGES, webRootfs } from '../../src/lab/index.js'
 import { netnsPath } from '../../src/lab/kernel.js'
+import { lastByte } from '../../src/lab/plan.js'
 import { LabCommand, SHOAL } from '../lab/support.js'
 import { type Result, run } from '../support/run.js'
 import { requireProgram } from '../support/skip.js'
@@ -65,7 +66,7 @@ export class DataPathLab extends LabCommand {
 
   /** The published port of the service on a host. */
   portOf(host: string): number {
-    return 8000 + Number(this.host(host).address.split('.')[3])
+    return 8000 + lastByte(this.host(host).address)
   }
 
   /** Starts the service `on-HOST` there. Its task answers with its host name, PAYLOAD-HOST. */

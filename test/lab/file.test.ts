@@ -120,11 +120,28 @@ test('a lab.json without a format is read, and one of a later format is refused'
   }
   writeFileSync(join(dir, 'lab.json'), JSON.stringify(old))
   t.like(readRecord(dir), { format: 2, pids: old.pids, faults: [], hasHostRules: true })
-  writeFileSync(join(dir, 'lab.json'), JSON.stringify({ ...old, format: 4 }))
-  t.throws(() => readRecord(dir), { message: /has format 4/ })
+  writeFileSync(join(dir, 'lab.json'), JSON.stringify({ ...old, format: 5 }))
+  t.throws(() => readRecord(dir), { message: /has format 5/ })
 })
 
 test('yes, no, on and off are booleans', (t) => {
   const withInternet = (word: string) => read(`hosts: {m1: {}}\ninternet: ${word}\n`).internet
   t.deepEqual(['yes', 'On', 'no', 'OFF'].map(withInternet), [true, true, false, false])
+})
+
+test('an IPv6-only lab keeps its addresses, is printed as such, and refuses what needs IPv4', (t) => {
+  const plan = planOf(read('ipv6-only: true\nhosts: { m1: {}, w1: {} }'))
+  t.is(plan.registry, '[fd00:10:93:58::254]:5000')
+  const next = planOf(read('ipv6-only: true\nhosts: { m2: {}, w1: {} }'), plan)
+  t.deepEqual(
+    next.hosts.map((h) => h.address),
+    ['fd00:10:93:58::13', 'fd00:10:93:58::12'],
+  )
+  t.true(read(labFileText({ ...EMPTY_STATE, plan, engine: { path: 'shoald', flags: [] } }, undefined)).ipv6Only)
+  for (const rest of [
+    'hosts: { m1: {} }\ninternet: true',
+    'hosts: { m1: { mapped-address: true } }',
+    'hosts: { m1: {}, w1: { site: a } }\nsites: { a: { nat: true } }',
+  ])
+    t.throws(() => read(`ipv6-only: true\n${rest}`), { message: /needs IPv4: leave out/ })
 })

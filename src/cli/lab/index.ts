@@ -21,6 +21,7 @@ interface Scope {
   terminal(force?: boolean): Commands.Terminal
 }
 
+const IPV6_ONLY = ['--ipv6-only', 'give the hosts IPv6 addresses instead of IPv4 ones'] as const
 const SUBNET = ['--subnet <a.b.c>', "first three bytes of the hosts' network"] as const
 const CPUS = ['--cpus <n>', 'CPU limit of a host'] as const
 const MEMORY = ['--memory <size>', 'memory limit of a host'] as const
@@ -72,7 +73,8 @@ function registerLifecycle(parent: Command, { named, print, terminal }: Scope): 
   named('demo', 'Run a web service on five hosts through the failure of a manager and a worker', 'start')
     .option('--once', 'exit after the last step, with status 1 if one failed')
     .option(...SUBNET, '10.88.0')
-    .action(async (o: Named & { subnet: string; once?: boolean }) => {
+    .option(...IPV6_ONLY)
+    .action(async (o: Named & { subnet: string; ipv6Only?: boolean; once?: boolean }) => {
       if (!(await (await lab()).demo({ ...o, once: o.once ?? false, serveDashboard }, print))) throw new Exit(1)
     })
 
@@ -96,6 +98,7 @@ function registerLifecycle(parent: Command, { named, print, terminal }: Scope): 
     .option(...CPUS)
     .option(...MEMORY)
     .option(SUBNET[0], `${SUBNET[1]} (default "10.88.0")`)
+    .option(...IPV6_ONLY)
     .option('--engine <file>', "daemon to run; must accept dockerd's flags (default: the shoald next to this command)")
     .action(async (o: Commands.UpFlags & { force?: boolean }) =>
       (await commands()).up(o, terminal(o.force), labContexts),
