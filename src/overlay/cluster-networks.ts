@@ -224,10 +224,23 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     const name = EGRESS_NETWORK
     const existing = this.local.byName(name)
     if (existing) return Promise.resolve(existing)
-    this.#egress ??= this.local.create(egressSpec(this.ctx.options.instance)).finally(() => {
+    this.#egress ??= this.#createEgress().finally(() => {
       this.#egress = null
     })
     return this.#egress
+  }
+
+  /** A node whose data path has IPv6 may have no IPv4 route, so its containers need IPv6 to reach the outside. */
+  async #createEgress(): Promise<NetworkRecord> {
+    const { instance, packetRules6 } = this.ctx.options
+    const spec = egressSpec(instance)
+    if (!this.#membership.underlay.isOverIpv6 || !packetRules6) return this.local.create(spec)
+    return this.local.create({ ...spec, ipv6: true }).catch((error: unknown) => {
+      this.ctx.log.warn('failed to create the bridge for outgoing traffic, retrying without IPv6', {
+        error: String(error),
+      })
+      return this.local.create(spec)
+    })
   }
 
   async left(networkId: string): Promise<void> {

@@ -426,7 +426,8 @@ export class Sandboxes {
       egress = undefined
     }
     const gateway = choice.by === 'attachment' ? choice.attachment : egress
-    const gateway6 = chooseIpv6Gateway(s.attachments, (id) => this.#networkOrNull(id))
+    const gateway6 =
+      chooseIpv6Gateway(s.attachments, (id) => this.#networkOrNull(id)) ?? (egress?.record.ipv6Gateway ? egress : null)
     // Without an IPv6 gateway there is no route to remove, since it disappeared with its interface.
     const routes: LinkOperation[] = [
       gateway

@@ -148,3 +148,10 @@ export interface Capture {
   packets(filter: string): Promise<string[]>
   stop(): Promise<void>
 }
+
+/** Runs one step of a soak, and prints its duration. */
+export async function step(what: string, work: () => Promise<unknown>): Promise<void> {
+  const begun = performance.now()
+  await work()
+  console.log(`ok  ${((performance.now() - begun) / 1000).toFixed(0).padStart(3)} s  ${what}`)
+}

@@ -7,7 +7,7 @@ import { processesIn } from '../../src/lab/kernel.js'
 import { SHOALD } from '../support/programs.js'
 import { run } from '../support/run.js'
 import { requireProgram } from '../support/skip.js'
-import { DataPathLab } from './data-path-lab.js'
+import { DataPathLab, step } from './data-path-lab.js'
 import { DOCKER, until } from './support.js'
 
 const lab = new DataPathLab('dpsoak', '10.97.24')
@@ -15,12 +15,6 @@ const HOSTS = ['m1', 'pc1', 'pc2']
 const ADDRESS = '10.97.24.11'
 /** The keepalive's interval, and time for a request that was lost. */
 const KEEPALIVE_S = 25 + 10
-
-async function step(what: string, work: () => Promise<unknown>): Promise<void> {
-  const begun = performance.now()
-  await work()
-  console.log(`ok  ${((performance.now() - begun) / 1000).toFixed(0).padStart(3)} s  ${what}`)
-}
 
 async function checkEncrypted(): Promise<void> {
   await until('the swarm has its data path', 60, async () => {

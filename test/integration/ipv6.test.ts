@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import test from 'ava'
+import { programPath } from '../../src/overlay/find-program.js'
 import { requireProgram } from '../support/skip.js'
 import { failOnCrash } from './daemon-crashes.js'
 import { call, clock, Lab, type LabHost, labDir, ok, SHOALD, until, webImage } from './support.js'
@@ -67,18 +68,21 @@ test.serial(
   },
 )
 
-test.serial('the VXLAN port admits neither another host nor a program of a node', async (t) => {
+test.serial('the VXLAN port admits no other host, and no program or container of a node', async (t) => {
   // This chain comes after Shoal's. The last datagram, to the discard port, shows that the others had time to arrive.
-  const counters = 'udp length 9 udp dport 4789 counter; udp dport 9 counter'
-  await sh(m1, `nft 'table inet seen { chain in { type filter hook input priority 500; ${counters}; }; }'`)
+  const nft = await programPath('nft')
+  const counters = 'udp dport 4789 udp length 9 counter; udp dport 9 counter'
+  await sh(m1, `${nft} 'table inet seen { chain in { type filter hook input priority 500; ${counters}; }; }'`)
   const send = `for port in 4789 9; do printf x >/dev/udp/${m1.address}/$port; done`
   for (const netns of [lab.plan.switchNetns, w1.netns]) await lab.inNetns(netns, ['bash', '-c', send])
-  const seen = (): Promise<string> => sh(m1, 'nft list table inet seen | cat') // nft prints nothing to a socket
+  const pid = await ok(w1, 'inspect', '-f', '{{.State.Pid}}', 'plain-w1')
+  await sh(w1, `nsenter --net --target ${pid} bash -c '${send}'`)
+  const seen = (): Promise<string> => sh(m1, `${nft} list table inet seen`)
   await until('the last datagrams arrive', 30, async () => {
-    assert.match(await seen(), /dport 9 counter packets 2 /)
+    assert.match(await seen(), /dport 9 counter packets 3 /)
     return true
   })
-  t.regex(await seen(), /dport 4789 counter packets 0 /)
+  t.regex(await seen(), /length 9 counter packets 0 /)
 })
 
 test.serial('neither DOCKER-USER nor a policy that drops stops the packets of other nodes', async (t) => {

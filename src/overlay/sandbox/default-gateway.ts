@@ -25,7 +25,7 @@ export function chooseGateway(
   return needsEgress ? { by: 'egress' } : { by: 'none' }
 }
 
-/** The same for IPv6, which the hidden bridge does not have. Pure. */
+/** The same for IPv6. Never the hidden bridge, whose IPv6 serves only outgoing connections. Pure. */
 export const chooseIpv6Gateway = (
   attachments: readonly Attachment[],
   networkOf: (id: string) => NetworkRecord | null,
