@@ -4,6 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdirSync, readdirSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { fail, parseOptions } from './options.mjs'
+import { checkCopyrightFiles } from './package/copyright.mjs'
 import { nodeRelease } from './package/node-release.mjs'
 import { chooseRuntime, DEBIAN_ARCHITECTURES, runtime, runtimeSources } from './package/runtime.mjs'
 import { buildVersion, isVersion } from './version.mjs'
@@ -61,6 +62,7 @@ function prepareHostBuild() {
   try {
     const { release, warning } = values.node ? {} : chooseRuntime(runtimeSources(arch))
     run('sh', 'scripts/setup.sh', '--build-tools')
+    checkCopyrightFiles()
     if (values.node) return nodeRelease({ path: values.node, arch, scratch: join(out, `node-${arch}`) })
     if (warning) console.error(`warning: ${warning}`)
     if (!release) runtime(arch)

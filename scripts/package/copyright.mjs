@@ -30,7 +30,19 @@ const COMPILED = {
 /** Texts that Debian's copyright files refer to, and other distributions do not have in that place. */
 const COMMON = ['GPL-2', 'GPL-3', 'LGPL-2.1', 'LGPL-3']
 
+const DOC_DIR = '/usr/share/doc'
 const LINE = `\n${'-'.repeat(100)}\n`
+
+const copyrightFile = (docDir, name) => join(docDir, name, 'copyright')
+
+/** @throws if dpkg has left out a licence that the packages must bring, as in some minimal images */
+export function checkCopyrightFiles(docDir = DOC_DIR) {
+  const missing = LINKED.map((name) => copyrightFile(docDir, name)).find((file) => !existsSync(file))
+  if (missing)
+    throw new Error(
+      `the packages must bring the licence ${missing}, which is missing: build on a system whose dpkg has no path-exclude for it, such as the image node:24`,
+    )
+}
 
 /** /usr/share/doc/shoal/copyright, where Debian expects the licence. */
 export const copyright = () => `Shoal
@@ -66,7 +78,7 @@ export function thirdPartyLicenses({ modules, node }) {
     const source = execFileSync('dpkg-query', ['-W', '-f', '${source:Package} ${source:Version}', name], {
       encoding: 'utf8',
     })
-    const text = readFileSync(`/usr/share/doc/${name}/copyright`, 'utf8')
+    const text = readFileSync(copyrightFile(DOC_DIR, name), 'utf8')
     parts.push(`Debian source package ${source}: its library is linked statically\n\n${text}`)
   }
   parts.push(`Node.js and its libraries: runtime\n\n${readFileSync(node, 'utf8')}`)

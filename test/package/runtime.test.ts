@@ -1,8 +1,11 @@
 import { spawnSync } from 'node:child_process'
-import { resolve } from 'node:path'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join, resolve } from 'node:path'
 import test from 'ava'
 
 const { chooseRuntime } = await import(resolve('scripts/package/runtime.mjs'))
+const { checkCopyrightFiles, LINKED } = await import(resolve('scripts/package/copyright.mjs'))
 const choose = (hasConda: boolean, version?: string): { release?: string; warning?: string } =>
   chooseRuntime({ hasConda, running: version ? { prefix: '/opt/node', version } : null })
 
@@ -21,4 +24,16 @@ test('a missing prerequisite is one line, before any build', (t) => {
   const r = spawnSync(process.execPath, ['scripts/package.mjs'], { env: { PATH: '/nonexistent' }, encoding: 'utf8' })
   t.like(r, { status: 1, stdout: '' })
   t.regex(r.stderr, /^packages for hosts are built on Debian.*--format cli\n$/)
+})
+
+test('a licence that dpkg has left out is named with its remedy', (t) => {
+  const dir = mkdtempSync(join(tmpdir(), 'shoal-doc-'))
+  t.teardown(() => rmSync(dir, { recursive: true }))
+  for (const name of LINKED) {
+    mkdirSync(join(dir, name))
+    writeFileSync(join(dir, name, 'copyright'), '')
+  }
+  t.notThrows(() => checkCopyrightFiles(dir))
+  rmSync(join(dir, 'musl-dev/copyright'))
+  t.throws(() => checkCopyrightFiles(dir), { message: /musl-dev\/copyright, which is missing: build on/ })
 })
