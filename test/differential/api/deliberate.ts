@@ -74,10 +74,10 @@ export const DELIBERATE_ANSWERS: readonly DeliberateDifference[] = [
   },
   {
     docker: 'warns that image mounts are experimental',
-    shoal: 'warns about options without effect, and about data that a service could lose',
+    shoal: 'warns about options without effect, a subnet that a node routes, and data that a service could lose',
     explainsLine: lines(/service|network|container/, {
       docker: /^Warnings?(=null|=""|\.0="Image mount)/,
-      shoal: /^Warnings=\[\]|^Warning(s\.\d)?=".*(no effect|volume|the update order is stop-first)/,
+      shoal: /^Warnings=\[\]|^Warning(s\.\d)?=".*(no effect|overlaps the route|volume|the update order is stop-first)/,
     }),
   },
   {
