@@ -62,6 +62,14 @@ const DEFINITIONS = {
     remedy: 'Add a third with `shoal node promote`, or demote one',
     isPublic: true,
   },
+  ca_expiring: {
+    subjects: ['swarm'],
+    severity: 'warning',
+    criticalIf: 'at most 7 days are left',
+    meaning: 'The root CA expires within 30 days, or has expired. Nodes then refuse new connections from each other',
+    remedy:
+      'Run `shoal swarm ca --rotate`. If it has expired, [recover the swarm](../manual/recover.md#expired-certificates)',
+  },
   ca_rotation_stalled: {
     subjects: ['swarm'],
     severity: 'warning',

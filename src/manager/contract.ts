@@ -88,6 +88,8 @@ export interface NodeIdentity extends TlsIdentity {
   readonly role: 'manager' | 'worker'
   readonly validFromMs: number
   readonly expiresAtMs: number
+  /** When the root that has issued it expires. That may be before `expiresAtMs`. */
+  readonly rootExpiresAtMs?: number
 }
 
 /** The settings of a new cluster. */

@@ -20,6 +20,7 @@ import {
   IncidentWriter,
   nodeName,
   publishedPortProblems,
+  rootExpiryProblems,
   rotationProblems,
   StatusMonitor,
 } from './problems/index.js'
@@ -74,6 +75,7 @@ export class MonitoringComponents implements Monitoring {
     this.commits = new CommitMonitor({ proposer: this.raftMetrics, raft, clock })
     const rules = [
       addressProblems,
+      rootExpiryProblems,
       rotationProblems,
       dataPathProblems,
       publishedPortProblems,

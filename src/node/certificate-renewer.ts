@@ -39,8 +39,7 @@ export class CertificateRenewer {
     const { identity, agent } = this.deps.node
     if (!identity) return ''
     // A live session shows that clock skew is tolerable. Once the certificate has expired, the next session fails.
-    const isExpired = identity.expiresAtMs <= this.deps.clock.now()
-    return isExpired || !agent?.connected ? this.#validity.diagnose(identity) : ''
+    return this.#validity.isExpired(identity) || !agent?.connected ? this.#validity.diagnose(identity) : ''
   }
 
   logValidityError(): void {

@@ -30,15 +30,24 @@ export class CertificateValidity {
   ) {}
 
   isValid(identity: NodeIdentity): boolean {
-    const now = this.clock.now()
-    return identity.validFromMs <= now && now < identity.expiresAtMs
+    return identity.validFromMs <= this.clock.now() && !this.isExpired(identity)
+  }
+
+  isExpired(identity: NodeIdentity): boolean {
+    return identity.expiresAtMs <= this.clock.now() || this.#isRootExpired(identity)
+  }
+
+  #isRootExpired({ rootExpiresAtMs = Number.POSITIVE_INFINITY }: NodeIdentity): boolean {
+    return rootExpiresAtMs <= this.clock.now()
   }
 
   /** What is wrong with the certificate or a clock, as a sentence for operators; "" if nothing is known to be wrong. */
   diagnose(certificate: NodeIdentity): string {
     const { clock } = this
     const m = this.#manager
-    const isOtherSwarm = m?.root !== undefined && !certificate.ca.includes(m.root.trim())
+    // The managers replace an expired root without the other nodes.
+    const isOtherSwarm =
+      m?.root !== undefined && !certificate.ca.includes(m.root.trim()) && !this.#isRootExpired(certificate)
     // A manager may have the last copy of the old swarm, so leaving is no remedy for it.
     if (isOtherSwarm && certificate.role === 'worker') return otherSwarmMessage(m.address)
     // The manager's clock has gone on since then. It is measured by the monotonic clock, since ours may have been set

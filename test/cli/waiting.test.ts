@@ -37,6 +37,9 @@ class Cluster {
   readonly cli = { out: (line: string): void => void this.lines.push(line.trimEnd()) }
   readonly poller = new Poller({ get: (path, query) => this.#get(path, query) }, this.cli.out, this.clock)
   readonly down = new Set<string>()
+  isRotating = true
+  /** The nodes that trust only the new root. */
+  readonly rotated = new Set<string>()
   services: Service[]
   tasks: ImageTask[] = []
   /** Called before each request is answered. */
@@ -104,7 +107,10 @@ class Cluster {
       Spec: { Availability: 'drain' },
       Description: {
         Hostname: ID,
-        TLSInfo: { CertIssuerPublicKey: 'old', TrustRoot: this.down.has(ID) ? 'old' : 'old new' },
+        TLSInfo: {
+          CertIssuerPublicKey: 'old',
+          TrustRoot: this.rotated.has(ID) ? 'new' : this.down.has(ID) ? 'old' : 'old new',
+        },
       },
       Status: { State: this.down.has(ID) ? 'down' : 'ready' },
     }))
@@ -116,7 +122,10 @@ class Cluster {
       '/services/web': this.services[0],
       '/nodes': nodes,
       '/nodes/w1': nodes[0],
-      '/swarm': { RootRotationInProgress: true, TLSInfo: { CertIssuerPublicKey: 'old', TrustRoot: 'old' } },
+      '/swarm': {
+        RootRotationInProgress: this.isRotating,
+        TLSInfo: { CertIssuerPublicKey: 'old', TrustRoot: this.isRotating ? 'old' : 'new' },
+      },
     }
     return structuredClone(answers[path]) as T
   }
@@ -304,4 +313,17 @@ test('a rotation of the CA names a node that is down, and stops waiting for it',
   cluster.down.add('w2')
   t.regex(await cluster.follow(waitForRotation(cluster.poller, false))(31), /not complete, because node w2 is down/)
   t.regex(cluster.lines.at(-1)!, /TLS certificates: {2}1\/2 nodes\n.*\n {2}waiting for w2 \(down\)$/)
+})
+
+test('a complete rotation is followed until the nodes have dropped the old root', async (t) => {
+  const cluster = new Cluster()
+  cluster.isRotating = false
+  cluster.rotated.add('w1')
+  const follow = () => cluster.follow(waitForRotation(cluster.poller, true))
+  t.is(await follow()(31), 'ok: new')
+  t.regex(cluster.lines.at(-1)!, /^WARNING: the old root CA is still trusted by w2/)
+  const after = follow()
+  t.is(await after(10), NEVER)
+  cluster.rotated.add('w2')
+  t.is(await after(1), 'ok: new')
 })

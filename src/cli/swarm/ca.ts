@@ -1,6 +1,7 @@
 import { commaFields } from '../../common/comma-fields.js'
 import { readPemFile } from '../../common/file-text.js'
 import { type Int64, incrementUint64 } from '../../common/int64.js'
+import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { duration64 } from '../int64-flags.js'
 import {
@@ -16,7 +17,7 @@ import {
   Stopwatch,
 } from '../polling.js'
 
-interface SwarmJson {
+export interface SwarmJson {
   Version: { Index: number }
   Spec: { CAConfig?: Record<string, unknown> }
   TLSInfo: { TrustRoot: string; CertIssuerPublicKey: string }
@@ -63,27 +64,30 @@ export function registerCa(parent: Command, cli: Cli): void {
           )
         return cli.out(`${swarm.TLSInfo.TrustRoot.trimEnd()}\n`)
       }
-      const config: Record<string, unknown> = { ...swarm.Spec.CAConfig }
-      if (f.certExpiry !== undefined) config.NodeCertExpiry = f.certExpiry
-      if (f.externalCa) config.ExternalCAs = f.externalCa.map(externalCa)
-      if (f.caKey && !f.caCert)
-        throw new Exit(1, 'the --ca-key flag requires that a --ca-cert flag be provided as well')
-      // Without a certificate from the user, a higher number makes the managers create one.
-      if (f.caCert) {
-        config.SigningCACert = readPemFile(f.caCert)
-        config.SigningCAKey = f.caKey ? readPemFile(f.caKey) : ''
-      } else {
-        config.SigningCACert = ''
-        config.SigningCAKey = ''
-        config.ForceRotate = incrementUint64((config.ForceRotate ?? 0) as Int64)
-      }
-      await api.post('/swarm/update', {
-        query: { version: swarm.Version.Index },
-        body: { ...swarm.Spec, CAConfig: config },
-      })
+      await requestRotation(api, swarm, f)
       if (f.detach) return
       cli.out(`${(await waitForRotation(pollerFor(api, cli), f.quiet ?? false)).trimEnd()}\n`)
     })
+}
+
+export async function requestRotation(api: Api, swarm: SwarmJson, f: CaFlags): Promise<void> {
+  const config: Record<string, unknown> = { ...swarm.Spec.CAConfig }
+  if (f.certExpiry !== undefined) config.NodeCertExpiry = f.certExpiry
+  if (f.externalCa) config.ExternalCAs = f.externalCa.map(externalCa)
+  if (f.caKey && !f.caCert) throw new Exit(1, 'the --ca-key flag requires that a --ca-cert flag be provided as well')
+  // Without a certificate from the user, a higher number makes the managers create one.
+  if (f.caCert) {
+    config.SigningCACert = readPemFile(f.caCert)
+    config.SigningCAKey = f.caKey ? readPemFile(f.caKey) : ''
+  } else {
+    config.SigningCACert = ''
+    config.SigningCAKey = ''
+    config.ForceRotate = incrementUint64((config.ForceRotate ?? 0) as Int64)
+  }
+  await api.post('/swarm/update', {
+    query: { version: swarm.Version.Index },
+    body: { ...swarm.Spec, CAConfig: config },
+  })
 }
 
 /**
@@ -115,7 +119,7 @@ export function externalCa(text: string): {
 }
 
 /**
- * Waits until every node has a certificate from the new root, and returns that root.
+ * Waits until every node has a certificate from the new root and trusts only that, and returns that root.
  *
  * @throws Exit if only nodes that stay down are left
  */
@@ -126,25 +130,33 @@ export async function waitForRotation(poller: Poller, quiet: boolean): Promise<s
     const { TLSInfo, RootRotationInProgress } = await poller.get<SwarmJson>('/swarm')
     const nodes = await poller.get<NodeTlsJson[]>('/nodes')
     // The swarm shows the old root until the rotation is complete. A node that has renewed has both roots.
-    const remaining = RootRotationInProgress
-      ? nodes.filter(
-          ({ Description: { TLSInfo: own } }) =>
-            own?.CertIssuerPublicKey === TLSInfo.CertIssuerPublicKey && own?.TrustRoot === TLSInfo.TrustRoot,
-        )
-      : []
+    const withOldCertificate = nodes.filter(
+      ({ Description: { TLSInfo: own } }) =>
+        RootRotationInProgress &&
+        own?.CertIssuerPublicKey === TLSInfo.CertIssuerPublicKey &&
+        own?.TrustRoot === TLSInfo.TrustRoot,
+    )
     const trusting = nodes.filter(
       (n) => !RootRotationInProgress && n.Description.TLSInfo?.TrustRoot === TLSInfo.TrustRoot,
     )
+    // Then nodes drop the old root. One that is down does so when it returns.
+    const remaining = RootRotationInProgress
+      ? withOldCertificate
+      : nodes.filter((n) => n.Description.TLSInfo?.TrustRoot && !trusting.includes(n) && !isDown(n))
     const names = nameList(remaining.map((n) => `${hostnameOf(n)}${isDown(n) ? ' (down)' : ''}`))
     const stalledMs = stalled.elapsedMs(names, clock.monotonic())
     const text = [
-      `  rotated TLS certificates:  ${nodes.length - remaining.length}/${nodes.length} nodes`,
+      `  rotated TLS certificates:  ${nodes.length - withOldCertificate.length}/${nodes.length} nodes`,
       `  rotated CA certificates:   ${trusting.length}/${nodes.length} nodes`,
       ...(stalledMs >= NOTICE_DELAY_MS ? [`  waiting for ${names}`] : []),
     ].join('\n')
     if (!quiet && text !== shown) poller.notify(text)
     shown = text
-    if (!RootRotationInProgress) return TLSInfo.TrustRoot
+    if (!RootRotationInProgress && remaining.length === 0) return TLSInfo.TrustRoot
+    if (!RootRotationInProgress && stalledMs >= DOWN_NODE_TIMEOUT_MS) {
+      poller.notify(`WARNING: the old root CA is still trusted by ${names}: see shoal info there`)
+      return TLSInfo.TrustRoot
+    }
     if (stalledMs >= DOWN_NODE_TIMEOUT_MS && remaining.every(isDown))
       throw new Exit(
         1,

@@ -1,6 +1,8 @@
+import { X509Certificate } from 'node:crypto'
 import type { Api } from '../api.js'
 import { type Cli, type Command, confirm, Exit } from '../command.js'
 import { NOTICE_DELAY_MS } from '../polling.js'
+import { requestRotation, type SwarmJson } from './ca.js'
 
 interface Info {
   readonly Name: string
@@ -31,8 +33,9 @@ export function registerRecover(parent: Command, cli: Cli): void {
       await api.post('/swarm/init', {
         body: { AdvertiseAddr: f.advertiseAddr, ForceNewCluster: true, Spec: {} },
       })
-      await waitForRecovery(api, cli)
-      cli.out(`The swarm is recovered, with ${info.Name} as its only manager.\n${others.length > 0 ? NEXT_STEPS : ''}`)
+      const { hasNewRoot } = await waitForRecovery(api, cli)
+      const nextSteps = hasNewRoot ? REJOIN_STEPS : others.length > 0 ? NEXT_STEPS : ''
+      cli.out(`The swarm is recovered, with ${info.Name} as its only manager.\n${nextSteps}`)
     })
 }
 
@@ -62,11 +65,27 @@ Start the removed managers one at a time, and wait until shoal node ls shows eac
 quorum in the old swarm. Remove permanently lost nodes with: shoal node rm --force NODE
 `
 
-async function waitForRecovery(api: Api, cli: Cli): Promise<void> {
+const REJOIN_STEPS = `Its root CA had expired, and was replaced. On each other node, run the command that shoal swarm join-token manager or
+shoal swarm join-token worker prints here, managers one at a time. They are down until then, and keep their IDs and volumes.
+`
+
+/** Goes by the manager's clock, as the manager does. Returns whether the root had expired. */
+async function replaceExpiredRoot(api: Api): Promise<boolean> {
+  const { SystemTime } = await api.get<{ SystemTime: string }>('/info')
+  const swarm = await api.get<SwarmJson>('/swarm')
+  const isExpired = Date.parse(new X509Certificate(swarm.TLSInfo.TrustRoot).validTo) <= Date.parse(SystemTime)
+  if (isExpired) await requestRotation(api, swarm, {})
+  return isExpired
+}
+
+async function waitForRecovery(api: Api, cli: Cli): Promise<{ hasNewRoot: boolean }> {
   const deadline = performance.now() + DEADLINE_MS
+  let hasNewRoot = false
   for (let shown = ''; ; ) {
     const { Swarm } = await api.get<Info>('/info')
-    if (Swarm.LocalNodeState === 'active' && Swarm.Error === '') return
+    if (Swarm.LocalNodeState === 'active' && Swarm.Error === '') return { hasNewRoot }
+    // It fails until this manager leads, and is tried again.
+    hasNewRoot ||= await replaceExpiredRoot(api).catch(() => false)
     if (performance.now() > deadline) throw new Exit(1, `the swarm has not recovered yet: ${Swarm.Error}`)
     const isSlow = performance.now() > deadline - DEADLINE_MS + NOTICE_DELAY_MS
     if (isSlow && Swarm.Error !== shown) {

@@ -1,5 +1,7 @@
 import { CLOCK_REMEDY, type Clock, timeText } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import type { NodeIdentity } from '../contract.js'
+import { EXPIRED_ROOT_REMEDY } from './root-expiry.js'
 
 /** The tolerated clock skew, in ms: certificates are backdated by an hour. */
 export const CLOCK_TOLERANCE_MS = 3_600_000
@@ -51,16 +53,19 @@ const REJOIN_REMEDY =
  */
 export function diagnoseCertificateTime(input: {
   readonly nowMs: number
-  readonly certificate: { readonly validFromMs: number; readonly expiresAtMs: number }
+  readonly certificate: Pick<NodeIdentity, 'validFromMs' | 'expiresAtMs' | 'rootExpiresAtMs'>
   /** Null if no manager has answered. */
   readonly manager: ManagerTime | null
 }): string {
   const { nowMs, manager } = input
-  const { validFromMs, expiresAtMs } = input.certificate
+  const { validFromMs, expiresAtMs, rootExpiresAtMs = Number.POSITIVE_INFINITY } = input.certificate
   if (manager && clocksDiffer(nowMs, manager)) return clockMessage(nowMs, manager)
   const clockSays = `this host's clock says ${timeText(nowMs)}`
+  const unlessClock = manager ? '' : `${clockSays}; if that is wrong, ${CLOCK_REMEDY}; else, `
+  if (rootExpiresAtMs <= nowMs)
+    return `the root CA that this node trusts expired on ${timeText(rootExpiresAtMs)}: ${unlessClock}${EXPIRED_ROOT_REMEDY} (docker swarm join --token TOKEN MANAGER)`
   if (expiresAtMs <= nowMs)
-    return `the certificate of this node expired on ${timeText(expiresAtMs)}: ${manager ? '' : `${clockSays}; if that is wrong, ${CLOCK_REMEDY}; else, `}${REJOIN_REMEDY}`
+    return `the certificate of this node expired on ${timeText(expiresAtMs)}: ${unlessClock}${REJOIN_REMEDY}`
   if (validFromMs <= nowMs) return ''
   return manager
     ? `the certificate of this node is valid from ${timeText(validFromMs)} only: it was issued when a clock was wrong; ${REJOIN_REMEDY}`

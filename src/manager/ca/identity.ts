@@ -1,6 +1,7 @@
 import { X509Certificate } from 'node:crypto'
 import { invalid } from '../../common/index.js'
 import type { NodeIdentity } from '../contract.js'
+import { issuerExpiryMs } from './root-expiry.js'
 
 /** Joins key, certificate and roots (PEM) with what the certificate says. @throws invalid `badIdentity` */
 export function readIdentity(files: {
@@ -20,5 +21,6 @@ export function readIdentity(files: {
     role: unit === 'swarm-manager' ? 'manager' : 'worker',
     validFromMs: Date.parse(leaf.validFrom),
     expiresAtMs: Date.parse(leaf.validTo),
+    rootExpiresAtMs: issuerExpiryMs(leaf, files.ca),
   }
 }

@@ -1,4 +1,4 @@
-import { type Cluster, type Node, RootRotation } from '#proto'
+import { type Cluster, type Node, type RootCA, RootRotation } from '#proto'
 import { type Clock, invalid, isKind, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { ReadView, Store } from '../store/index.js'
@@ -30,6 +30,17 @@ export const nodesToRotate = (view: ReadView, { cert, crossSignedCert }: RootRot
         ? !text(description.trustRoot).includes(text(cert))
         : certificate.length > 0 && !text(certificate).includes(text(crossSignedCert)),
     )
+
+/** The fields that make a root the only one. */
+export const replaceRoot = (ca: RootCA, { cert, key }: Pick<RootCA, 'cert' | 'key'>): Partial<RootCA> => ({
+  cert,
+  key,
+  digest: rootDigest(text(cert)),
+  workerToken: newJoinToken(text(cert)),
+  managerToken: newJoinToken(text(cert)),
+  rotation: null,
+  epoch: ca.epoch + 1,
+})
 
 /**
  * On the leader: makes the new root that a cluster update asked for, and cross-signs it with the old one. When every
@@ -88,19 +99,7 @@ export class RootRotator {
       const cluster = tx.cluster()
       const ca = cluster?.rootCa
       if (!cluster || !ca?.rotation || text(ca.rotation.cert) !== root || this.#stopped) return
-      tx.update('cluster', {
-        ...cluster,
-        rootCa: {
-          ...ca,
-          cert: ca.rotation.cert,
-          key: ca.rotation.key,
-          digest: rootDigest(root),
-          workerToken: newJoinToken(root),
-          managerToken: newJoinToken(root),
-          rotation: null,
-          epoch: ca.epoch + 1,
-        },
-      })
+      tx.update('cluster', { ...cluster, rootCa: { ...ca, ...replaceRoot(ca, ca.rotation) } })
     })
     this.logger.info('root rotation is complete', { digest: rootDigest(root) })
   }

@@ -13,7 +13,16 @@ import {
   Timestamp,
 } from '#proto'
 import type { Peer } from '../../common/grpc/index.js'
-import { type Clock, conflict, forbidden, invalid, millisOf, newObjectId, unavailable } from '../../common/index.js'
+import {
+  type Clock,
+  conflict,
+  forbidden,
+  invalid,
+  millisOf,
+  newObjectId,
+  timeText,
+  unavailable,
+} from '../../common/index.js'
 import { type Rate, TokenBuckets } from '../../common/token-bucket.js'
 import { checkJoiningHost, requireStoredFeatures } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
@@ -21,6 +30,7 @@ import { isRemoved } from './authorization.js'
 import { publicKeyOf, type RootKeyPair, signLeaf } from './certificates.js'
 import { type ExternalCaClient, issuersFor } from './external.js'
 import { isProven } from './rejoin-proof.js'
+import { EXPIRED_ROOT_REMEDY, rootExpiryMs } from './root-expiry.js'
 import { parseJoinToken, sameToken } from './token.js'
 
 const keyIn = (cert: Uint8Array): Buffer =>
@@ -175,6 +185,9 @@ export class CertificateAuthority {
 
   async #sign(cluster: Cluster, csr: Uint8Array, nodeId: string, role: NodeRole): Promise<string> {
     const { root, intermediate } = signer(cluster)
+    const expiryMs = rootExpiryMs((cluster.rootCa!.rotation ?? cluster.rootCa!).cert)
+    if (expiryMs <= this.clock.now())
+      throw conflict('rootExpired', `the root CA expired on ${timeText(expiryMs)}: ${EXPIRED_ROOT_REMEDY}`)
     const leaf = { nodeId, clusterId: cluster.id, role: role === NodeRole.MANAGER ? 'manager' : 'worker' } as const
     const issuers = issuersFor(cluster.spec?.ca, root.cert)
     if (this.external && issuers.length > 0)

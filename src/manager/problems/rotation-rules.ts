@@ -1,4 +1,5 @@
-import { nodesToRotate } from '../ca/index.js'
+import { timeText } from '../../common/index.js'
+import { EXPIRED_ROOT_REMEDY, nodesToRotate, rootExpiryMs } from '../ca/index.js'
 import { clusterMs, isLostNode } from '../objects/index.js'
 import type { ProblemRule } from './contract.js'
 import { nodeNames } from './node-names.js'
@@ -6,6 +7,28 @@ import { nodeFailure } from './problem-key.js'
 
 /** One manager asks 3,600 nodes to renew their certificates in this time. */
 const ROTATION_MS = 120_000
+const DAY_MS = 86_400_000
+/** How long before a root's expiry it is a problem, and a critical one. Generated roots are valid for 20 years. */
+const ROOT_WARNING_MS = 30 * DAY_MS
+const ROOT_CRITICAL_MS = 7 * DAY_MS
+
+export const rootExpiryProblems: ProblemRule = (view, nowMs) => {
+  const ca = view.cluster()?.rootCa
+  const expiryMs = Math.min(rootExpiryMs(ca?.cert), rootExpiryMs(ca?.rotation?.cert))
+  if (expiryMs - nowMs > ROOT_WARNING_MS) return []
+  const isExpired = expiryMs <= nowMs
+  return [
+    {
+      kind: 'ca_expiring',
+      subject: { type: 'swarm', name: '' },
+      cause: isExpired
+        ? `has a root CA that expired on ${timeText(expiryMs)}: nodes cannot open new connections to each other`
+        : `has a root CA that expires on ${timeText(expiryMs)}: nodes will then refuse each other`,
+      remedy: isExpired ? EXPIRED_ROOT_REMEDY : 'replace it: shoal swarm ca --rotate [--ca-cert FILE --ca-key FILE]',
+      isCritical: expiryMs - nowMs <= ROOT_CRITICAL_MS,
+    },
+  ]
+}
 
 export const rotationProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) => {
   const rotation = view.cluster()?.rootCa?.rotation

@@ -5,13 +5,20 @@ import { updateNode } from './commands.js'
 import { simulate } from './run.js'
 import { DAY_MS, ScriptedCluster } from './scripted-cluster.js'
 import type { Simulation } from './simulation.js'
-import { certificates, expireCertificate, nodeDifferences, rotateCa, setAutolock } from './workloads/certificates.js'
+import {
+  certificates,
+  expireCertificate,
+  nodeDifferences,
+  rotateCa,
+  rotateToExpiringCa,
+  setAutolock,
+} from './workloads/certificates.js'
 
 const hosts = ['m1', 'w1', 'w2']
 
 async function differencesAfter(sim: Simulation, ms: number): Promise<string[]> {
   await sim.clock.sleep(ms)
-  return sim.hosts.flatMap((host) => [...nodeDifferences(host)])
+  return sim.hosts.flatMap((host) => [...nodeDifferences(host, host.clockOffsetMs)])
 }
 
 test.serial('a rotation that waits for a node is a problem, and ends when the node returns', (t) =>
@@ -78,6 +85,33 @@ test.serial('after an expiry, the only manager returns by itself, and a worker w
     t.regex((await differencesAfter(sim, 60_000)).join('\n'), /^w1 is error: the certificate of this node expired.*$/)
     await certificates.setUp!(sim)
     t.deepEqual(await differencesAfter(sim, 30_000), [])
+  }),
+)
+
+test.serial('a root CA is a problem before it expires, and is replaced afterwards without losing a node', (t) =>
+  simulate({ hosts }, async (sim) => {
+    const problemAfter = async (days: number) => {
+      new ScriptedCluster(sim).setClocks(days * DAY_MS)
+      await sim.clock.sleep(20_000)
+      return sim.problems().find(({ kind }) => kind === 'ca_expiring')
+    }
+    const ids = sim.hosts.map((host) => host.nodeId)
+    await rotateToExpiringCa(sim, 35 * DAY_MS)
+    t.deepEqual(await differencesAfter(sim, 20_000), [])
+    t.is(await problemAfter(4), undefined)
+    t.like(await problemAfter(6), { isCritical: false })
+    t.like(await problemAfter(29), { isCritical: true })
+    t.regex((await problemAfter(36))!.remedy, /shoal swarm recover/)
+    await sim.host('m1')!.killDaemon(1000)
+    t.regex((await differencesAfter(sim, 30_000)).join('\n'), /^(\w+ is error: the root CA .* expired on .*\n?){3}$/)
+    await rotateCa(sim)
+    t.regex(
+      (await differencesAfter(sim, 30_000)).join('\n'),
+      /^(w\d is error: the root CA .*swarm join --token.*\n?){2}$/,
+    )
+    await certificates.setUp!(sim)
+    t.deepEqual(await differencesAfter(sim, 30_000), [])
+    t.deepEqual([sim.hosts.map((host) => host.nodeId), await problemAfter(36)], [ids, undefined])
   }),
 )
 

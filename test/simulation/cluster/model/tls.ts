@@ -13,14 +13,14 @@ export class Tls {
 
   accepts(verifier: { readonly ca: string; readonly nowMs: number }, cert: string): boolean {
     const chain = this.chainOf(cert)
-    return chain.isValidAt(verifier.nowMs) && chain.leadsTo(this.chainOf(verifier.ca))
+    return chain.isValidAt(verifier.nowMs) && verifier.nowMs < chain.trustedUntilMs(this.chainOf(verifier.ca))
   }
 }
 
 class Chain {
   /** As Node.js shows it to a server. */
   readonly peerCertificate: ReturnType<X509Certificate['toLegacyObject']>
-  readonly #verified = new Map<Chain, boolean>()
+  readonly #verified = new Map<Chain, number>()
 
   constructor(readonly certificates: readonly X509Certificate[]) {
     this.peerCertificate = certificates[0]!.toLegacyObject()
@@ -30,11 +30,14 @@ class Chain {
     return Date.parse(this.peerCertificate.valid_from) <= nowMs && nowMs < Date.parse(this.peerCertificate.valid_to)
   }
 
-  leadsTo(roots: Chain): boolean {
-    const isTrusted = ([first, ...rest]: readonly X509Certificate[]): boolean =>
-      roots.certificates.some((root) => first!.verify(root.publicKey)) ||
-      (rest.length > 0 && first!.verify(rest[0]!.publicKey) && isTrusted(rest))
-    if (!this.#verified.has(roots)) this.#verified.set(roots, isTrusted(this.certificates))
+  /** When the last of the roots that it leads to expires; 0 if there is none. */
+  trustedUntilMs(roots: Chain): number {
+    const until = ([first, ...rest]: readonly X509Certificate[]): number => {
+      const issuers = roots.certificates.filter((root) => first!.verify(root.publicKey))
+      if (issuers.length > 0) return Math.max(...issuers.map(({ validTo }) => Date.parse(validTo)))
+      return rest.length > 0 && first!.verify(rest[0]!.publicKey) ? until(rest) : 0
+    }
+    if (!this.#verified.has(roots)) this.#verified.set(roots, until(this.certificates))
     return this.#verified.get(roots)!
   }
 }

@@ -2,7 +2,14 @@
 import { AnySpec, type ClusterSpec, NodeRole, ObjectKind, UpdateRequest } from '#proto'
 import { conflict, ShoalError } from '../../../../src/common/index.js'
 import { writeDurable } from '../../../../src/common/state-files.js'
-import { newSigningRequest, signer, signLeaf } from '../../../../src/manager/ca/index.js'
+import {
+  createRoot,
+  newSigningRequest,
+  prepareRotation,
+  rootExpiryMs,
+  signer,
+  signLeaf,
+} from '../../../../src/manager/ca/index.js'
 import { formatUnlockKey } from '../../../../src/manager/index.js'
 import { victimOf } from '../commands.js'
 import type { StepContext, Workload } from '../contract.js'
@@ -20,6 +27,18 @@ const updateCluster = (sim: Simulation, change: (spec: ClusterSpec) => Partial<C
 
 export const rotateCa = (sim: Simulation): Promise<unknown> =>
   updateCluster(sim, ({ ca }) => ({ ca: { ...ca!, forceRotate: Number(ca!.forceRotate) + 1 } }))
+
+/** Rotates to a root that expires after `ms`. The control API would test it by a TLS handshake, which goes by the real time. */
+export async function rotateToExpiringCa(sim: Simulation, ms: number): Promise<void> {
+  const lifeMs = rootExpiryMs(Buffer.from((await createRoot(0)).cert))
+  const { cert, key } = await createRoot(sim.clock.now() + ms - lifeMs)
+  const given = { cert: Buffer.from(cert), key: Buffer.from(key) }
+  const rotation = await prepareRotation(sim.view().cluster()!, given, sim.clock.now(), null)
+  await sim.leaderStore().update((tx) => {
+    const cluster = tx.cluster()!
+    tx.update('cluster', { ...cluster, rootCa: { ...cluster.rootCa!, rotation } })
+  })
+}
 
 /** Turning it on again rotates the unlock key. */
 export const setAutolock = (sim: Simulation, isOn: boolean): Promise<unknown> =>
@@ -88,7 +107,7 @@ async function occupyPort(context: StepContext): Promise<void> {
   host.portUsers--
 }
 
-export function* nodeDifferences(host: Host): Iterable<string> {
+export function* nodeDifferences(host: Host, clockOffsetMs = 0): Iterable<string> {
   const { sim, name, daemon } = host
   const cluster = sim.view().cluster()!
   const { localNodeState, error, controlAvailable } = daemon?.node.state() ?? {}
@@ -97,7 +116,8 @@ export function* nodeDifferences(host: Host): Iterable<string> {
   const [role, cert, ca] = [roleOf(host), file('swarm-node.crt'), Buffer.from(cluster.rootCa!.cert).toString()]
   const isManager = role === 'manager'
   if (file('swarm-root-ca.crt') !== ca || cluster.rootCa!.rotation) yield `${name} trusts an old root`
-  if (!sim.grpc.tls.accepts({ ca, nowMs: sim.clock.now() }, cert)) yield `${name} has no valid certificate`
+  if (!sim.grpc.tls.accepts({ ca, nowMs: sim.clock.now() + clockOffsetMs }, cert))
+    yield `${name} has no valid certificate`
   if (sim.grpc.tls.chainOf(cert).peerCertificate.subject.OU !== `swarm-${role}`)
     yield `${name} has no ${role}'s certificate`
   const parts = {

@@ -1,0 +1,22 @@
+// The end of a root CA's validity. After it, nodes reject all certificates of that root, whatever their own validity.
+import { X509Certificate } from 'node:crypto'
+
+const expiries = new WeakMap<Uint8Array, number>()
+
+/** When a stored root expires, in ms since the epoch; infinite if there is none. */
+export function rootExpiryMs(cert: Uint8Array | undefined): number {
+  if (!cert?.length) return Number.POSITIVE_INFINITY
+  if (!expiries.has(cert)) expiries.set(cert, Date.parse(new X509Certificate(cert).validTo))
+  return expiries.get(cert)!
+}
+
+/** When the last of the trusted certificates that have issued `leaf` expires; infinite if none has. */
+export function issuerExpiryMs(leaf: X509Certificate, trusted: string): number {
+  const issuers = (trusted.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [])
+    .map((pem) => new X509Certificate(pem))
+    .filter((cert) => leaf.checkIssued(cert))
+  return issuers.length > 0 ? Math.max(...issuers.map(({ validTo }) => Date.parse(validTo))) : Number.POSITIVE_INFINITY
+}
+
+export const EXPIRED_ROOT_REMEDY =
+  'run shoal swarm recover on one manager, which replaces the root CA, and then join each other node again with a new token'
