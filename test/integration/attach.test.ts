@@ -59,6 +59,7 @@ test.serial('single containers join an attachable network of the cluster, on a m
     await l.startDaemon(m1)
     t.true(await fetches(w1, 'bb', 'aa'))
     t.true((await attachments(m1)).some((x) => x.Spec.NetworkAttachmentSpec?.ContainerID === a))
+    t.notRegex(await ok(m1, 'node', 'ps', '--format', '{{.Name}} {{.Image}}'), /^\./m)
     const inUse = await docker(m1, ['network', 'rm', 'open'])
     t.not(inUse.status, 0)
 

@@ -404,7 +404,7 @@ export function taskSpecJson(t: TaskSpec): TaskSpecJson {
     ...(t.networks.length > 0 ? { Networks: t.networks.map(attachmentJson) } : {}),
     ...(t.logDriver ? { LogDriver: driverJson(t.logDriver) } : {}),
     ForceUpdate: t.forceUpdate,
-    Runtime: t.runtime || 'container',
+    Runtime: t.attachment ? 'attachment' : t.runtime || 'container',
   }
 }
 

@@ -32,7 +32,11 @@ export function registerTasks(app: FastifyInstance, m: ApiModules): void {
     // If there is no such service, the response is an error, and not an empty list.
     for (const reference of filters.values('service')) await control().get({ kind: ObjectKind.KIND_SERVICE, reference })
     const { objects } = await control().list({ kind: ObjectKind.KIND_TASK, filters: toListFilters(filters) })
-    const tasks = objects.map((o) => o.task!).filter((t) => isTaskVisible(request, t))
+    // As with dockerd, only the filter selects network attachments. The docker command fails on a task without a container.
+    const hasAttachments = filters.values('runtime').length > 0
+    const tasks = objects
+      .map((o) => o.task!)
+      .filter((t) => (hasAttachments || !t.spec?.attachment) && isTaskVisible(request, t))
     return jsonList(reply, m.clock, tasks, (t) => filterTask(request, t, taskJson(t)))
   })
 
