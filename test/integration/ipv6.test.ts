@@ -96,6 +96,8 @@ test.serial('neither DOCKER-USER nor a policy that drops stops the packets of ot
 test.serial('a node with IPv4, or without its VXLAN port, is a problem until that is corrected', async (t) => {
   const useAddress = async (address: string) =>
     t.like(await shoal(w1, 'node', 'update', '--data-path-addr', address, 'self'), { status: 0 })
+  const mistyped = await shoal(w1, 'node', 'update', '--data-path-addr', `${w1.address}:4789`, 'self')
+  t.regex(mistyped.stderr, /^WARNING: \S+:4789 is on no interface of this host/)
   await sh(w1, 'ip address add 192.0.2.12/24 dev eth0')
   await useAddress('192.0.2.12')
   await untilProblems(/^w1 is outside the data path: its address 192.0.2.12 is IPv4, and IPv6 is used by m1$/)

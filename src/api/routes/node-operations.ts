@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { CleanUp, NodeState, ObjectKind } from '#proto'
 import { ShoalError, unavailable } from '../../common/index.js'
+import { warnOfForeignAddress } from '../address-warning.js'
 import { object, type ShapeOf } from '../body.js'
 import { update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
@@ -43,6 +44,7 @@ export function registerNodeOperations(app: FastifyInstance, m: ApiModules): voi
       dataPathAddress: text(q, 'dataPathAddr'),
       managers,
     })
+    await warnOfForeignAddress(m, reply)
     // The addresses are kept all the same, since a manager may get one of them later.
     if (managers.length > 0 && !(await awaitSession(m)))
       warnInHeader(

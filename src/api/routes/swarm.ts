@@ -3,6 +3,7 @@ import type { FastifyInstance } from 'fastify'
 import { AnySpec, type Cluster, NodeAvailability, ObjectKind } from '#proto'
 import { isPublicAddress } from '../../common/data-path.js'
 import { invalid, unavailable } from '../../common/index.js'
+import { warnOfForeignAddress } from '../address-warning.js'
 import { object, type ShapeOf } from '../body.js'
 import { update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
@@ -113,6 +114,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
       m.logger.warn('overlay traffic is not encrypted, and the data path address is public', { dataPathAddress })
       warnInHeader(reply, clearTextWarning(dataPathAddress))
     }
+    await warnOfForeignAddress(m, reply)
     // Fastify sends strings as they are, but the response has to be a JSON string.
     return reply.type('application/json').send(JSON.stringify(id))
   })
@@ -140,6 +142,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
       token: b.JoinToken.trim(),
       availability: availabilities.from(b.Availability, NodeAvailability.ACTIVE),
     })
+    await warnOfForeignAddress(m, reply)
     return reply.code(200).send()
   })
 

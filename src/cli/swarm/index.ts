@@ -167,7 +167,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     .option('--token <token>', 'join token', '')
     .action(async (remote: string, f: Record<string, unknown>) => {
       const api = await cli.api()
-      await api.post('/swarm/join', {
+      const warning = await api.postForWarning('/swarm/join', {
         body: {
           ListenAddr: f.listenAddr,
           AdvertiseAddr: f.advertiseAddr,
@@ -180,6 +180,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
       })
       const { Swarm } = await api.get<Info>('/info')
       if (f.behindNat && !Swarm.BehindNAT) throw ignoredBy('--behind-nat')
+      if (warning !== null) cli.err(`WARNING: ${warning}\n`)
       cli.out(
         Swarm.ControlAvailable ? 'This node joined a swarm as a manager.\n' : 'This node joined a swarm as a worker.\n',
       )
