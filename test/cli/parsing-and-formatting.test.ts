@@ -25,7 +25,15 @@ import { binarySize, humanSize } from '../../src/cli/format/units.js'
 import { familiar, splitTag } from '../../src/cli/image-reference.js'
 import { envFile } from '../../src/cli/key-value-file.js'
 import { showProgress } from '../../src/cli/progress.js'
-import { createFlags, createSpec, parsePort, updateFlags, updateSpec, words } from '../../src/cli/service/flags.js'
+import {
+  createFlags,
+  createSpec,
+  parsePort,
+  unmatchedPorts,
+  updateFlags,
+  updateSpec,
+  words,
+} from '../../src/cli/service/flags.js'
 import { parseFileReference } from '../../src/cli/service/references.js'
 import { detachBytes, detachWatch } from '../../src/cli/streams.js'
 import { humanDuration } from '../../src/common/duration.js'
@@ -373,6 +381,7 @@ test('ranges of service ports are published, added and removed port by port', (t
   }
   t.is(updated('--publish-rm', '90-91', '--publish-add', '70-71:72-73'), '|82:92/tcp |70:72/tcp |71:73/tcp')
   t.is(updated('--publish-rm', '81-82:91-92/tcp', '--publish-rm', '90-92/udp'), '|80:90/tcp')
+  t.deepEqual(unmatchedPorts(serviceSpec('-p', '8080:80'), { publishRm: ['8080', '80', 'published=8080'] }), ['8080'])
 })
 
 test("a service's host entries take IPv6 addresses, and are removed by name", (t) => {

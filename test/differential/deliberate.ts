@@ -150,4 +150,12 @@ export const DELIBERATE: readonly DeliberateDifference[] = [
     shoal: 'it exits with 125',
     explains: (d) => d.docker.status === 127 && d.shoal.status === 125 && d.shoal.message.includes('no such setting'),
   },
+  {
+    docker: '`exec` exits with 127, as for a missing command, if the working directory does not exist',
+    shoal: 'it exits with 128',
+    explains: (d) =>
+      d.docker.status === 127 &&
+      d.shoal.status === 128 &&
+      d.shoal.message.includes('cannot enter the working directory'),
+  },
 ]

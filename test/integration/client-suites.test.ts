@@ -78,6 +78,11 @@ test.serial('the working directory is there before the first start, and cannot b
   await ok(m1, 'rm', 'works')
 })
 
+test.serial('a working directory is created in an empty read-only volume', async (t) => {
+  t.is(await ok(m1, 'run', '--rm', '-v', 'workdir:/data:ro', '-w', '/data/work', image, 'pwd'), '/data/work')
+  await ok(m1, 'volume', 'rm', 'workdir')
+})
+
 test.serial(
   'a file asked for as a directory is none, and a missing one is reported with the name that was given',
   async (t) => {

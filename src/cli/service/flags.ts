@@ -325,6 +325,12 @@ function removesPort(text: string): (port: unknown) => boolean {
   return (port) => patterns.some((fields) => fields.every(([name, value]) => (port as Json)[name] === value))
 }
 
+/** The values of --publish-rm that remove none of a service's ports. */
+export function unmatchedPorts(spec: Json, f: Json): string[] {
+  const ports = (spec.EndpointSpec as { Ports?: unknown[] } | undefined)?.Ports ?? []
+  return ((f.publishRm ?? []) as string[]).filter((text) => !ports.some(removesPort(text)))
+}
+
 function portNumber(text: string): number {
   if (!/^\d+$/.test(text) || Number(text) > 65535) throw new Exit(125, `invalid port number ${text}`)
   return Number(text)

@@ -24,7 +24,7 @@ import { needsShoal } from '../versioned-options.js'
 import { checkAutoscaleSupport } from './autoscale-flag.js'
 import { waitForAll, waitForConvergence } from './converge.js'
 import { registerExplain } from './explain.js'
-import { createFlags, createSpec, sharesGpus, updateFlags, updateSpec } from './flags.js'
+import { createFlags, createSpec, sharesGpus, unmatchedPorts, updateFlags, updateSpec } from './flags.js'
 import { registerServiceLifecycle } from './lifecycle.js'
 import { registerServiceLogs } from './logs.js'
 import { newerImageWarning } from './newer-image.js'
@@ -177,6 +177,8 @@ export function registerService(parent: Command, cli: Cli): void {
         )
           Placement.Platforms = resolved.platforms
         warnOfConcurrency(cli, body, f)
+        for (const text of unmatchedPorts(s.Spec, f))
+          cli.err(`WARNING: --publish-rm ${text} matches no port: give the container's port, or published=PORT\n`)
         await resolveReferences(api, body, f)
         // A rollback goes on if the update only scales.
         acceptsRollback =

@@ -89,6 +89,8 @@ function limitOf(
 ): number | undefined {
   if (text === undefined) return undefined
   const value = isNone(text) ? -1 : parse(text.trim())
+  if (value !== null && value > Number.MAX_SAFE_INTEGER)
+    throw new Exit(1, `--${flag} "${text}" is too large: give a lower limit, or none`)
   if (value === null || !Number.isSafeInteger(value))
     throw new Exit(1, `invalid --${flag} "${text}": give ${expected}, or none`)
   return value

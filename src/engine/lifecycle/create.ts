@@ -118,10 +118,14 @@ export async function createContainer(
       options.hasWritableSubmounts ? wanted.map(withWritableSubmounts) : wanted,
       undo,
     )
+    const isOwnDir = !inherited && userConfig.WorkingDir && config.WorkingDir !== image.config.config?.WorkingDir
+    // The start cannot create it in a read-only volume, so that gets it with the image's files. Other empty volumes keep
+    // their owners.
+    const isCopied = toPopulate.some((m) => !m.rw && config.WorkingDir?.startsWith(`${m.destination}/`))
+    if (isOwnDir && isCopied) await createWorkingDir(ctx, id, config.WorkingDir!)
     await populateVolumes(ctx, id, toPopulate)
     if (inherited) await copyMigrated(ctx, inherited, { upper: rootfs.upper, dir })
-    else if (userConfig.WorkingDir && config.WorkingDir !== image.config.config?.WorkingDir)
-      await createWorkingDir(ctx, id, config.WorkingDir!)
+    if (isOwnDir && !isCopied) await createWorkingDir(ctx, id, config.WorkingDir!)
     const record: ContainerRecord = {
       version: 1,
       id,

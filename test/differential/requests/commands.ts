@@ -129,7 +129,8 @@ const LISTS: Flags = {
   mount: MOUNT,
   network: 'n2|n1|name=n3,alias=a,alias=b,driver-opt=a=b',
   'placement-pref': 'spread=node.labels.b|spread=node.labels.a',
-  publish: '80|8080:80|8081:80|8080:81|8080:80/udp|70-71:90-91|published=82,target=80,mode=host|target=53,protocol=udp',
+  publish:
+    '80|8080:80|8081:80|8080:81|8080:80/udp|70-71:90-91|published=82,target=80,mode=host|published=8080,target=80,mode=host|127.0.0.1:83:80|target=53,protocol=udp',
   secret: FILE,
   sysctl: SYSCTL,
   ulimit: ULIMIT,

@@ -65,6 +65,19 @@ export const DELIBERATE: readonly Deliberate[] = [
       hasMore(d) && ['add', 'rm'].every((verb) => line.includes(`--${FLAG_OF[lastName(d)]}-${verb}=`)),
   },
   {
+    docker: 'keeps a port that `--publish-add` gives another mode beside the new one',
+    shoal: 'changes its mode',
+    matches: (d, line) =>
+      lastName(d) === 'ports' &&
+      /--publish-add=(published=8080,target=80,mode=host|8080:80)/.test(line) &&
+      onlyIn(d.docker, d.shoal).some((port) => port.includes('8080')),
+  },
+  {
+    docker: "refuses a host's address in a service's `--publish`",
+    shoal: 'publishes the port in host mode, on that address',
+    matches: (d) => refused(d, /hostip is not supported/),
+  },
+  {
     docker: '`--publish-rm` ignores the published port, and assumes TCP and the routing mesh',
     shoal: 'removes the ports that match in all that is given: `80` all for port 80, `8080:80` only that one',
     matches: (d, line) => lastName(d) === 'ports' && /--publish-rm=(8080:)?80 /.test(line),

@@ -43,6 +43,7 @@ export class Recorder {
   /** The specification of the one service. */
   service: { readonly TaskTemplate?: object; readonly Name?: string; readonly Mode?: object } = {}
   #writes: Write[] = []
+  readonly #previousDir = process.cwd()
   readonly #dir = mkdtempSync(join(tmpdir(), 'shoal-requests-'))
   readonly #api = new Api({ host: `unix://${this.#dir}/engine.sock`, tls: null })
   readonly #server = createServer({ keepAliveTimeout: 0 }, async (request, response) => {
@@ -69,7 +70,7 @@ export class Recorder {
 
   close(): void {
     this.#server.close().closeAllConnections()
-    process.chdir(tmpdir())
+    process.chdir(this.#previousDir)
     rmSync(this.#dir, { recursive: true })
   }
 
@@ -126,7 +127,7 @@ export class Recorder {
           Platforms: [{ os: 'linux', architecture: path.includes('arm') ? 'arm64' : 'amd64' }],
         }
       case 'info':
-        return { Swarm: { NodeID: 'node', ControlAvailable: true } }
+        return { Swarm: { NodeID: 'node', NodeAddr: '192.0.2.11', ControlAvailable: true } }
       case 'tasks':
         return []
       default:
