@@ -4,10 +4,12 @@ import { join } from 'node:path'
 import type { Readable } from 'node:stream'
 import test from 'ava'
 import { humanSize, ShoalError } from '../../src/common/index.js'
+import { installBuilt } from '../../src/runtime/image/build-output.js'
 import { applyChanges } from '../../src/runtime/image/config-changes.js'
 import { progressBar } from '../../src/runtime/image/progress.js'
 import { tarHeader } from '../../src/runtime/image/save.js'
 import { chainIds } from '../../src/runtime/snapshot/layer-store.js'
+import { until } from '../support/until.js'
 import {
   type Host,
   importTar,
@@ -367,6 +369,23 @@ test('images are found by name, id and unique beginnings', async (t) => {
     message: 'refusing to create a tag with a digest reference',
   })
   await t.throwsAsync(host.images.tag('nothing', 'y'), { message: 'No such image: nothing:latest' })
+})
+
+test('other nodes learn when a name was last given, also by a build that has changed nothing', async (t) => {
+  const { images } = await newHost(t)
+  const config = { architecture: 'amd64', os: 'linux', rootfs: { type: 'layers', diff_ids: [] } } as const
+  const taggedAfter = async (change: () => Promise<unknown>): Promise<number> => {
+    const beforeMs = Date.now()
+    await until('the clock has advanced', () => Date.now() > beforeMs)
+    await change()
+    return (await images.share.find('app:1'))!.taggedMs!
+  }
+  const build = () => installBuilt(images.store, { layers: [], names: ['app:1'], config: () => config })
+  const first = await taggedAfter(build)
+  t.is(await taggedAfter(() => images.tag('app:1', 'app:old')), first)
+  const second = await taggedAfter(build)
+  t.true(second > first)
+  t.true((await taggedAfter(() => images.tag('app:old', 'app:1'))) > second)
 })
 
 test('records survive a restart, leftovers of a crash do not, and sizes tell what is shared', async (t) => {

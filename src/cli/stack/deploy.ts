@@ -74,7 +74,7 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
   await checkDefinitions(api, p, existing, context.warn)
   const images = new ImageResolver(api, f.resolveImage, once(context.warn), f.withRegistryAuth)
   await images.resolveAll(p, existing.services)
-  await buildMissingImages(context, api, p, images, f, progress)
+  await buildMissingImages(context, api, p, existing.services, images, f, progress)
   if (f.requiresDigests) images.requireResolved(p)
   const plan = planStack(p, existing, finder(files), images.pin)
   progress.lastWarning = images.keptWarning()

@@ -41,8 +41,8 @@ export function resolveTag(
 function withoutOutdatedCopies(view: Pick<ReadView, 'get'>, answers: readonly NodeAnswer[]): NodeAnswer[] {
   const trusts = (a: NodeAnswer): boolean => isTrusted(view.get('node', a.nodeId))
   const originals = answers.filter((a) => present([a]).length > 0 && !a.answer!.isCopy)
-  const replaces = ({ digest, createdMs, taggedMs }: ImageAnswer, copy: ImageAnswer): boolean =>
-    digest !== copy.digest && Math.max(createdMs, taggedMs) > Math.max(copy.createdMs, copy.taggedMs)
+  const replaces = (original: ImageAnswer, copy: ImageAnswer): boolean =>
+    original.digest !== copy.digest && namedMs(original) > namedMs(copy)
   return answers.filter(
     (a) => !a.answer?.isCopy || !originals.some((o) => replaces(o.answer!, a.answer!) && (trusts(o) || !trusts(a))),
   )
@@ -52,13 +52,16 @@ function withoutOutdatedCopies(view: Pick<ReadView, 'get'>, answers: readonly No
 export function newestWorkerBuild(view: Pick<ReadView, 'get'>, answers: readonly NodeAnswer[]): NodeAnswer | undefined {
   const newest = present(answers)
     .filter((a) => !a.isCopy)
-    .sort((a, b) => b.createdMs - a.createdMs)[0]
+    .sort((a, b) => namedMs(b) - namedMs(a))[0]
   return answers.find((a) => a.answer === newest && !newest.isPublished && !isTrusted(view.get('node', a.nodeId)))
 }
 
 /** Images that were built in the cluster take precedence over those of a registry, and among them the latest. */
 export const latest = (answers: readonly NodeAnswer[]): ImageAnswer | null =>
-  present(answers).sort((a, b) => Number(a.isPublished) - Number(b.isPublished) || b.createdMs - a.createdMs)[0] ?? null
+  present(answers).sort((a, b) => Number(a.isPublished) - Number(b.isPublished) || namedMs(b) - namedMs(a))[0] ?? null
+
+/** A build from the cache and a `tag` give the name to an image that was created earlier. */
+const namedMs = ({ createdMs, taggedMs }: ImageAnswer): number => Math.max(createdMs, taggedMs)
 
 const present = (answers: readonly NodeAnswer[]): ImageAnswer[] =>
   answers.flatMap(({ answer }) => (answer && /^sha256:[0-9a-f]{64}$/.test(answer.digest) ? [answer] : []))

@@ -73,6 +73,8 @@ export interface ReferenceRecord {
   readonly parts?: readonly Digest[]
   /** For a digest that was loaded from an archive: the blobs that other nodes need to fetch the image by it. */
   readonly blobs?: readonly Digest[]
+  /** When a build, commit, import or `tag` last gave the name; absent after a pull or load, and in older records. */
+  readonly taggedMs?: number
 }
 
 /** A container's writable layer. */

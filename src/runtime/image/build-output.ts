@@ -102,8 +102,12 @@ export async function installBuilt(
     await store.exclusive(async () => {
       const image = store.db.images.get(id)
       const isNamed = names.map((n) => store.findReference(n)).every((r) => r?.image === id && !r.parts)
-      // The image exists and has these names already, so nothing must be written.
-      if (image && isNamed) return
+      // Only the time changes: another node may have built under these names since.
+      if (image && isNamed) {
+        if (names.length > 0)
+          await store.db.commit(names.map((n) => store.tagImage(n, id, store.findReference(n)!.manifest)))
+        return
+      }
       const record = image ?? {
         id,
         manifest: manifest.descriptor,
@@ -116,7 +120,7 @@ export async function installBuilt(
         ...changes,
         ...flushed(),
         { put: 'image', record: { ...record, lastTaggedMs: names.length > 0 ? store.modules.clock.now() : 0 } },
-        ...names.map((n) => store.nameImage(n, id, null)),
+        ...names.map((n) => store.tagImage(n, id, null)),
       ])
     })
     for (const n of names) await store.emit('tag', id, familiarString(n))

@@ -130,7 +130,8 @@ export async function installCreated(
     isTagged: o.isTagged ?? false,
     ...(o.isMadeHere && { isMadeHere: true }),
     areBlobsSynced: o.areBlobsSynced ?? false,
-    changes: () => o.names.map((n): Change => store.nameImage(n, id, null)),
+    changes: () =>
+      o.names.map((n): Change => (o.isTagged ? store.tagImage(n, id, null) : store.nameImage(n, id, null))),
   })
   return id
 }

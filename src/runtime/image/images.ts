@@ -143,7 +143,7 @@ class LocalImages implements LocalImageService {
     await this.store.exclusive(async () => {
       const { record, reference } = this.store.mustFind(source)
       await this.store.db.commit([
-        this.store.nameImage(ref, record.id, reference?.manifest ?? null, reference?.parts),
+        this.store.tagImage(ref, record.id, reference?.manifest ?? null, reference?.parts),
         { put: 'image', record: { ...record, lastTaggedMs: this.store.modules.clock.now() } },
       ])
       await this.store.emit('tag', record.id, familiarString(ref))

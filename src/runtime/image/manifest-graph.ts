@@ -137,7 +137,7 @@ export async function tagIndex(
     const { record } = store.mustFind(o.image)
     await store.db.commit([
       { put: 'image', record: { ...record, lastTaggedMs: store.modules.clock.now() } },
-      ...names.map((n) => store.nameImage(n, record.id, o.top, parts)),
+      ...names.map((n) => store.tagImage(n, record.id, o.top, parts)),
     ])
   })
   for (const n of names) await store.emit('tag', o.image, familiarString(n))

@@ -51,7 +51,7 @@ export class ImageShare {
       isPublished: this.isPublished(record, reference),
       createdMs: Number.isNaN(created) ? 0 : created,
       isPulled: Boolean(found.reference?.manifest) && !found.reference?.parts && !record.isMadeHere,
-      taggedMs: record.lastTaggedMs,
+      taggedMs: found.reference?.taggedMs ?? record.lastTaggedMs,
     }
   }
 

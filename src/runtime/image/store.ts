@@ -372,6 +372,12 @@ export class ImageStore {
     return { put: 'reference', record: { name: canonicalString(ref), image, manifest, ...(parts && { parts }) } }
   }
 
+  /** The same for a name that is given on this host. Of the nodes' images with one name, the last one tagged counts. */
+  tagImage(ref: Reference, image: Digest, manifest: Descriptor | null, parts?: readonly Digest[]): Change {
+    const record = { name: canonicalString(ref), image, manifest, ...(parts && { parts }) }
+    return { put: 'reference', record: { ...record, taggedMs: this.modules.clock.now() } }
+  }
+
   sourceChanges(repository: string, digests: readonly Digest[]): Change[] {
     return digests.map((digest) => {
       const known = this.db.sources.get(digest)?.repositories ?? []

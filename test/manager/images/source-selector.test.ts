@@ -166,6 +166,16 @@ test("a node's copy of a tag gives way to a rebuilt, retagged or pushed image, a
   t.is(await resolved('b', { createdMs: 6 }, 'm'), OLD, "a worker does not replace a manager's image")
 })
 
+test('a build from the cache takes its tag back from a newer image on another node', async (t) => {
+  const { has, directory } = cluster({ a: [task('app')] })
+  has.set('m', { digest: OLD, createdMs: 1, taggedMs: 9 }).set('a', { digest: NEW, createdMs: 6, taggedMs: 6 })
+  // The asking node's image counts like a manager's.
+  const query = () => directory.query({ nodeId: 'a', reference: 'app', avoid: [], digest: '' })
+  t.like(await query(), { digest: OLD, workerBuildDigest: '' })
+  has.set('a', { digest: NEW, createdMs: 6, taggedMs: 10 })
+  t.like(await query(), { digest: NEW })
+})
+
 test("a query names an untrusted worker's build if that is the newest", async (t) => {
   const { has, directory } = cluster({})
   const query = () => directory.query({ nodeId: 'm', reference: 'app', avoid: [], digest: '' })
