@@ -371,6 +371,14 @@ const DEFINITIONS = {
     remedy: 'Upgrade it, then restart those services',
     isPublic: true,
   },
+  dns_credentials_failed: {
+    subjects: ['swarm'],
+    severity: 'warning',
+    meaning:
+      "lego cannot create a record with the new version of the DNS provider's secret, so renewals by DNS-01 will fail",
+    remedy:
+      'Correct it with `shoal secret update`, or run `shoal secret rollback`. The test is repeated every ten minutes',
+  },
   lego_unusable: {
     subjects: ['node'],
     severity: 'warning',

@@ -47,6 +47,7 @@ export function registerDomain(parent: Command, cli: Cli): void {
     .action(async (names: string[]) => {
       const api = await cli.api()
       await forEach(cli, names, (name) => api.post(`${pathOf(name)}/renew`))
+      cli.err('The leader orders in the background: shoal domain ls shows the result\n')
     })
 
   parent

@@ -6,7 +6,7 @@ import { type CheckLegoResponse, Gateway, type GatewaySpec } from '#proto'
 import { callUnary } from '../../common/grpc/index.js'
 import { type Clock, conflict, invalid, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { type DnsSolver, equal, isManager, WorkLoop } from '../objects/index.js'
+import { type DnsProvider, type DnsSolver, equal, isManager, WorkLoop } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { AcmeError } from './acme-error.js'
 import { newKey } from './certificate.js'
@@ -48,14 +48,8 @@ export class DnsChecks {
       const names = view.list('node').flatMap((node) => (errors.get(node.id) === error ? nodeName(node) : []))
       throw conflict('legoUnusable', `cannot use DNS-01 on ${names.sort().join(', ')}: ${error}`)
     }
-    for (const name of new Set(domains.map(validatedName))) {
-      const challenge = { name, token: randomBytes(32).toString('base64url'), accountKey: newKey() }
-      try {
-        await solver.withRecord(provider, challenge, this.#stop.signal, async () => {})
-      } catch (caught) {
-        throw caught instanceof AcmeError ? invalid('dnsCheckFailed', caught.message) : caught
-      }
-    }
+    const failure = await testRecords(solver, provider, domains, this.#stop.signal)
+    if (failure !== '') throw invalid('dnsCheckFailed', failure)
   }
 
   /** By node id: why a manager cannot use the provider; "" if it can, and null if it does not answer. */
@@ -86,6 +80,25 @@ export class DnsChecks {
       return { error: caught.message }
     }
   }
+}
+
+/** Creates and removes a TXT record for each of the domains. Returns the first error, or "". */
+export async function testRecords(
+  solver: DnsSolver,
+  provider: DnsProvider,
+  domains: readonly string[],
+  signal: AbortSignal,
+): Promise<string> {
+  for (const name of new Set(domains.map(validatedName))) {
+    const challenge = { name, token: randomBytes(32).toString('base64url'), accountKey: newKey() }
+    try {
+      await solver.withRecord(provider, challenge, signal, async () => {})
+    } catch (caught) {
+      if (caught instanceof AcmeError) return caught.message
+      throw caught
+    }
+  }
+  return ''
 }
 
 /** Records which managers could not renew certificates as the leader, such as one that has joined without lego. */

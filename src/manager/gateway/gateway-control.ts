@@ -20,6 +20,7 @@ import { thumbprintOf } from './acme-client.js'
 import { bindingFor, constraintsOf, isSelected, unboundNodes } from './binding.js'
 import { newKey } from './certificate.js'
 import type { DnsChecks } from './dns-checks.js'
+import { passedCheck } from './dns-credentials.js'
 import { checkOutsideStacks, DNS_FEATURE, dnsProviderOf, validatedName } from './dns-settings.js'
 import { EAB_FEATURE, withExternalAccount } from './external-account.js'
 import { GATEWAY_FEATURE, selectedNodes } from './gateway-nodes.js'
@@ -157,7 +158,6 @@ export class GatewayControl {
   async #testDns(spec: GatewaySpec, old: GatewaySpec, retest: boolean): Promise<void> {
     const view = this.modules.store.view()
     checkDns(view, spec)
-    const providerOf = ({ dns, resolvers }: GatewaySpec): object => ({ ...dns, domains: [], resolvers })
     const tested = equal(providerOf(spec), providerOf(old)) ? old.dns!.domains : []
     // A test could replace the record of an order in progress.
     const ordered = new Set(view.list('domain').flatMap(({ id, order }) => (order ? validatedName(id) : [])))
@@ -209,7 +209,13 @@ export class GatewayControl {
       const cluster = requireCluster(tx)
       if ([cluster, stored].some((c) => (c.gateway?.revision ?? 0) !== request.revision))
         throw conflict('outOfSequence', "the gateway's settings were changed at the same time: try again")
-      const next = { ...gateway, binding: bindingFor(tx, gateway, request.rebind), revision: request.revision + 1 }
+      const isSameProvider = equal(providerOf(spec), providerOf(cluster.gateway?.spec ?? GatewaySpec.create()))
+      const next = {
+        ...gateway,
+        binding: bindingFor(tx, gateway, request.rebind),
+        revision: request.revision + 1,
+        dnsCredentialsCheck: isSameProvider ? (cluster.gateway?.dnsCredentialsCheck ?? null) : passedCheck(tx, gateway),
+      }
       if (request.enabled) {
         requireFeatures(tx, request)
         checkPlacement(tx, next)
@@ -236,6 +242,9 @@ function requireFeatures(view: ReadView, { spec, eabHmacKey }: ConfigureGatewayR
   requireManagers(view, GATEWAY_FEATURE, 'the gateway')
   if (spec?.acmeEabKeyId || eabHmacKey) requireManagers(view, EAB_FEATURE, 'external account binding')
 }
+
+/** The settings whose change is tested with all domains. */
+const providerOf = ({ dns, resolvers }: GatewaySpec): object => ({ ...dns, domains: [], resolvers })
 
 /** Refuses a secret that cannot be used, and settings without which a service's domain would not be served. */
 function checkDns(view: ReadView, spec: GatewaySpec): void {

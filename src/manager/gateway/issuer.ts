@@ -9,6 +9,7 @@ import { AcmeClient } from './acme-client.js'
 import { AcmeError } from './acme-error.js'
 import { abandonUnlessValidated, completeOrder, createOrder, dnsTokenOf, fetchRenewalWindow } from './acme-order.js'
 import { newKey, parseKeyPair, toDomainCertificate } from './certificate.js'
+import { checkCredentials, credentialsError } from './dns-credentials.js'
 import { dnsProviderOf, usesDns, validatedName } from './dns-settings.js'
 import { isServing } from './gateway-nodes.js'
 import {
@@ -17,6 +18,7 @@ import {
   CHECK_RETRY_MS,
   CLOCK_SKEW_MS,
   DNS_ORDERS_MAX,
+  DNS_RETEST_MS,
   HOUR_MS,
   INTERNAL_ISSUES_MAX,
   ORDERS_MAX,
@@ -39,6 +41,8 @@ import { issueInternal } from './x509.js'
 
 /** How long a domain waits after its result could not be committed, in ms. */
 const COMMIT_RETRY_MS = 5_000
+/** Stands for the test of the DNS provider's secret among the jobs of domains. No domain has this name. */
+const CREDENTIALS = 'DNS credentials'
 
 export interface IssuerModules {
   readonly store: Store
@@ -87,7 +91,7 @@ export class CertificateIssuer {
       modules.store,
       () => this.#loop.kick(),
       ({ events }) => {
-        if (events.some((e) => e.kind === 'domain' || e.kind === 'cluster' || e.kind === 'node')) this.#loop.kick()
+        if (events.some((e) => ['domain', 'cluster', 'node', 'secret'].includes(e.kind))) this.#loop.kick()
       },
     )
   }
@@ -108,7 +112,8 @@ export class CertificateIssuer {
     if (!gateway?.enabled) return
     const now = store.now()
     const nowMs = clusterMs(now)
-    for (const name of this.#progress.keys()) if (!view.get('domain', name)) this.#progress.delete(name)
+    for (const name of this.#progress.keys())
+      if (name !== CREDENTIALS && !view.get('domain', name)) this.#progress.delete(name)
     // A validation that no gateway answers would only use up the CA's limit.
     const canValidate = view.list('node').some((node) => isServing(view, node))
     // Timers are bounded, and the wall clock may be stepped.
@@ -116,14 +121,26 @@ export class CertificateIssuer {
     // Counted apart, so that a CA that hangs does not delay internal certificates.
     const free = { remote: ORDERS_MAX, dns: DNS_ORDERS_MAX, local: INTERNAL_ISSUES_MAX }
     for (const job of this.#running.values()) free[job.kind]--
-    for (const domain of view.list('domain')) {
-      const job = this.#running.has(domain.id) ? null : this.#nextJob(domain, gateway, now)
-      if (!job || (job.kind !== 'local' && !canValidate)) continue
-      const atMs = Math.max(job.atMs, this.#progressOf(domain.id).pausedUntilMs)
+    const consider = (name: string, job: Job | null): void => {
+      if (!job || this.#running.has(name) || (job.kind !== 'local' && !canValidate)) return
+      const atMs = Math.max(job.atMs, this.#progressOf(name).pausedUntilMs)
       if (atMs > nowMs) wakeMs = Math.min(wakeMs, atMs)
-      else if (free[job.kind]-- > 0) this.#start(domain.id, job)
+      else if (free[job.kind]-- > 0) this.#start(name, job)
     }
+    for (const domain of view.list('domain')) consider(domain.id, this.#nextJob(domain, gateway, now))
+    consider(CREDENTIALS, this.#credentialsJob(credentialsError(view, gateway), gateway))
     this.#timer = clock.after(wakeMs - nowMs, () => this.#loop.kick())
+  }
+
+  /** `error`: the result of the last test, or null if the secret has changed since. */
+  #credentialsJob(error: string | null, gateway: GatewayState): Job | null {
+    if (error === '') return null
+    const progress = this.#progressOf(CREDENTIALS)
+    const run = async (): Promise<void> => {
+      await checkCredentials(gateway, this.modules, this.#stop.signal)
+      progress.recheckAtMs = this.#nowMs() + DNS_RETEST_MS
+    }
+    return { atMs: error === null ? 0 : progress.recheckAtMs, kind: 'dns', run }
   }
 
   #nextJob(domain: Domain, gateway: GatewayState, now: Timestamp): Job | null {

@@ -58,6 +58,8 @@ export const RECHECK_MS = MINUTE_MS
 
 /** How many orders use DNS-01 at a time. Some providers replace all TXT records of a name, or the whole zone. */
 export const DNS_ORDERS_MAX = 1
+/** The time between two tests of a DNS provider's secret that does not work, in ms. */
+export const DNS_RETEST_MS = 10 * MINUTE_MS
 /** The size limit of the secret with a DNS provider's variables, in bytes. Linux allows 128 KiB for one variable. */
 export const DNS_CREDENTIALS_BYTES_MAX = 32 * 1024
 /** The longest fixed wait for a TXT record, in ms. */

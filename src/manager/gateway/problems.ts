@@ -51,6 +51,7 @@ export const gatewayProblems: ProblemRule = (view, nowMs, clusterNowMs = nowMs) 
     ...nodes.flatMap((node) => nodeProblems(view, node, clusterNowMs)),
     ...nodes.flatMap((node) => versionProblems(node, domains)),
     ...legoProblems(view),
+    ...credentialsProblems(view),
     ...view
       .list('domain')
       .filter((domain) => isManaged(domain, view.cluster()?.gateway))
@@ -98,6 +99,20 @@ const legoProblems = (view: ReadView): Problem[] =>
       remedy: 'install the same lego on all managers',
     }
   })
+
+/** The last result counts until a new version of the secret has been tested. */
+function credentialsProblems(view: ReadView): Problem[] {
+  const { spec, dnsCredentialsCheck } = view.cluster()!.gateway!
+  if (!spec?.dns || !dnsCredentialsCheck?.error) return []
+  return [
+    {
+      kind: 'dns_credentials_failed',
+      subject: { type: 'swarm', name: '' },
+      cause: `cannot renew certificates by DNS-01: ${dnsCredentialsCheck.error}`,
+      remedy: `correct the secret, or return to its last version: shoal secret rollback ${spec.dns.credentialsSecret}`,
+    },
+  ]
+}
 
 function versionProblems(node: Node, domains: readonly Domain[]): Problem[] {
   const domain = hasFeature(node, GATEWAY_FEATURE) ? domains.find((d) => !supportsDomain(node, d)) : null

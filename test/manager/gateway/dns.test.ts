@@ -4,7 +4,7 @@ import { changedSpec } from '../../../src/api/routes/gateway.js'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { defaultTls, dnsProviderOf } from '../../../src/manager/gateway/dns-settings.js'
 import { legoFailure } from '../../../src/manager/gateway/lego-errors.js'
-import { HOUR_MS } from '../../../src/manager/gateway/options.js'
+import { DNS_RETEST_MS, HOUR_MS } from '../../../src/manager/gateway/options.js'
 import { gatewayProblems } from '../../../src/manager/gateway/problems.js'
 import { requireStoredFeatures } from '../../../src/manager/objects/stored-features.js'
 import { updateGrants } from '../../../src/manager/stack-policy/grants.js'
@@ -84,6 +84,31 @@ test('a failed renewal keeps the certificate and is one problem, until the secre
   await save(lab, 'API_TOKEN=second-token')
   await certificate(lab, NAME, first.serial)
   t.deepEqual([problems(lab), lab.ca.failedValidations], [[], 0])
+})
+
+test('a wrong new token is a problem before any order needs it, until a test has passed', async (t) => {
+  const lab = await setUp(t)
+  lab.startIssuer()
+  await certificate(lab, WILDCARD)
+  const untilProblems = (kinds: string) =>
+    lab.until(
+      WILDCARD,
+      () =>
+        problems(lab)
+          .map((p) => p.kind)
+          .join() === kinds,
+    )
+  await save(lab, 'API_TOKEN=second-token')
+  await untilProblems('dns_credentials_failed')
+  t.regex(problems(lab)[0]!.cause, /invalid token <API_TOKEN>/)
+  await save(lab, 'API_TOKEN=first-token')
+  await untilProblems('')
+  await save(lab, 'API_TOKEN=second-token')
+  await untilProblems('dns_credentials_failed')
+  lab.lego.token = 'second-token'
+  await lab.advanceTo(lab.clock.now() + DNS_RETEST_MS)
+  await untilProblems('')
+  t.deepEqual([lab.ca.orders.length, lab.ca.records.size], [1, 0])
 })
 
 test("neither a new secret nor a renewal on request shortens the CA's Retry-After", async (t) => {
