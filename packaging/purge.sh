@@ -9,6 +9,7 @@ awk -v dir="$data/" 'index($5, dir) == 1 { print $5 }' /proc/self/mountinfo | so
 done
 # $data itself may be a disk of its own: then it stays as an empty directory.
 rm -rf --one-file-system $data /etc/shoal /run/shoal || [ -z "$(ls -A $data)" ]
+! grep -qs '^# Written by shoal:' /usr/local/bin/docker || rm /usr/local/bin/docker
 if [ $made_group = yes ] && [ "$(getent group docker | cut -d: -f4)" = '' ] && ! command -v dockerd >/dev/null; then
   groupdel docker || true # some user's own group by now
 fi

@@ -1,7 +1,7 @@
 // `shoal swarm create` with an ssh that runs its scripts here. Each host is a directory, which is its PATH, and a mock daemon.
 import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
@@ -29,14 +29,17 @@ PATH=${dir}/$H:${dir}/bin exec sh -c "$3"`,
   program('bin/id', 'echo 0')
   program('bin/uname', '[ "$1" = -m ] && echo x86_64 || echo $H')
   program('bin/systemctl')
+  program('bin/install', `cat >${dir}/$H/docker; chmod +x ${dir}/$H/docker`)
   program('shoal', `PATH='${process.env.PATH}' exec '${SHOAL}' -H unix://${dir}/$H/socket "$@"`)
   program('shoal-9/install.sh', `for n in shoal shoald; do cp ${dir}/shoal ${dir}/$H/$n; done`)
-  const links = 'for n in sh cat mktemp rm tar gzip cp; do ln -s "$(command -v $n)" bin/; done'
+  const links = 'for n in sh cat mktemp rm tar gzip cp chmod; do ln -s "$(command -v $n)" bin/; done'
   execFileSync('sh', ['-c', `${links}; tar -czf shoal-${CLIENT_VERSION}-linux-x64.tar.gz shoal-9`], { cwd: dir })
 
   /** The swarm of each host that has one. */
   const swarms = new Map<string, string>()
   const refusing = new Set<string>()
+  /** The host names of managers that are down. */
+  const lost: string[] = []
   const changes: string[] = []
   for (const name of ['a', 'b', 'c']) {
     program(`${name}/up`)
@@ -50,12 +53,24 @@ PATH=${dir}/$H:${dir}/bin exec sh -c "$3"`,
       }
       if (path === '/_ping') return 'OK'
       if (path === '/info')
-        return { Swarm: { NodeID: ID ? name : '', LocalNodeState: ID ? 'active' : 'inactive', Cluster: ID && { ID } } }
+        return {
+          Swarm: {
+            NodeID: ID ? name : '',
+            NodeAddr: name,
+            LocalNodeState: ID ? 'active' : 'inactive',
+            Cluster: ID && { ID },
+          },
+        }
       if (path === '/swarm') return ID && { ID, JoinTokens: { Manager: 'SWMTKN-m' } }
       if (path !== '/nodes') return []
-      return [...swarms.keys()]
-        .filter((n) => swarms.get(n) === ID)
-        .map((n) => ({ ID: n, Spec: { Role: 'manager' }, Description: { Hostname: n }, Status: { State: 'ready' } }))
+      const node = (id: string, Hostname: string, State: string) => ({
+        ID: id,
+        Spec: { Role: 'manager' },
+        Description: { Hostname },
+        Status: { State },
+      })
+      const ready = [...swarms.keys()].filter((n) => swarms.get(n) === ID)
+      return [...ready.map((n) => node(n, n, 'ready')), ...lost.map((n) => node(`old-${n}`, n, 'down'))]
     }
     const server = createServer((request, response) => {
       const body = answer(request.method!, request.url!.replace(/^\/v[\d.]+|\?.*/g, ''))
@@ -71,7 +86,7 @@ PATH=${dir}/$H:${dir}/bin exec sh -c "$3"`,
     t.regex(stderr, message)
     t.is(status, 1)
   }
-  return { dir, swarms, refusing, changes, shoal, fails }
+  return { dir, swarms, refusing, lost, changes, shoal, fails }
 }
 
 test('bad input and an unreachable host change nothing', async (t) => {
@@ -106,4 +121,23 @@ test('a second run continues, and the context fails over only within its swarm',
   await fails('swarm leave', /in another swarm.*choose it with shoal -H ssh:\/\/root@c/s)
   await fails('node rm self', /"self" is the node at ssh:\/\/root@a/)
   await fails('swarm create root@c root@b', /^root@b: is in a swarm already/)
+})
+
+test('a host does not silently join beside the lost manager that it replaces', async (t) => {
+  const { dir, lost, shoal, fails } = await hosts(t)
+  await shoal('swarm create root@a')
+  lost.push('b')
+  await fails('swarm create root@a root@b', /^root@b: .*run shoal node rm --force old-b first\nNo host was changed/)
+  t.false(existsSync(join(dir, 'b/shoald')))
+  const { status, stderr } = await shoal('node add --role manager root@b')
+  t.regex(stderr, /^WARNING: root@b: .*counts towards the quorum.*node rm --force old-b$/m)
+  t.is(status, 0)
+})
+
+test('a manager without docker gets a command for the contexts of docker', async (t) => {
+  const { dir, shoal } = await hosts(t)
+  await shoal('swarm create --dependencies=false root@a')
+  t.false(existsSync(join(dir, 'a/docker')))
+  await shoal('swarm create root@a')
+  t.regex(readFileSync(join(dir, 'a/docker'), 'utf8'), /^#!\/bin\/sh\n# Written by shoal:.*\nexec shoal "\$@"\n$/s)
 })

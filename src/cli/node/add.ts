@@ -77,14 +77,28 @@ async function add(api: Api, cli: Cli, host: RemoteHost, f: Flags & { context: s
   const state = await host.inspect(f.package)
   if (f.dependencies ?? isSwarmContext) await host.installDependencies(state, DataPath)
   await host.installShoal(state)
-  await joinHost(api, cli, host, { ...f, nodeId: state.swarm?.NodeID })
+  const nodeId = await joinHost(api, cli, host, { ...f, nodeId: state.swarm?.NodeID })
+  const replaced = replacedManagerText(await api.get<NodeJson[]>('/nodes'), state.hostname, nodeId)
+  if (replaced) cli.err(`WARNING: ${host.name}: ${replaced}\n`)
   if (!isSwarmContext || f.role !== 'manager') return
   if (host.url === null)
     return cli.err(
       `WARNING: context "${f.context}" cannot fail over to ${host.name}: move its options to ~/.ssh/config\n`,
     )
   await host.allowSocket(state)
+  if (f.dependencies !== false) await host.installDockerCommand(state)
   saveManager(f.context, { swarmId, url: host.url })
+}
+
+/** Names a lost manager that a new host with its name probably replaces; "" if there is none. */
+export function replacedManagerText(nodes: readonly NodeJson[], hostname: string, ownId: string | undefined): string {
+  const lost = nodes.find(
+    (n) =>
+      n.ID !== ownId && n.Description.Hostname === hostname && n.Spec?.Role === 'manager' && n.Status.State !== 'ready',
+  )
+  return lost
+    ? `the manager ${lost.ID} with the same host name is down, and still counts towards the quorum: if it is lost for good, run shoal node rm --force ${lost.ID}`
+    : ''
 }
 
 /** Resolves with the host's node ID. */
@@ -104,14 +118,16 @@ async function joinOnce(api: Api, host: RemoteHost, f: JoinOptions): Promise<str
   return host.join({ token, manager: f.manager ?? own, advertiseAddr: f.advertiseAddr })
 }
 
-/** Joins a host to the swarm of `api`, and waits until its node is ready. */
-export async function joinHost(api: Api, cli: Cli, host: RemoteHost, f: JoinOptions): Promise<void> {
+/** Joins a host to the swarm of `api`, and resolves with its node's ID when that is ready. */
+export async function joinHost(api: Api, cli: Cli, host: RemoteHost, f: JoinOptions): Promise<string> {
   const id = await joinOnce(api, host, f)
   const deadline = performance.now() + READY_TIMEOUT_MS
   for (let attempt = 1; ; attempt++) {
     const node = (await api.get<NodeJson[]>('/nodes')).find((n) => n.ID === id)
-    if (node?.Status.State === 'ready')
-      return cli.out(`${host.name}: ${node.Description.Hostname} is a ${f.role} of this swarm (${id})\n`)
+    if (node?.Status.State === 'ready') {
+      cli.out(`${host.name}: ${node.Description.Hostname} is a ${f.role} of this swarm (${id})\n`)
+      return id
+    }
     if (performance.now() > deadline) throw new Error(`joined as node ${id}, which is not ready yet; see shoal node ls`)
     if (attempt === NOTICE_DELAY_MS / POLL_MS) cli.err(`${host.name}: waiting for node ${id} to become ready\n`)
     await new Promise((resolve) => setTimeout(resolve, POLL_MS))

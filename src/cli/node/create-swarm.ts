@@ -6,7 +6,7 @@ import { type Cli, type Command, Exit } from '../command.js'
 import { checkName, useContext } from '../context/index.js'
 import { hasContext, readContext } from '../context/store.js'
 import { saveManager, swarmContext } from '../context/swarm.js'
-import { DEPENDENCIES_HELP, joinHost, type NodeJson, PACKAGE_HELP, type SwarmJson } from './add.js'
+import { DEPENDENCIES_HELP, joinHost, type NodeJson, PACKAGE_HELP, replacedManagerText, type SwarmJson } from './add.js'
 import { type HostState, RemoteHost } from './remote-host.js'
 import { checkPackage } from './ssh.js'
 
@@ -67,6 +67,7 @@ async function create(cli: Cli, names: readonly string[], f: Flags): Promise<voi
     if (f.dependencies !== false) await remote.installDependencies(state, dataPath)
     await remote.installShoal(state)
     await remote.allowSocket(state)
+    if (f.dependencies !== false) await remote.installDockerCommand(state)
   })
   const [firstId] = await onEach([first], RESUME, async (h) => (swarmId ? h.state.swarm!.NodeID : init(cli, api, f)))
   const { ID } = await api.get<SwarmJson>('/swarm')
@@ -126,7 +127,10 @@ function checkHost(
       `has the host name "${hostname}", like ${same.remote.name}: give each host once, or rename it with hostnamectl set-hostname`,
     )
   if (!swarm && !hasSystemd) throw new Error('has no systemd: install Shoal there, and start shoald yourself')
-  if (!swarm || swarm.LocalNodeState === 'inactive') return
+  const isNew = !swarm || swarm.LocalNodeState === 'inactive'
+  const replaced = isNew && replacedManagerText(o.nodes, hostname, undefined)
+  if (replaced) throw new Error(`${replaced} first`)
+  if (isNew) return
   if (swarm.LocalNodeState === 'locked') throw new Error(`is locked: run shoal -H ${host.url} swarm unlock`)
   const node = o.nodes.find((n) => n.ID === swarm.NodeID)
   // A node that was removed while it was down may join again.

@@ -23,6 +23,7 @@ export interface HostState {
   readonly isRoot: boolean
   readonly hasApt: boolean
   readonly hasSystemd: boolean
+  readonly hasDocker: boolean
   /** The package that has to be installed; null if Shoal is installed. */
   readonly packageFile: string | null
   /** Those of `DEPENDENCIES` that the host lacks. */
@@ -58,6 +59,7 @@ has() {
 echo; echo "hostname=$(uname -n)"; echo "machine=$(uname -m)"; echo "uid=$(id -u)"
 ! has apt apt-get || echo apt=yes
 ! has systemd systemctl || echo systemd=yes
+! command -v docker >/dev/null || echo docker=yes
 ${Object.entries(DEPENDENCIES)
   .map(([name, program]) => `! has ${name} ${program} || echo ${name}=yes`)
   .join('\n')}
@@ -65,6 +67,13 @@ has shoal shoald || exit 0
 swarm=$($as_root shoal info --format '{{json .Swarm}}') ||
   { echo "shoald does not answer: run systemctl start shoald there, and see journalctl -u shoald" >&2; exit 1; }
 printf 'swarm=%s\\n' "$swarm"`
+
+/** It gives way to a docker that is installed later. packaging/purge.sh recognizes it by its comment. */
+const DOCKER_COMMAND = `#!/bin/sh
+# Written by shoal: the docker command of another machine runs this over SSH.
+[ ! -x /usr/bin/docker ] || exec /usr/bin/docker "$@"
+exec shoal "$@"
+`
 
 export class RemoteHost {
   /** The address for a context; null if that cannot express the name or the options. */
@@ -117,6 +126,7 @@ export class RemoteHost {
         isRoot: facts.get('uid') === '0',
         hasApt,
         hasSystemd: facts.has('systemd'),
+        hasDocker: facts.has('docker'),
         packageFile: swarm ? null : choosePackage(givenPackage, facts.get('machine') ?? '', hasApt),
         missing: Object.keys(DEPENDENCIES).filter((name) => !facts.has(name)),
         swarm,
@@ -153,6 +163,13 @@ export class RemoteHost {
     if (/^added$/m.test(output)) this.cli.out(`${this.name}: added the user to the group docker\n`)
   }
 
+  /** docker shares shoal's contexts, and connects by running `docker system dial-stdio` on the host. */
+  async installDockerCommand({ hasDocker }: HostState): Promise<void> {
+    if (hasDocker) return
+    await this.run(`${ROOT}
+printf %s ${quoted(DOCKER_COMMAND)} | $as_root install -D -m 755 /dev/stdin /usr/local/bin/docker`)
+  }
+
   /** Joins a swarm, and resolves with the node's ID. */
   async join(o: { token: string; manager: string; advertiseAddr: string | undefined }): Promise<string> {
     const address = o.advertiseAddr === undefined ? '' : ` --advertise-addr ${quoted(o.advertiseAddr)}`
@@ -164,12 +181,14 @@ $as_root shoal info --format '{{.Swarm.NodeID}}'`)
 }
 
 function withSshRemedy(message: string, destination: string): string {
+  if (/Host key for \S+ has changed/.test(message))
+    return `the host key has changed: if you have reinstalled the host, remove the old one with "ssh-keygen -R ${/Host key for (\S+)/.exec(message)![1]}"`
   if (/Host key verification failed/.test(message))
     return `the host key is unknown or has changed: verify it with "ssh ${destination}"`
   if (/Permission denied \(/.test(message))
     return `SSH accepts none of your keys: run "ssh-copy-id ${destination}", or ssh-add if the key has a passphrase`
   if (/^ssh: (connect to host|Could not resolve)/m.test(message))
-    return `${message}: check the address, and that "ssh ${destination}" works`
+    return `${message}: check the address, and that "ssh ${destination}" works, or leave out a host that is lost`
   return message
 }
 
