@@ -5,7 +5,7 @@ import { warnInHeader } from './unknown-fields.js'
 
 /** To be called when the node has got its addresses. */
 export async function warnOfForeignAddress(m: ApiModules, reply: FastifyReply): Promise<void> {
-  const { nodeAddress, dataPathAddress = '' } = m.cluster.state()
+  const { nodeAddress = '', dataPathAddress = '' } = m.cluster.state()
   if (!isV6(nodeAddress) && !isV6(dataPathAddress)) return
   const warning = foreignAddressWarning({ nodeAddress, dataPathAddress }, await m.engine.networks.hostAddresses())
   if (warning !== '') warnInHeader(reply, warning)

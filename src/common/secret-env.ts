@@ -68,8 +68,10 @@ export function secretVariables(container: {
   return labelEntries(labels![SECRET_ENV_LABEL]!).map((entry) => {
     const shown = printable(entry, SHOWN_CHARS_MAX)
     const variable = parseSecretVariable(entry)
-    if (!variable) throw badLabel(`invalid entry "${shown}": write VARIABLE=SECRET, such as DB_PASSWORD=password`)
+    if (!variable) throw badLabel(`invalid entry "${shown}": write VARIABLE=SECRET, such as API_KEY=api-key`)
     const { name } = variable
+    // Not as VARIABLE=SECRET, which would be redacted like a password.
+    const secretName = printable(variable.secretName, SHOWN_CHARS_MAX)
     if (seen.has(name)) throw badLabel(`variable ${name} is given twice: remove one of the entries`)
     seen.add(name)
     if (plain.has(name))
@@ -77,10 +79,12 @@ export function secretVariables(container: {
     const [secret, ...others] = matchSecrets(secrets, variable.secretName, labels)
     if (!secret)
       throw badLabel(
-        `${shown}: the service has no secret with that target or name: add the secret (--secret, or secrets in a stack file), or remove the entry (--secret-env-rm ${name})`,
+        `variable ${name}: the service has no secret with the target or name "${secretName}": add the secret (--secret, or secrets in a stack file), or remove the entry (--secret-env-rm ${name})`,
       )
     if (others.some(({ secretId }) => secretId !== secret.secretId))
-      throw badLabel(`${shown}: the service has several secrets with that name: give the target of one`)
+      throw badLabel(
+        `variable ${name}: the service has several secrets with the name "${secretName}": give the target of one`,
+      )
     return { name, secretName: secret.secretName, index: secrets.indexOf(secret) }
   })
 }

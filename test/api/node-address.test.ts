@@ -4,7 +4,11 @@ import { ask, serve } from './serve.js'
 test('a node that is given a manager waits for its session, and warns if it gets none', async (t) => {
   const warningAfter = async (failedChecks: number): Promise<unknown> => {
     let checks = 0
-    const state = () => ({ localNodeState: 'active', isDisconnected: checks++ < failedChecks })
+    const state = () => ({
+      localNodeState: 'active',
+      nodeAddress: '192.0.2.1',
+      isDisconnected: checks++ < failedChecks,
+    })
     const move = async (): Promise<void> => {
       checks = 0
     }

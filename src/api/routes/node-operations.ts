@@ -44,13 +44,13 @@ export function registerNodeOperations(app: FastifyInstance, m: ApiModules): voi
       dataPathAddress: text(q, 'dataPathAddr'),
       managers,
     })
-    await warnOfForeignAddress(m, reply)
     // The addresses are kept all the same, since a manager may get one of them later.
     if (managers.length > 0 && !(await awaitSession(m)))
       warnInHeader(
         reply,
         `no manager has accepted this node at ${managers.join(', ')}: it keeps trying, and is down until then. Check the address; the log of shoald has the error`,
       )
+    else await warnOfForeignAddress(m, reply)
     return reply.code(204).send()
   })
 

@@ -29,10 +29,7 @@ export function applySecretEnvFlags(template: Json, f: Json): string[] {
     const variable = parseSecretVariable(text)
     if (variable) return variable
     const flag = f.secretEnv ? '--secret-env' : '--secret-env-add'
-    throw new Exit(
-      125,
-      `invalid argument "${text}" for "${flag}" flag: write VARIABLE=SECRET, such as DB_PASSWORD=password`,
-    )
+    throw new Exit(125, `invalid argument "${text}" for "${flag}" flag: write VARIABLE=SECRET, such as API_KEY=api-key`)
   })
   const container = template.ContainerSpec as ContainerJson
   const { [SECRET_ENV_LABEL]: before = '', ...others } = container.Labels ?? {}

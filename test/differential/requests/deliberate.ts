@@ -95,6 +95,12 @@ export const DELIBERATE: readonly Deliberate[] = [
       ),
   },
   {
+    docker: 'ignores other `--cap-drop` values of a service if `ALL` is both added and dropped',
+    shoal: 'drops them',
+    matches: (d, line) =>
+      lastName(d) === 'capabilitydrop' && hasMore(d) && /--cap-add=all/i.test(line) && /--cap-drop=all/i.test(line),
+  },
+  {
     docker:
       'ignores `--log-opt` of a service without `--log-driver`, and in an update `--max-concurrent` and a single `--health-start-interval`',
     shoal: 'applies them',

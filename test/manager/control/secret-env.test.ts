@@ -88,7 +88,7 @@ test('a label that cannot be applied is refused', async (t) => {
     [user(id, 'A=pw,A=pw'), /given twice/],
     [user(id, 'A=pw', ['A=1']), /--env-rm A/],
     // Rights are checked for mounts, so the label must not reach a secret without one.
-    [spec({}, { labels: { [LABEL]: 'A=pw' } }), /has no secret with that target or name/],
+    [spec({}, { labels: { [LABEL]: 'DB_PASSWORD=pw' } }), /has no secret with the target or name "pw":/],
     [spec({ annotations: named('web', { [LABEL]: 'A=pw' }) }), /--container-label/],
   ] as const)
     await t.throwsAsync(lab.service(service), { message })
