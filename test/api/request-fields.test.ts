@@ -13,6 +13,7 @@ import { type Document, leaves, resolved, type Schema } from '../support/swagger
 
 /** Fields without effect, with the reason. An entry that matches nothing fails the test. */
 const WITHOUT_EFFECT: readonly (readonly [RegExp, string])[] = [
+  [/^GET \/images\/x\/attestations /, 'the route answers 501'],
   [/^GET \/images\/json \?digests$/, 'digests are always in the response, as with dockerd'],
   [
     /^GET \/images\/(json|x\/json) \?(manifests|identity)$/,

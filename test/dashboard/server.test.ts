@@ -45,6 +45,7 @@ class MockEngine {
     const url = new URL(request.url!.replace(/^\/v[\d.]+/, ''), 'http://engine')
     const call = `${request.method} ${url.pathname}`
     this.calls.push(call)
+    response.setHeader('Api-Version', '1.50')
     void text(request).then((body) => {
       const answer = (this.routes[call] ?? refuse(404, 'page not found'))(response, url, body)
       if (answer !== undefined) response.end(JSON.stringify(answer))

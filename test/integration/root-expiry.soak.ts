@@ -11,7 +11,7 @@ const WAIT_S = 120
 
 const teardowns: (() => void)[] = []
 const certificates = new TestCertificates({ teardown: (fn: () => void) => void teardowns.push(fn) } as ExecutionContext)
-const l = await lab('rootexp', '10.92.49', 3, 1)
+const l = await lab('rootexp', '10.92.44', 3, 1)
 try {
   const [m1, m2, m3, w1] = l.plan.hosts as [LabHost, LabHost, LabHost, LabHost]
   const nodeIds = async (): Promise<string[]> => (await nodes(m1)).map((n) => n.ID).sort()

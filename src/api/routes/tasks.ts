@@ -33,7 +33,8 @@ export function registerTasks(app: FastifyInstance, m: ApiModules): void {
     for (const reference of filters.values('service')) await control().get({ kind: ObjectKind.KIND_SERVICE, reference })
     const { objects } = await control().list({ kind: ObjectKind.KIND_TASK, filters: toListFilters(filters) })
     // As with dockerd, only the filter selects network attachments. The docker command fails on a task without a container.
-    const hasAttachments = filters.values('runtime').length > 0
+    // It always sends a version, and requests without one keep what they have always got.
+    const hasAttachments = filters.values('runtime').length > 0 || !request.hasVersionInPath
     const tasks = objects
       .map((o) => o.task!)
       .filter((t) => (hasAttachments || !t.spec?.attachment) && isTaskVisible(request, t))

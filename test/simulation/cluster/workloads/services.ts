@@ -12,7 +12,7 @@ import {
   UpdateOrder,
   UpdateRequest,
 } from '#proto'
-import { intBetween } from '../../../../src/common/index.js'
+import { intBetween, isKind } from '../../../../src/common/index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { SECRET_ACTIONS } from '../../../integration/operations/shared/actions.js'
 import {
@@ -71,17 +71,29 @@ async function updateSecret({ sim }: StepContext, value: string): Promise<string
     spec,
     newData: true,
   })
-  await sim.call(({ control }) => control.update(request)).finally(stop)
+  const send = (spec: AnySpec): Promise<unknown> => sim.call(({ control }) => control.update({ ...request, spec }))
+  try {
+    await send(AnySpec.create({ secret: secret(`${value}\0`) })).then(
+      () => sim.fail('secrets', 'a value that cannot be a variable was accepted'),
+      (e: unknown) => (isKind(e, 'invalid') ? null : Promise.reject(e)),
+    )
+    await send(spec)
+  } finally {
+    stop()
+  }
   return isUsed ? [] : ['api']
 }
 
 export const services: Workload = {
-  features: ['labels'],
+  features: ['labels', 'secretEnv'],
   async setUp(sim) {
     const { id } = (await create(sim, { secret: secret('value0') })).object!.secret!
     const target = { name: 'token', uid: '0', gid: '0', mode: 0o444 }
     const secrets = [SecretReference.create({ secretId: id, secretName: 'token', target })]
-    await createService(sim, 'api', { replicas: 3, container: { secrets } })
+    await createService(sim, 'api', {
+      replicas: 3,
+      container: { secrets, labels: { 'shoal.secret-env': 'TOKEN=token' } },
+    })
     await createService(sim, 'agent', { mode: { global: {} } })
     for (const name of NAMES) await untilAvailable(sim, name)
   },
