@@ -44,8 +44,19 @@ const settled = (): Promise<unknown> =>
     (await team.must<Json[]>('local', 'GET', '/shoal/stacks/shop/deployments')).every((d) => d.State !== 'running'),
   )
 
+type Ports = { readonly Ports?: readonly unknown[] }
+
+/** The allocator writes a service's endpoint after the request has been answered. */
+const allocated = (): Promise<unknown> =>
+  until('the ports are allocated', async () =>
+    (await team.must<{ Spec: { EndpointSpec?: Ports }; Endpoint: Ports }[]>('local', 'GET', '/services')).every(
+      (s) => (s.Spec.EndpointSpec?.Ports?.length ?? 0) === (s.Endpoint.Ports?.length ?? 0),
+    ),
+  )
+
 /** Runs the dry run and then the command. */
 async function both(t: ExecutionContext, run: (flags: string[]) => Promise<Result>): Promise<Result> {
+  await allocated()
   const [before, audited] = [await state(), team.logged.length]
   const dry = await run(['--dry-run'])
   t.deepEqual(await state(), before)
