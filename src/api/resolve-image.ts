@@ -17,6 +17,8 @@ export interface ResolvedImage extends RemoteImage {
   readonly warning?: string
   /** The registry has failed, and this is what a node has pulled earlier. */
   readonly isCached?: true
+  /** Set if a node that does not answer may have a later build: its name, and when this image got the name. */
+  readonly unconfirmed?: { readonly Node: string; readonly TaggedAt: string }
 }
 
 /**
@@ -50,7 +52,8 @@ async function chooseImage(
   fromRegistry: (signal?: AbortSignal) => Promise<RemoteImage>,
 ): Promise<ResolvedImage> {
   if (found.digest !== '' && !found.isPublished) {
-    const built = await withPlatform(m, name, found.digest)
+    const unconfirmed = { Node: printable(found.silentHostname), TaggedAt: new Date(found.namedMs).toJSON() }
+    const built = { ...(await withPlatform(m, name, found.digest)), ...(found.silentHostname && { unconfirmed }) }
     const inRegistry = namesRegistry(name) ? await digestInRegistry(m, fromRegistry) : null
     if (inRegistry === null || inRegistry === found.digest) return built
     const warning = `${name} was built or loaded on a node, and is used instead of the different image in the registry: push it, or remove it from that node with "shoal rmi"`

@@ -66,7 +66,8 @@ const DEFINITIONS = {
     subjects: ['swarm'],
     severity: 'warning',
     criticalIf: 'at most 7 days are left',
-    meaning: 'The root CA expires within 30 days, or has expired. Nodes then refuse new connections from each other',
+    meaning:
+      'The root CA expires within 30 days, has expired, or was replaced only after that. Nodes with an expired root cannot connect',
     remedy:
       'Run `shoal swarm ca --rotate`. If it has expired, [recover the swarm](../manual/recover.md#expired-certificates)',
   },

@@ -14,6 +14,8 @@ export interface ImageDigest {
   readonly warning: string | undefined
   /** The registry has failed, and this is what a node has pulled earlier. */
   readonly isCached: boolean
+  /** Set if a node that does not answer may have a later build: its name, and when this image got the name. */
+  readonly unconfirmed?: { readonly Node: string; readonly TaggedAt: string }
 }
 
 /** `headers` have the login for a private image. @throws ApiError if neither a registry nor a node has the image */
@@ -27,12 +29,14 @@ export async function imageDigest(
     Platforms: { architecture: string; os: string }[] | null
     Warning?: string
     Cached?: boolean
+    Unconfirmed?: ImageDigest['unconfirmed']
   }>(`/distribution/${name}/json`, undefined, headers)
   return {
     digest: d.Descriptor.digest,
     platforms: (d.Platforms ?? []).map((p) => ({ Architecture: p.architecture, OS: p.os })),
     warning: d.Warning,
     isCached: d.Cached ?? false,
+    ...(d.Unconfirmed && { unconfirmed: d.Unconfirmed }),
   }
 }
 
@@ -45,7 +49,11 @@ export async function pinImage(
   if (image.includes('@')) return { image, platforms: [] }
   const name = tagged(image)
   try {
-    const { digest, platforms, warning } = await imageDigest(engine, name, headers)
+    const { digest, platforms, unconfirmed, ...found } = await imageDigest(engine, name, headers)
+    const warning =
+      found.warning ??
+      (unconfirmed &&
+        `node ${unconfirmed.Node} does not answer, and may have a later build of ${name} than that of ${unconfirmed.TaggedAt}`)
     return { image: `${name}@${digest}`, platforms, ...(warning && { warning }) }
   } catch {
     const warning = `image ${name} could not be accessed on a registry to record\nits digest. Each node will access ${name} independently,\npossibly leading to different nodes running different\nversions of the image.`

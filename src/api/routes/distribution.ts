@@ -20,7 +20,13 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
     const image = await resolveImage(m, name, (signal) =>
       m.engine.images.resolveRemote(name, { auth, signal: signal ? AbortSignal.any([signal, gone]) : gone }),
     )
-    return { Descriptor: image.descriptor, Platforms: image.platforms, Warning: image.warning, Cached: image.isCached }
+    return {
+      Descriptor: image.descriptor,
+      Platforms: image.platforms,
+      Warning: image.warning,
+      Cached: image.isCached,
+      Unconfirmed: image.unconfirmed,
+    }
   })
 
   app.get<{ Params: { name: string } }>('/shoal/stacks/:name/image', async (request) => {

@@ -96,6 +96,12 @@ export class ImageResolver {
     const before = old?.Spec
     const isSame = before?.Labels?.[STACK.image] === image
     if (found?.warning) this.warn(found.warning)
+    if (before && isSame && found && mayBeOlder(found, old)) {
+      this.warn(
+        `${spec.Name} keeps its image, since node ${found.unconfirmed!.Node} does not answer, and the others have only a build of ${plain(image)} from before the service's last update: build it again to replace it`,
+      )
+      return withImage(before.TaskTemplate.ContainerSpec.Image, before.TaskTemplate.Placement?.Platforms)
+    }
     // What a node has pulled under the name may be older than what the service runs.
     if (found && !(found.isCached && isSame)) return withImage(`${plain(image)}@${found.digest}`, found.platforms)
     const id = this.built.get(image)
@@ -121,6 +127,13 @@ export class ImageResolver {
     return withImage(plain(image), undefined)
   }
 }
+
+/** Whether the service's image may be a later build, which only a node that does not answer has under the name. */
+const mayBeOlder = ({ digest, unconfirmed }: ImageDigest, { Spec, UpdatedAt = '' }: Service): boolean =>
+  unconfirmed !== undefined &&
+  /@sha256:/.test(Spec.TaskTemplate.ContainerSpec.Image) &&
+  !Spec.TaskTemplate.ContainerSpec.Image.endsWith(digest) &&
+  Date.parse(unconfirmed.TaggedAt) < Date.parse(UpdatedAt)
 
 /**
  * The header with the credentials for a service's registry, which the nodes need to pull the image. Empty unless

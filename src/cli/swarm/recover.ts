@@ -33,8 +33,8 @@ export function registerRecover(parent: Command, cli: Cli): void {
       await api.post('/swarm/init', {
         body: { AdvertiseAddr: f.advertiseAddr, ForceNewCluster: true, Spec: {} },
       })
-      const { hasNewRoot } = await waitForRecovery(api, cli)
-      const nextSteps = hasNewRoot ? REJOIN_STEPS : others.length > 0 ? NEXT_STEPS : ''
+      await waitForRecovery(api, cli)
+      const nextSteps = (await hasLockedOutNodes(api)) ? REJOIN_STEPS : others.length > 0 ? NEXT_STEPS : ''
       cli.out(`The swarm is recovered, with ${info.Name} as its only manager.\n${nextSteps}`)
     })
 }
@@ -69,23 +69,38 @@ const REJOIN_STEPS = `Its root CA had expired, and was replaced. On each other n
 shoal swarm join-token worker prints here, managers one at a time. They are down until then, and keep their IDs and volumes.
 `
 
-/** Goes by the manager's clock, as the manager does. Returns whether the root had expired. */
-async function replaceExpiredRoot(api: Api): Promise<boolean> {
+/** Goes by the manager's clock, as the manager does. */
+async function replaceExpiredRoot(api: Api): Promise<void> {
   const { SystemTime } = await api.get<{ SystemTime: string }>('/info')
   const swarm = await api.get<SwarmJson>('/swarm')
-  const isExpired = Date.parse(new X509Certificate(swarm.TLSInfo.TrustRoot).validTo) <= Date.parse(SystemTime)
-  if (isExpired) await requestRotation(api, swarm, {})
-  return isExpired
+  if (isExpired(swarm.TLSInfo.TrustRoot, SystemTime)) await requestRotation(api, swarm, {})
 }
 
-async function waitForRecovery(api: Api, cli: Cli): Promise<{ hasNewRoot: boolean }> {
+/** Whether another node trusts only an expired root. An earlier `swarm ca --rotate` may have replaced that. */
+async function hasLockedOutNodes(api: Api): Promise<boolean> {
+  try {
+    const { SystemTime, Swarm } = await api.get<Info & { SystemTime: string }>('/info')
+    const { TLSInfo } = await api.get<SwarmJson>('/swarm')
+    const nodes = await api.get<{ ID: string; Description: { TLSInfo?: { TrustRoot?: string } } }[]>('/nodes')
+    return nodes.some(({ ID, Description }) => {
+      const own = Description.TLSInfo?.TrustRoot
+      return ID !== Swarm.NodeID && own && !own.includes(TLSInfo.TrustRoot) && isExpired(own, SystemTime)
+    })
+  } catch {
+    return false // the swarm is recovered, and `shoal status` names such nodes too
+  }
+}
+
+const isExpired = (root: string, now: string): boolean =>
+  Date.parse(new X509Certificate(root).validTo) <= Date.parse(now)
+
+async function waitForRecovery(api: Api, cli: Cli): Promise<void> {
   const deadline = performance.now() + DEADLINE_MS
-  let hasNewRoot = false
   for (let shown = ''; ; ) {
     const { Swarm } = await api.get<Info>('/info')
-    if (Swarm.LocalNodeState === 'active' && Swarm.Error === '') return { hasNewRoot }
+    if (Swarm.LocalNodeState === 'active' && Swarm.Error === '') return
     // It fails until this manager leads, and is tried again.
-    hasNewRoot ||= await replaceExpiredRoot(api).catch(() => false)
+    await replaceExpiredRoot(api).catch(() => {})
     if (performance.now() > deadline) throw new Exit(1, `the swarm has not recovered yet: ${Swarm.Error}`)
     const isSlow = performance.now() > deadline - DEADLINE_MS + NOTICE_DELAY_MS
     if (isSlow && Swarm.Error !== shown) {

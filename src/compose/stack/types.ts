@@ -39,6 +39,7 @@ export interface ServiceSpec {
 export interface Service {
   readonly ID: string
   readonly Version: { readonly Index: number }
+  readonly UpdatedAt?: string
   readonly Spec: ServiceSpec
   readonly PreviousSpec?: ServiceSpec
   /** Only of autoscaled services, whose `Spec` shows the autoscaler's count. */

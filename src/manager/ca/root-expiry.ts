@@ -3,10 +3,15 @@ import { X509Certificate } from 'node:crypto'
 
 const expiries = new WeakMap<Uint8Array, number>()
 
-/** When a stored root expires, in ms since the epoch; infinite if there is none. */
+/** When a stored root expires, in ms since the epoch; infinite if there is none, or a node has reported an unreadable one. */
 export function rootExpiryMs(cert: Uint8Array | undefined): number {
   if (!cert?.length) return Number.POSITIVE_INFINITY
-  if (!expiries.has(cert)) expiries.set(cert, Date.parse(new X509Certificate(cert).validTo))
+  if (!expiries.has(cert))
+    try {
+      expiries.set(cert, Date.parse(new X509Certificate(cert).validTo))
+    } catch {
+      expiries.set(cert, Number.POSITIVE_INFINITY)
+    }
   return expiries.get(cert)!
 }
 
@@ -19,4 +24,4 @@ export function issuerExpiryMs(leaf: X509Certificate, trusted: string): number {
 }
 
 export const EXPIRED_ROOT_REMEDY =
-  'run shoal swarm recover on one manager, which replaces the root CA, and then join each other node again with a new token'
+  'run shoal swarm recover once, on one manager, which replaces the root CA. If that has been done, join each other node again with a new token'

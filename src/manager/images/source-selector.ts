@@ -20,7 +20,7 @@ import {
   RESOLVE_TIMEOUT_MS,
 } from './options.js'
 import { PeerTracker } from './peer-tracker.js'
-import { isTrusted, latest, newestWorkerBuild, type ResolvedTag, resolveTag } from './tag-resolution.js'
+import { isTrusted, latest, namedMs, newestWorkerBuild, type ResolvedTag, resolveTag } from './tag-resolution.js'
 
 export interface SourceSelectorModules {
   readonly store: Store
@@ -121,10 +121,15 @@ export class ImageSourceSelector {
     const isFromRegistry = best?.isFallback ? (latest(answers)?.isPublished ?? false) : isPublished
     const build = newestWorkerBuild(this.modules.store.view(), answers)
     const builder = nodes.find((node) => node.id === build?.nodeId)
+    const found =
+      digest === '' && !isPublished ? latest(answers.filter((a) => a.answer?.digest === best?.digest)) : null
+    const absent =
+      found && nodes.find((node) => isTrusted(node) && !answers.some((a) => a.nodeId === node.id && a.answer))
     return FindImageResponse.create({
       digest: best?.digest ?? '',
       isPublished,
       isFromRegistry,
+      ...(absent && { silentHostname: hostnameOf(absent), namedMs: namedMs(found) }),
       ...(builder && { workerBuildHostname: hostnameOf(builder), workerBuildDigest: build!.answer!.digest }),
     })
   }

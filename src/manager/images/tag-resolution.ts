@@ -61,7 +61,7 @@ export const latest = (answers: readonly NodeAnswer[]): ImageAnswer | null =>
   present(answers).sort((a, b) => Number(a.isPublished) - Number(b.isPublished) || namedMs(b) - namedMs(a))[0] ?? null
 
 /** A build from the cache and a `tag` give the name to an image that was created earlier. */
-const namedMs = ({ createdMs, taggedMs }: ImageAnswer): number => Math.max(createdMs, taggedMs)
+export const namedMs = ({ createdMs, taggedMs }: ImageAnswer): number => Math.max(createdMs, taggedMs)
 
 const present = (answers: readonly NodeAnswer[]): ImageAnswer[] =>
   answers.flatMap(({ answer }) => (answer && /^sha256:[0-9a-f]{64}$/.test(answer.digest) ? [answer] : []))

@@ -1,7 +1,8 @@
+import type { Node } from '#proto'
 import { timeText } from '../../common/index.js'
 import { EXPIRED_ROOT_REMEDY, nodesToRotate, rootExpiryMs } from '../ca/index.js'
 import { clusterMs, isLostNode } from '../objects/index.js'
-import type { ProblemRule } from './contract.js'
+import type { Problem, ProblemRule } from './contract.js'
 import { nodeNames } from './node-names.js'
 import { nodeFailure } from './problem-key.js'
 
@@ -15,7 +16,7 @@ const ROOT_CRITICAL_MS = 7 * DAY_MS
 export const rootExpiryProblems: ProblemRule = (view, nowMs) => {
   const ca = view.cluster()?.rootCa
   const expiryMs = Math.min(rootExpiryMs(ca?.cert), rootExpiryMs(ca?.rotation?.cert))
-  if (expiryMs - nowMs > ROOT_WARNING_MS) return []
+  if (expiryMs - nowMs > ROOT_WARNING_MS) return ca ? lockedOutProblems(view.list('node'), ca.cert, nowMs) : []
   const isExpired = expiryMs <= nowMs
   return [
     {
@@ -26,6 +27,25 @@ export const rootExpiryProblems: ProblemRule = (view, nowMs) => {
         : `has a root CA that expires on ${timeText(expiryMs)}: nodes will then refuse each other`,
       remedy: isExpired ? EXPIRED_ROOT_REMEDY : 'replace it: shoal swarm ca --rotate [--ca-cert FILE --ca-key FILE]',
       isCritical: expiryMs - nowMs <= ROOT_CRITICAL_MS,
+    },
+  ]
+}
+
+/** Nodes that cannot learn of the present root, since theirs has expired. */
+function lockedOutProblems(all: readonly Node[], root: Uint8Array, nowMs: number): Problem[] {
+  const present = Buffer.from(root)
+  const nodes = all.filter(({ description }) => {
+    const own = description?.trustRoot
+    return own && !Buffer.from(own).includes(present) && rootExpiryMs(own) <= nowMs
+  })
+  if (nodes.length === 0) return []
+  return [
+    {
+      kind: 'ca_expiring',
+      subject: { type: 'swarm', name: '' },
+      cause: `has a new root CA, but the expired one is still trusted by ${nodeNames(nodes)}`,
+      remedy: `${EXPIRED_ROOT_REMEDY}: shoal swarm join-token prints the command`,
+      isCritical: true,
     },
   ]
 }

@@ -91,3 +91,23 @@ test('a failed lookup fails a deploy that requires digests; otherwise the servic
   t.notThrows(() => images.requireResolved(p))
   t.is(images.keptWarning(), '')
 })
+
+test('while a manager is silent, a service gets only a build that is later than its last update', async (t) => {
+  const [running, other] = ['a', 'b'].map((digit) => `sha256:${digit.repeat(64)}`)
+  const specOf = (Image: string) => ({
+    Name: 's_web',
+    Labels: { 'com.docker.stack.image': 'app:1' },
+    TaskTemplate: { ContainerSpec: { Image } },
+  })
+  const pinned = async (Unconfirmed?: object): Promise<[string, number]> => {
+    const warnings: string[] = []
+    const api = { get: async () => ({ Descriptor: { digest: other }, Platforms: [], Unconfirmed }) }
+    const images = new ImageResolver(api as never, 'always', (text) => warnings.push(text))
+    await images.resolveDigest('app:1')
+    const old = { UpdatedAt: '2026-01-02T00:00:00.123456789Z', Spec: specOf(`app:1@${running}`) }
+    return [images.pin(specOf('app:1') as never, old as never).TaskTemplate.ContainerSpec.Image, warnings.length]
+  }
+  t.deepEqual(await pinned({ Node: 'm1', TaggedAt: '2026-01-01T00:00:00Z' }), [`app:1@${running}`, 1])
+  t.deepEqual(await pinned({ Node: 'm1', TaggedAt: '2026-01-03T00:00:00Z' }), [`app:1@${other}`, 0])
+  t.deepEqual(await pinned(), [`app:1@${other}`, 0])
+})

@@ -166,6 +166,23 @@ test("a node's copy of a tag gives way to a rebuilt, retagged or pushed image, a
   t.is(await resolved('b', { createdMs: 6 }, 'm'), OLD, "a worker does not replace a manager's image")
 })
 
+test('a query names a manager that has not answered, with the time of the build that the others have', async (t) => {
+  const nodes = ['m1', 'm2'].map((id) => Node.create({ id, role: NodeRole.MANAGER }))
+  const query = (answering: readonly string[], known: Partial<ImageAnswer> = {}) =>
+    new ImageSourceSelector({
+      store: { view: () => ({ get: () => nodes[0], list: () => nodes }) } as unknown as Store,
+      clock: systemClock,
+      ask: async () =>
+        answering.map((nodeId) => ({
+          nodeId,
+          answer: ImageAnswer.create({ digest: OLD, createdMs: 1, taggedMs: 7, ...known }),
+        })),
+    }).query({ nodeId: 'm1', reference: 'app', avoid: [], digest: '' })
+  t.like(await query(['m1']), { digest: OLD, silentHostname: 'm2', namedMs: 7 })
+  t.like(await query(['m1', 'm2']), { silentHostname: '' })
+  t.like(await query(['m1'], { isPublished: true }), { silentHostname: '' })
+})
+
 test('a build from the cache takes its tag back from a newer image on another node', async (t) => {
   const { has, directory } = cluster({ a: [task('app')] })
   has.set('m', { digest: OLD, createdMs: 1, taggedMs: 9 }).set('a', { digest: NEW, createdMs: 6, taggedMs: 6 })

@@ -109,6 +109,7 @@ test.serial('a root CA is a problem before it expires, and is replaced afterward
       (await differencesAfter(sim, 30_000)).join('\n'),
       /^(w\d is error: the root CA .*swarm join --token.*\n?){2}$/,
     )
+    t.regex((await problemAfter(36))!.cause, /expired one is still trusted by w\d(,| and) w\d$/)
     await certificates.setUp!(sim)
     t.deepEqual(await differencesAfter(sim, 30_000), [])
     t.deepEqual([sim.hosts.map((host) => host.nodeId), await problemAfter(36)], [ids, undefined])
