@@ -56,15 +56,24 @@ test('a wildcard certificate is issued, shared, kept while the token is wrong, a
 
   await saveToken('update', wrongToken)
   await g.shoal('domain', 'renew', NAME)
-  await until('the failure is a problem', WAIT_S, async () =>
-    /gets no new certificate/.test((await shoal(m1, 'status')).stdout),
-  )
-  t.is(await presented(NAME), BigInt(`0x${first}`))
+  let [kept, issued] = [first, 1]
+  await until('the failure is a problem', WAIT_S, async () => {
+    // Even with PEBBLE_AUTHZREUSE=0, Pebble reuses a validation for one order in a hundred. That order needs no token.
+    if (g.issued > issued && g.authorizations === 1) {
+      kept = await g.served(NAME, kept)
+      issued++
+      await g.shoal('domain', 'renew', NAME)
+    }
+    const { stdout } = await shoal(m1, 'status')
+    if (/gets no new certificate/.test(stdout)) return true
+    throw new Error(`${stdout}\n${JSON.stringify(await g.domain(WILDCARD))}\n${g.logs()}`)
+  })
+  t.is(await presented(NAME), BigInt(`0x${kept}`))
 
   await saveToken('update', token)
-  const second = await g.served(NAME, first)
+  const second = await g.served(NAME, kept)
   t.is(await presented(NAME), BigInt(`0x${second}`))
-  t.is(g.issued, 2)
+  t.is(g.issued, issued + 1)
   t.deepEqual((await g.zone()).match(/ (SOA|TXT) /g), [' SOA '])
   const found = await run('grep', ['-rlsF', '-D', 'skip', '-e', token, '-e', wrongToken, l.plan.dir])
   t.deepEqual(found.stdout.trim().split('\n').sort(), [g.file('dns.env'), g.file('knot/knot.conf')])

@@ -202,6 +202,10 @@ export class GatewayLab {
     return this.#pebble!.output.match(/Added order/g)?.length ?? 0
   }
 
+  get authorizations(): number {
+    return this.#pebble!.output.match(/authorizations in the db/g)?.length ?? 0
+  }
+
   async domain(name: string, host = this.hosts[0]): Promise<DomainJson | undefined> {
     return (await call<DomainJson[]>(host.socket, 'GET', '/shoal/domains')).find((d) => d.Name === name)
   }
