@@ -71,6 +71,8 @@ const SINCE_0_4_0: readonly string[] = [
   'acme-dns',
   'secret-env',
   'ipv6-data-path',
+  'heartbeat-periods',
+  'task-changes',
 ]
 
 /** The features by the release that added them, the oldest first. */

@@ -26,6 +26,8 @@ export interface StateMachine {
   restore(index: number, pieces: AsyncIterable<Uint8Array>): Promise<void>
   /** How many objects the state holds in memory. The election timeout grows with it. */
   objectCount?(): number
+  /** No applied entry after this one has a `TaskChange`. */
+  lastTaskChangeIndex?(): number
 }
 
 /** One proposal of a committed entry. */
@@ -47,6 +49,8 @@ export interface ProposalOptions {
   readonly deadlineMs?: number
   /** The proposal is accepted under disk pressure too. */
   readonly mayUseReserve?: boolean
+  /** The bytes of each action, if the caller has them already. */
+  readonly encoded?: readonly Uint8Array[]
 }
 
 /** A change of leadership. */
@@ -187,6 +191,8 @@ export type PeerMessage = Message & {
   readonly reserveUsedPercent?: number
   /** In responses to heartbeats: the sender's log lacks entries that it has acknowledged. */
   readonly hasLostEntries?: true
+  /** In rejections of appends: the sender applies a `TaskChange`. */
+  readonly knowsTaskChanges?: true
 }
 
 /** Sends and receives messages. The gRPC transport is in transport/; simulations have their own. */

@@ -1,4 +1,4 @@
-import { RaftEntryData, RaftProposal, type StoreAction } from '#proto'
+import { RaftEntryData, RaftProposal, StoreAction } from '#proto'
 import type { Clock, Timer } from '../common/index.js'
 import type { AppliedProposal, ProposalOutcome } from './contract.js'
 import type { RaftId } from './core/index.js'
@@ -12,6 +12,11 @@ import {
 
 /** How many sequence numbers one start of the log has. Starts are numbered in the log, so no number comes twice. */
 const SEQUENCES_PER_BOOT = 2 ** 32
+
+/** How often deadlines are checked, in ms. */
+const SWEEP_MS = 100
+/** The numbers of `RaftEntryData.proposals` and `RaftProposal.actions`. */
+const [PROPOSALS_FIELD, ACTIONS_FIELD] = [1, 3]
 
 interface Pending {
   readonly sequence: number
@@ -31,7 +36,8 @@ export class Proposals {
   #waitingBytes = 0
   readonly #inFlight = new Map<number, Pending>()
   #next: number
-  #sweep: Timer
+  /** Runs while there are proposals. */
+  #sweep: Timer | null = null
 
   constructor(
     private readonly raftId: RaftId,
@@ -39,7 +45,6 @@ export class Proposals {
     private readonly clock: Clock,
   ) {
     this.#next = boots * SEQUENCES_PER_BOOT
-    this.#sweep = clock.every(100, () => this.#expire())
   }
 
   get waiting(): boolean {
@@ -52,15 +57,21 @@ export class Proposals {
     return this.#waiting.length + this.#inFlight.size
   }
 
-  add(actions: readonly StoreAction[], deadlineMs = PROPOSAL_DEADLINE_MS): Promise<ProposalOutcome> {
+  add(
+    actions: readonly StoreAction[],
+    deadlineMs = PROPOSAL_DEADLINE_MS,
+    encoded: readonly Uint8Array[] = actions.map((action) => StoreAction.encode(action)),
+  ): Promise<ProposalOutcome> {
     const sequence = this.#next++
-    const bytes = RaftProposal.encode({ proposer: this.raftId, sequence, actions: [...actions] })
+    const header = RaftProposal.encode({ proposer: this.raftId, sequence, actions: [] })
+    const bytes = withRepeatedField(header, ACTIONS_FIELD, encoded)
     if (bytes.length > PROPOSAL_BYTES_MAX) return Promise.resolve({ result: 'refused', reason: 'tooLarge' })
     if (this.#waiting.length >= WAITING_PROPOSALS_MAX || this.#waitingBytes + bytes.length > WAITING_BYTES_MAX)
       return Promise.resolve({ result: 'refused', reason: 'overloaded' })
     return new Promise((resolve) => {
       this.#waiting.push({ sequence, bytes, resolve, expires: this.clock.monotonic() + deadlineMs, open: true })
       this.#waitingBytes += bytes.length
+      this.#sweep ??= this.clock.every(SWEEP_MS, () => this.#expire())
     })
   }
 
@@ -79,7 +90,8 @@ export class Proposals {
         to++
       )
         bytes += taken[to]!.bytes.length
-      entries.push(joinProposals(taken.slice(from, to)))
+      const proposals = taken.slice(from, to).map((p) => p.bytes)
+      entries.push(withRepeatedField(new Uint8Array(), PROPOSALS_FIELD, proposals))
       from = to
     }
     const answer = propose(entries)
@@ -125,11 +137,15 @@ export class Proposals {
   }
 
   stop(): void {
-    this.#sweep.cancel()
+    this.#sweep?.cancel()
     this.lose('stopped')
   }
 
   #expire(): void {
+    if (this.open === 0) {
+      this.#sweep?.cancel()
+      this.#sweep = null
+    }
     const now = this.clock.monotonic()
     const late = (p: Pending): boolean => p.open && p.expires <= now
     for (const p of this.#waiting) if (late(p)) end(p, { result: 'unknown', reason: 'deadline' })
@@ -145,14 +161,15 @@ function end(p: Pending, outcome: ProposalOutcome): void {
   p.resolve(outcome)
 }
 
-/** Joins encoded proposals to RaftEntryData, where they are repetitions of field 1. */
-function joinProposals(proposals: readonly Pending[]): Uint8Array {
-  let size = 0
-  for (const p of proposals) size += 1 + varintBytes(p.bytes.length) + p.bytes.length
+/** An encoded message, with encoded messages as the repetitions of a field whose number is below 16. */
+function withRepeatedField(message: Uint8Array, field: number, items: readonly Uint8Array[]): Uint8Array {
+  let size = message.length
+  for (const bytes of items) size += 1 + varintBytes(bytes.length) + bytes.length
   const entry = new Uint8Array(size)
-  let at = 0
-  for (const { bytes } of proposals) {
-    entry[at++] = 0x0a
+  entry.set(message)
+  let at = message.length
+  for (const bytes of items) {
+    entry[at++] = (field << 3) | 2
     let n = bytes.length
     for (; n >= 128; n >>>= 7) entry[at++] = (n & 127) | 128
     entry[at++] = n

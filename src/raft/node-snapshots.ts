@@ -62,11 +62,16 @@ export class Snapshots {
       void this.#take()
   }
 
+  /** Takes a snapshot, and keeps no entries for slow followers. */
+  compact(): void {
+    if (this.hooks.applied() > this.hooks.log.snapshotIndex) void this.#take({ ...this.hooks.keep, entries: 0 })
+  }
+
   /** Resolves when a snapshot of now, or the one that is being made, is finished or has failed. */
-  #take(): Promise<void> {
+  #take(keep = this.hooks.keep): Promise<void> {
     if (this.#taking !== null) return this.#taking
     if (this.#stopped) return Promise.resolve()
-    const { log, members, stateMachine, logger, keep } = this.hooks
+    const { log, members, stateMachine, logger } = this.hooks
     const index = this.hooks.applied()
     const term = log.term(index)
     invariant(typeof term === 'number', `raft: applied entry ${index} is not in the log: ${term}`)

@@ -37,6 +37,7 @@ import { Leadership } from './node-leadership.js'
 import { LeadershipTransfer } from './node-leadership-transfer.js'
 import { LostEntriesRecovery } from './node-lost-entries.js'
 import { Members } from './node-membership.js'
+import { OlderMembers } from './node-older-members.js'
 import { Proposals } from './node-proposals.js'
 import { Reads } from './node-reads.js'
 import { readPieces, Snapshots } from './node-snapshots.js'
@@ -51,6 +52,7 @@ import {
   INBOX_BYTES_MAX,
   INFLIGHT_BYTES,
   INFLIGHT_MESSAGES,
+  LOOP_BUDGET_MAX_MS,
   LOOP_BUDGET_MS,
   NO_LEADER_GRACE_MS,
   OBJECTS_PER_ELECTION_TICK,
@@ -95,6 +97,7 @@ export class Member implements RaftNode {
   #transfer!: LeadershipTransfer
   #diskSpace!: DiskSpaceMonitor
   #lostEntries!: LostEntriesRecovery
+  #olderMembers!: OlderMembers
 
   #inbox: PeerMessage[] = []
   #inboxBytes = 0
@@ -104,6 +107,8 @@ export class Member implements RaftNode {
   #wakePending = false
   #timers: Timer[] = []
   #lastTickAt = 0
+  /** When the loop last had to leave work for its next turn; null if it has none. */
+  #interruptedAt: number | null = null
 
   #applied = 0
   #commit = 0
@@ -206,6 +211,14 @@ export class Member implements RaftNode {
       logger: coreLogger(this.#logger, log.raftId),
     })
     this.#lostEntries = new LostEntriesRecovery(this.#core, this.#logger)
+    this.#olderMembers = new OlderMembers({
+      stateMachine,
+      clock,
+      logger: this.#logger,
+      firstIndex: () => log.firstIndex(),
+      // A snapshot has to be newer than the last one.
+      compact: () => void this.propose([]).then(({ result }) => result === 'applied' && this.#snapshots.compact()),
+    })
     this.#proposals = new Proposals(log.raftId, log.boots, clock)
     this.#reads = new Reads(log.raftId, log.boots, options.electionTick * READ_RETRY_FACTOR)
     this.#changes = new MembershipChanges({
@@ -412,7 +425,7 @@ export class Member implements RaftNode {
       this.#transfer.recordMessage(m.from)
       this.#diskSpace.observe(m)
       this.#electionRetry.observe(m, this.#leadership.role, this.#leadership.term)
-      this.#step(this.#lostEntries.receive(m))
+      if (this.#olderMembers.admits(m)) this.#step(this.#lostEntries.receive(m))
     }
     for (const id of this.#unreachable) core.reportUnreachable(id)
     this.#unreachable.clear()
@@ -451,8 +464,11 @@ export class Member implements RaftNode {
   #drain(): void {
     const { clock } = this.modules
     const begun = clock.monotonic()
+    const budgetMs = Math.max(LOOP_BUDGET_MS, Math.min(LOOP_BUDGET_MAX_MS, begun - (this.#interruptedAt ?? begun)))
+    this.#interruptedAt = null
     while (this.#state === 'running' && this.#core.hasReady()) {
-      if (clock.monotonic() - begun > LOOP_BUDGET_MS) {
+      if (clock.monotonic() - begun > budgetMs) {
+        this.#interruptedAt = clock.monotonic()
         this.#wake()
         return
       }
@@ -486,7 +502,7 @@ export class Member implements RaftNode {
   }
 
   #annotate(m: Message): PeerMessage {
-    return this.#lostEntries.annotate(this.#diskSpace.annotate(m))
+    return this.#olderMembers.annotate(this.#lostEntries.annotate(this.#diskSpace.annotate(m)))
   }
 
   /**
@@ -581,7 +597,7 @@ export class Member implements RaftNode {
     if (this.#state !== 'running') return refused('stopped')
     if (!this.#leadership.isReady) return refused('notLeader')
     if (!options?.mayUseReserve && this.diskPressure() !== 'none') return refused('diskFull')
-    const outcome = this.#proposals.add(actions, options?.deadlineMs)
+    const outcome = this.#proposals.add(actions, options?.deadlineMs, options?.encoded)
     this.#wake()
     return outcome
   }

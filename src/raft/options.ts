@@ -39,6 +39,11 @@ export const APPEND_MESSAGE_BYTES = 512 * KIB
 export const APPLY_BYTES = 64 * KIB
 /** After this time, the loop returns to the event loop. */
 export const LOOP_BUDGET_MS = 5
+/**
+ * If it had to leave work, its next turn may take as long as everything else took in between, up to this time. Otherwise a
+ * busy manager would give a tenth of its time to the log that everything else waits for.
+ */
+export const LOOP_BUDGET_MAX_MS = 100
 /** How many bytes of proposals may be uncommitted. Further ones are refused. */
 export const UNCOMMITTED_BYTES_MAX = 64 * MIB
 /** How many appends to one member may be unacknowledged. */

@@ -30,10 +30,19 @@ export function limitSize<T extends object>(codec: Codec<T>, message: T, bytesMa
   return { message: limited, cleared }
 }
 
-/** A copy of a message in which no string, at any depth, has more than `lengthMax` characters. */
+function hasLongString(value: unknown, lengthMax: number): boolean {
+  if (typeof value === 'string') return value.length > lengthMax
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return false
+  for (const item of Object.values(value)) if (hasLongString(item, lengthMax)) return true
+  return false
+}
+
+/** The message, or a copy of it, in which no string at any depth has more than `lengthMax` characters. */
 export function truncateStrings<T>(value: T, lengthMax: number): T {
+  if (!hasLongString(value, lengthMax)) return value
   if (typeof value === 'string') return truncated(value, lengthMax) as T
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return value
   if (Array.isArray(value)) return value.map((item) => truncateStrings(item, lengthMax)) as T
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, truncateStrings(item, lengthMax)])) as T
+  return Object.fromEntries(
+    Object.entries(value as object).map(([key, item]) => [key, truncateStrings(item, lengthMax)]),
+  ) as T
 }

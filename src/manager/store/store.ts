@@ -1,18 +1,19 @@
 import { randomBytes } from 'node:crypto'
-import { Meta, StoreAction, StoreChain, type Task, type Timestamp, Version } from '#proto'
+import { StoreAction, StoreActionKind, StoreChain, type Task, type Timestamp } from '#proto'
 import { type Clock, conflict, Emitter, invalid, type ShoalError, unavailable } from '../../common/index.js'
 import type { AppliedProposal, DiskPressure, ProposalOutcome, StateMachine } from '../../raft/index.js'
 import { clusterMs } from '../objects/time.js'
+import { applyChange, applyTaskChange } from './apply.js'
 import type { Edit } from './btree.js'
 import { ClusterClock, withOrderKept } from './cluster-clock.js'
 import type { Commit, Kind, Proposer, ReadView, Store, StoreEvent, Transaction } from './contract.js'
 import { diskFull, isAdmitted } from './disk-pressure.js'
 import { STORE_DEFAULTS, type StoreOptions } from './options.js'
 import { ReadVersions } from './read-versions.js'
-import { withSharedParts } from './shared-parts.js'
 import { decodeState, encodeState } from './snapshot.js'
 import { State } from './state.js'
-import { type Change, freeze, fromAction, toAction, withMeta } from './tables.js'
+import { type Change, freeze, fromAction, toAction } from './tables.js'
+import { TaskChangeSupport, taskChangeOf } from './task-changes.js'
 import { StagedTransaction } from './transaction.js'
 
 /** Provisional versions start here. No Raft index gets that far, and all of them are exact as doubles. */
@@ -28,6 +29,13 @@ interface Pending {
   readonly sequence: number
   readonly changes: readonly Change[]
   readonly settle: (error: ShoalError | null) => void
+}
+
+/** A change, and how it is proposed. */
+interface EncodedChange {
+  readonly change: Change
+  readonly action: StoreAction
+  readonly bytes: Uint8Array
 }
 
 /** The store, and Raft's state machine. Local proposals take effect through `apply`, like all entries. */
@@ -58,6 +66,8 @@ class RaftStore implements ReplicatedStore {
   readonly #commits = new Emitter<Commit>()
   readonly #terms = new Emitter<number>()
   readonly #reads = new ReadVersions()
+  readonly #taskChangeSupport = new TaskChangeSupport()
+  #lastTaskChangeIndex = 0
   /** How many proposals in flight write an object, by kind and id. */
   readonly #written = new Map<string, number>()
   #sequence = 1 + randomBytes(6).readUIntBE(0, 6)
@@ -174,14 +184,13 @@ class RaftStore implements ReplicatedStore {
     endMs: number,
   ): { readonly next: number; readonly done: Promise<void> } {
     const { maxBatchChanges, maxProposalBytes } = this.options
-    const pack: StagedTransaction[] = []
+    const pack: EncodedChange[] = []
     const members: number[] = []
     const before = this.#head
-    let changes = 0
     let bytes = 0
     let next = from
     let staged = before
-    while (next < fns.length && changes < maxBatchChanges) {
+    while (next < fns.length && pack.length < maxBatchChanges) {
       if (next > from && (next - from) % TRANSACTIONS_PER_CHECK === 0 && this.clock.monotonic() >= endMs) break
       const tx = this.#begin(staged)
       try {
@@ -191,21 +200,20 @@ class RaftStore implements ReplicatedStore {
         results[next++] = e as Error
         continue
       }
-      const size = tx.changes.reduce((sum, c) => sum + StoreAction.encode(toAction(c)).length, 0)
-      const full = changes + tx.changes.length > maxBatchChanges || bytes + size > maxProposalBytes
-      if (full && pack.length > 0) break
+      const encoded = this.#encode(tx.changes)
+      const size = sizeOf(encoded)
+      const full = pack.length + encoded.length > maxBatchChanges || bytes + size > maxProposalBytes
+      if (full && members.length > 0) break
       if (size > maxProposalBytes) {
         results[next++] = tooLarge(size, maxProposalBytes)
         continue
       }
       staged = tx.staged()
-      pack.push(tx)
+      for (const change of encoded) pack.push(change)
       members.push(next++)
-      changes += tx.changes.length
       bytes += size
     }
-    const all = pack.flatMap((tx) => tx.changes)
-    const done = (all.length === 0 ? this.#tail() : this.#send(all, staged)).catch((e: Error) => {
+    const done = (pack.length === 0 ? this.#tail() : this.#send(pack, staged)).catch((e: Error) => {
       for (const i of members) results[i] = e
     })
     return { next, done }
@@ -240,13 +248,26 @@ class RaftStore implements ReplicatedStore {
   }
 
   #propose(tx: StagedTransaction): Promise<void> {
-    const size = tx.changes.reduce((sum, c) => sum + StoreAction.encode(toAction(c)).length, 0)
+    const encoded = this.#encode(tx.changes)
+    const size = sizeOf(encoded)
     if (size > this.options.maxProposalBytes) throw tooLarge(size, this.options.maxProposalBytes)
-    return this.#send(tx.changes, tx.staged())
+    return this.#send(encoded, tx.staged())
+  }
+
+  #encode(changes: readonly Change[]): EncodedChange[] {
+    return changes.map((change) => {
+      const old = change.kind === 'task' && change.action === 'update' ? (change.old as Task) : null
+      const taskChange = old && this.#taskChangeSupport.isGiven(this.#head) && taskChangeOf(old, change.object as Task)
+      const action = taskChange
+        ? StoreAction.create({ kind: StoreActionKind.STORE_UPDATE, taskChange })
+        : toAction(change)
+      return { change, action, bytes: StoreAction.encode(action) }
+    })
   }
 
   /** Resolves when the changes are applied here. The caller has just staged them on the present head. */
-  #send(changes: readonly Change[], staged: State): Promise<void> {
+  #send(proposal: readonly EncodedChange[], staged: State): Promise<void> {
+    const changes = proposal.map((p) => p.change)
     const sequence = ++this.#sequence
     const link = StoreChain.create({ sequence, after: this.#headChain, clusterMs: clusterMs(this.now()) })
     const chain = StoreAction.create({ chain: link })
@@ -256,7 +277,8 @@ class RaftStore implements ReplicatedStore {
     for (const c of changes) this.#count(c, 1)
     this.#head = staged
     this.#headChain = sequence
-    this.#proposer!.propose([chain, ...changes.map(toAction)], { mayUseReserve: true }).then(
+    const encoded = [StoreAction.encode(chain), ...proposal.map((p) => p.bytes)]
+    this.#proposer!.propose([chain, ...proposal.map((p) => p.action)], { mayUseReserve: true, encoded }).then(
       (outcome) => {
         if (outcome.result !== 'applied') this.#fail(sequence, outcome)
       },
@@ -337,6 +359,11 @@ class RaftStore implements ReplicatedStore {
         this.#time.follow(link.clusterMs, this.#leading)
       }
       for (const action of actions) {
+        if (action.taskChange) {
+          this.#lastTaskChangeIndex = index
+          state = applyTaskChange(state, action.taskChange, index, edit, events)
+          continue
+        }
         const task = action.task && !link?.clusterMs ? withOrderKept(action.task, state) : action.task
         const change = fromAction(task === action.task ? action : { ...action, task })
         if (change) state = applyChange(state, change, index, edit, events)
@@ -380,6 +407,10 @@ class RaftStore implements ReplicatedStore {
     return this.#applied.objectCount
   }
 
+  lastTaskChangeIndex(): number {
+    return this.#lastTaskChangeIndex
+  }
+
   snapshot(): Iterable<Uint8Array> {
     return encodeState(this.#applied, this.#time.storedMs)
   }
@@ -387,6 +418,8 @@ class RaftStore implements ReplicatedStore {
   async restore(index: number, pieces: AsyncIterable<Uint8Array>): Promise<void> {
     const snapshot = await decodeState(index, pieces)
     this.#applied = snapshot.state
+    // The log may keep entries from before the snapshot.
+    this.#lastTaskChangeIndex = index
     this.#time.follow(snapshot.clusterMs, false)
     this.#reads.clear()
     const dropped = [...this.#inFlight.values()]
@@ -407,27 +440,7 @@ function put(state: State, changes: readonly Change[], edit: Edit): State {
   return next
 }
 
-/**
- * Deterministic and lenient: the creation of an object that exists replaces it, and an update or removal of one that is
- * gone does nothing. So one odd entry cannot stop every manager for good. The proposer has checked the change before.
- */
-function applyChange(state: State, change: Change, index: number, edit: Edit, events: StoreEvent[]): State {
-  const { kind, object } = change
-  const old = state.get(kind, object.id)
-  if (change.action === 'remove') {
-    if (!old) return state
-    events.push({ action: 'remove', kind, object: old, old } as StoreEvent)
-    return state.drop(kind, object.id, edit)
-  }
-  if (change.action === 'update' && !old) return state
-  const meta = Meta.create({ ...object.meta, version: Version.create({ index }) })
-  const previous = events.at(-1)
-  const similar = (old ?? (previous?.kind === 'task' ? previous.object : null)) as Task | null
-  const compact = kind === 'task' ? withSharedParts(object as Task, similar, state) : object
-  const stored = withMeta(kind, compact, meta)
-  events.push({ action: old ? 'update' : 'create', kind, object: stored, old } as StoreEvent)
-  return state.put(kind, stored, edit)
-}
+const sizeOf = (changes: readonly EncodedChange[]): number => changes.reduce((sum, c) => sum + c.bytes.length, 0)
 
 const builtOnFailed = (): ShoalError =>
   unavailable('refused', 'the write was built on one that failed; nothing was changed, try again')

@@ -173,7 +173,13 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
 
 /** One change of one object. */
 export type Change =
-  | { readonly action: 'create' | 'update'; readonly kind: Kind; readonly object: Tables[Kind] }
+  | {
+      readonly action: 'create' | 'update'
+      readonly kind: Kind
+      readonly object: Tables[Kind]
+      /** What an update replaces, if that is known. */
+      readonly old?: Tables[Kind] | undefined
+    }
   | { readonly action: 'remove'; readonly kind: Kind; readonly object: Tables[Kind] }
 
 const TO_WIRE = {

@@ -31,7 +31,7 @@ export class StagedTransaction implements Transaction {
     if (this.state.get(kind, object.id))
       throw conflict('exists', `${kind} ${object.id} exists already`, { kind, id: object.id })
     this.#nameIsFree(kind, object)
-    this.#put('create', kind, object, this.now)
+    this.#put(kind, object, undefined, this.now)
   }
 
   update<K extends Kind>(kind: K, object: Tables[K], options?: { readonly keepsUpdatedAt: boolean }): void {
@@ -46,7 +46,7 @@ export class StagedTransaction implements Transaction {
       })
     this.#nameIsFree(kind, object)
     const updatedAt = options?.keepsUpdatedAt ? stored.meta?.updatedAt : null
-    this.#put('update', kind, object, stored.meta?.createdAt ?? this.now, updatedAt ?? this.now)
+    this.#put(kind, object, stored, updatedAt ?? this.now)
   }
 
   updateAsRead<K extends Specified>(kind: K, object: Tables[K], read: Version | null): void {
@@ -62,16 +62,11 @@ export class StagedTransaction implements Transaction {
     this.state = this.state.drop(kind, id, this.#edit)
   }
 
-  #put<K extends Kind>(
-    action: 'create' | 'update',
-    kind: K,
-    object: Tables[K],
-    createdAt: Timestamp,
-    updatedAt = this.now,
-  ): void {
+  #put<K extends Kind>(kind: K, object: Tables[K], old: Tables[K] | undefined, updatedAt: Timestamp): void {
+    const createdAt = old?.meta?.createdAt ?? this.now
     const meta = Meta.create({ version: Version.create({ index: this.provisional }), createdAt, updatedAt })
     const stored = withMeta(kind, object, meta)
-    this.changes.push({ action, kind, object: stored })
+    this.changes.push({ action: old ? 'update' : 'create', kind, object: stored, old })
     this.state = this.state.put(kind, stored, this.#edit)
   }
 

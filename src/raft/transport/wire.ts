@@ -81,6 +81,7 @@ export function toWire(m: PeerMessage): RaftMessage {
     isDiskFull: m.isDiskFull ?? false,
     reserveUsedPercent: m.reserveUsedPercent ?? 0,
     hasLostEntries: m.hasLostEntries ?? false,
+    knowsTaskChanges: m.knowsTaskChanges ?? false,
   }
 }
 
@@ -121,6 +122,7 @@ export function fromWire(m: RaftMessage): PeerMessage | null {
     ...(m.isDiskFull && { isDiskFull: true }),
     ...(m.reserveUsedPercent > 0 && { reserveUsedPercent: m.reserveUsedPercent }),
     ...(m.hasLostEntries && { hasLostEntries: true }),
+    ...(m.knowsTaskChanges && { knowsTaskChanges: true }),
   }
 }
 
