@@ -5,7 +5,7 @@ import { httpTransport, type Transport } from './alerts/webhook.js'
 import type { LoopModules } from './feature/index.js'
 
 export type ServiceRegistry = Pick<grpc.Server, 'addService'>
-export type Listener = Pick<GrpcServer, 'setIdentity' | 'close'>
+export type Listener = Pick<GrpcServer, 'setIdentity' | 'hasWaitingConnections' | 'close'>
 
 /** How a manager reaches other nodes, servers and its disk. The simulation of the cluster replaces all of it. */
 export interface ManagerIo extends Pick<LoopModules, 'acme'> {

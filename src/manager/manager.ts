@@ -63,6 +63,8 @@ const SETTLE_DEADLINE_MS = 60_000
 const CATCH_UP_RETRY_MS = 500
 /** How long a manager that stops may take to hand leadership over, in ms. */
 const TRANSFER_MS = 3_000
+/** With more committed entries than this still to apply, a manager admits few new connections. */
+const BACKLOG_ENTRIES = 8
 
 /** Creates a manager; `start` starts it. */
 export const createManager = (options: ManagerOptions, modules: ManagerModules): Manager =>
@@ -348,6 +350,7 @@ class SwarmManager implements Manager {
       onCertificateOutsideValidity: rejectedCertificateLogger(this.modules),
       accept: this.modules.accept,
       hasPriority: (address) => this.#isManagerAddress(address),
+      isBusy: () => this.#raftRuns && this.status().commit - this.status().applied > BACKLOG_ENTRIES,
     })
   }
 
@@ -500,7 +503,8 @@ class SwarmManager implements Manager {
     const check = (peer: Peer | null, role: 'manager' | 'any'): Peer => this.#authorise(peer, role)
     const logger = this.modules.logger.child({ component: 'dispatcher' })
     const tracker = () => leadership.tracker
-    const reporter = new Reporter(link, tracker, this.#identity.nodeId, clock, logger)
+    const hasWaitingConnections = (): boolean => this.#server?.hasWaitingConnections() ?? false
+    const reporter = new Reporter(link, tracker, this.#identity.nodeId, clock, logger, hasWaitingConnections)
     const self = {
       nodeId: this.#identity.nodeId,
       address: hostOf(this.options.advertiseAddress),

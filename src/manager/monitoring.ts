@@ -8,7 +8,7 @@ import type { Transport } from './alerts/webhook.js'
 import { ChangeTracker } from './change-tracker.js'
 import { CommitMonitor } from './commit-monitor.js'
 import type { Monitoring, NodeIdentity } from './contract.js'
-import { unresponsiveMs } from './dispatcher/options.js'
+import { grantedPeriodMs, unresponsiveMs } from './dispatcher/heartbeat-times.js'
 import { FEATURES } from './features.js'
 import { networkProblems } from './ipam/problems.js'
 import type { LeaderCallModules, LeaderConnection } from './leader/index.js'
@@ -90,7 +90,7 @@ export class MonitoringComponents implements Monitoring {
       catchUp,
       rules,
       commitFailure: () => this.commits.failure(),
-      unresponsiveMs: () => unresponsiveMs(store.view().cluster()),
+      unresponsiveMs: () => unresponsiveMs(store.view().cluster(), grantedPeriodMs(store.view())),
     })
     this.alerts = new AlertReceivers({ ...alerting, status: this.status })
     this.#incidentWriter = new IncidentWriter({ ...alerting, isLeader: () => link.leading })

@@ -159,7 +159,7 @@ export interface AgentModules {
   readonly lastClusterSize?: () => number
   /** Called with each SessionInfo: changes of role, root certificate and managers. */
   readonly onSession: (info: SessionInfo) => void
-  /** Called when a session with this manager failed or broke. */
+  /** Called when this manager has not accepted the node, and a certificate may be the reason. */
   readonly onFailure?: (manager: string) => void
   /** Missing if managers and other nodes may not reach this node. */
   readonly endpoints?: NodeEndpoints

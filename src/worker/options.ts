@@ -1,29 +1,26 @@
-/**
- * The longest time between two heartbeats of the agent, in ms. Managers may ask for a shorter one
- * (`HEARTBEAT_INTERVAL_MS` in manager/dispatcher/options.ts).
- */
-export const HEARTBEAT_INTERVAL_MS = 1_000
+import { extraPeriodMs, HEARTBEAT_PERIOD_MIN_MS } from '../common/heartbeat.js'
+
 /** How often to check whether the node's description (CPUs, labels, plugins) has changed, in ms. */
 export const DESCRIBE_INTERVAL_MS = 20_000
 /** How long a manager may take to answer a registration, in ms. In a large cluster, how long its host may take. */
 export const REGISTER_TIMEOUT_MS = 2_500
 /**
- * An agent gives up a silent manager within 3 s. It has to learn from another one within 4 s that the tasks on that
- * manager's host are to be avoided.
+ * How long a manager may take to answer a heartbeat, in ms. So in a small cluster an agent looks for another one within
+ * 3 s. It has to learn from that one within 4 s that the tasks on the first one's host are to be avoided.
  */
-export const SESSION_KEEPALIVE = { intervalMs: 1_000, timeoutMs: 2_000 } as const
+export const answerTimeoutMs = (periodMs: number): number => periodMs + 1_000
 /**
  * The longest time between two checks whether the agent can move to its preferred manager, in ms. Each wait is between
  * half and all of it, so that agents do not move at the same time.
  */
 export const REBALANCE_MS = 20_000
-/** The same in a cluster of this size. A check and a move cost a TLS handshake each, like the return of another node. */
-export const rebalanceMs = (nodes: number): number => Math.max(REBALANCE_MS, nodes * 100)
+/** The same for a heartbeat period. A check costs a TLS handshake, like the return of another node. */
+export const rebalanceMs = (periodMs: number): number => (REBALANCE_MS * periodMs) / HEARTBEAT_PERIOD_MIN_MS
 /** The shortest wait before the next manager is tried, in ms. It doubles with each failure, with jitter. */
 export const BACKOFF_MIN_MS = 100
 /**
  * The longest such wait, in ms. A new leader counts nodes as down that have not come back after `NODE_DOWN_MIN_MS`
- * (manager/dispatcher/options.ts) or more, however long there was none.
+ * (manager/dispatcher/heartbeat-times.ts) or more, however long there was none.
  */
 export const BACKOFF_MAX_MS = 2_000
 /**
@@ -32,11 +29,10 @@ export const BACKOFF_MAX_MS = 2_000
  */
 export const RECONNECT_SPREAD_MS = 2
 /**
- * How far a large cluster extends the registration timeout and the longest backoff, in ms. Otherwise its agents would
- * start more TLS handshakes than the managers can finish in time, and none would ever get a session. It is less than the
- * leader's `reconnectGraceMs` (manager/dispatcher/options.ts) for a third of the nodes.
+ * How far a long heartbeat period extends the registration timeout and the backoff, in ms. Otherwise the agents
+ * of a large cluster would start more TLS handshakes than the managers can finish in time, and none would get a session.
  */
-export const overloadAllowanceMs = (nodes: number): number => Math.min(30_000, Math.max(0, nodes - 20) * 8)
+export const overloadAllowanceMs = (periodMs: number): number => 2 * extraPeriodMs(periodMs)
 /** After a session of this length, in ms, the next attempt begins with the shortest wait again. */
 export const STABLE_SESSION_MS = 10_000
 /** How many managers are remembered from sessions, beside those that the owner names. */

@@ -6,7 +6,15 @@ import { PassThrough } from 'node:stream'
 import test, { type ExecutionContext } from 'ava'
 import { Empty, Raft } from '#proto'
 import { WINDOW_BYTES } from '../../src/common/grpc/flow-control.js'
-import { HANDSHAKES_MAX, HandshakeQueue, HELLO_BYTES_MAX } from '../../src/common/grpc/handshake-queue.js'
+import {
+  BACKLOG_MS,
+  BUSY_PAUSE_MS,
+  HANDSHAKES_MAX,
+  HandshakeQueue,
+  HELLO_BYTES_MAX,
+  UNFINISHED_MAX,
+  UNFINISHED_MS,
+} from '../../src/common/grpc/handshake-queue.js'
 import {
   callUnary,
   connected,
@@ -49,14 +57,16 @@ async function listen(t: ExecutionContext, hasPriority = (_: string): boolean =>
   return { port: server.port, callers }
 }
 
-function fillQueue(count: number) {
+function fillQueue(count: number, isBusy = (): boolean => false) {
   const clock = new FakeClock()
-  const sockets = Array.from({ length: count }, () => Object.assign(new PassThrough(), { bytesRead: 0 }))
+  const sockets = Array.from({ length: count }, (_, i) =>
+    Object.assign(new PassThrough(), { bytesRead: 0, remotePort: i }),
+  )
   const started: number[] = []
   const start = (socket: unknown): void => void started.push(sockets.findIndex((s) => s === socket))
-  const queue = new HandshakeQueue({ clock, waitMaxMs: 10_000, start })
+  const queue = new HandshakeQueue({ clock, waitMaxMs: 10_000, start, isBusy })
   for (const socket of sockets) queue.add(socket as unknown as Socket)
-  return { clock, sockets, started }
+  return { clock, sockets, started, queue }
 }
 
 test.serial(
@@ -88,8 +98,44 @@ test.serial(
   },
 )
 
+test.serial('further handshakes begin as others finish, or when those take too long', async (t) => {
+  const { clock, sockets, started, queue } = fillQueue(3 * UNFINISHED_MAX)
+  const startedLater = async (): Promise<number> => {
+    for (let i = 0; i < 2 * UNFINISHED_MAX; i++) await iteration()
+    return started.length
+  }
+  t.is(await startedLater(), UNFINISHED_MAX)
+  for (const i of started.slice(0, 3)) queue.finished(sockets[i] as unknown as Socket)
+  t.is(await startedLater(), UNFINISHED_MAX + 3)
+  await clock.advance(UNFINISHED_MS)
+  t.is(await startedLater(), 2 * UNFINISHED_MAX + 3)
+})
+
+test.serial('the queue has a backlog while a connection has waited for a second', async (t) => {
+  const { clock, sockets, queue } = fillQueue(20, () => true)
+  t.false(queue.hasBacklog)
+  await clock.advance(BACKLOG_MS)
+  t.true(queue.hasBacklog)
+  for (const socket of sockets) socket.destroy()
+  await iteration()
+  t.false(queue.hasBacklog)
+})
+
+test.serial('a busy server pauses after each handshake', async (t) => {
+  let isBusy = true
+  const { clock, started } = fillQueue(10, () => isBusy)
+  const startedAfter = async (ms: number): Promise<number> => {
+    await clock.advance(ms)
+    for (let i = 0; i < 10; i++) await iteration()
+    return started.length
+  }
+  t.deepEqual([await startedAfter(0), await startedAfter(BUSY_PAUSE_MS)], [1, 2])
+  isBusy = false
+  t.is(await startedAfter(BUSY_PAUSE_MS), 10)
+})
+
 test.serial('a connection that waits too long is closed, and one whose handshake has begun is not', async (t) => {
-  const { clock, sockets, started } = fillQueue(200)
+  const { clock, sockets, started } = fillQueue(1000)
   await clock.advance(10_000)
   t.false(started.includes(0))
   t.deepEqual(

@@ -117,12 +117,16 @@ export interface GrpcServer {
   readonly port: number
   /** Uses a renewed certificate for new connections. Open ones keep the old identity. */
   setIdentity(identity: TlsIdentity): void
+  /** Whether connections have been waiting for their TLS handshake. */
+  hasWaitingConnections(): boolean
   /** Stops accepting calls, cancels those that still run after `graceMs`, and closes. */
   close(graceMs?: number): Promise<void>
 }
 
 /** How long a connection may take to send its part of the TLS handshake, in milliseconds. Nodes send it at once. */
 const HANDSHAKE_TIMEOUT_MS = 10_000
+/** How long it may wait for its handshake, in milliseconds. An agent gives up earlier, also in the largest cluster. */
+const QUEUE_TIMEOUT_MS = 35_000
 /** The most streams on one connection. A manager has a few for each kind of call. */
 const STREAMS_MAX = 1000
 
@@ -144,6 +148,8 @@ export async function listenGrpc(options: {
   readonly onCertificateOutsideValidity?: (address: string) => void
   /** Whether connections from this IP address skip the queue for handshakes. It grants no other right. */
   readonly hasPriority?: (address: string) => boolean
+  /** While this is true, the other connections get few handshakes. */
+  readonly isBusy?: () => boolean
   readonly accept?: Accept | undefined
 }): Promise<GrpcServer> {
   const max = options.maxMessageBytes ?? MESSAGE_BYTES_MAX
@@ -169,6 +175,7 @@ export async function listenGrpc(options: {
   })
   const unauthenticated = new UnauthenticatedConnectionLimiter(options.unauthenticated)
   const tls: TlsServer = createServer(context(options.identity), (socket) => {
+    handshakes.finished(socket)
     // A certificate that was not verified is worse than none, since nobody may use its subject.
     if (!socket.authorized && socket.getPeerX509Certificate() !== undefined) {
       const reason = String(socket.authorizationError)
@@ -183,7 +190,12 @@ export async function listenGrpc(options: {
   })
   tls.on('tlsClientError', () => {})
   const start = (socket: Socket): void => void tls.emit('connection', socket)
-  const handshakes = new HandshakeQueue({ clock: systemClock, waitMaxMs: HANDSHAKE_TIMEOUT_MS, start })
+  const handshakes: HandshakeQueue = new HandshakeQueue({
+    clock: systemClock,
+    waitMaxMs: QUEUE_TIMEOUT_MS,
+    start,
+    isBusy: options.isBusy,
+  })
   const onConnection = (socket: Socket): void => {
     if (options.hasPriority?.(unmapped(socket.remoteAddress ?? ''))) start(socket)
     else handshakes.add(socket)
@@ -192,6 +204,7 @@ export async function listenGrpc(options: {
   return {
     grpc: server,
     port: listener.port,
+    hasWaitingConnections: () => handshakes.hasBacklog,
     setIdentity: (i) => tls.setSecureContext(context(i)),
     close: async (graceMs = 500) => {
       const closed = listener.close(graceMs)
@@ -215,8 +228,8 @@ export interface ClientOptions {
   /** The roots to trust if `identity` is null; any if missing. */
   readonly ca?: string
   readonly maxMessageBytes?: number
-  /** The time between two pings, and how long an answer may take before the connection is closed. */
-  readonly keepalive?: { readonly intervalMs: number; readonly timeoutMs: number }
+  /** False if the caller itself notices a server that does not answer. */
+  readonly sendsPings?: boolean
   /** Called when the server's host has accepted the connection. Its kernel does that however busy the server is. */
   readonly onTcpConnected?: () => void
 }
@@ -259,9 +272,8 @@ export function dialGrpc(options: ClientOptions): grpc.Client {
     'grpc.enable_channelz': 0,
     'grpc.max_receive_message_length': max,
     'grpc.max_send_message_length': max,
-    // A host that lost its power sends no reset. By default this finds it within 4 s.
-    'grpc.keepalive_time_ms': options.keepalive?.intervalMs ?? 1500,
-    'grpc.keepalive_timeout_ms': options.keepalive?.timeoutMs ?? 2500,
+    // A host that lost its power sends no reset. This finds it within 4 s.
+    ...(options.sendsPings !== false && { 'grpc.keepalive_time_ms': 1500, 'grpc.keepalive_timeout_ms': 2500 }),
     'grpc.keepalive_permit_without_calls': 1,
     'grpc.initial_reconnect_backoff_ms': 100,
     'grpc.min_reconnect_backoff_ms': 100,

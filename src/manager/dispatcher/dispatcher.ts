@@ -17,19 +17,20 @@ import {
 } from '#proto'
 import { SHOAL_0_2_0 } from '../../common/features.js'
 import { type Peer, peerOf, serviceDefinition, toServiceError } from '../../common/grpc/index.js'
+import { heartbeatPeriodMs } from '../../common/heartbeat.js'
 import { type Clock, forbidden, invalid, notFound, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { isRemoved } from '../ca/index.js'
 import { requireDataPathSupport } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { encodeOnce } from './encoding.js'
+import { catchUpMs, grantedPeriodMs, nodeDownMs } from './heartbeat-times.js'
 import { NetworkStatusLimiter } from './network-status-limiter.js'
 import {
-  catchUpMs,
   HANDOVER_MANAGERS_MIN,
   handoverDelayMs,
   NODE_WAIT_MS,
-  nodeDownMs,
+  PERIOD_CACHE_MS,
   QUEUED_NOTICE_MS,
   REGISTRATIONS_MAX,
   REGISTRATIONS_WINDOW_MS,
@@ -73,6 +74,7 @@ export class Dispatcher {
   readonly #offStalled: () => void
   /** Set while the leader is unreachable, but the sessions are still kept. */
   #handover: Timer | null = null
+  #granted: { readonly periodMs: number; readonly atMs: number } | null = null
   #stopped = false
 
   constructor(private readonly modules: DispatcherModules) {
@@ -216,8 +218,8 @@ export class Dispatcher {
     let queue: Promise<void> = Promise.resolve()
     call.on('data', (message: AgentMessage) => {
       if (session) {
-        session.silentSweeps = 0
-        this.modules.reporter.heard(session.nodeId, session.id)
+        session.heard(message, this.modules.clock.monotonic())
+        this.modules.reporter.heard(session.nodeId, session.id, session.periodMs)
       }
       queue = queue
         .then(async () => {
@@ -267,7 +269,9 @@ export class Dispatcher {
     const { index, clusterInfo } = this.#feed
     this.#sessions.get(peer.nodeId)?.end(unavailable('sessionReplaced', `node ${peer.nodeId} began another session`))
     const onEnd = (session: Session, error: ShoalError | null): void => this.#onEnd(session, error)
-    const session = new Session({ call, peer, register, roots: clusterInfo, index, onEnd })
+    const grantedMs = (): number => this.#grantedMs()
+    const session = new Session({ call, peer, register, grantedMs, roots: clusterInfo, index, onEnd })
+    session.grantFirstPeriod()
     this.modules.logger.debug('session opened', { nodeId: peer.nodeId, sessionId: session.id })
     this.#feed.add(session, node, register.membersDigest)
     this.#report(session, register)
@@ -279,6 +283,15 @@ export class Dispatcher {
     if (session.ended || awaitsAssignments) return
     const limited = this.#networkStatuses.limit(session, description!, this.modules.clock.monotonic())
     this.modules.reporter.register(session.nodeId, session.id, limited, this.#addressOf(session.peer), instanceId)
+    this.modules.reporter.heard(session.nodeId, session.id, session.periodMs)
+  }
+
+  /** Cached, since it depends on all nodes. */
+  #grantedMs(): number {
+    const nowMs = this.modules.clock.monotonic()
+    if (!this.#granted || nowMs - this.#granted.atMs >= PERIOD_CACHE_MS)
+      this.#granted = { periodMs: grantedPeriodMs(this.modules.store.view()), atMs: nowMs }
+    return this.#granted.periodMs
   }
 
   #handleMessage(session: Session, message: AgentMessage): void {
@@ -310,7 +323,7 @@ export class Dispatcher {
       if (this.#isPartitioned()) timeout.abort(cannotReport())
       else onWaiting()
     })
-    const timer = clock.after(catchUpMs(this.#feed.nodeCount), () =>
+    const timer = clock.after(catchUpMs(heartbeatPeriodMs(this.#feed.nodeCount)), () =>
       timeout.abort(unavailable('noLeader', 'this manager has no leader, and its state may be stale')),
     )
     try {
@@ -369,12 +382,14 @@ export class Dispatcher {
 
   #expireSessions(): void {
     const now = this.modules.clock.monotonic()
-    const downMs = nodeDownMs(this.modules.store.view().cluster())
+    const cluster = this.modules.store.view().cluster()
     for (const [id, times] of this.#registrations)
       if (now - times.at(-1)! > REGISTRATIONS_WINDOW_MS) this.#registrations.delete(id)
-    for (const s of [...this.#sessions.values()])
+    for (const s of [...this.#sessions.values()]) {
+      const downMs = nodeDownMs(cluster, s.periodMs)
       if (s.silentSweeps++ * SWEEP_MS >= downMs)
         s.end(unavailable('silent', `no heartbeat from node ${s.nodeId} for ${downMs} ms`))
+    }
   }
 }
 

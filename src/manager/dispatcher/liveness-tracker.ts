@@ -11,6 +11,7 @@ import {
   TaskStatus,
   type TaskStatusUpdate,
 } from '#proto'
+import { boundedPeriodMs, HEARTBEAT_PERIOD_MIN_MS, heartbeatPeriodMs } from '../../common/heartbeat.js'
 import { type Clock, isKind, isOutOfSpace, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import {
@@ -36,22 +37,20 @@ import {
 } from '../objects/index.js'
 import type { Store, Transaction } from '../store/index.js'
 import { DuplicateDetector } from './duplicate-detector.js'
+import { grantedPeriodMs, missedHeartbeatMs, nodeDownMs, unknownDelayMs, unresponsiveMs } from './heartbeat-times.js'
 import {
-  BEAT_MS,
   ELECTION_SHARE,
   FAILOVER_MS,
   MAINTENANCE_GRACE_MS,
   MANAGER_SILENT_MS,
-  MISSED_HEARTBEAT_MS,
-  nodeDownMs,
   ORPHAN_MS,
   ORPHAN_SWEEP_MS,
+  RECONNECT_GRACE_MAX_MS,
   RESTART_GRACE_MS,
   reconnectGraceMs,
   STALL_MS,
   SWEEP_MS,
-  unknownDelayMs,
-  unresponsiveMs,
+  WAITING_CONNECTIONS_MS,
 } from './options.js'
 import type { ReportReceiver } from './reporter.js'
 
@@ -60,28 +59,34 @@ interface Liveness {
   /** The id of the manager that holds the node's session. */
   manager: string
   lastHeartbeatMs: number
+  /** The time within which the next one was to follow, in ms. */
+  periodMs: number
   /** The time since then that does not count, in ms: this process was stalled, or the node waited for a manager. */
   ignoredMs: number
-  /** The highest `reconnectGraceMs` since then. It stays while the other nodes return. */
+  /** The highest `reconnectGraceMs` since then, and the time in which connections waited. It stays while the other nodes return. */
   graceMs: number
   /** For how long it had been unresponsive under earlier leaders, in ms. That counts against a planned grace period. */
   earlierSilenceMs: number
   health: Health
   /** As last reported to this leader, since a slow disk can delay the write beyond the heartbeat timeout. */
-  isRestarting?: boolean | undefined
+  isRestarting: boolean | undefined
 }
 
-const unregistered = (lastHeartbeatMs: number, health: Health): Liveness => ({
+const unregistered = (lastHeartbeatMs: number, periodMs: number, health: Health): Liveness => ({
   sessionId: '',
   manager: '',
   lastHeartbeatMs,
+  periodMs,
   ignoredMs: 0,
   graceMs: 0,
   earlierSilenceMs: 0,
   health,
+  isRestarting: undefined,
 })
 
 const silenceMs = (p: Liveness, now: number): number => now - p.lastHeartbeatMs - p.ignoredMs
+
+const hasMissedHeartbeat = (p: Liveness, now: number): boolean => silenceMs(p, now) >= missedHeartbeatMs(p.periodMs)
 
 /** What the age of a node's last heartbeat means. */
 type Health = 'responsive' | 'unresponsive' | 'down'
@@ -110,6 +115,9 @@ export class NodeLivenessTracker implements ReportReceiver {
   #unknownTimer: Timer | null = null
   /** When to check for missed heartbeats next, in ms of the monotonic clock. */
   #nextSweep: number
+  #lastSweep: number
+  /** When a manager last reported connections that wait for their handshake. */
+  #waitingConnectionsMs = Number.NEGATIVE_INFINITY
   #stopped = false
 
   constructor(
@@ -122,7 +130,8 @@ export class NodeLivenessTracker implements ReportReceiver {
     this.#statusLimiter = new WriteLimiter(WRITE_RATE, clock)
     this.#refused = new WriteLimiter(WRITE_RATE, clock)
     this.#restoreNodes()
-    this.#nextSweep = clock.monotonic() + SWEEP_MS
+    this.#lastSweep = clock.monotonic()
+    this.#nextSweep = this.#lastSweep + SWEEP_MS
     this.#sweepTimer = clock.after(SWEEP_MS, () => this.#sweep())
     this.#orphans = clock.every(ORPHAN_SWEEP_MS, () => this.#orphan())
   }
@@ -145,6 +154,7 @@ export class NodeLivenessTracker implements ReportReceiver {
     const writes: ReportWrite[] = []
     const now = this.clock.monotonic()
     this.#reportedMs.set(fromManager, now)
+    if (batch.hasWaitingConnections) this.#waitingConnectionsMs = now
     for (const id of batch.queuedNodes) {
       const p = this.#nodes.get(id)
       if (p) p.ignoredMs = now - p.lastHeartbeatMs
@@ -197,18 +207,21 @@ export class NodeLivenessTracker implements ReportReceiver {
     const isRegistered = old !== undefined && old.sessionId !== ''
     if (!isRegistered && !description) return
     // A report of the earlier session may have been delayed, so a registration need not be the very latest.
-    const toleranceMs = description ? BEAT_MS : 0
+    const toleranceMs = description ? HEARTBEAT_PERIOD_MIN_MS : 0
     if (isRegistered && old.sessionId !== sessionId && heartbeatMs + toleranceMs <= old.lastHeartbeatMs) return
     const lastHeartbeatMs = Math.max(old?.lastHeartbeatMs ?? heartbeatMs, heartbeatMs)
-    const p: Liveness = { ...unregistered(lastHeartbeatMs, old?.health ?? 'down'), sessionId, manager }
+    const periodMs = boundedPeriodMs(report.periodMs)
+    const p = unregistered(lastHeartbeatMs, periodMs, old?.health ?? 'down')
+    p.sessionId = sessionId
+    p.manager = manager
     p.isRestarting = description ? isDaemonRestarting({ description }) : old?.isRestarting
     // A delayed report does not shorten the node's time.
     if (old) p.ignoredMs = Math.max(0, old.lastHeartbeatMs + old.ignoredMs - lastHeartbeatMs)
-    if (old && silentMs >= MISSED_HEARTBEAT_MS) p.graceMs = old.graceMs
+    if (old && silentMs >= missedHeartbeatMs(periodMs)) p.graceMs = old.graceMs
     this.#nodes.set(nodeId, p)
     const cluster = this.store.view().cluster()
     // Only the sweep makes a node's health worse.
-    if (silentMs < Math.min(unresponsiveMs(cluster), nodeDownMs(cluster))) p.health = 'responsive'
+    if (silentMs < Math.min(unresponsiveMs(cluster, periodMs), nodeDownMs(cluster, periodMs))) p.health = 'responsive'
     if (description)
       writes.push({ nodeId, objectId: nodeId, apply: (tx) => this.#register(tx, nodeId, description, report.address) })
     else if (p.health !== old?.health)
@@ -307,13 +320,14 @@ export class NodeLivenessTracker implements ReportReceiver {
     const now = this.clock.monotonic()
     const view = this.store.view()
     const nodes = view.list('node')
-    const delayMs = unknownDelayMs(nodes.length)
+    const delayMs = unknownDelayMs(heartbeatPeriodMs(nodes.length))
+    const periodMs = grantedPeriodMs(view)
     const [atOnce, later]: [string[], string[]] = [[], []]
     for (const node of nodes) {
       const state = node.status?.state ?? NodeState.NODE_UNKNOWN
       if (state === NodeState.NODE_DOWN) continue
       const health = node.status?.unresponsive ? 'unresponsive' : 'responsive'
-      const p = unregistered(now, health)
+      const p = unregistered(now, periodMs, health)
       const since = node.status?.unresponsiveSince
       if (since) p.earlierSilenceMs = Math.max(0, clusterMs(this.store.now()) - clusterMs(since))
       if (node.managerStatus?.leader && node.id !== this.selfId) {
@@ -340,18 +354,15 @@ export class NodeLivenessTracker implements ReportReceiver {
     const lateMs = now - this.#nextSweep
     if (lateMs > STALL_MS)
       for (const p of this.#nodes.values()) p.ignoredMs += Math.max(0, Math.min(lateMs, silenceMs(p, now)))
-    const silent = [...this.#nodes.values()].filter(
-      (p) => p.health !== 'down' && silenceMs(p, now) >= MISSED_HEARTBEAT_MS,
-    )
-    for (const p of silent) p.graceMs = Math.max(p.graceMs, reconnectGraceMs(silent.length))
+    this.#extendGrace(now)
     const changed = new Set([...this.#unwritten, ...this.#duplicates.sweep(now)])
     this.#unwritten.clear()
     const view = this.store.view()
-    const downMs = nodeDownMs(view.cluster())
-    const avoidMs = unresponsiveMs(view.cluster())
+    const cluster = view.cluster()
     let waitMs = SWEEP_MS
     for (const [id, p] of this.#nodes) {
       if (p.health === 'down') continue
+      const [avoidMs, downMs] = [unresponsiveMs(cluster, p.periodMs), nodeDownMs(cluster, p.periodMs)]
       const downAtMs = downMs + p.graceMs + Math.max(0, this.#plannedGraceMs(id, p, now) - p.earlierSilenceMs)
       const failoverMs = this.#isFailingOver(id, p, now) ? FAILOVER_MS + p.graceMs : 0
       const limitMs = p.health === 'responsive' ? Math.min(downAtMs, avoidMs + failoverMs) : downAtMs
@@ -375,9 +386,20 @@ export class NodeLivenessTracker implements ReportReceiver {
       void limiter.flush((writes) => this.#write(writes))
   }
 
+  /** Gives nodes more time if many of them are silent. */
+  #extendGrace(now: number): void {
+    const silent = [...this.#nodes.values()].filter((p) => p.health !== 'down' && hasMissedHeartbeat(p, now))
+    const waitedMs = now - this.#waitingConnectionsMs < WAITING_CONNECTIONS_MS ? now - this.#lastSweep : 0
+    this.#lastSweep = now
+    for (const p of silent) {
+      const graceMs = Math.max(p.graceMs, reconnectGraceMs(silent.length))
+      if (graceMs > 0) p.graceMs = Math.min(RECONNECT_GRACE_MAX_MS, graceMs + waitedMs)
+    }
+  }
+
   /** The extra time of a node that is expected to be silent, and has tasks that must not be replaced meanwhile, in ms. */
   #plannedGraceMs(nodeId: string, p: Liveness, now: number): number {
-    if (silenceMs(p, now) < MISSED_HEARTBEAT_MS) return 0
+    if (!hasMissedHeartbeat(p, now)) return 0
     const node = this.store.view().get('node', nodeId)
     if (node === null || isDrained(node)) return 0
     if (maintenanceDeadlineMs(node) !== undefined) return MAINTENANCE_GRACE_MS
@@ -398,7 +420,7 @@ export class NodeLivenessTracker implements ReportReceiver {
       this.#reportedMs.delete(node.id)
       this.#duplicates.forget(node.id)
     } else if (!this.#nodes.has(node.id) && node.status?.state !== NodeState.NODE_DOWN)
-      this.#nodes.set(node.id, unregistered(this.clock.monotonic(), 'responsive'))
+      this.#nodes.set(node.id, unregistered(this.clock.monotonic(), heartbeatPeriodMs(this.#nodes.size), 'responsive'))
   }
 
   /** Orphans the tasks of nodes that have been down for a day, which releases their addresses and names. */

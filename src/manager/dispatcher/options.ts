@@ -1,31 +1,7 @@
-import type { Cluster } from '#proto'
-
-/**
- * A node is down after this long without a heartbeat, in ms. A network outage of 5 s must stay below it, together with
- * the age of the last heartbeat before it (1.5 s) and the agent's reconnect after it (2 s).
- */
-export const NODE_DOWN_MS = 10_000
-/** The stored period that NODE_DOWN_MS belongs to. Another period, for slow links, stretches it in proportion. */
-const DEFAULT_PERIOD_NANOS = 5e9
-const NODE_DOWN_MIN_MS = 3_000
-
-/** The heartbeat timeout, in ms, for the cluster's heartbeat period. */
-export const nodeDownMs = (cluster: Cluster | null): number =>
-  Math.max(
-    NODE_DOWN_MIN_MS,
-    (NODE_DOWN_MS * Number(cluster?.spec?.dispatcherHeartbeatPeriod || DEFAULT_PERIOD_NANOS)) / DEFAULT_PERIOD_NANOS,
-  )
-/** A node is unresponsive after this long without a heartbeat, in ms. Load balancers then avoid its tasks. */
-const UNRESPONSIVE_MS = 3_000
-/** The same for the cluster's heartbeat period. A short period does not lower it, since agents do not send more often. */
-export const unresponsiveMs = (cluster: Cluster | null): number =>
-  Math.max(UNRESPONSIVE_MS, (UNRESPONSIVE_MS * nodeDownMs(cluster)) / NODE_DOWN_MS)
 /** The extra time that a node gets before it is unresponsive if its manager has failed, in ms, to reach another one. */
 export const FAILOVER_MS = 3_000
 /** The leader assumes such a failure after this long without a report from the manager, in ms. */
 export const MANAGER_SILENT_MS = 1_250
-/** A node has missed a heartbeat after this long without one, in ms: the interval, and the delay of the report. */
-export const MISSED_HEARTBEAT_MS = 2_000
 /** How much longer a node that is being upgraded or rebooted may be silent before it is down, in ms. */
 export const MAINTENANCE_GRACE_MS = 10 * 60_000
 /** The same for a node whose daemon has announced its restart. */
@@ -36,10 +12,12 @@ export const RESTART_GRACE_MS = 2 * 60_000
  */
 export const reconnectGraceMs = (silentNodes: number): number => Math.min(60_000, Math.max(0, silentNodes - 20) * 30)
 /**
- * How long a new leader waits, in ms, before it marks the nodes that have not reported to it as Unknown. Most still have
- * their sessions and report in a moment, so in a large cluster this saves two writes for each of them.
+ * That time grows while connections wait for a manager, since they may be those of the silent nodes. Anybody can open
+ * connections, so it has this limit, in ms.
  */
-export const unknownDelayMs = (nodes: number): number => Math.min(2_000, Math.max(0, nodes - 100) * 4)
+export const RECONNECT_GRACE_MAX_MS = 10 * 60_000
+/** For how long a manager's report of waiting connections counts, in ms. The next one may be late on a busy host. */
+export const WAITING_CONNECTIONS_MS = 5_000
 /** If a check for missed heartbeats is later than this, in ms, the delay does not count against the nodes. */
 export const STALL_MS = 100
 /** The share of the heartbeat timeout that a new leader counts as used up for the previous leader: one election. */
@@ -61,8 +39,8 @@ export const RENEW_BATCH = 30
 export const RENEW_PAUSE_MS = 1_000
 /** The maximum interval between checks for missed heartbeats, in ms. One also runs at the next node's deadline. */
 export const SWEEP_MS = 500
-/** How often agents are asked to send a heartbeat, in ms; `BEAT_MS` in worker/options.ts is the longest time. */
-export const BEAT_MS = 1_000
+/** For how long a manager keeps the heartbeat period that it has determined, in ms. */
+export const PERIOD_CACHE_MS = 1_000
 /**
  * How often a manager passes heartbeats to the leader, in ms: those of all its nodes in one batch, which says how old
  * each one is.
@@ -98,16 +76,6 @@ export const STARTS_MS = 10
 export const STARTS_PAUSE_MS = 5
 /** How often the agents that wait for their start, and the leader, are notified of that, in ms. */
 export const QUEUED_NOTICE_MS = 500
-/**
- * How long a registration waits until this manager has caught up with the leader, in ms. It is less than what an agent
- * waits for (`REGISTER_TIMEOUT_MS` in worker/options.ts).
- */
-export const CATCH_UP_MS = 2_000
-/**
- * The same in a cluster of this size, where the agent is notified that it is queued. A refusal costs another TLS
- * handshake, and a thousand of those would keep the managers too busy to catch up in time.
- */
-export const catchUpMs = (nodes: number): number => CATCH_UP_MS + reconnectGraceMs(nodes) / 2
 /** How long a node that joined through another manager may take to appear here, in ms. */
 export const NODE_WAIT_MS = 5_000
 /** After this time, in ms, the tasks of a node that is down are orphaned. */

@@ -41,6 +41,8 @@ interface LiveNode {
   heard: boolean
   /** When the node's last heartbeat came, in ms of the monotonic clock. */
   heartbeatMs: number
+  /** The time within which the next one follows, in ms; 0 for the shortest period. */
+  periodMs: number
   statuses: PendingStatus[]
 }
 
@@ -79,6 +81,7 @@ export class Reporter {
     private readonly selfId: string,
     private readonly clock: Clock,
     private readonly logger: Logger,
+    private readonly hasWaitingConnections: () => boolean = () => false,
   ) {
     this.#heartbeatTimer = clock.every(HEARTBEAT_REPORT_MS, () => this.#beat())
     this.#offLink = link.onChange(() => {
@@ -111,16 +114,18 @@ export class Reporter {
         unregistered: true,
         heard: true,
         heartbeatMs: this.clock.monotonic(),
+        periodMs: 0,
         statuses: [],
       })
     }
     this.#mark(nodeId)
   }
 
-  heard(nodeId: string, sessionId: string): void {
+  heard(nodeId: string, sessionId: string, periodMs = 0): void {
     const node = this.#nodes.get(nodeId)
     if (node?.sessionId !== sessionId) return
     node.heard = true
+    node.periodMs = periodMs
     node.heartbeatMs = this.clock.monotonic()
   }
 
@@ -202,9 +207,10 @@ export class Reporter {
       node.heard = false
       // Its registration may wait behind other batches, and those for the leader's disk.
       if (node.unregistered) queuedNodes.push(nodeId)
-      else reports.push(NodeReport.create({ nodeId, sessionId: node.sessionId, silentMs: this.#silentMs(node) }))
+      else reports.push(NodeReport.create({ nodeId, ...this.#heartbeatOf(node) }))
     }
-    const batch = ReportBatch.create({ sequence: ++this.#sequence, reports, queuedNodes })
+    const hasWaitingConnections = this.hasWaitingConnections()
+    const batch = ReportBatch.create({ sequence: ++this.#sequence, reports, queuedNodes, hasWaitingConnections })
     if (this.#stream) this.#stream.call.write(batch)
     else {
       this.#unacknowledged = 0
@@ -227,8 +233,8 @@ export class Reporter {
     if (destination === this.#registeredAt) this.#registeredAt = null
   }
 
-  #silentMs(node: LiveNode): number {
-    return Math.max(0, Math.round(this.clock.monotonic() - node.heartbeatMs))
+  #heartbeatOf({ sessionId, heartbeatMs, periodMs }: LiveNode): Partial<NodeReport> {
+    return { sessionId, periodMs, silentMs: Math.max(0, Math.round(this.clock.monotonic() - heartbeatMs)) }
   }
 
   #schedule(ms: number): void {
@@ -327,12 +333,11 @@ export class Reporter {
       reports.push(
         NodeReport.create({
           nodeId: id,
-          sessionId: node.sessionId,
+          ...this.#heartbeatOf(node),
           description: registered ? node.description : null,
           address: registered ? node.address : '',
           instanceId: registered ? node.instanceId : 0,
           statuses: taken.map((w) => w.update),
-          silentMs: this.#silentMs(node),
         }),
       )
     }

@@ -17,12 +17,13 @@ import {
 } from '#proto'
 import { SHOAL_0_2_0 } from '../../common/features.js'
 import { JOINED_BYTES_MAX, MESSAGE_BYTES_MAX, type Peer, toServiceError } from '../../common/grpc/index.js'
+import { boundedPeriodMs, HEARTBEAT_PERIOD_MIN_MS } from '../../common/heartbeat.js'
 import { BoundedQueue, newObjectId, type ShoalError, unavailable } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
 import { AssignmentSet } from './assignments.js'
 import { encodeOnce, partsOf } from './encoding.js'
 import { type NetworkState, networksOf } from './network-state.js'
-import { BEAT_MS, LOG_BACKLOG, SESSION_BACKLOG } from './options.js'
+import { LOG_BACKLOG, SESSION_BACKLOG } from './options.js'
 import { type SubscriptionIndex, type Subscriptions, subscriptionKey } from './subscriptions.js'
 
 type Call = grpc.ServerDuplexStream<AgentMessage, ManagerMessage>
@@ -40,6 +41,8 @@ export interface SessionOptions {
   readonly peer: Peer
   /** The first message of the stream. */
   readonly register: Register
+  /** The heartbeat period that the manager grants now, in ms. */
+  readonly grantedMs: () => number
   readonly roots: Session['roots']
   readonly index: SubscriptionIndex<Session>
   /** Called once, whoever ends the session. */
@@ -62,6 +65,12 @@ export class Session {
   #ended = false
   /** Checks for missed heartbeats since the last message. A count, so that a stall of this process is not included. */
   silentSweeps = 0
+  /** The time within which the agent sends its next heartbeat, in ms. */
+  periodMs = HEARTBEAT_PERIOD_MIN_MS
+  /** Null for an older agent, which takes no acknowledgements. */
+  readonly #grantedMs: SessionOptions['grantedMs'] | null
+  /** When a message was last acknowledged, in ms of the monotonic clock. */
+  #acknowledgedMs = 0
   /** Other roots make the agent renew its certificate, so sessions get them in batches. */
   roots: Pick<AgentClusterInfo, 'trust' | 'rootEpoch'>
   /** Whether the agent has registered with other roots than the cluster's. */
@@ -75,7 +84,7 @@ export class Session {
   readonly #subscriptions: Subscriptions
   readonly #onEnd: SessionOptions['onEnd']
 
-  constructor({ call, peer, register, roots, index, onEnd }: SessionOptions) {
+  constructor({ call, peer, register, grantedMs, roots, index, onEnd }: SessionOptions) {
     this.#call = call
     this.#onEnd = onEnd
     this.peer = peer
@@ -86,6 +95,7 @@ export class Session {
     this.isReachable = register.isReachable
     this.acceptsMemberChanges = register.acceptsMemberChanges
     this.#acceptsParts = register.acceptsParts
+    this.#grantedMs = register.acceptsBeatAcks ? grantedMs : null
     this.#subscriptions = index.add(this)
     this.assignments = new AssignmentSet(peer.nodeId, this.#subscriptions)
     if (register.description) this.assignments.volumes.addCopies(register.description)
@@ -130,6 +140,25 @@ export class Session {
     this.#onEnd(this, error)
   }
 
+  // ---------------------------------------------------------------- heartbeats
+
+  /** To be called before anything else is sent. */
+  grantFirstPeriod(): void {
+    if (!this.#grantedMs) return
+    this.periodMs = this.#grantedMs()
+    this.send(ManagerMessage.create({ beatAck: { periodMs: this.periodMs } }))
+  }
+
+  /** Acknowledges a heartbeat. Log lines are acknowledged too, since a heartbeat may wait behind them on a slow link. */
+  heard({ beat, log }: AgentMessage, nowMs: number): void {
+    this.silentSweeps = 0
+    if (!this.#grantedMs) return
+    if (beat) this.periodMs = boundedPeriodMs(beat.periodMs)
+    else if (!log || nowMs - this.#acknowledgedMs < HEARTBEAT_PERIOD_MIN_MS) return
+    this.#acknowledgedMs = nowMs
+    this.send(ManagerMessage.create({ beatAck: { periodMs: this.#grantedMs() } }))
+  }
+
   // ---------------------------------------------------------------- node, managers, certificate
 
   /** `renew`: raises the epoch. Older agents renew only then, and ignore the first epoch that they get. */
@@ -142,7 +171,7 @@ export class Session {
           node,
           managers: [...info.managers],
           rootCa: this.roots.trust,
-          beatPeriod: BEAT_MS * 1e6,
+          beatPeriod: HEARTBEAT_PERIOD_MIN_MS * 1e6,
           certificateEpoch: this.roots.rootEpoch * 1000 + this.#renewals,
         }),
       }),

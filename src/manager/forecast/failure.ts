@@ -2,7 +2,8 @@
 import type { Node, Task, Volume } from '#proto'
 import { FAILOVER_AFTER, failoverAfterMs } from '../../common/index.js'
 import { CLAIM_AFTER_MS } from '../../common/volume-failover.js'
-import { MAINTENANCE_GRACE_MS, nodeDownMs, RESTART_GRACE_MS, reconnectGraceMs } from '../dispatcher/options.js'
+import { grantedPeriodMs, nodeDownMs } from '../dispatcher/heartbeat-times.js'
+import { MAINTENANCE_GRACE_MS, RESTART_GRACE_MS, reconnectGraceMs } from '../dispatcher/options.js'
 import { keepsQuorumWithout } from '../failover/obstacles.js'
 import {
   clusterMs,
@@ -42,7 +43,8 @@ export function failureOf(baseline: Baseline, nodes: readonly Node[]): Failure {
     ...baseline,
     lost,
     keepsQuorum: keepsQuorumWithout(view, ...lost.values()),
-    detectionMs: nodeDownMs(view.cluster()) + graceMs + Math.max(0, ...failing.map(announcedAbsenceMs)),
+    detectionMs:
+      nodeDownMs(view.cluster(), grantedPeriodMs(view)) + graceMs + Math.max(0, ...failing.map(announcedAbsenceMs)),
   }
 }
 

@@ -1,10 +1,10 @@
 import type { SessionInfo } from '#proto'
+import { heartbeatPeriodMs } from '../../common/heartbeat.js'
 import { ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Agent, AgentModules, AgentOptions } from '../contract.js'
 import {
   ANNOUNCE_TIMEOUT_MS,
   BACKOFF_MAX_MS,
-  BACKOFF_MIN_MS,
   overloadAllowanceMs,
   RECONNECT_SPREAD_MS,
   REGISTER_TIMEOUT_MS,
@@ -12,14 +12,18 @@ import {
   STABLE_SESSION_MS,
 } from '../options.js'
 import { TaskSet } from '../tasks/index.js'
+import { Backoff } from './backoff.js'
 import { ManagerSelector } from './manager-selector.js'
 import { MemberList } from './member-list.js'
 import { Session, type SessionState } from './session.js'
 import { StatusReporter } from './status-reporter.js'
-import { type Check, checkDispatcher, type Dial, dialDispatcher } from './stream.js'
+import { type AgentStream, type Check, checkDispatcher, type Dial, dialDispatcher } from './stream.js'
 
 /** How long a leaving node tries to stop and remove its tasks, in ms. After that it leaves anyway. */
 const LEAVE_MAX_MS = 60_000
+
+/** Whether the manager was too slow, or has no leader. Then nothing suggests that it refuses this node's certificate. */
+const isBusy = ({ code }: ShoalError): boolean => ['registerTimeout', 'noLeader'].includes(code)
 
 /** Replacements for gRPC. */
 interface Transport {
@@ -46,7 +50,9 @@ class SessionAgent implements Agent {
   #address: string | null = null
   /** The manager for the next session, if the current one was ended on purpose. */
   #target: string | null = null
-  /** The preferred manager, if its last check failed. */
+  /** A stream to that manager which has been checked. */
+  #checked: AgentStream | null = null
+  /** The manager to skip after this session: the preferred one if its last check failed, or the one that was silent. */
   #unavailable: string | null = null
   #session: Session | null = null
   #loop: Promise<void> | null = null
@@ -82,7 +88,7 @@ class SessionAgent implements Agent {
   }
 
   get connected(): boolean {
-    return this.#session?.isRegistered ?? false
+    return this.#session?.isRegistered === true && !this.#session.isSilent
   }
 
   async start(): Promise<void> {
@@ -133,6 +139,9 @@ class SessionAgent implements Agent {
 
   reconnect(): void {
     this.#target ??= this.#address
+    // It may have the old certificate.
+    this.#checked?.close()
+    this.#checked = null
     this.#wait?.abort()
     this.#session?.close()
   }
@@ -145,9 +154,9 @@ class SessionAgent implements Agent {
 
   async #run(): Promise<void> {
     const { clock, logger } = this.modules
-    let backoffMs = BACKOFF_MIN_MS
+    const backoff = new Backoff(this.modules)
     while (!this.#isStopped) {
-      if (this.modules.throttle) await this.modules.throttle()
+      if (this.modules.throttle && !this.#checked) await this.modules.throttle()
       const address = this.#target ?? this.#selector.next()
       this.#target = null
       const startedMs = clock.monotonic()
@@ -160,47 +169,62 @@ class SessionAgent implements Agent {
           const error = ShoalError.from(caught)
           if (error.code === 'nodeRemoved') {
             logger.warn('this node was removed from the cluster', { manager: address })
+            this.#checked?.close()
             this.modules.onRemoved()
             return
           }
           logger.warn('manager session failed', { manager: address, code: error.code, error: error.message })
-          this.modules.onFailure?.(address)
+          if (!this.#wasRegistered && !isBusy(error)) this.modules.onFailure?.(address)
         }
       }
       if (this.#isStopped) return
       const elapsedMs = clock.monotonic() - startedMs
       if (this.#wasRegistered && elapsedMs >= STABLE_SESSION_MS) {
-        backoffMs = BACKOFF_MIN_MS
+        backoff.reset()
         this.#selector.forgetFailures(this.#unavailable)
       }
-      if (this.#target !== null) backoffMs = BACKOFF_MIN_MS
+      if (this.#target !== null) backoff.reset()
       else if (address !== null) this.#selector.noteFailure(address)
-      // The other agents of a manager have probably lost their sessions at the same moment.
-      const isLost = this.#wasRegistered && this.#target === null
-      const spreadMs = isLost ? Math.min(BACKOFF_MAX_MS, this.#memory.members.size * RECONNECT_SPREAD_MS) : 0
-      // The backoff counts from the start of the attempt, so that a timeout is not followed by a long wait.
-      await this.#backOff(Math.max(BACKOFF_MIN_MS, backoffMs - elapsedMs), spreadMs)
-      backoffMs = Math.min(BACKOFF_MAX_MS + overloadAllowanceMs(this.#clusterSize()), backoffMs * 2)
+      if (this.#checked) continue
+      // `reconnect` and `stop` end the wait.
+      this.#wait = new AbortController()
+      await this.#backOff(backoff, elapsedMs, this.#wasRegistered && this.#target === null, this.#wait.signal)
+      this.#wait = null
     }
   }
 
-  #clusterSize(): number {
-    return this.#memory.members.size || (this.modules.lastClusterSize?.() ?? 0)
+  /** The period for the cluster's size. Also a manager that grants a shorter one has to serve that many agents. */
+  get #periodMs(): number {
+    return heartbeatPeriodMs(this.#memory.members.size || (this.modules.lastClusterSize?.() ?? 0))
+  }
+
+  get #registerTimeoutMs(): number {
+    return REGISTER_TIMEOUT_MS + overloadAllowanceMs(this.#periodMs)
+  }
+
+  /** `isLost`: a session has just failed, and probably those of the manager's other agents too. */
+  #backOff(backoff: Backoff, elapsedMs: number, isLost: boolean, signal: AbortSignal): Promise<void> {
+    const spreadMs = isLost ? Math.min(BACKOFF_MAX_MS, this.#memory.members.size * RECONNECT_SPREAD_MS) : 0
+    const allowanceMs = overloadAllowanceMs(this.#periodMs)
+    return backoff.wait({ elapsedMs, spreadMs, minMs: allowanceMs / 2, maxMs: BACKOFF_MAX_MS + allowanceMs, signal })
   }
 
   /** Resolves when the session has ended normally. */
   async #runSession(address: string): Promise<void> {
     this.#wasRegistered = false
     const { modules } = this
-    const session = new Session(this.#dial(address, modules.identity()), {
+    const stream = this.#checked ?? this.#dial(address, modules.identity())
+    this.#checked = null
+    const session: Session = new Session(stream, {
       clock: modules.clock,
       logger: modules.logger,
       executor: modules.executor,
       tasks: this.#tasks,
       reporter: this.#reporter,
       memory: this.#memory,
-      registerTimeoutMs: REGISTER_TIMEOUT_MS + overloadAllowanceMs(this.#clusterSize()),
+      registerTimeoutMs: this.#registerTimeoutMs,
       onInfo: (info) => this.#onInfo(info),
+      onSilent: (silence) => void this.#failOver(session, address, silence),
       ...(modules.endpoints && { endpoints: modules.endpoints }),
     })
     this.#session = session
@@ -220,32 +244,78 @@ class SessionAgent implements Agent {
     }
   }
 
+  /**
+   * Looks for a manager that works, until the silent one answers again. The session stays meanwhile: a manager that is
+   * only busy would have to pay for a new one with a TLS handshake and the full state.
+   */
+  async #failOver(session: Session, silent: string, silence: AbortSignal): Promise<void> {
+    const { clock, logger, throttle, onFailure } = this.modules
+    const backoff = new Backoff(this.modules)
+    await this.#backOff(backoff, 0, true, silence)
+    if (silence.aborted) return
+    logger.warn('the manager does not answer heartbeats: looking for another one', { manager: silent })
+    this.#selector.forgetFailures(this.#unavailable)
+    this.#selector.noteFailure(silent)
+    const moveTo = (address: string, stream: AgentStream | null): void => {
+      if (address !== silent && !silence.aborted) this.#unavailable = silent
+      this.#move(session, address, stream, silence)
+    }
+    while (!silence.aborted) {
+      if (throttle) await throttle()
+      const address = this.#selector.next() ?? silent
+      const startedMs = clock.monotonic()
+      try {
+        return moveTo(address, await this.#check(address, silence))
+      } catch (caught) {
+        if (silence.aborted) return
+        const error = ShoalError.from(caught)
+        // A manager that refuses this node, or is too old for the check, does work.
+        if (error.kind === 'forbidden' || error.kind === 'unimplemented') return moveTo(address, null)
+        logger.warn('manager is unavailable', { manager: address, code: error.code, error: error.message })
+        if (!isBusy(error)) onFailure?.(address)
+      }
+      this.#selector.noteFailure(address)
+      await this.#backOff(backoff, clock.monotonic() - startedMs, false, silence)
+    }
+  }
+
   /** Moves the session to the preferred manager once that is available. `signal` fires when the session ends. */
   #rebalanceLater(session: Session, signal: AbortSignal): void {
     const { clock, rng } = this.modules
     if (signal.aborted) return
-    this.#rebalanceTimer = clock.after(rebalanceMs(this.#clusterSize()) * (0.5 + rng.random() / 2), () => {
+    this.#rebalanceTimer = clock.after(rebalanceMs(this.#periodMs) * (0.5 + rng.random() / 2), () => {
       void this.#rebalance(session, signal).then(() => this.#rebalanceLater(session, signal))
     })
   }
 
   async #rebalance(session: Session, ended: AbortSignal): Promise<void> {
-    const { logger, identity, check = checkDispatcher } = this.modules
     const { preferred } = this.#selector
     if (preferred === null || preferred === this.#address) return
     try {
-      // A signal for each call, so that listeners do not accumulate during a long session.
-      await check(preferred, identity(), AbortSignal.any([ended]))
+      const stream = await this.#check(preferred, ended)
+      if (!ended.aborted) this.#unavailable = null
+      if (session.isIdle) this.#move(session, preferred, stream, ended)
+      else stream.close()
     } catch (error) {
-      logger.debug('the preferred manager is unavailable', { manager: preferred, error: String(error) })
+      this.modules.logger.debug('the preferred manager is unavailable', { manager: preferred, error: String(error) })
       if (!ended.aborted) this.#unavailable = preferred
+    }
+  }
+
+  #check(address: string, signal: AbortSignal): Promise<AgentStream> {
+    const { clock, identity, check = checkDispatcher } = this.modules
+    return check(address, identity(), { clock, timeoutMs: this.#registerTimeoutMs, signal })
+  }
+
+  /** Ends the session, and begins the next one with this manager, unless the reason is `outdated`. */
+  #move(session: Session, address: string, stream: AgentStream | null, outdated: AbortSignal): void {
+    if (outdated.aborted || this.#target !== null) {
+      stream?.close()
       return
     }
-    if (ended.aborted) return
-    this.#unavailable = null
-    if (!session.isIdle) return
-    logger.info('moving the session to the preferred manager', { manager: preferred })
-    this.#target = preferred
+    this.modules.logger.info('moving the session to another manager', { from: this.#address, manager: address })
+    this.#target = address
+    this.#checked = stream
     session.close()
   }
 
@@ -253,14 +323,5 @@ class SessionAgent implements Agent {
     this.#selector.update(info)
     if (info.node?.description?.restartingInstanceId === this.#memory.instanceId) this.#onRestartStored?.()
     this.modules.onSession(info)
-  }
-
-  /** Waits from half of `ms` up to `ms` or `spreadMs`, whichever is longer. The jitter avoids a thundering herd. */
-  async #backOff(ms: number, spreadMs: number): Promise<void> {
-    const { clock, rng } = this.modules
-    this.#wait = new AbortController()
-    // `reconnect` or `stop` abort the wait; then this continues at once.
-    await clock.sleep(ms / 2 + rng.random() * (Math.max(ms, spreadMs) - ms / 2), this.#wait.signal).catch(() => {})
-    this.#wait = null
   }
 }

@@ -11,19 +11,21 @@ import {
   type ReachCall,
   Register,
   type SessionInfo,
+  TaskStatusBatch,
 } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
 import { unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { USAGE_INTERVAL_MS } from '../../common/usage.js'
 import type { Executor, NodeEndpoints } from '../contract.js'
-import { DESCRIBE_INTERVAL_MS, HEARTBEAT_INTERVAL_MS, REGISTER_TIMEOUT_MS, RESYNC_MS } from '../options.js'
+import { DESCRIBE_INTERVAL_MS, REGISTER_TIMEOUT_MS, RESYNC_MS } from '../options.js'
 import type { TaskSet } from '../tasks/index.js'
+import { Heartbeat, type HeartbeatHooks } from './heartbeat.js'
 import { joinParts } from './join-parts.js'
 import { LogServer } from './log-server.js'
 import type { MemberList } from './member-list.js'
 import type { StatusReporter } from './status-reporter.js'
-import type { AgentStream } from './stream.js'
+import { type AgentStream, noAnswer } from './stream.js'
 
 /** What the next session needs to know about this one. */
 export interface SessionState {
@@ -51,10 +53,9 @@ export interface SessionModules {
   readonly registerTimeoutMs: number
   /** Called when the manager has accepted this node, and with each later SessionInfo. */
   readonly onInfo: (info: SessionInfo) => void
+  readonly onSilent: HeartbeatHooks['onSilent']
   readonly endpoints?: NodeEndpoints
 }
-
-const noAnswer = (ms: number): Error => unavailable('registerTimeout', `the manager did not answer within ${ms} ms`)
 
 /**
  * One session with one manager, from registration to its end. Messages are handled one after another, so a network
@@ -64,13 +65,13 @@ export class Session {
   #assignmentVersion = -1
   readonly #networkVersions = new Map<string, number>()
   #lastDescription: Uint8Array | null = null
-  #heartbeatTimer: Timer | null = null
-  #heartbeatMs = 0
+  readonly #heartbeat: Heartbeat
   #registerTimer: Timer | null = null
   #hasAssignments = false
   readonly #timers: Timer[] = []
   readonly #logs: LogServer
   #isRegistered = false
+  #acceptsStatuses = false
   #end: Error | null = null
 
   constructor(
@@ -82,10 +83,19 @@ export class Session {
       (taskId) => modules.tasks.controller(taskId),
       (examination) => modules.executor.examineNetworks(examination),
     )
+    this.#heartbeat = new Heartbeat(modules.clock, {
+      send: (ms) => this.#sendHeartbeat(ms),
+      onSilent: modules.onSilent,
+    })
   }
 
   get isRegistered(): boolean {
     return this.#isRegistered
+  }
+
+  /** Whether the manager has failed to answer a heartbeat in time, and has sent nothing since. */
+  get isSilent(): boolean {
+    return this.#heartbeat.isSilent
   }
 
   /** Whether the session can be moved to another manager without interrupting a log stream or a status report. */
@@ -108,8 +118,7 @@ export class Session {
         clock.every(USAGE_INTERVAL_MS, () => void this.#reportUsage()),
       )
       void this.#reportUsage()
-      this.#setHeartbeat(HEARTBEAT_INTERVAL_MS)
-      for await (const message of joinParts(this.stream.messages)) {
+      for await (const message of joinParts(this.#heartbeat.watch(this.stream.messages))) {
         if (this.#end !== null) break
         await this.#handle(message)
       }
@@ -121,7 +130,7 @@ export class Session {
       this.#registerTimer?.cancel()
       unsubscribe?.()
       stopDescribing?.()
-      this.#heartbeatTimer?.cancel()
+      this.#heartbeat.stop()
       for (const timer of this.#timers) timer.cancel()
       this.#logs.close()
       reporter.detach()
@@ -169,6 +178,7 @@ export class Session {
         isReachable,
         acceptsParts: true,
         acceptsMemberChanges: true,
+        acceptsBeatAcks: true,
         membersDigest: memory.members.digest,
         awaitsAssignments: memory.awaitsAssignments,
       })
@@ -181,14 +191,20 @@ export class Session {
 
   async #reportUsage(): Promise<void> {
     const usage = await this.modules.executor.sampleUsage?.()
-    if (usage) this.stream.send(AgentMessage.create({ usage }))
+    // Reports would pile up for as long as the manager is frozen.
+    if (usage && !this.isSilent) this.stream.send(AgentMessage.create({ usage }))
   }
 
-  #setHeartbeat(ms: number): void {
-    if (this.#heartbeatMs === ms) return
-    this.#heartbeatMs = ms
-    this.#heartbeatTimer?.cancel()
-    this.#heartbeatTimer = this.modules.clock.every(ms, () => this.stream.send(AgentMessage.create({ beat: {} })))
+  #sendHeartbeat(periodMs: number): void {
+    this.stream.send(AgentMessage.create({ beat: { periodMs } }))
+    // Older managers acknowledge no heartbeat, but an empty batch of statuses.
+    if (periodMs === 0 && this.#acceptsStatuses)
+      this.stream.send(AgentMessage.create({ statuses: TaskStatusBatch.create() }))
+  }
+
+  #startReporting(): void {
+    this.#acceptsStatuses = true
+    this.modules.reporter.attach((m) => this.stream.send(m))
   }
 
   async #handle(message: ManagerMessage): Promise<void> {
@@ -227,13 +243,12 @@ export class Session {
   }
 
   async #onInfo(info: SessionInfo): Promise<void> {
-    const { memory, executor, reporter, onInfo } = this.modules
+    const { memory, executor, onInfo } = this.modules
     memory.sessionId = info.sessionId
-    const wanted = info.beatPeriod > 0 ? Math.floor(info.beatPeriod / 1e6) : HEARTBEAT_INTERVAL_MS
-    this.#setHeartbeat(Math.max(100, Math.min(HEARTBEAT_INTERVAL_MS, wanted)))
     if (!this.#isRegistered) {
       this.#isRegistered = true
-      if (!memory.awaitsAssignments) reporter.attach((m) => this.stream.send(m))
+      this.#heartbeat.start()
+      if (!memory.awaitsAssignments) this.#startReporting()
     }
     onInfo(info)
     const node = info.node
@@ -260,12 +275,12 @@ export class Session {
 
   /** After a session that failed early, the manager takes neither heartbeats nor statuses until this is sent. */
   async #confirmAssignments(): Promise<void> {
-    const { memory, reporter } = this.modules
+    const { memory } = this.modules
     this.#hasAssignments = true
     if (!memory.awaitsAssignments) return
     memory.awaitsAssignments = false
     await this.#register(true)
-    reporter.attach((m) => this.stream.send(m))
+    this.#startReporting()
   }
 
   async #onNetwork(update: NetworkUpdate): Promise<void> {

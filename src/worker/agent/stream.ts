@@ -1,4 +1,5 @@
 import type { Duplex } from 'node:stream'
+import * as grpc from '@grpc/grpc-js'
 import { type AgentMessage, Dispatcher, Empty, type ManagerMessage, Reach } from '#proto'
 import {
   beginTunnel,
@@ -9,7 +10,10 @@ import {
   openBidi,
   type TlsIdentity,
 } from '../../common/grpc/index.js'
-import { REGISTER_TIMEOUT_MS, SESSION_KEEPALIVE } from '../options.js'
+import { type Clock, ShoalError, unavailable } from '../../common/index.js'
+import { REGISTER_TIMEOUT_MS } from '../options.js'
+
+const DEADLINE_EXCEEDED = `grpc${grpc.status.DEADLINE_EXCEEDED}`
 
 /** The stream between a session and a manager. */
 export interface AgentStream {
@@ -30,31 +34,68 @@ export interface AgentStream {
 /** Opens a stream to the manager at this address. */
 export type Dial = (address: string, identity: TlsIdentity) => AgentStream
 
-/** Resolves if the manager at this address would accept a session now. */
-export type Check = (address: string, identity: TlsIdentity, signal: AbortSignal) => Promise<void>
-
-/** Asks the manager with gRPC. Versions that do not have the call reject it. */
-export async function checkDispatcher(
-  address: string,
-  identity: TlsIdentity,
-  signal: AbortSignal,
-  dial: DialGrpc = dialGrpc,
-): Promise<void> {
-  const client = dial({ address, identity })
-  try {
-    await callUnary(client, Dispatcher.Check, Empty.create(), { deadlineMs: REGISTER_TIMEOUT_MS, signal })
-  } finally {
-    client.close()
-  }
+export interface CheckOptions {
+  readonly clock: Clock
+  /** How long a manager whose host is reachable may take to answer, in ms. */
+  readonly timeoutMs: number
+  readonly signal: AbortSignal
 }
 
-/** Opens the stream with gRPC. */
-export function dialDispatcher(address: string, identity: TlsIdentity, dial: DialGrpc = dialGrpc): AgentStream {
+/** Like `Dial`, if the manager would accept a session now. The caller has to use the stream, or close it. */
+export type Check = (address: string, identity: TlsIdentity, options: CheckOptions) => Promise<AgentStream>
+
+export const noAnswer = (ms: number): Error =>
+  unavailable('registerTimeout', `the manager did not answer within ${ms} ms`)
+
+interface Connection {
+  readonly client: grpc.Client
+  readonly isConnecting: () => boolean
+  /** Another connection to the same manager. */
+  readonly dialAgain: () => grpc.Client
+}
+
+/** Heartbeats show whether the manager answers, so the connection sends no pings. */
+function connect(address: string, identity: TlsIdentity, dial: DialGrpc): Connection {
   let isConnecting = true
   const onTcpConnected = (): void => {
     isConnecting = false
   }
-  const client = dial({ address, identity, keepalive: SESSION_KEEPALIVE, onTcpConnected })
+  return {
+    client: dial({ address, identity, sendsPings: false, onTcpConnected }),
+    isConnecting: () => isConnecting,
+    dialAgain: () => dial({ address, identity }),
+  }
+}
+
+/** Asks the manager with gRPC, and opens the stream on the same connection. Versions without the call reject it. */
+export async function checkDispatcher(
+  address: string,
+  identity: TlsIdentity,
+  { clock, timeoutMs, signal }: CheckOptions,
+  dial: DialGrpc = dialGrpc,
+): Promise<AgentStream> {
+  signal.throwIfAborted()
+  const connection = connect(address, identity, dial)
+  const unreachable = new AbortController()
+  const timer = clock.after(REGISTER_TIMEOUT_MS, () => connection.isConnecting() && unreachable.abort())
+  try {
+    const options = { deadlineMs: timeoutMs, signal: AbortSignal.any([signal, unreachable.signal]) }
+    await callUnary(connection.client, Dispatcher.Check, Empty.create(), options)
+    return openStream(connection)
+  } catch (error) {
+    connection.client.close()
+    if (unreachable.signal.aborted) throw noAnswer(REGISTER_TIMEOUT_MS)
+    throw ShoalError.from(error).code === DEADLINE_EXCEEDED ? noAnswer(timeoutMs) : error
+  } finally {
+    timer.cancel()
+  }
+}
+
+/** Opens the stream with gRPC. */
+export const dialDispatcher = (address: string, identity: TlsIdentity, dial: DialGrpc = dialGrpc): AgentStream =>
+  openStream(connect(address, identity, dial))
+
+function openStream({ client, isConnecting, dialAgain }: Connection): AgentStream {
   const call = openBidi<AgentMessage, ManagerMessage>(client, Dispatcher.Session)
   let isClosed = false
   const close = (): void => {
@@ -94,11 +135,11 @@ export function dialDispatcher(address: string, identity: TlsIdentity, dial: Dia
     answer(callId) {
       // This connection is separate from the session, so that it neither delays heartbeats nor ends when a certificate
       // is renewed.
-      const tunnelClient = dial({ address, identity })
+      const tunnelClient = dialAgain()
       return beginTunnel(tunnelClient, Reach.Answer, { callId }).once('close', () => tunnelClient.close())
     },
     messages: messages(),
-    isConnecting: () => isConnecting,
+    isConnecting,
     close,
   }
 }

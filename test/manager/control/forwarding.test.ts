@@ -53,7 +53,7 @@ const isSame = (a: ListResponse, b: ListResponse): boolean =>
 async function listen(t: ExecutionContext, register: (server: grpc.Server) => void) {
   const server = await listenGrpc({ host: '127.0.0.1', port: 0, identity, register })
   const address = `127.0.0.1:${server.port}`
-  const client = dialGrpc({ address, identity, keepalive: { intervalMs: 120_000, timeoutMs: 120_000 } })
+  const client = dialGrpc({ address, identity, sendsPings: false })
   t.teardown(() => {
     client.close()
     return server.close(0)

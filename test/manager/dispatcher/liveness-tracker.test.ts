@@ -453,3 +453,20 @@ test('becoming stable keeps the time since which a task runs, and a later status
   t.deepEqual(await report(TaskState.TASK_RUNNING, true), { ...running, isStable: true })
   t.like(await report(TaskState.TASK_FAILED, false), { state: TaskState.TASK_FAILED, isStable: true })
 })
+
+for (const [nodes, waitingS, downS] of [
+  [20, 300, 10],
+  [120, 0, 13],
+  [120, 100, 115],
+  [120, 1000, 610],
+] as const)
+  test(`${nodes} silent nodes are down after ${downS} s if connections wait for a manager for ${waitingS} s`, async (t) => {
+    const d = await startTracker(Array.from({ length: nodes }, (_, i) => node(`n${i}`, NODE_READY)))
+    let seconds = 0
+    for (; d.state('n0') !== NODE_DOWN; seconds++) {
+      await d.tracker.accept('m2', ReportBatch.create({ hasWaitingConnections: seconds < waitingS }))
+      await d.pass(1000)
+    }
+    t.is(seconds, downS)
+    d.tracker.stop()
+  })

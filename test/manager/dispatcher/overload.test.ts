@@ -1,7 +1,8 @@
 // A manager that is slow to hear from the leader, in a small cluster and in a large one.
 import test from 'ava'
-import { Empty, ManagerStatus, NodeState } from '#proto'
-import { CATCH_UP_MS, HEARTBEAT_REPORT_MS, STALLED_REPORTS } from '../../../src/manager/dispatcher/options.js'
+import { ManagerStatus, NodeState } from '#proto'
+import { catchUpMs } from '../../../src/manager/dispatcher/heartbeat-times.js'
+import { HEARTBEAT_REPORT_MS, STALLED_REPORTS } from '../../../src/manager/dispatcher/options.js'
 import { DispatcherFixture, type FakeCall, nodeId, times } from './fixture.js'
 
 /** Makes catching up last until the returned function is called. */
@@ -21,8 +22,8 @@ test('in a small cluster, a manager that cannot catch up refuses the agent in ti
   const d = await DispatcherFixture.create(5)
   delayCatchUp(d)
   const call = d.connect(0)
-  call.send({ beat: Empty.create() })
-  await d.clock.advance(CATCH_UP_MS)
+  call.send({ beat: { periodMs: 0 } })
+  await d.clock.advance(catchUpMs(1000))
   t.is(call.error, 'this manager has no leader, and its state may be stale')
 })
 

@@ -17,6 +17,7 @@ import {
   SecretSpec,
   TaskState,
 } from '#proto'
+import { systemClock } from '../../../src/common/index.js'
 import { checkDispatcher } from '../../../src/worker/agent/stream.js'
 import { DEFAULT_TIMEOUTS } from '../../support/timeouts.js'
 import { until } from '../../support/until.js'
@@ -97,7 +98,8 @@ test.serial('a manager without a leader ends its sessions and takes none until i
     const alone = lab.followers()[0]!
     const others = lab.managers.filter((m) => m !== alone)
     const agent = await lab.worker(alone)
-    const check = (): Promise<void> => checkDispatcher(alone.address, agent.identity, new AbortController().signal)
+    const limits = { clock: systemClock, timeoutMs: 2500, signal: new AbortController().signal }
+    const check = async (): Promise<void> => (await checkDispatcher(alone.address, agent.identity, limits)).close()
     const isAvailable = (): Promise<boolean> =>
       check().then(
         () => true,

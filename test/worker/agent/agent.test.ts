@@ -12,7 +12,7 @@ import {
   systemClock,
   unavailable,
 } from '../../../src/common/index.js'
-import { nodeDownMs } from '../../../src/manager/dispatcher/options.js'
+import { nodeDownMs } from '../../../src/manager/dispatcher/heartbeat-times.js'
 import { type Agent, createAgent } from '../../../src/worker/index.js'
 import { DESCRIBE_INTERVAL_MS, REGISTER_TIMEOUT_MS } from '../../../src/worker/options.js'
 import { until } from '../../support/until.js'

@@ -99,6 +99,7 @@ export class ScriptedDispatcher {
     call.on('data', (message: AgentMessage) => {
       const isFirst = session.messages.length === 0
       session.messages.push(message)
+      if (isFirst) call.write(ManagerMessage.create({ beatAck: { periodMs: 1000 } }))
       if (isFirst)
         call.write(
           ManagerMessage.create({
@@ -109,6 +110,7 @@ export class ScriptedDispatcher {
             }),
           }),
         )
+      if (message.beat) call.write(ManagerMessage.create({ beatAck: { periodMs: 1000 } }))
       if (message.statuses && this.acknowledges)
         call.write(ManagerMessage.create({ ack: { sequence: message.statuses.sequence } }))
     })

@@ -66,6 +66,7 @@ async function startAgent(t: ExecutionContext, rng: Rng = seededRng(1), lastClus
       lastClusterSize: () => lastClusterSize,
       onSession() {},
       onRemoved() {},
+      check: () => Promise.reject(unavailable('unreachable', 'no route to host')),
       dial: () => streams[streams.push(new FakeStream()) - 1]!,
     },
   )
@@ -194,7 +195,7 @@ test('the agents of a large cluster wait longer for an overloaded manager, but n
       waits[nodes].push(Math.floor((clock.monotonic() - startedMs) / 500) * 500)
     }
   }
-  t.deepEqual(waits, { 5: [2500, 2500, 2500], 1000: [10_000, 2500, 10_000] })
+  t.deepEqual(waits, { 5: [2500, 2500, 2500], 1000: [10_500, 2500, 10_500] })
 })
 
 test('an agent that has restarted waits longer too, by the size that the cluster had before', async (t) => {

@@ -135,7 +135,7 @@ export class Daemon {
             ...modules,
             records: this.#records(),
             dial: (address, identity) => dialDispatcher(address, identity, this.#dial),
-            check: (address, identity, signal) => checkDispatcher(address, identity, signal, this.#dial),
+            check: (address, identity, limits) => checkDispatcher(address, identity, limits, this.#dial),
           })
           return this.agent
         },

@@ -47,7 +47,11 @@ export class Grpc {
       for (const reset of server.calls) reset()
     }
     process.exited.on(close)
-    return { setIdentity: (identity) => void Object.assign(server, { identity }), close: async () => close() }
+    return {
+      setIdentity: (identity) => void Object.assign(server, { identity }),
+      hasWaitingConnections: () => false,
+      close: async () => close(),
+    }
   }
 
   /** @param source the client's IP address */
@@ -114,7 +118,7 @@ export class Grpc {
     },
   ): Stream {
     const { network } = this
-    const { process, codec, deadline, keepalive } = options
+    const { process, codec, deadline, sendsPings = true } = options
     const server = this.#servers.get(options.address)
     const method = server?.isListening && options.isAccepted(server) ? server.methods.get(options.path) : undefined
     const remote = server?.process ?? process
@@ -144,8 +148,7 @@ export class Grpc {
       if (network.answers(process, remote)) {
         silence?.cancel()
         silence = null
-      } else
-        silence ??= process.after(keepalive ? keepalive.intervalMs + keepalive.timeoutMs : 4000, () => finish(DROPPED))
+      } else if (sendsPings) silence ??= process.after(4000, () => finish(DROPPED))
     }
     const stops = [network.changed.on(keepAlive), process.exited.on(() => finish(DROPPED))]
     const timeout = deadline === undefined ? null : process.after(deadline - Date.now(), () => finish(TIMED_OUT))

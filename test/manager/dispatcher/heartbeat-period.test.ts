@@ -1,0 +1,95 @@
+// The period that a manager grants, and when the leader then counts a node as unresponsive and as down.
+import test from 'ava'
+import { ClusterSpec, LogChunk, NodeDescription, NodeRole, NodeState } from '#proto'
+import { FEATURES } from '../../../src/common/features.js'
+import { DispatcherFixture, description, type FakeCall, nodeId, times } from './fixture.js'
+
+const CURRENT = { acceptsBeatAcks: true }
+const withSetting = (seconds: number) => ({ spec: ClusterSpec.create({ dispatcherHeartbeatPeriod: seconds * 1e9 }) })
+const grants = async (call: FakeCall): Promise<number[]> =>
+  (await call.take()).flatMap((m) => m.beatAck?.periodMs ?? [])
+
+/** After how many seconds without a heartbeat the first node is unresponsive, and down. */
+async function detectionSeconds(d: DispatcherFixture): Promise<number[]> {
+  const startMs = d.clock.monotonic()
+  const status = () => d.store.view().get('node', nodeId(0))!.status!
+  const seconds: number[] = []
+  await d.settle()
+  for (const isReached of [() => status().unresponsive, () => status().state === NodeState.NODE_DOWN]) {
+    while (!isReached()) await d.clock.advance(100)
+    seconds.push(Math.floor((d.clock.monotonic() - startMs) / 1000))
+  }
+  return seconds
+}
+
+for (const [nodes, setting, periodMs, detection] of [
+  [3, 5, 1000, [3, 10]],
+  [200, 5, 1000, [3, 10]],
+  [201, 5, 2000, [5, 13]],
+  [1000, 5, 5000, [11, 22]],
+  [2000, 5, 10_000, [21, 37]],
+  [3, 10, 1000, [6, 20]],
+  [1000, 2, 1000, [3, 4]],
+  [1000, 10, 2000, [6, 20]],
+  [1000, 30, 5000, [18, 60]],
+] as const)
+  test(`${nodes} nodes with --dispatcher-heartbeat ${setting}s send every ${periodMs} ms`, async (t) => {
+    const d = await DispatcherFixture.create(nodes, withSetting(setting))
+    const call = d.connect(0, CURRENT)
+    t.deepEqual(await detectionSeconds(d), [...detection])
+    t.like((await call.take())[0], { beatAck: { periodMs } })
+  })
+
+test('an older agent in a large cluster gets no acknowledgements, and is down as early as in a small one', async (t) => {
+  const d = await DispatcherFixture.create(1000)
+  const call = d.connect(0)
+  await d.settle()
+  call.send({ beat: { periodMs: 0 } })
+  t.deepEqual(await detectionSeconds(d), [3, 10])
+  const messages = await call.take()
+  t.false(messages.some((m) => m.beatAck))
+  t.is(messages[0]!.session!.beatPeriod, 1e9)
+})
+
+test('the period is 1 s while a manager is older, and a node keeps the time that it has announced', async (t) => {
+  const d = await DispatcherFixture.create(1000)
+  const promote = (features: readonly string[]) =>
+    d.write([
+      (tx) =>
+        tx.update('node', {
+          ...tx.get('node', nodeId(1))!,
+          role: NodeRole.MANAGER,
+          description: NodeDescription.create({ ...description(1), features: [...features] }),
+        }),
+    ])
+  const call = d.connect(0, CURRENT)
+  await d.settle()
+  await promote([])
+  await d.clock.advance(4400)
+  t.false(d.store.view().get('node', nodeId(0))!.status!.unresponsive)
+  call.send({ beat: { periodMs: 5000 } })
+  await promote(FEATURES)
+  await d.clock.advance(1000)
+  call.send({ beat: { periodMs: 1000 } })
+  t.deepEqual(await grants(call), [5000, 1000, 5000])
+})
+
+test('a node cannot announce more than the longest period', async (t) => {
+  const d = await DispatcherFixture.create(3)
+  const call = d.connect(0, CURRENT)
+  await d.settle()
+  call.send({ beat: { periodMs: 4e9 } })
+  t.deepEqual(await detectionSeconds(d), [31, 52])
+})
+
+test('log lines are acknowledged once a second, since a heartbeat may wait behind them', async (t) => {
+  const d = await DispatcherFixture.create(3)
+  const call = d.connect(0, CURRENT)
+  await d.clock.advance(1000)
+  await call.take()
+  for (const _ of times(30, Number)) {
+    call.send({ log: LogChunk.create() })
+    await d.clock.advance(100)
+  }
+  t.deepEqual(await grants(call), [1000, 1000, 1000])
+})
