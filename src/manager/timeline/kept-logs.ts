@@ -7,6 +7,7 @@ import { LOGS, segmentName } from '../history/index.js'
 import { stackOf } from '../objects/index.js'
 import { namedNode } from './occurrence.js'
 import {
+  CLUSTER_LOG_RATE,
   DELETED_TASKS_MAX,
   FLUSH_MS,
   LOG_ATTEMPTS,
@@ -24,6 +25,7 @@ type Modules = Pick<ApiModules, 'store' | 'history' | 'clock' | 'logger' | 'tail
 /** The last lines of failed tasks. A record's key is "TIME TASK ENTRY", and its owners are the stack and the service. */
 export class KeptLogs {
   readonly #rate: TokenBuckets
+  readonly #clusterRate: TokenBuckets
   /** One read at a time on each node, so that a node that does not answer delays no other. */
   readonly #reads = new KeyedMutex()
   readonly #waitingByNode = new Map<string, number>()
@@ -33,6 +35,7 @@ export class KeptLogs {
 
   constructor(private readonly modules: Modules) {
     this.#rate = new TokenBuckets(LOG_RATE, modules.clock)
+    this.#clusterRate = new TokenBuckets(CLUSTER_LOG_RATE, modules.clock)
     setMaxListeners(0, this.#stopped.signal)
   }
 
@@ -41,7 +44,7 @@ export class KeptLogs {
     const { store } = this.modules
     const { id: taskId, nodeId, serviceId, serviceAnnotations: annotations } = task
     const waiting = this.#waitingByNode.get(nodeId) ?? 0
-    if (waiting >= LOG_READS_MAX || !this.#rate.take(serviceId)) return
+    if (waiting >= LOG_READS_MAX || !this.#rate.take(serviceId) || !this.#clusterRate.take('')) return
     this.#waitingByNode.set(nodeId, waiting + 1)
     const node = namedNode(store.view(), nodeId)
     const lines = await this.#reads.run(nodeId, () => this.#read(task))
