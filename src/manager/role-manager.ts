@@ -33,7 +33,7 @@ export interface RoleManagerModules {
  */
 export class RoleManager {
   readonly #stops: (() => void)[]
-  readonly #retry: Timer
+  #retry: Timer | null = null
   #running: Promise<void> | null = null
   #again = false
   #stopped = false
@@ -43,7 +43,7 @@ export class RoleManager {
   readonly #inherited: ReadonlySet<string>
 
   constructor(private readonly modules: RoleManagerModules) {
-    const { store, raft, clock } = modules
+    const { store, raft } = modules
     const demoted = store
       .view()
       .list('node')
@@ -55,14 +55,13 @@ export class RoleManager {
       }),
       raft.onStatus(() => this.#wake()),
     ]
-    this.#retry = clock.every(RETRY_MS, () => this.#wake())
     this.#wake()
   }
 
   async stop(): Promise<void> {
     this.#stopped = true
     for (const s of this.#stops) s()
-    this.#retry.cancel()
+    this.#retry?.cancel()
     await this.#running
   }
 
@@ -71,6 +70,15 @@ export class RoleManager {
     this.#again = true
     this.#running ??= this.#run().finally(() => {
       this.#running = null
+      if (this.#again) this.#retryLater()
+    })
+  }
+
+  #retryLater(): void {
+    if (this.#stopped) return
+    this.#retry ??= this.modules.clock.after(RETRY_MS, () => {
+      this.#retry = null
+      this.#wake()
     })
   }
 
@@ -86,6 +94,7 @@ export class RoleManager {
         if (isKind(e, 'unavailable') || isKind(e, 'conflict'))
           this.modules.logger.debug('node role reconciliation deferred', { error: error.message })
         else this.modules.logger.warn('failed to reconcile node roles', { error: error.message })
+        this.#retryLater()
         return
       }
     }
@@ -101,7 +110,10 @@ export class RoleManager {
       }
       if (wanted === NodeRole.WORKER) {
         const member = this.modules.raft.status().members.find((m) => m.nodeId === node.id)
-        if (member?.reachable && this.#isDelayed(member)) continue
+        if (member?.reachable && this.#isDelayed(member)) {
+          this.#retryLater()
+          continue
+        }
         if (member) await this.modules.raft.removeMember(member.raftId)
       }
       await this.modules.store.update((tx) => {

@@ -15,8 +15,8 @@ import { type ExternalCaClient, issuersFor } from './external.js'
 import { newJoinToken, rootDigest } from './token.js'
 
 const text = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
-/** How often node certificates are checked, in ms. */
-const POLL_INTERVAL_MS = 1_000
+/** How long changes of nodes are collected before their certificates are checked, in ms. */
+const CHECK_DELAY_MS = 1_000
 
 /**
  * The nodes that would be locked out if the old root were dropped now. A certificate that was issued may not have reached
@@ -49,36 +49,41 @@ export const replaceRoot = (ca: RootCA, { cert, key }: Pick<RootCA, 'cert' | 'ke
  */
 export class RootRotator {
   readonly #stopWatch: () => void
-  readonly #poll: Timer
+  #timer: Timer | null = null
   #running: Promise<void> | null = null
-  #again = false
   #stopped = false
 
   constructor(
     private readonly store: Store,
-    clock: Clock,
+    private readonly clock: Clock,
     private readonly logger: Logger,
   ) {
     this.#stopWatch = store.onCommit((c) => {
-      if (c.reset || c.events.some((e) => e.kind === 'cluster' || e.kind === 'node')) this.#again = true
+      if (c.reset || c.events.some((e) => e.kind === 'cluster' || e.kind === 'node')) this.#schedule()
     })
-    this.#again = true
-    this.#poll = clock.every(POLL_INTERVAL_MS, () => this.#wake())
+    this.#schedule()
   }
 
   async stop(): Promise<void> {
     this.#stopped = true
     this.#stopWatch()
-    this.#poll.cancel()
+    this.#timer?.cancel()
     await this.#running
   }
 
-  #wake(): void {
-    if (!this.#again || this.#running || this.#stopped) return
-    this.#again = false
+  #schedule(): void {
+    if (this.#stopped || !this.store.view().cluster()?.rootCa?.rotation) return
+    this.#timer ??= this.clock.after(CHECK_DELAY_MS, () => {
+      this.#timer = null
+      if (this.#running) this.#schedule()
+      else this.#check()
+    })
+  }
+
+  #check(): void {
     this.#running = this.#finish()
       .catch((e: unknown) => {
-        this.#again = true
+        this.#schedule()
         if (!isKind(e, 'unavailable'))
           this.logger.warn('root CA rotation failed, retrying', { error: ShoalError.from(e).message })
       })

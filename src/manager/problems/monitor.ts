@@ -6,7 +6,7 @@ import type { RaftNode } from '../../raft/index.js'
 import { NO_LEADER_MS } from '../leader/index.js'
 import { clusterMs, managersSupport, millis } from '../objects/index.js'
 import type { Commit, ReadView, ReplicatedStore } from '../store/index.js'
-import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, StatusSource } from './contract.js'
+import type { ActiveProblem, ClusterStatus, Problem, ProblemRule, ServiceSummary, StatusSource } from './contract.js'
 import { nextIncidents, withStored } from './incident-state.js'
 import { STORED_INCIDENTS } from './incident-writer.js'
 import { nodeProblems } from './node-rules.js'
@@ -28,6 +28,8 @@ const INTERVAL_MS = 2000
 const DELAY_MIN_MS = 100
 /** In a large cluster the delay is this multiple of the last evaluation's duration, which bounds the CPU share. */
 const DELAY_FACTOR = 50
+/** That stretches the interval too, but not beyond this, in ms. */
+const INTERVAL_MAX_MS = 10_000
 
 export interface MonitorModules {
   readonly store: Pick<ReplicatedStore, 'now' | 'view' | 'onCommit' | 'onLeading'>
@@ -71,6 +73,8 @@ export class StatusMonitor implements StatusSource {
   #pending: Timer | null = null
   #isPublishing = false
   #durationMs = 0
+  /** When the last evaluation has ended, in ms of the monotonic clock. */
+  #evaluatedMs = 0
 
   constructor(private readonly modules: MonitorModules) {
     const { store } = modules
@@ -85,7 +89,10 @@ export class StatusMonitor implements StatusSource {
   start(): void {
     if (this.#isStopped) return
     const { raft, clock } = this.modules
-    const timer = clock.every(INTERVAL_MS, () => this.#publish())
+    const timer = clock.every(INTERVAL_MS, () => {
+      const pauseMs = Math.min(INTERVAL_MAX_MS, DELAY_FACTOR * this.#durationMs) - INTERVAL_MS
+      if (clock.monotonic() - this.#evaluatedMs >= pauseMs) this.#publish()
+    })
     this.#stops.push(
       () => timer.cancel(),
       raft.onStatus(() => this.#observeLeader()),
@@ -127,7 +134,11 @@ export class StatusMonitor implements StatusSource {
     const nodes = view.list('node')
     const evaluated = this.#services.evaluate(view, clusterMs(now))
     const services = evaluated.map((s) => s.summary)
-    const tasksOn = (id: string): number => services.reduce((sum, s) => sum + (s.tasksByNode.get(id) ?? 0), 0)
+    let tasksByNode: Map<string, number> | undefined
+    const tasksOn = (id: string): number => {
+      tasksByNode ??= runningByNode(services)
+      return tasksByNode.get(id) ?? 0
+    }
     const unresponsiveMs = this.modules.unresponsiveMs?.()
     const found = [
       ...commitProblems(this.modules.raft.status(), nodes, this.modules.commitFailure?.() ?? null),
@@ -295,7 +306,14 @@ export class StatusMonitor implements StatusSource {
     this.#isPublishing = false
     if (this.#isStopped) return
     const status = this.current()
-    this.#durationMs = clock.monotonic() - startMs
+    this.#evaluatedMs = clock.monotonic()
+    this.#durationMs = this.#evaluatedMs - startMs
     this.#evaluated.emit(status)
   }
+}
+
+function runningByNode(services: readonly ServiceSummary[]): Map<string, number> {
+  const counts = new Map<string, number>()
+  for (const { tasksByNode } of services) for (const [id, n] of tasksByNode) counts.set(id, (counts.get(id) ?? 0) + n)
+  return counts
 }
