@@ -78,6 +78,21 @@ function runtimeVersions(node, release) {
   return { node: [...header.matchAll(/define NODE_(?:MAJOR|MINOR|PATCH)_VERSION (\d+)/g)].map((m) => m[1]).join('.') }
 }
 
+/**
+ * conda-forge's Node.js has no startup snapshot, and compiles its own modules at each start. That takes longer than most
+ * commands run. Returns the flags with which bin/shoal starts the runtime.
+ */
+export function writeStartupSnapshot([program, ...args], lib) {
+  const run = (...words) =>
+    execFileSync(program, [...args, ...words], { encoding: 'utf8', env: { PATH: process.env.PATH } })
+  // A snapshot fits only the program that has made it.
+  if (!existsSync(join(lib, 'runtime/node'))) return []
+  if (run('-p', 'process.config.variables.node_use_node_snapshot').trim() === 'true') return []
+  const flags = [`--snapshot-blob=${join(lib, 'build/cli/node.snapshot')}`]
+  run(...flags, '--build-snapshot', 'scripts/package/startup-snapshot.cjs')
+  return flags
+}
+
 /** The command with the modules that it loads on demand, except the lab. Returns the npm packages in them. */
 export async function stageCommand(lib) {
   copy('build/src/cli/start.cjs', join(lib, 'build/src/cli/start.cjs'))
@@ -113,7 +128,7 @@ export async function stageProgram({ arch, lib, node }) {
   copy(join(prebuilt, level), join(lib, 'build/native/classic-level.node'))
 
   if (node) {
-    await keepCliCode(node, lib)
+    await keepCliCode([...node, ...writeStartupSnapshot(node, lib)], lib)
     writeCodeCache({ node, tree: lib, command: 'shoald', bundle: 'build/src/daemon/start.cjs', words: ['--validate'] })
   }
   return new Set([...commandModules, ...modulesOf(files)])

@@ -1,6 +1,7 @@
 // What gets into packages: the program as it is staged, and the Debian package around a tree.
 import { execFileSync, spawnSync } from 'node:child_process'
 import {
+  cpSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -17,6 +18,7 @@ import { STAGED } from '../support/programs.js'
 
 interface Stage {
   stageProgram(o: { arch: string; lib: string; node: string[] | null }): Promise<Set<string>>
+  writeStartupSnapshot(node: string[], lib: string): string[]
 }
 interface Deb {
   deb(o: { tree: string; arch: string; version: string; out: string; level: number }): string
@@ -92,6 +94,23 @@ test('what was staged runs from there, from the code that was kept', (t) => {
     const ask = `console.log(require('${lib}/build/src/cli/start.cjs').compile('${lib}/${bundle}').cachedDataRejected)`
     t.is(execFileSync(process.execPath, [...flags, '-e', ask], { encoding: 'utf8' }), 'false\n', bundle)
   }
+})
+
+test('the command starts from a snapshot, if its own Node.js has none built in', async (t) => {
+  const copy = join(dir, 'with a runtime')
+  for (const part of ['bin', 'package.json', 'build/cli', 'build/src/cli', 'build/src/version.json'])
+    cpSync(join(lib, part), join(copy, part), { recursive: true })
+  const { writeStartupSnapshot } = await script<Stage>('stage.mjs')
+  t.deepEqual(writeStartupSnapshot([process.execPath], copy), [], 'the Node.js of the PATH may change')
+
+  mkdirSync(join(copy, 'runtime'))
+  const logging = `#!/bin/sh\nprintf '%s\\n' "$@" >&2\nexec '${process.execPath}' "$@"\n`
+  writeFileSync(join(copy, 'runtime/node'), logging, { mode: 0o755 })
+  const flags = writeStartupSnapshot([process.execPath], copy)
+  t.is(flags.length, Reflect.get(process.config.variables, 'node_use_node_snapshot') ? 0 : 1)
+  const { stdout, stderr } = spawnSync(join(copy, 'bin/shoal'), ['--version'], { cwd: '/', encoding: 'utf8' })
+  t.regex(stdout, /^Shoal version /)
+  t.is(stderr.includes('--snapshot-blob='), flags.length === 1)
 })
 
 test('the Debian package: root owns all, settings are a conffile, and the purge is in it', async (t) => {

@@ -61,7 +61,7 @@ export function portsText(ports: Summary['Ports']): string {
       a.PrivatePort - b.PrivatePort ||
       compareText(a.IP ?? '', b.IP ?? '') ||
       (a.PublicPort ?? 0) - (b.PublicPort ?? 0) ||
-      a.Type.localeCompare(b.Type),
+      compareText(a.Type, b.Type),
   )
   for (const p of sorted) {
     if (p.IP && p.PublicPort !== p.PrivatePort) {
@@ -102,7 +102,10 @@ export function registerLs(parent: Command, cli: Cli, name: string, aliases: rea
           ID: f.trunc ? c.Id.slice(0, 12) : c.Id,
           Image: f.trunc ? shortImage(c.Image) : c.Image,
           Command: JSON.stringify(f.trunc ? ellipsis(c.Command, 20) : c.Command),
-          CreatedAt: goTime(c.Created * 1000),
+          // Few lists show it, and the name of the time zone takes long to load.
+          get CreatedAt() {
+            return goTime(c.Created * 1000)
+          },
           RunningFor: ago(Date.now() - c.Created * 1000),
           Platform: null,
           Ports: portsText(c.Ports),

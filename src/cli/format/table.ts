@@ -35,14 +35,17 @@ export function formatList(rows: readonly Row[], f: ListFormat): string {
   // In a table, a tab or a line end in a value would pass for another column or row.
   const isTable = f.format === '' ? !f.quiet : f.format === 'table' || f.format.startsWith('table ')
   const cell = (v: unknown): unknown => (isTable && typeof v === 'string' ? printable(v) : v)
+  const isDefault = isTable && (f.format === '' || f.format === 'table')
+  // Most lists need no template, and none of their other fields.
+  if (isDefault && rows.every((r) => f.shown.every((name) => typeof r[name] === 'string')))
+    return align([f.columns, ...rows].map((r) => f.shown.map((name) => cell(r[name])).join('\t')))
   const known = rows.map((r) => ({
     ...Object.fromEntries(Object.entries(r).map(([name, v]) => [name, cell(v)])),
     ...(r[LABELS] ? { Label: (key: string) => cell(r[LABELS]?.[key] ?? '') } : {}),
     [ROW]: true,
   }))
   if (f.quiet && f.format === '') return lines(known.map((r) => String((r as Row)[f.id] ?? '')))
-  const format =
-    f.format === '' || f.format === 'table' ? `table ${f.shown.map((s) => `{{.${s}}}`).join('\t')}` : f.format
+  const format = isDefault ? `table ${f.shown.map((s) => `{{.${s}}}`).join('\t')}` : f.format
   if (format === 'json' || format === '{{json .}}') return lines(rows.map(jsonRow))
   if (!format.startsWith('table ')) {
     const template = compile(unescaped(format))

@@ -49,9 +49,10 @@ export interface DeployFlags {
 /** Deploys a stack, or with `dryRun` validates it and prints the plan. */
 export async function deploy(context: Context, declared: Project, f: DeployFlags, progress: Progress): Promise<void> {
   const api = await context.api()
+  const submittable = begin(canSubmitDeployment(api, declared.name, context.warn))
   const existing = await fetchExisting(api, declared.name)
   const p = withDeployedVolumes(declared, existing.services, context.warn)
-  const hasDeployments = await canSubmitDeployment(api, p.name, context.warn)
+  const hasDeployments = await submittable
   // Without deployments, the deploy ends with the command anyway.
   if (f.cancelOnInterrupt && hasDeployments) await requireCancelById(api, p.name)
   const used = new Set(
@@ -60,6 +61,13 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
       ...(s.configs ?? []).map((x) => `config ${x.source}`),
     ]),
   )
+  const images = new ImageResolver(api, f.resolveImage, once(context.warn), f.withRegistryAuth)
+  const labels = Object.values(p.services).map((s) => s.labels)
+  const checks = [
+    checkSecretEnvSupport(api, labels),
+    checkDefinitions(api, p, existing, context.warn),
+    images.resolveAll(p, existing.services),
+  ].map(begin)
   const files = await chooseFiles(api, p, used, existing.services, hasDeployments)
   const missing = missingExternal(p, existing, files)
   if (missing) {
@@ -67,13 +75,7 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
     await checkPermissions(api, p.name, plannedChanges(p, planStack(p, existing, finder(files)), files))
     throw new Exit(1, missing)
   }
-  await checkSecretEnvSupport(
-    api,
-    Object.values(p.services).map((s) => s.labels),
-  )
-  await checkDefinitions(api, p, existing, context.warn)
-  const images = new ImageResolver(api, f.resolveImage, once(context.warn), f.withRegistryAuth)
-  await images.resolveAll(p, existing.services)
+  for (const check of checks) await check
   await buildMissingImages(context, api, p, existing.services, images, f, progress)
   if (f.requiresDigests) images.requireResolved(p)
   const plan = planStack(p, existing, finder(files), images.pin)
@@ -125,6 +127,15 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
     await followDeployment(new Poller(api, context.warn), { ...target, detach: f.detach }, progress)
   }
   await (f.cancelOnInterrupt ? cancelOnInterrupt({ cli: context.cli, api, progress }, target, run) : run())
+}
+
+/**
+ * For requests that run beside others, since each round trip counts on a distant cluster. Their errors are reported
+ * when they are awaited, so always in the same order.
+ */
+function begin<T>(request: Promise<T>): Promise<T> {
+  request.catch(() => {})
+  return request
 }
 
 function reportResources(p: Project, plan: StackPlan, written: readonly FileStep[], progress: Progress): void {

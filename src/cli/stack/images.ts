@@ -9,6 +9,9 @@ import { credentials, registryAuthHeader, registryOf } from '../registry-auth.js
 /** Whether the images of services are resolved to digests: always, only if the name has changed, or never. */
 export type Resolve = 'always' | 'changed' | 'never'
 
+/** How many images are looked up at a time over SSH, where each further connection is a login. */
+const SSH_LOOKUPS_MAX = 4
+
 /** What is known about the images of the services. */
 export class ImageResolver {
   readonly #digests = new Map<string, ImageDigest | null>()
@@ -33,7 +36,12 @@ export class ImageResolver {
       const isSame = before?.Spec.Labels?.[STACK.image] === s.image
       return this.resolve === 'always' || (this.resolve === 'changed' && !isSame)
     })
-    await Promise.all([...new Set(wanted.map(([, s]) => s.image!))].map((image) => this.resolveDigest(image)))
+    const images = [...new Set(wanted.map(([, s]) => s.image!))]
+    const resolveRest = async (): Promise<void> => {
+      for (let image = images.shift(); image !== undefined; image = images.shift()) await this.resolveDigest(image)
+    }
+    const length = this.api.host.startsWith('ssh://') ? SSH_LOOKUPS_MAX : images.length
+    await Promise.all(Array.from({ length }, resolveRest))
   }
 
   /** Resolves a name to its digest, from the registry or from the nodes that have the image. */
