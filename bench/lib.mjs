@@ -3,9 +3,9 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { cpus, loadavg, release, tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { systemClock } from '../build/src/common/index.js'
-import { call, Lab, SHOALD, WEB_CHANGES, webRootfs } from '../build/src/lab/index.js'
+import { SHOALD as BUILT_SHOALD, call, Lab, WEB_CHANGES, webRootfs } from '../build/src/lab/index.js'
 import { processesIn } from '../build/src/lab/kernel.js'
 
 export const DOCKER = process.env.DOCKER ?? 'docker'
@@ -30,7 +30,11 @@ if (DOCKERD) {
   }
 }
 export const clock = systemClock
-export { call, SHOALD }
+/** The daemon of this checkout, unless SHOALD names another, such as a package's. */
+export const SHOALD = process.env.SHOALD ?? BUILT_SHOALD
+/** The command that belongs to it. */
+export const SHOAL = join(dirname(SHOALD), 'shoal')
+export { call }
 
 export const median = (values) => {
   const s = [...values].sort((a, b) => a - b)
@@ -85,6 +89,24 @@ export function cpuSeconds(host) {
     }
   }
   return ticks / 100
+}
+
+/** Program name → [processes, PSS in MB], of everything in the host's group that is not a container's own. */
+export function memory(host) {
+  const theirs = new Set(processesIn(`${host.cgroup}/containers`))
+  const by = new Map()
+  for (const pid of processesIn(host.cgroup)) {
+    if (theirs.has(pid)) continue
+    try {
+      const pss = Number(/^Pss:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8'))[1]) / 1024
+      const name = readFileSync(`/proc/${pid}/comm`, 'utf8').trim()
+      const [n, sum] = by.get(name) ?? [0, 0]
+      by.set(name, [n + 1, sum + pss])
+    } catch {
+      // Ended meanwhile.
+    }
+  }
+  return by
 }
 
 /** The most memory that the daemon's process has while `fn` runs, in MB: resident, its programs not counted. */

@@ -1,29 +1,9 @@
 // npm run bench -- memory [CONTAINERS]: memory of an engine's own processes (PSS) with idle containers, ours and dockerd.
-import { readFileSync } from 'node:fs'
-import { processesIn } from '../build/src/lab/kernel.js'
-import { clock, docker, header, image, withEngines } from './lib.mjs'
+import { clock, docker, header, image, memory, withEngines } from './lib.mjs'
 
 const count = Number(process.argv[2] ?? 50)
 const SETTLE_MS = 5000
 header(`resident memory (PSS) with ${count} idle containers`)
-
-/** Program name → [processes, PSS in MB], of everything in the host's group that is not a container's own. */
-function memory(host) {
-  const theirs = new Set(processesIn(`${host.cgroup}/containers`))
-  const by = new Map()
-  for (const pid of processesIn(host.cgroup)) {
-    if (theirs.has(pid)) continue
-    try {
-      const pss = Number(/^Pss:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/smaps_rollup`, 'utf8'))[1]) / 1024
-      const name = readFileSync(`/proc/${pid}/comm`, 'utf8').trim()
-      const [n, sum] = by.get(name) ?? [0, 0]
-      by.set(name, [n + 1, sum + pss])
-    } catch {
-      // Ended meanwhile.
-    }
-  }
-  return by
-}
 
 await withEngines({ managers: 1, workers: 0 }, async (engines) => {
   const totals = {}

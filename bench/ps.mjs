@@ -1,7 +1,7 @@
 // npm run bench -- ps [CONTAINERS] [N]: lists with 200 containers, by the command and by the API alone, ours and dockerd in turn;
-// then the shoal command beside a Node that does nothing.
+// then the shoal command beside the docker command.
 import { spawnSync } from 'node:child_process'
-import { call, DOCKER, docker, header, image, median, row, timed, withEngines } from './lib.mjs'
+import { call, DOCKER, docker, header, image, median, row, SHOAL, timed, withEngines } from './lib.mjs'
 
 const count = Number(process.argv[2] ?? 200)
 const n = Number(process.argv[3] ?? 15)
@@ -50,8 +50,9 @@ await withEngines({ managers: 1, workers: 0 }, async (engines) => {
   }
   const commands = {
     docker: () => alone(DOCKER, ['--version']),
-    shoal: () => alone('bin/shoal', ['ps', '-a']),
-    node: () => alone(process.execPath, ['-e', '0']),
+    shoal: () => alone(SHOAL, ['ps', '-a']),
+    list: () => alone(DOCKER, ['ps', '-a']),
+    version: () => alone(SHOAL, ['--version']),
   }
   const took = Object.fromEntries(Object.keys(commands).map((c) => [c, []]))
   for (const c of Object.values(commands)) c()
@@ -73,5 +74,6 @@ await withEngines({ managers: 1, workers: 0 }, async (engines) => {
     'docker ps -a less the answer',
     command.map((ms, i) => ms - answer[i]),
   )
-  row('shoal ps -a', { shoal: took.shoal, 'node -e 0': took.node })
+  row('ps -a on our daemon', { shoal: took.shoal, docker: took.list })
+  row('--version', { shoal: took.version, docker: took.docker })
 })
