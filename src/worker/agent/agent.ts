@@ -254,6 +254,9 @@ class SessionAgent implements Agent {
     await this.#backOff(backoff, 0, true, silence)
     if (silence.aborted) return
     logger.warn('the manager does not answer heartbeats: looking for another one', { manager: silent })
+    silence.addEventListener('abort', () => {
+      if (session.isOpen) logger.info('the manager answers again: keeping the session', { manager: silent })
+    })
     this.#selector.forgetFailures(this.#unavailable)
     this.#selector.noteFailure(silent)
     const moveTo = (address: string, stream: AgentStream | null): void => {

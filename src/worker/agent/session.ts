@@ -71,6 +71,7 @@ export class Session {
   readonly #timers: Timer[] = []
   readonly #logs: LogServer
   #isRegistered = false
+  #isOpen = true
   #acceptsStatuses = false
   #end: Error | null = null
 
@@ -91,6 +92,10 @@ export class Session {
 
   get isRegistered(): boolean {
     return this.#isRegistered
+  }
+
+  get isOpen(): boolean {
+    return this.#isOpen
   }
 
   /** Whether the manager has failed to answer a heartbeat in time, and has sent nothing since. */
@@ -127,6 +132,7 @@ export class Session {
       if (this.#isRegistered && !this.#hasAssignments) this.modules.memory.awaitsAssignments = true
       throw error
     } finally {
+      this.#isOpen = false
       this.#registerTimer?.cancel()
       unsubscribe?.()
       stopDescribing?.()

@@ -65,6 +65,7 @@ for (const { name, managers, paused, keepsSessions } of CASES)
         [],
       )
       t.true(log.some((line) => / w\d+: the manager does not answer heartbeats/.test(line)))
+      if (keepsSessions) t.true(log.some((line) => / w\d+: the manager answers again/.test(line)))
       const ended = log.filter((line) => / w\d+: (the session ended|manager session failed)/.test(line))
       t.is(ended.length === 0, keepsSessions ?? false, ended.join('\n'))
     })
