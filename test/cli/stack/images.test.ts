@@ -76,7 +76,7 @@ test('a rollback to an image that is nowhere is refused', async (t) => {
 test('a failed lookup fails a deploy that requires digests; otherwise the services that keep their image are named', async (t) => {
   const p = stackOf(`services: {web: {image: '${IMAGE}'}}`)
   const resolved = async (get: () => Promise<object>) => {
-    const images = new ImageResolver({ get } as unknown as Api, 'always', () => {})
+    const images = new ImageResolver({ get, host: 'unix:///shoal.sock' } as unknown as Api, 'always', () => {})
     await images.resolveAll(p, [])
     images.pin(specOf(`image: '${IMAGE}'`), deployed('old'))
     return images

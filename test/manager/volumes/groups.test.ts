@@ -213,6 +213,8 @@ scripted('an older manager or node gets no group', async (t, shop) => {
   await refuses(t, shop, /w1 runs a Shoal without volume groups/, () => shop.move('shop_db', 'w1'))
   await shop.start('files', ALONE, on('w2'))
   await shop.put('files', STANDBY)
+  await shop.sim.until('the update has ended', () => shop.sim.service('shop_files')!.updateStatus?.completedAt)
+  await shop.settle()
   await refuses(t, shop, /w2 runs a Shoal without volume groups/, () => shop.move('shop_files', 'w3'))
 })
 

@@ -33,8 +33,11 @@ test.serial('a message that one leader has failed to send arrives, although no l
     await sim.takeDown('receiver', 40_000)
     await runStep(sim, { name: 'election' })
     electEvery(sim, 9000)
-    await sim.clock.sleep(40_000)
-    t.deepEqual(received(sim), ['firing tasks_missing'])
+    await sim.clock.sleep(45_000)
+    // It waits until one manager leads a second time. If that takes long, the failed delivery has an alert too.
+    const [first, ...others] = received(sim)
+    t.is(first, 'firing tasks_missing')
+    t.deepEqual(others, others.length > 0 ? ['firing alert_delivery_failed', 'resolved alert_delivery_failed'] : [])
   }),
 )
 
