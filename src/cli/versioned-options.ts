@@ -100,6 +100,7 @@ const SERVICE: readonly Option[] = [
 ]
 const SWARM_SPEC: readonly Option[] = [
   ['AutoRebalance', SHOAL, '--auto-rebalance'],
+  ['HeartbeatScaling', SHOAL, '--heartbeat-scaling'],
   ['RebootSchedule', SHOAL, '--reboot-schedule'],
   ['VolumeHomes', SHOAL, '--volume-homes'],
 ]

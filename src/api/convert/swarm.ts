@@ -67,6 +67,8 @@ export interface ClusterSpecJson {
   RebootSchedule?: string | null
   /** The same. */
   AutoRebalance?: boolean | null
+  /** The same. */
+  HeartbeatScaling?: boolean | null
 }
 
 /** The types of a cluster's specification. */
@@ -94,6 +96,7 @@ export const CLUSTER_SPEC_BODY: ShapeOf<ClusterSpecJson> = {
   VolumeHomes: 'boolean',
   RebootSchedule: 'string',
   AutoRebalance: 'boolean',
+  HeartbeatScaling: 'boolean',
 }
 
 const pem = (v: string | undefined): Uint8Array => Buffer.from(v ?? '', 'utf8')
@@ -133,6 +136,7 @@ export function clusterSpecFrom(s: ClusterSpecJson): ClusterSpec {
     volumeHomes: s.VolumeHomes ?? null,
     rebootSchedule: s.RebootSchedule ?? null,
     autoRebalance: s.AutoRebalance ?? null,
+    heartbeatScaling: s.HeartbeatScaling ?? null,
   }
 }
 
@@ -169,6 +173,7 @@ export function clusterSpecJson(s: ClusterSpec): ClusterSpecJson {
     ...(s.volumeHomes ? { VolumeHomes: true } : {}),
     ...(s.rebootSchedule ? { RebootSchedule: s.rebootSchedule } : {}),
     ...(s.autoRebalance ? { AutoRebalance: true } : {}),
+    ...(s.heartbeatScaling ? { HeartbeatScaling: true } : {}),
   }
 }
 

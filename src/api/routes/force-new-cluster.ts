@@ -5,7 +5,14 @@ import { update } from '../cluster-objects.js'
 import { type ClusterSpecJson, clusterSpecFrom, clusterSpecJson } from '../convert/swarm.js'
 
 /** Fields of a spec in which 0 is a value. In all others, clients send it for "not given". */
-const NULLABLE = ['TaskHistoryRetentionLimit', 'KeepOldSnapshots', 'VolumeHomes', 'RebootSchedule', 'AutoRebalance']
+const NULLABLE = [
+  'TaskHistoryRetentionLimit',
+  'KeepOldSnapshots',
+  'VolumeHomes',
+  'RebootSchedule',
+  'AutoRebalance',
+  'HeartbeatScaling',
+]
 
 type Json = Readonly<Record<string, unknown>>
 

@@ -1,5 +1,6 @@
 import { parseDataPathMtu, parseDataPathName } from '../../common/data-path.js'
 import { versionNeededFor } from '../../common/features.js'
+import { HEARTBEAT_PERIODS } from '../../common/heartbeat.js'
 import { joinHostPort } from '../../common/host-port.js'
 import type { Int64 } from '../../common/int64.js'
 import { type Cli, type Command, collect, collectList, Exit, unsigned } from '../command.js'
@@ -42,6 +43,7 @@ function specFlags(c: Command): Command {
     .option('--cert-expiry <duration>', 'validity period for node certificates', duration64)
     .option('--dispatcher-heartbeat <duration>', 'heartbeat period', duration64)
     .option('--external-ca <spec>', 'protocol=cfssl,url=... (repeatable)', collect)
+    .option('--heartbeat-scaling', 'above 200 nodes, send fewer heartbeats and notice a failed host later')
     .option('--max-snapshots <n>', 'number of additional Raft snapshots to retain', uint64)
     .option('--reboot-schedule <cron>', 'when to reboot the nodes that require it, such as "0 4 * * 0", or "off"')
     .option('--snapshot-interval <n>', 'log entries between Raft snapshots', uint64)
@@ -55,6 +57,7 @@ interface SpecFlags {
   certExpiry?: Int64
   dispatcherHeartbeat?: Int64
   externalCa?: string[]
+  heartbeatScaling?: boolean
   maxSnapshots?: Int64
   rebootSchedule?: string
   snapshotInterval?: Int64
@@ -87,6 +90,7 @@ function mergeSpec(spec: SwarmJson['Spec'], f: SpecFlags): object {
     },
     ...(f.autolock !== undefined ? { EncryptionConfig: { AutoLockManagers: f.autolock } } : {}),
     ...(f.autoRebalance !== undefined ? { AutoRebalance: f.autoRebalance } : {}),
+    ...(f.heartbeatScaling !== undefined ? { HeartbeatScaling: f.heartbeatScaling } : {}),
     ...(f.rebootSchedule !== undefined ? { RebootSchedule: f.rebootSchedule === 'off' ? '' : f.rebootSchedule } : {}),
     ...(f.volumeHomes !== undefined ? { VolumeHomes: f.volumeHomes } : {}),
   }
@@ -110,6 +114,12 @@ const ignoredBy = (option: string): Exit =>
   new Exit(
     1,
     `the daemon does not support ${option}, and has ignored it: upgrade it to ${versionNeededFor('wireguard-data-path')}, leave the swarm, and try again`,
+  )
+
+const scalingUnsupported = (): Exit =>
+  new Exit(
+    1,
+    `--heartbeat-scaling was not set: it needs ${versionNeededFor(HEARTBEAT_PERIODS)} on all managers. Upgrade them, and run shoal swarm update --heartbeat-scaling`,
   )
 
 export function registerSwarm(parent: Command, cli: Cli): void {
@@ -145,7 +155,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
           Spec: mergeSpec({}, f),
         },
       })
-      const { JoinTokens, DataPath } = await api.get<SwarmJson>('/swarm')
+      const { JoinTokens, DataPath, Spec } = await api.get<SwarmJson>('/swarm')
       if ((mode === 'wireguard' || mtu) && !DataPath)
         throw ignoredBy(mode === 'wireguard' ? '--data-path' : '--data-path-mtu')
       if (warning !== null) cli.err(`WARNING: ${warning}\n`)
@@ -153,6 +163,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
       cli.out(await joinCommand(cli, 'worker', JoinTokens.Worker))
       cli.out("To add a manager to this swarm, run 'shoal swarm join-token manager' and follow the instructions.\n\n")
       if (f.autolock === true) await showKey(cli)
+      if (f.heartbeatScaling && !Spec.HeartbeatScaling) throw scalingUnsupported()
     })
 
   parent
@@ -236,6 +247,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
       throw new Exit(1, `--volume-homes needs ${versionNeededFor('volume-homes')} on all managers: upgrade them`)
     if (f.autoRebalance && !(await api.get<SwarmJson>('/swarm')).Spec.AutoRebalance)
       throw new Exit(1, `--auto-rebalance needs ${versionNeededFor('placement')} on all managers: upgrade them`)
+    if (f.heartbeatScaling && !(await api.get<SwarmJson>('/swarm')).Spec.HeartbeatScaling) throw scalingUnsupported()
     if (f.rebootSchedule && f.rebootSchedule !== 'off' && !(await api.get<SwarmJson>('/swarm')).Spec.RebootSchedule)
       throw new Exit(1, `--reboot-schedule needs ${versionNeededFor('maintenance')} on all managers: upgrade them`)
     cli.out('Swarm updated.\n')

@@ -66,7 +66,8 @@ export const INFO = `Server:
   Autolock Managers: {{.Swarm.Cluster.Spec.EncryptionConfig.AutoLockManagers}}{{if .Swarm.Cluster.Spec.VolumeHomes}}
   Volume Homes: true{{end}}{{if .Swarm.Cluster.Spec.RebootSchedule}}
   Reboot Schedule: {{.Swarm.Cluster.Spec.RebootSchedule}}{{end}}{{if .Swarm.Cluster.Spec.AutoRebalance}}
-  Auto Rebalance: true{{end}}
+  Auto Rebalance: true{{end}}{{if .Swarm.Cluster.Spec.HeartbeatScaling}}
+  Heartbeat Scaling: true{{end}}
   Root Rotation In Progress: {{.Swarm.Cluster.RootRotationInProgress}}{{end}}
   Node Address: {{.Swarm.NodeAddr}}{{if .Swarm.DataPath}}
   Data Path: {{.Swarm.DataPath}}

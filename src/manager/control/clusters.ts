@@ -1,4 +1,5 @@
 import { CAConfig, Cluster, type ClusterSpec, RaftConfig, RootCA, type UpdateRequest } from '#proto'
+import { HEARTBEAT_PERIODS } from '../../common/heartbeat.js'
 import type { Clock } from '../../common/index.js'
 import { type ExternalCaClient, newJoinToken, prepareRootUpdate, rootDigest } from '../ca/index.js'
 import type { ClusterInit } from '../contract.js'
@@ -141,13 +142,16 @@ export class ClusterControl {
       const volumeHomes = spec.volumeHomes ?? cluster.spec?.volumeHomes ?? null
       const rebootSchedule = spec.rebootSchedule ?? cluster.spec?.rebootSchedule ?? null
       const autoRebalance = spec.autoRebalance ?? cluster.spec?.autoRebalance ?? null
+      const heartbeatScaling = spec.heartbeatScaling ?? cluster.spec?.heartbeatScaling ?? null
+      if (heartbeatScaling && !cluster.spec?.heartbeatScaling)
+        requireManagers(tx, HEARTBEAT_PERIODS, '--heartbeat-scaling')
       for (const admission of this.admissions) admission.requireManagers?.(tx, request.spec!)
       if (usesRootKeyTypes(rootUpdate)) requireManagers(tx, ROOT_KEY_TYPES, 'a CA key other than ECDSA P-256')
       const root = { ...cluster.rootCa, ...rootUpdate }
       const token = (): string => newJoinToken(root.cert)
       const next: Cluster = {
         ...cluster,
-        spec: { ...withoutRoot(spec), volumeHomes, rebootSchedule, autoRebalance },
+        spec: { ...withoutRoot(spec), volumeHomes, rebootSchedule, autoRebalance, heartbeatScaling },
         rootCa: {
           ...root,
           workerToken: request.rotateWorkerToken ? token() : root.workerToken,

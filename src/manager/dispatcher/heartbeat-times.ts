@@ -1,6 +1,6 @@
 // The heartbeat period that managers grant, and the timeouts that follow from it. All are in ms.
 import type { Cluster } from '#proto'
-import { extraPeriodMs, HEARTBEAT_PERIOD_MIN_MS, heartbeatPeriodMs } from '../../common/heartbeat.js'
+import { extraPeriodMs, HEARTBEAT_PERIOD_MIN_MS, HEARTBEAT_PERIODS, heartbeatPeriodMs } from '../../common/heartbeat.js'
 import { managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 
@@ -32,14 +32,15 @@ export const unresponsiveMs = (cluster: Cluster | null, periodMs = HEARTBEAT_PER
 export const missedHeartbeatMs = (periodMs: number): number => periodMs + 1_000
 
 /**
- * The period that managers grant. An explicit `--dispatcher-heartbeat` keeps its times, so the period is then only as
- * long as they allow. An older manager would expect a heartbeat every second when it becomes the leader.
+ * The period that managers grant. Without `--heartbeat-scaling` it is only as long as the times of
+ * `--dispatcher-heartbeat` allow. An older manager would expect a heartbeat every second when it becomes the leader.
  */
 export function grantedPeriodMs(view: Pick<ReadView, 'list' | 'cluster'>): number {
   const cluster = view.cluster()
   let periodMs = heartbeatPeriodMs(view.list('node').length)
-  if (scaleOf(cluster) !== 1) while (unresponsiveMs(cluster, periodMs) > unresponsiveMs(cluster)) periodMs -= 1000
-  return extraPeriodMs(periodMs) > 0 && managersSupport(view, 'heartbeat-periods') ? periodMs : HEARTBEAT_PERIOD_MIN_MS
+  if (!cluster?.spec?.heartbeatScaling)
+    while (unresponsiveMs(cluster, periodMs) > unresponsiveMs(cluster)) periodMs -= 1000
+  return extraPeriodMs(periodMs) > 0 && managersSupport(view, HEARTBEAT_PERIODS) ? periodMs : HEARTBEAT_PERIOD_MIN_MS
 }
 
 /**

@@ -420,7 +420,7 @@ export class NodeLivenessTracker implements ReportReceiver {
       this.#reportedMs.delete(node.id)
       this.#duplicates.forget(node.id)
     } else if (!this.#nodes.has(node.id) && node.status?.state !== NodeState.NODE_DOWN)
-      this.#nodes.set(node.id, unregistered(this.clock.monotonic(), heartbeatPeriodMs(this.#nodes.size), 'responsive'))
+      this.#nodes.set(node.id, unregistered(this.clock.monotonic(), grantedPeriodMs(this.store.view()), 'responsive'))
   }
 
   /** Orphans the tasks of nodes that have been down for a day, which releases their addresses and names. */

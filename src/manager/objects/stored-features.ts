@@ -3,6 +3,7 @@
 
 import { versionNeededFor } from '../../common/features.js'
 import { FORECAST, mustSurviveHost, SURVIVE_LABEL } from '../../common/forecast.js'
+import { HEARTBEAT_PERIODS } from '../../common/heartbeat.js'
 import { conflict, FAILOVER_AFTER, failoverAfterMs, labelledSizeBytes } from '../../common/index.js'
 import { usesReadiness } from '../../common/readiness.js'
 import { SECRET_ENV, SECRET_ENV_LABEL, usesSecretEnv } from '../../common/secret-env.js'
@@ -48,6 +49,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: SECRET_ENV,
     what: `the checks of the label ${SECRET_ENV_LABEL}`,
     isInUse: (view) => view.list('service').some(({ spec }) => usesSecretEnv(spec?.task?.container?.labels)),
+  },
+  {
+    feature: HEARTBEAT_PERIODS,
+    what: 'the setting --heartbeat-scaling',
+    isInUse: (view) => Boolean(view.cluster()?.spec?.heartbeatScaling),
   },
   {
     feature: 'ssh-names',

@@ -28,6 +28,7 @@ export class KeptLogs {
   readonly #clusterRate: TokenBuckets
   /** One read at a time on each node, so that a node that does not answer delays no other. */
   readonly #reads = new KeyedMutex()
+  readonly #starts = new Mutex()
   readonly #waitingByNode = new Map<string, number>()
   readonly #unwritten: (readonly [segment: string, record: HistoryRecord])[] = []
   readonly #writes = new Mutex()
@@ -44,7 +45,7 @@ export class KeptLogs {
     const { store } = this.modules
     const { id: taskId, nodeId, serviceId, serviceAnnotations: annotations } = task
     const waiting = this.#waitingByNode.get(nodeId) ?? 0
-    if (waiting >= LOG_READS_MAX || !this.#rate.take(serviceId) || !this.#clusterRate.take('')) return
+    if (waiting >= LOG_READS_MAX || !this.#rate.take(serviceId)) return
     this.#waitingByNode.set(nodeId, waiting + 1)
     const node = namedNode(store.view(), nodeId)
     const lines = await this.#reads.run(nodeId, () => this.#read(task))
@@ -114,9 +115,16 @@ export class KeptLogs {
     await clock.sleep(FLUSH_MS, this.#stopped.signal).catch(() => {}) // the manager stops
   }
 
+  async #waitForClusterRate(): Promise<void> {
+    const stopped = this.#stopped.signal
+    while (!stopped.aborted && !this.#clusterRate.take(''))
+      await this.modules.clock.sleep(1000 / CLUSTER_LOG_RATE.perSecond, stopped).catch(() => {}) // the manager stops
+  }
+
   async #read(task: Task): Promise<LogLine[]> {
     const { clock, logger, tailOf } = this.modules
     const stopped = this.#stopped.signal
+    await this.#starts.run(() => this.#waitForClusterRate())
     for (let attempt = 0; attempt < LOG_ATTEMPTS && !stopped.aborted; attempt++) {
       const request = new AbortController()
       const abort = (): void => request.abort()

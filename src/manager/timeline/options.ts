@@ -32,10 +32,10 @@ export const LOG_LINE_BYTES_MAX = 1024
 /** Of how many failed tasks of one service the lines are kept. */
 export const LOG_RATE = { burst: 10, perSecond: 1 / 60 }
 /**
- * The same for all services together. Each read takes new TLS connections, and after a power failure all tasks have
- * failed while the managers are busiest.
+ * How fast the reads of all services begin; the others wait. Each takes new TLS connections, and after a power failure
+ * all tasks have failed while the managers are busiest.
  */
-export const CLUSTER_LOG_RATE = { burst: 100, perSecond: 1 }
+export const CLUSTER_LOG_RATE = { burst: 100, perSecond: 2 }
 /** How many tasks of one node wait for their lines to be read. */
 export const LOG_READS_MAX = 100
 export const LOG_TIMEOUT_MS = 10_000

@@ -1,11 +1,16 @@
 // The period that a manager grants, and when the leader then counts a node as unresponsive and as down.
 import test from 'ava'
-import { ClusterSpec, LogChunk, NodeDescription, NodeRole, NodeState } from '#proto'
+import { AnySpec, ClusterSpec, LogChunk, NodeDescription, NodeRole, NodeState, RootCA, UpdateRequest } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
+import { ClusterControl } from '../../../src/manager/control/clusters.js'
+import { grantedPeriodMs } from '../../../src/manager/dispatcher/heartbeat-times.js'
 import { DispatcherFixture, description, type FakeCall, nodeId, times } from './fixture.js'
 
 const CURRENT = { acceptsBeatAcks: true }
-const withSetting = (seconds: number) => ({ spec: ClusterSpec.create({ dispatcherHeartbeatPeriod: seconds * 1e9 }) })
+const withSetting = (seconds: number, heartbeatScaling: boolean) => ({
+  spec: ClusterSpec.create({ dispatcherHeartbeatPeriod: seconds * 1e9, heartbeatScaling }),
+})
+const SCALING = withSetting(5, true)
 const grants = async (call: FakeCall): Promise<number[]> =>
   (await call.take()).flatMap((m) => m.beatAck?.periodMs ?? [])
 
@@ -22,26 +27,29 @@ async function detectionSeconds(d: DispatcherFixture): Promise<number[]> {
   return seconds
 }
 
-for (const [nodes, setting, periodMs, detection] of [
-  [3, 5, 1000, [3, 10]],
-  [200, 5, 1000, [3, 10]],
-  [201, 5, 2000, [5, 13]],
-  [1000, 5, 5000, [11, 22]],
-  [2000, 5, 10_000, [21, 37]],
-  [3, 10, 1000, [6, 20]],
-  [1000, 2, 1000, [3, 4]],
-  [1000, 10, 2000, [6, 20]],
-  [1000, 30, 5000, [18, 60]],
+for (const [nodes, setting, scaling, periodMs, detection] of [
+  [3, 5, true, 1000, [3, 10]],
+  [200, 5, true, 1000, [3, 10]],
+  [201, 5, true, 2000, [5, 13]],
+  [1000, 5, true, 5000, [11, 22]],
+  [2000, 5, true, 10_000, [21, 37]],
+  [1000, 15, true, 5000, [11, 30]],
+  [3, 5, false, 1000, [3, 10]],
+  [2000, 5, false, 1000, [3, 10]],
+  [3, 10, false, 1000, [6, 20]],
+  [1000, 2, false, 1000, [3, 4]],
+  [1000, 10, false, 2000, [6, 20]],
+  [1000, 30, false, 5000, [18, 60]],
 ] as const)
-  test(`${nodes} nodes with --dispatcher-heartbeat ${setting}s send every ${periodMs} ms`, async (t) => {
-    const d = await DispatcherFixture.create(nodes, withSetting(setting))
+  test(`${nodes} nodes with --dispatcher-heartbeat ${setting}s --heartbeat-scaling=${scaling} send every ${periodMs} ms`, async (t) => {
+    const d = await DispatcherFixture.create(nodes, withSetting(setting, scaling))
     const call = d.connect(0, CURRENT)
     t.deepEqual(await detectionSeconds(d), [...detection])
     t.like((await call.take())[0], { beatAck: { periodMs } })
   })
 
 test('an older agent in a large cluster gets no acknowledgements, and is down as early as in a small one', async (t) => {
-  const d = await DispatcherFixture.create(1000)
+  const d = await DispatcherFixture.create(1000, SCALING)
   const call = d.connect(0)
   await d.settle()
   call.send({ beat: { periodMs: 0 } })
@@ -52,7 +60,7 @@ test('an older agent in a large cluster gets no acknowledgements, and is down as
 })
 
 test('the period is 1 s while a manager is older, and a node keeps the time that it has announced', async (t) => {
-  const d = await DispatcherFixture.create(1000)
+  const d = await DispatcherFixture.create(1000, SCALING)
   const promote = (features: readonly string[]) =>
     d.write([
       (tx) =>
@@ -92,4 +100,33 @@ test('log lines are acknowledged once a second, since a heartbeat may wait behin
     await d.clock.advance(100)
   }
   t.deepEqual(await grants(call), [1000, 1000, 1000])
+})
+
+test('--heartbeat-scaling needs current managers, and stays on through an update by a client that does not know it', async (t) => {
+  const d = await DispatcherFixture.create(1000)
+  const update = async (heartbeatScaling: boolean | null): Promise<void> => {
+    const { id, meta } = d.store.view().cluster()!
+    const spec = AnySpec.create({ cluster: ClusterSpec.create({ heartbeatScaling }) })
+    const request = UpdateRequest.create({ id, version: meta!.version, spec })
+    await Promise.all([new ClusterControl(d.store, d.clock, null, []).update(request), d.settle()])
+  }
+  const setRole = (role: NodeRole) =>
+    d.write([
+      (tx) =>
+        tx.update('node', {
+          ...tx.get('node', nodeId(1))!,
+          role,
+          description: NodeDescription.create({ hostname: 'old' }),
+        }),
+    ])
+  await d.write([(tx) => tx.update('cluster', { ...tx.cluster()!, rootCa: RootCA.create() })])
+  await setRole(NodeRole.MANAGER)
+  await t.throwsAsync(update(true), { message: /^--heartbeat-scaling needs Shoal 0.4.0 or later on all managers/ })
+  await setRole(NodeRole.WORKER)
+  const periods: number[] = []
+  for (const value of [null, true, null, false]) {
+    await update(value)
+    periods.push(grantedPeriodMs(d.store.view()))
+  }
+  t.deepEqual(periods, [1000, 5000, 5000, 1000])
 })

@@ -212,7 +212,7 @@ test("a crash loop of 1,000 tasks is one entry, and leaves another service's ent
   t.is(Buffer.from((await keptOf(quiet))[0]!.lines[0]!.data).toString(), `last words of ${c.tasks(quiet)[0]!.id}\n`)
 })
 
-test('when the tasks of many services fail at once, the logs of a hundred are read', async (t) => {
+test('when the tasks of many services fail at once, a hundred logs are read at once, and the others later', async (t) => {
   const { c, m } = await start()
   let reads = 0
   m.tailOf = async function* () {
@@ -222,7 +222,9 @@ test('when the tasks of many services fail at once, the logs of a hundred are re
   const startMs = c.clock.monotonic()
   for (let i = 0; i < 20; i++) await c.createService(`s${i}`, { image: 'crash', replicas: 10, task: NO_RESTART })
   await c.clock.advance(5000)
-  t.true(reads >= 100 && reads <= 100 + (c.clock.monotonic() - startMs) / 1000 && reads < 200, `${reads}`)
+  t.true(reads >= 100 && reads <= 100 + (c.clock.monotonic() - startMs) / 500 && reads < 200, `${reads}`)
+  await c.clock.advance(60_000)
+  t.is(reads, 200)
 })
 
 test('a node that changes without end has a bounded number of entries', async (t) => {
