@@ -89,10 +89,20 @@ function exact(r, start, rounded) {
   for (let i = r.pos - 1; i >= start; i--) bits = (bits << 7n) | BigInt(r.buf[i] & 127)
   return rounded < 0 ? BigInt.asIntN(64, bits) : BigInt.asUintN(64, bits)
 }
+// A new writer grows its buffer several times, so one is kept for small messages. It is dropped after an error.
+let idleWriter = null
+function encode(write, m) {
+  const w = idleWriter ?? pb.Writer.create()
+  idleWriter = null
+  write(m, w)
+  const bytes = w.finish(isFull(w))
+  if (w.buf.length <= 65536) idleWriter = w.reset()
+  return bytes
+}
 function codec(name, create, write, read) {
   return Object.freeze({
     name, create, write, read,
-    encode: (m) => { const w = pb.Writer.create(); write(m, w); return w.finish(isFull(w)) },
+    encode: (m) => encode(write, m),
     decode: (b) => { const r = pb.Reader.create(b); return read(r, r.len) },
   })
 }

@@ -34,10 +34,20 @@ export const managersSupport = (view: Pick<ReadView, 'list' | 'cluster'>, featur
   (view.cluster()?.maintenance?.unfinalized?.features.includes(feature) ?? true) &&
   managersWithout(view, feature).length === 0
 
+/** The store returns the same list until a node changes. */
+const managersByList = new WeakMap<readonly Node[], readonly Node[]>()
+
+/** The managers, and the nodes that are being promoted. */
+export function managersOf(view: Pick<ReadView, 'list'>): readonly Node[] {
+  const nodes = view.list('node')
+  const managers =
+    managersByList.get(nodes) ?? nodes.filter((n) => isManager(n) || n.spec?.desiredRole === NodeRole.MANAGER)
+  if (Object.isFrozen(nodes)) managersByList.set(nodes, managers)
+  return managers
+}
+
 const managersWithout = (view: Pick<ReadView, 'list'>, feature: string): string[] =>
-  view
-    .list('node')
-    .filter((n) => n.role === NodeRole.MANAGER || n.spec?.desiredRole === NodeRole.MANAGER)
+  managersOf(view)
     // A node without a description has not registered yet, so its version is unknown.
     .filter((n) => n.description !== null && !hasFeature(n, feature))
     .map((n) => n.description?.hostname || n.id)

@@ -21,9 +21,8 @@ const BASE_36 = '0123456789abcdefghijklmnopqrstuvwxyz'
 
 /** Makes an object id from the given random numbers, so that a seeded simulation repeats the same ids. */
 export function objectIdFrom(rng: Rng): string {
-  let id = ''
-  while (id.length < 25) id += BASE_36[Math.floor(rng.random() * 36)]
-  return id
+  // A joined string is flat in V8, so it is compared faster than a concatenated one.
+  return Array.from({ length: 25 }, () => BASE_36[Math.floor(rng.random() * 36)]).join('')
 }
 
 const CREATED = { state: TaskState.TASK_NEW, message: 'created' } as const

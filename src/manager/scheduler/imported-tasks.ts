@@ -20,7 +20,7 @@ export function importedPlacement(
   state: SchedulingState,
 ): ((task: Task) => Choice) | null {
   if (first?.nodeId !== '') return null
-  const slots = importedSlots(nodesOf(state), first.serviceAnnotations?.name ?? '')
+  const slots = importedSlots(state.view.list('node'), first.serviceAnnotations?.name ?? '')
   if (slots.size === 0) return null
   return (task) => {
     const node = slots.get(task.slot)
@@ -30,10 +30,6 @@ export function importedPlacement(
     const choice = chooseNode(bound, volumes.constraintOf(bound), state)
     return choice.node ? choice : { node: null, reason: `${choice.reason}; it stays on ${hostnameOf(node)} ${UNTIL}` }
   }
-}
-
-function* nodesOf({ nodes }: SchedulingState): Iterable<Node> {
-  for (const { node } of nodes.values()) yield node
 }
 
 /** A service that does not exist yet, with the node of each of its tasks. */

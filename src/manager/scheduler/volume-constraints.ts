@@ -13,7 +13,7 @@ import { sizeObstacle } from '../volumes/sizes.js'
 
 /** The nodes as the scheduler sees them at one moment. */
 export interface SchedulingState {
-  readonly view: Pick<ReadView, 'tasksOfSlot'>
+  readonly view: Pick<ReadView, 'list' | 'tasksOfSlot'>
   readonly nodes: ReadonlyMap<string, NodeInfo>
   readonly counts: ServiceCounts
   readonly nowMs: number

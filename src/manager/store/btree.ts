@@ -9,8 +9,9 @@ type Key = string | number
 class Leaf<K extends Key, V> {
   constructor(
     readonly edit: Edit,
-    readonly keys: K[],
+    public keys: K[],
     readonly values: V[],
+    public sharesKeys = false,
   ) {}
 }
 
@@ -18,8 +19,9 @@ class Branch<K extends Key, V> {
   /** keys[i] is no greater than the smallest key of children[i], and greater than all keys of children[i - 1]. */
   constructor(
     readonly edit: Edit,
-    readonly keys: K[],
+    public keys: K[],
     readonly children: Node<K, V>[],
+    public sharesKeys = false,
   ) {}
 }
 
@@ -87,6 +89,13 @@ export class Tree<K extends Key, V> {
 
 const smallest = <K extends Key, V>(node: Node<K, V>): K => node.keys[0]!
 
+/** A copy of a node shares its keys until they change, since most edits only replace a value. */
+function ownKeys<K extends Key, V>(node: Node<K, V>): K[] {
+  if (node.sharesKeys) node.keys = node.keys.slice()
+  node.sharesKeys = false
+  return node.keys
+}
+
 function insert<K extends Key, V>(
   node: Node<K, V>,
   key: K,
@@ -95,53 +104,53 @@ function insert<K extends Key, V>(
   grown: { added: boolean },
 ): [Node<K, V>, Node<K, V> | null] {
   if (node instanceof Leaf) {
-    const mine = node.edit === edit ? node : new Leaf(edit, node.keys.slice(), node.values.slice())
+    const mine = node.edit === edit ? node : new Leaf(edit, node.keys, node.values.slice(), true)
     const i = lowerBound(mine.keys, key)
     if (i < mine.keys.length && mine.keys[i] === key) {
       mine.values[i] = value
       return [mine, null]
     }
     grown.added = true
-    mine.keys.splice(i, 0, key)
+    ownKeys(mine).splice(i, 0, key)
     mine.values.splice(i, 0, value)
     if (mine.keys.length <= WIDTH) return [mine, null]
     // Keys are usually created in order, so the left node is left full.
     const cut = i === mine.keys.length - 1 ? WIDTH : WIDTH >>> 1
-    return [mine, new Leaf(edit, mine.keys.splice(cut), mine.values.splice(cut))]
+    return [mine, new Leaf(edit, ownKeys(mine).splice(cut), mine.values.splice(cut))]
   }
-  const mine = node.edit === edit ? node : new Branch(edit, node.keys.slice(), node.children.slice())
+  const mine = node.edit === edit ? node : new Branch(edit, node.keys, node.children.slice(), true)
   const i = childFor(mine.keys, key)
   const [child, right] = insert(mine.children[i]!, key, value, edit, grown)
   mine.children[i] = child
-  mine.keys[i] = smallest(child)
+  if (mine.keys[i] !== smallest(child)) ownKeys(mine)[i] = smallest(child)
   if (right) {
-    mine.keys.splice(i + 1, 0, smallest(right))
+    ownKeys(mine).splice(i + 1, 0, smallest(right))
     mine.children.splice(i + 1, 0, right)
   }
   if (mine.keys.length <= WIDTH) return [mine, null]
   const cut = i >= mine.keys.length - 2 ? WIDTH : WIDTH >>> 1
-  return [mine, new Branch(edit, mine.keys.splice(cut), mine.children.splice(cut))]
+  return [mine, new Branch(edit, ownKeys(mine).splice(cut), mine.children.splice(cut))]
 }
 
 /** Removes the key, which has to be present. */
 function remove<K extends Key, V>(node: Node<K, V>, key: K, edit: Edit): Node<K, V> {
   if (node instanceof Leaf) {
-    const mine = node.edit === edit ? node : new Leaf(edit, node.keys.slice(), node.values.slice())
+    const mine = node.edit === edit ? node : new Leaf(edit, node.keys, node.values.slice(), true)
     const i = lowerBound(mine.keys, key)
-    mine.keys.splice(i, 1)
+    ownKeys(mine).splice(i, 1)
     mine.values.splice(i, 1)
     return mine
   }
-  const mine = node.edit === edit ? node : new Branch(edit, node.keys.slice(), node.children.slice())
+  const mine = node.edit === edit ? node : new Branch(edit, node.keys, node.children.slice(), true)
   const i = childFor(mine.keys, key)
   const child = remove(mine.children[i]!, key, edit)
   if (child.keys.length === 0 && mine.children.length > 1) {
-    mine.keys.splice(i, 1)
+    ownKeys(mine).splice(i, 1)
     mine.children.splice(i, 1)
     return mine
   }
   mine.children[i] = child
-  if (child.keys.length > 0) mine.keys[i] = smallest(child)
+  if (child.keys.length > 0) ownKeys(mine)[i] = smallest(child)
   join(mine, i > 0 ? i - 1 : 0, edit)
   return mine
 }
@@ -155,7 +164,7 @@ function join<K extends Key, V>(parent: Branch<K, V>, i: number, edit: Edit): vo
     parent.children[i] = new Leaf(edit, [...a.keys, ...b.keys], [...a.values, ...b.values])
   else if (a instanceof Branch && b instanceof Branch)
     parent.children[i] = new Branch(edit, [...a.keys, ...b.keys], [...a.children, ...b.children])
-  parent.keys.splice(i + 1, 1)
+  ownKeys(parent).splice(i + 1, 1)
   parent.children.splice(i + 1, 1)
 }
 

@@ -1,4 +1,4 @@
-import { NetworkAttachment, Task } from '#proto'
+import { NetworkAttachment, Task, TaskStatus } from '#proto'
 import { equal } from '../objects/equal.js'
 import type { ReadView } from './contract.js'
 
@@ -21,12 +21,26 @@ export function withSharedParts(task: Task, similar: Task | null, view: Pick<Rea
   copy.endpoint = shared(task.endpoint, similar?.endpoint, service?.endpoint)
   copy.logDriver = shared(task.logDriver, similar?.logDriver)
   copy.quotaConstraints = shared(task.quotaConstraints, similar?.quotaConstraints)
+  copy.assignedGenericResources = shared(task.assignedGenericResources, similar?.assignedGenericResources)
+  copy.volumes = shared(task.volumes, similar?.volumes)
+  copy.status = task.status && withSharedStatusParts(task.status, similar?.status ?? null)
   const networks = task.networks.map((attachment, i) => {
     const { network } = attachment
     const present = network && view.get('network', network.id)
     return NetworkAttachment.create({ ...attachment, network: shared(network, similar?.networks[i]?.network, present) })
   })
   copy.networks = shared(networks, similar?.networks)
+  return copy
+}
+
+/** The same for a status. */
+export function withSharedStatusParts(status: TaskStatus, similar: TaskStatus | null): TaskStatus {
+  const copy = TaskStatus.create(status)
+  copy.message = shared(status.message, similar?.message)
+  copy.err = shared(status.err, similar?.err)
+  copy.container = shared(status.container, similar?.container)
+  copy.ports = shared(status.ports, similar?.ports)
+  copy.appliedBy = shared(status.appliedBy, similar?.appliedBy)
   return copy
 }
 

@@ -35,9 +35,14 @@ export function* encodeState(state: State, clusterMs: number): Generator<Uint8Ar
 
 function* messages(state: State, clusterMs: number): Generator<Uint8Array> {
   yield StoreSnapshot.encode(StoreSnapshot.create({ chain: StoreChain.create({ sequence: state.chain, clusterMs }) }))
-  for (const kind of KINDS)
-    for (const object of state.iterate(kind))
-      yield StoreSnapshot.encode(StoreSnapshot.create({ [`${kind}s`]: [object] }))
+  for (const kind of KINDS) {
+    const message = StoreSnapshot.create()
+    const objects: Tables[Kind][] = message[`${kind}s`]
+    for (const object of state.iterate(kind)) {
+      objects[0] = object
+      yield StoreSnapshot.encode(message)
+    }
+  }
 }
 
 /** Decodes a state, wherever it was cut into pieces. Bytes within objects share the memory of their piece. */

@@ -1,7 +1,9 @@
 // Most updates of a task change only its status, node or desired state. They are replicated without the rest of it.
 import { type Cluster, Meta, type Node, NodeRole, Task, type TaskChange } from '#proto'
-import { hasFeature, managersSupport } from '../objects/nodes.js'
+import { equal } from '../objects/equal.js'
+import { hasFeature, managersOf, managersSupport } from '../objects/nodes.js'
 import type { ReadView } from './contract.js'
+import { withSharedStatusParts } from './shared-parts.js'
 
 const FEATURE = 'task-changes'
 const CHANGEABLE: readonly (keyof Task)[] = ['meta', 'status', 'nodeId', 'desiredState']
@@ -9,7 +11,7 @@ const OTHER_FIELDS = (Object.keys(Task.create()) as (keyof Task)[]).filter((fiel
 
 /** What makes `task` of `old`; null if a `TaskChange` cannot express that. */
 export function taskChangeOf(old: Task, task: Task): TaskChange | null {
-  for (const field of OTHER_FIELDS) if (old[field] !== task[field]) return null
+  for (const field of OTHER_FIELDS) if (!equal(old[field], task[field])) return null
   if ((old.status && !task.status) || (old.nodeId && !task.nodeId) || (old.desiredState && !task.desiredState))
     return null
   return {
@@ -25,7 +27,7 @@ export function taskChangeOf(old: Task, task: Task): TaskChange | null {
 export function withTaskChange(old: Task, change: TaskChange, view: Pick<ReadView, 'get'>): Task {
   const task = Task.create(old)
   task.meta = Meta.create({ createdAt: old.meta?.createdAt ?? null, updatedAt: change.updatedAt })
-  task.status = change.status ?? old.status
+  task.status = change.status ? withSharedStatusParts(change.status, old.status) : old.status
   if (change.nodeId !== '') task.nodeId = view.get('node', change.nodeId)?.id ?? change.nodeId
   task.desiredState = change.desiredState || old.desiredState
   return task
@@ -39,7 +41,7 @@ export class TaskChangeSupport {
     const [nodes, cluster] = [view.list('node'), view.cluster()]
     if (this.#last?.nodes !== nodes || this.#last.cluster !== cluster) {
       // A manager joins Raft before it has reported its version.
-      const isKnown = nodes.every((node) => node.role !== NodeRole.MANAGER || hasFeature(node, FEATURE))
+      const isKnown = managersOf(view).every((node) => node.role !== NodeRole.MANAGER || hasFeature(node, FEATURE))
       this.#last = { nodes, cluster, result: isKnown && managersSupport(view, FEATURE) }
     }
     return this.#last.result

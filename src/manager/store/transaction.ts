@@ -1,4 +1,4 @@
-import { Meta, type Timestamp, Version } from '#proto'
+import { type Cluster, Meta, type PortProtocol, type Service, type Task, type Timestamp, Version } from '#proto'
 import { conflict, notFound } from '../../common/index.js'
 import type { Kind, ReadView, Tables, Transaction } from './contract.js'
 import type { Specified } from './read-versions.js'
@@ -82,25 +82,77 @@ export class StagedTransaction implements Transaction {
       })
   }
 
-  get: Transaction['get'] = (kind, id) => this.state.get(kind, id)
-  list: Transaction['list'] = (kind) => this.state.list(kind)
-  byName: Transaction['byName'] = (kind, name) => this.state.byName(kind, name)
-  byIdPrefix: Transaction['byIdPrefix'] = (kind, prefix, limit) => this.state.byIdPrefix(kind, prefix, limit)
-  tasksOfService: Transaction['tasksOfService'] = (id) => this.state.tasksOfService(id)
-  iterate: Transaction['iterate'] = (kind) => this.state.iterate(kind)
-  iterateTasksOfService: Transaction['iterateTasksOfService'] = (id) => this.state.iterateTasksOfService(id)
-  countTasksOfService: Transaction['countTasksOfService'] = (id, limit) => this.state.countTasksOfService(id, limit)
-  requestedTasks: Transaction['requestedTasks'] = () => this.state.requestedTasks()
-  tasksOfNode: Transaction['tasksOfNode'] = (id) => this.state.tasksOfNode(id)
-  tasksOfSlot: Transaction['tasksOfSlot'] = (id, slot) => this.state.tasksOfSlot(id, slot)
-  servicesUsingNetwork: Transaction['servicesUsingNetwork'] = (id) => this.state.servicesUsingNetwork(id)
-  servicesUsingSecret: Transaction['servicesUsingSecret'] = (id) => this.state.servicesUsingSecret(id)
-  servicesUsingConfig: Transaction['servicesUsingConfig'] = (id) => this.state.servicesUsingConfig(id)
-  tasksUsingNetwork: Transaction['tasksUsingNetwork'] = (id) => this.state.tasksUsingNetwork(id)
-  countTasksWithAddresses: Transaction['countTasksWithAddresses'] = (id) => this.state.countTasksWithAddresses(id)
-  servicesPublishing: Transaction['servicesPublishing'] = (protocol, port) =>
-    this.state.servicesPublishing(protocol, port)
-  cluster: Transaction['cluster'] = () => this.state.cluster()
+  get<K extends Kind>(kind: K, id: string): Tables[K] | null {
+    return this.state.get(kind, id)
+  }
+
+  list<K extends Kind>(kind: K): readonly Tables[K][] {
+    return this.state.list(kind)
+  }
+
+  iterate<K extends Kind>(kind: K): Iterable<Tables[K]> {
+    return this.state.iterate(kind)
+  }
+
+  byName<K extends Exclude<Kind, 'task'>>(kind: K, name: string): Tables[K] | null {
+    return this.state.byName(kind, name)
+  }
+
+  byIdPrefix<K extends Kind>(kind: K, prefix: string, limit: number): readonly Tables[K][] {
+    return this.state.byIdPrefix(kind, prefix, limit)
+  }
+
+  tasksOfService(serviceId: string): readonly Task[] {
+    return this.state.tasksOfService(serviceId)
+  }
+
+  iterateTasksOfService(serviceId: string): Iterable<Task> {
+    return this.state.iterateTasksOfService(serviceId)
+  }
+
+  countTasksOfService(serviceId: string, limit: number): number {
+    return this.state.countTasksOfService(serviceId, limit)
+  }
+
+  requestedTasks(): number {
+    return this.state.requestedTasks()
+  }
+
+  tasksOfNode(nodeId: string): readonly Task[] {
+    return this.state.tasksOfNode(nodeId)
+  }
+
+  tasksOfSlot(serviceId: string, slot: number): readonly Task[] {
+    return this.state.tasksOfSlot(serviceId, slot)
+  }
+
+  servicesUsingNetwork(networkId: string): readonly Service[] {
+    return this.state.servicesUsingNetwork(networkId)
+  }
+
+  servicesUsingSecret(secretId: string): readonly Service[] {
+    return this.state.servicesUsingSecret(secretId)
+  }
+
+  servicesUsingConfig(configId: string): readonly Service[] {
+    return this.state.servicesUsingConfig(configId)
+  }
+
+  tasksUsingNetwork(networkId: string): readonly Task[] {
+    return this.state.tasksUsingNetwork(networkId)
+  }
+
+  countTasksWithAddresses(networkId: string): number {
+    return this.state.countTasksWithAddresses(networkId)
+  }
+
+  servicesPublishing(protocol: PortProtocol, publishedPort: number): readonly Service[] {
+    return this.state.servicesPublishing(protocol, publishedPort)
+  }
+
+  cluster(): Cluster | null {
+    return this.state.cluster()
+  }
 }
 
 /** A transaction that is never proposed, on a view of the store or on another transaction that makes no further write. */

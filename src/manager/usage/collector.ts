@@ -7,7 +7,7 @@ import { isGatewayNode } from '../gateway/index.js'
 import { clusterMs } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { CPU_MARGIN, DOMAIN_FIGURE_MAX, FORWARD_MS, REPORT_MAX_AGE_MS, RUN_MIN_MS, TRAFFIC_MAX } from './options.js'
-import { type Figures, Sums } from './series.js'
+import { addFigures, type Figures, noFigures, Sums } from './series.js'
 
 export interface CollectorModules {
   readonly store: Pick<Store, 'now' | 'view'>
@@ -17,12 +17,16 @@ export interface CollectorModules {
   readonly onSample?: (sums: Sums) => void
 }
 
-type TaskFigures = Figures & { readonly serviceId: string; readonly cpusWhileRunning: number }
+interface TaskFigures {
+  readonly serviceId: string
+  readonly usage: TaskUsage
+}
 
 interface AcceptedReport {
   /** In ms of the monotonic clock. */
   readonly receivedMs: number
   readonly beganMs: number
+  readonly intervalMs: number
   /** By task id. */
   readonly tasks: ReadonlyMap<string, TaskFigures>
   readonly domains: readonly DomainUsage[]
@@ -58,7 +62,9 @@ export class UsageCollector {
     const report = this.#reports.get(task.nodeId)
     const figures = report && this.#isCurrent(report) ? report.tasks.get(task.id) : undefined
     if (!report || !figures) return null
-    return { cpus: figures.cpus, cpusWhileRunning: figures.cpusWhileRunning, beganMs: report.beganMs }
+    const { cpus, runMs } = figures.usage
+    const share = runMs > 0 ? Math.min(1, Math.max(runMs, RUN_MIN_MS) / report.intervalMs) : 1
+    return { cpus, cpusWhileRunning: cpus / share, beganMs: report.beganMs }
   }
 
   #acceptReport(view: ReadView, node: Node, report: UsageReport): void {
@@ -72,12 +78,10 @@ export class UsageCollector {
     }
     this.#invalid.delete(node.id)
     const tasks = new Map<string, TaskFigures>()
-    for (const { taskId, runMs, ...figures } of report.tasks) {
-      const task = view.get('task', taskId)
+    for (const usage of report.tasks) {
+      const task = view.get('task', usage.taskId)
       // An unknown task is no error: it may just have been deleted.
-      if (task?.nodeId !== node.id) continue
-      const share = runMs > 0 ? Math.min(1, Math.max(runMs, RUN_MIN_MS) / report.intervalMs) : 1
-      tasks.set(task.id, { ...figures, serviceId: task.serviceId, cpusWhileRunning: figures.cpus / share })
+      if (task?.nodeId === node.id) tasks.set(task.id, { serviceId: task.serviceId, usage })
     }
     const beganMs = clusterMs(this.modules.store.now()) - FORWARD_MS - report.intervalMs
     const domains =
@@ -87,6 +91,7 @@ export class UsageCollector {
     this.#reports.set(node.id, {
       receivedMs: clock.monotonic(),
       beganMs,
+      intervalMs: report.intervalMs,
       tasks,
       domains,
       diskUsedPercent: report.diskUsedPercent,
@@ -104,18 +109,22 @@ export class UsageCollector {
       return
     }
     const sums = new Sums()
+    const services = new Map<string, Figures>()
     for (const [nodeId, report] of this.#reports) {
       if (!this.#isCurrent(report)) {
         this.#reports.delete(nodeId)
         continue
       }
-      sums.add('node', nodeId, { diskUsedPercent: report.diskUsedPercent })
-      for (const task of report.tasks.values()) {
-        sums.add('node', nodeId, task)
-        sums.add('service', task.serviceId, task)
+      const node = noFigures()
+      for (const { serviceId, usage } of report.tasks.values()) {
+        if (!services.has(serviceId)) services.set(serviceId, noFigures())
+        addFigures(services.get(serviceId)!, usage)
+        addFigures(node, usage)
       }
+      sums.add('node', nodeId, { ...node, diskUsedPercent: report.diskUsedPercent })
       for (const usage of report.domains) sums.add('domain', usage.domain, usage)
     }
+    for (const [serviceId, figures] of services) sums.add('service', serviceId, figures)
     this.modules.onSample?.(sums)
     const view = this.modules.store.view()
     for (const nodeId of this.#invalid) if (!view.get('node', nodeId)) this.#invalid.delete(nodeId)
@@ -138,8 +147,8 @@ function validate(node: Node, { intervalMs, tasks, domains, diskUsedPercent }: U
   for (const { requestsPerSecond, errorsPerSecond, latencyMs } of domains)
     if (![requestsPerSecond, errorsPerSecond, latencyMs].every((value) => value >= 0 && value <= DOMAIN_FIGURE_MAX))
       return `a domain has a figure outside of 0 to ${DOMAIN_FIGURE_MAX}`
-  for (const task of tasks)
-    for (const [field, max] of limits)
+  for (const [field, max] of limits)
+    for (const task of tasks)
       if (!(task[field] >= 0 && task[field] <= max)) return `a task has ${field} ${task[field]}, outside of 0 to ${max}`
   const total = tasks.reduce((sum: number, task: TaskUsage) => sum + task.cpus, 0)
   return total > cpus * CPU_MARGIN ? `the tasks use ${total.toFixed(1)} CPUs, and the node has ${cpus}` : null

@@ -6,6 +6,16 @@ import { timestamp } from '../objects/index.js'
 /** What a task uses, or several together. */
 export type Figures = Omit<TaskUsage, 'taskId' | 'runMs'>
 
+export const noFigures = (): Figures => ({ cpus: 0, memoryBytes: 0, receivedBytesPerSecond: 0, sentBytesPerSecond: 0 })
+
+/** It runs for every task of the cluster in each interval, so it allocates nothing. */
+export function addFigures(sum: Figures, figures: Figures): void {
+  sum.cpus += figures.cpus
+  sum.memoryBytes += figures.memoryBytes
+  sum.receivedBytesPerSecond += figures.receivedBytesPerSecond
+  sum.sentBytesPerSecond += figures.sentBytesPerSecond
+}
+
 const OF_TASKS = ['cpus', 'memoryBytes', 'receivedBytesPerSecond', 'sentBytesPerSecond'] as const
 
 /** A domain's latency is stored multiplied by its requests, so that sums and averages are weighted by them. */

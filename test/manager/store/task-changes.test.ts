@@ -67,6 +67,13 @@ test('a status is replicated alone, and the replicas share the rest with the ear
   t.is(follower.lastTaskChangeIndex!(), follower.version)
 })
 
+test('an assignment is replicated alone, although it has copies of fields that it does not change', async (t) => {
+  const { follower, proposed, update } = await replicas()
+  await update({ ...running, nodeId: 'w', assignedGenericResources: [], volumes: [] })
+  t.is(proposed.at(-1)!.task, null)
+  t.like(follower.view().get('task', 't'), { nodeId: 'w', ...running })
+})
+
 test('any updates, also those in flight together, give each replica the task that was written', async (t) => {
   const rng = seededRng(1)
   const { leader, follower, proposed } = await replicas()
