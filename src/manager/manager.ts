@@ -50,6 +50,7 @@ import { LeaderConnection } from './leader/index.js'
 import { Leadership } from './leadership.js'
 import { withHostnames } from './log-hostnames.js'
 import { LogBroker } from './logs/index.js'
+import { managerDialer } from './manager-dialer.js'
 import { MonitoringComponents } from './monitoring.js'
 import { createNodeProxy, TunnelBroker } from './node-proxy/index.js'
 import { requireManagers } from './objects/index.js'
@@ -147,7 +148,7 @@ class SwarmManager implements Manager {
     this.#store = createStore({ clock: modules.clock })
     this.#hub = createRaftHub({
       identity: () => this.#identity,
-      dial: this.#io.dial,
+      dial: managerDialer(this.#io.dial, this.#store),
       clock: modules.clock,
       rng: modules.rng,
       logger: logger.child({ component: 'raft' }),
@@ -480,7 +481,8 @@ class SwarmManager implements Manager {
     const clock = this.#clock
     const identity = (): NodeIdentity => this.#identity
     const { bootstrap } = this.options
-    const { dial, acme, webhook } = this.#io
+    const { acme, webhook } = this.#io
+    const dial = managerDialer(this.#io.dial, this.#store)
     const link = new LeaderConnection(
       raft,
       identity,

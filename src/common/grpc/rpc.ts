@@ -230,6 +230,8 @@ export interface ClientOptions {
   readonly maxMessageBytes?: number
   /** False if the caller itself notices a server that does not answer. */
   readonly sendsPings?: boolean
+  /** How much longer than usual the server may take to answer a ping, in ms. */
+  readonly extraPingTimeoutMs?: number
   /** Called when the server's host has accepted the connection. Its kernel does that however busy the server is. */
   readonly onTcpConnected?: () => void
 }
@@ -273,7 +275,10 @@ export function dialGrpc(options: ClientOptions): grpc.Client {
     'grpc.max_receive_message_length': max,
     'grpc.max_send_message_length': max,
     // A host that lost its power sends no reset. This finds it within 4 s.
-    ...(options.sendsPings !== false && { 'grpc.keepalive_time_ms': 1500, 'grpc.keepalive_timeout_ms': 2500 }),
+    ...(options.sendsPings !== false && {
+      'grpc.keepalive_time_ms': 1500,
+      'grpc.keepalive_timeout_ms': 2500 + (options.extraPingTimeoutMs ?? 0),
+    }),
     'grpc.keepalive_permit_without_calls': 1,
     'grpc.initial_reconnect_backoff_ms': 100,
     'grpc.min_reconnect_backoff_ms': 100,

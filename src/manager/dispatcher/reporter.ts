@@ -1,6 +1,7 @@
 import type * as grpc from '@grpc/grpc-js'
 import { Dispatcher, NodeDescription, NodeReport, type ReportAck, ReportBatch, TaskStatusUpdate } from '#proto'
 import { openBidi } from '../../common/grpc/index.js'
+import { boundedPeriodMs, extraPeriodMs } from '../../common/heartbeat.js'
 import { type Clock, Emitter, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { LeaderConnection } from '../leader/index.js'
@@ -69,8 +70,9 @@ export class Reporter {
   /** When the last batch was sent, in ms of the monotonic clock. */
   #sentMs = Number.NEGATIVE_INFINITY
   #registeredAt: unknown = null
-  /** Heartbeat periods since the last acknowledgement. A count, so that a pause of this process is not included. */
+  /** Heartbeat periods since the last acknowledgement or reconnect. A count, so that a pause of this process is not included. */
   #unacknowledged = 0
+  #isStalled = false
   readonly #stalled = new Emitter<void>()
   readonly #heartbeatTimer: Timer
   readonly #offLink: () => void
@@ -91,7 +93,7 @@ export class Reporter {
 
   /** Whether the leader has acknowledged nothing for longer than an election takes. */
   get isStalled(): boolean {
-    return this.#unacknowledged >= STALLED_REPORTS
+    return this.#isStalled
   }
 
   /** Calls the listener when `isStalled` becomes true. */
@@ -185,13 +187,32 @@ export class Reporter {
   }
 
   #beat(): void {
-    if (++this.#unacknowledged % STALLED_REPORTS === 0) {
+    const overdueMs = (++this.#unacknowledged - STALLED_REPORTS) * HEARTBEAT_REPORT_MS
+    if (overdueMs >= 0 && overdueMs >= this.#extraWaitMs()) {
+      this.#unacknowledged = 0
       // TCP retransmits ever more rarely, so a new connection notices the end of an outage sooner.
       this.#drop(unavailable('noAck', 'the leader does not acknowledge reports'))
       this.link.reconnect()
-      if (this.#unacknowledged === STALLED_REPORTS) this.#stalled.emit()
+      const wasStalled = this.#isStalled
+      this.#isStalled = true
+      if (!wasStalled) this.#stalled.emit()
     }
     this.#sendHeartbeats()
+  }
+
+  /**
+   * How much longer the leader may take than in a small cluster, in ms. A new stream makes a busy leader register every
+   * node again, and closed sessions cost a TLS handshake each. The node with the shortest period has the least time.
+   */
+  #extraWaitMs(): number {
+    let periodMs = this.#nodes.size > 0 ? Number.POSITIVE_INFINITY : 0
+    for (const node of this.#nodes.values()) periodMs = Math.min(periodMs, node.periodMs)
+    return extraPeriodMs(boundedPeriodMs(periodMs))
+  }
+
+  #onAcknowledged(): void {
+    this.#unacknowledged = 0
+    this.#isStalled = false
   }
 
   #sendHeartbeats(): void {
@@ -213,7 +234,7 @@ export class Reporter {
     const batch = ReportBatch.create({ sequence: ++this.#sequence, reports, queuedNodes, hasWaitingConnections })
     if (this.#stream) this.#stream.call.write(batch)
     else {
-      this.#unacknowledged = 0
+      this.#onAcknowledged()
       // The registrations repeat whatever could not be written.
       ;(destination as ReportReceiver).accept(this.selfId, batch).catch(() => this.#failedAt(destination))
     }
@@ -295,7 +316,7 @@ export class Reporter {
         this.#broken?.(error)
       }
       call.on('data', (ack: ReportAck) => {
-        this.#unacknowledged = 0
+        this.#onAcknowledged()
         this.#acked?.(ack.sequence)
       })
       call.on('error', broken)
@@ -365,8 +386,9 @@ export class Reporter {
         this.#broken = null
         then()
       }
-      const timer = this.clock.after(ACK_DEADLINE_MS, () =>
-        end(() => reject(unavailable('noAck', `the leader did not acknowledge a report within ${ACK_DEADLINE_MS} ms`))),
+      const deadlineMs = ACK_DEADLINE_MS + 2 * this.#extraWaitMs()
+      const timer = this.clock.after(deadlineMs, () =>
+        end(() => reject(unavailable('noAck', `the leader did not acknowledge a report within ${deadlineMs} ms`))),
       )
       this.#acked = (sequence) => {
         if (sequence === batch.sequence) end(resolve)

@@ -44,7 +44,7 @@ import { fromWire, fromWireMeta } from './wire.js'
 export interface RaftHubOptions {
   /** The node's certificate as it is now. It is asked for again for each connection, and each second for open ones. */
   readonly identity: () => TlsIdentity
-  /** For the health check of a node that joins. */
+  /** Connects to members, and to a node that joins. */
   readonly dial?: typeof dialGrpc
   readonly clock: Clock
   readonly rng: Rng
@@ -339,6 +339,7 @@ class LiveTransport implements RaftTransport {
     }
     const { identity, clock, rng, logger } = this.options
     const peer = new Peer(member, {
+      dial: this.options.dial ?? dialGrpc,
       identity,
       clock,
       rng,

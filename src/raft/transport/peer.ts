@@ -1,6 +1,6 @@
 import type * as grpc from '@grpc/grpc-js'
 import { Empty, Raft, type RaftFrame, type RaftFrameAck, type RaftMember, type RaftMessage } from '#proto'
-import { callUnary, dialGrpc, openClientStream, type TlsIdentity } from '../../common/grpc/index.js'
+import { callUnary, type DialGrpc, openClientStream, type TlsIdentity } from '../../common/grpc/index.js'
 import type { Clock, Rng, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { Message } from '../core/index.js'
@@ -24,6 +24,7 @@ export const RAFT_ID_HEADER = 'raft-id'
 /** What a connection to a member needs. */
 export interface PeerModules {
   readonly identity: () => TlsIdentity
+  readonly dial: DialGrpc
   readonly clock: Clock
   readonly rng: Rng
   readonly logger: Logger
@@ -157,7 +158,7 @@ export class Peer {
     const identity = this.modules.identity()
     const { address } = this.member
     this.#dialledWith = { cert: identity.cert, address }
-    const client = dialGrpc({ address, identity })
+    const client = this.modules.dial({ address, identity })
     this.#client = client
     const stream = openClientStream(client, Raft.Stream, (error, ack?: RaftFrameAck) => {
       if (this.#stream !== stream) return

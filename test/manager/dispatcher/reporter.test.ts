@@ -27,8 +27,8 @@ class FakeLeader {
   } as unknown as grpc.Client
 }
 
-/** A follower's reporter with one agent, which sends a heartbeat every second. */
-async function follower() {
+/** A follower's reporter with one agent, which sends a heartbeat every second, or as it was granted. */
+async function follower(periodMs = 1000) {
   const clock = new FakeClock()
   const changed = new Emitter<void>()
   const state = { leader: new FakeLeader(), stalls: 0, reconnects: 0 }
@@ -40,7 +40,8 @@ async function follower() {
   const reporter = new Reporter(link, () => null, 'm2', clock, nullLogger)
   reporter.onStalled(() => state.stalls++)
   reporter.register('a', 's', NodeDescription.create(), '192.0.2.1')
-  clock.every(1000, () => reporter.heard('a', 's'))
+  reporter.heard('a', 's', periodMs)
+  clock.every(periodMs, () => reporter.heard('a', 's', periodMs))
   await clock.advance(2000)
   return { clock, changed, state, reporter }
 }
@@ -59,6 +60,36 @@ test('a reporter stalls after 4 s without an acknowledgement, once, and recovers
   state.leader.isReachable = true
   await clock.advance(500)
   t.false(reporter.isStalled)
+})
+
+test('with a long heartbeat period, a reporter keeps its stream and sessions through a pause of the leader', async (t) => {
+  const { clock, state, reporter } = await follower(10_000)
+  state.leader.isReachable = false
+  await clock.advance(12_500)
+  t.like(state, { stalls: 0, reconnects: 0 })
+  await clock.advance(500)
+  t.like(state, { stalls: 1, reconnects: 1 })
+  await clock.advance(500)
+  t.true(reporter.isStalled)
+})
+
+test('beside agents with a long period, an older agent is still handed over after 4 s', async (t) => {
+  const { clock, state, reporter } = await follower(10_000)
+  reporter.register('old', 's', NodeDescription.create(), '192.0.2.2')
+  state.leader.isReachable = false
+  await clock.advance(4000)
+  t.true(reporter.isStalled)
+})
+
+test('with a long heartbeat period, a busy leader gets a batch of statuses again only after 28 s', async (t) => {
+  const { clock, state, reporter } = await follower(10_000)
+  const sent = () => state.leader.batches.filter((b) => b.reports.some((r) => r.statuses.length > 0)).length
+  state.leader.hasSlowDisk = true
+  reporter.statuses('a', 's', [update]).catch(() => {})
+  await clock.advance(27_000)
+  t.is(sent(), 1)
+  await clock.advance(2000)
+  t.is(sent(), 2)
 })
 
 test('heartbeats reach a leader whose disk is slow, and the reporter does not stall', async (t) => {
