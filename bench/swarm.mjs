@@ -10,7 +10,7 @@ import { call, clock, cpuSeconds, SHOALD, until, withLab } from './lib.mjs'
 
 const [WORKERS = 1000, TASKS = 20_000, FEW = Math.ceil(WORKERS / 10)] = process.argv.slice(2).map(Number)
 const REPLICAS = 100
-const CREATES_MAX = 4
+const WRITES_MAX = 4
 const IDLE_S = 5
 const TIMEOUT_S = 240 * Math.max(1, TASKS / 20_000)
 if (![WORKERS, TASKS / REPLICAS, FEW + 1].every((n) => Number.isInteger(n) && n > 0)) {
@@ -61,6 +61,21 @@ async function scaleHeartbeats({ socket }) {
   await call(socket, 'POST', `/swarm/update?version=${Version.Index}`, { body: { ...Spec, HeartbeatScaling: true } })
 }
 
+/** A few writes at a time, with retries. `doneStatus` is the answer if an attempt that got no answer has had its effect. */
+async function writeEach(services, doneStatus, write) {
+  const attempt = async (service) => {
+    await write(service).catch((e) => {
+      if (e.fields?.status !== doneStatus) throw e
+    })
+    return true
+  }
+  await Promise.all(
+    Array.from({ length: WRITES_MAX }, async () => {
+      for (let s = services.pop(); s; s = services.pop()) await poll(`service ${s} is written`, () => attempt(s))
+    }),
+  )
+}
+
 /** Creates the services through one manager, and waits until it counts all their tasks as running. */
 async function startTasks(lab, manager) {
   const names = Array.from({ length: TASKS / REPLICAS }, (_, i) => `s${i}`)
@@ -74,16 +89,8 @@ async function startTasks(lab, manager) {
           Placement: { Constraints: ['engine.labels.shoal.simulated==true'] },
         },
       },
-    }).catch((e) => {
-      // An attempt that the leader did not answer may have created it.
-      if (e.fields?.status !== 409) throw e
-      return true
     })
-  await Promise.all(
-    Array.from({ length: CREATES_MAX }, async () => {
-      for (let name = names.pop(); name; name = names.pop()) await poll(`${name} is created`, () => create(name))
-    }),
-  )
+  await writeEach(names, 409, create)
   await poll('the workers run all tasks', () => simulatedStatus(lab.plan).tasks >= TASKS)
   await poll('the managers count all tasks as running', async () => {
     const services = await call(manager.socket, 'GET', '/services?status=true')
@@ -92,8 +99,8 @@ async function startTasks(lab, manager) {
 }
 
 async function removeTasks(lab, manager) {
-  for (const { ID } of await call(manager.socket, 'GET', '/services'))
-    await call(manager.socket, 'DELETE', `/services/${ID}`)
+  const ids = (await call(manager.socket, 'GET', '/services')).map(({ ID }) => ID)
+  await writeEach(ids, 404, (id) => call(manager.socket, 'DELETE', `/services/${id}`))
   await poll('the workers run no task', () => simulatedStatus(lab.plan).tasks === 0)
   await poll('the managers have no task', async () => (await call(manager.socket, 'GET', '/tasks')).length === 0)
 }
