@@ -9,13 +9,21 @@ export type Steps<T = void> = Generator<void, T, void>
 
 /** The most steps in one slice. On a simulated clock, only this ends a slice. */
 export const SLICE_STEPS = 10_000
-/** The longest slice, in ms. */
+/** The longest slice, in ms, while the process has little else to do. */
 export const SLICE_MS = 5
+/**
+ * Otherwise a slice may take as long as everything else has since the last one, up to this time, in ms. A busy manager
+ * would else give a hundredth of its time to work that has to keep up with its commits.
+ */
+export const SLICE_MAX_MS = 100
 /** How many steps are made between two readings of the clock. Shorter work is never interrupted. */
 const STEPS_PER_CHECK = 100
 
-/** Work that waits for its next slice. Each function runs one, and returns whether the work has ended. */
-const queues = new WeakMap<Clock, (() => boolean)[]>()
+/** Runs one slice, and returns whether the work has ended. */
+type Slice = (budgetMs: number) => boolean
+
+/** Work that waits for its next slice. */
+const queues = new WeakMap<Clock, Slice[]>()
 
 /**
  * Runs the first slice at once, unless `isDeferred`. Further slices wait in one round-robin queue for all work on this
@@ -28,10 +36,10 @@ export function runInSlices<T>(
 ): Promise<T> {
   const { clock, signal } = options
   return new Promise((resolve, reject) => {
-    const slice = (): boolean => {
+    const slice: Slice = (budgetMs) => {
       try {
         signal?.throwIfAborted()
-        const endMs = clock.monotonic() + SLICE_MS
+        const endMs = clock.monotonic() + budgetMs
         for (let count = 1; count <= SLICE_STEPS; count++) {
           const step = steps.next()
           if (step.done) {
@@ -46,11 +54,11 @@ export function runInSlices<T>(
         return true
       }
     }
-    if (options.isDeferred || !slice()) enqueue(clock, slice)
+    if (options.isDeferred || !slice(SLICE_MS)) enqueue(clock, slice)
   })
 }
 
-function enqueue(clock: Clock, slice: () => boolean): void {
+function enqueue(clock: Clock, slice: Slice): void {
   const waiting = queues.get(clock)
   if (waiting !== undefined) {
     waiting.push(slice)
@@ -58,9 +66,11 @@ function enqueue(clock: Clock, slice: () => boolean): void {
   }
   const queue = [slice]
   queues.set(clock, queue)
+  let pausedMs = clock.monotonic()
   const runNext = (): void => {
     const next = queue.shift()!
-    if (!next()) queue.push(next)
+    if (!next(Math.max(SLICE_MS, Math.min(SLICE_MAX_MS, clock.monotonic() - pausedMs)))) queue.push(next)
+    pausedMs = clock.monotonic()
     // The timer is set after the slice. One that is due already would run before any I/O is handled.
     if (queue.length > 0) clock.after(0, runNext)
     else queues.delete(clock)

@@ -209,3 +209,30 @@ test.serial('nodes get a large flow control window, and callers without a certif
   t.deepEqual(await windows({ key: identity.key, cert: identity.cert }), [WINDOW_BYTES, WINDOW_BYTES])
   t.deepEqual(await windows({}), [65_535, 65_535])
 })
+
+test.serial('a call with a longer ping timeout outlasts a pause of the server that ends another call', async (t) => {
+  const { port } = await listen(t)
+  const sockets: Socket[] = []
+  const proxy = createServer((socket) => {
+    const upstream = connect(port, host)
+    for (const end of [socket, upstream]) sockets.push(end.on('error', () => {}))
+    socket.pipe(upstream).pipe(socket)
+  })
+  await once(proxy.listen(0, host), 'listening')
+  const address = `${host}:${(proxy.address() as AddressInfo).port}`
+  const [longer, usual] = [
+    dialGrpc({ address, identity, extraPingTimeoutMs: 120_000 }),
+    dialGrpc({ address, identity }),
+  ]
+  t.teardown(() => {
+    for (const open of [longer, usual, proxy]) open.close()
+    for (const socket of sockets) socket.destroy()
+  })
+  const health = (client: typeof usual) => callUnary(client, Raft.Health, Empty.create(), { deadlineMs: 120_000 })
+  for (const client of [longer, usual]) await health(client)
+  for (const socket of sockets) socket.pause()
+  const kept = health(longer)
+  await t.throwsAsync(health(usual))
+  for (const socket of sockets) socket.resume()
+  await t.notThrowsAsync(kept)
+})

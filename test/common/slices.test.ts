@@ -1,5 +1,13 @@
 import test from 'ava'
-import { forEachInSteps, mapInSteps, runInSlices, SLICE_MS, SLICE_STEPS, type Steps } from '../../src/common/index.js'
+import {
+  forEachInSteps,
+  mapInSteps,
+  runInSlices,
+  SLICE_MAX_MS,
+  SLICE_MS,
+  SLICE_STEPS,
+  type Steps,
+} from '../../src/common/index.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 
 const numbers = (length: number): number[] => Array.from({ length }, (_, i) => i)
@@ -45,6 +53,31 @@ test('slow steps end a slice by the clock, and an abort ends the work', async (t
   await clock.advance(0)
   await failed
   t.is(count, 300)
+})
+
+test('in a busy process, a slice takes as long as the other work before it, up to a limit', async (t) => {
+  const STEPS_PER_MS = 20
+  let [steps, otherMs] = [0, 0]
+  const clock = new FakeClock()
+  const timers: (() => void)[] = []
+  clock.monotonic = () => steps / STEPS_PER_MS + otherMs
+  clock.after = (_, fn) => {
+    timers.push(fn)
+    return { cancel() {} }
+  }
+  const done = runInSlices(
+    forEachInSteps(numbers(SLICE_STEPS), () => steps++),
+    { clock },
+  )
+  const sliceMs = [1, 40, 2000, 1].map((ms) => {
+    const before = steps
+    otherMs += ms
+    timers.shift()!()
+    return (steps - before) / STEPS_PER_MS
+  })
+  t.deepEqual(sliceMs, [SLICE_MS, 40, SLICE_MAX_MS, SLICE_MS])
+  while (timers.length > 0) timers.shift()!()
+  await done
 })
 
 test('an error ends only its own work', async (t) => {

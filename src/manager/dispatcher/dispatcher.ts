@@ -328,6 +328,7 @@ export class Dispatcher {
     )
     try {
       await this.modules.catchUp(timeout.signal)
+      if (this.#feed.loading) await this.#feed.loading
     } finally {
       timer.cancel()
       notices.cancel()

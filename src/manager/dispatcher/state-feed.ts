@@ -33,6 +33,7 @@ export class StateFeed {
   readonly #members = new MemberFeed()
   /** While the networks are rebuilt from a snapshot: the remaining steps, and the commits since. Nothing is sent. */
   #loading: { readonly steps: Steps; readonly backlog: Commit[] } | null = null
+  #loaded: Promise<void> = Promise.resolve()
   #clusterInfo: AgentClusterInfo
   #nodeCount: number
   #flushTimer: Timer | null = null
@@ -64,6 +65,11 @@ export class StateFeed {
 
   get nodeCount(): number {
     return this.#nodeCount
+  }
+
+  /** Resolves when a snapshot is loaded; null if none is being loaded. `add` would load the rest without a break. */
+  get loading(): Promise<void> | null {
+    return this.#loading && this.#loaded
   }
 
   /** Sends the full state to a new session. The node must have no other one. */
@@ -100,6 +106,8 @@ export class StateFeed {
       this.#reset()
       return
     }
+    for (const { kind, action } of commit.events)
+      if (kind === 'node' && action !== 'update') this.#nodeCount += action === 'create' ? 1 : -1
     if (this.#loading) {
       this.#loading.backlog.push(commit)
       return
@@ -111,10 +119,12 @@ export class StateFeed {
   }
 
   #reset(): void {
+    // Registrations wait for a time that follows from it, also during the loading.
+    this.#nodeCount = this.modules.store.view().list('node').length
     this.#loading?.steps.return()
     const backlog: Commit[] = []
     this.#loading = { steps: this.#load(backlog), backlog }
-    void runInSlices(this.#loading.steps, { clock: this.modules.clock })
+    this.#loaded = runInSlices(this.#loading.steps, { clock: this.modules.clock })
   }
 
   *#load(backlog: readonly Commit[]): Steps {
@@ -133,7 +143,6 @@ export class StateFeed {
   #resend(): void {
     const { store } = this.modules
     this.#members.reset(store.view())
-    this.#nodeCount = store.view().list('node').length
     this.#clusterInfo = this.#readClusterInfo()
     for (const [i, session] of [...this.#sessions.values()].entries()) {
       const node = store.view().get('node', session.nodeId)
@@ -206,7 +215,6 @@ export class StateFeed {
   #nodeChanged(event: StoreEvent & { kind: 'node' }): void {
     const { old, object: node } = event
     const now = event.action === 'remove' ? null : node
-    if (event.action !== 'update') this.#nodeCount += now ? 1 : -1
     if (this.#members.updateNode(old, now)) this.#membersChanged()
     if ((old?.managerStatus?.address ?? '') !== (now?.managerStatus?.address ?? '')) this.#clusterInfoChanged()
     const session = this.#sessions.get(node.id)

@@ -4,6 +4,7 @@ import { AnySpec, ClusterSpec, LogChunk, NodeDescription, NodeRole, NodeState, R
 import { FEATURES } from '../../../src/common/features.js'
 import { ClusterControl } from '../../../src/manager/control/clusters.js'
 import { grantedPeriodMs } from '../../../src/manager/dispatcher/heartbeat-times.js'
+import { managerDialer } from '../../../src/manager/manager-dialer.js'
 import { DispatcherFixture, description, type FakeCall, nodeId, times } from './fixture.js'
 
 const CURRENT = { acceptsBeatAcks: true }
@@ -47,6 +48,18 @@ for (const [nodes, setting, scaling, periodMs, detection] of [
     t.deepEqual(await detectionSeconds(d), [...detection])
     t.like((await call.take())[0], { beatAck: { periodMs } })
   })
+
+test('managers wait longer for the pings of each other only with a longer period', async (t) => {
+  const extraMs: unknown[] = []
+  for (const scaling of [false, true]) {
+    const { store } = await DispatcherFixture.create(1000, withSetting(5, scaling))
+    managerDialer(
+      (options) => extraMs.push(options.extraPingTimeoutMs) as never,
+      store,
+    )({ address: '', identity: null })
+  }
+  t.deepEqual(extraMs, [0, 4000])
+})
 
 test('an older agent in a large cluster gets no acknowledgements, and is down as early as in a small one', async (t) => {
   const d = await DispatcherFixture.create(1000, SCALING)

@@ -1,6 +1,7 @@
 // A manager that is slow to hear from the leader, in a small cluster and in a large one.
 import test from 'ava'
-import { ManagerStatus, NodeState } from '#proto'
+import { ManagerStatus, NodeState, Task } from '#proto'
+import { SLICE_STEPS } from '../../../src/common/index.js'
 import { catchUpMs } from '../../../src/manager/dispatcher/heartbeat-times.js'
 import { HEARTBEAT_REPORT_MS, STALLED_REPORTS } from '../../../src/manager/dispatcher/options.js'
 import { DispatcherFixture, type FakeCall, nodeId, times } from './fixture.js'
@@ -44,6 +45,38 @@ test('in a large cluster, the agent is queued until the manager has caught up, f
   const late = d.connect(1)
   await d.clock.advance(20_000)
   t.regex(late.error!, /no leader/)
+})
+
+/** A manager that has just started, and has yet to load most of a large cluster's snapshot. */
+async function restarted(): Promise<DispatcherFixture> {
+  const large = await DispatcherFixture.create(1000)
+  await large.add(
+    'task',
+    times(SLICE_STEPS, (i) => Task.create({ id: `t${i}` })),
+  )
+  async function* snapshot(): AsyncGenerator<Uint8Array> {
+    yield* large.store.snapshot()
+  }
+  const d = new DispatcherFixture()
+  await d.store.restore(large.store.version, snapshot())
+  return d
+}
+
+test('a session waits until a snapshot is loaded, instead of blocking the event loop with the rest', async (t) => {
+  const d = await restarted()
+  d.connect(0)
+  await d.clock.settle()
+  t.false(d.dispatcher.holds(nodeId(0)))
+  await d.settle()
+  t.true(d.dispatcher.holds(nodeId(0)))
+})
+
+test('while the snapshot of a large cluster is being loaded, an agent is not refused as in a small one', async (t) => {
+  const d = await restarted()
+  delayCatchUp(d)
+  const call = d.connect(0)
+  await d.clock.advance(10_000)
+  t.is(call.error, null)
 })
 
 test('a manager without a leader keeps many sessions for longer than a few', async (t) => {
