@@ -21,6 +21,7 @@ void RegisterNet(Napi::Env env, Napi::Object exports) {
   add("netNftSend", NetNftSend);
   add("netNftGet", NetNftGet);
   add("netBatch", NetBatch);
+  add("netAddressVersion", NetAddressVersion);
   add("netNftWatch", NetNftWatch);
   add("netConntrackDelete", NetConntrackDelete);
   add("netRelay", NetRelay);

@@ -17,6 +17,7 @@ Napi::Value NetNeighbours(const Napi::CallbackInfo& info);
 Napi::Value NetNftSend(const Napi::CallbackInfo& info);
 Napi::Value NetNftGet(const Napi::CallbackInfo& info);
 Napi::Value NetBatch(const Napi::CallbackInfo& info);
+Napi::Value NetAddressVersion(const Napi::CallbackInfo& info);
 Napi::Value NetNftWatch(const Napi::CallbackInfo& info);
 Napi::Value NetConntrackDelete(const Napi::CallbackInfo& info);
 Napi::Value NetRelay(const Napi::CallbackInfo& info);

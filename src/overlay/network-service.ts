@@ -16,6 +16,7 @@ import { ForeignFirewalls } from './firewall/foreign/firewalls.js'
 import { HostFirewall } from './firewall/host-firewall.js'
 import { PortReservations } from './firewall/port-reservations.js'
 import { FirewallReconciler } from './firewall-reconciler.js'
+import { HostAddresses } from './host-addresses.js'
 import { HostReconciler } from './host-reconciler.js'
 import { HostRoutes } from './host-routes.js'
 import { IngressMesh } from './ingress/mesh.js'
@@ -94,6 +95,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
   })
   const discovery = new NodeDiscovery(ctx, calls, () => local.networkPlugins())
   const routes = new HostRoutes(ctx)
+  const hostAddresses = new HostAddresses(native)
 
   const networks = (): NetworkRecord[] => [...local.list(), ...cluster.list()]
 
@@ -228,7 +230,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       const chosen = local.list().flatMap((n) => (n.driver === 'bridge' ? n.ipam.pools : []))
       return [...found, ...chosen.filter((p) => !p.isAutomatic && !p.subnet.includes(':'))].map((r) => r.subnet)
     },
-    hostAddresses: () => native.netAddresses(null),
+    hostAddresses: () => hostAddresses.list(),
     probePeers: () => probes.probe(),
     pingFrom: (netns, addresses) => pingAll(ctx, netns, addresses),
     divertingInterface,
