@@ -23,7 +23,8 @@ export function noLeader(members: readonly SeenMember[]): ShoalError {
     'noLeader',
     `${NO_LEADER} This swarm has ${managers} manager${managers === 1 ? '' : 's'} and needs ${needed} of them; ` +
       `this one reaches ${reached === 1 ? 'only itself' : `${reached}, itself included`}` +
-      (gone.length > 0 ? `, and not ${gone.join(', ')}.` : '.'),
+      (gone.length > 0 ? `, and not ${gone.join(', ')}.` : '.') +
+      (gone.length > 0 && reached >= needed ? ' The others may still reach a leader: try another manager.' : ''),
     { managers, needed, reached },
   )
 }

@@ -110,7 +110,7 @@ function lastingPowerFailure(
 
 /** Follows each problem to its root cause. */
 function withCauses(problems: readonly Problem[], last: Members, evaluation: Evaluation): Map<string, Present> {
-  const { now, powerFailure } = evaluation
+  const { view, now, powerFailure } = evaluation
   const nowMs = clusterMs(now)
   const byKey = new Map(problems.flatMap((p) => [problemKey(p), ...(p.aliases ?? [])].map((key) => [key, p] as const)))
   const lasting = (problem: Problem): Membership | undefined => {
@@ -123,11 +123,13 @@ function withCauses(problems: readonly Problem[], last: Members, evaluation: Eva
     const existing = (keys: readonly string[] = []): Problem[] =>
       keys.flatMap((key) => byKey.get(key) ?? []).filter((other) => other !== problem)
     const delayMs = (cause: Problem): number => observedMsOf(problem) - observedMsOf(cause)
+    const isAfterPowerOn = (cause: Problem): boolean =>
+      delayMs(cause) >= 0 && delayMs(cause) <= POWER_ON_MS && !isOfLaterService(problem, view, observedMsOf(cause))
     if (PROBLEMS[problem.kind].isPast) return undefined
     return (
       existing(causesOf(problem))[0] ??
       existing(problem.likelyCausedBy).find((cause) => delayMs(cause) <= LIKELY_CAUSE_MS) ??
-      existing([POWER_FAILURE_KEY]).find((cause) => delayMs(cause) >= 0 && delayMs(cause) <= POWER_ON_MS)
+      existing([POWER_FAILURE_KEY]).find(isAfterPowerOn)
     )
   }
   const present = new Map<string, Present>()
@@ -149,6 +151,10 @@ function withCauses(problems: readonly Problem[], last: Members, evaluation: Eva
   for (const problem of problems) incidentOf(problem)
   return present
 }
+
+/** Whether the problem is of a service that was created after this cluster time. */
+const isOfLaterService = ({ subject }: Problem, view: ReadView, ms: number): boolean =>
+  subject.type === 'service' && clusterMs(view.byName('service', subject.name)?.meta?.createdAt) > ms
 
 function presentMember(problem: Problem, known: IncidentMember | undefined, { view, now }: Evaluation): IncidentMember {
   const [nowMs, severity] = [clusterMs(now), severityOf(problem)]

@@ -1,8 +1,9 @@
 // What the chat and the timeline say about a night's failures, against what has really happened.
 import test, { type ExecutionContext } from 'ava'
-import { AlertFormat, AlertReceiver } from '#proto'
+import { AlertFormat, AlertReceiver, Placement } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { incidentsOf } from '../../../src/manager/index.js'
+import { createService } from './commands.js'
 import { Snapshots } from './model/snapshots.js'
 import { simulate } from './run.js'
 import type { Simulation } from './simulation.js'
@@ -132,6 +133,25 @@ scenario(
       assertOutage(t, text, [fromMs, untilMs], 76_000)
     }
   },
+)
+
+test.serial('a service that is created just after a power failure is no part of that incident', (t) =>
+  simulate({ hosts: MANAGERS }, async (sim) => {
+    await createService(sim, 'earlier', { replicas: 3 })
+    await sim.clock.sleep(MINUTE)
+    const fromMs = sim.clock.now()
+    await Promise.all(sim.hosts.map((host) => host.powerOff(MINUTE)))
+    await sim.clock.sleep(30_000)
+    const placement = Placement.create({ constraints: ['node.hostname==none'] })
+    await createService(sim, 'later', { replicas: 1, task: { placement } })
+    await sim.clock.sleep(5 * MINUTE)
+    const summary = (await timelineSince(sim, fromMs - 2 * MINUTE)).find(
+      (e) => e.incident && e.subjectType === 'swarm',
+    )!
+    t.regex(summary.message, /all hosts were off.*service earlier/)
+    t.notRegex(summary.message, /service later/)
+    t.true(summary.incident!.isResolved)
+  }),
 )
 
 scenario('a power failure just after the return of a host is an incident of its own', async (t, sim) => {
