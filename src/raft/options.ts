@@ -127,7 +127,12 @@ export const RECONNECT_MIN_MS = 50
 export const RECONNECT_MAX_MS = 2000
 /** How often a member is asked for its health while its stream is quiet. */
 export const HEALTH_INTERVAL_MS = 1000
-/** How long it may take to answer. */
+/**
+ * After this many of those intervals without a TCP connection, a member is dialled again. The kernel's own attempts come
+ * up to a minute apart, so it would notice the end of a partition late.
+ */
+export const CONNECT_INTERVALS_MAX = 5
+/** How long a member may take to answer a health check. */
 export const HEALTH_DEADLINE_MS = 2000
 /** How long a member that is joining may take to answer. */
 export const JOIN_HEALTH_DEADLINE_MS = 5000

@@ -6,6 +6,7 @@ import type { Logger } from '../../common/log.js'
 import type { Message } from '../core/index.js'
 import {
   COMMIT_HOLD_MS,
+  CONNECT_INTERVALS_MAX,
   FRAME_BYTES_TARGET,
   FRAME_MESSAGES_MAX,
   HEALTH_DEADLINE_MS,
@@ -49,6 +50,8 @@ export class Peer {
   #client: grpc.Client | null = null
   #stream: grpc.ClientWritableStream<RaftFrame> | null = null
   #dialledWith: { cert: string; address: string } | null = null
+  /** The checks since dialling; null once the host has answered. A count, so that a pause of this process is not included. */
+  #connectingChecks: number | null = null
   /** Whether frames were passed to gRPC that it has not sent yet. */
   #writing = false
   #writingSince = 0
@@ -158,7 +161,11 @@ export class Peer {
     const identity = this.modules.identity()
     const { address } = this.member
     this.#dialledWith = { cert: identity.cert, address }
-    const client = this.modules.dial({ address, identity })
+    this.#connectingChecks = 0
+    const onTcpConnected = (): void => {
+      if (this.#client === client) this.#connectingChecks = null
+    }
+    const client: grpc.Client = this.modules.dial({ address, identity, onTcpConnected })
     this.#client = client
     const stream = openClientStream(client, Raft.Stream, (error, ack?: RaftFrameAck) => {
       if (this.#stream !== stream) return
@@ -258,13 +265,14 @@ export class Peer {
   }
 
   /**
-   * Dials again if the certificate was renewed or a write is stuck. If the stream is quiet, asks for the member's
-   * health.
+   * Dials again if the certificate was renewed, the host does not answer, or a write is stuck. If the stream is quiet,
+   * asks for the member's health.
    */
   #check(): void {
     const { clock, identity } = this.modules
     if (this.#stream === null) return
-    if (identity().cert !== this.#dialledWith?.cert) {
+    const hasTimedOut = this.#connectingChecks !== null && ++this.#connectingChecks >= CONNECT_INTERVALS_MAX
+    if (hasTimedOut || identity().cert !== this.#dialledWith?.cert) {
       this.#redial()
       return
     }
