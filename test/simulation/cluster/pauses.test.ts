@@ -1,6 +1,8 @@
 // Managers that pause while tasks start, as in a long garbage collection or on an overloaded host.
 import test from 'ava'
-import { Placement } from '#proto'
+import { NodeAvailability, NodeRole, Placement } from '#proto'
+import { freeIngressIndex, newNode } from '../../../src/manager/ca/index.js'
+import { grantedPeriodMs } from '../../../src/manager/dispatcher/heartbeat-times.js'
 import { isLostNode, isRunning } from '../../../src/manager/objects/index.js'
 import { createService } from './commands.js'
 import type { Host } from './model/host.js'
@@ -23,16 +25,43 @@ const CASES = [
   },
 ]
 
-for (const { name, managers, paused, keepsSessions } of CASES)
-  test.serial(`pauses of ${name} while tasks start take no worker down, and replace no task`, async (t) => {
+const SIZES = [
+  { periodS: 1, absentNodes: 0, pausesMs: [2000, 5000, 20_000] },
+  { periodS: 5, absentNodes: 800, pausesMs: [2000, 5000, 20_000, 45_000] },
+]
+
+/** Nodes without a host, which only count towards the heartbeat period. */
+async function addAbsentNodes(sim: Simulation, count: number): Promise<void> {
+  for (let first = 0; first < count; first += 100)
+    await sim.call(
+      () =>
+        sim.leaderStore().update((tx) => {
+          for (let i = first; i < first + 100; i++)
+            tx.create(
+              'node',
+              newNode(`absent${i}`.padEnd(25, 'x'), NodeRole.WORKER, NodeAvailability.DRAIN, '', freeIngressIndex(tx)),
+            )
+        }),
+      sim.leader(),
+    )
+}
+
+const RUNS = SIZES.flatMap((size) => CASES.map((pause) => ({ ...size, ...pause })))
+
+for (const { name, managers, paused, keepsSessions, periodS, absentNodes, pausesMs } of RUNS)
+  test.serial(`pauses of ${name} take no worker down and replace no task, with a period of ${periodS} s`, async (t) => {
     const log: string[] = []
-    await simulate({ hosts: [...managers, ...WORKERS], trace: (line) => void log.push(line) }, async (sim) => {
+    const cluster = { heartbeatScaling: periodS > 1 }
+    await simulate({ hosts: [...managers, ...WORKERS], cluster, trace: (line) => void log.push(line) }, async (sim) => {
+      await addAbsentNodes(sim, absentNodes)
+      t.is(grantedPeriodMs(sim.view()), periodS * 1000)
       // Until each agent is with its preferred manager.
       await sim.clock.sleep(25_000)
       log.length = 0
       const lost = new Set<string>()
       sim.onCommit(({ events }) => {
-        for (const e of events) if (e.kind === 'node' && isLostNode(e.object)) lost.add(sim.host(e.object.id)!.name)
+        for (const e of events)
+          if (e.kind === 'node' && isLostNode(e.object)) lost.add(sim.host(e.object.id)?.name ?? '')
       })
       const options = {
         replicas: REPLICAS,
@@ -45,7 +74,7 @@ for (const { name, managers, paused, keepsSessions } of CASES)
         }
       }
       const pauses = async (): Promise<void> => {
-        for (const ms of [2000, 5000, 20_000]) {
+        for (const ms of pausesMs) {
           await sim.clock.sleep(3100)
           await Promise.all(paused(sim).map((host) => host.freeze(ms)))
         }
