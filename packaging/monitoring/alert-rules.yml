@@ -59,7 +59,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: The other managers cannot reach {{ $labels.name }}
+          summary: The leader cannot reach {{ $labels.name }}
           description: Check that no firewall blocks its manager port.
 
       - alert: ShoalDiskNearlyFull

@@ -34,7 +34,7 @@ const DEFINITIONS = {
     meaning:
       "This manager has had no leader for 10 s. All other problems are then unknown, except for the managers' disks",
     remedy:
-      'Start or reconnect the missing managers, or free space on them. If they are lost, run `shoal swarm recover`',
+      'Start or reconnect the missing managers, or free space on them. If they are lost, and no other manager has a leader, run `shoal swarm recover`',
     isPublic: true,
   },
   commits_failing: {

@@ -4,17 +4,29 @@ import { NO_LEADER_TEXT } from '../../raft/index.js'
 /** This and the following messages are Docker's. Clients match on them, so they stay unchanged. */
 export const NO_LEADER = NO_LEADER_TEXT
 
-/**
- * Docker's message, followed by how many managers there are, how many are needed, and how many this one reaches.
- * Members that do not vote yet do not count.
- */
-export function noLeader(members: readonly SeenMember[]): ShoalError {
+export interface VoterCounts {
+  readonly managers: number
+  readonly needed: number
+  readonly reached: number
+  readonly missing: readonly SeenMember[]
+  /** Whether this member reaches a quorum, but not all. The ones it reaches may follow a leader that it does not. */
+  readonly isPartialPartition: boolean
+}
+
+/** Members that do not vote yet do not count. */
+export function countVoters(members: readonly SeenMember[]): VoterCounts {
   const voters = members.filter((m) => !m.learner)
-  if (voters.length === 0) return unavailable('noLeader', NO_LEADER)
   const managers = voters.length
   const needed = Math.floor(managers / 2) + 1
   const missing = voters.filter((m) => !m.reachable && m.raftId !== m.own)
   const reached = managers - missing.length
+  return { managers, needed, reached, missing, isPartialPartition: missing.length > 0 && reached >= needed }
+}
+
+/** Docker's message, followed by how many managers there are, how many are needed, and how many this one reaches. */
+export function noLeader(members: readonly SeenMember[]): ShoalError {
+  const { managers, needed, reached, missing, isPartialPartition } = countVoters(members)
+  if (managers === 0) return unavailable('noLeader', NO_LEADER)
   const gone = missing
     .map((m) => m.address)
     .filter((a) => a !== '')
@@ -24,7 +36,7 @@ export function noLeader(members: readonly SeenMember[]): ShoalError {
     `${NO_LEADER} This swarm has ${managers} manager${managers === 1 ? '' : 's'} and needs ${needed} of them; ` +
       `this one reaches ${reached === 1 ? 'only itself' : `${reached}, itself included`}` +
       (gone.length > 0 ? `, and not ${gone.join(', ')}.` : '.') +
-      (gone.length > 0 && reached >= needed ? ' The others may still reach a leader: try another manager.' : ''),
+      (isPartialPartition ? ' The others may still reach a leader: try another manager.' : ''),
     { managers, needed, reached },
   )
 }

@@ -42,7 +42,7 @@ export function nodeProblems(node: Node, runningTasks: () => number, unresponsiv
     problems.push({
       kind: 'manager_unreachable',
       subject,
-      cause: `the other managers cannot reach it at ${node.managerStatus.address}`,
+      cause: `the leader cannot reach it at ${node.managerStatus.address}`,
       remedy: 'check that shoald runs there, and that no firewall blocks this port',
       isUndecided: !state && node.status?.unresponsive === true,
       ...times,

@@ -1,6 +1,6 @@
 import type { Node } from '#proto'
 import { FREE_BYTES_FLOOR, type RaftNodeStatus } from '../../raft/index.js'
-import { noLeader } from '../objects/index.js'
+import { countVoters, noLeader } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { Problem, Subject } from './contract.js'
 import { diskProblems } from './disk-rules.js'
@@ -37,15 +37,18 @@ export function quorumProblems(
     .join(', ')
   const fullCount = disks.filter((p) => p.kind === 'disk_unwritable').length
   const state = fullCount === disks.length ? 'full' : 'nearly full'
+  const seen = members.map((m) => ({ ...m, own: raftId }))
+  // A recovery beside a working quorum would split the swarm in two.
+  const reconnect = countVoters(seen).isPartialPartition
+    ? 'run shoal status on another manager, and check the network and firewall between this manager and the missing ones'
+    : 'start or reconnect the missing managers; if they are lost for good: shoal swarm recover'
   const remedies = [
     ...(names
       ? [`free at least ${FLOOR} on ${names}: a manager that a full disk has stopped then starts by itself`]
       : []),
-    ...(names && fullCount === missing.length
-      ? []
-      : ['start or reconnect the missing managers; if they are lost for good: shoal swarm recover']),
+    ...(names && fullCount === missing.length ? [] : [reconnect]),
   ]
-  const { message } = noLeader(members.map((m) => ({ ...m, own: raftId })))
+  const { message } = noLeader(seen)
   const cause = names ? `${message} ${names} last reported a ${state} disk.` : message
   const lost: Problem = {
     kind: QUORUM_LOST,

@@ -55,7 +55,7 @@ test('lost nodes and managers, missing tasks and paused updates are problems; st
   const expected = [
     /^two_managers : Running Swarm in a two-manager configuration/,
     /^node_down n2: is down$/,
-    /^manager_unreachable n2: the other managers cannot reach it at n2:2377$/,
+    /^manager_unreachable n2: the leader cannot reach it at n2:2377$/,
     /^tasks_missing web: 2 of 3 tasks run: no suitable node/,
     /^update_paused api: paused$/,
   ]
