@@ -43,6 +43,8 @@ export interface SwarmInitRequest {
   readonly defaultAddressPool: readonly string[]
   readonly subnetSize: number
   readonly forceNewCluster: boolean
+  /** Refuses `forceNewCluster` on a manager without a leader while another manager has one. */
+  readonly requiresLostQuorum?: boolean
   readonly availability: import('#proto').NodeAvailability
   readonly spec: import('#proto').ClusterSpec
 }

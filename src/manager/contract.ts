@@ -232,6 +232,8 @@ export interface Manager {
   /** Whether the leader's components run here. Raft elects a leader before that. */
   readonly isLeading: boolean
   status(): RaftNodeStatus
+  /** If this manager has no leader: the address of another manager that has one, with a quorum. Otherwise null. */
+  findQuorumElsewhere(): Promise<string | null>
   /** Uses the renewed certificate for new connections. */
   setIdentity(identity: NodeIdentity): void
   /** Fires when the other managers have removed this one. The owner then stops it and removes its directory. */

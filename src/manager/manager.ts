@@ -242,6 +242,10 @@ class SwarmManager implements Manager {
     return this.#components?.link.leading ?? false
   }
 
+  async findQuorumElsewhere(): Promise<string | null> {
+    return (await this.#hub.findQuorumElsewhere())?.address ?? null
+  }
+
   status(): RaftNodeStatus {
     return this.#started().raft.status()
   }

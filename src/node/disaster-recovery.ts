@@ -1,5 +1,5 @@
 import type { SwarmInitRequest, SwarmMoveRequest, SwarmRestoreRequest } from '../api/index.js'
-import { type Clock, type Rng, ShoalError, unavailable } from '../common/index.js'
+import { type Clock, conflict, type Rng, ShoalError, unavailable } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import { parseUnlockKey, readBackup, restoreManager } from '../manager/index.js'
 import type { NetworkService } from '../overlay/index.js'
@@ -101,6 +101,7 @@ export class DisasterRecovery {
     const { identity, state } = node
     if (identity?.role !== 'manager' || !state) throw unavailable('notManager', NOT_IN_SWARM)
     if (node.status === 'locked') throw unavailable('locked', LOCKED)
+    if (request.requiresLostQuorum) await this.#requireLostQuorum()
     if (request.dataPath) checkUnchanged(this.deps.networks.dataPath(), request.dataPath)
     const addresses = swarmJoin.addresses({
       ...request,
@@ -123,6 +124,16 @@ export class DisasterRecovery {
     await runner.startAgent()
     node.status = 'active'
     return identity.nodeId
+  }
+
+  async #requireLostQuorum(): Promise<void> {
+    const address = await this.deps.supervisor.manager?.findQuorumElsewhere()
+    if (address)
+      throw conflict(
+        'hasQuorum',
+        `the swarm has a quorum: the manager at ${address} has a leader, and a recovery would discard the changes that this manager has missed. Use that manager, and check the network between this one and the leader`,
+        { address },
+      )
   }
 
   /** Gives the node another address. If that fails, everything stays as it was. Runs exclusively. */

@@ -7,6 +7,34 @@ import { docker, type LabHost, lab, nodes, ok, type Result, running, swarm, unti
 const SHOAL = join(dirname(fileURLToPath(import.meta.url)), '../../../bin/shoal')
 const shoal = (h: LabHost, ...args: string[]): Promise<Result> => docker(h, args, { docker: SHOAL })
 
+test.serial('a manager that is cut off only from the leader refuses a recovery, and no write is lost', async (t) => {
+  t.timeout(400_000)
+  const l = await lab('irc', '10.92.48', 3, 0)
+  try {
+    await swarm(l, DEFAULT_TIMEOUTS)
+    const { hosts } = l.plan
+    const name = (await nodes(hosts[0]!)).find((n) => n.ManagerStatus?.Leader)!.Description.Hostname
+    const [follower, other] = hosts.filter((h) => h.name !== name) as [LabHost, LabHost]
+    await l.partition(follower, l.host(name))
+    await ok(other, 'network', 'create', '-d', 'overlay', 'missed')
+    await until('the leader is missed', 60, async () =>
+      /try another manager/.test((await shoal(follower, 'status')).stdout),
+    )
+
+    const { status, stderr } = await shoal(follower, 'swarm', 'recover', '-f')
+    t.is(status, 1)
+    t.true(stderr.includes(`the manager at ${other.address}:2377 has a leader`), stderr)
+    await l.heal()
+    await until(
+      'it has the write',
+      60,
+      async () => (await docker(follower, ['network', 'inspect', 'missed'])).status === 0,
+    )
+  } finally {
+    await l.down()
+  }
+})
+
 test.serial('a swarm that lost two of three managers is recovered by one command, and takes them back', async (t) => {
   t.timeout(400_000)
   const l = await lab('irc', '10.92.48', 3, 0)

@@ -96,6 +96,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
       defaultAddressPool: b.DefaultAddrPool ?? [],
       subnetSize: b.SubnetSize || 24,
       forceNewCluster: isRecovery,
+      requiresLostQuorum: bool(request.query as Query, 'requireLostQuorum'),
       availability,
       spec: {
         ...spec,

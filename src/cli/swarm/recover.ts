@@ -31,6 +31,7 @@ export function registerRecover(parent: Command, cli: Cli): void {
       const others = mayRecover(info)
       await confirm(cli, f.force, recoveryPrompt(info, others))
       await api.post('/swarm/init', {
+        query: { requireLostQuorum: '1' },
         body: { AdvertiseAddr: f.advertiseAddr, ForceNewCluster: true, Spec: {} },
       })
       await waitForRecovery(api, cli)
@@ -58,7 +59,7 @@ export function mayRecover({ Name, Swarm }: Info): readonly string[] {
 export const recoveryPrompt = ({ Name, Swarm }: Info, others: readonly string[]): string =>
   `${Swarm.Error}\n\n${Name} has a copy of the swarm state: services, networks, secrets, configs and nodes. A swarm with ${Name} as its only manager
 can be recovered from it. Changes made just before the failure may be lost.
-${others.length > 0 ? `These managers will be removed: ${others.join(', ')}. If most of them can be restarted, do that instead.\n` : ''}`
+${others.length > 0 ? `These managers will be removed: ${others.join(', ')}. If most of them can be restarted, do that instead.\nIf they still run without ${Name}, all their changes since then are lost: first run shoal status on one of them.\n` : ''}`
 
 const NEXT_STEPS = `Running nodes keep their tasks. Nodes with expired certificates rejoin automatically within a day.
 Start the removed managers one at a time, and wait until shoal node ls shows each as Ready: together they could regain

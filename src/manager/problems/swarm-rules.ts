@@ -41,7 +41,7 @@ export function quorumProblems(
   // A recovery beside a working quorum would split the swarm in two.
   const reconnect = countVoters(seen).isPartialPartition
     ? 'run shoal status on another manager, and check the network and firewall between this manager and the missing ones'
-    : 'start or reconnect the missing managers; if they are lost for good: shoal swarm recover'
+    : 'start or reconnect the missing managers; if they are lost for good, and no other manager has a leader: shoal swarm recover'
   const remedies = [
     ...(names
       ? [`free at least ${FLOOR} on ${names}: a manager that a full disk has stopped then starts by itself`]

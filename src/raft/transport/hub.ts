@@ -37,6 +37,7 @@ import type { IncomingSnapshot, RaftInbox, RaftNode, RaftTransport, RaftTranspor
 import type { Message, RaftId } from '../core/index.js'
 import { JOIN_HEALTH_DEADLINE_MS, REMOVED_LINGER_MS, TRANSFER_STALL_MS } from '../options.js'
 import { Peer, RAFT_ID_HEADER } from './peer.js'
+import { findMemberWithQuorum } from './quorum-check.js'
 import { checkSequence, StallWatch, sendSnapshot } from './snapshot-transfer.js'
 import { fromWire, fromWireMeta } from './wire.js'
 
@@ -65,6 +66,8 @@ export interface RaftHub {
   readonly transport: RaftTransportFactory
   /** Names the node that handles the Join and Leave calls; null when it has stopped. */
   attach(node: RaftNode | null): void
+  /** If this member has no leader: another member that has one, with a quorum. Otherwise null. */
+  findQuorumElsewhere(): Promise<RaftMember | null>
   /** For the gRPC server: addService(serviceDefinition(Raft), raftHandlers(hub)). */
   readonly handlers: grpc.UntypedServiceImplementation
 }
@@ -222,12 +225,22 @@ export function createRaftHub(options: RaftHubOptions): RaftHub {
     attach: (n) => {
       node = n
     },
+    findQuorumElsewhere: async () => {
+      const status = node?.status()
+      if (status?.leader !== 0) return null
+      const others = status.members.filter((m) => m.raftId !== status.raftId)
+      return findMemberWithQuorum(others, options.dial ?? dialGrpc, options.identity())
+    },
     handlers: {
       Stream: stream,
       Snapshot: snapshot,
       Join: leaderCall(join),
       Leave: leaderCall(leave),
       Health: leaderCall(async () => Empty.create()),
+      CheckQuorum: leaderCall(async () => {
+        await leader().readBarrier()
+        return Empty.create()
+      }),
     } as grpc.UntypedServiceImplementation,
   }
 }
