@@ -8,6 +8,7 @@ import { enlargeWindows } from './flow-control.js'
 import { HandshakeQueue } from './handshake-queue.js'
 import { JOINED_BYTES_MAX, MESSAGE_BYTES_MAX, PartBuffer } from './parts.js'
 import { abortHandshakesOnClose } from './pending-handshakes.js'
+import { resetOnClose } from './reset-on-close.js'
 import { fromServiceError, toServiceError } from './service-error.js'
 import { type Accept, listenTcp } from './tcp-listener.js'
 import { ACCEPTS_PARTS, PartsServer } from './unary-parts.js'
@@ -230,6 +231,8 @@ export interface ClientOptions {
   readonly maxMessageBytes?: number
   /** False if the caller itself notices a server that does not answer. */
   readonly sendsPings?: boolean
+  /** Asked at the end of a connection: whether to discard the requests that have not arrived yet. */
+  readonly resetsOnClose?: () => boolean
   /** How much longer than usual the server may take to answer a ping, in ms. */
   readonly extraPingTimeoutMs?: number
   /** Called when the server's host has accepted the connection. Its kernel does that however busy the server is. */
@@ -266,6 +269,7 @@ export function dialGrpc(options: ClientOptions): grpc.Client {
         : undefined,
     rejectUnauthorized: trusted,
   })
+  if (options.resetsOnClose) resetOnClose(credentials, options.resetsOnClose)
   const client = new grpc.Client(options.address, abortHandshakesOnClose(credentials, options.onTcpConnected), {
     // Proxies are only for connections to the outside, but grpc-js would use http_proxy from the environment for
     // managers too.

@@ -28,6 +28,8 @@ const CONNECT_MS = 2000
  */
 export class LeaderConnection {
   #client: { readonly address: string; readonly client: grpc.Client } | null = null
+  /** The writes of each client that are in flight, or whose outcome is unknown. */
+  readonly #unansweredWrites = new WeakMap<grpc.Client, number>()
   readonly #changed = new Emitter<void>()
   readonly #stops: (() => void)[]
   #leading = false
@@ -81,7 +83,9 @@ export class LeaderConnection {
     if (address === null) return null
     if (this.#client?.address !== address) {
       this.#drop()
-      this.#client = { address, client: this.dial({ address, identity: this.identity() }) }
+      const resetsOnClose = (): boolean => (this.#unansweredWrites.get(client) ?? 0) > 0
+      const client = this.dial({ address, identity: this.identity(), resetsOnClose })
+      this.#client = { address, client }
     }
     return this.#client.client
   }
@@ -128,8 +132,22 @@ export class LeaderConnection {
     }
     return this.#route(
       () => write(local),
-      (client) => write(() => remote(client)),
+      (client) => this.#countUnanswered(client, () => write(() => remote(client))),
     )
+  }
+
+  async #countUnanswered<T>(client: grpc.Client, write: () => Promise<T>): Promise<T> {
+    const add = (n: number): unknown =>
+      this.#unansweredWrites.set(client, (this.#unansweredWrites.get(client) ?? 0) + n)
+    add(1)
+    try {
+      const result = await write()
+      add(-1)
+      return result
+    } catch (e) {
+      if (ShoalError.from(e).code !== 'outcomeUnknown') add(-1)
+      throw e
+    }
   }
 
   #leaderName(): string {
