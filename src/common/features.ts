@@ -75,11 +75,14 @@ const SINCE_0_4_0: readonly string[] = [
   'task-changes',
 ]
 
+const SINCE_0_5_0: readonly string[] = []
+
 /** The features by the release that added them, the oldest first. */
 const RELEASES: readonly (readonly [string, readonly string[]])[] = [
   ['0.2.0', SINCE_0_2_0],
   ['0.3.0', SINCE_0_3_0],
   ['0.4.0', SINCE_0_4_0],
+  ['0.5.0', SINCE_0_5_0],
 ]
 
 /**
