@@ -18,7 +18,7 @@ import { Poller } from '../polling.js'
 import { checkSecretEnvSupport } from '../service/secret-env.js'
 import { buildMissingImages } from './build.js'
 import { cancelDeployment, cancelOnInterrupt, requireCancelById } from './cancel.js'
-import { canSubmitDeployment, sizeWarning } from './capabilities.js'
+import { canSubmitDeployment, type DeploymentBody, sizeWarning } from './capabilities.js'
 import { dryRunDeployment, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
 import { deployFromClient } from './fallback/deploy.js'
 import { ImageResolver, type Resolve } from './images.js'
@@ -46,29 +46,68 @@ export interface DeployFlags {
   readonly withRegistryAuth?: boolean
 }
 
+/** What the steps of one deploy share. */
+export interface StackDeploy {
+  readonly context: Context
+  readonly api: Api
+  readonly progress: Progress
+  readonly flags: DeployFlags
+  /** Looks up each image once, also if a step is repeated. */
+  readonly images: ImageResolver
+  /** Prints each warning once. */
+  readonly warn: (text: string) => void
+}
+
+/** A project that has passed the client's checks, and what the swarm has of it. */
+export interface CheckedStack {
+  readonly project: Project
+  readonly existing: Existing
+  readonly files: readonly FileStep[]
+  /** Whether the leader runs deployments. dockerd and older managers do not. */
+  readonly hasDeployments: boolean
+}
+
+/** The changes that a deploy makes. */
+export interface PlannedStack extends CheckedStack {
+  readonly plan: StackPlan
+  /** The deployment for the leader. Null if this command has to make the changes itself (fallback/). */
+  readonly request: DeploymentBody | null
+}
+
 /** Deploys a stack, or with `dryRun` validates it and prints the plan. */
 export async function deploy(context: Context, declared: Project, f: DeployFlags, progress: Progress): Promise<void> {
+  const run = await createDeploy(context, f, progress)
+  const checked = await checkStack(run, declared)
+  await buildImages(run, checked)
+  const planned = await planChanges(run, checked)
+  if (!f.dryRun) return applyChanges(run, planned)
+  await validateChanges(run, planned)
+  context.cli.out(dryRunText(planned, f))
+}
+
+/** Connects to the daemon, and returns what the steps share. */
+export async function createDeploy(context: Context, flags: DeployFlags, progress: Progress): Promise<StackDeploy> {
   const api = await context.api()
-  const submittable = begin(canSubmitDeployment(api, declared.name, context.warn))
+  const warn = once(context.warn)
+  const images = new ImageResolver(api, flags.resolveImage, warn, flags.withRegistryAuth)
+  return { context, api, progress, flags, images, warn }
+}
+
+/** Compares a project with the swarm, and resolves its images. It changes nothing. */
+export async function checkStack({ api, flags, images, warn }: StackDeploy, declared: Project): Promise<CheckedStack> {
+  const submittable = begin(canSubmitDeployment(api, declared.name, warn))
   const existing = await fetchExisting(api, declared.name)
-  const p = withDeployedVolumes(declared, existing.services, context.warn)
+  const p = withDeployedVolumes(declared, existing.services, warn)
   const hasDeployments = await submittable
   // Without deployments, the deploy ends with the command anyway.
-  if (f.cancelOnInterrupt && hasDeployments) await requireCancelById(api, p.name)
-  const used = new Set(
-    Object.values(p.services).flatMap((s) => [
-      ...(s.secrets ?? []).map((x) => `secret ${x.source}`),
-      ...(s.configs ?? []).map((x) => `config ${x.source}`),
-    ]),
-  )
-  const images = new ImageResolver(api, f.resolveImage, once(context.warn), f.withRegistryAuth)
+  if (flags.cancelOnInterrupt && hasDeployments) await requireCancelById(api, p.name)
   const labels = Object.values(p.services).map((s) => s.labels)
   const checks = [
     checkSecretEnvSupport(api, labels),
-    checkDefinitions(api, p, existing, context.warn),
+    checkDefinitions(api, p, existing, warn),
     images.resolveAll(p, existing.services),
   ].map(begin)
-  const files = await chooseFiles(api, p, used, existing.services, hasDeployments)
+  const files = await chooseFiles(api, p, usedFiles(p), existing.services, hasDeployments)
   const missing = missingExternal(p, existing, files)
   if (missing) {
     // A deployer does not see what is not granted. The manager's refusal says how to grant it.
@@ -76,58 +115,101 @@ export async function deploy(context: Context, declared: Project, f: DeployFlags
     throw new Exit(1, missing)
   }
   for (const check of checks) await check
-  await buildMissingImages(context, api, p, existing.services, images, f, progress)
-  if (f.requiresDigests) images.requireResolved(p)
+  return { project: p, existing, files, hasDeployments }
+}
+
+/** Builds the images of services with a `build` section. A dry run builds none. */
+export async function buildImages(
+  { context, api, progress, flags, images }: StackDeploy,
+  { project, existing }: Pick<CheckedStack, 'project' | 'existing'>,
+): Promise<void> {
+  await buildMissingImages(context, api, project, existing.services, images, flags, progress)
+  if (flags.requiresDigests) images.requireResolved(project)
+}
+
+/** Plans the changes, and checks that the user may make them. It changes nothing. */
+export async function planChanges(run: StackDeploy, checked: CheckedStack): Promise<PlannedStack> {
+  const { api, progress, flags, images, warn } = run
+  const { project: p, existing, files } = checked
   const plan = planStack(p, existing, finder(files), images.pin)
   progress.lastWarning = images.keptWarning()
-  const Removes = f.prune ? plan.orphans.map((service) => service.Spec.Name) : []
+  const Removes = flags.prune ? plan.orphans.map((service) => service.Spec.Name) : []
   await checkPermissions(api, p.name, { ...plannedChanges(p, plan, files), Removes })
-  const warn = once(context.warn)
-  for (const warning of labelWarnings(
-    p,
-    plan.services.map((s) => s.spec),
-  ))
-    warn(warning)
-  for (const { warning } of files) if (warning) warn(warning)
-  if (f.prune) for (const warning of inactiveProfileWarnings(p, existing)) warn(warning)
-  if (!f.prune) for (const warning of orphanWriterWarnings(plan)) warn(warning)
+  const specs = plan.services.map((step) => step.spec)
+  const warnings = [
+    ...labelWarnings(p, specs),
+    ...files.flatMap((file) => file.warning || []),
+    ...(flags.prune ? inactiveProfileWarnings(p, existing) : orphanWriterWarnings(plan)),
+  ]
+  for (const warning of warnings) warn(warning)
+  return { ...checked, plan, request: await deploymentRequest(run, checked, plan) }
+}
 
+/** Returns the deployment for the leader, or null if the leader cannot run it. Only this chooses the fallback. */
+async function deploymentRequest(
+  { api, flags, warn }: StackDeploy,
+  { project: p, files, hasDeployments }: CheckedStack,
+  plan: StackPlan,
+): Promise<DeploymentBody | null> {
+  if (!hasDeployments) return null
   const written = files.filter((s) => s.id === null)
-  const request = hasDeployments && {
-    Services: requestedServices(plan.services, p, f.withRegistryAuth),
+  const request = {
+    Services: requestedServices(plan.services, p, flags.withRegistryAuth),
     Networks: plan.networks.map((key) => networkBody(stackNetwork(p, key))),
     Secrets: written.filter((s) => s.kind === 'secret').map((s) => s.body),
     Configs: written.filter((s) => s.kind === 'config').map((s) => s.body),
-    Prune: f.prune,
+    Prune: flags.prune,
     Retain: Object.keys(p.disabled).map((name) => `${p.name}_${name}`),
-    RollbackOnFailure: f.rollbackOnFailure,
-    TimeoutSeconds: f.waitTimeout,
+    RollbackOnFailure: flags.rollbackOnFailure,
+    TimeoutSeconds: flags.waitTimeout,
   }
-  const tooLarge = request ? await sizeWarning(api, p.name, request) : ''
+  const tooLarge = await sizeWarning(api, p.name, request)
   if (tooLarge) warn(tooLarge)
-  if (f.dryRun) {
-    const isValidated = request && !tooLarge && (await dryRunDeployment(api, p.name, request, warn))
-    if (!isValidated) for (const warning of [...standbyWarnings(plan.services), UNVALIDATED_WARNING]) warn(warning)
-    return context.cli.out(lines(p, plan, files, f.prune ?? false))
-  }
-
-  if (plan.services.some((s) => s.do === 'create')) await waitForPredecessors(api, p.name, progress)
-  const fromClient = (chosen: readonly FileStep[]): Promise<void> =>
-    deployFromClient({ api, p, progress, flags: f, warn }, { existing, files: chosen, pin: images.pin })
-  if (!request) return fromClient(files)
-  if (tooLarge) {
-    // A deployment in progress could overwrite a service that this deploy keeps.
-    await cancelDeployment(api, p.name)
-    return fromClient(await chooseFiles(api, p, used, existing.services))
-  }
-  const target = { stack: p.name, id: randomUUID() }
-  const run = async (): Promise<void> => {
-    await startDeployment(api, p.name, { ...request, ID: target.id }, warn)
-    reportResources(p, plan, written, progress)
-    await followDeployment(new Poller(api, context.warn), { ...target, detach: f.detach }, progress)
-  }
-  await (f.cancelOnInterrupt ? cancelOnInterrupt({ cli: context.cli, api, progress }, target, run) : run())
+  return tooLarge ? null : request
 }
+
+/** Has the managers validate the changes, without making them. */
+export async function validateChanges({ api, warn }: StackDeploy, planned: PlannedStack): Promise<void> {
+  const { project, plan, request } = planned
+  if (request && (await dryRunDeployment(api, project.name, request, warn))) return
+  for (const warning of [...standbyWarnings(plan.services), UNVALIDATED_WARNING]) warn(warning)
+}
+
+/** Submits the deployment and follows it. @throws Exit unless it succeeds */
+export async function applyChanges(run: StackDeploy, planned: PlannedStack): Promise<void> {
+  const { context, api, progress, flags, warn } = run
+  const { project, plan, request } = planned
+  if (plan.services.some((s) => s.do === 'create')) await waitForPredecessors(api, project.name, progress)
+  if (!request) return applyFromClient(run, planned)
+  const target = { stack: project.name, id: randomUUID() }
+  const submitAndFollow = async (): Promise<void> => {
+    await startDeployment(api, project.name, { ...request, ID: target.id }, warn)
+    reportResources(planned, progress)
+    await followDeployment(new Poller(api, context.warn), { ...target, detach: flags.detach }, progress)
+  }
+  if (!flags.cancelOnInterrupt) return submitAndFollow()
+  await cancelOnInterrupt({ cli: context.cli, api, progress }, target, submitAndFollow)
+}
+
+/** Makes the changes with the requests of the Engine API, as `docker stack deploy` does. */
+async function applyFromClient(run: StackDeploy, planned: PlannedStack): Promise<void> {
+  const { api, progress, flags, images, warn } = run
+  const { project: p, existing, hasDeployments } = planned
+  // A deployment in progress could overwrite a service that this deploy keeps.
+  if (hasDeployments) await cancelDeployment(api, p.name)
+  // Only a deployment writes new versions of secrets and configs.
+  const files = hasDeployments ? await chooseFiles(api, p, usedFiles(p), existing.services) : planned.files
+  await deployFromClient({ api, p, progress, flags, warn }, { existing, files, pin: images.pin })
+}
+
+/** The secrets and configs that services use, such as "secret token". */
+const usedFiles = (p: Project): Set<string> =>
+  new Set(
+    Object.values(p.services).flatMap((s) => [
+      ...(s.secrets ?? []).map((x) => `secret ${x.source}`),
+      ...(s.configs ?? []).map((x) => `config ${x.source}`),
+    ]),
+  )
 
 /**
  * For requests that run beside others, since each round trip counts on a distant cluster. Their errors are reported
@@ -138,7 +220,8 @@ function begin<T>(request: Promise<T>): Promise<T> {
   return request
 }
 
-function reportResources(p: Project, plan: StackPlan, written: readonly FileStep[], progress: Progress): void {
+function reportResources({ project: p, plan, files }: PlannedStack, progress: Progress): void {
+  const written = files.filter((s) => s.id === null)
   const created = [
     ...plan.networks.map((key) => `Network ${networkName(p, key)}`),
     ...written.filter((s) => !s.isUpdate).map(fileLabel),
@@ -156,7 +239,8 @@ const once = (warn: (text: string) => void): ((text: string) => void) => {
   }
 }
 
-async function fetchExisting(api: Api, stack: string): Promise<Existing> {
+/** Reads the stack's services and the swarm's networks. */
+export async function fetchExisting(api: Api, stack: string): Promise<Existing> {
   const [{ services, tasks }, networks] = await Promise.all([
     servicesWithHealth(api, stack),
     api.get<Existing['networks']>('/networks'),
@@ -177,9 +261,10 @@ function missingExternal(p: Project, { networks }: Existing, files: readonly Fil
   return file ? `${file.kind} not found: ${file.name}: it is declared as external` : null
 }
 
-function lines(p: Project, plan: StackPlan, files: readonly FileStep[], prunes: boolean): string {
+/** The output of a dry run: a line for each service, and for each network, secret and config that changes. */
+export function dryRunText({ project: p, plan, files }: PlannedStack, { prune }: DeployFlags): string {
   const all = [
-    ...(prunes ? plan.orphans.map((s) => `Service ${s.Spec.Name}  Remove`) : []),
+    ...(prune ? plan.orphans.map((s) => `Service ${s.Spec.Name}  Remove`) : []),
     ...plan.networks.map((key) => `Network ${networkName(p, key)}  Create`),
     ...files.filter((s) => s.id === null).map((s) => `${fileLabel(s)}  ${s.isUpdate ? 'Update' : 'Create'}`),
     ...plan.services.map(serviceText),

@@ -36,7 +36,7 @@ export class ImageResolver {
       const isSame = before?.Spec.Labels?.[STACK.image] === s.image
       return this.resolve === 'always' || (this.resolve === 'changed' && !isSame)
     })
-    const images = [...new Set(wanted.map(([, s]) => s.image!))]
+    const images = [...new Set(wanted.map(([, s]) => s.image!))].filter((image) => !this.#digests.has(image))
     const resolveRest = async (): Promise<void> => {
       for (let image = images.shift(); image !== undefined; image = images.shift()) await this.resolveDigest(image)
     }

@@ -19,6 +19,7 @@ import { type StatusFlags, showStatus, statusFlags } from '../system/status.js'
 import { printCurrentTasks, type TaskJson } from '../task-rows.js'
 import { cancelStack } from './cancel.js'
 import { type DeployFlags, deploy } from './deploy.js'
+import { checkDeployFlags, deployFlags, type ProgressFlags } from './deploy-flags.js'
 import { registerGrants } from './grants.js'
 import { printHistory } from './history.js'
 import { type LogFlags, printStackLogs } from './logs.js'
@@ -35,35 +36,21 @@ const fileFlags = (c: Command): Command =>
     .option('--env-file <file>', 'file of variables for interpolation; .env is not read by default', collect)
     .option('--profile <name>', 'specify a profile to enable', collect)
 
-interface ProgressFlags {
-  readonly progress: string
-  readonly quiet?: boolean
-}
-
 /** `stack` deploys Compose files to the swarm. */
 export function registerStack(parent: Command, cli: Cli): void {
   const warn = (text: string): void => cli.err(`WARNING: ${text}\n`)
-  fileFlags(parent.command('deploy').alias('up').description('Deploy a new stack or update an existing stack'))
+  deployFlags(
+    fileFlags(parent.command('deploy').alias('up').description('Deploy a new stack or update an existing stack')),
+  )
     .argument('[stack]')
     .option('--build', 'build the images of services with a build section, even if they exist')
-    .option('--cancel-on-interrupt', 'cancel the deploy if this command gets SIGINT, SIGTERM or SIGHUP')
-    .option('-d, --detach', 'exit immediately instead of waiting for the services to converge')
-    .option('--dry-run', 'validate and show the planned changes without applying them')
-    .option('--progress <type>', 'set type of progress output (auto, tty, plain, quiet)', 'auto')
-    .option('--prune', 'prune services that are no longer referenced')
-    .option('-q, --quiet', 'suppress progress output')
-    .option('--resolve-image <when>', 'resolve image digests ("always", "changed", "never")', 'always')
     .option('--rollback-on-failure', 'roll back the whole stack if a service fails')
-    .option('--wait-timeout <seconds>', 'maximum time to wait for the services to converge', whole)
-    .option('--with-registry-auth', 'send registry authentication details to the nodes')
     .action(async (name: string | undefined, f: DeployFlags & FileFlags & ProgressFlags, command: Command) => {
-      if (!['always', 'changed', 'never'].includes(f.resolveImage))
-        throw new Exit(1, `invalid --resolve-image ${JSON.stringify(f.resolveImage)}: use always, changed or never`)
+      const flags = checkDeployFlags(f, command)
       const context = new Context(cli, () => ({ ansi: 'auto', progress: f.progress }))
       const progress = new Progress(cli, style(context, f.quiet))
-      const requiresDigests = f.resolveImage === 'always' && command.getOptionValueSource('resolveImage') === 'cli'
       try {
-        await deploy(context, withSeccompProfiles(stackProject(name, f, warn)), { ...f, requiresDigests }, progress)
+        await deploy(context, withSeccompProfiles(stackProject(name, f, warn)), flags, progress)
       } finally {
         progress.close()
       }
