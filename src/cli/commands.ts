@@ -164,6 +164,10 @@ export const WORDS: Readonly<Record<string, Entry>> = {
     text: 'Serve a web dashboard of the swarm on this machine',
     load: async () => (await import('./dashboard/index.js')).registerDashboard,
   },
+  deploy: {
+    text: 'Deploy a Compose project to the swarm, with its files and data',
+    load: async () => (await import('./deploy/index.js')).registerDeploy,
+  },
   diff: { text: "Inspect changes to files or directories on a container's filesystem", load: files },
   events: {
     text: 'Get real time events from the server',

@@ -18,6 +18,12 @@ export interface ProjectRequest {
   readonly environment: Readonly<Record<string, string | undefined>>
 }
 
+/** The options with which a project is loaded. */
+export interface FoundProject extends Omit<ProjectOptions, 'warn'> {
+  /** The files of variables that were read, such as .env. */
+  readonly envFiles: readonly string[]
+}
+
 const NAMES = ['compose.yaml', 'compose.yml', 'docker-compose.yml', 'docker-compose.yaml']
 const OVERRIDES = [
   'compose.override.yml',
@@ -33,11 +39,7 @@ export const isTrue = (v: string | undefined): boolean => /^(1|t|true|y|yes|on)$
  * Finds the files, directory and variables of a project. Flags take precedence over the environment, and the
  * environment over .env.
  */
-export function findProject(
-  disk: Files,
-  r: ProjectRequest,
-  warn: (text: string) => void,
-): Omit<ProjectOptions, 'warn'> {
+export function findProject(disk: Files, r: ProjectRequest, warn: (text: string) => void): FoundProject {
   const here = (path: string): string => (path === '-' ? path : posix.resolve(r.workingDirectory, path))
   const given = r.projectDirectory ? here(r.projectDirectory) : null
   const directoryOf = (files: readonly string[]): string => {
@@ -49,12 +51,15 @@ export function findProject(
   const lookup = (name: string): string | undefined => environment[name] ?? own.get(name)
   const envFiles =
     r.envFiles.length > 0 ? r.envFiles : (environment.COMPOSE_ENV_FILES?.split(',').filter(Boolean) ?? [])
+  const readFiles = new Set<string>()
   const readVariables = (directory: string): void => {
     if (envFiles.length === 0 && isTrue(environment.COMPOSE_DISABLE_ENV_FILE)) return
     for (const path of envFiles.length > 0 ? envFiles.map(here) : [posix.join(directory, '.env')]) {
       const bytes = disk.read(path)
       if (!bytes && envFiles.length > 0) throw composeError(`no such file: ${path} (--env-file)`)
-      if (bytes) for (const [k, v] of parseEnvFile(bytes, path, lookup, warn)) own.set(k, v)
+      if (!bytes) continue
+      readFiles.add(path)
+      for (const [k, v] of parseEnvFile(bytes, path, lookup, warn)) own.set(k, v)
     }
   }
   let files = r.files.map(here)
@@ -69,6 +74,7 @@ export function findProject(
   const profiles = r.profiles.length > 0 ? r.profiles : (lookup('COMPOSE_PROFILES')?.split(',') ?? [])
   return {
     files,
+    envFiles: [...readFiles],
     directory: directoryOf(files),
     name: r.name ?? lookup('COMPOSE_PROJECT_NAME') ?? null,
     lookup,

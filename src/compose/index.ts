@@ -3,7 +3,7 @@ export { compareVersions, configHash, HASH_VERSIONS, hasVersionedHash } from './
 export { checkForContainers } from './consistency.js'
 export { type ContainerRequest, containerBody } from './container.js'
 export { type InjectedFile, injectedFiles } from './container-mounts.js'
-export { findProject, isTrue, type ProjectRequest } from './discover.js'
+export { type FoundProject, findProject, isTrue, type ProjectRequest } from './discover.js'
 export { readDocuments } from './document.js'
 export { mountedImages } from './image-mounts.js'
 export { substitute, variables } from './interpolation.js'

@@ -3,6 +3,7 @@ import { Limiter } from '../../common/mutex.js'
 import { disk } from '../../compose/host-files.js'
 import {
   type Container,
+  type FoundProject,
   findProject,
   isOneOff,
   isTrue,
@@ -84,9 +85,9 @@ export class Context {
     return this.#limiter.run(work)
   }
 
-  #discovered: Omit<ProjectOptions, 'warn'> | null = null
+  #discovered: FoundProject | null = null
 
-  #discover(): Omit<ProjectOptions, 'warn'> {
+  #discover(): FoundProject {
     if (this.#discovered) return this.#discovered
     const f = this.flags()
     const request = {
@@ -101,6 +102,11 @@ export class Context {
     }
     this.#discovered = reading(() => findProject(disk, request, this.warn))
     return this.#discovered
+  }
+
+  /** The Compose files and the files of variables that the flags choose, and the project's directory. */
+  projectFiles(): Pick<FoundProject, 'files' | 'envFiles' | 'directory'> {
+    return this.#discover()
   }
 
   #fullProject: Project | null = null

@@ -19,6 +19,7 @@ export {
 export { planRollback, type RollbackPlan, specChanges } from './rollback-plan.js'
 export { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'
 export { hasEnded, hasFailed, type State, slotOf, stateOf } from './state.js'
+export { type Translation, translateProject } from './translate.js'
 export {
   deployedSpec,
   hasSchedule,

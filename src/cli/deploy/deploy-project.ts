@@ -1,0 +1,71 @@
+// The steps of `shoal deploy`, in their order.
+import { relative } from 'node:path'
+import { printable } from '../../common/printable.js'
+import type { Project } from '../../compose/index.js'
+import { translateProject } from '../../compose/stack/index.js'
+import type { Context } from '../compose/context.js'
+import type { Progress } from '../compose/progress.js'
+import {
+  applyChanges,
+  buildImages,
+  checkStack,
+  createDeploy,
+  type DeployFlags,
+  dryRunText,
+  fetchExisting,
+  type PlannedStack,
+  planChanges,
+  type StackDeploy,
+  validateChanges,
+} from '../stack/deploy.js'
+import { withSeccompProfiles } from '../stack/project.js'
+import type { DataFlags, DeployContext, PlannedStep } from './contract.js'
+import { abortOnInterrupt } from './interrupt.js'
+import { loadDeployedProject } from './load.js'
+
+export type ProjectDeployFlags = DeployFlags & DataFlags
+
+/** Deploys a Compose project as a stack. No data is sent and nothing is stopped until all checks have passed. */
+export async function deployProject(context: Context, flags: ProjectDeployFlags, progress: Progress): Promise<void> {
+  const declared = loadDeployedProject(context)
+  const run = await createDeploy(context, flags, progress)
+  const interrupt = new AbortController()
+  const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
+  printLines(deploy, [filesLine(context, declared)])
+
+  const translation = translateProject(withSeccompProfiles(declared))
+  const { project } = translation
+  await prepareImages(run, project)
+  const mounts: PlannedStep = { project, lines: [], apply: async () => project }
+
+  const planned = await checkAndPlan(run, mounts.project)
+  await validateChanges(run, planned)
+  printLines(deploy, [...mounts.lines, ...translation.lines])
+  if (flags.dryRun) return context.cli.out(dryRunText(planned, flags))
+
+  const submitted = await abortOnInterrupt(interrupt, () => mounts.apply())
+  // The stack may have changed during a long copy, so it is planned again.
+  await applyChanges(run, await checkAndPlan(run, submitted))
+}
+
+/** Resolves and builds the images. That comes before the mounts are planned, since images declare volumes. */
+async function prepareImages(run: StackDeploy, project: Project): Promise<void> {
+  const existing = await fetchExisting(run.api, project.name)
+  await run.images.resolveAll(project, existing.services)
+  await buildImages(run, { project, existing })
+}
+
+async function checkAndPlan(run: StackDeploy, project: Project): Promise<PlannedStack> {
+  return planChanges(run, await checkStack(run, project))
+}
+
+/** The line that names the project and the files that were read. */
+function filesLine(context: Context, { name, files }: Project): string {
+  const paths = [...files, ...context.projectFiles().envFiles]
+  return `Project ${name}: ${paths.map((path) => (path === '-' ? 'stdin' : relative('.', path))).join(', ')}`
+}
+
+/** Prints lines of the plan. With --quiet, only a dry run does. */
+function printLines({ context, progress, flags }: DeployContext, lines: readonly string[]): void {
+  if (progress.style !== 'quiet' || flags.dryRun) context.cli.out(lines.map((line) => `${printable(line)}\n`).join(''))
+}

@@ -1,0 +1,38 @@
+import { type Cli, type Command, collect, Exit } from '../command.js'
+import { style } from '../compose/bring-up.js'
+import { Context, type ProjectFlags } from '../compose/context.js'
+import { Progress } from '../compose/progress.js'
+import { checkDeployFlags, deployFlags, type ProgressFlags } from '../stack/deploy-flags.js'
+import { deployProject, type ProjectDeployFlags } from './deploy-project.js'
+
+type Flags = ProjectDeployFlags & ProgressFlags & Omit<ProjectFlags, 'ansi'>
+
+/** Adds the flags of `compose` that choose a project. */
+export const projectFlags = (command: Command): Command =>
+  command
+    .option('--env-file <file>', 'file of variables for interpolation, instead of .env', collect)
+    .option('-f, --file <file>', 'path to a Compose file, or "-" to read from stdin', collect)
+    .option('--profile <name>', 'specify a profile to enable', collect)
+    .option('--project-directory <path>', "the directory of relative paths (default: the first file's)")
+    .option('-p, --project-name <name>', 'the name of the project and of its stack')
+
+/** `deploy` runs a Compose project on the swarm. */
+export function registerDeploy(parent: Command, cli: Cli): void {
+  const deploy = parent.command('deploy').description('Deploy a Compose project to the swarm, with its files and data')
+  deployFlags(projectFlags(deploy))
+    .option('--build', 'also build the images that a registry has')
+    .option('--data <mode>', 'start new volumes as a "copy" of their local paths, or "empty"')
+    .option('--replace <path>', "replace the cluster's data with this local path, and keep a former copy", collect)
+    .action(async (given: Flags, command: Command) => {
+      const flags = checkDeployFlags(given, command)
+      if (flags.data !== undefined && !['copy', 'empty'].includes(flags.data))
+        throw new Exit(1, `invalid --data ${JSON.stringify(flags.data)}: use copy or empty`)
+      const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))
+      const progress = new Progress(cli, style(context, flags.quiet))
+      try {
+        await deployProject(context, { ...flags, rollbackOnFailure: true }, progress)
+      } finally {
+        progress.close()
+      }
+    })
+}
