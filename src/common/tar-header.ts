@@ -1,4 +1,10 @@
-/** The fields of a ustar header. Names are latin1 and are truncated to 100 bytes. The owner is root. */
+/** The numeric owner of a tar entry. */
+export interface TarOwner {
+  readonly uid: number
+  readonly gid: number
+}
+
+/** The fields of a ustar header. Names are latin1 and are truncated to 100 bytes. */
 export interface TarHeaderFields {
   /** The type flag, such as "0" for a regular file. */
   readonly type: string
@@ -7,6 +13,8 @@ export interface TarHeaderFields {
   readonly mode: number
   readonly seconds: number
   readonly target?: string
+  /** Root if absent. */
+  readonly owner?: TarOwner | undefined
   readonly device?: { readonly major: number; readonly minor: number } | undefined
 }
 
@@ -14,8 +22,8 @@ export interface TarHeaderFields {
 export function writeTarHeader(h: Buffer, at: number, e: TarHeaderFields): void {
   h.write(e.name, at, 100, 'latin1')
   octal(h, at + 100, e.mode, 7)
-  octal(h, at + 108, 0, 7)
-  octal(h, at + 116, 0, 7)
+  octal(h, at + 108, e.owner?.uid ?? 0, 7)
+  octal(h, at + 116, e.owner?.gid ?? 0, 7)
   if (e.size < 8 ** 11) octal(h, at + 124, e.size, 11)
   else {
     // GNU's base-256 encoding, for sizes that do not fit the octal field.

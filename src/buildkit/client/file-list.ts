@@ -1,8 +1,8 @@
 import { type FileStat, Packet } from '#proto/buildkit'
 import { invalid, type ShoalError } from '../../common/index.js'
+import type { FileProperties } from '../../common/tar-writer.js'
 import { type FileKind, kindOf, permissionsOf } from '../wire/file-mode.js'
 import type { CachedEntry } from './cached-list.js'
-import type { FileProperties } from './tar-writer.js'
 
 /** An entry of the client's list. Names are bytes, each as one character. */
 export interface ListedEntry extends FileProperties {

@@ -1,7 +1,7 @@
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
+import type { TarType } from '../../common/tar-writer.js'
 import { rawPath } from '../wire/file-stat.js'
 import type { ListedEntry } from './file-list.js'
-import type { TarType } from './tar-writer.js'
 import type { TreeWriter } from './tree-writer.js'
 
 const ENTRIES_MAX = 32

@@ -1,6 +1,6 @@
+import { type TarType, TarWriter } from '../../common/tar-writer.js'
 import type { LayerProcess, LayerTool } from '../../runtime/index.js'
 import type { ListedEntry } from './file-list.js'
-import { type TarType, TarWriter } from './tar-writer.js'
 
 const NO_ATTRIBUTES = {}
 

@@ -33,6 +33,8 @@ export interface DataSource {
   readonly volumeKey: string
   /** The file's name in the volume, or null if the source is a directory and becomes the volume's root. */
   readonly fileName: string | null
+  /** Directories below the source that services mount, relative to it. A missing one is created empty. */
+  readonly subdirectories?: readonly string[]
 }
 
 /** A planned step of the translation. Planning changes nothing, so a dry run ends with it. */

@@ -1,9 +1,10 @@
-import { type TarHeaderFields, writeTarHeader } from '../../common/tar-header.js'
+import { type TarHeaderFields, type TarOwner, writeTarHeader } from './tar-header.js'
 
 const BLOCK = 512
 const GATHER_BYTES = 256 * 1024
 const NAME_BYTES_MAX = 100
 const SIZE_MAX = 8 ** 11
+const ID_MAX = 8 ** 7
 
 export type TarType = 'file' | 'hardLink' | 'link' | 'character' | 'block' | 'folder' | 'pipe'
 
@@ -35,9 +36,13 @@ export interface FileProperties {
 export interface TarEntry extends FileProperties {
   readonly type: TarType
   readonly name: string
+  /** Root if absent. */
+  readonly owner?: TarOwner
+  /** Further pax records. */
+  readonly records?: Readonly<Record<string, string | number>>
 }
 
-/** Writes a tar of very many small files, in large pieces (POSIX.1-2001 pax). Everything belongs to root. */
+/** Writes a tar of very many small files, in large pieces (POSIX.1-2001 pax). */
 export class TarWriter {
   #room = Buffer.allocUnsafe(GATHER_BYTES)
   #used = 0
@@ -59,6 +64,7 @@ export class TarWriter {
       mode: e.mode,
       seconds: seconds >= 0 && seconds < SIZE_MAX ? seconds : 0,
       target: e.target,
+      owner: e.owner,
       device: e.type === 'character' || e.type === 'block' ? e.device : undefined,
     })
   }
@@ -116,7 +122,7 @@ export class TarWriter {
  * The pax records for what a header has no room for. Times are exact to the nanosecond, since a later transfer compares
  * them.
  */
-function recordsOf({ name, target, size, modified, attributes }: TarEntry): string {
+function recordsOf({ name, target, size, modified, attributes, owner, records }: TarEntry): string {
   const seconds = Math.floor(modified / 1e9)
   const nanos = modified - seconds * 1e9
   let text = ''
@@ -125,6 +131,9 @@ function recordsOf({ name, target, size, modified, attributes }: TarEntry): stri
   if (size >= SIZE_MAX) text += record(`size=${size}\n`)
   for (const [key, value] of Object.entries(attributes))
     text += record(`SCHILY.xattr.${Buffer.from(key).toString('latin1')}=${Buffer.from(value).toString('latin1')}\n`)
+  if (owner && Math.max(owner.uid, owner.gid) >= ID_MAX)
+    text += record(`uid=${owner.uid}\n`) + record(`gid=${owner.gid}\n`)
+  for (const [key, value] of Object.entries(records ?? {})) text += record(`${key}=${value}\n`)
   let paths = ''
   if (name.length > NAME_BYTES_MAX) paths = record(`path=${name}\n`)
   if (target.length > NAME_BYTES_MAX) paths += record(`linkpath=${target}\n`)

@@ -1,0 +1,176 @@
+// A local file or directory that a deploy sends to the cluster, with the messages for what can go wrong in reading it.
+import { createHash } from 'node:crypto'
+import { existsSync, lstatSync, readlinkSync, realpathSync } from 'node:fs'
+import { basename, dirname, join, relative, resolve } from 'node:path'
+import {
+  decodeName,
+  type Tree,
+  TreeChangedError,
+  type TreeEntry,
+  treeDigest,
+  walkTree,
+} from '../../common/directory-tree.js'
+import { Exit } from '../command.js'
+import { isSystemPath, isWithin } from './paths.js'
+import { type ArchiveOptions, archiveTree } from './tree-archive.js'
+
+/** A local path, and its form in messages. */
+export interface SourcePath extends Tree {
+  readonly displayPath: string
+}
+
+/** The options of `scanSource`. */
+export interface ScanOptions {
+  readonly projectDirectory: string
+  readonly signal?: AbortSignal
+  /** Receives each entry. It may throw to end the scan. */
+  readonly onEntry?: (entry: TreeEntry) => void
+}
+
+/** A scanned source. Its methods throw an `Exit` with the path and the remedy. */
+export interface LocalSource {
+  readonly exists: boolean
+  /** The total size of the files. */
+  readonly sizeBytes: number
+  /** The total size without the holes of sparse files. */
+  readonly diskBytes: number
+  /** The number of entries other than directories. */
+  readonly fileCount: number
+  /** A digest of who may read and execute each entry. */
+  readonly permissionsDigest: string
+  /** Warnings about what a copy lacks, to print when the source is sent. */
+  readonly warnings: readonly string[]
+  /** Returns the digest of the contents. It reads the files, unless an earlier call or `archive` has. */
+  digest(): Promise<string>
+  /** Streams a pax archive. It fails before its end if the source changes meanwhile, or has changed since `digest`. */
+  archive(options?: Pick<ArchiveOptions, 'onProgress' | 'rootName'>): AsyncGenerator<Uint8Array>
+}
+
+/** Scans a source's metadata, and reads no contents. A missing path is an empty directory. */
+export async function scanSource(source: SourcePath, options: ScanOptions): Promise<LocalSource> {
+  const { signal } = options
+  const tree = { ...source, path: resolveSource(source, options.projectDirectory) }
+  const fail = (error: unknown): never => {
+    throw readError(error, tree)
+  }
+  let knownDigest: string | undefined
+  const onDigest = (digest: string): void => {
+    knownDigest ??= digest
+    if (digest !== knownDigest) throw new TreeChangedError(tree.path)
+  }
+  return {
+    ...(await summarize(tree, options).catch(fail)),
+    async digest() {
+      knownDigest ??= await treeDigest(tree, signal).catch(fail)
+      return knownDigest
+    },
+    async *archive(archiveOptions) {
+      try {
+        yield* archiveTree(tree, { ...archiveOptions, signal, onDigest })
+      } catch (error) {
+        fail(error)
+      }
+    },
+  }
+}
+
+/**
+ * Resolves the symbolic links in a source's own path, as a bind mount does.
+ * @throws Exit if a path in the project leads out of it: the Compose file would not show what is sent
+ */
+export function resolveSource(source: SourcePath, projectDirectory: string): string {
+  let real: string
+  try {
+    real = realPath(source.path)
+  } catch (error) {
+    throw readError(error, source)
+  }
+  const project = realPath(projectDirectory)
+  if (isWithin(source.path, projectDirectory) && !isWithin(real, project))
+    throw new Exit(
+      1,
+      `${source.displayPath} leaves the project through a symbolic link, to ${real}: move the files into the project, or mount them as ${relative(project, real)} to send them`,
+    )
+  return real
+}
+
+/** Like realpath(3), for a path whose last components may be missing. */
+function realPath(path: string): string {
+  try {
+    return realpathSync(path)
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
+    const parent = realPath(dirname(path))
+    const isDanglingLink = lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink()
+    return isDanglingLink ? realPath(resolve(parent, readlinkSync(path))) : join(parent, basename(path))
+  }
+}
+
+async function summarize(tree: SourcePath, options: ScanOptions): Promise<Omit<LocalSource, 'digest' | 'archive'>> {
+  const project = realPath(options.projectDirectory)
+  const permissions = createHash('sha256')
+  const totals = { sizeBytes: 0, diskBytes: 0, fileCount: 0 }
+  // One example of each kind is enough.
+  const warnings = new Map<TreeEntry['type'], string>()
+  for await (const entry of walkTree(tree, options.signal)) {
+    options.onEntry?.(entry)
+    const { type, stats } = entry
+    if (type === 'socket') continue
+    permissions.update(`${readPermissions(entry)}\n`)
+    if (type !== 'directory') totals.fileCount++
+    if (type === 'file') {
+      totals.sizeBytes += stats!.size
+      totals.diskBytes += Math.min(stats!.size, stats!.blocks * 512)
+    }
+    const warning = warnings.has(type) ? null : entryWarning(entry, tree, project)
+    if (warning) warnings.set(type, warning)
+  }
+  return {
+    ...totals,
+    exists: existsSync(tree.path),
+    permissionsDigest: permissions.digest('hex'),
+    warnings: [...warnings.values()],
+  }
+}
+
+/** Describes who may read and execute an entry. The owner counts only if it matters, since each checkout has its own. */
+function readPermissions({ type, stats }: TreeEntry): string {
+  if (type === 'symlink') return ''
+  const mode = (stats?.mode ?? 0o755) & 0o6555
+  return mode === 0o444 || mode === 0o555 ? `${mode}` : `${mode} ${stats!.uid}:${stats!.gid}`
+}
+
+function entryWarning(entry: TreeEntry, tree: SourcePath, project: string): string | null {
+  if (entry.type !== 'device' && entry.type !== 'symlink') return null
+  const path = entry.path.toString()
+  if (entry.type === 'device') return `${shownPath(path, tree)} is a device, and is not copied: list it under "devices"`
+  const target = resolve(dirname(path), decodeName(entry.target))
+  if (isWithin(target, project) || isWithin(target, tree.path)) return null
+  // Such as a log that points to /dev/stdout, or a database's link to its socket.
+  if (isSystemPath(target) && !isWithin(target, '/tmp')) return null
+  return `${shownPath(path, tree)} is a symbolic link that leaves the project, to ${decodeName(entry.target)}. Only the link is copied: if the container does not have its target, replace the link with a copy`
+}
+
+const shownPath = (path: string, source: SourcePath): string =>
+  isWithin(path, source.path) ? source.displayPath + path.slice(source.path.length) : source.displayPath
+
+/** Converts an error of the file system to a message with the path and the remedy. Other errors stay as they are. */
+function readError(error: unknown, source: SourcePath): unknown {
+  const { code, syscall, path = source.path } = error as NodeJS.ErrnoException
+  const shown = shownPath(path, source)
+  if (error instanceof TreeChangedError || code === 'ENOENT')
+    return new Exit(
+      1,
+      `${shown} changed while it was copied: stop the program that writes to ${source.displayPath}, and run the command again`,
+    )
+  if (code === 'EACCES' || code === 'EPERM')
+    return new Exit(
+      1,
+      `cannot read ${shown}: permission denied. Make it readable, or run the command as its owner or with sudo`,
+    )
+  if (!syscall) return error
+  return new Exit(
+    1,
+    `cannot read ${shown} (${(error as Error).message.split(',')[0]}): repair or remove it, and run the command again`,
+  )
+}

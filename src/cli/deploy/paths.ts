@@ -1,0 +1,27 @@
+// Predicates for the absolute, normalized paths that services mount.
+
+/** Directories and files that describe a host, and so are each node's own. */
+const SYSTEM_PATHS = [
+  '/dev',
+  '/proc',
+  '/sys',
+  '/run',
+  '/var/run',
+  '/tmp',
+  '/lib/modules',
+  '/usr/lib/modules',
+  '/usr/share/zoneinfo',
+  '/etc/localtime',
+  '/etc/timezone',
+  '/etc/machine-id',
+  '/etc/hostname',
+  '/etc/os-release',
+]
+
+/** Whether a path is a directory itself, or is below it. */
+export const isWithin = (path: string, directory: string): boolean =>
+  path === directory || path.startsWith(directory.endsWith('/') ? directory : `${directory}/`)
+
+/** Whether a path belongs to the operating system, or is a socket by its name. */
+export const isSystemPath = (path: string): boolean =>
+  path === '/' || /\.sock(et)?$/.test(path) || SYSTEM_PATHS.some((system) => isWithin(path, system))
