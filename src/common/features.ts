@@ -1,5 +1,5 @@
 /** Every build before 0.2.0 calls itself 0.1.0, whichever of these it has. */
-const SINCE_0_2_0: readonly string[] = [
+const SINCE_0_2_0 = [
   // One line for each. A name is never removed or reused.
   'gateway',
   'acme-eab',
@@ -23,9 +23,9 @@ const SINCE_0_2_0: readonly string[] = [
   'alternative-syntax',
   'discord-alerts',
   'backup-retention',
-]
+] as const
 
-const SINCE_0_3_0: readonly string[] = [
+const SINCE_0_3_0 = [
   'task-health',
   'min-available',
   'readiness',
@@ -49,9 +49,9 @@ const SINCE_0_3_0: readonly string[] = [
   'halt-until-update',
   'incidents',
   'domain-checks',
-]
+] as const
 
-const SINCE_0_4_0: readonly string[] = [
+const SINCE_0_4_0 = [
   'volume-groups',
   'gateway-health',
   'root-key-types',
@@ -73,29 +73,35 @@ const SINCE_0_4_0: readonly string[] = [
   'ipv6-data-path',
   'heartbeat-periods',
   'task-changes',
-]
+] as const
 
-const SINCE_0_5_0: readonly string[] = []
+const SINCE_0_5_0 = [] as const
 
 /** The features by the release that added them, the oldest first. */
-const RELEASES: readonly (readonly [string, readonly string[]])[] = [
+const RELEASES = [
   ['0.2.0', SINCE_0_2_0],
   ['0.3.0', SINCE_0_3_0],
   ['0.4.0', SINCE_0_4_0],
   ['0.5.0', SINCE_0_5_0],
-]
+] as const
+
+/** The name of something that older versions do not support. */
+export type FeatureName = (typeof RELEASES)[number][1][number]
 
 /**
  * What this version supports and older ones do not. Each node reports the list in its description, so that the leader
  * can refuse a request whose state an older manager would drop, or that an older worker cannot carry out.
  */
-export const FEATURES: readonly string[] = RELEASES.flatMap(([, features]) => features)
+export const FEATURES: readonly FeatureName[] = RELEASES.flatMap(([, features]) => features)
 
 /** For messages about what has no name in the list, because the other side's answer shows that it lacks it. */
 export const SHOAL_0_2_0 = 'Shoal 0.2.0 or later'
 
-/** For messages: "Shoal 0.2.0 or later". */
-export function versionNeededFor(feature: string): string {
-  const [version] = RELEASES.find(([, features]) => features.includes(feature)) ?? RELEASES.at(-1)!
-  return `Shoal ${version} or later`
+/** Returns the release that added a feature, such as "0.2.0". */
+export function releaseOf(feature: FeatureName): string {
+  const [version] = RELEASES.find(([, features]) => features.some((name) => name === feature)) ?? RELEASES.at(-1)!
+  return version
 }
+
+/** For messages: "Shoal 0.2.0 or later". */
+export const versionNeededFor = (feature: FeatureName): string => `Shoal ${releaseOf(feature)} or later`

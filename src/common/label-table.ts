@@ -19,6 +19,10 @@ export interface LabelDefinition {
   readonly values?: readonly string[]
   /** For a label that an earlier version has left to users, whose own values must still be accepted. */
   readonly syntax?: LabelSyntax
+  /** A change of it on a sized volume restarts no task. A change of any other label of a volume or container does. */
+  readonly appliesLive?: true
+  /** A volume loses it when an update removes it from the mount. So it does with all labels of backups. */
+  readonly isRemovable?: true
   /** Another name that works too. */
   readonly alias?: string
 }
@@ -188,6 +192,8 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
   'shoal.failover.after': {
     places: ['volume'],
     role: 'deployer',
+    appliesLive: true,
+    isRemovable: true,
     meaning: 'How long its standby waits before it takes over: `20s` to `1m`. It needs `shoal.failover.max-loss`',
     usage: { default: '`1m`', example: '20s' },
     syntax: durationSyntax('30s'),
@@ -195,6 +201,7 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
   'shoal.failover.max-loss': {
     places: ['volume'],
     role: 'deployer',
+    isRemovable: true,
     meaning: 'Its standby takes over unattended if the writes of at most this long are lost: at least `1m`, or `none`',
     usage: { default: 'only `shoal volume failover`', example: '2m' },
     syntax: durationSyntax('2m'),
@@ -337,6 +344,7 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
   'shoal.size': {
     places: ['volume'],
     role: 'deployer',
+    appliesLive: true,
     meaning:
       'Its [size](volumes.md#sized-volumes), which is reserved on the host, or `none`. The volume also gets a home',
     usage: { default: 'no limit', example: '40G' },
@@ -345,6 +353,8 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
   'shoal.standby': {
     places: ['volume'],
     role: 'deployer',
+    appliesLive: true,
+    isRemovable: true,
     meaning: 'How often a second node receives a snapshot of it: `1s` to `1h`, or `none`. It needs `shoal.size`',
     usage: { default: '`none`', example: '10s' },
     syntax: durationSyntax('10s'),

@@ -1,9 +1,11 @@
 // Property tests against the documented behaviour of Go's time, net/netip and archive/tar, and of docker/go-units.
+
 import { BlockList, isIP } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import { extract } from 'tar-stream'
 import { ServiceSpec } from '#proto'
 import { duration, size } from '../../src/cli/command.js'
+import { hasExtendedUnit } from '../../src/common/extended-units.js'
 import {
   binarySize,
   goDuration,
@@ -18,7 +20,7 @@ import {
 import { contains, formatCidr, formatIp, lastOf, parseCidr, parseIp } from '../../src/common/ip.js'
 import { malformedLabels } from '../../src/common/known-labels.js'
 import { parseUserTimeMs } from '../../src/common/user-time.js'
-import { hasExtendedUnit, jobTimeoutMs } from '../../src/manager/objects/index.js'
+import { jobTimeoutMs } from '../../src/manager/objects/index.js'
 import { testSeed } from '../support/seed.js'
 
 const SEED = testSeed()

@@ -2,7 +2,7 @@ import { isUnknownRoute } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
 import { Exit } from '../command.js'
 
-const FEATURES = { alerts: 'alerts', silences: 'incidents', acknowledgements: 'stored-incidents' }
+const FEATURES = { alerts: 'alerts', silences: 'incidents', acknowledgements: 'stored-incidents' } as const
 
 /** Explains the failure of a call that the daemon does not know. */
 export const supported = <T>(call: Promise<T>, what: keyof typeof FEATURES = 'alerts'): Promise<T> =>

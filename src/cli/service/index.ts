@@ -25,6 +25,7 @@ import { checkAutoscaleSupport } from './autoscale-flag.js'
 import { waitForAll, waitForConvergence } from './converge.js'
 import { registerExplain } from './explain.js'
 import { createFlags, createSpec, sharesGpus, unmatchedPorts, updateFlags, updateSpec } from './flags.js'
+import { checkLabelSupport } from './label-support.js'
 import { registerServiceLifecycle } from './lifecycle.js'
 import { registerServiceLogs } from './logs.js'
 import { newerImageWarning } from './newer-image.js'
@@ -133,6 +134,7 @@ export function registerService(parent: Command, cli: Cli): void {
       await checkGpus(api, f)
       await checkAutoscaleSupport(api, f)
       await resolveReferences(api, spec, f)
+      await checkLabelSupport(api, [{ spec }])
       const resolved =
         f.resolveImage === false ? { image: tagged(image), platforms: [] } : await pinned(api, cli, image, auth)
       ;(spec.TaskTemplate as { ContainerSpec: { Image: string } }).ContainerSpec.Image = resolved.image
@@ -180,6 +182,7 @@ export function registerService(parent: Command, cli: Cli): void {
         for (const text of unmatchedPorts(s.Spec, f))
           cli.err(`WARNING: --publish-rm ${text} matches no port: give the container's port, or published=PORT\n`)
         await resolveReferences(api, body, f)
+        await checkLabelSupport(api, [{ spec: body, stored: s.Spec }])
         // A rollback goes on if the update only scales.
         acceptsRollback =
           s.UpdateStatus?.State === 'rollback_started' && isEquivalent({ ...body, Mode: s.Spec.Mode }, s.Spec)

@@ -1,6 +1,6 @@
 import type { Api } from '../api.js'
 import { Exit, filters } from '../command.js'
-import { applySecretEnvFlags, checkSecretEnvSupport } from './secret-env.js'
+import { applySecretEnvFlags } from './secret-env.js'
 
 type Json = Record<string, unknown>
 interface Named {
@@ -38,9 +38,6 @@ export async function resolveReferences(api: Api, spec: Json, f: Json): Promise<
     template.Networks = await Promise.all(networks.map(async (n) => ({ ...n, Target: await networkId(api, n.Target) })))
   await resolveFiles(api, template, f)
   await resolveFiles(api, template, { secretAdd: applySecretEnvFlags(template, f) })
-  await checkSecretEnvSupport(api, [
-    (template.ContainerSpec as { Labels?: Record<string, string> } | undefined)?.Labels,
-  ])
 }
 
 async function resolveFiles(api: Api, template: Json, f: Json): Promise<void> {

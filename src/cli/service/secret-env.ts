@@ -1,13 +1,5 @@
 import { labelEntries } from '../../common/domain-labels.js'
-import { versionNeededFor } from '../../common/features.js'
-import {
-  matchSecrets,
-  parseSecretVariable,
-  SECRET_ENV,
-  SECRET_ENV_LABEL,
-  usesSecretEnv,
-} from '../../common/secret-env.js'
-import type { Api } from '../api.js'
+import { matchSecrets, parseSecretVariable, SECRET_ENV_LABEL } from '../../common/secret-env.js'
 import { Exit } from '../command.js'
 
 type Json = Record<string, unknown>
@@ -45,19 +37,4 @@ export function applySecretEnvFlags(template: Json, f: Json): string[] {
   return [...new Set(variables.map((v) => v.secretName))].filter(
     (name) => matchSecrets(mounted, name, others).length === 0,
   )
-}
-
-/** dockerd and an older shoald would store the label, and run the tasks without their variables. @throws Exit */
-export async function checkSecretEnvSupport(
-  api: Pick<Api, 'get'>,
-  labels: readonly ContainerJson['Labels'][],
-): Promise<void> {
-  if (!labels.some(usesSecretEnv)) return
-  const { compareVersions } = await import('../../compose/index.js')
-  const { Components } = await api.get<{ Components?: { Name: string; Version: string }[] }>('/version')
-  if (compareVersions(Components?.find(({ Name }) => Name === 'shoald')?.Version ?? '', '0.4.0') < 0)
-    throw new Exit(
-      1,
-      `this daemon would ignore the label ${SECRET_ENV_LABEL}: upgrade it to ${versionNeededFor(SECRET_ENV)}`,
-    )
 }

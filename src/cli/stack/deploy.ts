@@ -15,7 +15,7 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
-import { checkSecretEnvSupport } from '../service/secret-env.js'
+import { checkLabelSupport } from '../service/label-support.js'
 import { buildMissingImages } from './build.js'
 import { cancelDeployment, cancelOnInterrupt, requireCancelById } from './cancel.js'
 import { canSubmitDeployment, type DeploymentBody, sizeWarning } from './capabilities.js'
@@ -101,12 +101,7 @@ export async function checkStack({ api, flags, images, warn }: StackDeploy, decl
   const hasDeployments = await submittable
   // Without deployments, the deploy ends with the command anyway.
   if (flags.cancelOnInterrupt && hasDeployments) await requireCancelById(api, p.name)
-  const labels = Object.values(p.services).map((s) => s.labels)
-  const checks = [
-    checkSecretEnvSupport(api, labels),
-    checkDefinitions(api, p, existing, warn),
-    images.resolveAll(p, existing.services),
-  ].map(begin)
+  const checks = [checkDefinitions(api, p, existing, warn), images.resolveAll(p, existing.services)].map(begin)
   const files = await chooseFiles(api, p, usedFiles(p), existing.services, hasDeployments)
   const missing = missingExternal(p, existing, files)
   if (missing) {
@@ -134,7 +129,14 @@ export async function planChanges(run: StackDeploy, checked: CheckedStack): Prom
   const plan = planStack(p, existing, finder(files), images.pin)
   progress.lastWarning = images.keptWarning()
   const Removes = flags.prune ? plan.orphans.map((service) => service.Spec.Name) : []
+  const support = begin(
+    checkLabelSupport(
+      api,
+      plan.services.map(({ spec, old }) => ({ spec, stored: old?.Spec })),
+    ),
+  )
   await checkPermissions(api, p.name, { ...plannedChanges(p, plan, files), Removes })
+  await support
   const specs = plan.services.map((step) => step.spec)
   const warnings = [
     ...labelWarnings(p, specs),

@@ -1,4 +1,4 @@
-import { type AnySpec, NodeState, type ServiceSpec } from '#proto'
+import { NodeState, type ServiceSpec } from '#proto'
 import { AUTOSCALE_LABEL, type AutoscalePolicy, parseAutoscale, SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
@@ -45,16 +45,6 @@ export function checkAutoscale(view: ReadView, spec: ServiceSpec): void {
       throw badSpec(
         `volume ${use.name} has a home, and autoscaled replicas would all write to it at once: mount it read-only, put {{.Task.Slot}} in its name for a volume for each replica, give it the label ${WRITERS_LABEL}=shared, or remove ${AUTOSCALE_LABEL}`,
       )
-}
-
-/**
- * An older manager would accept the label and ignore it. A follower checks that too, since the leader may be the older
- * one.
- *
- * @throws conflict `managersTooOld`
- */
-export function requireManagersForAutoscale(view: ReadView, spec: Pick<AnySpec, 'service'> | null): void {
-  if (spec?.service?.annotations?.labels[AUTOSCALE_LABEL] !== undefined) requireManagers(view, FEATURE, 'autoscaling')
 }
 
 /** Checks that all nodes that are up report usage. @throws conflict `managersTooOld` | `nodesTooOld` */

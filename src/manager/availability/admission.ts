@@ -1,19 +1,15 @@
-import { type AnySpec, type Service, UpdateOrder } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
+import { type Service, UpdateOrder } from '#proto'
 import { invalid } from '../../common/index.js'
-import { HEALTH_LABEL, usesReadiness } from '../../common/readiness.js'
+import { HEALTH_LABEL } from '../../common/readiness.js'
 import {
   desiredReplicas,
-  hasFeature,
   hasMinAvailable,
-  hostnameOf,
   isGlobal,
   isJob,
   MIN_AVAILABLE_LABEL,
   minAvailable,
   replacementOrder,
   replicaCount,
-  requireManagers,
   specPolicy,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -21,13 +17,6 @@ import { HomePolicy } from '../volumes/policy.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { VolumeIndex } from '../volumes/volume-index.js'
 import { declaredWriters } from '../volumes/writers.js'
-
-export function requireManagersFor(view: ReadView, spec: AnySpec | null): void {
-  const annotations = spec?.service?.annotations
-  if (minAvailable({ spec: spec?.service ?? null }, 0) !== null)
-    requireManagers(view, 'min-available', `the label ${MIN_AVAILABLE_LABEL}`)
-  if (usesReadiness(annotations)) requireManagers(view, 'readiness', `the label ${HEALTH_LABEL}=readiness`)
-}
 
 const invalidLabel = (key: string, value: string, reason: string): Error =>
   invalid('invalidLabel', `invalid label ${key}=${JSON.stringify(value)}: ${reason}`)
@@ -61,15 +50,12 @@ function startsFirst(view: ReadView, service: Service): boolean {
   })
 }
 
-export function checkHealthLabel(view: ReadView, service: Service): void {
+export function checkHealthLabel(service: Service): void {
   const value = service.spec?.annotations?.labels[HEALTH_LABEL]
   if (value === undefined || value === 'liveness') return
   const error = (reason: string): Error => invalidLabel(HEALTH_LABEL, value, reason)
   if (value !== 'readiness') throw error('use liveness or readiness')
   if (isJob(service)) throw error('it does not apply to jobs: remove it')
-  const old = view.list('node').filter((node) => node.description && !hasFeature(node, 'readiness'))
-  if (old.length > 0)
-    throw error(`it needs ${versionNeededFor('readiness')} on all nodes: upgrade ${old.map(hostnameOf).join(', ')}`)
 }
 
 /** Suggests a minimum for what looks like the members of a cluster. */

@@ -152,12 +152,6 @@ export function widestKeep(all: readonly Policy['keep'][]): Policy['keep'] {
   return widest
 }
 
-/** Whether the service has backup labels that managers without the feature `backup-retention` refuse. */
-export const hasRetentionLabels = (spec: ServiceSpec): boolean =>
-  (spec.task?.container?.mounts ?? []).some(
-    ({ volumeLabels }) => `${LABEL}.max-shrink` in volumeLabels || /manual/i.test(volumeLabels[`${LABEL}.keep`] ?? ''),
-  )
-
 /** Checks the backup labels of a service's volumes. Returns whether it has any. @throws invalid `badBackupLabel` */
 export function checkBackupLabels(spec: ServiceSpec, nowMs: number): boolean {
   const task = sampleTask({ id: 'service', spec })

@@ -1,4 +1,4 @@
-import { Schedule, type ServiceSpec } from '#proto'
+import { Schedule } from '#proto'
 import { invalid, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { checkSchedule } from '../objects/index.js'
@@ -21,9 +21,3 @@ export function parseVerifySchedule(labels: Readonly<Record<string, string>>, no
   }
   return schedule
 }
-
-/** Whether the service has labels that managers without the feature refuse. */
-export const hasVerifyLabels = (spec: ServiceSpec): boolean =>
-  (spec.task?.container?.mounts ?? []).some(
-    ({ volumeLabels }) => VERIFY_LABEL in volumeLabels || VERIFY_COMMAND_LABEL in volumeLabels,
-  )

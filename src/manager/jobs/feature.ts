@@ -1,26 +1,20 @@
-import type { ServiceSpec } from '#proto'
 import { invalid } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { Feature } from '../feature/index.js'
 import {
-  EXTENDED_UNITS,
   isJob,
   isJobTimeoutIgnored,
-  JOB_TIMEOUT,
   JOB_TIMEOUT_LABEL,
   jobTimeoutLabel,
   jobTimeoutMs,
   managersSupport,
-  requireManagers,
 } from '../objects/index.js'
-import type { ReadView } from '../store/index.js'
 import { blockedJobProblems } from './problems.js'
 
 /** Validates the time limits of jobs, which the orchestrator applies, and reports runs that do not end. */
 export const jobs: Feature = {
   admission: {
-    requireManagers: (view, { service }) => requireSupport(view, service),
-    validateService(tx, { next, isRollback }) {
+    validateService(_, { next, isRollback }) {
       const value = jobTimeoutLabel(next.spec)
       if (value === undefined || isRollback) return
       const refuse = (why: string): Error =>
@@ -28,16 +22,11 @@ export const jobs: Feature = {
       if (jobTimeoutMs(next.spec) === null)
         throw refuse('give a duration of at least 1s, such as 90s, 30m or 2h, or remove the label for no limit')
       if (!isJob(next)) throw refuse('it is for services of the modes replicated-job and global-job')
-      requireSupport(tx, next.spec)
     },
     mutateService(view, { next }) {
-      const applies = isJobTimeoutIgnored(next) && managersSupport(view, EXTENDED_UNITS)
+      const applies = isJobTimeoutIgnored(next) && managersSupport(view, 'extended-units')
       return { service: applies ? { ...next, appliesExtendedTimeout: true } : next, warnings: [] }
     },
   },
   problems: [blockedJobProblems],
-}
-
-function requireSupport(view: ReadView, spec: ServiceSpec | null): void {
-  if (jobTimeoutMs(spec) !== null) requireManagers(view, JOB_TIMEOUT, `the label ${JOB_TIMEOUT_LABEL}`)
 }

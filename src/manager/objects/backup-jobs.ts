@@ -1,4 +1,4 @@
-import { type BackupJob, type BackupRun, JobResult, type ServiceSpec, type VolumeCopy } from '#proto'
+import { type BackupJob, type BackupRun, JobResult, type VolumeCopy } from '#proto'
 import { millisOf } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
 
@@ -38,6 +38,3 @@ export function activeBackupRun(job: BackupJob | null): BackupRun | null {
 }
 
 export const BACKUP_REPLICAS_LABEL = 'shoal.backup.replicas'
-
-export const hasReplicasLabel = (spec: ServiceSpec | null): boolean =>
-  spec?.task?.container?.mounts.some((mount) => BACKUP_REPLICAS_LABEL in mount.volumeLabels) ?? false

@@ -1,6 +1,6 @@
 import type { Service, ServiceSpec } from '#proto'
+import { hasExtendedUnit } from '../../common/extended-units.js'
 import { parseNonNegativeDuration } from '../../common/index.js'
-import { hasExtendedUnit } from './extended-units.js'
 import { NANOS_PER_MS } from './time.js'
 
 export const JOB_TIMEOUT_LABEL = 'shoal.job.timeout'

@@ -1,10 +1,11 @@
 import { MaintenanceAction, type Node, NodeRole } from '#proto'
+import type { FeatureName } from '../../common/features.js'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
 
 /** Whether the node's daemon has reported the feature (`common/features.ts`). */
-export const hasFeature = (node: Node, feature: string): boolean =>
+export const hasFeature = (node: Node, feature: FeatureName): boolean =>
   node.description?.features.includes(feature) ?? false
 
 /**
@@ -14,7 +15,7 @@ export const hasFeature = (node: Node, feature: string): boolean =>
  * @param what the request, for the message: "the gateway"
  * @throws conflict `managersTooOld`, `upgradeNotFinalized`
  */
-export function requireManagers(view: ReadView, feature: string, what: string): void {
+export function requireManagers(view: ReadView, feature: FeatureName, what: string): void {
   const old = managersWithout(view, feature)
   if (old.length > 0)
     throw conflict(
@@ -30,7 +31,7 @@ export function requireManagers(view: ReadView, feature: string, what: string): 
 }
 
 /** Whether `requireManagers` would accept the feature. */
-export const managersSupport = (view: Pick<ReadView, 'list' | 'cluster'>, feature: string): boolean =>
+export const managersSupport = (view: Pick<ReadView, 'list' | 'cluster'>, feature: FeatureName): boolean =>
   (view.cluster()?.maintenance?.unfinalized?.features.includes(feature) ?? true) &&
   managersWithout(view, feature).length === 0
 
@@ -46,7 +47,7 @@ export function managersOf(view: Pick<ReadView, 'list'>): readonly Node[] {
   return managers
 }
 
-const managersWithout = (view: Pick<ReadView, 'list'>, feature: string): string[] =>
+const managersWithout = (view: Pick<ReadView, 'list'>, feature: FeatureName): string[] =>
   managersOf(view)
     // A node without a description has not registered yet, so its version is unknown.
     .filter((n) => n.description !== null && !hasFeature(n, feature))

@@ -1,5 +1,6 @@
 import { type Mount, type Node, type Service, type Task, type TaskSpec, TaskState } from '#proto'
-import { FAILOVER_AFTER_LABEL, labelledSizeBytes, SIZE_LABEL, STANDBY_LABEL } from '../../common/index.js'
+import { labelledSizeBytes } from '../../common/index.js'
+import { LABELS } from '../../common/label-table.js'
 import { usesReadiness } from '../../common/readiness.js'
 import { isEquivalent } from '../../common/spec-normal-form.js'
 import { matchesConstraints, matchesPlatforms } from './constraints.js'
@@ -19,7 +20,7 @@ function isSameSpec(want: TaskSpec, have: TaskSpec): boolean {
   if (known?.to === want) return known.isSame
   const comparedPart = ({ container, placement, ...rest }: TaskSpec): object => ({
     ...rest,
-    container: { ...container, pullOptions: null, mounts: container?.mounts.map(withoutSize) },
+    container: { ...container, pullOptions: null, mounts: container?.mounts.map(withoutLiveLabels) },
     placement: { ...placement, constraints: [], platforms: [] },
   })
   const isSame = isSamePart(comparedPart(want), comparedPart(have))
@@ -27,19 +28,13 @@ function isSameSpec(want: TaskSpec, have: TaskSpec): boolean {
   return isSame
 }
 
-/** A change of these labels takes effect while the task runs, so all their values count as the same. */
-const withoutSize = (mount: Mount): Mount =>
-  labelledSizeBytes(mount.volumeLabels)
-    ? {
-        ...mount,
-        volumeLabels: {
-          ...mount.volumeLabels,
-          [SIZE_LABEL]: 'any',
-          [STANDBY_LABEL]: 'any',
-          [FAILOVER_AFTER_LABEL]: 'any',
-        },
-      }
-    : mount
+/** One value for each label whose change takes effect while the task runs, so that all its values compare as equal. */
+const LIVE_LABELS = Object.fromEntries(
+  Object.keys(LABELS).flatMap((key) => (LABELS[key]!.appliesLive ? [[key, 'any']] : [])),
+)
+
+const withoutLiveLabels = (mount: Mount): Mount =>
+  labelledSizeBytes(mount.volumeLabels) ? { ...mount, volumeLabels: { ...mount.volumeLabels, ...LIVE_LABELS } } : mount
 
 const sizesOf = (spec: TaskSpec): number[] =>
   (spec.container?.mounts ?? []).flatMap((mount) => labelledSizeBytes(mount.volumeLabels) ?? []).sort((a, b) => a - b)

@@ -1,55 +1,30 @@
 // A manager drops the fields and objects that it does not know. `requireManagers` refuses a feature while such a manager
 // exists, and this refuses such a manager once the feature is in use.
 
-import { versionNeededFor } from '../../common/features.js'
-import { FORECAST, mustSurviveHost, SURVIVE_LABEL } from '../../common/forecast.js'
+import type { FeatureName } from '../../common/features.js'
+import { releaseOf, versionNeededFor } from '../../common/features.js'
 import { HEARTBEAT_PERIODS } from '../../common/heartbeat.js'
 import { conflict, FAILOVER_AFTER, failoverAfterMs, labelledSizeBytes } from '../../common/index.js'
-import { usesReadiness } from '../../common/readiness.js'
-import { SECRET_ENV, SECRET_ENV_LABEL, usesSecretEnv } from '../../common/secret-env.js'
-import { VOLUME_WRITERS, WRITERS_LABEL, writersOf } from '../../common/volume-writers.js'
+import { LABEL_GATES } from '../../common/label-gates.js'
 import type { ReadView } from '../store/index.js'
-import { activeBackupRun, hasReplicasLabel } from './backup-jobs.js'
-import { hasMinAvailable } from './disruption-budget.js'
-import { EXTENDED_UNITS, extendedUnitLabels } from './extended-units.js'
-import { JOB_TIMEOUT, jobTimeoutMs } from './job-timeout.js'
+import { activeBackupRun } from './backup-jobs.js'
 import { ROOT_KEY_TYPES, usesRootKeyTypes } from './root-key-types.js'
+import { serviceLabelsOf } from './service-labels.js'
 import { isDeploying } from './stack.js'
 
 interface StoredFeature {
-  /** The name in `common/features.ts`. */
-  readonly feature: string
+  readonly feature: FeatureName
   /** For the message. */
   readonly what: string
   readonly isInUse: (view: ReadView) => boolean
 }
 
 /**
- * Only features that no version has whose join request lacks `features`: such a version may have any of the earlier ones.
+ * State other than the labels of services. Only features that no version has whose join request lacks `features`: such a version may have any of the earlier ones.
  * The audit log is left out, since every cluster has entries.
  */
 const STORED_FEATURES: readonly StoredFeature[] = [
   { feature: 'users', what: "the cluster's users", isInUse: (view) => Boolean(view.cluster()?.access) },
-  {
-    feature: 'min-available',
-    what: 'the minimum availability of services',
-    isInUse: (view) => view.list('service').some(hasMinAvailable),
-  },
-  {
-    feature: 'readiness',
-    what: 'the readiness of tasks',
-    isInUse: (view) => view.list('service').some(({ spec }) => usesReadiness(spec?.annotations)),
-  },
-  {
-    feature: FORECAST,
-    what: `the checks of the label ${SURVIVE_LABEL}`,
-    isInUse: (view) => view.list('service').some(({ spec }) => mustSurviveHost(spec?.annotations?.labels)),
-  },
-  {
-    feature: SECRET_ENV,
-    what: `the checks of the label ${SECRET_ENV_LABEL}`,
-    isInUse: (view) => view.list('service').some(({ spec }) => usesSecretEnv(spec?.task?.container?.labels)),
-  },
   {
     feature: HEARTBEAT_PERIODS,
     what: 'the setting --heartbeat-scaling',
@@ -67,16 +42,6 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: 'halt-until-update',
     what: 'the state of imported services that have not run yet',
     isInUse: (view) => view.list('service').some((service) => service.halt?.untilUpdate),
-  },
-  {
-    feature: JOB_TIMEOUT,
-    what: 'the time limits of jobs',
-    isInUse: (view) => view.list('service').some((service) => jobTimeoutMs(service.spec) !== null),
-  },
-  {
-    feature: 'replica-backups',
-    what: 'the backup schedules with shoal.backup.replicas',
-    isInUse: (view) => view.list('service').some((service) => hasReplicasLabel(service.spec)),
   },
   {
     feature: 'volume-size',
@@ -102,18 +67,6 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: FAILOVER_AFTER,
     what: 'the label shoal.failover.after of volumes',
     isInUse: (view) => view.list('volume').some((volume) => failoverAfterMs(volume.spec?.annotations?.labels)),
-  },
-  {
-    feature: EXTENDED_UNITS,
-    what: 'sizes and durations with units such as Gi, min and d',
-    isInUse: (view) =>
-      view.list('service').some(({ spec }) => Object.values(extendedUnitLabels(spec)).flat().length > 0),
-  },
-  {
-    feature: VOLUME_WRITERS,
-    what: `the checks of the volume label ${WRITERS_LABEL}`,
-    isInUse: (view) =>
-      view.list('service').some(({ spec }) => spec?.task?.container?.mounts.some((m) => writersOf(m.volumeLabels))),
   },
   {
     feature: 'former-copies',
@@ -190,10 +143,25 @@ const STORED_FEATURES: readonly StoredFeature[] = [
  * @throws conflict `nodeTooOld`
  */
 export function requireStoredFeatures(view: ReadView, node: string, features: readonly string[]): void {
-  const missing = STORED_FEATURES.find(({ feature, isInUse }) => !features.includes(feature) && isInUse(view))
+  const missing =
+    STORED_FEATURES.find(({ feature, isInUse }) => !features.includes(feature) && isInUse(view)) ??
+    unknownLabel(view, features)
   if (!missing) return
   throw conflict(
     'nodeTooOld',
     `${node} runs a version of Shoal that would drop ${missing.what} as a manager: upgrade it to ${versionNeededFor(missing.feature)} first`,
   )
+}
+
+/** Returns a label of a stored service that a node with these features does not know. */
+function unknownLabel(view: ReadView, features: readonly string[]): Pick<StoredFeature, 'feature' | 'what'> | null {
+  for (const { feature, usesIn } of LABEL_GATES) {
+    // A join request without `features` may come from a version with any of 0.2.0's labels.
+    if (features.includes(feature) || releaseOf(feature) === '0.2.0') continue
+    const [use] = view
+      .list('service')
+      .flatMap((service) => (service.pendingDelete ? [] : usesIn(serviceLabelsOf(service.spec))))
+    if (use) return { feature, what: `support for ${use.what}` }
+  }
+  return null
 }

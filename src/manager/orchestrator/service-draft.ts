@@ -12,6 +12,7 @@ import {
   type UpdateState,
   UpdateStatus,
 } from '#proto'
+import type { FeatureName } from '../../common/features.js'
 import type { Steps } from '../../common/index.js'
 import {
   byCreation,
@@ -230,7 +231,7 @@ export class ServiceDraft {
     return missingDependencies(spec, this.view)
   }
 
-  managersSupport(feature: string): boolean {
+  managersSupport(feature: FeatureName): boolean {
     return managersSupport(this.view, feature)
   }
 

@@ -1,8 +1,7 @@
 import type { Task } from '#proto'
 import { MountType, NodeAvailability, NodeState, PortProtocol } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
-import { SECRET_ENV, SECRET_ENV_LABEL, usesSecretEnv } from '../../common/secret-env.js'
-import { VOLUME_WRITERS, WRITERS_LABEL, writersOf } from '../../common/volume-writers.js'
+import { LABEL_GATES, type LabelGate } from '../../common/label-gates.js'
 import {
   constraintValue,
   hasFeature,
@@ -12,6 +11,7 @@ import {
   NODE_TASKS_MAX,
   normalArch,
   parseConstraint,
+  serviceLabelsOf,
   taskConstraints,
 } from '../objects/index.js'
 import { hasDevice, requestedDevices } from './devices.js'
@@ -22,7 +22,7 @@ import { fits, isEmptyReservation, type Reservation, reservationsOf, totalsOf } 
 export interface Filter {
   readonly name: string
   fits(task: Task, node: NodeInfo): boolean
-  explain(nodes: number): string
+  explain(nodes: number, task: Task): string
   /** What the task requests, if that is the same for all nodes; "" for nothing. It follows Docker's message. */
   requested(task: Task): string
   /** What is asked for and what this node has, in numbers; "" if nothing is asked for. */
@@ -257,25 +257,22 @@ const maxTasks: Filter = {
     node.totalTasks < NODE_TASKS_MAX ? '' : `${node.totalTasks} of at most ${NODE_TASKS_MAX} tasks`,
 }
 
-const lacksWriters = (task: Task, { node }: NodeInfo): boolean =>
-  !!task.spec?.container?.mounts.some((mount) => writersOf(mount.volumeLabels)) && !hasFeature(node, VOLUME_WRITERS)
+const NODE_GATES = LABEL_GATES.filter((gate) => gate.isAppliedByNode)
 
-const version: Filter = {
-  name: 'version',
-  fits: (task, node) => !lacksWriters(task, node),
-  explain: on(`Shoal too old for the volume label ${WRITERS_LABEL}`),
-  requested: () => '',
-  compare: (task, node) =>
-    lacksWriters(task, node) ? `${WRITERS_LABEL} needs ${versionNeededFor(VOLUME_WRITERS)}` : '',
-}
+const gatedUse = (gate: LabelGate, task: Task): string | undefined =>
+  gate.usesIn(serviceLabelsOf({ annotations: null, task: task.spec }))[0]?.what
 
-const secretEnv: Filter = {
-  name: 'version',
-  fits: (task, { node }) => !usesSecretEnv(task.spec?.container?.labels) || hasFeature(node, SECRET_ENV),
-  explain: on(`Shoal too old for the label ${SECRET_ENV_LABEL}`),
-  requested: (task) => (usesSecretEnv(task.spec?.container?.labels) ? versionNeededFor(SECRET_ENV) : ''),
-  compare: (task, node) =>
-    secretEnv.fits(task, node) ? '' : `${SECRET_ENV_LABEL} needs ${versionNeededFor(SECRET_ENV)}`,
+/** Returns the filter that keeps tasks with a label from the nodes that would ignore it. */
+function versionFilter(gate: LabelGate): Filter {
+  const needed = versionNeededFor(gate.feature)
+  const fits = (task: Task, { node }: NodeInfo): boolean => hasFeature(node, gate.feature) || !gatedUse(gate, task)
+  return {
+    name: 'version',
+    fits,
+    explain: (count, task) => on(`Shoal too old for ${gatedUse(gate, task)}`)(count),
+    requested: (task) => (gatedUse(gate, task) ? needed : ''),
+    compare: (task, node) => (fits(task, node) ? '' : `${gatedUse(gate, task)} needs ${needed}`),
+  }
 }
 
 /**
@@ -293,8 +290,7 @@ export const FILTERS: readonly Filter[] = [
   maxReplicas,
   maxTasks,
   disk,
-  version,
-  secretEnv,
+  ...NODE_GATES.map(versionFilter),
 ]
 
 /** `FILTERS`, and after them those for the affinity labels of the task's service. */
@@ -331,7 +327,7 @@ export class Explanation {
   toString(): string {
     const reasons = [...this.#counts].sort((a, b) => b[1] - a[1] || FILTERS.indexOf(a[0]) - FILTERS.indexOf(b[0]))
     if (reasons.length === 0) return 'no suitable node'
-    const explain = reasons.map(([filter, nodes]) => filter.explain(nodes)).join('; ')
+    const explain = reasons.map(([filter, nodes]) => filter.explain(nodes, this.task)).join('; ')
     const asked = reasons.flatMap(([filter]) => filter.requested(this.task) || []).join('; ')
     return `no suitable node (${explain})${asked === '' ? '' : `: ${asked}`}`
   }

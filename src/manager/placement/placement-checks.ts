@@ -33,7 +33,6 @@ const isPlacementKey = (key: string): boolean => key === STRATEGY_LABEL || key.s
  */
 export function checkPlacement(view: ReadView, service: Member & { readonly spec: ServiceSpec }): void {
   checkLabels(service)
-  requirePlacementManagers(view, { service: service.spec, cluster: null })
   // If others contradict themselves once this service exists, their pending tasks say so.
   if (!hasPlacementLabels(service.spec)) return
   const name = serviceName(service).toLowerCase()
@@ -58,11 +57,9 @@ export function checkPlacement(view: ReadView, service: Member & { readonly spec
  *
  * @throws conflict `managersTooOld`
  */
-export function requirePlacementManagers(view: ReadView, spec: Pick<AnySpec, 'service' | 'cluster'> | null): void {
+export function requirePlacementManagers(view: ReadView, spec: Pick<AnySpec, 'cluster'> | null): void {
   if (spec?.cluster?.autoRebalance && !view.cluster()?.spec?.autoRebalance)
     requireManagers(view, PLACEMENT_FEATURE, '--auto-rebalance')
-  const label = LABELS.find((key) => labelOf(spec?.service ?? null, key) !== undefined)
-  if (label !== undefined) requireManagers(view, PLACEMENT_FEATURE, `the label ${label}`)
 }
 
 /** Warns of names that no service has. A stack's services are created in any order, so their creation does not warn. */

@@ -90,7 +90,7 @@ function refusalOf(task: Task, node: NodeInfo | undefined): string | null {
   if (node === undefined) return 'no such node'
   node.forget(task.id)
   const filter = new Explanation(task).check(task, node)
-  const reason = filter && `${filter.explain(1).replace(/^1 | on 1 node$/, '')} (${filter.compare(task, node)})`
+  const reason = filter && `${filter.explain(1, task).replace(/^1 | on 1 node$/, '')} (${filter.compare(task, node)})`
   node.updateTask(task)
   return reason
 }

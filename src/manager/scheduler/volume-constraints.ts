@@ -38,7 +38,9 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
       if (home === undefined) return { node: null, reason: on }
       const filter = new Explanation(task).check(task, home)
       if (filter === null) return { node: home, reason: '' }
-      const why = [filter.explain(1).replace(/ on 1 node$/, ''), filter.requested(task)].filter(Boolean).join(': ')
+      const why = [filter.explain(1, task).replace(/ on 1 node$/, ''), filter.requested(task)]
+        .filter(Boolean)
+        .join(': ')
       return {
         node: null,
         reason: `${on}, which cannot take the task (${why}): change the service, or run \`shoal volume move ${name} NODE\``,

@@ -1,11 +1,11 @@
 import { Usage } from '#proto'
-import { admitAutoscale, autoscaleProblems, requireManagersForAutoscale } from '../autoscale/index.js'
+import { admitAutoscale, autoscaleProblems } from '../autoscale/index.js'
 import type { Feature } from '../feature/index.js'
 import { UsageService } from './usage-service.js'
 
 /** The tasks' resource usage, and autoscaling by it. */
 export const usage: Feature<UsageService> = {
-  admission: { requireManagers: requireManagersForAutoscale, mutateService: admitAutoscale },
+  admission: { mutateService: admitAutoscale },
   problems: [autoscaleProblems],
   api: { service: Usage, create: (modules) => new UsageService(modules) },
   startLoops: (_, service) => [service.startAutoscaler()],

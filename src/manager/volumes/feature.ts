@@ -1,16 +1,11 @@
 import { VolumeHomes } from '#proto'
 import { type Feature, forComponent, started } from '../feature/index.js'
+import { requireManagers } from '../objects/index.js'
 import { requireHomesFeature, requireNoHomesOn } from './commands.js'
-import { checkGroups, groupProblems, groupWarnings, requireGroupSupport } from './group-checks.js'
+import { checkGroups, groupProblems, groupWarnings } from './group-checks.js'
 import { volumeProblems } from './problems.js'
 import { VolumeReconciler } from './reconciler.js'
-import {
-  checkVolumeMounts,
-  homeConstraintWarnings,
-  missingVolumeWarnings,
-  requireManagersFor,
-  volumeWarnings,
-} from './service-checks.js'
+import { checkVolumeMounts, homeConstraintWarnings, missingVolumeWarnings, volumeWarnings } from './service-checks.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from './size-checks.js'
 import { checkStandbyMounts, standbyWarnings } from './standby-checks.js'
 import { recentFailovers, standbyProblems } from './standby-problems.js'
@@ -20,14 +15,14 @@ import { checkWriters, writersWarnings } from './writers.js'
 /** The homes of volumes, and their moves. */
 export const volumes: Feature<VolumeControl> = {
   admission: {
-    requireManagers(view, spec) {
-      requireManagersFor(view, spec)
-      requireGroupSupport(view, spec.service)
+    requireManagers(view, { cluster }) {
+      if (cluster?.volumeHomes && !view.cluster()?.spec?.volumeHomes)
+        requireManagers(view, 'volume-homes', '--volume-homes')
     },
     validateService(tx, change) {
       const { old, next, isRollback } = change
       if (isRollback) return
-      checkVolumeMounts(tx, next.spec!)
+      checkVolumeMounts(next.spec!)
       checkGroups(tx, change)
       checkSizeLabels(tx, next, old)
       checkStandbyMounts(tx, next, old)

@@ -1,19 +1,11 @@
 // What a deploy and `shoal status` say about the label shoal.group.
 
-import { type Node, type Service, type ServiceSpec, StepState, type Volume } from '#proto'
+import { type Node, type Service, StepState, type Volume } from '#proto'
 import { conflict, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { GROUP_LABEL, isSharedLabel, labelledGroup, VOLUME_GROUPS } from '../../common/volume-group.js'
+import { GROUP_LABEL, isSharedLabel, labelledGroup } from '../../common/volume-group.js'
 import type { ServiceChange } from '../feature/index.js'
-import {
-  badSpec,
-  hostnameOf,
-  isGlobal,
-  matchesConstraints,
-  requireManagers,
-  serviceConstraints,
-  stackOf,
-} from '../objects/index.js'
+import { badSpec, hostnameOf, isGlobal, matchesConstraints, serviceConstraints, stackOf } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from './contract.js'
@@ -31,12 +23,6 @@ const AGREEMENT_REMEDY = 'give all members the same value; until then the earlie
 const nameOf = ({ spec }: Pick<Service, 'spec'>): string => spec?.annotations?.name ?? ''
 const usesOf = (service: Service | null): readonly VolumeUse[] => (service ? volumeUses(sampleTask(service)) : [])
 
-/** @throws conflict `managersTooOld` */
-export function requireGroupSupport(view: ReadView, spec: ServiceSpec | null | undefined): void {
-  if (spec?.task?.container?.mounts.some((mount) => labelledGroup(mount.volumeLabels)))
-    requireManagers(view, VOLUME_GROUPS, `the volume label ${GROUP_LABEL}`)
-}
-
 /**
  * Checks a service's own mounts, and those with which it newly names a group against the other members. Other changes may
  * disagree for a while, since services are updated one after the other. A stack file has all changes, so it must agree.
@@ -46,7 +32,6 @@ export function requireGroupSupport(view: ReadView, spec: ServiceSpec | null | u
 export function checkGroups(view: ReadView, { next, old, otherServices, deployment }: ServiceChange): void {
   const isComplete = deployment?.isNewFile ?? false
   const others = deployment && !isComplete ? (): Service[] => [] : otherServices
-  requireGroupSupport(view, next.spec)
   checkMounts(view, next)
   const own = usesOf(next).filter((use) => use.group)
   for (const group of new Set(own.map((use) => use.group!))) {

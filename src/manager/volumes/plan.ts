@@ -1,5 +1,5 @@
 import { type Task, type Volume, VolumeOrigin, VolumeState } from '#proto'
-import { FAILOVER_AFTER_LABEL, MAX_LOSS_LABEL, STANDBY_LABEL } from '../../common/index.js'
+import { LABELS } from '../../common/label-table.js'
 import { memberLabels } from '../../common/volume-group.js'
 import { equal, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
@@ -131,9 +131,7 @@ function remainingLabels(index: VolumeIndex, volume: Volume): Readonly<Record<st
 }
 
 const removableKeys = (labels: Readonly<Record<string, string>>): string[] =>
-  Object.keys(labels).filter(
-    (key) => isBackupLabel(key) || [STANDBY_LABEL, MAX_LOSS_LABEL, FAILOVER_AFTER_LABEL].includes(key),
-  )
+  Object.keys(labels).filter((key) => isBackupLabel(key) || LABELS[key]?.isRemovable)
 
 /** The label `shoal.home=none` takes a home away, but not while the data is still on its way there. */
 const isReleased = (volume: Volume): boolean =>

@@ -1,18 +1,18 @@
-import { AnySpec, MountType, type Node, NodeAvailability, type Service, type ServiceSpec, UpdateOrder } from '#proto'
-import { labelledSizeBytes, SIZE_LABEL, STACK_LABEL, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
+import { MountType, type Node, NodeAvailability, type Service, type ServiceSpec, UpdateOrder } from '#proto'
+import { STACK_LABEL } from '../../common/index.js'
 import { WRITERS_LABEL } from '../../common/volume-writers.js'
-import { badSpec, equal, matchesConstraints, requireManagers, serviceConstraints } from '../objects/index.js'
+import { badSpec, equal, matchesConstraints, serviceConstraints } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { HOME_LABEL, VOLUME_HOMES, VOLUME_SIZE, VOLUME_STANDBY, type VolumeUse } from './contract.js'
+import { HOME_LABEL, type VolumeUse } from './contract.js'
 import { hostnames } from './homes.js'
 import { findVolume } from './lookup.js'
 import { HomePolicy } from './policy.js'
 import { homeUses, isSoleUser, sampleTask, volumeUses } from './uses.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
-import { declaredWriters, requireManagersForWriters } from './writers.js'
+import { declaredWriters } from './writers.js'
 
-/** @throws invalid `badSpec` for a mount that cannot be honoured; conflict `managersTooOld` */
-export function checkVolumeMounts(view: ReadView, spec: ServiceSpec): void {
+/** @throws invalid `badSpec` for a mount that cannot be honoured */
+export function checkVolumeMounts(spec: ServiceSpec): void {
   const container = spec.task?.container
   for (const mount of container?.mounts ?? []) {
     if (mount.type === MountType.CLUSTER_VOLUME)
@@ -30,24 +30,6 @@ export function checkVolumeMounts(view: ReadView, spec: ServiceSpec): void {
         `${volume}: ${HOME_LABEL}=one needs a local volume without driver options, whose name is the same on all nodes and for all tasks of a slot`,
       )
   }
-  requireManagersFor(view, AnySpec.create({ service: spec }))
-}
-
-/**
- * Refuses what an older manager would drop or ignore. A follower checks that too, since the leader may be the older one.
- *
- * @throws conflict `managersTooOld`
- */
-export function requireManagersFor(view: ReadView, spec: AnySpec | null): void {
-  if (spec?.service?.task?.container?.mounts.some((mount) => labelledSizeBytes(mount.volumeLabels)))
-    requireManagers(view, VOLUME_SIZE, `the volume label ${SIZE_LABEL}`)
-  if (spec?.service?.task?.container?.mounts.some((mount) => standbyIntervalMs(mount.volumeLabels)))
-    requireManagers(view, VOLUME_STANDBY, `the volume label ${STANDBY_LABEL}`)
-  requireManagersForWriters(view, spec)
-  if (spec?.cluster?.volumeHomes && !view.cluster()?.spec?.volumeHomes)
-    requireManagers(view, VOLUME_HOMES, '--volume-homes')
-  if (spec?.service?.task?.container?.mounts.some((mount) => mount.volumeLabels[HOME_LABEL] === 'one'))
-    requireManagers(view, VOLUME_HOMES, `the volume label ${HOME_LABEL}=one`)
 }
 
 /** Warns of a stack's external volumes that do not exist. Unlike the stack's own, their mounts lack its label. */

@@ -8,6 +8,7 @@ import {
   VolumeHomes,
   type VolumeRequest,
 } from '#proto'
+import type { FeatureName } from '../../common/features.js'
 import { peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, forbidden, newObjectId } from '../../common/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
@@ -78,7 +79,7 @@ export class VolumeControl {
     } as grpc.UntypedServiceImplementation
   }
 
-  #leader(feature = VOLUME_HOMES): LeaderCalls<typeof VolumeHomes> {
+  #leader(feature: FeatureName = VOLUME_HOMES): LeaderCalls<typeof VolumeHomes> {
     // The leader may be the one that does not have the call.
     if (!this.modules.link.leading) requireManagers(this.modules.store.view(), feature, 'changing the home of a volume')
     return this.#calls

@@ -1,21 +1,11 @@
 // The label shoal.writers on the managers. Nodes enforce it (engine/mounts/writers.ts).
-import { type AnySpec, type Mount, MountType, type Service, type ServiceSpec, type Task } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
-import { conflict } from '../../common/index.js'
+import { type Mount, MountType, type Service, type ServiceSpec, type Task } from '#proto'
 import { printable } from '../../common/printable.js'
 import { VOLUME_WRITERS, WRITERS_LABEL, type Writers, writersOf } from '../../common/volume-writers.js'
-import {
-  badSpec,
-  hasFeature,
-  isGlobal,
-  isJob,
-  matchesConstraints,
-  requireManagers,
-  serviceConstraints,
-} from '../objects/index.js'
+import { badSpec, hasFeature, isGlobal, isJob } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { VolumeUse } from './contract.js'
-import { hostnames, listOf, mountLabels } from './homes.js'
+import { listOf, mountLabels } from './homes.js'
 import { findVolume, volumeObject } from './lookup.js'
 import { HomePolicy } from './policy.js'
 import { isLocalVolume, isSoleUser, sampleTask, volumeUses } from './uses.js'
@@ -52,38 +42,18 @@ const isSoleWriterMount = (mount: Mount): boolean =>
 
 const mountsOf = (spec: ServiceSpec | null | undefined): readonly Mount[] => spec?.task?.container?.mounts ?? []
 
-/** @throws conflict `managersTooOld` */
-export function requireManagersForWriters(view: ReadView, spec: AnySpec | null): void {
-  if (mountsOf(spec?.service).some((mount) => writersOf(mount.volumeLabels)))
-    requireManagers(view, VOLUME_WRITERS, `the volume label ${WRITERS_LABEL}`)
-}
-
-/** @throws invalid `badSpec`; conflict `nodesTooOld` */
+/** Checks the values of the label, and that one task at most writes to a volume for one writer. @throws invalid `badSpec` */
 export function checkWriters(view: ReadView, service: Service, old: Service | null): void {
-  let isAdded = false
   for (const { source, volumeLabels } of mountsOf(service.spec)) {
     const before = writersOf(mountsOf(old?.spec).find((mount) => mount.source === source)?.volumeLabels)
     const [text, writers] = [volumeLabels[WRITERS_LABEL], writersOf(volumeLabels)]
     if (before && text !== undefined && !writers)
       throw badSpec(`volume ${printable(source)}: label ${WRITERS_LABEL}=${printable(text, 80)}: use one or shared`)
-    isAdded ||= writers !== null && writers !== before
   }
   const crowded = crowdedVolume(view, service)
   if (crowded !== undefined)
     throw badSpec(
       `volume ${printable(crowded)} has the label ${WRITERS_LABEL}=one, but several tasks of the service would write to it: run one replica, mount it read-only, or put {{.Task.Slot}} in its name for a volume for each replica`,
-    )
-  // Later deploys must work after an older node has joined. The scheduler avoids it.
-  if (!isAdded) return
-  const older = view
-    .list('node')
-    .filter(
-      (n) => n.description && !hasFeature(n, VOLUME_WRITERS) && matchesConstraints(serviceConstraints(service), n),
-    )
-  if (older.length > 0)
-    throw conflict(
-      'nodesTooOld',
-      `the volume label ${WRITERS_LABEL} needs ${versionNeededFor(VOLUME_WRITERS)} on the nodes that can run the service: upgrade ${hostnames(older)}, or add a constraint`,
     )
 }
 

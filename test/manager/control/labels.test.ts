@@ -148,7 +148,7 @@ test('a unit that an older node would ignore is refused, unless the service has 
   const sized = (size: string): ServiceSpec => spec({}, { mounts: [mount({ 'shoal.size': size })] })
   for (const [role, code] of [
     [NodeRole.MANAGER, 'managersTooOld'],
-    [NodeRole.WORKER, 'nodeTooOld'],
+    [NodeRole.WORKER, 'nodesTooOld'],
   ] as const) {
     const lab = await ControlLab.create()
     const { id } = await lab.service(sized('10Gi'))

@@ -1,4 +1,5 @@
 // Secrets as environment variables: what the label means, and what the managers refuse.
+
 import test from 'ava'
 import {
   ContainerSpec,
@@ -9,7 +10,8 @@ import {
   SecretSpec,
   type ServiceSpec,
 } from '#proto'
-import { applySecretEnvFlags, checkSecretEnvSupport } from '../../../src/cli/service/secret-env.js'
+import { checkLabelSupport } from '../../../src/cli/service/label-support.js'
+import { applySecretEnvFlags } from '../../../src/cli/service/secret-env.js'
 import { FEATURES } from '../../../src/common/features.js'
 import { SECRET_ENV_LABEL as LABEL, secretEnvironment, secretVariables } from '../../../src/common/secret-env.js'
 import { requireStoredFeatures } from '../../../src/manager/objects/stored-features.js'
@@ -111,7 +113,7 @@ test('the flags edit the label, and name the secrets that have to be mounted', a
   t.deepEqual(applySecretEnvFlags(template, { secretEnvAdd: ['A=b', 'D=a', 'E=b'], secretEnvRm: ['B'] }), ['b'])
   t.is(template.ContainerSpec.Labels[LABEL], 'A=b,C=a,D=a,E=b')
   const dockerd = { get: async <T>() => ({ Components: [{ Name: 'Engine', Version: '28.0.0' }] }) as T }
-  await t.throwsAsync(checkSecretEnvSupport(dockerd, [template.ContainerSpec.Labels]), { message: /would ignore/ })
+  await t.throwsAsync(checkLabelSupport(dockerd, [{ spec: { TaskTemplate: template } }]), { message: /would ignore/ })
   applySecretEnvFlags(template, { secretEnvRm: ['A', 'C', 'D', 'E'] })
   t.false(LABEL in template.ContainerSpec.Labels)
   t.throws(() => applySecretEnvFlags(template, { secretEnv: ['a'] }), { message: /write VARIABLE=SECRET/ })

@@ -1,4 +1,5 @@
 import { MoveVolumeRequest, OperationState, StepPhase } from '#proto'
+import type { FeatureName } from '../../../src/common/features.js'
 import { FEATURES } from '../../../src/common/features.js'
 import { compareShoalVersions } from '../../../src/common/shoal-version.js'
 import { requireManagers } from '../../../src/manager/objects/index.js'
@@ -248,7 +249,7 @@ for (const how of ['the command', 'the end of a week'] as const)
   testOn('m1', `new features are refused until ${how} finalizes the upgrade`, async (t, c) => {
     await c.run(NEXT)
     await c.describe('m1', { features: [...FEATURES, 'new'] })
-    const use = (feature: string) => (): void => requireManagers(c.sim.view(), feature, 'the option')
+    const use = (feature: string) => (): void => requireManagers(c.sim.view(), feature as FeatureName, 'the option')
     t.notThrows(use('gateway'))
     await t.throwsAsync(c.api.start(upgradeTo('0.2.2')), { message: /--finalize first$/ })
     await c.skip(7 * DAY_MS - 2 * MINUTE_MS)

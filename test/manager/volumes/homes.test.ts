@@ -322,7 +322,7 @@ test('warnings name the remedy, and labels that cannot be honoured are refused',
     ),
     '',
   )
-  const check = (m: Mount) => (): void => checkVolumeMounts(c.store.view(), c.serviceSpec('x', using([m])))
+  const check = (m: Mount) => (): void => checkVolumeMounts(c.serviceSpec('x', using([m])))
   t.throws(check(mount('x1', { volumeLabels: { 'shoal.home': 'yes' } })), { message: /"yes": use one or none/ })
   t.throws(check(mount('x-{{.Node.ID}}', ONE)), { message: /needs a local volume/ })
   t.throws(check(mount('x1', { type: MountType.CLUSTER_VOLUME })), { message: /type=cluster/ })
@@ -348,7 +348,6 @@ test('while a manager is older, homes and moves are refused; an older worker is 
   })
   const tooOld = { message: /needs Shoal 0\.2\.0 or later on all managers: upgrade or demote old$/ }
   await t.throwsAsync(move('n2'), tooOld)
-  t.throws(() => checkVolumeMounts(c.store.view(), c.serviceSpec('x', using([mount('x1', ONE)]))), tooOld)
   const { id, meta } = c.store.view().cluster()!
   const spec = AnySpec.create({ cluster: ClusterSpec.create({ volumeHomes: true }) })
   await t.throwsAsync(

@@ -1,0 +1,12 @@
+import type { ServiceSpec } from '#proto'
+import type { ServiceLabels } from '../../common/label-gates.js'
+
+/** Returns the labels of a service, its containers and its mounts, as the table of label gates reads them. */
+export function serviceLabelsOf(spec: Pick<ServiceSpec, 'annotations' | 'task'> | null): ServiceLabels {
+  const container = spec?.task?.container
+  return {
+    service: spec?.annotations?.labels ?? {},
+    container: container?.labels ?? {},
+    volumes: (container?.mounts ?? []).map((mount) => ({ name: mount.source, labels: mount.volumeLabels })),
+  }
+}
