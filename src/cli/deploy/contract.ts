@@ -11,6 +11,7 @@ export interface DataFlags {
   /** Local paths that replace the cluster's data, which is kept as a former copy. */
   readonly replace?: readonly string[]
   readonly dryRun?: boolean
+  readonly detach?: boolean
 }
 
 /** What every step of one deploy works with. */
@@ -48,4 +49,8 @@ export interface PlannedStep {
    * It can be repeated after a failure.
    */
   apply(): Promise<Project>
+  /** Runs after the deployment has succeeded. */
+  finish?(): Promise<void>
+  /** Reverts `apply` after a failure or Ctrl-C. If a step has this, Ctrl-C cancels the deployment first. */
+  undo?(): Promise<void>
 }

@@ -1,4 +1,5 @@
 // The steps of `shoal deploy`, in their order.
+
 import { relative } from 'node:path'
 import { printable } from '../../common/printable.js'
 import type { Project } from '../../compose/index.js'
@@ -22,6 +23,7 @@ import { withSeccompProfiles } from '../stack/project.js'
 import type { DataFlags, DeployContext, PlannedStep } from './contract.js'
 import { abortOnInterrupt } from './interrupt.js'
 import { loadDeployedProject } from './load.js'
+import { withFreeNetworkNames } from './local-networks.js'
 
 export type ProjectDeployFlags = DeployFlags & DataFlags
 
@@ -38,14 +40,30 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   await prepareImages(run, project)
   const mounts: PlannedStep = { project, lines: [], apply: async () => project }
 
-  const planned = await checkAndPlan(run, mounts.project)
+  const planned = await checkAndPlan(run, await withFreeNetworkNames(run.api, mounts.project))
   await validateChanges(run, planned)
   printLines(deploy, [...mounts.lines, ...translation.lines])
-  if (flags.dryRun) return context.cli.out(dryRunText(planned, flags))
+  if (flags.dryRun) return context.cli.out(dryRunText({ ...planned, project }, flags))
 
-  const submitted = await abortOnInterrupt(interrupt, () => mounts.apply())
-  // The stack may have changed during a long copy, so it is planned again.
-  await applyChanges(run, await checkAndPlan(run, submitted))
+  await applyStep(run, mounts, interrupt)
+}
+
+/** Sends a step's files and data, and runs the deployment. */
+async function applyStep(run: StackDeploy, step: PlannedStep, interrupt: AbortController): Promise<void> {
+  let undoing: Promise<void> | undefined
+  const undo = async (): Promise<void> => {
+    undoing ??= step.undo?.().catch((error: Error) => run.warn(error.message))
+    await undoing
+  }
+  try {
+    // The stack may have changed during a long copy, so it is planned again.
+    const planned = await abortOnInterrupt(interrupt, async () => checkAndPlan(run, await step.apply()))
+    await applyChanges(run, planned, step.undo && undo)
+  } catch (error) {
+    await undo()
+    throw error
+  }
+  await step.finish?.()
 }
 
 /** Resolves and builds the images. That comes before the mounts are planned, since images declare volumes. */

@@ -57,6 +57,7 @@ export async function cancelOnInterrupt(
   { cli, api, progress }: { readonly cli: Cli; readonly api: Api; readonly progress: Progress },
   { stack, id }: Target,
   work: () => Promise<void>,
+  afterCancel?: () => Promise<void>,
 ): Promise<void> {
   let onSignal: (signal: NodeJS.Signals) => void = () => {}
   const interrupted = new Promise<NodeJS.Signals>((resolve) => {
@@ -77,6 +78,7 @@ export async function cancelOnInterrupt(
       .then(() => resultText(api, { stack, id }))
       .catch((e: Error) => `${e.message}\nThe deploy may continue. To cancel it: shoal stack cancel ${stack}\n`)
     cli.err(text)
+    await afterCancel?.()
     await new Promise((resolve) => process.stderr.write('', resolve))
   } finally {
     for (const name of SIGNALS) process.off(name, onSignal)

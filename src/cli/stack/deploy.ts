@@ -177,8 +177,16 @@ export async function validateChanges({ api, warn }: StackDeploy, planned: Plann
   for (const warning of [...standbyWarnings(plan.services), UNVALIDATED_WARNING]) warn(warning)
 }
 
-/** Submits the deployment and follows it. @throws Exit unless it succeeds */
-export async function applyChanges(run: StackDeploy, planned: PlannedStack): Promise<void> {
+/**
+ * Submits the deployment and follows it. With `afterCancel`, a signal cancels the deployment and then calls it.
+ *
+ * @throws Exit unless the deployment succeeds
+ */
+export async function applyChanges(
+  run: StackDeploy,
+  planned: PlannedStack,
+  afterCancel?: () => Promise<void>,
+): Promise<void> {
   const { context, api, progress, flags, warn } = run
   const { project, plan, request } = planned
   if (plan.services.some((s) => s.do === 'create')) await waitForPredecessors(api, project.name, progress)
@@ -189,8 +197,8 @@ export async function applyChanges(run: StackDeploy, planned: PlannedStack): Pro
     reportResources(planned, progress)
     await followDeployment(new Poller(api, context.warn), { ...target, detach: flags.detach }, progress)
   }
-  if (!flags.cancelOnInterrupt) return submitAndFollow()
-  await cancelOnInterrupt({ cli: context.cli, api, progress }, target, submitAndFollow)
+  if (!flags.cancelOnInterrupt && !afterCancel) return submitAndFollow()
+  await cancelOnInterrupt({ cli: context.cli, api, progress }, target, submitAndFollow, afterCancel)
 }
 
 /** Makes the changes with the requests of the Engine API, as `docker stack deploy` does. */
