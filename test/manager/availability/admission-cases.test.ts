@@ -50,7 +50,7 @@ testTable('readiness needs a service and current nodes', [], admissionOf(availab
   liveness: ['', reports('m1', { features: [] }), health('liveness')],
   'a job': [/does not apply to jobs/, health('readiness', JOB)],
   'older manager': [/on all managers/, lacks('m1', 'readiness'), health('readiness')],
-  'older worker': [/upgrade w1$/, lacks('w1', 'readiness'), health('readiness')],
+  'older worker': [/upgrade w1, or remove the label$/, lacks('w1', 'readiness'), health('readiness')],
   'a node is joining': ['', unregistered('w4'), health('readiness')],
 })
 testTable('a rollback is not refused for its minimum', [], admissionOf(availability, 'app', true), {

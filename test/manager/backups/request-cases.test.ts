@@ -466,7 +466,7 @@ testTable(
   {
     'a schedule': ['', app(DAILY)],
     none: ['', lacks('m1', 'backups'), app()],
-    'without backups': [/the label shoal.backup needs/, lacks('m1', 'backups'), app(DAILY)],
+    'without backups': [/label shoal.backup needs/, lacks('m1', 'backups'), app(DAILY)],
     'max-shrink': [/on all managers/, app({ 'shoal.backup.max-shrink': '80%' })],
     manual: [/on all managers/, app({ 'shoal.backup.keep': 'manual=1' })],
     replicas: [/on all managers/, service('app', [mount('db{{.Task.Slot}}', { 'shoal.backup.replicas': 'one' })])],

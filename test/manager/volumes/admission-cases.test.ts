@@ -159,7 +159,7 @@ testTable(
     home: [/shoal.home=one needs/, app(ONE)],
     size: [/shoal.size needs/, app({ 'shoal.size': '1G' })],
     standby: [/shoal.standby needs .* on all managers/, lacks('m1', 'volume-standby'), app(STANDBY)],
-    writers: [/shoal.writers needs .* on all managers/, app(WRITER)],
+    writers: [/shoal.writers=one needs .* on all managers/, app(WRITER)],
     group: [/shoal.group needs/, app(GROUP)],
   },
 )
