@@ -1,9 +1,12 @@
-// npm test: every test file, the native tests again under sanitizers, and the demonstration (docs/internals/contributing.md, "Tests").
+// npm test (docs/internals/contributing.md, "Tests").
 //
-//   npm test                  everything
-//   npm test -- raft engine   only files whose path contains one of the words
-//   npm test -- --sanitizers  only the native tests under ASan and UBSan
-//   npm run test:quick        the checks, and the files that need neither root nor a daemon
+//   npm test                          the quick files, and a few labs
+//   npm test -- --all                 every file, and the demonstration; in CI also the native tests under sanitizers
+//   npm test -- --all --shard 2/3     a third of that
+//   npm test -- --all --record-times  also writes test/runner/times.tsv
+//   npm test -- raft engine           all files whose path contains one of the words
+//   npm test -- --sanitizers          only the native tests under ASan and UBSan
+//   npm run test:quick                the checks, and the files that need neither root nor a daemon
 import {
   appendFileSync,
   cpSync,
@@ -18,10 +21,16 @@ import {
 } from 'node:fs'
 import { availableParallelism, tmpdir } from 'node:os'
 import { basename, join, resolve } from 'node:path'
+import { parseArgs } from 'node:util'
+import { progressText } from '../build/test/runner/progress.js'
 import { groupByProcess, isSystemTest, longestFirst } from '../build/test/runner/selection.js'
+import { filesOfShard, isInShortRun, parseShard } from '../build/test/runner/sizes.js'
 import { TestRun } from '../build/test/runner/test-run.js'
+import { testName, writeTimes } from '../build/test/runner/times.js'
+import { writeCertificates } from '../build/test/support/certificates.js'
 import { run as runToEnd } from '../build/test/support/run.js'
 import { testSeed } from '../build/test/support/seed.js'
+import { findPrograms } from '../build/test/support/skip.js'
 import { bundleTests } from './bundle-tests.mjs'
 import { globSync } from './glob.mjs'
 import { hostEnv } from './host-path.mjs'
@@ -39,23 +48,30 @@ const EXCLUSIVE = /integration\/cluster\.test/
 /** The native tests that run the shim or the runtime. */
 const SANITIZED = /test\/native\/(?!(filter|linking|seccomp-profile)\.)/
 
-const args = process.argv.slice(2)
-const words = args.filter((arg) => arg !== '--sanitizers' && arg !== '--quick')
-const onlySanitizers = args.includes('--sanitizers')
-const isQuick = args.includes('--quick')
+/** With fewer files, generating certificates in advance saves no time. */
+const SHARED_CERTIFICATES_FILES_MIN = 100
+
+const { values: flags, positionals: words } = parseFlags()
+const onlySanitizers = flags.sanitizers
+const isQuick = flags.quick
+const shard = parseShard(flags.shard ?? '1/1') ?? fail(`--shard ${flags.shard}: give a number and a count, such as 2/3`)
+const isWhole = words.length === 0 && !isQuick && !onlySanitizers
+const isShort = isWhole && !flags.all
+const isFull = isWhole && flags.all
+if (flags['record-times'] && (!isFull || shard.count > 1))
+  fail('--record-times needs all files: npm test -- --all --record-times')
 const isCi = process.env.CI === 'true' || process.env.CI === '1'
 const sourceOf = (file) => file.replace(/^build\//, '').replace(/\.js$/, '.ts')
 // The compiler leaves the output of deleted sources behind.
 const matching = globSync('build/test', /\.test\.js$/).filter(
   (file) => existsSync(sourceOf(file)) && (words.length === 0 || words.some((word) => file.includes(word))),
 )
-const unitFiles = matching.filter((file) => !isSystemTest(file))
-const systemFiles = isQuick ? [] : longestFirst(matching.filter((file) => !unitFiles.includes(file)))
+const selected = filesOfShard(isShort ? matching.filter(isInShortRun) : matching, shard)
+const unitFiles = selected.filter((file) => !isSystemTest(file))
+const systemFiles = isQuick ? [] : longestFirst(selected.filter((file) => !unitFiles.includes(file)))
 const files = [...unitFiles, ...systemFiles]
-if (files.length === 0) {
-  console.error(`no ${isQuick ? 'unit test' : 'test'} file has ${words.join(' or ')} in its path`)
-  process.exit(1)
-}
+if (files.length === 0) fail(`no ${isQuick ? 'unit test' : 'test'} file has ${words.join(' or ')} in its path`)
+if (isWhole) printMissingTools()
 
 rmSync(TIMES, { force: true })
 // Tests connect only to their own servers. With this variable, each start of Node.js loads all CA certificates, which
@@ -63,6 +79,7 @@ rmSync(TIMES, { force: true })
 delete hostEnv.NODE_EXTRA_CA_CERTS
 Object.assign(hostEnv, await stagedFor(systemFiles), { SHOAL_TEST_TIMES: TIMES })
 if (hostEnv.SHOAL_STAGED) hostEnv.SHOAL_TEST_PROGRAMS = await testPrograms()
+if (files.length >= SHARED_CERTIFICATES_FILES_MIN) hostEnv.SHOAL_TEST_CERTIFICATES = sharedCertificates()
 
 const CLEAR_LINE = process.stdout.isTTY ? '\r\u001b[K' : ''
 const print = (text) => console.log(CLEAR_LINE + text)
@@ -79,24 +96,73 @@ if (onlySanitizers) {
   await runUnitTests()
 } else {
   // The compiler takes the place of the unit tests until it is done.
-  const sanitizedBuild = isCi && args.length === 0 ? buildSanitized() : Promise.resolve(false)
+  const sanitizedBuild = isCi && isFull ? buildSanitized() : Promise.resolve(false)
   await Promise.all([sanitizedBuild.then(runUnitTests), runSystemTests(sanitizedBuild)])
   // Both wait most of the time.
   await Promise.all([
     run.run({ files: systemFiles.filter((file) => EXCLUSIVE.test(file)), concurrency: 1 }),
-    args.length === 0 && runProgram('demonstration', 'bin/shoal', ['lab', 'demo', '--once', '--name', 'test']),
+    isFull &&
+      shard.number === 1 &&
+      runProgram('demonstration', 'bin/shoal', ['lab', 'demo', '--once', '--name', 'test']),
   ])
 }
 
 clearInterval(progress)
 logTimes()
+if (isShort) printLeftOut()
 print(`took ${elapsed()}\n${run.summary()}`)
 process.exit(run.isSuccess ? 0 : 1)
 
+function fail(message) {
+  console.error(message)
+  process.exit(1)
+}
+
+function parseFlags() {
+  const flag = { type: 'boolean', default: false }
+  const options = { all: flag, quick: flag, sanitizers: flag, 'record-times': flag, shard: { type: 'string' } }
+  try {
+    return parseArgs({ options, allowPositionals: true })
+  } catch (e) {
+    return fail(`${e.message.split('. ')[0]}: the options are --${Object.keys(options).join(', --')}`)
+  }
+}
+
+function printMissingTools() {
+  const missing = readFileSync('scripts/test-packages.txt', 'utf8')
+    .trim()
+    .split('\n')
+    .map((line) => line.split(' '))
+    .filter(([path]) => !existsSync(path) && !(path.includes('bin/') && findPrograms(basename(path)).length > 0))
+    .map(([, name]) => name)
+  if (missing.length > 0)
+    console.log(
+      `tests are skipped if they need a missing tool. To install these: apt-get install --no-install-recommends ${missing.join(' ')}`,
+    )
+  if (!process.env.BUILD_DOCKER)
+    console.log('tests that need a current buildx, Compose or promtool may be skipped: .ci/run downloads these')
+}
+
+function printLeftOut() {
+  const leftOut = matching.filter((file) => !isInShortRun(file)).map(testName)
+  appendFileSync(LOG, `left out: ${leftOut.sort().join(' ')}\n`)
+  print(
+    `left out: ${leftOut.length} slow files (listed in ${LOG}) and the demonstration. npm test -- --all runs them too`,
+  )
+}
+
 function printProgress() {
-  const finished = run.reports.filter((report) => report.isFinished).length
-  const line = `[${elapsed()}] ${finished} of ${run.reports.length} files done`
-  process.stdout.write(process.stdout.isTTY ? `${CLEAR_LINE}${line}: ${run.counts}` : `${line}\n`)
+  const text = progressText(files, run.reports)
+  if (!process.stdout.isTTY) return console.log(`[${elapsed()}] ${text}`)
+  process.stdout.write(CLEAR_LINE + `[${elapsed()}] ${run.counts}; ${text}`.slice(0, process.stdout.columns - 1))
+}
+
+/** Generates the certificates that tests copy. Returns their directory. */
+function sharedCertificates() {
+  const dir = mkdtempSync(join(tmpdir(), 'shoal-certificates-'))
+  process.on('exit', () => rmSync(dir, { recursive: true }))
+  writeCertificates(dir)
+  return dir
 }
 
 async function runUnitTests() {
@@ -170,6 +236,14 @@ function logTimes() {
     .trim()
     .split('\n')
     .map((line) => line.split(' '))
+  if (flags['record-times']) {
+    // A file's first row counts: its second is from the run under sanitizers.
+    const times = rows.map(([elapsedMs, cpuMs, , url]) => [
+      testName(url),
+      { cpuS: cpuMs / 1000, elapsedS: elapsedMs / 1000 },
+    ])
+    writeTimes(new Map(times.reverse()))
+  }
   appendFileSync(LOG, 'seconds for each file: elapsed, CPU, idle after its last test\n')
   for (const [elapsedMs, cpuMs, idleMs, url] of rows.sort((a, b) => b[0] - a[0])) {
     const seconds = [elapsedMs, cpuMs, idleMs].map((ms) => String(Math.round(ms / 1000)).padStart(5))

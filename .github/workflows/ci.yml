@@ -16,6 +16,10 @@ jobs:
   test:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        shard: [1, 2, 3]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -38,11 +42,11 @@ jobs:
           --volume /tmp --volume /var/tmp --volume /var/lib/shoal-lab
           --env SHOAL_SHARED=none
           node:20-bookworm
-          sh -c 'git config --global safe.directory /src/shoal && exec .ci/run --both-runtimes'
+          sh -c 'git config --global safe.directory /src/shoal && exec .ci/run --both-runtimes --shard ${{ matrix.shard }}/3'
       - uses: actions/upload-artifact@v4
         if: failure()
         with:
-          name: test.log
+          name: test-${{ matrix.shard }}.log
           path: build/test.log
 
   # The README's first command, with only what the README names.

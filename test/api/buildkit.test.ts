@@ -1,5 +1,5 @@
 // BuildKit's endpoints: connections that are upgraded to HTTP/2, whatever lies below them.
-import { execFileSync } from 'node:child_process'
+
 import { readFileSync } from 'node:fs'
 import { type RequestOptions, request } from 'node:http'
 import { request as requestTls } from 'node:https'
@@ -12,6 +12,7 @@ import { serveCalls } from '../../src/buildkit/wire/call-server.js'
 import { ClientConnection } from '../../src/buildkit/wire/connection.js'
 import { BASE, engine, never } from '../buildkit/engine.js'
 import { folder, sendsFiles, serve as serveFiles } from '../buildkit/fake-client.js'
+import { writeCertificates } from '../support/certificates.js'
 import { ask, listen, message, serve } from './serve.js'
 
 /** The connection after the answer, or the answer that refuses it. */
@@ -47,7 +48,7 @@ test('a client calls the engine over an upgraded connection, with and without TL
   t.deepEqual(await workers((await upgrade({ socketPath, path: '/grpc' })).socket), ['shoal'])
 
   const dir = folder(t)
-  execFileSync(process.execPath, ['certs/make.mjs', '--out', dir, '--host', '127.0.0.1'])
+  writeCertificates(dir)
   const [key, cert] = ['key', 'cert'].map((name) => readFileSync(join(dir, `server/${name}.pem`), 'utf8'))
   const place = { host: '127.0.0.1', port: 0 }
   const server = await listen(t, { buildkit }, place, { key: key!, cert: cert!, ca: null })

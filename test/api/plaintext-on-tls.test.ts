@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer, request } from 'node:https'
@@ -6,14 +5,14 @@ import { type AddressInfo, connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { buffer, text } from 'node:stream/consumers'
-import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { rejectPlaintextRequests } from '../../src/api/plaintext-on-tls.js'
+import { writeCertificates } from '../support/certificates.js'
 
 test('a client without TLS gets a 400 on a TLS port, and TLS clients are unaffected', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-plain-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }))
-  execFileSync(process.execPath, [fileURLToPath(new URL('../../../certs/make.mjs', import.meta.url)), '--out', dir])
+  writeCertificates(dir)
   const read = (name: string): string => readFileSync(join(dir, 'server', name), 'utf8')
   const server = createServer({ key: read('key.pem'), cert: read('cert.pem') }, async (q, r) =>
     r.end(`${(await buffer(q)).length}`),

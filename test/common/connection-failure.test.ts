@@ -1,5 +1,5 @@
 // What users search for when a connection fails.
-import { execFileSync } from 'node:child_process'
+
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer } from 'node:http'
@@ -7,14 +7,14 @@ import { createServer as createTlsServer, get } from 'node:https'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import test from 'ava'
 import { connectionFailure } from '../../src/common/index.js'
+import { writeCertificates } from '../support/certificates.js'
 
 test("TLS failures are reported with Go's messages", async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-failure-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }))
-  execFileSync(process.execPath, [fileURLToPath(new URL('../../../certs/make.mjs', import.meta.url)), '--out', dir])
+  writeCertificates(dir)
   const read = (name: string): string => readFileSync(join(dir, 'server', name), 'utf8')
   const plain = createServer()
   const tls = createTlsServer({ key: read('key.pem'), cert: read('cert.pem') })

@@ -1,5 +1,5 @@
 // The dashboard's server in front of a mock engine. test/integration/dashboard-server.test.ts has real daemons.
-import { execFileSync } from 'node:child_process'
+
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
@@ -15,6 +15,7 @@ import type { LogLine } from '../../src/dashboard/protocol.js'
 import { startDashboard } from '../../src/dashboard/server/index.js'
 import { LIMITS } from '../../src/dashboard/server/options.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
+import { writeCertificates } from '../support/certificates.js'
 import { until } from '../support/until.js'
 import { DashboardClient, runDashboard } from './client.js'
 import { node, service, task, updated } from './engine-objects.js'
@@ -347,7 +348,7 @@ test('the command explains an older daemon, one that does not run, and a port th
 
 test('the command reaches the engine with a client certificate, and ends with status 0 on SIGINT', async (t) => {
   const certs = join(dir, 'certs')
-  execFileSync(process.execPath, ['certs/make.mjs', '--out', certs, '--host', '127.0.0.1'])
+  writeCertificates(certs)
   const [ca, cert, key] = ['ca', 'cert', 'key'].map((name) => readFileSync(join(certs, 'server', `${name}.pem`)))
   const server = createTlsServer({ ca, cert, key, requestCert: true }, new MockEngine().listener)
   t.teardown(() => server.close().closeAllConnections())

@@ -1,4 +1,5 @@
 // Log lines that the shim sends on: their forms on the wire, and what happens while the other side is away.
+
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
@@ -7,9 +8,10 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { join } from 'node:path'
 import { createServer as createTlsServer } from 'node:tls'
 import test from 'ava'
+import { writeCertificates } from '../support/certificates.js'
 import { freePort } from '../support/free-port.js'
 import { canRunContainers } from '../support/root.js'
-import { bin, checkout, eventually, type Json, type TestContainer } from './helpers.js'
+import { bin, eventually, type Json, type TestContainer } from './helpers.js'
 import { logContainer } from './log-container.js'
 import { workplace } from './workplace.js'
 
@@ -229,7 +231,7 @@ run(
   'lines go by TLS to the server that proves itself, with their lengths, also after it was away; others are refused',
   async (t) => {
     const certs = join(base, 'certs')
-    execFileSync(process.execPath, [join(checkout, 'certs/make.mjs'), '--out', certs, '--host', '127.0.0.1'])
+    writeCertificates(certs)
     const read = (name: string): Buffer => readFileSync(join(certs, name))
     let text = ''
     const sockets: Socket[] = []

@@ -24,6 +24,7 @@ export class FileReport {
   passed = 0
   readonly failures: Outcome[] = []
   readonly skips: Outcome[] = []
+  isStarted = false
   isFinished = false
   /** Declared tests without a result. */
   readonly #pending = new Set<string>()
@@ -39,6 +40,7 @@ export class FileReport {
   record(event: AvaEvent): void {
     const { type, title = '', error } = event
     const detail = [error?.text ?? '', ...(event.logs ?? [])].join('\n').trim()
+    this.isStarted = true
     switch (type) {
       case 'selected-test':
         if (event.skip) this.#skip(title, 'skipped by the test file')

@@ -1,6 +1,8 @@
 // Which test files need root or a daemon, which are pure, which share a process, and in which order files start.
+
 import { readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { recordedTime, testName } from './times.js'
 
 /** The modules that tell whether the user is root, and where the daemon is. Every lab imports one of them. */
 const SYSTEM_MODULE = /(^|\/)test\/support\/(root|programs)\.js$/
@@ -60,50 +62,14 @@ const NOT_PURE = [
   'runner/import-graph',
   'worker/maintenance/systemd-host',
 ]
-/** Pure files that take over two seconds of CPU time, by build/fast/test-times. A missing entry only costs time. */
-const SLOW = [
-  'api/request-fields',
-  'build/frontend/text',
-  'cli/bake-limits',
-  'common/damage',
-  'compose/invalid-files',
-  'compose/limits',
-  'compose/normal-form',
-  'docs/commands',
-  'docs/links',
-  'engine/container/state-machine',
-  'manager/alerts/incidents',
-  'manager/allocator/allocator',
-  'manager/allocator/ingress-size',
-  'manager/autoscale/autoscaler',
-  'manager/dispatcher/large-messages',
-  'manager/history/timeline',
-  'manager/node-reports/arbitrary-reports',
-  'manager/node-reports/limits',
-  'manager/orchestrator/clock-steps',
-  'manager/orchestrator/failed-updates',
-  'manager/orchestrator/large-services',
-  'manager/orchestrator/paused-update',
-  'manager/orchestrator/replicated',
-  'manager/orchestrator/stop-first',
-  'manager/orchestrator/update-outcomes',
-  'manager/problems/monitor',
-  'manager/rebalance/plan',
-  'manager/stacks/deployment-simulation',
-  'manager/stacks/deployments',
-  'manager/stacks/large-revisions',
-  'manager/stacks/recorder',
-  'manager/stacks/replaced-revisions',
-  'migrate/swarm-steps',
-  'migrate/swarm-tasks',
-  'overlay/encryption/encrypted-networks',
-  'raft/core/random',
-  'raft/core/testdata',
-]
+/** `test:fast` leaves out files that need more CPU time. */
+const FAST_CPU_S = 2.5
+/** A unit test file that needs more CPU time gets a process of its own, and starts early. */
+const SHARED_CPU_S = 20
 
 /** Whether `npm run test:fast` runs a compiled test file. `modules` has the code of all that it loads, by path. */
 export function isFastTest(file: string, modules: ReadonlyMap<string, string>): boolean {
-  if ([...LONGEST, ...SLOW, ...NOT_PURE].some((name) => file.endsWith(`/${name}.test.js`))) return false
+  if (recordedTime(file).cpuS > FAST_CPU_S || NOT_PURE.includes(testName(file))) return false
   return [...modules].every(
     ([path, code]) =>
       !path.startsWith('build/test/') ||
@@ -127,7 +93,7 @@ export function needsOwnProcess(file: string): boolean {
 
 /** Divides unit test files among processes, in the order in which they start. Neighbours load the same modules. */
 export function groupByProcess(files: readonly string[]): string[][] {
-  const longest = longestOf(files)
+  const longest = longestFirst(files.filter((file) => recordedTime(file).cpuS > SHARED_CPU_S))
   const rest = files.filter((file) => !longest.includes(file)).sort()
   const simulations = rest.filter(usesSimulation)
   const others = rest.filter((file) => !simulations.includes(file))
@@ -138,45 +104,7 @@ export function groupByProcess(files: readonly string[]): string[][] {
   return [...groups, ...isolated.map((file) => [file])]
 }
 
-/** The files that take longest, by the end of build/test.log. A missing or outdated entry only costs time. */
-const LONGEST = [
-  'simulation/simulation',
-  'simulation/cluster/cluster',
-  'api/deployer-fields',
-  'api/deployer',
-  'buildkit/many-files',
-  'node/write-failures',
-  'engine/logs/reader',
-  'raft/node/cluster',
-  'integration/kernels',
-  'integration/compose',
-  'integration/buildkit',
-  'integration/lab-file',
-  'integration/data-path',
-  'docs/manual',
-  'docs/recover',
-  'docs/deploy',
-  'integration/docker-walk',
-  'integration/docker-walk-swarm',
-  'integration/gateway',
-  'compose/both-commands',
-  'integration/stack',
-  'overlay/published-ports',
-  'overlay/cluster',
-  'docs/lab-exercises',
-  'dashboard/page',
-  'native/log-compression',
-  'overlay/host-firewall',
-  'overlay/local',
-  'native/attacks',
-  'runtime/image-transfer',
-]
-
-/** Puts the longest files first, so that none of them runs alone at the end. The others keep their order. */
+/** Sorts files by their recorded elapsed time, so that no long one runs alone at the end. */
 export function longestFirst(files: readonly string[]): string[] {
-  return [...new Set([...longestOf(files), ...files])]
-}
-
-function longestOf(files: readonly string[]): string[] {
-  return LONGEST.flatMap((name) => files.filter((file) => file.endsWith(`/${name}.test.js`)))
+  return [...files].sort((a, b) => recordedTime(b).elapsedS - recordedTime(a).elapsedS)
 }

@@ -1,4 +1,4 @@
-import { type ChildProcess, execFileSync, fork } from 'node:child_process'
+import { type ChildProcess, fork } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { createServer as createTlsServer } from 'node:https'
@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { DOCKER_VERSION, ShoalError } from '../../src/common/index.js'
 import { PluginDistribution } from '../../src/runtime/index.js'
+import { writeCertificates } from '../support/certificates.js'
 import {
   type Exchange,
   type Host,
@@ -310,7 +311,7 @@ test('a login is good only when the registry says so, and takes the identity tok
 
 test("the certificate in a registry's directory is shown to it", async (t) => {
   const dir = temporaryDirectory(t)
-  execFileSync(process.execPath, ['certs/make.mjs', '--out', dir, '--host', '127.0.0.1'])
+  writeCertificates(dir)
   const read = (name: string): Buffer => readFileSync(join(dir, name))
   const server = createTlsServer(
     { ca: read('ca/ca.pem'), cert: read('server/cert.pem'), key: read('server/key.pem'), requestCert: true },

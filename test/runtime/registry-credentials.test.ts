@@ -1,14 +1,14 @@
 // To whom a registry's credentials go.
-import { execFileSync } from 'node:child_process'
+
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { createServer, type RequestListener, type Server } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
 import { type AddressInfo, createServer as createNetServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import { Transport } from '../../src/runtime/registry/transport.js'
+import { writeCertificates } from '../support/certificates.js'
 
 const LOGIN = { username: 'me', password: 's3cret' }
 /** A TLS record's type (RFC 8446, 5.1), its first byte. */
@@ -57,7 +57,7 @@ test('a place that the registry names on another host gets no credentials, wheth
 function serveTls(t: ExecutionContext, listener: RequestListener): Server {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-credentials-'))
   t.teardown(() => rmSync(dir, { recursive: true, force: true }))
-  execFileSync(process.execPath, [fileURLToPath(new URL('../../../certs/make.mjs', import.meta.url)), '--out', dir])
+  writeCertificates(dir)
   const file = (name: string): string => readFileSync(join(dir, 'server', name), 'utf8')
   return createTlsServer({ key: file('key.pem'), cert: file('cert.pem') }, listener) as unknown as Server
 }

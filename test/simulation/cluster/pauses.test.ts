@@ -46,7 +46,11 @@ async function addAbsentNodes(sim: Simulation, count: number): Promise<void> {
     )
 }
 
-const RUNS = SIZES.flatMap((size) => CASES.map((pause) => ({ ...size, ...pause })))
+/** The cases that run in the large cluster too. The soak runs all of them there. */
+const LARGE_CASES = process.env.SHOAL_ALL_PAUSES ? CASES : CASES.filter(({ name }) => /only|leader/.test(name))
+const RUNS = SIZES.flatMap((size) =>
+  (size.absentNodes > 0 ? LARGE_CASES : CASES).map((pause) => ({ ...size, ...pause })),
+)
 
 for (const { name, managers, paused, keepsSessions, periodS, absentNodes, pausesMs } of RUNS)
   test.serial(`pauses of ${name} take no worker down and replace no task, with a period of ${periodS} s`, async (t) => {
