@@ -16,6 +16,8 @@ export interface Project {
   readonly services: Readonly<Record<string, Service>>
   /** Services that are left out because none of their profiles is active. */
   readonly disabled: Readonly<Record<string, Service>>
+  /** Merges in the `env_file` and `label_file` of a disabled service. They need not exist until it is selected. */
+  readonly withServiceFiles?: (name: string, service: Service) => Service
   readonly networks: Readonly<Record<string, Network>>
   readonly volumes: Readonly<Record<string, Volume>>
   readonly secrets: Readonly<Record<string, FileObject>>
@@ -81,12 +83,13 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
   if (o.isStack) dropUnknownDependencies(model, o.warn)
   const project = assemble(model, name, o)
   if (o.isChecked ?? true) checkProject(project, model, !o.isStack)
-  const services = Object.entries(project.services).map(([n, s]): [string, Service] => {
-    const at = DocumentPath.top.down(model, 'services').down(model.services as Mapping, n)
-    const own = (model.services as Mapping)[n] as Mapping
-    return [n, withFiles(s, { loader, lookup }, { env: at.down(own, 'env_file'), label: at.down(own, 'label_file') })]
-  })
-  return { ...project, ...former, services: Object.fromEntries(services) }
+  const withServiceFiles = (key: string, service: Service): Service => {
+    const at = DocumentPath.top.down(model, 'services').down(model.services as Mapping, key)
+    const own = (model.services as Mapping)[key] as Mapping
+    return withFiles(service, { loader, lookup }, { env: at.down(own, 'env_file'), label: at.down(own, 'label_file') })
+  }
+  const services = Object.entries(project.services).map(([key, service]) => [key, withServiceFiles(key, service)])
+  return { ...project, ...former, services: Object.fromEntries(services), withServiceFiles }
 }
 
 function formerVolumeNames({ name, volumes }: Mapping): Map<string, string> {

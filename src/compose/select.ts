@@ -46,9 +46,12 @@ export function selectServices(p: Project, names: readonly string[], withDepende
       )
     choose(name)
   }
+  const selected = Object.entries(all)
+    .filter(([name]) => chosen.has(name))
+    .map(([name, service]) => [name, name in p.disabled ? (p.withServiceFiles?.(name, service) ?? service) : service])
   return {
     ...p,
-    services: Object.fromEntries(Object.entries(all).filter(([n]) => chosen.has(n))),
+    services: Object.fromEntries(selected),
     disabled: Object.fromEntries(Object.entries(all).filter(([n]) => !chosen.has(n))),
   }
 }

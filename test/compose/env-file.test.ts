@@ -1,5 +1,6 @@
 import test from 'ava'
 import { parseEnvFile, parseRawEnvFile } from '../../src/compose/dotenv.js'
+import { selectServices } from '../../src/compose/index.js'
 import { envFileConflicts, serviceSpec } from '../../src/compose/stack/index.js'
 import { projectOf, stackOf } from './support.js'
 
@@ -79,4 +80,19 @@ test('a stack is refused if values that docker stack deploy has read literally w
   t.deepEqual(envFileConflicts(stack('a.env'), deployed('a.env')), [])
   t.deepEqual(envFileConflicts(stack('a.env'), []), [])
   t.throws(() => stack('a.env', 'LIST="a","b"\n'), { message: /^\/p\/a\.env:1: .*give it "format: raw"$/ })
+})
+
+test('the files of a service in an inactive profile are read when it is selected, and not before', (t) => {
+  const project = projectOf(
+    `services:
+      migrate: { image: a, profiles: [tools], env_file: vars, label_file: labels, depends_on: [db] }
+      db: { image: a, profiles: [tools], env_file: vars }
+      debug: { image: a, profiles: [tools], env_file: missing }`,
+    { vars: 'DATABASE=real', labels: 'team=shop' },
+  )
+  t.like(selectServices(project, ['migrate']).services, {
+    migrate: { environment: { DATABASE: 'real' }, labels: { team: 'shop' } },
+    db: { environment: { DATABASE: 'real' } },
+  })
+  t.throws(() => selectServices(project, ['debug']), { message: /compose.yaml:4.*no such file: \/p\/missing/ })
 })
