@@ -70,8 +70,20 @@ function known(name: string, lookup: Lookup, unset: (name: string) => void): str
   return value ?? ''
 }
 
-/** The position of the brace that closes the one at `open`, or -1. Variables inside have their own braces. */
+/**
+ * The position of the brace that closes the one at `open`, or -1. Braces inside count in pairs, as those of JSON do. If
+ * they are unbalanced, as in ${A:-{}, only those of variables count.
+ */
 function closingBrace(text: string, open: number): number {
+  let depth = 0
+  for (let i = open; i < text.length && depth <= MAX_DEPTH; i++) {
+    if (text[i] === '{') depth++
+    else if (text[i] === '}' && --depth === 0) return i
+  }
+  return closingVariableBrace(text, open)
+}
+
+function closingVariableBrace(text: string, open: number): number {
   let depth = 0
   for (let i = open; i < text.length; i++) {
     if (text[i] === '{' && (i === open || text[i - 1] === '$')) depth++
@@ -88,30 +100,38 @@ function braced(name: string, rest: string, lookup: Lookup, unset: (name: string
     throw new TemplateError(
       `invalid variable \${${name}${rest}} in ${JSON.stringify(whole)}: expected :- - :+ + :? or ? after the name; write $$ for a literal $`,
     )
-  const text = substitute(rest.slice(modifier.length), lookup, unset)
+  // The text is expanded only if it is used, so ${A:-${B:?}} needs one of the two.
+  const text = (): string => substitute(rest.slice(modifier.length), lookup, unset)
   const value = lookup(name)
   const given = value !== undefined && (modifier[0] !== ':' || value !== '')
   switch (modifier.at(-1)) {
     case '-':
-      return given ? value : text
+      return given ? value : text()
     case '+':
-      return given ? text : (value ?? '')
-    default:
+      return given ? text() : (value ?? '')
+    default: {
       if (given) return value
-      throw new TemplateError(`required variable ${name} is missing a value${text ? `: ${text}` : ''}`)
+      const reason = text()
+      throw new TemplateError(`required variable ${name} is missing a value${reason && `: ${reason}`}`)
+    }
   }
 }
 
-/** All variables in a text, with their defaults. */
-export function variables(
-  text: string,
-): { readonly name: string; readonly fallback: string; readonly isRequired: boolean }[] {
-  const found: { name: string; fallback: string; isRequired: boolean }[] = []
-  for (const m of text.replaceAll('$$', '').matchAll(/\$(?:\{([A-Za-z_]\w*)(?:(:?[-+?])([^}]*))?|([A-Za-z_]\w*))/g))
-    found.push({
-      name: m[1] ?? m[4]!,
-      fallback: m[2]?.endsWith('-') ? m[3]! : '',
-      isRequired: m[2]?.endsWith('?') ?? false,
-    })
-  return found
+/** A variable that a text refers to. */
+interface Variable {
+  readonly name: string
+  readonly fallback: string
+  readonly isRequired: boolean
+}
+
+/** All variables in a text, with their defaults. Those inside a default are included. */
+export function variables(text: string): Variable[] {
+  return [...text.matchAll(/\$(?:\$|\{([A-Za-z_]\w*)(:?[-+?])?|([A-Za-z_]\w*))/g)].flatMap((match) => {
+    const [start, bracedName, modifier = '', plainName] = match
+    const name = bracedName ?? plainName
+    if (name === undefined) return []
+    const end = modifier.endsWith('-') ? closingBrace(text, match.index + 1) : -1
+    const fallback = end < 0 ? '' : text.slice(match.index + start.length, end)
+    return { name, fallback, isRequired: modifier.endsWith('?') }
+  })
 }
