@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto'
 import { createReadStream, lstatSync, readdirSync, realpathSync, statSync } from 'node:fs'
 import { basename, isAbsolute, join, relative, resolve } from 'node:path'
 import { PassThrough, type Readable, Transform } from 'node:stream'
@@ -158,7 +157,7 @@ async function outsideDockerfile(
   root: string,
   o: { readonly file: string; readonly stdin: Readable },
 ): Promise<{ name: string; text: Buffer } | null> {
-  const name = `.dockerfile.${randomBytes(10).toString('hex')}`
+  const name = unusedDockerfileName(root)
   if (o.file === '-')
     return { name, text: await readStreamBounded(o.stdin, TEXT_FILE_BYTES_MAX, 'Dockerfile on stdin') }
   if (o.file === '' || isInside(root, resolve(o.file))) return null
@@ -170,6 +169,13 @@ async function outsideDockerfile(
       `unable to prepare context: unable to open Dockerfile ${basename(o.file)}: ${(e as Error).message}`,
     )
   }
+}
+
+/** A name that is the same in each build, since it is added to .dockerignore, which COPY's cache key may include. */
+function unusedDockerfileName(root: string): string {
+  let name = '.dockerfile.external'
+  while (lstatSync(join(root, name), { throwIfNoEntry: false })) name += '_'
+  return name
 }
 
 function isInside(root: string, path: string): boolean {
