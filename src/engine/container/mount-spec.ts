@@ -179,7 +179,7 @@ export function fromMountSpec(spec: MountSpec): RequestedMount {
         ...plain('volume', spec.Source ?? '', destination),
         rw: !spec.ReadOnly,
         mode: 'z',
-        copy: !spec.VolumeOptions?.NoCopy && !subpath,
+        copy: !spec.VolumeOptions?.NoCopy,
         driver: spec.VolumeOptions?.DriverConfig?.Name ?? '',
         driverOptions: spec.VolumeOptions?.DriverConfig?.Options ?? {},
         labels: spec.VolumeOptions?.Labels ?? {},

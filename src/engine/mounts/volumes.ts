@@ -1,4 +1,4 @@
-import { chmod, chown, lstat, mkdir, readdir, stat } from 'node:fs/promises'
+import { chmod, chown, type FileHandle, lstat, mkdir, readdir, stat } from 'node:fs/promises'
 import { join, relative } from 'node:path'
 import { hostIdOf, internal, invalid, type UserMaps } from '../../common/index.js'
 import { LayerTool, type VolumeRecord } from '../../runtime/index.js'
@@ -9,6 +9,7 @@ import type { EngineContext } from '../context.js'
 import type { UndoList } from '../rollback.js'
 import type { SpecMount } from '../spec/mounts.js'
 import { mountImage, resolveImageMount } from './image-mounts.js'
+import { openInRoot, pathOf } from './open-in-root.js'
 import { bindPropagation, usablePropagation } from './propagation.js'
 import { isRecursivelyReadOnly } from './recursive-read-only.js'
 import { resolveInRoot } from './resolve-in-root.js'
@@ -98,7 +99,7 @@ async function createVolume(
 const hostId = (ranges: UserMaps['uids'] | undefined, id: number): number =>
   ranges ? (hostIdOf(ranges, id) ?? id) : id
 
-/** Copies what the image has at a volume's place into the volume, if that is still empty. */
+/** Copies what the image has at a volume's place into the volume or its subpath, if that is still empty. */
 export async function populateVolumes(
   ctx: EngineContext,
   containerId: string,
@@ -122,8 +123,15 @@ export async function populateVolumes(
           destination,
         })
       }
-      const to = await ctx.volumes.mount(mount.name, `${containerId}:populate`)
+      const volume = await ctx.volumes.mount(mount.name, `${containerId}:populate`)
+      let subpath: FileHandle | null = null
       try {
+        if (mount.subpath) {
+          // The start reports a subpath that cannot be opened.
+          subpath = await openInRoot(volume, mount.subpath).catch(() => null)
+          if (!(await subpath?.stat())?.isDirectory()) continue
+        }
+        const to = subpath ? `${pathOf(subpath)}/.` : volume
         if ((await readdir(to)).length > 0) continue
         // Another container may use the volume too, and put links there meanwhile. The layer tool never leaves the
         // volume.
@@ -133,6 +141,7 @@ export async function populateVolumes(
         await chown(to, hostId(users?.uids, source.uid), hostId(users?.gids, source.gid))
         await chmod(to, source.mode & 0o7777)
       } finally {
+        await subpath?.close()
         await ctx.volumes.unmount(mount.name, `${containerId}:populate`)
       }
     }

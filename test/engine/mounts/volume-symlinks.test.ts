@@ -101,3 +101,21 @@ test('a container gets the part of a volume that was opened, whatever takes its 
   t.deepEqual(mounted, ['volume'])
   t.true(given!.source.startsWith(execRoot), 'the runtime finds it where no container writes')
 })
+
+test('only an empty subpath is filled from the image, and a link in its place stays inside the volume', async (t) => {
+  const dirs = scratch(t, 'image/data', 'volume', 'outside', 'volume/empty', 'volume/used/own')
+  const [image, volume, outside] = dirs as [string, string, string]
+  writeFileSync(join(image, 'seed'), '')
+  writeFileSync(join(volume, 'file'), '')
+  symlinkSync(outside, join(volume, 'link'))
+  const ctx = {
+    options: { nativeDir: nativeDirectory },
+    snapshots: { withView: (_id: string, fn: (root: string) => Promise<void>) => fn(join(image, '..')) },
+    volumes: { mount: async () => volume, unmount: async () => {}, get: async () => ({ driver: 'local' }) },
+  } as unknown as EngineContext
+  for (const subpath of ['empty', 'used', 'file', 'link', 'missing'])
+    await populateVolumes(ctx, 'c', [{ destination: '/data', name: 'v', subpath } as MountRecord])
+  t.deepEqual(readdirSync(join(volume, 'empty')), ['seed'])
+  t.deepEqual(readdirSync(join(volume, 'used')), ['own'])
+  t.deepEqual(readdirSync(outside), [])
+})
