@@ -1,5 +1,6 @@
 import { chmod, chown, type FileHandle, lstat, mkdir, readdir, stat } from 'node:fs/promises'
 import { join, relative } from 'node:path'
+import { BIND_SOURCE_MISSING } from '../../common/bind-source.js'
 import { hostIdOf, internal, invalid, type UserMaps } from '../../common/index.js'
 import { LayerTool, type VolumeRecord } from '../../runtime/index.js'
 import type { Container } from '../container/container.js'
@@ -67,7 +68,7 @@ async function checkBindSource(want: { readonly source: string }): Promise<void>
   } catch (cause) {
     throw invalid(
       'bindSourceMissing',
-      `invalid mount config for type "bind": bind source path does not exist: ${want.source}`,
+      `invalid mount config for type "bind": ${BIND_SOURCE_MISSING}: ${want.source}`,
       { source: want.source },
       { cause },
     )

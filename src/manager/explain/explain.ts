@@ -146,7 +146,9 @@ function volumeVerdict(constraint: VolumeConstraint, node: Node): FilterVerdict 
     case 'prefer':
       return verdict(
         true,
-        constraint.nodes.some((n) => n.id === node.id) ? `preferred: it has volume ${constraint.name}` : '',
+        constraint.nodes.some((n) => n.id === node.id)
+          ? `preferred: it has ${constraint.mount} ${constraint.name}`
+          : '',
       )
     default:
       return verdict(true, '')

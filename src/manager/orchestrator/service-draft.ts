@@ -45,6 +45,7 @@ import {
 } from '../objects/index.js'
 import { matchesConstraints } from '../placement/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
+import { hasBindData } from '../volumes/bind-data.js'
 import { hasLease, inheritedLocation, usesAtHome } from '../volumes/policy.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
 import { isSharedInUpdate, isSoleWriter } from '../volumes/writers.js'
@@ -336,7 +337,7 @@ export class ServiceDraft {
     const hasLimit = (bare.spec?.restart?.maxAttempts ?? 0) > 0
     const slot = this.slot(options.key).filter((t) => !old || t.specVersion?.index === old.specVersion?.index)
     const limited = hasLimit ? { ...bare, restartHistory: restartHistory(bare, slot) } : bare
-    const followsData = !global && mountsNamedVolume(service.spec)
+    const followsData = !global && (mountsNamedVolume(service.spec) || hasBindData(service.spec?.task))
     const previous = options.predecessor ?? options.replaces ?? slot.at(-1)
     const task = withRecoveryOf(previous, followsData ? { ...limited, ...inheritedLocation(previous) } : limited)
     this.#created.add(task.id)

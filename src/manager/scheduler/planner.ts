@@ -103,7 +103,8 @@ export class Planner {
   #inherit(task: Task): boolean {
     if (!this.#reservations.hasAnyFor(task.serviceId)) return false
     // A waiting task with the same needs can start at once, without the replacement's restart delay.
-    const isInterchangeable = isUnschedulable(task) && task.nodeId === '' && volumeUses(task).length === 0
+    const isInterchangeable =
+      isUnschedulable(task) && task.nodeId === '' && task.lastNodeId === '' && volumeUses(task).length === 0
     const ofOtherSlots = isInterchangeable
       ? this.#reservations.ofService(task.serviceId).filter((t) => t.specVersion?.index === task.specVersion?.index)
       : []

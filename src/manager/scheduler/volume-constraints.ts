@@ -1,4 +1,5 @@
 import { NodeState, type Task } from '#proto'
+import { BIND_SOURCE_MISSING } from '../../common/bind-source.js'
 import { versionNeededFor } from '../../common/features.js'
 import { hasFeature, holdsNode, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
@@ -10,6 +11,7 @@ import { lackOfSpace } from '../volumes/free-space.js'
 import { groupHomeObstacle } from '../volumes/groups.js'
 import type { VolumeConstraint } from '../volumes/placement.js'
 import { sizeObstacle } from '../volumes/sizes.js'
+import { newHomeCandidates } from './new-home.js'
 
 /** The nodes as the scheduler sees them at one moment. */
 export interface SchedulingState {
@@ -53,12 +55,11 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
         (groupConstraints && groupHomeObstacle(node, groupConstraints)) ??
         sizeObstacle(node, constraint.sizeBytes) ??
         lackOfSpace(node, constraint.sizeBytes, constraint.volumes)
-      const choice = bestOf(
-        all.filter((n) => hasFeature(n.node, VOLUME_HOMES) && !excluded.has(n.node.id) && !obstacleOn(n)),
-        task,
-        state,
-      )
-      if (choice.node !== null) return choice
+      const possible = all.filter((n) => hasFeature(n.node, VOLUME_HOMES) && !excluded.has(n.node.id) && !obstacleOn(n))
+      for (const candidates of newHomeCandidates(possible, constraint)) {
+        const choice = bestOf(candidates, task, state)
+        if (choice.node !== null) return choice
+      }
       const any = bestOf(all, task, state)
       if (any.node === null) return any
       const obstacle = obstacleOn(any.node)
@@ -81,17 +82,22 @@ export function chooseNode(task: Task, constraint: VolumeConstraint, state: Sche
 /** Null if the task has to leave its data. */
 function preferred(
   task: Task,
-  { nodes, name }: VolumeConstraint & { kind: 'prefer' },
+  { nodes, mount, name }: VolumeConstraint & { kind: 'prefer' },
   state: SchedulingState,
 ): Choice | null {
+  const lacksBindSource = ({ node }: NodeInfo): boolean =>
+    mount === 'bind mount' &&
+    state.view
+      .tasksOfSlot(task.serviceId, task.slot)
+      .some((t) => t.nodeId === node.id && t.status?.err.includes(BIND_SOURCE_MISSING))
   const candidates = nodes
     .flatMap((n) => state.nodes.get(n.id) ?? [])
-    // A task that keeps crashing stays with its data. One that has never started on a node may try another.
-    .filter((n) => n.node.id === task.lastNodeId || !n.isFailing(task, state.nowMs))
+    // A task that keeps crashing stays with its data. One that cannot start on a node may try another.
+    .filter((n) => !n.isFailing(task, state.nowMs) || (n.node.id === task.lastNodeId && !lacksBindSource(n)))
   const choice = bestOf(candidates, task, state)
   if (choice.node !== null) return choice
   for (const { node, isReady } of candidates) {
-    const on = `volume ${name} is on ${hostnameOf(node)}`
+    const on = `${mount} ${name} is on ${hostnameOf(node)}`
     if (isLostNode(node)) continue
     // After a leader change the node is ready or down within seconds.
     if (node.status?.state === NodeState.NODE_UNKNOWN)

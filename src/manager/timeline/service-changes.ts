@@ -24,6 +24,8 @@ import {
 } from '../objects/index.js'
 import { isRevised } from '../stacks/index.js'
 import type { ReadView } from '../store/index.js'
+import { bindDataPaths } from '../volumes/bind-data.js'
+import { hasRun } from '../volumes/policy.js'
 import { type Change, namedNode, serviceSubject } from './occurrence.js'
 
 const DEPLOYMENT_STATES: Readonly<Record<DeploymentState, readonly [string, TimelineSeverity]>> = {
@@ -151,6 +153,7 @@ function fieldsOf({ spec }: Service): Readonly<Record<string, unknown>> {
 }
 
 export function* taskChanges(view: ReadView, old: Task, task: Task): Iterable<Change> {
+  yield* bindDataLeftBehind(view, old, task)
   const failure = failureOf(view, old, task)
   const { move } = task
   const hasMoved =
@@ -179,6 +182,28 @@ export function* taskChanges(view: ReadView, old: Task, task: Task): Iterable<Ch
     const route = `from ${from.name} to ${to.name}`
     const message = move.error ? `a task could not be moved ${route}: ${move.error}` : `a task was moved ${route}`
     yield { ...subject, kind: 'move', severity: move.error ? 'warning' : 'info', message, nodes: [from, to] }
+  }
+}
+
+/** The entry for a task that starts on another node than the one with the data of its bind mounts. */
+function* bindDataLeftBehind(view: ReadView, old: Task, task: Task): Iterable<Change> {
+  const { nodeId, lastNodeId } = task
+  if (nodeId === '' || lastNodeId === '' || nodeId === lastNodeId || hasRun(old) || !hasRun(task)) return
+  const earlier = view.tasksOfSlot(task.serviceId, task.slot).filter((t) => t.nodeId === lastNodeId)
+  const paths = bindDataPaths(task.spec).filter(
+    (path) => earlier.length === 0 || earlier.some(({ spec }) => bindDataPaths(spec).includes(path)),
+  )
+  const service = view.get('service', task.serviceId)
+  if (!service || paths.length === 0) return
+  const from = namedNode(view, lastNodeId)
+  const to = namedNode(view, nodeId)
+  const mounts = `bind mount${paths.length > 1 ? 's' : ''} ${paths.join(', ')}`
+  yield {
+    ...serviceSubject(service),
+    kind: 'move',
+    severity: 'warning',
+    message: `a task started on ${to.name}, and the data of its ${mounts} stayed on ${from.name}`,
+    nodes: [from, to],
   }
 }
 

@@ -3,6 +3,8 @@ import { labelledSizeBytes } from '../../common/index.js'
 import { hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isOutdated, nodeUnavailability, type Unavailability, unavailability } from './availability.js'
+import { bindDataPaths, hasBindData } from './bind-data.js'
+import { type ColocatedTasks, Colocation } from './colocation.js'
 import type { VolumeUse } from './contract.js'
 import { groupConstraints } from './group-checks.js'
 import { groupHomeObstacle, isChangingGroup } from './groups.js'
@@ -19,19 +21,39 @@ export type VolumeConstraint =
   | { readonly kind: 'wait'; readonly reason: string }
   /** Only on this node, because of the volume `name`. */
   | { readonly kind: 'home'; readonly node: Node; readonly name: string }
-  /** On any node that can be a home. The `excluded` ones have a volume of that name with a plugin or driver options. */
+  | NewHomeConstraint
+  /** On one of these nodes, which have the volume or the bind mount's source `name`, if any of them can take it. */
   | {
-      readonly kind: 'newHome'
+      readonly kind: 'prefer'
+      readonly nodes: readonly Node[]
+      readonly mount: 'volume' | 'bind mount'
       readonly name: string
-      readonly excluded: readonly Node[]
-      readonly sizeBytes: number
-      /** For a group: the constraints of all its services. */
-      readonly groupConstraints?: readonly string[]
-      /** All with a home, also those of this pass: they may take space that the nodes have not reported. */
-      readonly volumes: readonly Volume[]
     }
-  /** On one of these nodes, which have the volume `name`, if any of them can take it. */
-  | { readonly kind: 'prefer'; readonly nodes: readonly Node[]; readonly name: string }
+
+/** On any node that can be a home. The `excluded` ones have a volume of that name with a plugin or driver options. */
+export interface NewHomeConstraint {
+  readonly kind: 'newHome'
+  readonly name: string
+  readonly excluded: readonly Node[]
+  readonly sizeBytes: number
+  /** For a group: the constraints of all its services. */
+  readonly groupConstraints?: readonly string[]
+  /** All with a home, also those of this pass: they may take space that the nodes have not reported. */
+  readonly volumes: readonly Volume[]
+  readonly preference: () => HomePreference
+}
+
+/** What a new home should have, so that all services can use it. */
+export interface HomePreference {
+  /** The nodes with data that is mounted together with the new volume. */
+  readonly nodeIds: readonly string[]
+  /** All tasks that have to run there. */
+  readonly tasks: readonly ColocatedTasks[]
+  /** The sizes of all volumes that have to be there. */
+  readonly sizeBytes: number
+  /** As in `NewHomeConstraint`. */
+  readonly volumes: readonly Volume[]
+}
 
 /** What the assignment of a task changes beside its node. */
 export interface VolumeAssignment {
@@ -46,16 +68,18 @@ const NONE: VolumeConstraint = { kind: 'none' }
 export class VolumePlacement {
   readonly #index: VolumeIndex
   readonly #policy: HomePolicy
+  readonly #colocation: Colocation
   /** The homes chosen in this pass, by volume name, and the object that each replaces. */
   readonly #chosen = new Map<string, { readonly volume: Volume; readonly stored: Volume | null }>()
 
   constructor(private readonly view: ReadView) {
     this.#index = new VolumeIndex(view)
     this.#policy = new HomePolicy(view, this.#index)
+    this.#colocation = new Colocation(view, this.#index, this.#policy)
   }
 
   constraintOf(task: Task): VolumeConstraint {
-    if (volumeUses(task).length === 0) return NONE
+    if (volumeUses(task).length === 0) return this.#bindPreference(task)
     const service = this.view.get('service', task.serviceId)
     const changing = volumeUses(task).find((use) => use.group !== null && isChangingGroup(this.#index, use.name))
     if (changing) return wait(changing.name, { cause: 'is changing its group', remedy: '' })
@@ -80,7 +104,8 @@ export class VolumePlacement {
         })
     }
     if (found.kind === 'home') return newGroupObstacle(constraints, found) ?? found
-    return found.kind === 'none' ? this.#preference(task, service) : found
+    if (found.kind === 'none') found = this.#preference(task, service)
+    return found.kind === 'none' ? this.#bindPreference(task) : found
   }
 
   /** Records that the task goes to the node. */
@@ -140,17 +165,15 @@ export class VolumePlacement {
     const volume = this.#find(name)
     const excluded = this.#index.externalNodes(name)
     const sizeBytes = labelledSizeBytes(volume?.spec?.annotations?.labels ?? use.labels) ?? 0
-    const newHome = (): VolumeConstraint => {
-      const chosen = [...this.#chosen.values()].map((c) => c.volume)
-      return {
-        kind: 'newHome',
-        name,
-        excluded,
-        sizeBytes,
-        groupConstraints: volume?.isGroup ? groupConstraints(this.view, this.#index, name) : undefined,
-        volumes: sizeBytes ? [...this.view.list('volume'), ...chosen] : [],
-      }
-    }
+    const newHome = (): VolumeConstraint => ({
+      kind: 'newHome',
+      name,
+      excluded,
+      sizeBytes,
+      groupConstraints: volume?.isGroup ? groupConstraints(this.view, this.#index, name) : undefined,
+      volumes: sizeBytes ? this.#allVolumes() : [],
+      preference: () => this.#homePreference(task),
+    })
     if (volume !== null) {
       const unavailable = unavailability(this.#index, volume) ?? this.#previousUser(task, use, volume)
       if (unavailable !== null) return wait(name, unavailable)
@@ -165,6 +188,35 @@ export class VolumePlacement {
     if (node === undefined) return newHome()
     const unavailable = nodeUnavailability(this.#index, name, node)
     return unavailable ? wait(name, unavailable) : { kind: 'home', node, name }
+  }
+
+  #allVolumes(): Volume[] {
+    return [...this.view.list('volume'), ...[...this.#chosen.values()].map(({ volume }) => volume)]
+  }
+
+  #homePreference(task: Task): HomePreference {
+    const { volumes, tasks } = this.#colocation.of(task)
+    // A volume that waits for its conversion has a home of its own.
+    const members = tasks.flatMap((colocated) => volumeUses(colocated.task)).filter((use) => use.group)
+    const volumeNodeIds = [...volumes, ...members].flatMap(
+      ({ name }) => this.#find(name)?.home ?? this.#index.dataNodes(name),
+    )
+    const bindNodeIds = tasks
+      .filter((colocated) => hasBindData(colocated.task.spec))
+      .flatMap((colocated) => this.view.tasksOfSlot(colocated.task.serviceId, colocated.task.slot))
+      .filter(isWanted)
+      .map(({ nodeId, lastNodeId }) => nodeId || lastNodeId)
+    const sizeBytes = volumes.reduce((sum, { labels }) => sum + (labelledSizeBytes(labels) ?? 0), 0)
+    const nodeIds = [...new Set([...volumeNodeIds, ...bindNodeIds])].filter(Boolean)
+    return { nodeIds, tasks, sizeBytes, volumes: sizeBytes ? this.#allVolumes() : [] }
+  }
+
+  /** The node of the slot's last task, if the task writes to a bind mount. */
+  #bindPreference(task: Task): VolumeConstraint {
+    if (task.nodeId !== '' || task.lastNodeId === '') return NONE
+    const last = this.view.get('node', task.lastNodeId)
+    const [name] = bindDataPaths(task.spec)
+    return last && name ? { kind: 'prefer', mount: 'bind mount', nodes: [last], name } : NONE
   }
 
   /**
@@ -194,13 +246,13 @@ export class VolumePlacement {
     if (uses.length === 0 || task.nodeId !== '') return NONE
     const last = this.view.get('node', task.lastNodeId)
     const kept = last && uses.find((use) => this.#index.mayHave(last, use.name))
-    if (last && kept) return { kind: 'prefer', nodes: [last], name: kept.name }
+    if (last && kept) return { kind: 'prefer', mount: 'volume', nodes: [last], name: kept.name }
     for (const use of [...uses].sort((a, b) => Number(b.isWritable) - Number(a.isWritable))) {
       const nodes = isSoleUser(service, use) ? this.#dataNodes(use.name) : []
-      if (nodes.length > 0) return { kind: 'prefer', nodes, name: use.name }
+      if (nodes.length > 0) return { kind: 'prefer', mount: 'volume', nodes, name: use.name }
     }
     // The node may not have reported the volume yet.
-    return last ? { kind: 'prefer', nodes: [last], name: uses[0]!.name } : NONE
+    return last ? { kind: 'prefer', mount: 'volume', nodes: [last], name: uses[0]!.name } : NONE
   }
 
   /** The first node that the slot left stays recorded, since the original data is there. */

@@ -5,6 +5,7 @@ import { writersOf } from '../../common/volume-writers.js'
 import { autoscalePolicy, hasFeature, stateOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { Unavailability } from './availability.js'
+import { hasBindData } from './bind-data.js'
 import { BACKUP_LABEL, HOME_LABEL, VOLUME_HOMES, type VolumeUse } from './contract.js'
 import { hostnames } from './homes.js'
 import { findVolume } from './lookup.js'
@@ -98,14 +99,15 @@ export const isLeased = (volume: Volume | null): boolean => volume?.isArmed === 
 export const hasLease = (view: Pick<ReadView, 'byName' | 'list'>, task: Task): boolean =>
   stateOf(task) === TaskState.TASK_RUNNING && usesAtHome(view, task).some((use) => isLeased(findVolume(view, use.name)))
 
-/** What a new task with named volumes inherits from the newest task of its slot. */
+/** What a new task with named volumes or writable bind mounts inherits from the newest task of its slot. */
 export function inheritedLocation(previous: Task | undefined): Pick<Task, 'lastNodeId' | 'dataLeftOn'> {
-  if (previous === undefined || volumeUses(previous).length === 0) return { lastNodeId: '', dataLeftOn: '' }
+  if (previous === undefined || (volumeUses(previous).length === 0 && !hasBindData(previous.spec)))
+    return { lastNodeId: '', dataLeftOn: '' }
   return { lastNodeId: hasRun(previous) ? previous.nodeId : previous.lastNodeId, dataLeftOn: previous.dataLeftOn }
 }
 
 /** Whether the task may have written to its volumes. A node where a task cannot even start must not keep its slot. */
-function hasRun(task: Task): boolean {
+export function hasRun(task: Task): boolean {
   const state = stateOf(task)
   if (state === TaskState.TASK_SHUTDOWN) return task.status?.container != null
   // A failed task keeps the message of the step in which it failed.
