@@ -20,6 +20,7 @@ const archiveBytesMax = ({ totalBytes, freeBytes }: ManagerDisk): number =>
 export async function* limitArchive(
   archive: AsyncIterable<Buffer>,
   disks: readonly ManagerDisk[],
+  remedy = 'use a registry, or ask an admin to run "shoal image prune --all" there. Nothing was loaded',
 ): AsyncGenerator<Buffer> {
   const [fullest] = disks.toSorted((a, b) => archiveBytesMax(a) - archiveBytesMax(b))
   if (!fullest) return yield* archive
@@ -32,6 +33,6 @@ export async function* limitArchive(
   if (bytes > bytesMax)
     throw conflict(
       'archiveTooLarge',
-      `the archive has ${humanSize(bytes, 3)}, and manager ${fullest.hostname} has space for one of ${humanSize(bytesMax, 3)}: use a registry, or ask an admin to run "shoal image prune --all" there. Nothing was loaded`,
+      `the archive has ${humanSize(bytes, 3)}, and manager ${fullest.hostname} has space for one of ${humanSize(bytesMax, 3)}: ${remedy}`,
     )
 }

@@ -7,7 +7,7 @@ import type { Clock, ProxySettings, Rng } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { Engine, PluginService } from '../engine/index.js'
 import type { Finding } from '../host-check/index.js'
-import type { AttachmentClient, ControlApi, Manager, Monitoring, NodeProxy } from '../manager/index.js'
+import type { AttachmentClient, ControlApi, Manager, Monitoring, NodeProxy, ReadView } from '../manager/index.js'
 import type { InactiveCopy, OnProgress } from '../runtime/index.js'
 import type { Authorizer } from './authorization.js'
 import type { WebAccess } from './cross-origin.js'
@@ -97,6 +97,8 @@ export interface ClusterBackend {
   unlock(key: string): Promise<void>
   /** The cluster's API. @throws unavailable, with Docker's message, if this node is not a manager */
   control(): ControlApi
+  /** This manager's replica of the cluster's objects, which may lag behind the leader's. @throws as `control` does */
+  view(): ReadView
   /** This manager's own view of Raft. @throws as `control` does */
   raftStatus(): ReturnType<Manager['status']>
   /** The gateway, volumes, backups and the manager's other features. @throws as `control` does */

@@ -34,14 +34,12 @@ export async function loadStackImages(
     setAuditedObject(request, { name: seen.join(','), stack: stackOfImage(seen[0] ?? '') ?? '' })
     requireOwnNames(scope, names)
   }
-  const archive = Readable.from(limitArchive(bodyOf(request), await managerDisks(m, scope)), { objectMode: false })
+  const archive = Readable.from(limitArchive(bodyOf(request), await managerDisks(m)), { objectMode: false })
   const loaded = await m.engine.images.load(archive, { onProgress, authorize })
   // A load does not set the time of the last tag, by which garbage collection spares new images until their deploy.
   for (const name of loaded) await m.engine.images.tag(name, name)
   const proxy = m.cluster.nodeProxy()!
-  const isOtherManager = (id: string): boolean =>
-    id !== m.cluster.state().nodeId && scope.view().get('node', id)?.role === NodeRole.MANAGER
-  const nodes = proxy.nodes().filter(({ nodeId, isReady }) => isReady && isOtherManager(nodeId))
+  const nodes = otherManagers(m)
   for (const reference of nodes.length > 0 ? loaded : []) {
     const { digest } = (await m.engine.images.get(reference)).manifest!
     const failed = await copyImage(proxy, { reference, digest, nodes, onProgress, signal })
@@ -49,10 +47,20 @@ export async function loadStackImages(
   }
 }
 
-/** Other managers report their usage only in steps. */
-async function managerDisks(m: ApiModules, scope: Scope): Promise<ManagerDisk[]> {
+/** The other managers that are ready. */
+export function otherManagers({ cluster }: ApiModules): { readonly nodeId: string; readonly hostname: string }[] {
+  const isOtherManager = (id: string): boolean =>
+    id !== cluster.state().nodeId && cluster.view().get('node', id)?.role === NodeRole.MANAGER
+  return cluster
+    .nodeProxy()!
+    .nodes()
+    .filter(({ nodeId, isReady }) => isReady && isOtherManager(nodeId))
+}
+
+/** The disks of the managers that are up. Other managers report their usage only in steps. */
+export async function managerDisks(m: ApiModules): Promise<ManagerDisk[]> {
   const own = await diskUsageAt(m.facts.dataRoot)
-  return scope
+  return m.cluster
     .view()
     .list('node')
     .flatMap(({ id, role, status, description }) => {

@@ -44,6 +44,7 @@ import { registerNodeOperations } from './routes/node-operations.js'
 import { registerNodes } from './routes/nodes.js'
 import { registerOperations } from './routes/operations.js'
 import { registerPlugins } from './routes/plugins.js'
+import { registerProjectFiles } from './routes/project-files.js'
 import { registerQuotas } from './routes/quotas.js'
 import { registerRaftStatus } from './routes/raft-status.js'
 import { registerRebalance } from './routes/rebalance.js'
@@ -52,6 +53,7 @@ import { registerSecretConfigVersions } from './routes/secret-config-versions.js
 import { registerSecrets } from './routes/secrets.js'
 import { registerServiceOperations } from './routes/service-operations.js'
 import { registerServices } from './routes/services.js'
+import { registerStackPlanning } from './routes/stack-planning.js'
 import { registerStackPolicy } from './routes/stack-policy.js'
 import { registerStackVolumes } from './routes/stack-volumes.js'
 import { registerStacks } from './routes/stacks.js'
@@ -214,6 +216,8 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerExec(app, modules)
   registerImages(app, modules)
   registerDistribution(app, modules)
+  registerProjectFiles(app, modules)
+  registerStackPlanning(app, modules)
   registerBuild(app, modules)
   registerBuildKit(app, modules)
   registerNetworks(app, modules)

@@ -27,6 +27,8 @@ export interface ServiceLabels {
   readonly service: Labels
   readonly container: Labels
   readonly volumes: readonly { readonly name: string; readonly labels: Labels }[]
+  /** Whether it has a mount of type image. That is no label, but needs the same checks. */
+  readonly mountsImage?: boolean
 }
 
 /** One use of a gated label by a service. */
@@ -89,6 +91,14 @@ export const LABEL_GATES: readonly LabelGate[] = [
   {
     feature: 'secret-env',
     usesIn: onService(`the label ${SECRET_ENV_LABEL}`, ({ container }) => usesSecretEnv(container)),
+    nodes: 'eligible',
+    alternative: 'add a constraint',
+    isAppliedByNode: true,
+    isEssential: true,
+  },
+  {
+    feature: 'image-mounts',
+    usesIn: onService('a mount of project files or of an image', ({ mountsImage }) => mountsImage === true),
     nodes: 'eligible',
     alternative: 'add a constraint',
     isAppliedByNode: true,

@@ -1,8 +1,17 @@
 /** Images named `stack.shoal/STACK/NAME` belong to a stack. They exist only on nodes: no registry is asked for them. */
 export const STACK_IMAGE_DOMAIN = 'stack.shoal'
 
-/** Null for any other image. */
+const PATH_COMPONENT = /^[a-z0-9]+(?:(?:__?|-+)[a-z0-9]+)*$/
+/** Precedes a stack's name in hexadecimal. The name itself has no dot, since its services' names have none. */
+const HEX_PREFIX = 'hex.'
+
+/** Returns `stack.shoal/STACK`. A name that an image reference cannot contain, such as `my_-app`, is encoded. */
+export const stackImagePrefix = (stack: string): string =>
+  `${STACK_IMAGE_DOMAIN}/${PATH_COMPONENT.test(stack) ? stack : HEX_PREFIX + Buffer.from(stack).toString('hex')}`
+
+/** Returns the stack that an image belongs to by its name, or null. */
 export function stackOfImage(reference: string): string | null {
   const [domain, stack = '', name] = reference.split('/')
-  return domain === STACK_IMAGE_DOMAIN && name ? stack : null
+  if (domain !== STACK_IMAGE_DOMAIN || !name) return null
+  return stack.startsWith(HEX_PREFIX) ? Buffer.from(stack.slice(HEX_PREFIX.length), 'hex').toString() : stack
 }

@@ -81,6 +81,7 @@ import { createMaintenanceAgent } from './maintenance.js'
 import { Metrics } from './metrics.js'
 import type { DaemonOptions } from './options.js'
 import { checkMappedMounts, checkOverlay } from './overlayfs-probe.js'
+import { ProjectFilesReplicator } from './project-files-replicator.js'
 import { effectiveProxies, useProxies } from './proxies.js'
 import { planReload } from './reload.js'
 import { checkDataRoot } from './repair/index.js'
@@ -442,6 +443,7 @@ export class Daemon {
       backups,
       metrics,
       imageGc,
+      projectFiles: new ProjectFilesReplicator({ ...modules('image'), cluster }),
       disk,
       diskOptions,
       maintenance,
@@ -517,6 +519,7 @@ export class Daemon {
       api: () => api.close(),
       metrics: () => metrics?.stop(),
       imageGc,
+      projectFiles: running.projectFiles,
       disk: running.disk,
       maintenance: running.maintenance,
       builder,
@@ -557,6 +560,7 @@ interface RunningState {
   readonly failover: FailoverAgent
   readonly metrics: Metrics | null
   readonly imageGc: ImageGc
+  readonly projectFiles: ProjectFilesReplicator
   readonly disk: DiskMonitor
   readonly maintenance: MaintenanceAgent
   readonly diskOptions: { warningThreshold: number }

@@ -41,6 +41,7 @@ import type { ManagerIo } from './io.js'
 import type { SubnetUsage } from './ipam/usage.js'
 import type { TaskContainer } from './node-proxy/task-containers.js'
 import type { StatusSource } from './problems/contract.js'
+import type { ReadView } from './store/index.js'
 
 /**
  * The control API (proto/control.proto) for the Engine API's routes. A follower forwards each call to the leader.
@@ -249,6 +250,8 @@ export interface Manager {
   renewAlone(): Promise<NodeIdentity>
   /** The keys that may encrypt the data key on this disk now, the likeliest first; empty if it is not encrypted. */
   unlockKeys(): readonly Uint8Array[]
+  /** The local copy of the store. */
+  view(): ReadView
   /** This node's object in the local copy of the store. */
   self(): Node | null
   /** The leader's host:port; null if none is known. */

@@ -22,10 +22,13 @@ export { createManager } from './manager.js'
 export type { TaskContainer } from './node-proxy/task-containers.js'
 export {
   autoscalePolicy,
+  checkConstraint,
   desiredReplicas,
   lookUp,
+  matchesConstraints,
   NO_LEADER,
   ranUntilReplaced,
+  retainedProjectFiles,
   rollbackRevision,
   stackOf,
   volumeJobId,
@@ -35,6 +38,7 @@ export type { OperationStatus } from './operations/index.js'
 export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'
 export { diskProblems, incidentsOf, missingAddressProblem, problemKey, withoutDiskConsumers } from './problems/index.js'
 export { listProtection, protectionContext, protectionOf } from './protection/index.js'
+export { quotaConstraintsOf } from './quotas/nodes.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
 export { checkPlannedTasks } from './scheduler/index.js'
 export {

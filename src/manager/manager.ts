@@ -57,7 +57,7 @@ import { requireManagers } from './objects/index.js'
 import { RaftJoinClient } from './raft-join.js'
 import { RaftSettings } from './raft-settings.js'
 import { noDrivers, SecretProviders } from './secrets/index.js'
-import { createStore, type ReplicatedStore } from './store/index.js'
+import { createStore, type ReadView, type ReplicatedStore } from './store/index.js'
 
 /** How long a member may take from its start until it may vote and has a leader and the cluster's state, in ms. */
 const SETTLE_DEADLINE_MS = 60_000
@@ -244,6 +244,10 @@ class SwarmManager implements Manager {
 
   async findQuorumElsewhere(): Promise<string | null> {
     return (await this.#hub.findQuorumElsewhere())?.address ?? null
+  }
+
+  view(): ReadView {
+    return this.#store.view()
   }
 
   status(): RaftNodeStatus {

@@ -313,6 +313,10 @@ export class ClusterNode implements ClusterBackend {
     return this.#requireManager().backup()
   }
 
+  view(): ReturnType<Manager['view']> {
+    return this.#requireManager().view()
+  }
+
   raftStatus(): ReturnType<Manager['status']> {
     return this.#requireManager().status()
   }

@@ -69,6 +69,7 @@ const NAMES: ReadonlyMap<string, string> = new Map([
   ['DELETE /shoal/silences/:id', 'alert unsilence'],
   ['POST /shoal/registries', 'registry login'],
   ['DELETE /shoal/registries', 'registry logout'],
+  ['POST /shoal/stacks/:name/files', 'stack files upload'],
   ['POST /shoal/stacks/:name/grants', 'stack allow'],
   ['POST /shoal/stacks/:name/quota', 'stack quota set'],
   ['POST /shoal/stacks/:name/deployments', 'stack deploy'],

@@ -35,6 +35,7 @@ const mountTypes = enumNames<MountType>('mount type', {
   volume: MountType.VOLUME,
   tmpfs: MountType.TMPFS,
   cluster: MountType.CLUSTER_VOLUME,
+  image: MountType.IMAGE,
 })
 const conditions = enumNames<RestartCondition>('restart condition', {
   any: RestartCondition.RESTART_ANY,
@@ -54,11 +55,8 @@ export const endpointModes = enumNames<EndpointMode>('endpoint mode', {
 })
 
 function mountFrom(m: MountJson): Mount {
-  if (m.Type === 'image' || m.ImageOptions)
-    throw invalid(
-      'imageMount',
-      `mount ${m.Target}: services do not support mounts of type image or ImageOptions; use a volume or a config`,
-    )
+  if (m.ImageOptions && m.Type !== 'image')
+    throw invalid('imageMount', `mount ${m.Target}: ImageOptions needs the type image`)
   const b = m.BindOptions
   const v = m.VolumeOptions
   const t = m.TmpfsOptions
@@ -80,6 +78,7 @@ function mountFrom(m: MountJson): Mount {
     tmpfsSizeBytes: t?.SizeBytes ?? 0,
     tmpfsMode: t?.Mode ?? 0,
     tmpfsOptions: (t?.Options ?? []).map((o) => o.join('=')),
+    imageSubpath: m.ImageOptions?.Subpath ?? '',
   }
 }
 
@@ -111,6 +110,7 @@ function mountJson(m: Mount): MountJson {
     BindOptions: bind,
     VolumeOptions: volume,
     TmpfsOptions: tmpfs,
+    ImageOptions: omitEmpty({ Subpath: m.imageSubpath }),
   }) as MountJson
 }
 

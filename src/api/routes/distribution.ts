@@ -1,4 +1,4 @@
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { RegistryLogin } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { hasLogin } from '../../common/registry-login.js'
@@ -31,19 +31,24 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
 
   app.get<{ Params: { name: string } }>('/shoal/stacks/:name/image', async (request) => {
     const reference = text(request.query as Query, 'reference')
-    const stored = m.cluster
-      .features()
-      .registries.ofStack(request.params.name, reference)
-      .map(decodedAuth)
-      .find(hasLogin)
+    const auth = await stackLogin(m, request, reference)
     if ((await m.cluster.nodeProxy()!.queryImage(reference)).digest !== '') return { Error: '' }
-    const own = registryAuth(request)
-    const auth = await chooseLogin(m, reference, hasLogin(own) ? own : { ...own, ...stored })
     return m.engine.images.resolveRemote(reference, { auth, signal: clientGone(request) }).then(
       () => ({ Error: '' }),
       (e: unknown) => ({ Error: ShoalError.from(e).message }),
     )
   })
+}
+
+/** The login for an image of the stack in the path: the request's, that of the stack's services, or the cluster's. */
+export function stackLogin(
+  m: ApiModules,
+  request: FastifyRequest<{ Params: { name: string } }>,
+  reference: string,
+): Promise<RegistryAuth> {
+  const stored = m.cluster.features().registries.ofStack(request.params.name, reference).map(decodedAuth).find(hasLogin)
+  const own = registryAuth(request)
+  return chooseLogin(m, reference, hasLogin(own) ? own : { ...own, ...stored })
 }
 
 /** The given login, or else the cluster's. */

@@ -21,6 +21,7 @@ import { authHeader } from './images.js'
 import { changedSpecs, checkPermissions } from './permissions.js'
 import { checkReplacements } from './preflight.js'
 import { stackFilter } from './queries.js'
+import { imagesOfSpec } from './spec-mounts.js'
 import { followDeployment } from './wait.js'
 
 /** The networks that every host has. Services refer to them by name. */
@@ -145,9 +146,8 @@ export async function checkImages(
   plan: RollbackPlan,
   { withRegistryAuth = false }: RollbackFlags,
 ): Promise<void> {
-  const check = async ({ spec, old }: RollbackPlan['services'][number]): Promise<string[]> => {
-    const reference = spec.TaskTemplate.ContainerSpec.Image
-    if (reference === old?.Spec.TaskTemplate.ContainerSpec.Image) return []
+  const check = async ({ spec, old }: RollbackPlan['services'][number], reference: string): Promise<string[]> => {
+    if (old && imagesOfSpec(old.Spec).includes(reference)) return []
     try {
       const path = `${stackPath(stack)}/image`
       const { Error: why } = await api.get<{ Error: string }>(path, { reference }, authHeader(spec, withRegistryAuth))
@@ -158,7 +158,8 @@ export async function checkImages(
       throw e
     }
   }
-  const errors = (await Promise.all(plan.services.map(check))).flat()
+  const checks = plan.services.flatMap((step) => imagesOfSpec(step.spec).map((reference) => check(step, reference)))
+  const errors = (await Promise.all(checks)).flat()
   const remedy = 'Nothing was changed; build or load the image again, and deploy the earlier file'
   if (errors.length > 0) throw new Exit(1, [...errors, remedy].join('\n'))
 }

@@ -9,7 +9,8 @@ import {
 } from '#proto'
 import { digestIn, parseImageKey } from '../../common/backup-images.js'
 import { Limiter } from '../../common/index.js'
-import { hostnameOf, isTerminal, isWanted, retainedSpecs } from '../objects/index.js'
+import { imagesOfTask, registryAuthFor } from '../../common/task-images.js'
+import { hostnameOf, isTerminal, isWanted, retainedProjectFiles, retainedSpecs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { IMAGE_LOOKUPS_MAX } from './options.js'
 
@@ -20,35 +21,37 @@ export const BACKUP_IMAGES = 'backup-images'
 export type ImageLookup = (reference: string) => Promise<{ readonly digest: string; readonly isPublished: boolean }>
 
 /**
- * The images of services, their tasks and the `retained` specifications, each once. Those that no current specification has come first.
+ * The images of services, their tasks and the `retained` specifications, and `projectFiles`, each once. Those that no current specification has come first.
  * After two failed updates, only the tasks name the version that works, and they restart with it. Pure.
  */
 export function serviceImages(
   services: readonly Service[],
   tasks: readonly Task[],
   retained: readonly ServiceSpec[] = [],
+  projectFiles: readonly string[] = [],
 ): BackupImage[] {
   const images = new Map<string, BackupImage>()
   const current = new Set(services.flatMap((s) => (s.pendingDelete ? [] : s.spec!)))
-  for (const spec of new Set([...current, ...retained])) {
-    const { image: reference = '', pullOptions } = spec.task?.container ?? {}
-    if (reference === '') continue
-    const image = images.get(reference) ?? BackupImage.create({ reference, digest: digestIn(reference) })
-    images.set(reference, {
-      ...image,
-      services: current.has(spec) ? [...image.services, spec.annotations?.name ?? ''] : image.services,
-      registryAuth:
-        (current.has(spec) && pullOptions?.registryAuth) || image.registryAuth || (pullOptions?.registryAuth ?? ''),
-    })
+  for (const spec of new Set([...current, ...retained]))
+    for (const reference of imagesOfTask(spec.task)) {
+      const login = registryAuthFor(spec.task, reference)
+      const image = images.get(reference) ?? BackupImage.create({ reference, digest: digestIn(reference) })
+      images.set(reference, {
+        ...image,
+        services: current.has(spec) ? [...image.services, spec.annotations?.name ?? ''] : image.services,
+        registryAuth: (current.has(spec) && login) || image.registryAuth || login,
+      })
+    }
+  const addMissing = (reference: string, registryAuth: string): void => {
+    if (!images.has(reference))
+      images.set(reference, BackupImage.create({ reference, digest: digestIn(reference), registryAuth }))
   }
   const serviceIds = new Set(services.flatMap(({ id, pendingDelete }) => (pendingDelete ? [] : id)))
   for (const task of tasks) {
-    const { image: reference = '', pullOptions } = task.spec?.container ?? {}
-    if (reference === '' || images.has(reference)) continue
     if (!serviceIds.has(task.serviceId) || !isWanted(task) || isTerminal(task)) continue
-    const registryAuth = pullOptions?.registryAuth ?? ''
-    images.set(reference, BackupImage.create({ reference, digest: digestIn(reference), registryAuth }))
+    for (const reference of imagesOfTask(task.spec)) addMissing(reference, registryAuthFor(task.spec, reference))
   }
+  for (const reference of projectFiles) addMissing(reference, '')
   return [...images.values()].sort((a, b) => Math.sign(a.services.length) - Math.sign(b.services.length))
 }
 
@@ -61,14 +64,15 @@ export function locateImages(view: ReadView, lookUp: ImageLookup): Promise<Backu
     const { digest, isPublished } = await lookUp(reference)
     if (digest !== '') return { ...image, digest, isPublished, isOnNode: true }
     const holder = absent.find(({ id }) =>
-      view.tasksOfNode(id).some((task) => task.spec?.container?.image === reference && task.status?.container),
+      view.tasksOfNode(id).some((task) => imagesOfTask(task.spec).includes(reference) && task.status?.container),
     )
     return { ...image, downHostname: holder ? hostnameOf(holder) : '' }
   }
   // After a failed lookup, the node that saves the image looks for it again, and reports the error.
   const locateOrRetry = (image: BackupImage): Promise<BackupImage> =>
     lookups.run(() => locate(image)).catch(() => ({ ...image, isOnNode: true }))
-  return Promise.all(serviceImages(view.list('service'), view.list('task'), retainedSpecs(view)).map(locateOrRetry))
+  const images = serviceImages(view.list('service'), view.list('task'), retainedSpecs(view), retainedProjectFiles(view))
+  return Promise.all(images.map(locateOrRetry))
 }
 
 /** The images for a rebuild. `keys`: those in the state's snapshot, which say what tags stood for at that time. */
@@ -80,8 +84,8 @@ export function savedImages(
   specs: readonly RevisionSpec[] = [],
 ): BackupImage[] {
   const tables: Readonly<Record<string, unknown>> = { service: services, stackRevision: revisions, revisionSpec: specs }
-  const retained = retainedSpecs({ list: ((kind: string) => tables[kind] ?? []) as ReadView['list'] })
-  return serviceImages(services, tasks, retained).map((image) => {
+  const view = { list: ((kind: string) => tables[kind] ?? []) as ReadView['list'] }
+  return serviceImages(services, tasks, retainedSpecs(view), retainedProjectFiles(view)).map((image) => {
     const key = keys.find((k) => k.startsWith(`${image.reference}#`))
     return key ? { ...image, digest: parseImageKey(key).digest } : image
   })

@@ -169,12 +169,15 @@ function checkMountTargets(targets: readonly string[]): void {
 const isRelative = (path: string): boolean => !path.startsWith('/') && !path.startsWith('{{')
 
 /** Refuses paths and names that every node would reject. */
-function checkMountPaths({ type, source, target }: Mount): void {
+function checkMountPaths({ type, source, target, imageSubpath }: Mount): void {
   const bad = (why: string): Error => badSpec(`ContainerSpec: mount ${target}: ${why}`)
   if (isRelative(target)) throw bad('mount path must be absolute: begin the target with /')
   if (posix.normalize(target) === '/') throw bad("destination can't be '/': choose a directory below it")
   if (type === MountType.BIND && isRelative(source))
     throw bad(`the source "${source}" of a bind mount must be an absolute path on the nodes`)
+  if (type === MountType.IMAGE && !isImageReference(source)) throw bad(`"${source}" is not a valid repository/tag`)
+  if (/^(\/|\.\.(\/|$))/.test(posix.normalize(imageSubpath)))
+    throw bad(`the subpath "${imageSubpath}" must be a relative path within the image`)
   if (type !== MountType.VOLUME || source === '' || source.includes('{{') || VOLUME_NAME.test(source)) return
   const remedy = source.includes('/')
     ? 'to mount a directory of the node, use type=bind'

@@ -2,6 +2,8 @@
 import type { LocateImageRequest, NodeAnswer, Task } from '#proto'
 import type { Reason } from '../../common/forecast.js'
 import { splitDomain } from '../../common/image-reference.js'
+import { isProjectFiles } from '../../common/project-files.js'
+import { imagesOfTask } from '../../common/task-images.js'
 import { digestIn } from '../images/source-selector.js'
 import { IMAGES_LABEL, resolveTag } from '../images/tag-resolution.js'
 import { isGlobal } from '../objects/index.js'
@@ -20,20 +22,20 @@ export function imageRequests({ view, services }: Baseline): LocateImageRequest[
   const nodeByImage = new Map<string, string | undefined>()
   for (const { service, ready } of services) {
     if (isGlobal(service)) continue
-    const image = service.spec?.task?.container?.image ?? ''
-    nodeByImage.set(image, nodeByImage.get(image))
-    for (const task of ready) nodeByImage.set(task.spec?.container?.image ?? '', task.nodeId)
+    for (const image of imagesOfTask(service.spec?.task)) nodeByImage.set(image, nodeByImage.get(image))
+    for (const task of ready) for (const image of imagesOfTask(task.spec)) nodeByImage.set(image, task.nodeId)
   }
-  nodeByImage.delete('')
   return [...nodeByImage].map(([reference, nodeId]) => ({
     reference,
     nodeIds: nodeId && nodesOfServer(view, registryOf(reference)).length === 0 ? [nodeId] : [],
   }))
 }
 
-export function imageReasons({ view, lost }: Failure, images: ImageLocations, task: Task): Reason[] {
-  const reference = task.spec?.container?.image
-  if (!reference) return []
+/** The reasons why a replacement could not get its container's image, or one that it mounts. */
+export const imageReasons = (failure: Failure, images: ImageLocations, task: Task): Reason[] =>
+  imagesOfTask(task.spec).flatMap((reference) => reasonsForImage(failure, images, task, reference))
+
+function reasonsForImage({ view, lost }: Failure, images: ImageLocations, task: Task, reference: string): Reason[] {
   const answers = images.get(reference) ?? []
   const isPublished = answers.some(({ answer }) => answer?.isPublished)
   if (isPublished && !isServerLost(view, registryOf(reference), lost)) return []
@@ -46,6 +48,14 @@ export function imageReasons({ view, lost }: Failure, images: ImageLocations, ta
       : holders
         ? `is only on ${holders}`
         : 'was reported by no node'
+  if (isProjectFiles(reference))
+    return [
+      reason(
+        'image',
+        `the image of its project files ${reference.split(':')[0]} ${where}`,
+        holders ? `run \`shoal image distribute ${reference}\`` : 'run `shoal deploy` again',
+      ),
+    ]
   const registry = isPublished ? 'its registry would be down too' : 'no registry is known to have it'
   return [
     reason(

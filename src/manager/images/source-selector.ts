@@ -9,6 +9,7 @@ import {
 } from '#proto'
 import { joinHostPort } from '../../common/host-port.js'
 import { type Clock, forbidden, invalid } from '../../common/index.js'
+import { imagesOfTask } from '../../common/task-images.js'
 import { directAddressOf, hostnameOf, isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import {
@@ -286,5 +287,5 @@ export const digestIn = (reference: string): string => /@(sha256:[0-9a-f]{64})$/
 
 /** Whether a task that is assigned to the node, and is not being shut down, uses the image, or would after a failover. */
 export const needsImage = (view: ReadView, nodeId: string, reference: string): boolean =>
-  view.tasksOfNode(nodeId).some((t) => isWanted(t) && t.spec?.container?.image === reference) ||
+  view.tasksOfNode(nodeId).some((t) => isWanted(t) && imagesOfTask(t.spec).includes(reference)) ||
   view.list('volume').some(({ standby }) => standby?.nodeId === nodeId && standby.images.includes(reference))

@@ -1,5 +1,6 @@
 import type { ServiceSpec } from '#proto'
 import type { ServiceLabels } from '../../common/label-gates.js'
+import { mountedImages } from '../../common/task-images.js'
 
 /** Returns the labels of a service, its containers and its mounts, as the table of label gates reads them. */
 export function serviceLabelsOf(spec: Pick<ServiceSpec, 'annotations' | 'task'> | null): ServiceLabels {
@@ -8,5 +9,6 @@ export function serviceLabelsOf(spec: Pick<ServiceSpec, 'annotations' | 'task'> 
     service: spec?.annotations?.labels ?? {},
     container: container?.labels ?? {},
     volumes: (container?.mounts ?? []).map((mount) => ({ name: mount.source, labels: mount.volumeLabels })),
+    mountsImage: mountedImages(spec?.task).length > 0,
   }
 }

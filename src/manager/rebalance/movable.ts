@@ -14,7 +14,7 @@ export function whyNotMovable(service: Service): string | null {
   if (labelOf(spec, REBALANCE_LABEL) === 'false') return `has the label ${REBALANCE_LABEL}=false`
   if (service.halt?.all) return 'is stopped'
   for (const { type, source, target, readonly, volumeDriver } of spec?.task?.container?.mounts ?? []) {
-    if (type === MountType.TMPFS) continue
+    if (type === MountType.TMPFS || type === MountType.IMAGE) continue
     if (type === MountType.BIND) return `has a bind mount (${source})`
     const name = source || target
     const options = volumeDriver?.options ?? {}

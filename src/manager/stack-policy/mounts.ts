@@ -8,18 +8,20 @@ import { stackOf } from '../objects/index.js'
 import { backupLabels } from '../volumes/contract.js'
 import type { ServiceContext } from './context.js'
 import { DEFAULT_TARGET, grantedValues, isNameGranted, READ_ONLY, withoutTrailingSlash } from './grants.js'
+import { checkImage } from './images.js'
 import { at, checkLabels } from './labels.js'
 import { ADMIN_ONLY, type Finding, oneOf, type Rules } from './rules.js'
 import { asConflicts, type Denial, denied, fixedPrefix, needsGrant, type StackScope, shown } from './scope.js'
 
 export const TARGET_LABEL = 'shoal.backup.target'
+const TYPES: readonly MountType[] = [MountType.BIND, MountType.VOLUME, MountType.TMPFS, MountType.IMAGE]
 const COMMAND_LABELS = ['shoal.backup.command', 'shoal.backup.restore-command']
 const STABLE_TEMPLATE = /\{\{\s*\.(Service\.Name|Task\.Slot|Node\.ID|Node\.Hostname)\s*\}\}/g
 const TMPFS_OPTION = /^(exec|noexec|nosuid|nodev|(no|rel|strict)atime|(size|mode|uid|gid|nr_inodes)=[\w%]+)$/
 
 /** The mounts that a deployer may use. */
 export const MOUNT: Rules<Mount, ServiceContext> = {
-  type: { name: 'Type', check: (type) => (type <= MountType.TMPFS ? [] : denied('use volume, tmpfs or bind')) },
+  type: { name: 'Type', check: (type) => (TYPES.includes(type) ? [] : denied('use volume, tmpfs, image or bind')) },
   source: { name: 'Source', check: checkSource },
   target: 'allowed',
   readonly: 'allowed',
@@ -43,6 +45,7 @@ export const MOUNT: Rules<Mount, ServiceContext> = {
     },
   },
   volumeSubpath: 'allowed',
+  imageSubpath: 'allowed',
   tmpfsSizeBytes: 'allowed',
   tmpfsMode: 'allowed',
   tmpfsOptions: {
@@ -53,6 +56,7 @@ export const MOUNT: Rules<Mount, ServiceContext> = {
 
 function checkSource(source: string, context: ServiceContext, mount: Mount): Denial[] {
   if (mount.type === MountType.BIND) return checkBind(mount, context.scope)
+  if (mount.type === MountType.IMAGE) return checkImage(source, context)
   if (mount.type !== MountType.VOLUME || source === '') return []
   const { view, stack } = context.scope
   if (isNameGranted(view, stack, 'volume', source)) return []

@@ -12,10 +12,10 @@ import type {
   UpdateConfig,
 } from '#proto'
 import { DEFAULT_CAPABILITIES, shortCapability } from '../../common/capabilities.js'
-import { STACK_IMAGE_DOMAIN, stackOfImage } from '../../common/stack-image.js'
 import type { ServiceContext } from './context.js'
 import { ATTACHMENT, checkHostname } from './dns-names.js'
 import { coversPort, coversSysctl, grantedValues, portValue } from './grants.js'
+import { checkImage } from './images.js'
 import { at, checkServiceLabels } from './labels.js'
 import { LOG_DRIVER } from './log-driver.js'
 import { MOUNT } from './mounts.js'
@@ -38,12 +38,6 @@ const each =
   (isAllowed: (value: string) => boolean) =>
   (values: readonly string[]): Denial[] =>
     values.flatMap((value) => (isAllowed(value) ? [] : denied(`only an admin may use ${shown(value)}`)))
-
-function checkImage(image: string, { scope }: ServiceContext): Denial[] {
-  const stack = stackOfImage(image)
-  if (stack === null || stack === scope.stack) return []
-  return denied(`it belongs to stack ${shown(stack)}: load it as ${STACK_IMAGE_DOMAIN}/${scope.stack}/NAME`)
-}
 
 const checkSysctl = (name: string, { view, stack }: StackScope): Denial[] =>
   grantedValues(view, stack, 'sysctl').some((value) => coversSysctl(value, name))

@@ -1,5 +1,6 @@
 // The leader's decisions about standbys (docs/internals/standby.md). Pure.
 import { type Timestamp, type Volume, VolumeMove, VolumeStandby, VolumeState } from '#proto'
+import { imagesOfTask } from '../../common/task-images.js'
 import {
   claimHolders,
   clusterMs,
@@ -88,7 +89,7 @@ function withDetails({ view, index, now }: Context, volume: Volume, hasSource: b
   const [node, status] = [view.get('node', standby.nodeId)!, standbyStatus(view, volume)]
   const isFailing =
     isLostNode(node) || (status?.error && !status.isHomeError) || nodeObstacle(view, index, volume, node)
-  const images = tasksOf(index, volumeName(volume)).flatMap((task) => task.spec?.container?.image || [])
+  const images = tasksOf(index, volumeName(volume)).flatMap((task) => imagesOfTask(task.spec))
   return {
     ...volume,
     standby: {

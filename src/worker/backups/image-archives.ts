@@ -12,7 +12,7 @@ import {
   type RegistryAuth,
   withDefaultTag,
 } from '../../runtime/index.js'
-import type { ImageDistribution } from '../images/index.js'
+import { checkProjectFilesOwner, type ImageDistribution } from '../images/index.js'
 import { FREE_SPACE_POLL_MS, REGISTRY_RETRY_MS, REGISTRY_TIMEOUT_MS } from './options.js'
 import { spareBytes } from './scratch-space.js'
 
@@ -71,6 +71,11 @@ export class ImageArchives {
 
   async has({ reference, digest }: NamedImage): Promise<boolean> {
     return (await this.modules.images.share.find(reference, digest).catch(() => null)) !== null
+  }
+
+  /** Refuses project files as the image of a command, which could read them. */
+  checkRunnable({ reference }: NamedImage): Promise<void> {
+    return checkProjectFilesOwner(this.modules.images, reference, '')
   }
 
   /** Passes the image's archive to `consume`. An image that is fetched for this is removed again, unless it is in use. */

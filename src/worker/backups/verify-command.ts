@@ -34,6 +34,7 @@ export async function runVerifyCommand(
 ): Promise<readonly string[]> {
   const image = BackupImage.create({ reference: operation.image, digest: digestIn(operation.image) })
   if (!(await ctx.archives.has(image))) await ctx.archives.fetch(image, ctx.signal)
+  await ctx.archives.checkRunnable(image)
   const run = (command: readonly string[]): Promise<void> =>
     runContainer(ctx, { ...operation, command: [...command] }, path)
   const { command, warnings } = await enablePipefail(operation.command, run)

@@ -195,6 +195,7 @@ function mountSpec(m: Mount): MountSpec {
     [MountType.VOLUME]: 'volume',
     [MountType.TMPFS]: 'tmpfs',
     [MountType.CLUSTER_VOLUME]: 'cluster',
+    [MountType.IMAGE]: 'image',
   } as const
   return {
     Type: types[m.type],
@@ -223,6 +224,7 @@ function mountSpec(m: Mount): MountSpec {
           },
         }
       : {}),
+    ...(m.type === MountType.IMAGE ? { ImageOptions: { Subpath: m.imageSubpath } } : {}),
     ...(m.type === MountType.TMPFS
       ? {
           TmpfsOptions: {

@@ -10,11 +10,12 @@ import {
   type Task,
   Timestamp,
 } from '#proto'
-import { type Clock, isKind, millisOf, ShoalError, type SingleFlight } from '../../common/index.js'
+import { type Clock, isKind, millisOf, ShoalError, type SingleFlight, STACK_LABEL } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { usesReadiness } from '../../common/readiness.js'
 import { hasLogin } from '../../common/registry-login.js'
 import { secretEnvironment, secretVariables } from '../../common/secret-env.js'
+import { imagesOfTask, registryAuthFor } from '../../common/task-images.js'
 import { VOLUME_HAS_WRITER } from '../../common/volume-writers.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
@@ -25,6 +26,7 @@ import { drainTask } from '../gateway/drain.js'
 import { waitForListener } from '../gateway/readiness.js'
 import { readSockets } from '../gateway/task-sockets.js'
 import type { ImageDistribution } from '../images/index.js'
+import { checkProjectFilesOwner } from '../images/project-files.js'
 import { TASK_LABEL } from '../task-label.js'
 import { containerBody } from './container-config.js'
 import { oomMessage, unhealthyMessage } from './failure-cause.js'
@@ -163,6 +165,8 @@ export class ContainerController implements TaskController {
   }
 
   async #create(): Promise<void> {
+    const stack = this.#task.serviceAnnotations?.labels[STACK_LABEL] ?? ''
+    for (const image of imagesOfTask(this.#task.spec)) await checkProjectFilesOwner(this.engine.images, image, stack)
     const node = await this.modules.node()
     const cdi = this.#task.assignedGenericResources.length > 0 ? await this.engine.devices() : undefined
     const spec = withChosenDevices(this.#task, expandContainerSpec(this.#task, node), '/dev', cdi)
@@ -190,15 +194,16 @@ export class ContainerController implements TaskController {
   #sharedPull(signal: AbortSignal): Promise<void> {
     const { id, serviceId, specVersion } = this.#task
     const key = specVersion ? `${serviceId} ${specVersion.index}` : id
-    return this.modules.pulls.run(key, { signal, onOutput: () => {} }, (run) => this.#pull(run.signal))
+    return this.modules.pulls.run(key, { signal, onOutput: () => {} }, async (run) => {
+      for (const image of imagesOfTask(this.#task.spec)) await this.#pull(image, run.signal)
+    })
   }
 
   /**
-   * Gets the task's image. One that is named by digest, or was built in the cluster, is not requested again if it is
+   * Gets an image of the task. One that is named by digest, or was built in the cluster, is not requested again if it is
    * here. For any other tag the registry is asked, and if it does not answer the local image is used.
    */
-  async #pull(signal: AbortSignal): Promise<void> {
-    const image = this.#task.spec?.container?.image ?? ''
+  async #pull(image: string, signal: AbortSignal): Promise<void> {
     const local = await this.engine.images.get(image).catch((e: unknown) => {
       if (isKind(e, 'notFound')) return null
       throw e
@@ -208,7 +213,7 @@ export class ContainerController implements TaskController {
     const { images } = this.modules
     const isUsable = local !== null && !(await images?.isOutdated?.(image))
     if (isUsable && (await images?.isBuilt(image))) return
-    const registryAuth = this.#task.spec?.container?.pullOptions?.registryAuth
+    const registryAuth = registryAuthFor(this.#task.spec, image)
     const fromRegistry = async () => {
       const own = registryAuth && JSON.parse(Buffer.from(registryAuth, 'base64url').toString('utf8'))
       return this.engine.images.pull(image, { auth: hasLogin(own) ? own : await images?.credentials(image), signal })

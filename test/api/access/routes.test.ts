@@ -37,6 +37,8 @@ const FOR_VIEWERS = [
 const FOR_DEPLOYERS = [
   ...FOR_VIEWERS,
   ...withMethod('GET', '/distribution/* /shoal/stacks/:name/image /shoal/backups/archive /exec/:id/json'),
+  ...withMethod('GET', '/shoal/stacks/:name/image/volumes /shoal/stacks/:name/nodes /shoal/stacks/:name/files'),
+  'POST /shoal/stacks/:name/files',
   ...withMethod(
     'DELETE',
     '/services/:id /networks/:id /secrets/:id /configs/:id /shoal/volumes/:name /shoal/stacks/:name/volumes',

@@ -21,7 +21,8 @@ function specWith(overrides: Record<string, string>): ServiceSpec {
         .map(([key, label]) => [key, overrides[key] ?? label.usage?.example ?? 'true']),
     )
   const mount = Mount.create({ type: MountType.VOLUME, source: 'db', target: '/db', volumeLabels: at('volume') })
-  return spec({ annotations: named('web', at('service')) }, { labels: at('container'), mounts: [mount] })
+  const image = Mount.create({ type: MountType.IMAGE, source: 'tools', target: '/tools' })
+  return spec({ annotations: named('web', at('service')) }, { labels: at('container'), mounts: [mount, image] })
 }
 
 const SPECS = [specWith({}), specWith({ 'shoal.job.timeout': '1d' }), specWith({ 'shoal.size': '1Gi' })]

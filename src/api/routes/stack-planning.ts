@@ -1,0 +1,79 @@
+// What `shoal deploy` asks the managers in order to translate a project's mounts.
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { ServiceSpec } from '#proto'
+import { digestIn } from '../../common/backup-images.js'
+import { invalid, isKind, STACK_LABEL } from '../../common/index.js'
+import { stackOfImage } from '../../common/stack-image.js'
+import { checkConstraint, matchesConstraints, quotaConstraintsOf } from '../../manager/index.js'
+import type { Image } from '../../runtime/index.js'
+import type { ApiModules } from '../contract.js'
+import { list, type Query, text } from '../query.js'
+import { clientGone } from '../streams.js'
+import { stackLogin } from './distribution.js'
+
+type StackRoute = { Params: { name: string } }
+
+const CACHED_IMAGES_MAX = 1024
+
+export function registerStackPlanning(app: FastifyInstance, m: ApiModules): void {
+  // By stack and pinned reference, since registries count each read of a manifest as a pull.
+  const cachedVolumes = new Map<string, string[]>()
+
+  app.get<StackRoute>('/shoal/stacks/:name/image/volumes', async (request) => {
+    m.cluster.control() // throws the explanation if this node is no manager
+    const stack = request.params.name
+    const reference = text(request.query as Query, 'reference')
+    if (reference === '') throw invalid('noReference', 'name the image with ?reference=')
+    if (request.scope && (stackOfImage(reference) ?? stack) !== stack)
+      throw invalid('otherStack', `image ${reference} belongs to another stack`)
+    const key = `${stack} ${reference}`
+    const volumes =
+      cachedVolumes.get(key) ?? Object.keys((await imageConfig(m, request, reference)).config?.Volumes ?? {})
+    if (cachedVolumes.size >= CACHED_IMAGES_MAX) cachedVolumes.clear()
+    if (digestIn(reference)) cachedVolumes.set(key, volumes)
+    return { Volumes: volumes }
+  })
+
+  app.get<StackRoute>('/shoal/stacks/:name/nodes', async (request) => {
+    const view = m.cluster.view()
+    const given = list(request.query as Query, 'constraint')
+    for (const constraint of given) checkConstraint(constraint)
+    const spec = ServiceSpec.create({ annotations: { name: '', labels: { [STACK_LABEL]: request.params.name } } })
+    const constraints = [...given, ...quotaConstraintsOf(view, spec)]
+    const nodes = view.list('node').filter((node) => matchesConstraints(constraints, node))
+    return { NodeIDs: nodes.map((node) => node.id) }
+  })
+}
+
+/** Reads an image's configuration from this node, its registry, or another node. Only the last fetches layers. */
+async function imageConfig(
+  m: ApiModules,
+  request: FastifyRequest<StackRoute>,
+  reference: string,
+): Promise<Image['config']> {
+  const { images } = m.engine
+  const local = await images.get(reference).catch((error: unknown) => {
+    if (isKind(error, 'notFound')) return null
+    throw error
+  })
+  if (local) return local.config
+  const signal = clientGone(request)
+  const { digest, isPublished } = await m.cluster.nodeProxy()!.queryImage(reference)
+  if (digest === '' || isPublished) {
+    try {
+      const auth = await stackLogin(m, request, reference)
+      const described = await images.describe(reference, { auth, signal }).catch(async (error: { code?: string }) => {
+        if (error.code !== 'noPlatform') throw error
+        // The image is for other nodes than this one.
+        const { platforms } = await images.resolveRemote(reference, { auth, signal })
+        return images.describe(reference, { auth, signal, platform: platforms[0] })
+      })
+      return described.config
+    } catch (error) {
+      if (digest === '') throw error
+    }
+  }
+  const pinned = digestIn(reference) ? reference : `${reference}@${digest}`
+  await m.cluster.fetchImage(pinned, { digest, onProgress: () => {}, signal })
+  return (await images.get(pinned)).config
+}

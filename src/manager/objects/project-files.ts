@@ -1,0 +1,13 @@
+import { isProjectFiles } from '../../common/project-files.js'
+import { mountedImages } from '../../common/task-images.js'
+import type { ReadView } from '../store/index.js'
+import { retainedSpecs } from './retained-specs.js'
+
+/**
+ * The images of the project files that services or any stored revisions mount. They are kept for longer than other
+ * images, which can be pulled or built again.
+ */
+export function retainedProjectFiles(view: Pick<ReadView, 'list'>): string[] {
+  const mounted = retainedSpecs(view, { allRevisions: true }).flatMap((spec) => mountedImages(spec.task))
+  return [...new Set(mounted)].filter(isProjectFiles)
+}
