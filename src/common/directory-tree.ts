@@ -32,6 +32,16 @@ export interface Tree {
   readonly fileName?: string | null
   /** Relative paths that count as empty directories if they are missing. */
   readonly subdirectories?: readonly string[]
+  /** Relative paths that count as empty files if they are missing. */
+  readonly placeholderFiles?: readonly string[]
+  /** Relative paths that count as empty, whatever is on disk. */
+  readonly mountPoints?: readonly MountPoint[]
+}
+
+/** A place in a tree on which something else will be mounted. */
+export interface MountPoint {
+  readonly name: string
+  readonly isFile: boolean
 }
 
 /** An entry of a tree. Names are bytes as latin1 characters, since file names need not be UTF-8. */
@@ -40,7 +50,7 @@ export interface TreeEntry {
   readonly name: string
   readonly path: Buffer
   readonly type: 'directory' | 'file' | 'symlink' | 'fifo' | 'socket' | 'device'
-  /** Null for a directory that does not exist on disk. */
+  /** Null for a missing entry and for a mount point. */
   readonly stats: Stats | null
   /** The target of a symbolic link, otherwise "". */
   readonly target: string
@@ -67,7 +77,11 @@ export async function* walkTree(tree: Tree, signal?: AbortSignal): AsyncGenerato
     yield entryOf(encodeName(tree.fileName), root, lstatSync(root))
     return
   }
-  const required = (tree.subdirectories ?? []).map((name) => `${encodeName(name)}/`)
+  const mountPoints = new Map(tree.mountPoints?.map((point) => [encodeName(point.name), point]))
+  const placeholders = (tree.placeholderFiles ?? []).map(encodeName)
+  const required = [...(tree.subdirectories ?? []).map(encodeName), ...placeholders, ...mountPoints.keys()].map(
+    (name) => `${name}/`,
+  )
   const pending = ['']
   for (let count = 0; pending.length > 0; count++) {
     if (count % ENTRIES_PER_BATCH === 0) await setImmediate()
@@ -75,11 +89,16 @@ export async function* walkTree(tree: Tree, signal?: AbortSignal): AsyncGenerato
     const name = pending.pop()!
     const prefix = name && `${name}/`
     const path = name ? Buffer.concat([root, Buffer.from(`/${name}`, 'latin1')]) : root
+    const mountPoint = mountPoints.get(name)
+    if (mountPoint) {
+      yield { name, path, type: mountPoint.isFile ? 'file' : 'directory', stats: null, target: '' }
+      continue
+    }
     const requiredBelow = required.filter((other) => other.startsWith(prefix))
     const stats = lstatSync(path, { throwIfNoEntry: false }) ?? null
     if (!stats && name && requiredBelow.length === 0) throw new TreeChangedError(path.toString())
     const entry = entryOf(name, path, stats)
-    yield entry
+    yield !stats && placeholders.includes(name) ? { ...entry, type: 'file' } : entry
     if (entry.type !== 'directory') continue
     const children = new Set(stats ? readdirSync(path, 'latin1') : [])
     for (const other of requiredBelow) if (other !== prefix) children.add(other.slice(prefix.length).split('/')[0]!)
@@ -161,7 +180,7 @@ export class ContentHash {
   /** Adds an entry, in the order of `walkTree`. All chunks of a file must follow it. */
   addEntry({ type, name, target, stats }: TreeEntry): void {
     if (type === 'directory' || type === 'file' || type === 'symlink')
-      this.#hash.update(`${type}\0${name}\0${type === 'file' ? stats!.size : target}\0`, 'latin1')
+      this.#hash.update(`${type}\0${name}\0${type === 'file' ? (stats?.size ?? 0) : target}\0`, 'latin1')
   }
 
   /** Adds a chunk of `readChunks`. One of zeros is only marked, so the holes of a sparse file are not hashed. */
@@ -180,7 +199,7 @@ export async function treeDigest(tree: Tree, signal?: AbortSignal): Promise<stri
   const hash = new ContentHash()
   for await (const entry of walkTree(tree, signal)) {
     hash.addEntry(entry)
-    if (entry.type === 'file') for await (const chunk of readChunks(entry, signal)) hash.addChunk(chunk)
+    if (entry.type === 'file' && entry.stats) for await (const chunk of readChunks(entry, signal)) hash.addChunk(chunk)
   }
   return hash.digest()
 }

@@ -367,6 +367,12 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     usage: { default: '`none`', example: 'host' },
     values: ['host', 'none'],
   },
+  'shoal.path': {
+    places: ['volume'],
+    role: 'deployer',
+    meaning:
+      'The [path in the project](project-mounts.md#writable-paths) that the volume stands for. `shoal deploy` sets it',
+  },
   'shoal.writers': {
     places: ['volume'],
     role: 'deployer',

@@ -7,7 +7,7 @@ import { type Lookup, limitExpansion, substitute, TemplateError } from './interp
 import { MAX_DEPTH, ProjectSize } from './limits.js'
 import { mergeFiles, mergeService } from './merge.js'
 import { checkResources, resolveEnvironment, setDefaults } from './normalize.js'
-import { absolutePath, resolvePaths } from './paths.js'
+import { absolutePath, type Base, resolvePaths } from './paths.js'
 import {
   changeEach,
   clone,
@@ -68,6 +68,8 @@ export class Loader {
   readonly #warned = new Set<string>()
   readonly #baseFiles = new Map<Lookup, Map<string, BaseFile>>()
   readonly #limited = limitExpansion()
+  /** The sources of bind mounts, as absolute paths and as they were written. */
+  readonly bindSources: (readonly [path: string, written: string])[] = []
   readonly size = new ProjectSize()
 
   constructor(
@@ -110,7 +112,11 @@ export class Loader {
     return model
   }
 
-  #base = (directory: string): { directory: string; home: string } => ({ directory, home: this.files.home })
+  #base = (directory: string): Base => ({
+    directory,
+    home: this.files.home,
+    onBindSource: (path, written) => this.bindSources.push([path, written]),
+  })
 
   #file(file: string, scope: Scope, before: Mapping): Mapping {
     let model = before

@@ -6,6 +6,8 @@ import { changeEach, type DocumentPath, isMapping, type Mapping, type Tree } fro
 export interface Base {
   readonly directory: string
   readonly home: string
+  /** Receives the source of each bind mount, as an absolute path and as it was written. */
+  readonly onBindSource?: (path: string, written: string) => void
 }
 
 type Resolve = (value: Tree, base: Base, at: DocumentPath) => Tree
@@ -30,6 +32,12 @@ export const isRemote = (context: string): boolean => REMOTE.test(context)
 const path: Resolve = (v, base) => (typeof v === 'string' ? absolutePath(v, base) : v)
 const context: Resolve = (v, base) => (typeof v === 'string' && !isRemote(v) ? absolutePath(v, base) : v)
 
+function bindSource(written: string, base: Base): string {
+  const source = absolutePath(written, base)
+  base.onBindSource?.(source, written)
+  return source
+}
+
 const PATHS = rules<Resolve>({
   'services.*.build.context': context,
   'services.*.build.additional_contexts.*': context,
@@ -40,7 +48,7 @@ const PATHS = rules<Resolve>({
   'services.*.volumes.*': (v, base, at) => {
     if (!isMapping(v) || v.type !== 'bind') return v
     if (typeof v.source !== 'string' || v.source === '') at.fail('a mount of type bind needs a source')
-    v.source = absolutePath(v.source as string, base)
+    v.source = bindSource(v.source as string, base)
     return v
   },
   'configs.*.file': path,
@@ -49,7 +57,7 @@ const PATHS = rules<Resolve>({
   'volumes.*': (v, base) => {
     if (!isMapping(v) || v.driver !== 'local' || !isMapping(v.driver_opts)) return v
     const { o, device } = v.driver_opts
-    if (o === 'bind' && typeof device === 'string') v.driver_opts.device = absolutePath(device, base)
+    if (o === 'bind' && typeof device === 'string') v.driver_opts.device = bindSource(device, base)
     return v
   },
 })

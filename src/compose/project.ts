@@ -1,3 +1,4 @@
+import { posix } from 'node:path'
 import { checkProject, dropUnknownDependencies, locate } from './consistency.js'
 import { parseEnvFile, parseRawEnvFile } from './dotenv.js'
 import type { Lookup } from './interpolation.js'
@@ -25,6 +26,8 @@ export interface Project {
   readonly extensions: Mapping
   /** For a stack's volumes without a `name`, by key: the name that follows from the `name` of the file itself. */
   readonly formerVolumeNames?: ReadonlyMap<string, string>
+  /** The bind sources that depend on where the project is: from the absolute path to the path as it was written. */
+  readonly localSources?: ReadonlyMap<string, string>
   /** The active profiles. */
   readonly profiles: readonly string[]
   /** The platform for services that name none (DOCKER_DEFAULT_PLATFORM). */
@@ -75,7 +78,11 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
   if (o.files.length === 0) throw noFile('no configuration file provided: not found')
   const loader = new Loader(files, { interpolates, resolvesPaths, isStack: o.isStack ?? false, warn: o.warn })
   const name = nameOf(loader, o)
-  const lookup: Lookup = (n) => (n === 'COMPOSE_PROJECT_NAME' ? name : o.lookup(n))
+  let workingDirectory: string | undefined
+  const lookup: Lookup = (n) => {
+    if (n === 'PWD') workingDirectory = o.lookup(n)
+    return n === 'COMPOSE_PROJECT_NAME' ? name : o.lookup(n)
+  }
   const model = loader.model(o.files, { directory: o.directory, lookup, chain: [] })
   if (Object.keys(model).length === 0) throw composeError(`${o.files[0]}: the file is empty`)
   const former = o.isStack && { formerVolumeNames: formerVolumeNames(model) }
@@ -89,7 +96,21 @@ export function loadProject(files: Files, o: ProjectOptions): Project {
     return withFiles(service, { loader, lookup }, { env: at.down(own, 'env_file'), label: at.down(own, 'label_file') })
   }
   const services = Object.entries(project.services).map(([key, service]) => [key, withServiceFiles(key, service)])
-  return { ...project, ...former, services: Object.fromEntries(services), withServiceFiles }
+  return {
+    ...project,
+    ...former,
+    localSources: localSources(loader, workingDirectory),
+    services: Object.fromEntries(services),
+    withServiceFiles,
+  }
+}
+
+/** The sources that are relative, begin with ~, or are below `workingDirectory`, which is set if the files use $PWD. */
+function localSources({ bindSources }: Loader, workingDirectory: string | undefined): Map<string, string> {
+  const local = bindSources.filter(
+    ([path, written]) => path !== written || (workingDirectory && `${path}/`.startsWith(`${workingDirectory}/`)),
+  )
+  return new Map(local.map(([path, written]) => [posix.resolve(path), written]))
 }
 
 function formerVolumeNames({ name, volumes }: Mapping): Map<string, string> {

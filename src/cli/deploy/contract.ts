@@ -36,6 +36,8 @@ export interface DataSource {
   readonly fileName: string | null
   /** Directories below the source that services mount, relative to it. A missing one is created empty. */
   readonly subdirectories?: readonly string[]
+  /** Files below the source on which others are mounted, relative to it. A missing one is created empty. */
+  readonly placeholderFiles?: readonly string[]
 }
 
 /** A planned step of the translation. Planning changes nothing, so a dry run ends with it. */

@@ -24,6 +24,7 @@ import type { DataFlags, DeployContext, PlannedStep } from './contract.js'
 import { abortOnInterrupt } from './interrupt.js'
 import { loadDeployedProject } from './load.js'
 import { withFreeNetworkNames } from './local-networks.js'
+import { planMounts } from './mounts.js'
 
 export type ProjectDeployFlags = DeployFlags & DataFlags
 
@@ -38,7 +39,7 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   const translation = translateProject(withSeccompProfiles(declared))
   const { project } = translation
   await prepareImages(run, project)
-  const mounts: PlannedStep = { project, lines: [], apply: async () => project }
+  const mounts = await planMounts(deploy, project, run.images)
 
   const planned = await checkAndPlan(run, await withFreeNetworkNames(run.api, mounts.project))
   await validateChanges(run, planned)

@@ -95,7 +95,7 @@ export function resolveSource(source: SourcePath, projectDirectory: string): str
 }
 
 /** Like realpath(3), for a path whose last components may be missing. */
-function realPath(path: string): string {
+export function realPath(path: string): string {
   try {
     return realpathSync(path)
   } catch (error) {
@@ -118,9 +118,9 @@ async function summarize(tree: SourcePath, options: ScanOptions): Promise<Omit<L
     if (type === 'socket') continue
     permissions.update(`${readPermissions(entry)}\n`)
     if (type !== 'directory') totals.fileCount++
-    if (type === 'file') {
-      totals.sizeBytes += stats!.size
-      totals.diskBytes += Math.min(stats!.size, stats!.blocks * 512)
+    if (type === 'file' && stats) {
+      totals.sizeBytes += stats.size
+      totals.diskBytes += Math.min(stats.size, stats.blocks * 512)
     }
     const warning = warnings.has(type) ? null : entryWarning(entry, tree, project)
     if (warning) warnings.set(type, warning)

@@ -22,6 +22,12 @@ const SYSTEM_PATHS = [
 export const isWithin = (path: string, directory: string): boolean =>
   path === directory || path.startsWith(directory.endsWith('/') ? directory : `${directory}/`)
 
+/** Whether one of two paths is within the other. */
+export const overlap = (a: string, b: string): boolean => isWithin(a, b) || isWithin(b, a)
+
+/** Whether a path is that of a socket, by its name. */
+export const isSocketPath = (path: string): boolean => /\.sock(et)?$/.test(path)
+
 /** Whether a path belongs to the operating system, or is a socket by its name. */
 export const isSystemPath = (path: string): boolean =>
-  path === '/' || /\.sock(et)?$/.test(path) || SYSTEM_PATHS.some((system) => isWithin(path, system))
+  path === '/' || isSocketPath(path) || SYSTEM_PATHS.some((system) => isWithin(path, system))

@@ -78,7 +78,7 @@ export async function* archiveTree(tree: Tree, options: ArchiveOptions = {}): As
     contents.addEntry(entry)
     versions.update(entryVersion(entry))
     const header = headerOf(entry, rootName)
-    if (header?.type === 'file') yield* writeFile(entry, header)
+    if (header?.type === 'file' && entry.stats) yield* writeFile(entry, header)
     else if (header) tar.begin(header)
     yield* tar.take()
   }

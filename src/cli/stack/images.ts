@@ -56,6 +56,12 @@ export class ImageResolver {
     }
   }
 
+  /** The image's name with the digest that it was resolved to, if any. */
+  pinnedName(image: string): string {
+    const digest = this.#digests.get(image)?.digest
+    return digest ? `${plain(image)}@${digest}` : image
+  }
+
   isKnown(image: string): boolean {
     return this.#digests.get(image) !== null
   }

@@ -1,0 +1,68 @@
+import { isUnknownRoute } from '../../common/engine-client.js'
+import { versionNeededFor } from '../../common/features.js'
+import { Limiter } from '../../common/mutex.js'
+import type { Project } from '../../compose/index.js'
+import { Exit } from '../command.js'
+import { registryAuthHeader } from '../registry-auth.js'
+import { stackPath } from '../stack/history.js'
+import type { ImageResolver } from '../stack/images.js'
+import { mountsOfSpec } from '../stack/spec-mounts.js'
+import { anonymousVolumeKey } from './classify-mounts.js'
+import type { DeployContext } from './contract.js'
+import type { DeployedStack } from './deployed-stack.js'
+
+/** How many images are looked up at a time. Over SSH, each connection is a login. */
+const LOOKUPS_MAX = 4
+
+/** Finds the paths that each service's image declares with VOLUME. If a lookup fails, the service keeps those that it has. */
+export async function fetchImageVolumes(
+  { api, context, flags }: DeployContext,
+  project: Project,
+  { images, deployed }: { readonly images: ImageResolver; readonly deployed: DeployedStack },
+): Promise<Map<string, readonly string[]>> {
+  const services = Object.entries(project.services)
+  const volumes = deployedAnonymousVolumes(project, deployed)
+  const lookUp = async (image: string): Promise<void> => {
+    const users = services.filter(([, service]) => service.image === image)
+    try {
+      const { Volumes } = await api.get<{ Volumes: string[] }>(
+        `${stackPath(project.name)}/image/volumes`,
+        { reference: images.pinnedName(image) },
+        images.sendsLogin ? registryAuthHeader(image) : {},
+      )
+      for (const [name] of users) volumes.set(name, Volumes)
+    } catch (error) {
+      if (isUnknownRoute(error))
+        throw new Exit(
+          1,
+          `shoal deploy needs ${versionNeededFor('image-mounts')} on the managers: upgrade them, or use "shoal stack deploy"`,
+        )
+      if ((error as { status?: number }).status === 0) throw error
+      // A dry run builds nothing.
+      if (flags.dryRun && users.some(([, service]) => service.build)) return
+      if (users.every(([name]) => volumes.has(name))) return
+      context.warn(
+        `failed to read which volumes ${image} declares, so only those in the Compose file are kept across deploys: ${(error as Error).message}`,
+      )
+    }
+  }
+  const limiter = new Limiter(LOOKUPS_MAX)
+  await Promise.all(
+    [...new Set(services.map(([, service]) => service.image!))].map((image) => limiter.run(() => lookUp(image))),
+  )
+  return volumes
+}
+
+/** The targets of the anonymous volumes that each deployed service keeps. */
+export function deployedAnonymousVolumes(project: Project, deployed: DeployedStack): Map<string, readonly string[]> {
+  const prefix = `${project.name}_`
+  return new Map(
+    deployed.services.map(({ Spec }) => {
+      const name = Spec.Name.slice(prefix.length)
+      const kept = mountsOfSpec(Spec, 'volume').filter(
+        ({ Source, Target }) => Source === prefix + anonymousVolumeKey(name, Target),
+      )
+      return [name, kept.map((mount) => mount.Target)]
+    }),
+  )
+}

@@ -1,0 +1,129 @@
+// Decides which local paths of a project are volumes, and how each is named. Pure.
+import { createHash } from 'node:crypto'
+import { dirname, relative, resolve } from 'node:path'
+import type { Project } from '../../compose/index.js'
+import { isWithin, overlap } from './paths.js'
+
+/** The volume label with the local path, such as `./app.conf`. That of a directory ends with a slash. */
+export const PATH_LABEL = 'shoal.path'
+const SLUG_LENGTH_MAX = 40
+
+/** What the classification knows of the client's machine and the cluster. */
+export interface PathFacts {
+  /** The directory that `~` stands for. */
+  readonly home: string
+  /** The type of a local path, after symbolic links. */
+  readonly typeOf: (path: string) => 'directory' | 'file' | 'missing' | 'special'
+  /** A local path without symbolic links. */
+  readonly realPath: (path: string) => string
+  /** The labels of the cluster's volumes, by name. */
+  readonly volumes: ReadonlyMap<string, Readonly<Record<string, string>>>
+}
+
+/** A local path that is a volume. */
+export interface PathVolume {
+  readonly path: string
+  readonly displayPath: string
+  readonly key: string
+  readonly isFile: boolean
+  /** Whether the cluster has it already. */
+  readonly exists: boolean
+}
+
+/**
+ * Makes a name such as `data-db-5f1c09aa` from a path. Existing volumes are found by it, so it must never change. The
+ * hash separates `./data/db` from `./data-db`, and both from a declared volume.
+ */
+export function stableName(text: string): string {
+  const words = text.toLowerCase().match(/[a-z0-9]+/g) ?? ['path']
+  const slug = words.join('-').slice(-SLUG_LENGTH_MAX).replace(/^-/, '')
+  return `${slug}-${createHash('sha256').update(text).digest('hex').slice(0, 8)}`
+}
+
+/** The local paths that a project mounts, and the volumes that have them. */
+export class LocalPaths {
+  /** The deepest first. */
+  readonly #volumes: PathVolume[]
+  readonly #aliases = new Map<string, string>()
+
+  constructor(
+    private readonly project: Project,
+    private readonly facts: PathFacts,
+  ) {
+    const mounts = Object.values(project.services)
+      .flatMap((service) => service.volumes ?? [])
+      .filter((mount) => mount.type === 'bind' && isLocalSource(project, mount.source!))
+    const paths = [...new Set(mounts.map((mount) => resolve(mount.source!)))]
+    this.#volumes = this.#existingVolumes(paths)
+    this.#findAliases(paths)
+    // Parents come first, so that a path inside a new volume becomes a part of it.
+    const writable = mounts.filter((mount) => !mount.read_only).map((mount) => this.pathOf(mount.source!))
+    for (const path of writable.sort())
+      if (!this.volumeOf(path)) this.#volumes.push(this.#volume(this.displayPath(path)))
+    this.#volumes.sort((a, b) => b.path.length - a.path.length || (a.path < b.path ? -1 : 1))
+  }
+
+  /** The path that a mount's source stands for. */
+  pathOf(source: string): string {
+    return this.#aliases.get(resolve(source)) ?? resolve(source)
+  }
+
+  /** The form of a path that is the same in each checkout: `./data`, `../shared` or `~/.config`. */
+  displayPath(path: string): string {
+    const isBelowHome = this.project.localSources?.get(path)?.startsWith('~')
+    const rest = relative(isBelowHome ? this.facts.home : this.project.directory, path)
+    if (!isBelowHome && isWithin(rest, '..')) return rest
+    return [isBelowHome ? '~' : '.', rest].filter(Boolean).join('/')
+  }
+
+  /** The volume that has a path; undefined for project files. */
+  volumeOf(path: string): PathVolume | undefined {
+    return this.#volumes.find((volume) => isWithin(path, volume.path))
+  }
+
+  /** The volumes inside a directory, parents first. A mount of the directory has to show them in their places. */
+  volumesBelow(path: string): PathVolume[] {
+    return this.#volumes.filter((volume) => volume.path !== path && isWithin(volume.path, path)).reverse()
+  }
+
+  /** A path stays a volume once it is one, however the file mounts it later. A restored volume may lack its label. */
+  #existingVolumes(paths: readonly string[]): PathVolume[] {
+    const candidates = new Set<string>()
+    for (const labels of this.facts.volumes.values())
+      if (labels[PATH_LABEL]) candidates.add(labels[PATH_LABEL].replace(/\/$/, ''))
+    for (const path of paths)
+      for (let shown = this.displayPath(path); shown !== '.'; shown = dirname(shown)) candidates.add(shown)
+    return [...candidates].map((shown) => this.#volume(shown)).filter((volume) => volume.exists)
+  }
+
+  #volume(displayPath: string): PathVolume {
+    const { project, facts } = this
+    const path = displayPath.startsWith('~')
+      ? resolve(facts.home, `.${displayPath.slice(1)}`)
+      : resolve(project.directory, displayPath)
+    const key = stableName(displayPath)
+    const labels = facts.volumes.get(`${project.name}_${key}`)
+    const type = facts.typeOf(path)
+    // A fresh checkout lacks a data file, which the label remembers.
+    const isFile = type === 'missing' ? labels?.[PATH_LABEL] === displayPath : type === 'file'
+    return { path, displayPath, key, isFile, exists: labels !== undefined }
+  }
+
+  /** Finds the paths that lead by a symbolic link to the files of another mount or a volume, which they must share. */
+  #findAliases(paths: readonly string[]): void {
+    const { directory } = this.project
+    const realDirectory = this.facts.realPath(directory)
+    const all = [...paths, ...this.#volumes.map((volume) => volume.path)]
+    const targets = all.map((path) => resolve(directory, relative(realDirectory, this.facts.realPath(path))))
+    for (const [i, path] of paths.entries()) {
+      const target = targets[i]!
+      if (!isWithin(target, directory) || this.#volumes.some((volume) => volume.path === path)) continue
+      const isShared = targets.some((other, j) => j !== i && overlap(target, other))
+      if (isShared) this.#aliases.set(path, target)
+    }
+  }
+}
+
+/** Whether a bind mount's source is on the client's machine, and not on a node. */
+export const isLocalSource = (project: Project, source: string): boolean =>
+  project.localSources?.has(resolve(source)) ?? false

@@ -1,0 +1,70 @@
+// The plan's line for each mount: what it becomes, where, and whether it is protected. Pure.
+import { basename } from 'node:path'
+import { humanSize } from '../../common/size.js'
+import { labelledGroup } from '../../common/volume-group.js'
+import { standbyIntervalMs } from '../../common/volume-standby.js'
+import type { Mount, Project } from '../../compose/index.js'
+import { anonymousVolumeKey, type ClassifiedMount, HOME_LABEL, isPlainVolume } from './classify-mounts.js'
+import type { DeployedStack } from './deployed-stack.js'
+import type { PinnedNode } from './host-paths.js'
+import type { FilesVersion } from './project-files.js'
+
+export interface MountPlan {
+  /** The project with the final labels of its volumes. */
+  readonly project: Project
+  readonly deployed: DeployedStack
+  readonly versions: readonly FilesVersion[]
+  readonly pinned: ReadonlyMap<string, PinnedNode>
+}
+
+export const mountLine = (classified: ClassifiedMount, plan: MountPlan): string =>
+  `Mount ${classified.service} ${classified.shownSource}:${classified.mount.target}  ${describe(classified, plan)}`
+
+function describe({ kind, service, shownSource, mount }: ClassifiedMount, plan: MountPlan): string {
+  switch (kind) {
+    case 'files':
+      return `project files, ${describeVersion(plan.versions.find(({ source }) => source.repository === mount.source)!)}`
+    case 'volume':
+      return describeVolume(mount, plan)
+    case 'anonymous': {
+      const former = `${plan.project.name}_${anonymousVolumeKey(service, mount.target!)}`
+      const left = plan.deployed.volumes.has(former) ? `; the data of its single replica stays in ${former}` : ''
+      return `a new volume for each task, since the service has several${left}`
+    }
+    case 'host':
+      return `path on ${plan.pinned.get(service)!.hostname}, where the service stays; nothing backs it up: use a relative path to make it a volume`
+    case 'system':
+      return /^(docker|shoal)\.sock$/.test(basename(shownSource))
+        ? "each node's own socket, which shows only that node's containers"
+        : "each node's own path"
+    case 'other':
+      return `${mount.type}, on any node`
+  }
+}
+
+function describeVersion({ local, reference, kept }: FilesVersion): string {
+  if (kept) return 'missing here, so the deployed version stays'
+  if (!local.exists) return 'missing here, so an empty directory'
+  return reference ? 'in the cluster already' : `${humanSize(local.sizeBytes, 3)} to send`
+}
+
+function describeVolume(mount: Mount, { project, deployed }: MountPlan): string {
+  const volume = project.volumes[mount.source!] ?? {}
+  const name = volume.name ?? mount.source!
+  if (!isPlainVolume(volume)) return `volume ${name}, which its driver mounts on each node; not backed up`
+  const labels = { ...(volume.external && deployed.volumes.get(name)), ...volume.labels, ...mount.volume?.labels }
+  const home = deployed.homes.get(name)?.Hostname
+  const group = labelledGroup(labels, project.name)
+  const place = home
+    ? `on ${home}`
+    : group
+      ? `in ${group}`
+      : labels[HOME_LABEL] === 'one'
+        ? 'on one node'
+        : 'on each node'
+  const backup = labels['shoal.backup'] ?? 'none'
+  const protection = [backup !== 'none' && `backup ${backup}`, standbyIntervalMs(labels) > 0 && 'standby'].filter(
+    Boolean,
+  )
+  return `${volume.external ? 'external ' : ''}volume ${name} ${place}, ${protection.join(' and ') || 'not protected'}`
+}

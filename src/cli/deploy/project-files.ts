@@ -1,0 +1,133 @@
+// Sends the read-only paths of a project to the cluster, where each version of a path is an image.
+import { createHash } from 'node:crypto'
+import { basename } from 'node:path'
+import { Readable } from 'node:stream'
+import { unlessAborted } from '../../common/abort.js'
+import { decodeName, type TreeEntry } from '../../common/directory-tree.js'
+import { CHECKSUM_HEADER, type ProjectFilesJson } from '../../common/project-files.js'
+import { humanSize } from '../../common/size.js'
+import type { Project } from '../../compose/index.js'
+import { Exit } from '../command.js'
+import { stackPath } from '../stack/history.js'
+import { mountsOfSpec, type SpecMount } from '../stack/spec-mounts.js'
+import { type Classification, FILES_ROOT, type FilesSource, mapServices } from './classify-mounts.js'
+import type { DeployContext } from './contract.js'
+import type { DeployedStack } from './deployed-stack.js'
+import { type LocalSource, scanSource } from './local-source.js'
+
+/** The limits of one path. Each manager stores a whole copy for each revision that has changed it. */
+const BYTES_MAX = 256e6
+const ENTRIES_MAX = 100_000
+const LIMIT_REMEDY = 'mount a smaller directory, build the files into the image, or remove :ro to make it a volume'
+
+/** The version of a path that the deploy mounts. */
+export interface FilesVersion {
+  readonly source: FilesSource
+  readonly local: LocalSource
+  readonly checksum: string
+  /** The image; null until the version has been sent. */
+  readonly reference: string | null
+  /** The deployed mount, if it stays because the path is missing here. */
+  readonly kept?: SpecMount
+}
+
+/** Reads the project files, and finds the versions that the cluster has already. */
+export async function planProjectFiles(
+  deploy: DeployContext,
+  { project, files }: Classification,
+  deployed: DeployedStack,
+): Promise<FilesVersion[]> {
+  if (files.length === 0) return []
+  const { Files } = await deploy.api.get<{ Files: ProjectFilesJson[] }>(`${stackPath(project.name)}/files`)
+  const mounted = deployed.services.flatMap(({ Spec }) => mountsOfSpec(Spec, 'image'))
+  const versions: FilesVersion[] = []
+  for (const source of files) {
+    const options = { projectDirectory: project.directory, signal: deploy.signal, onEntry: entryCheck(source) }
+    const local = await scanSource(source, options)
+    const checksum = createHash('sha256')
+      .update(`${await local.digest()} ${local.permissionsDigest}`)
+      .digest('hex')
+    const stored = Files.filter(({ Reference }) => Reference.startsWith(`${source.repository}:`))
+    const current = mounted.find(({ Source }) => stored.some(({ Reference }) => Reference === Source))
+    const same = stored.filter(({ Checksum }) => Checksum === checksum).map(({ Reference }) => Reference)
+    const reference = same.find((other) => other === current?.Source) ?? same[0] ?? null
+    // A checkout that lacks an ignored path, such as ./certs, must not empty it in the cluster.
+    const kept = !local.exists &&
+      current &&
+      current.Source !== reference && { reference: current.Source!, kept: current }
+    const version = { source, local, checksum, reference, ...kept }
+    if (version.reference === null) for (const warning of local.warnings) deploy.context.warn(warning)
+    versions.push(version)
+  }
+  return versions
+}
+
+/** Returns a check that ends the scan at the first entry that is past a limit, or that an image cannot have. */
+function entryCheck({ displayPath, fileName }: FilesSource): (entry: TreeEntry) => void {
+  let bytes = 0
+  let entries = 0
+  return ({ name, type, stats }) => {
+    if (type === 'file') bytes += stats?.size ?? 0
+    if (name !== '') entries++
+    const limit = bytes > BYTES_MAX ? humanSize(BYTES_MAX) : entries > ENTRIES_MAX ? `${ENTRIES_MAX} files` : ''
+    if (limit) throw new Exit(1, `${displayPath} has more than ${limit}, the limit for project files: ${LIMIT_REMEDY}`)
+    if (!basename(name).startsWith('.wh.')) return
+    const shown = fileName ? displayPath : `${displayPath}/${decodeName(name)}`
+    throw new Exit(
+      1,
+      `${shown}: images reserve names that begin with ".wh.": rename it, or remove :ro to make ${displayPath} a volume`,
+    )
+  }
+}
+
+/** Sends the versions that the cluster lacks, and returns all with their images. */
+export async function sendProjectFiles(
+  deploy: DeployContext,
+  stack: string,
+  versions: readonly FilesVersion[],
+): Promise<FilesVersion[]> {
+  const sent: FilesVersion[] = []
+  for (const version of versions)
+    sent.push({ ...version, reference: version.reference ?? (await send(deploy, stack, version)) })
+  return sent
+}
+
+async function send(
+  { api, progress, signal }: DeployContext,
+  stack: string,
+  { source, local, checksum }: FilesVersion,
+): Promise<string> {
+  const resource = `Files ${source.displayPath}`
+  progress.report(resource, 'Sending')
+  const stream = Readable.from(local.archive({ rootName: FILES_ROOT }), { objectMode: false })
+  try {
+    const request = { query: { source: basename(source.repository) }, headers: { [CHECKSUM_HEADER]: checksum }, stream }
+    const { Reference } = await unlessAborted(api.post<ProjectFilesJson>(`${stackPath(stack)}/files`, request), signal)
+    progress.report(resource, 'Sent')
+    return Reference
+  } catch (error) {
+    progress.report(resource, 'Error')
+    if (stream.errored instanceof Exit) throw stream.errored
+    signal.throwIfAborted()
+    throw new Exit(
+      1,
+      `failed to send ${source.displayPath}: ${(error as Error).message}\nNothing was deployed; run the command again.`,
+    )
+  } finally {
+    stream.destroy()
+  }
+}
+
+/** Gives the mounts of project files their images. Those that have not been sent keep the repository's name. */
+export function withFileVersions(project: Project, versions: readonly FilesVersion[]): Project {
+  const byRepository = new Map(versions.map((version) => [version.source.repository, version]))
+  return mapServices(project, (service) => {
+    const volumes = service.volumes?.map((mount) => {
+      const { reference, kept } = byRepository.get(mount.source ?? '') ?? {}
+      return reference
+        ? { ...mount, source: reference, image: kept ? { subpath: kept.ImageOptions?.Subpath } : mount.image }
+        : mount
+    })
+    return volumes ? { ...service, volumes } : service
+  })
+}
