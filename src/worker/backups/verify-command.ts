@@ -10,7 +10,7 @@ import { enablePipefail } from './pipefail.js'
 /** What a verify command needs. */
 export interface VerifyCommandContext {
   readonly containers: ContainerService
-  readonly archives: Pick<ImageArchives, 'has' | 'fetch'>
+  readonly archives: Pick<ImageArchives, 'has' | 'fetch' | 'checkRunnable'>
   readonly clock: Clock
   readonly signal: AbortSignal
 }

@@ -16,7 +16,7 @@ export async function checkProjectFilesOwner(
     if (isKind(error, 'notFound')) return null
     throw error
   })
-  const owner = image?.config.config?.Labels?.[PROJECT_FILES_LABEL]
+  const owner = image?.config?.config?.Labels?.[PROJECT_FILES_LABEL]
   if (owner && owner !== stack)
     throw forbidden('otherStack', `image ${reference} has the project files of another stack: deploy your own copy`)
 }
