@@ -440,6 +440,12 @@ const DEFINITIONS = {
     meaning: 'A task has moved to another node, and its data has not',
     remedy: 'Choose the data to keep with `shoal volume adopt VOLUME NODE`. Label a cache `shoal.home=none`',
   },
+  volume_unknown_copy: {
+    subjects: ['volume'],
+    severity: 'warning',
+    meaning: 'A node has data of it that tasks do not use, from another swarm or from before a swarm restore',
+    remedy: 'Replace the present data with that by `shoal volume adopt VOLUME NODE`, or remove the volume on that node',
+  },
   volume_without_home: {
     subjects: ['volume'],
     severity: 'warning',

@@ -24,8 +24,9 @@ import {
 } from '../objects/index.js'
 import { VOLUME_HOMES } from './contract.js'
 import { latestRetiredCopy } from './former-copies.js'
-import { memberNames, volumeName } from './lookup.js'
-import { claimants, nodesWithLaterCopy } from './reported-copies.js'
+import { memberNames, volumeName, volumeObject } from './lookup.js'
+import { abandonRemedy, adoptRemedy, nodeReference } from './remedies.js'
+import { claimants, nodesWithLaterCopy, unknownCopies } from './reported-copies.js'
 import { standbyStatus } from './standby-state.js'
 import { copyIdFor, type VolumeIndex } from './volume-index.js'
 
@@ -49,13 +50,13 @@ export function unavailability(index: VolumeIndex, volume: Volume): Unavailabili
     const what = move.isStaged ? 'restored on' : 'moved to'
     return { cause: `is being ${what} ${target ? hostnameOf(target) : 'another node'}`, remedy: '' }
   }
-  if (volume.home === '') return null
   const newer = newerCopyNode(index, volume)
   if (newer !== null)
     return {
       cause: `has a newer copy on ${hostnameOf(newer)} than the one that the managers know, as after a swarm restore`,
-      remedy: `use it with \`shoal volume adopt ${name} ${hostnameOf(newer)}\``,
+      remedy: `use it with \`shoal volume adopt ${name} ${nodeReference(index, newer)}\``,
     }
+  if (volume.home === '') return null
   const home = index.view.get('node', volume.home)
   const [claimant] = isLostNode(home) ? claimants(index, volume) : []
   if (claimant)
@@ -72,6 +73,12 @@ export function unavailability(index: VolumeIndex, volume: Volume): Unavailabili
   if (unavailable !== null) return unavailable
   if (!isMissing(volume, home)) return null
   const host = hostnameOf(home)
+  const unknown = unknownCopies(index, volume).find(({ copy }) => copy.name !== name)
+  if (unknown)
+    return {
+      cause: `is missing on its home ${host}, but ${hostnameOf(unknown.node)} has its data in ${unknown.copy.name}, as after a swarm restore`,
+      remedy: `${isLostNode(unknown.node) ? 'start that host, and ' : ''}${adoptRemedy(index, name, unknown)}`,
+    }
   if (index.localCopies(name).some(({ node }) => node.id === home.id))
     return {
       cause: `is missing on its home ${host}, which has another volume of that name`,
@@ -109,8 +116,19 @@ export function lostHomeRemedy(index: VolumeIndex, names: readonly string[], hom
 }
 
 function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
+  const volume = volumeObject(index.view, name)
+  const unknown = volume ? unknownCopies(index, volume).filter(({ node }) => !isLostNode(node)) : []
+  // These come first, since they may have later writes than any other source.
+  const adoptions = unknown
+    .filter(({ node }) => node.id !== volume?.home)
+    .map((found) => `or ${adoptRemedy(index, name, found)}`)
+  return [...adoptions, olderDataRemedy(index, name, flags)].join('; ')
+}
+
+/** The sources that lack the last writes: a standby, a backup, a retired copy, or none. */
+function olderDataRemedy(index: VolumeIndex, name: string, flags: string): string {
   const { view } = index
-  const volume = view.list('volume').find((v) => volumeName(v) === name)
+  const volume = volumeObject(view, name)
   if (volume && standbyStatus(view, volume)?.hasSnapshot)
     return `or use its standby, without the last writes: \`shoal volume failover ${name}\``
   const job = view.get('backupJob', volumeJobId(name))
@@ -122,7 +140,7 @@ function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
   // A member of a cluster that returns with old data can harm the others.
   const isMember = index.services(name).some(({ service, use }) => use.isPerSlot && hasMinAvailable(service))
   if (hasBackup && isMember)
-    return `if the data is lost, start empty with \`shoal volume abandon ${name}\` to copy it from the other replicas; only if they do not have it, run \`shoal volume restore ${flags}${name}\``
+    return `if the data is lost, ${abandonRemedy(index, name)} to copy it from the other replicas; only if they do not have it, run \`shoal volume restore ${flags}${name}\``
   const former = volume && !isMember ? latestRetiredCopy(index, volume) : null
   // With both, the operator has to know which is newer.
   const backupMs = former && lastBackupMs(view, name)
@@ -132,7 +150,7 @@ function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
   const adopt = former
     ? `go back to a retired copy${ageOf(former.former)} with \`shoal volume adopt --retired ${name} ${hostnameOf(former.node)}\`, or `
     : ''
-  return `if the data is lost, ${restore}${adopt}start empty with \`shoal volume abandon ${name}\``
+  return `if the data is lost, ${restore}${adopt}${abandonRemedy(index, name)}`
 }
 
 const lacksWritesSince = (ms: number): string => `, which lacks all writes since ${timeText(ms)},`

@@ -21,6 +21,7 @@ import {
 import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
 import { withMoveEnded } from './move-plan.js'
 import { endQueuedMove } from './queued-moves.js'
+import { isUnplaced, registerGroup } from './unknown-copies.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
 
 /** Ends the move of the volume and of those that move with it. The home stays. @throws conflict `notMoving` */
@@ -36,14 +37,18 @@ export function cancelMove(tx: Transaction, name: string, nowMs: number): void {
 
 /** Gives up data that cannot be reached: the next task starts on an empty volume. A copy that returns is retired. */
 export function abandonVolume(tx: Transaction, name: string, newId: () => string): void {
+  const reported = new VolumeIndex(tx)
+  const copies = isUnplaced(reported, name) ? reported.dataCopies(name) : []
+  const found = copies.find(({ node }) => !isLostNode(node)) ?? copies[0]
+  if (found?.copy.name === name && found.copy.members.length > 0) registerGroup(tx, found, newId)
   const index = new VolumeIndex(tx)
   requireNoMember(volumeObject(tx, name), (group) => `shoal volume abandon ${group}`)
   const known = findVolume(tx, name)
-  if (known === null && index.copies(name).length === 0) throw noSuchVolume(name)
+  if (known === null && index.dataNodes(name).length === 0) throw noSuchVolume(name)
   if (known?.home === '') return
   if (known) requireNoMove(tx, known)
   else requireHomeAllowed(tx, index, name)
-  const nodes = known ? [tx.get('node', known.home)] : index.localCopies(name).map(({ node }) => node)
+  const nodes = known ? [tx.get('node', known.home)] : index.dataCopies(name).map(({ node }) => node)
   const reachable = nodes.find(
     (node): node is Node => node !== null && !isLostNode(node) && !(known && isMissing(known, node)),
   )
@@ -85,6 +90,8 @@ export function removeVolume(tx: Transaction, { name, nodeId }: VolumeRequest): 
     )
   if (name !== volumeName(volume)) tx.remove('volume', volumeObject(tx, name)!.id)
   if (isLast) tx.remove('volume', volume.id)
+  // The home still reports the member, which would count as one that the swarm's backup lacks.
+  else if (volume.isFromBackup) tx.update('volume', { ...volume, isFromBackup: false })
 }
 
 /** The names of the services that follow the volume to its home. */

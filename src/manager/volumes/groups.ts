@@ -1,4 +1,5 @@
 // Which group a volume is to be in, and the members that need no conversion (docs/internals/volume-groups.md). Pure.
+
 import { CopyState, type Node, type Volume, VolumeOrigin } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, labelledSizeBytes, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
@@ -6,7 +7,8 @@ import { groupLabels, labelledGroup, memberLabels, VOLUME_GROUPS } from '../../c
 import { hasFeature, hostnameOf, managersSupport, matchesConstraints, stackOf } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
-import { isPerNode, VolumeIndex } from './volume-index.js'
+import { isCurrentCopy } from './reported-copies.js'
+import { isPerNode, type NodeCopy, VolumeIndex } from './volume-index.js'
 
 type Labels = Readonly<Record<string, string>>
 
@@ -52,14 +54,19 @@ export function groupChanges(index: VolumeIndex): GroupChange[] {
 export function groupNameConflict(index: VolumeIndex, name: string, stack = ''): string | null {
   const known = volumeObject(index.view, name)
   if (known?.isGroup) return stackOf(known.spec) === stack ? null : `${name} is a group of another stack`
+  if (index.copies(name).some(({ copy }) => copy.members.length > 0 && ![stack, ''].includes(copy.stack)))
+    return `${name} is a group of another stack`
   const isTaken = known !== null || index.copies(name).some(({ copy }) => copy.members.length === 0)
   return isTaken ? `a volume named ${name} exists` : null
 }
 
-/** Whether no node has data under the volume's name, so that it changes its group without a conversion. */
-export function hasNoData(index: VolumeIndex, { name, from }: GroupChange): boolean {
+/** Whether no node has data of the volume outside the group that it is to be in, so that it needs no conversion. */
+export function hasNoData(index: VolumeIndex, { name, from, to }: GroupChange): boolean {
   if (index.tasks(name).length > 0) return false
   const stored = volumeObject(index.view, from || name)
+  const isInGroup = (found: NodeCopy): boolean =>
+    found.copy.name === to && (!volumeObject(index.view, to)?.generation || isCurrentCopy(index, found))
+  if (!stored?.generation && !index.dataCopies(name).every(isInGroup)) return false
   if (stored === null) return index.copies(name).length === 0
   return stored.home === '' && stored.move === null && (stored.isGroup || stored.origin === VolumeOrigin.ORIGIN_EMPTY)
 }
@@ -106,11 +113,11 @@ function changeGroup(
   else tx.update('volume', to === '' ? { ...stored, group: '' } : asMember(stored, to))
 }
 
-/** A group without data, from a volume that has the name of the group and the labels of a member. */
+/** Makes a group of a volume that has the group's name and a member's labels. A new one keeps what its home has. */
 export const asGroup = (volume: Volume): Volume => ({
   ...withLabels(volume, groupLabels(volume.spec?.annotations?.labels ?? {})),
   isGroup: true,
-  origin: VolumeOrigin.ORIGIN_EMPTY,
+  origin: volume.generation === 0 ? VolumeOrigin.ORIGIN_ANY : VolumeOrigin.ORIGIN_EMPTY,
 })
 
 /** The volume must have no home. */

@@ -11,6 +11,7 @@ import { groupHomeObstacle, isChangingGroup } from './groups.js'
 import { ambiguousMessage, labelsOf, newVolume, saveVolume, withNewCopy } from './homes.js'
 import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
+import { unknownGroupObstacle, unreportedNode } from './unknown-copies.js'
 import { homeUses, isSoleUser, volumeUses } from './uses.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
 import { writersAtHome } from './writers.js'
@@ -83,6 +84,10 @@ export class VolumePlacement {
     const service = this.view.get('service', task.serviceId)
     const changing = volumeUses(task).find((use) => use.group !== null && isChangingGroup(this.#index, use.name))
     if (changing) return wait(changing.name, { cause: 'is changing its group', remedy: '' })
+    for (const use of volumeUses(task)) {
+      const unknown = isPerNode(service, use) ? null : unknownGroupObstacle(this.#index, use.name, task)
+      if (unknown) return wait(use.name, unknown)
+    }
     let found: VolumeConstraint = NONE
     const constraints = this.#homeUses(task, service).map((use) => this.#homeConstraint(task, use))
     for (const next of constraints) {
@@ -179,13 +184,18 @@ export class VolumePlacement {
       if (unavailable !== null) return wait(name, unavailable)
       if (volume.home !== '') return { kind: 'home', node: this.view.get('node', volume.home)!, name }
       if (volume.isGroup && volume.move) return wait(name, { cause: 'is being converted', remedy: '' })
-      if (volume.origin === VolumeOrigin.ORIGIN_EMPTY) return newHome()
+      if (volume.origin === VolumeOrigin.ORIGIN_EMPTY && volume.generation > 0) return newHome()
     }
     const last = this.view.get('node', task.lastNodeId)
     const nodes = last && this.#index.mayHave(last, name) ? [last] : this.#dataNodes(name)
     if (nodes.length > 1) return { kind: 'wait', reason: ambiguousMessage(name, nodes) }
     const [node] = nodes
-    if (node === undefined) return newHome()
+    if (node === undefined) {
+      const unreported = unreportedNode(this.#index)
+      if (!unreported) return newHome()
+      const cause = `may be on ${hostnameOf(unreported)}, which has not reported to the leader yet`
+      return wait(name, { cause, remedy: '' })
+    }
     const unavailable = nodeUnavailability(this.#index, name, node)
     return unavailable ? wait(name, unavailable) : { kind: 'home', node, name }
   }

@@ -14,6 +14,7 @@ import { HomePolicy } from './policy.js'
 import { planQueuedMoves } from './queued-moves.js'
 import { rejoinedHome } from './reported-copies.js'
 import { withKeptSize } from './sizes.js'
+import { planUnknownCopies } from './unknown-copies.js'
 import { sampleTask, volumeUses } from './uses.js'
 import { copyIdFor, VolumeIndex } from './volume-index.js'
 
@@ -28,6 +29,7 @@ export function planVolumes(
   index: VolumeIndex = new VolumeIndex(view),
 ): VolumeWrite[] {
   const writes = [
+    ...planUnknownCopies(index, newId),
     ...planGroups(index, (name, labels) => newVolume(newId(), name, labels)),
     ...homesForRunningTasks(view, index, newId),
   ]
@@ -80,6 +82,8 @@ function* homesForRunningTasks(view: ReadView, index: VolumeIndex, newId: () => 
     const labels = node ? labelsOf(index, name, node) : {}
     // The tasks may be of an older spec than the one that has the label.
     if (node === null || labels[HOME_LABEL] === 'none') continue
+    // They mount a member of a group that the store lacks.
+    if (index.dataCopies(name).some((found) => found.node.id === node.id && found.copy.name !== name)) continue
     const volume = withNewCopy(index, newVolume(newId(), name, labels), {
       node,
       origin: VolumeOrigin.ORIGIN_ANY,

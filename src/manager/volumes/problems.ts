@@ -5,12 +5,13 @@ import { claimHolders, desiredReplicas, hostnameOf, isLostNode, isWanted, lastBa
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, volumeOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
-import { newerCopyNode, type Unavailability, unavailability } from './availability.js'
+import { isHomeWorking, newerCopyNode, type Unavailability, unavailability } from './availability.js'
 import { HOME_LABEL } from './contract.js'
 import { mountLabels } from './homes.js'
-import { volumeName } from './lookup.js'
+import { listHomed, volumeName } from './lookup.js'
 import { HomePolicy, isLeased } from './policy.js'
-import { nodesWithLaterCopy } from './reported-copies.js'
+import { adoptRemedy } from './remedies.js'
+import { nodesWithLaterCopy, unknownCopies } from './reported-copies.js'
 import { VolumeIndex } from './volume-index.js'
 
 /** Volumes that services wait for, that lack the home that a label asks for, and tasks that run without their data. */
@@ -21,6 +22,7 @@ export const volumeProblems: ProblemRule = (view) => {
     ...dataLeftBehind(view, index),
     ...volumesWithoutHome(view, index),
     ...ignoredCopies(view, index),
+    ...unusedData(index),
     ...ignoredOwnLabels(index),
   ]
 }
@@ -91,6 +93,27 @@ function* ignoredCopies(view: ReadView, index: VolumeIndex): Iterable<Problem> {
       subject: { type: 'volume', name },
       cause: `stays on ${volume.homeHostname}, although ${hostnameOf(node)} reports a newer copy`,
       remedy: `if the managers have lost state, use that copy with \`shoal volume adopt ${name} ${node.id}\`; otherwise that node may be compromised: keep the data with \`shoal volume adopt ${name} ${volume.home}\``,
+    }
+  }
+}
+
+/** Data from another swarm or a later state, which a node has reported after the volume got its home. */
+function* unusedData(index: VolumeIndex): Iterable<Problem> {
+  for (const volume of listHomed(index.view)) {
+    const found = unknownCopies(index, volume).find(({ node }) => !isLostNode(node))
+    if (!found || !isHomeWorking(index, volume) || nodesWithLaterCopy(index, volume).length > 0) continue
+    const name = volumeName(volume)
+    const host = hostnameOf(found.node)
+    const removable = found.copy.members.length > 0 ? found.copy.members : [found.copy.name]
+    const removal =
+      found.node.id === volume.home
+        ? `move the volume to another node, and delete that data with`
+        : 'delete that data with'
+    yield {
+      kind: 'volume_unknown_copy',
+      subject: { type: 'volume', name },
+      cause: `is on ${volume.homeHostname}, but ${host} has other data of it, from another swarm or from before a swarm restore`,
+      remedy: `${adoptRemedy(index, name, found)}, which retires the present data with all its writes; or ${removal} \`shoal volume rm ${removable.join(' ')}\` on ${host}`,
     }
   }
 }

@@ -1,7 +1,7 @@
 // When the managers believe a node that reports a copy of a volume with a home. A former home knows all the ids.
-import { CopyState, type Node, type Volume } from '#proto'
+import { CopyState, type Node, type Volume, VolumeOrigin, VolumeState } from '#proto'
 import { clusterMs, isLostNode, isManager } from '../objects/index.js'
-import { volumeName } from './lookup.js'
+import { memberNames, volumeName, volumeObject } from './lookup.js'
 import type { NodeCopy, VolumeIndex } from './volume-index.js'
 
 /** How long before its former node was marked down a host may have joined again, in ms. */
@@ -38,3 +38,24 @@ export const laterCopies = (index: VolumeIndex, volume: Volume): readonly NodeCo
 /** The nodes whose volume in use claims a later generation than the store's. */
 export const nodesWithLaterCopy = (index: VolumeIndex, volume: Volume): readonly Node[] =>
   laterCopies(index, volume).flatMap(({ node, copy }) => (copy.state === CopyState.COPY_ACTIVE ? [node] : []))
+
+/** Whether an active copy is the one that tasks use, or is about to get that copy's id from its node. */
+export function isCurrentCopy({ view }: VolumeIndex, { node, copy }: NodeCopy): boolean {
+  const volume = volumeObject(view, copy.name)
+  if (volume?.home !== node.id) return false
+  const keepsExisting = volume.origin === VolumeOrigin.ORIGIN_ANY || volume.origin === VolumeOrigin.ORIGIN_EXISTING
+  return copy.id === volume.copyId || (volume.state === VolumeState.VOLUME_PENDING && keepsExisting)
+}
+
+/**
+ * The active copies with data of the volume, or of a group's members, that have had a home but are neither current nor
+ * outdated. They are from another swarm, or from after the state that the managers were restored from.
+ */
+export function unknownCopies(index: VolumeIndex, volume: Volume): NodeCopy[] {
+  const names = new Set([volumeName(volume), ...memberNames(index.view, volume)])
+  const unknown = [...names]
+    .flatMap((name) => index.dataCopies(name))
+    .filter(({ copy }) => copy.volumeId !== '' && copy.id !== volume.copyId && !index.isOutdated(copy))
+    .filter((found) => !isCurrentCopy(index, found))
+  return [...new Map(unknown.map((found) => [found.copy, found])).values()]
+}

@@ -6,6 +6,7 @@ import {
   hasFeature,
   holdsNode,
   isGlobal,
+  isLostNode,
   isManager,
   isWanted,
   volumeJobId,
@@ -42,6 +43,8 @@ const SLOTS_MAX = 10_000
 /** Looks up copies, services and tasks by volume name in one view of the store. Each table is built on first use. */
 export class VolumeIndex {
   #copies: Map<string, NodeCopy[]> | null = null
+  /** The copies of groups, by the name of each member. Loaded with `#copies`. */
+  #groupCopies = new Map<string, NodeCopy[]>()
   #services: Map<string, ServiceUse[]> | null = null
   #tasks: Map<string, TaskUse[]> | null = null
   readonly #nodesOfTasks = new Map<string, Set<string>>()
@@ -61,12 +64,15 @@ export class VolumeIndex {
 
   *#loadCopies(): Steps<ReadonlyMap<string, readonly NodeCopy[]>> {
     const copies = new Map<string, NodeCopy[]>()
+    const groupCopies = new Map<string, NodeCopy[]>()
     for (const node of this.view.list('node'))
       for (const copy of node.description?.volumes ?? []) {
         add(copies, copy.name, { node, copy })
+        for (const member of copy.members) add(groupCopies, member, { node, copy })
         yield
       }
     this.#copies = copies
+    this.#groupCopies = groupCopies
     return copies
   }
 
@@ -79,6 +85,32 @@ export class VolumeIndex {
     return this.copies(name).filter(({ copy }) => !copy.isExternal)
   }
 
+  /** The copies in any state that have files of the volume: its own, and those of groups with it as a member. */
+  copiesContaining(name: string): readonly NodeCopy[] {
+    const own = this.allCopies.get(name) ?? []
+    return [...own, ...(this.#groupCopies.get(name) ?? [])].filter(({ copy }) => !copy.isExternal)
+  }
+
+  /**
+   * The active copies that have the volume's data, whether or not the store describes them. A group's copy does not count
+   * if it is outdated, or if a volume on the same node hides the member.
+   */
+  dataCopies(name: string): readonly NodeCopy[] {
+    const active = this.copiesContaining(name).filter(({ copy }) => copy.state === CopyState.COPY_ACTIVE)
+    const withOwnCopy = new Set(this.copies(name).map(({ node }) => node.id))
+    const reachable = new Set(active.flatMap(({ node, copy }) => (isLostNode(node) || copy.id === '' ? [] : copy.id)))
+    return active.filter(({ node, copy }) => {
+      // A host that has joined again is listed twice.
+      if (isLostNode(node) && reachable.has(copy.id)) return false
+      return copy.name === name || !(withOwnCopy.has(node.id) || this.isOutdated(copy))
+    })
+  }
+
+  /** Whether the store has a later generation of the copy's volume, so that its node retires it. */
+  isOutdated({ volumeId, generation }: VolumeCopy): boolean {
+    return generation < (this.view.get('volume', volumeId)?.generation ?? 0)
+  }
+
   /** The nodes whose volume of this name has a plugin or driver options, such as an NFS export. None can be its home. */
   externalNodes(name: string): readonly Node[] {
     return this.copies(name).flatMap(({ node, copy }) => (copy.isExternal ? [node] : []))
@@ -86,7 +118,7 @@ export class VolumeIndex {
 
   /** Whether the node has the volume. One of an older version does not report its volumes, so it may. */
   mayHave(node: Node, name: string): boolean {
-    return !hasFeature(node, VOLUME_HOMES) || this.localCopies(name).some((c) => c.node.id === node.id)
+    return !hasFeature(node, VOLUME_HOMES) || this.dataCopies(name).some((c) => c.node.id === node.id)
   }
 
   /**
@@ -220,7 +252,7 @@ export class VolumeIndex {
     const writers = this.tasks(name).filter(
       ({ task, use, isPerNode }) => isWanted(task) && use.isWritable && !isPerNode,
     )
-    const local = this.localCopies(name)
+    const local = this.dataCopies(name)
     const copies = local.length > 0 ? local : this.copies(name)
     const ids = writers.length > 0 ? writers.map(({ task }) => task.nodeId) : copies.map((c) => c.node.id)
     return [...new Set(ids)]

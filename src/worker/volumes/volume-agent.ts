@@ -2,8 +2,9 @@ import { isDeepStrictEqual } from 'node:util'
 import { type Assignments, VolumeState as CreationState, type NodeDescription, type Volume, VolumeOrigin } from '#proto'
 import { type Clock, Emitter, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import type { InactiveCopy, VolumeCopies } from '../../runtime/index.js'
+import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import type { NodeVolumes, StagedCopy } from './contract.js'
+import { dataExists, existingData, isAbandoned } from './existing-data.js'
 import { MEASURE_INTERVAL_MS, REPORT_INTERVAL_MS, RETRY_MS } from './options.js'
 import { reportCopies } from './report.js'
 import { SizeReporter } from './size-reporter.js'
@@ -86,11 +87,15 @@ export class VolumeAgent implements NodeVolumes {
       errorOf: (name) => this.#errors.get(name) ?? null,
     })
     this.#measuring = modules.clock.every(MEASURE_INTERVAL_MS, () => void this.#measure())
+    let memberCount = countMembers(copies)
     this.#unsubscribe = copies.onChange(() => {
       state.changed.emit()
       this.#kick()
-      if ([...state.volumes.values()].some((v) => v.move !== null || v.state === CreationState.VOLUME_PENDING))
-        this.#reportNow()
+      const isAwaited = this.volumes().some((v) => v.move !== null || v.state === CreationState.VOLUME_PENDING)
+      // The managers would give a new service the member that has just been removed.
+      const previous = memberCount
+      memberCount = countMembers(copies)
+      if (isAwaited || memberCount < previous) this.#reportNow()
       else this.#reportSoon()
     })
   }
@@ -274,6 +279,11 @@ export class VolumeAgent implements NodeVolumes {
     const isOwn = identity?.volumeId === volume.id
     // The managers' state is older than this copy. The operator decides.
     if (isOwn && identity.generation > volume.generation) return
+    // So is a state that has given this copy's generation to an empty one.
+    if (isOwn && identity.generation === volume.generation && isAbandoned(volume)) {
+      if (volume.home === nodeId()) throw dataExists(record!, nodeId())
+      return
+    }
     const retire = async (): Promise<boolean> => {
       if (!(await copies.retire(name))) return false
       logger.info('retired the earlier copy of a volume', { volume: name })
@@ -296,7 +306,9 @@ export class VolumeAgent implements NodeVolumes {
     const { origin, copyId } = volume
     if (origin === VolumeOrigin.ORIGIN_EXISTING && record === null) return
     if (origin === VolumeOrigin.ORIGIN_COPY && ![...copies.inactive()].some(({ id }) => id === copyId)) return
-    const replaces = origin === VolumeOrigin.ORIGIN_COPY || origin === VolumeOrigin.ORIGIN_EMPTY
+    const replaces = origin === VolumeOrigin.ORIGIN_COPY || isAbandoned(volume)
+    const member = replaces || record !== null ? null : existingData(copies, this.#state, name)
+    if (member) throw dataExists(member, nodeId())
     if (replaces && record !== null && !(await retire())) return
     if (origin === VolumeOrigin.ORIGIN_COPY) await copies.activate(copyId, identityOf(volume))
     else await claim()
@@ -311,7 +323,14 @@ export class VolumeAgent implements NodeVolumes {
     const members = { ...this.#state.membersOf(group) }
     // `volume rm` can delete a member here before the assignments say so. It must not be created again.
     const created = new Set<string>()
+    const refused: VolumeRecord[] = []
     for (const member of this.volumes().filter((volume) => volume.group === nameOf(group))) {
+      const existing = this.#dataReplacedBy(member, group)
+      if (existing) {
+        refused.push(existing)
+        delete members[nameOf(member)]
+        continue
+      }
       const key = `${group.copyId}/${member.id}`
       if (recorded?.[nameOf(member)]) created.add(key)
       else if (this.#createdMembers.get(group.id)?.has(key)) {
@@ -334,6 +353,17 @@ export class VolumeAgent implements NodeVolumes {
     for (const name of Object.keys(members))
       if (copies.get(name) !== null && (await copies.retire(name)))
         logger.info('retired a volume that has the name of a member', { volume: name, group: nameOf(group) })
+    if (refused[0]) throw dataExists(refused[0], this.modules.nodeId())
+  }
+
+  /** Returns the data that an empty or older member would replace, although no command has given it up. */
+  #dataReplacedBy(member: Volume, group: Volume): VolumeRecord | null {
+    const { copies } = this.modules
+    const existing = existingData(copies, this.#state, nameOf(member))
+    if (existing?.cluster?.volumeId === member.id && existing.cluster.generation > member.generation) return existing
+    const recorded = copies.get(nameOf(group))?.members
+    const isGivenUp = member.generation > 0 || (!recorded && isAbandoned(group))
+    return isGivenUp || Object.hasOwn(recorded ?? {}, nameOf(member)) ? null : existing
   }
 
   async #attempt(name: string, change: () => Promise<void>): Promise<void> {
@@ -374,3 +404,6 @@ export class VolumeAgent implements NodeVolumes {
     })
   }
 }
+
+const countMembers = (copies: VolumeCopies): number =>
+  [...copies.active()].reduce((sum, { members }) => sum + Object.keys(members ?? {}).length, 0)

@@ -1,33 +1,24 @@
-// The label shoal.group, on the simulated cluster (docs/reference/volume-groups.md).
-import test, { type ExecutionContext } from 'ava'
 import {
   DeployedService,
   DeploymentOptions,
   MaintenanceKind,
-  Mount,
-  MountType,
+  type Mount,
   MovePhase,
-  MoveVolumeRequest,
   NodeAvailability,
   OperationState,
-  Placement,
   QuotaLimits,
-  type ServiceSpec,
   StartMaintenanceRequest,
   StepDependency,
   UpdateConfig,
   UpdateOrder,
   UpdateQuotaRequest,
-  VolumeRequest,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
 import { STACK_LABEL } from '../../../src/common/index.js'
-import { findVolume, memberNames, standbyState, volumeName, volumeObject } from '../../../src/manager/volumes/index.js'
+import { volumeObject } from '../../../src/manager/volumes/index.js'
 import {
   create,
   deployer,
   deployStack,
-  removeService,
   type ServiceOptions,
   serviceSpec,
   untilAvailable,
@@ -35,137 +26,24 @@ import {
   updateService,
 } from '../../simulation/cluster/commands.js'
 import { Snapshots } from '../../simulation/cluster/model/snapshots.js'
-import { runScript, ScriptedCluster } from '../../simulation/cluster/scripted-cluster.js'
-
-type Labels = Record<string, string>
-
-const GIB = 1024 ** 3
-const GROUP = 'shop_data.group'
-const PLAIN = { 'shoal.group': 'data' }
-const SIZED = { ...PLAIN, 'shoal.size': '1G' }
-const STANDBY = { ...SIZED, 'shoal.standby': '10s' }
-const ALONE = { 'shoal.home': 'one' }
-const NONE = { 'shoal.group': 'none' }
-const OLD = { features: FEATURES.filter((feature) => feature !== 'volume-groups') }
-
-const on = (host: string): ServiceOptions => ({
-  task: { placement: Placement.create({ constraints: [`node.hostname==${host}`] }) },
-})
-/** The service shop_NAME, which mounts the volume of the same name. */
-const spec = (name: string, volumeLabels: Labels, options: ServiceOptions = {}): ServiceSpec =>
-  serviceSpec(`shop_${name}`, { volumes: [`shop_${name}`], volumeLabels, ...options })
-const mount = (source: string, volumeLabels: Labels, fields: Partial<Mount> = {}): Mount =>
-  Mount.create({ type: MountType.VOLUME, source, target: `/${source}`, volumeLabels, ...fields })
-
-class Shop extends ScriptedCluster {
-  /** Creates or updates the service, and returns the warnings. */
-  async put(...args: Parameters<typeof spec>): Promise<string> {
-    const service = spec(...args)
-    const { name } = service.annotations!
-    const { warnings } = await (this.sim.service(name)
-      ? updateService(this.sim, name, () => service)
-      : create(this.sim, { service }))
-    await this.settle()
-    return warnings.join('\n')
-  }
-
-  /** The same, and writes 1 to its volume. */
-  async start(...args: Parameters<typeof spec>): Promise<void> {
-    await this.put(...args)
-    await untilAvailable(this.sim, `shop_${args[0]}`)
-    this.data(args[0])!.push(1)
-  }
-
-  async remove(name: string): Promise<void> {
-    await removeService(this.sim, `shop_${name}`)
-    await this.settle()
-  }
-
-  /** What the service's container sees. */
-  data(name: string, service = name): number[] | undefined {
-    return this.sim.containers(`shop_${service}`)[0]?.mounts.get(`shop_${name}`)
-  }
-
-  volume(name = GROUP) {
-    return findVolume(this.sim.view(), name)!
-  }
-
-  labels(name = GROUP) {
-    return this.volume(name).spec!.annotations!.labels
-  }
-
-  /** The members, by group. */
-  groups(): Record<string, string[]> {
-    const groups = this.sim
-      .view()
-      .list('volume')
-      .filter((volume) => volume.isGroup)
-    return Object.fromEntries(groups.map((group) => [volumeName(group), memberNames(this.sim.view(), group)]))
-  }
-
-  beginMove(name: string, nodeId: string) {
-    return this.sim.call(({ features }) => features.volumes.move(MoveVolumeRequest.create({ name, nodeId })))
-  }
-
-  async move(name: string, nodeId: string): Promise<void> {
-    await this.beginMove(name, nodeId)
-    await this.untilMoved()
-  }
-
-  async untilMoved(): Promise<void> {
-    await this.sim.until('the move has ended', () =>
-      this.sim
-        .view()
-        .list('volume')
-        .every(({ move }) => !move),
-    )
-    await this.settle()
-  }
-
-  async command(
-    verb: 'adopt' | 'abandon' | 'remove' | 'cancelMove',
-    name: string,
-    fields: Partial<VolumeRequest> = {},
-  ) {
-    await this.sim.call(({ features }) => features.volumes[verb](VolumeRequest.create({ name, ...fields })))
-    await this.settle()
-  }
-
-  /** For good. */
-  async lose(name: string): Promise<void> {
-    void this.host(name).powerOff(2 ** 30)
-    await this.disconnect(name)
-  }
-
-  untilStandby(name = GROUP): Promise<void> {
-    return this.sim.until('it is ready', () => standbyState(this.sim.view(), this.volume(name)) === 'ready', 120_000)
-  }
-
-  async problem(kind: string): Promise<string> {
-    const find = () => this.sim.problems().find((problem) => problem.kind === kind)
-    await this.sim.until(kind, find, 180_000)
-    return `${find()!.subject.name} ${find()!.cause}: ${find()!.remedy}`
-  }
-}
-
-/** The manager m1 runs no tasks. */
-function scripted(title: string, script: (t: ExecutionContext, shop: Shop) => Promise<void>): void {
-  test.serial(title, (t) =>
-    runScript({ hosts: ['m1', 'w1', 'w2', 'w3'] }, async (sim) => {
-      await updateNode(sim, sim.host('m1')!, { availability: NodeAvailability.DRAIN })
-      await script(t, new Shop(sim))
-    }),
-  )
-}
-
-/** The command fails with the message, and changes no service or volume. */
-async function refuses(t: ExecutionContext, { sim }: Shop, message: RegExp, command: () => Promise<unknown>) {
-  const state = () => [sim.view().list('service'), sim.view().list('volume')]
-  const before = state()
-  await t.throwsAsync(command, { message })
-  await sim.clock.sleep(1000)
-  t.deepEqual(state(), before)
-}
+import {
+  ALONE,
+  GIB,
+  GROUP,
+  type Labels,
+  mount,
+  NONE,
+  OLD,
+  on,
+  PLAIN,
+  refuses,
+  retiredOn,
+  SIZED,
+  STANDBY,
+  scripted,
+  spec,
+  startOn,
+} from './shop.js'
 
 scripted('a deploy that is refused names the cause and changes nothing', async (t, shop) => {
   for (const host of shop.sim.hosts) host.disk.freeBytes = 10 * GIB
@@ -397,14 +275,6 @@ scripted('only a group that is lost is abandoned, with all members', async (t, s
   for (const name of ['db', 'files']) await untilAvailable(shop.sim, `shop_${name}`)
   t.deepEqual([shop.data('db'), shop.data('files'), shop.hostsOf('shop_db')], [[], [], shop.hostsOf('shop_files')])
 })
-
-/** Starts the service on the host, and then lets it run anywhere. */
-async function startOn(shop: Shop, host: string, name: string, labels: Labels): Promise<void> {
-  await shop.start(name, labels, on(host))
-  await shop.put(name, labels)
-}
-
-const retiredOn = (nodeId: string) => ({ nodeId, retired: true })
 
 scripted('a member that an adopted copy lacks waits for its own copy', async (t, shop) => {
   await startOn(shop, 'w1', 'db', PLAIN)

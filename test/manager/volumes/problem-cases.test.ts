@@ -114,7 +114,10 @@ testTable('a newer copy stops a volume only if the report is plausible', [home('
   'after a swarm restore': [BLOCKED, later('w2'), volume('db', { isFromBackup: true })],
   'the home has none': [BLOCKED, later('w2'), emptyDisk('w1')],
   retired: ['', later('m1', { state: CopyState.COPY_RETIRED })],
-  'of another volume': ['', later('m1', { volumeId: 'other' })],
+  'of another volume': [
+    /^volume_unknown_copy db: is on w1, but m1 has other data[^\n]*$/,
+    later('m1', { volumeId: 'other' }),
+  ],
   abandoned: ['', later('w2', { generation: 4 }), abandoned('db')],
 })
 
