@@ -50,6 +50,8 @@ type Interrupt = 'stop' | 'update' | 'release'
  */
 export class TaskRunner {
   #task: Task
+  /** The last status that the managers were sent. That of `#task` may not be on disk yet. */
+  #reported: TaskStatus | null
   #controller: TaskController | null = null
   #isAdopted: boolean
   #isReleased = false
@@ -73,6 +75,7 @@ export class TaskRunner {
     private readonly modules: RunnerModules,
   ) {
     this.#task = task
+    this.#reported = task.status
     this.#isAdopted = !isResumed || this.observed < TaskState.TASK_READY
   }
 
@@ -119,6 +122,15 @@ export class TaskRunner {
       if (this.observed === TaskState.TASK_RUNNING) this.#interrupt('update')
     }
     this.kick()
+  }
+
+  /** Sends the last status again if the managers have an earlier one, as they do after a restore of their state. */
+  repeatStatus(stored: TaskStatus | null): void {
+    const reported = this.#reported
+    if (!reported || !stored || reported.state < stored.state) return
+    const isHealthOutdated = (reported.isStable && !stored.isStable) || reported.readiness !== stored.readiness
+    if (reported.state > stored.state || (reported.state === TaskState.TASK_RUNNING && isHealthOutdated))
+      this.modules.onStatus(this.#task.id, reported)
   }
 
   /** Continues if there is something to do. */
@@ -450,7 +462,8 @@ export class TaskRunner {
   #reportStatus(): void {
     this.#reportTimer?.cancel()
     this.#reportTimer = null
-    this.modules.onStatus(this.#task.id, this.#task.status!)
+    this.#reported = this.#task.status!
+    this.modules.onStatus(this.#task.id, this.#reported)
   }
 }
 

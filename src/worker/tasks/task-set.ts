@@ -90,6 +90,7 @@ export class TaskSet {
       this.dependencies.retain(secretIds, configIds)
       const present = new Set(tasks.map((t) => t.id))
       for (const id of [...this.#runners.keys()]) if (!present.has(id)) this.#remove(id)
+      for (const { id, status } of tasks) this.#runners.get(id)?.repeatStatus(status)
     }
     for (const id of assignments.removedTasks) this.#remove(id)
     // A dependency is removed with the last task that needs it, which is being stopped by now.

@@ -83,6 +83,18 @@ test('an assigned task is reported as running, and as complete when its containe
   t.deepEqual(states('t1'), [S.TASK_RUNNING, S.TASK_COMPLETE])
 })
 
+test('managers that were restored from before a task ended are sent its status again', async (t) => {
+  const { set, executor, states, last } = await setup(t, { clock: clockOf(false) })
+  await set.apply(full(task('t1')))
+  await until('waited for', () => executor.calls.includes('wait t1'))
+  const saved = { ...task('t1'), status: last('t1')! }
+  await set.apply(full(saved))
+  executor.host.exit('t1', 0)
+  await until('complete', () => states('t1').includes(S.TASK_COMPLETE))
+  await set.apply(full(saved))
+  t.deepEqual(states('t1'), [S.TASK_RUNNING, S.TASK_COMPLETE, S.TASK_COMPLETE])
+})
+
 test("a container that ends with another code makes the task failed, with docker's words", async (t) => {
   const { set, executor, states, last } = await setup(t)
   await set.apply(full(task('t1')))
