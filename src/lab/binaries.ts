@@ -1,4 +1,4 @@
-import { accessSync, constants, existsSync, realpathSync, statSync } from 'node:fs'
+import { accessSync, constants, existsSync, readFileSync, realpathSync, statSync } from 'node:fs'
 import { delimiter, join, relative, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { invalid } from '../common/errors.js'
@@ -32,6 +32,17 @@ export function enginePath(engine: string, baseDir = '.'): string {
     // Reported below.
   }
   throw invalid('badEngine', `engine "${engine}" is not an executable file: give the path of a shoald or dockerd`)
+}
+
+/** Returns the version of a shoald without starting it, or "" for another engine. */
+export function engineVersion(engine: string): string {
+  try {
+    const file = join(realpathSync(engine), '../../build/src/version.json')
+    return (JSON.parse(readFileSync(file, 'utf8')) as { version: string }).version
+  } catch {
+    // dockerd has no such file.
+    return ''
+  }
 }
 
 /** How users call this build's command: by its name if it is on PATH, else by its path. */

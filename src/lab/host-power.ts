@@ -1,8 +1,10 @@
 // What happens to a host's processes and mounts when its power goes off and on. Callers hold the host's lock.
+
 import { randomUUID } from 'node:crypto'
-import { writeFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import type { Clock } from '../common/clock.js'
+import { engineVersion } from './binaries.js'
 import { killExecs } from './exec-cgroup.js'
 import { discardUnflushedWrites, mountDisk, unmountDisk } from './host-disk.js'
 import { mountHost } from './host-mounts.js'
@@ -56,5 +58,8 @@ export async function powerOn(plan: LabPlan, host: LabHost, engine: string, cloc
   await removeCgroup(host.cgroup, clock) // with the limits that it had
   await mountStorage(plan, host, engine, clock)
   await mountRun(host.execRoot)
-  await writeFile(bootIdFile(host), randomUUID())
+  // Versions before 0.4.0 report the kernel's boot id unless the host has a disk. Their upgrade must not change the id.
+  const usesKernelId = !plan.diskBytes && /^0\.[123]\./.test(engineVersion(engine))
+  const id = usesKernelId ? (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim() : randomUUID()
+  await writeFile(bootIdFile(host), id)
 }
