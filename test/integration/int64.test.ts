@@ -15,6 +15,8 @@ const UNSIGNED_MAX = 2n ** 64n - 1n
 const LONGEST = '2562047h47m16.854775807s'
 const LIMITS = [-1, 2 ** 31, 2 ** 32 - 1, 2 ** 32, ODD, MAX, -MAX - 1n, UNSIGNED_MAX]
 const INVALID = [1.5, 1e30, -MAX - 2n, UNSIGNED_MAX + 1n]
+/** Fields that accept any number, and store the nearest one of their type. */
+const CLAMPED = /\.(CpuCount|CpuPercent|IOMaximum|ConsoleSize)/
 /** Fields with a smaller type, or a range of their own. All others have to accept 2^53+1 and 2^63-1. */
 const NARROW =
   /(Mode|Port|Weight|Tick|\.Replicas|MaxConcurrent|TotalCompletions|^HostConfig\.(CpuShares|CpuPeriod|NanoCpus|OomScoreAdj|MemorySwappiness))$/
@@ -85,7 +87,7 @@ async function sendLimits<R>(
   const accepted = []
   const faults: string[] = []
   for (const path of paths)
-    for (const value of [...LIMITS, ...INVALID]) {
+    for (const value of CLAMPED.test(path.join('.')) ? [ODD, MAX] : [...LIMITS, ...INVALID]) {
       const name = path.join('.')
       try {
         accepted.push({ path, value, result: await send(path, value) })

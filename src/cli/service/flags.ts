@@ -314,6 +314,8 @@ function parseHost(text: string): string {
 
 /** A value of --publish-rm has a form of --publish. It removes the ports that match in all that it names. */
 function removesPort(text: string): (port: unknown) => boolean {
+  // An empty variable in a script.
+  if (text === '') return () => false
   const patterns = expandPortRanges(text).map((one) => {
     const pattern = parsePort(one)
     if (!pattern.TargetPort && !pattern.PublishedPort)
@@ -328,7 +330,7 @@ function removesPort(text: string): (port: unknown) => boolean {
 /** The values of --publish-rm that remove none of a service's ports. */
 export function unmatchedPorts(spec: Json, f: Json): string[] {
   const ports = (spec.EndpointSpec as { Ports?: unknown[] } | undefined)?.Ports ?? []
-  return ((f.publishRm ?? []) as string[]).filter((text) => !ports.some(removesPort(text)))
+  return ((f.publishRm ?? []) as string[]).filter((text) => text !== '' && !ports.some(removesPort(text)))
 }
 
 function portNumber(text: string): number {
@@ -485,13 +487,15 @@ function gpus(spec: Json, text: string): void {
 
 /** A quoted part of a word, or an escaped character. */
 const QUOTED = /"((?:[^"\\]|\\.)*)"|'([^']*)'|\\(.)/gs
+/** A single quote between letters, if the next one comes before a letter too, as in "it's O'Neil". */
+const APOSTROPHE = /(?<=\p{L})'(?=\p{L}[^']*'\p{L})/u
 
 /**
  * Splits a command line as a shell does. A quote that is not closed is an ordinary character, and so are quotes and
  * backslashes inside a word without spaces, as in JSON and regular expressions.
  */
 export function words(text: string): string[] {
-  return (text.match(new RegExp(`(?:${QUOTED.source}|\\S)+`, 'gs')) ?? []).map((word) =>
+  return (text.match(new RegExp(`(?:${APOSTROPHE.source}|${QUOTED.source}|\\S)+`, 'gsu')) ?? []).map((word) =>
     /^["']|\s/.test(word)
       ? word.replace(QUOTED, (_, double, single, escaped) => double?.replace(/\\(.)/gs, '$1') ?? single ?? escaped)
       : word,

@@ -25,6 +25,7 @@ import { checkAutoscaleSupport } from './autoscale-flag.js'
 import { waitForAll, waitForConvergence } from './converge.js'
 import { registerExplain } from './explain.js'
 import { createFlags, createSpec, sharesGpus, unmatchedPorts, updateFlags, updateSpec } from './flags.js'
+import { keptValueNotes } from './kept-values.js'
 import { checkLabelSupport } from './label-support.js'
 import { registerServiceLifecycle } from './lifecycle.js'
 import { registerServiceLogs } from './logs.js'
@@ -181,6 +182,7 @@ export function registerService(parent: Command, cli: Cli): void {
         warnOfConcurrency(cli, body, f)
         for (const text of unmatchedPorts(s.Spec, f))
           cli.err(`WARNING: --publish-rm ${text} matches no port: give the container's port, or published=PORT\n`)
+        for (const note of keptValueNotes(body, f)) cli.err(`${note}\n`)
         await resolveReferences(api, body, f)
         await checkLabelSupport(api, [{ spec: body, stored: s.Spec }])
         // A rollback goes on if the update only scales.
