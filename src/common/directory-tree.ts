@@ -1,5 +1,5 @@
 // Walks a directory tree and computes the digest of its contents, without native code and without a list of all files.
-import { createHash } from 'node:crypto'
+import { createCipheriv, createHash } from 'node:crypto'
 import {
   closeSync,
   constants,
@@ -21,6 +21,8 @@ export const CHUNK_BYTES = 1024 * 1024
 const SYNC_READ_BYTES_MAX = 64 * 1024
 /** How many entries are visited before the event loop runs again. */
 const ENTRIES_PER_BATCH = 128
+/** A chunk of at least this size enters a digest by its `checksum`. Stored digests depend on it. */
+const CHECKSUM_BYTES_MIN = 64 * 1024
 const ZEROS = Buffer.alloc(CHUNK_BYTES)
 const readAsync = promisify(read)
 
@@ -186,12 +188,22 @@ export class ContentHash {
   /** Adds a chunk of `readChunks`. One of zeros is only marked, so the holes of a sparse file are not hashed. */
   addChunk(chunk: Buffer): void {
     if (isZero(chunk)) this.#hash.update('0')
-    else this.#hash.update('1').update(chunk)
+    else this.#hash.update('1').update(chunk.length < CHECKSUM_BYTES_MIN ? chunk : checksum(chunk))
   }
 
   digest(): string {
     return `sha256:${this.#hash.digest('hex')}`
   }
+}
+
+/**
+ * A 128-bit checksum: GMAC with a fixed key, the only hash in Node.js that keeps up with a disk on CPUs without SHA
+ * extensions. Like rsync's XXH128, it detects changes, and does not resist collisions that are made on purpose.
+ */
+function checksum(chunk: Buffer): Buffer {
+  const gmac = createCipheriv('aes-128-gcm', ZEROS.subarray(0, 16), ZEROS.subarray(0, 12)).setAAD(chunk)
+  gmac.final()
+  return gmac.getAuthTag()
 }
 
 /** Computes the `ContentHash` of a tree. */

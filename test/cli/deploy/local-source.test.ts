@@ -44,7 +44,16 @@ test('the digest follows contents, and ignores times, modes and special files', 
   const seen = new Set([await digest()])
   sh('touch -d 2001-01-01 data/a; chmod 600 data/a; mkfifo data/fifo')
   t.true(seen.has(await digest()))
-  for (const change of ['echo b >a', 'mv a b', 'ln -sf b link', 'mkdir d', 'rmdir d; : >d', 'truncate -s 1 d']) {
+  for (const change of [
+    'echo b >a',
+    'mv a b',
+    'ln -sf b link',
+    'mkdir d',
+    'rmdir d; : >d',
+    'truncate -s 1 d',
+    'seq 99999 >d',
+    'sed -i s/^77777/77778/ d',
+  ]) {
     sh(`cd data; ${change}`)
     t.false(seen.has(await digest()), change)
     seen.add(await digest())
