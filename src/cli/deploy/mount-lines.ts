@@ -4,7 +4,7 @@ import { humanSize } from '../../common/size.js'
 import { labelledGroup } from '../../common/volume-group.js'
 import { standbyIntervalMs } from '../../common/volume-standby.js'
 import type { Mount, Project } from '../../compose/index.js'
-import { anonymousVolumeKey, type ClassifiedMount, HOME_LABEL, isPlainVolume } from './classify-mounts.js'
+import { type ClassifiedMount, HOME_LABEL, isPlainVolume } from './classify-mounts.js'
 import type { DeployedStack } from './deployed-stack.js'
 import type { PinnedNode } from './host-paths.js'
 import type { FilesVersion } from './project-files.js'
@@ -26,11 +26,8 @@ function describe({ kind, service, shownSource, mount }: ClassifiedMount, plan: 
       return `project files, ${describeVersion(plan.versions.find(({ source }) => source.repository === mount.source)!)}`
     case 'volume':
       return describeVolume(mount, plan)
-    case 'anonymous': {
-      const former = `${plan.project.name}_${anonymousVolumeKey(service, mount.target!)}`
-      const left = plan.deployed.volumes.has(former) ? `; the data of its single replica stays in ${former}` : ''
-      return `a new volume for each task, since the service has several${left}`
-    }
+    case 'anonymous':
+      return 'a new volume for each task, since the service has several'
     case 'host':
       return `path on ${plan.pinned.get(service)!.hostname}, where the service stays; nothing backs it up: use a relative path to make it a volume`
     case 'system':

@@ -13,6 +13,7 @@ import type { PathFacts } from './local-paths.js'
 import { realPath } from './local-source.js'
 import { mountLine } from './mount-lines.js'
 import { planProjectFiles, sendProjectFiles, withFileVersions } from './project-files.js'
+import { unmountedDataWarnings } from './unmounted-data.js'
 
 /** Plans what each mount becomes. `images` must have resolved and built the services' images. */
 export async function planMounts(
@@ -23,6 +24,7 @@ export async function planMounts(
   const deployed = await fetchDeployedStack(deploy.api, declared.name)
   const imageVolumes = await fetchImageVolumes(deploy, declared, { images, deployed })
   const classified = classifyMounts(declared, { ...localFileSystem(), volumes: deployed.volumes, imageVolumes })
+  for (const warning of unmountedDataWarnings(classified, deployed)) deploy.context.warn(warning)
   const pinned = await chooseNodes(deploy, classified, deployed)
   let versions = await planProjectFiles(deploy, classified, deployed)
   const project = withPinnedNodes(classified.project, pinned)

@@ -5,6 +5,7 @@ export interface SpecMount {
   readonly Type?: string
   readonly Source?: string
   readonly Target: string
+  readonly ReadOnly?: boolean
   readonly VolumeOptions?: {
     readonly Labels?: Readonly<Record<string, string>>
     readonly DriverConfig?: { readonly Options?: Readonly<Record<string, string>> }
