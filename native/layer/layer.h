@@ -268,7 +268,7 @@ int command_digest(struct copy_options *o, const char *known);
 
 /* Like usage, but the space that the files take on disk, so without holes. */
 int command_allocated(char **roots, int count);
-int command_send(const char *root);
+int command_send(const char *root, char *const *excluded);
 int command_receive(const char *root, bool resumes);
 
 int command_probe(const char *root, const char *path);

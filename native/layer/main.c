@@ -193,7 +193,7 @@ static int run(int argc, char **argv)
 	if (strcmp(command, "allocated") == 0)
 		return command_allocated(argv + optind, argc - optind);
 	if (strcmp(command, "send") == 0)
-		return command_send(need(apply.root, "root"));
+		return command_send(need(apply.root, "root"), argv + optind);
 	if (strcmp(command, "receive") == 0)
 		return command_receive(need(apply.root, "root"), apply.resume);
 	if (strcmp(command, "list") == 0)

@@ -305,6 +305,16 @@ static bool scan_subdirectory(struct scan *s, struct level *l, struct child *c)
 	return true;
 }
 
+static bool is_excluded(const struct scan *s, const struct level *l, const char *name)
+{
+	if (l->parent || !s->o->excluded)
+		return false;
+	for (char *const *excluded = s->o->excluded; *excluded; excluded++)
+		if (strcmp(*excluded, name) == 0)
+			return true;
+	return false;
+}
+
 /* Returns false if the name is gone. */
 static bool scan_child(struct scan *s, struct level *l, struct child *c)
 {
@@ -417,7 +427,7 @@ static void scan_directory(struct scan *s, struct level *l, struct inode_state *
 	}
 	free(inode->children);
 	for (size_t i = 0; i < listed; i++)
-		if (scan_child(s, l, &children[i]))
+		if (!is_excluded(s, l, children[i].name) && scan_child(s, l, &children[i]))
 			children[kept++] = children[i];
 		else
 			remove_child(s, l, &children[i]);

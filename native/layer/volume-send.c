@@ -1,6 +1,6 @@
 /*
  * send: writes a volume to standard output, in one pass for each byte on standard input: "p", or "f" for the final one.
- * The target's inventory may come before them.
+ * The target's inventory may come before them. The arguments name entries of the root directory that are left out.
  */
 #include "volume.h"
 
@@ -26,7 +26,7 @@ static bool has_reliable_ctime(int fd)
 	return type == EXT4_SUPER_MAGIC || type == XFS_SUPER_MAGIC || type == BTRFS_SUPER_MAGIC || type == F2FS_SUPER_MAGIC;
 }
 
-int command_send(const char *root)
+int command_send(const char *root, char *const *excluded)
 {
 	int fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	if (fd < 0)
@@ -38,14 +38,14 @@ int command_send(const char *root)
 	for (int command; (command = getchar()) != 'f';) {
 		if (command != 'p')
 			report_fail(command == EOF ? EPIPE : EPROTO, NULL, "no request for the final pass");
-		struct scan_options o = { .sends = true, .settled_before = time(NULL) - SETTLE_SECONDS };
+		struct scan_options o = { .sends = true, .excluded = excluded, .settled_before = time(NULL) - SETTLE_SECONDS };
 		if (!has_reliable_ctime(fd) || syncfs(fd) != 0)
 			o.settled_before = INT64_MIN;
 		scan_volume(fd, &tree, &o, digest);
 		stream_put_op(OP_PASS);
 		stream_flush();
 	}
-	scan_volume(fd, &tree, &(struct scan_options){ .sends = true, .settled_before = INT64_MIN }, digest);
+	scan_volume(fd, &tree, &(struct scan_options){ .sends = true, .excluded = excluded, .settled_before = INT64_MIN }, digest);
 	stream_put_op(OP_END);
 	stream_put(digest, sizeof digest);
 	stream_flush();

@@ -70,6 +70,8 @@ struct scan_options {
 	bool sends;
 	/* A file with an earlier ctime (seconds) cannot change without a new one. */
 	int64_t settled_before;
+	/* Names in the root directory that count as absent. The list ends with a null pointer, and may be null. */
+	char *const *excluded;
 };
 /* Updates `root` from the directory, and computes the tree's digest. */
 void scan_volume(int fd, struct inode_state *root, const struct scan_options *o, unsigned char digest[SHA256_DIGEST_LENGTH]);

@@ -14,6 +14,7 @@ import {
 } from '#proto'
 import { conflict, invalid, newObjectId, notFound, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { groupOf } from '../../common/volume-kind.js'
 import type { AlertApi } from '../contract.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { managersSupport, requireManagers } from '../objects/index.js'
@@ -134,7 +135,7 @@ export class AlertReceivers implements AlertApi {
   async #acknowledgeFailover(volume: string): Promise<Empty> {
     const { store, status } = this.modules
     const { problems } = await status.read()
-    const names = [volume, store.view().byName('volume', volume)?.group]
+    const names = [volume, groupOf(store.view().byName('volume', volume))]
     const keys = problems.flatMap((p) =>
       p.kind === 'volume_failed_over' && names.includes(p.subject.name) ? p.key : [],
     )

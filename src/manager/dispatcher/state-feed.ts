@@ -8,9 +8,10 @@ import {
   type Timer,
   unavailable,
 } from '../../common/index.js'
+import { isMember } from '../../common/volume-kind.js'
 import { signer } from '../ca/index.js'
 import type { Commit, Store, StoreEvent } from '../store/index.js'
-import { volumeObject } from '../volumes/lookup.js'
+import { homedObject } from '../volumes/lookup.js'
 import { GatewayFeed } from './gateway-feed.js'
 import { MemberFeed } from './member-feed.js'
 import { managerPeers } from './members.js'
@@ -183,7 +184,7 @@ export class StateFeed {
         return network
       case 'volume': {
         // A new member is sent with its group.
-        const group = event.object.group ? volumeObject(this.modules.store.view(), event.object.group) : null
+        const group = isMember(event.object) ? homedObject(this.modules.store.view(), event.object) : null
         for (const volume of group ? [event.object, group] : [event.object]) {
           const { id, home, move, standby } = volume
           const named = [home, move?.target ?? '', standby?.nodeId ?? ''].flatMap(

@@ -1,4 +1,5 @@
 import { Assignment, type Assignments, type NodeDescription, type Volume } from '#proto'
+import { isGroup } from '../../common/volume-kind.js'
 import type { ReadView } from '../store/index.js'
 import { NO_SUBSCRIPTIONS, type Subscriptions, subscriptionKey } from './subscriptions.js'
 
@@ -42,7 +43,7 @@ export class VolumeAssignments {
   flushInto(message: Assignments, view: ReadView): void {
     for (const id of this.#changed) {
       const volume = view.get('volume', id)
-      if (volume?.isGroup) this.#addMembers(view, volume)
+      if (volume && isGroup(volume)) this.#addMembers(view, volume)
       if (volume) message.upserts.push(Assignment.create({ volume: this.#withoutForeignLease(volume) }))
       else if (this.#ids.delete(id)) {
         message.removedVolumes.push(id)

@@ -15,6 +15,7 @@ import {
   type Volume,
 } from '#proto'
 import { conflict } from '../../common/index.js'
+import { isRestore } from '../../common/move-kind.js'
 import type { ReadView } from '../store/index.js'
 import { VOLUME_JOB } from './backup-jobs.js'
 import { hostnameOf } from './nodes.js'
@@ -96,7 +97,7 @@ export function isMovedByReboot(view: View, { id, home }: Volume): boolean {
 export function moveBlocker(view: View, volume: Volume): Operation | undefined {
   const { home, move, queuedMove, copyId } = volume
   if (queuedMove) return queuedMoveBlocker(view, queuedMove)
-  if (!move || move.isStaged || move.sourcePort !== null || isMovedByReboot(view, volume)) return undefined
+  if (!move || isRestore(move) || move.sourcePort !== null || isMovedByReboot(view, volume)) return undefined
   // Older managers have no queued moves. There, a restore that has not replaced the data yet waits for the move.
   const restore = restoreOf(view, [volume])
   return restore?.id === copyId ? restore : claimHolders(view, 'move', [`node/${home}`, `node/${move.target}`])[0]

@@ -5,6 +5,7 @@ import { expectedRefusal } from '../../common/failover-loss.js'
 import { versionNeededFor } from '../../common/features.js'
 import { failoverMaxLossMs, MAX_LOSS_LABEL, standbyAgeMaxMs } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { isMember } from '../../common/volume-kind.js'
 import { armingObstacle, unreachableManagers, wantsFailover } from '../failover/obstacles.js'
 import { fenceReport, reportedText } from '../failover/reports.js'
 import { claimHolders, clusterMs, hostnameOf, isLostNode, lastBackupMs, managersSupport } from '../objects/index.js'
@@ -65,7 +66,7 @@ export const protectionOf = (context: Context, volume: Volume): VolumeProtection
 
 /** The condition that the leader stores; null if it may not store one yet. */
 export const protectionToStore = (context: Context, volume: Volume): VolumeProtection | null =>
-  volume.group === '' && context.isStored ? decideProtection(context, volume) : null
+  !isMember(volume) && context.isStored ? decideProtection(context, volume) : null
 
 function decideProtection(context: Context, volume: Volume): VolumeProtection {
   const { view, now } = context

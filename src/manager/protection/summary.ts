@@ -1,4 +1,5 @@
 import type { Timestamp, VolumeProtection } from '#proto'
+import { isGroup } from '../../common/volume-kind.js'
 import type { ReadView } from '../store/contract.js'
 import { listHomed, memberNames, volumeName } from '../volumes/index.js'
 import { serviceNames } from '../volumes/listing.js'
@@ -19,7 +20,7 @@ export function listProtection({ view, now }: { view: ReadView; now: Timestamp }
   const context = protectionContext({ view, now })
   return listHomed(view).map((volume) => ({
     name: volumeName(volume),
-    members: volume.isGroup ? memberNames(view, volume) : [],
+    members: isGroup(volume) ? memberNames(view, volume) : [],
     services: serviceNames(context.index, memberNames(view, volume)),
     protection: protectionOf(context, volume),
   }))

@@ -2,6 +2,8 @@
 
 import { type BackupJob, JobResult, type Volume, VolumeOrigin } from '#proto'
 import { timeText } from '../../common/clock.js'
+import { isRestore, moveType } from '../../common/move-kind.js'
+import { groupOf, isMember } from '../../common/volume-kind.js'
 import { equal, stackOf, VOLUME_JOB } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { failoverText } from '../volumes/standby-state.js'
@@ -24,9 +26,9 @@ export function* volumeChanges(view: ReadView, old: Volume, volume: Volume): Ite
     nodes: [from, to].filter(({ id }) => id),
   })
   // A staged copy comes from a restore, which has its own entries.
-  if (volume.move && !volume.move.isStaged && volume.move.id !== old.move?.id)
+  if (volume.move && !isRestore(volume.move) && volume.move.id !== old.move?.id)
     yield moved(old.home ? `is being moved from ${from.name} to ${to.name}` : `is being converted on ${to.name}`)
-  if (old.move && !old.move.isStaged && !volume.move && volume.lastMove?.error)
+  if (old.move && !isRestore(old.move) && !volume.move && volume.lastMove?.error)
     yield { ...moved(`was not moved to ${to.name}: ${volume.lastMove.error}`), severity: 'warning' }
   if (old.queuedMove && old.queuedMove.id === volume.lastMove?.id && volume.lastMove.error) {
     const target = namedNode(view, old.queuedMove.target)
@@ -42,16 +44,16 @@ export function* volumeChanges(view: ReadView, old: Volume, volume: Volume): Ite
       nodes: [from, namedNode(view, volume.home)],
       severity: 'warning',
     }
-  else if (volume.group !== old.group)
-    yield moved(volume.group ? `has joined group ${volume.group}` : `has left group ${old.group}`)
-  else if (old.move?.isDissolving && !volume.home) yield moved('has no members any more')
+  else if (groupOf(volume) !== groupOf(old))
+    yield moved(isMember(volume) ? `has joined group ${groupOf(volume)}` : `has left group ${groupOf(old)}`)
+  else if (moveType(old.move) === 'dissolve' && !volume.home) yield moved('has no members any more')
   else if (isAdopted(old, volume)) {
     const what = volume.origin === VolumeOrigin.ORIGIN_COPY ? 'retired copy' : 'copy'
     yield {
       ...moved(`now has the data of the ${what} on ${to.name}, in place of what it had on ${from.name}`),
       severity: 'warning',
     }
-  } else if (old.move?.isStaged && old.home && old.home !== volume.home)
+  } else if (isRestore(old.move) && old.home && old.home !== volume.home)
     yield moved(`has its home on ${to.name} after a restore, and no longer on ${from.name}`)
   else if (old.home && old.home !== volume.home)
     yield moved(volume.home ? `was moved from ${from.name} to ${to.name}` : `was abandoned on ${from.name}`)

@@ -8,6 +8,8 @@ import {
   VolumeOrigin,
 } from '#proto'
 import { conflict } from '../../common/index.js'
+import { isRestore, moveFields, moveKind, moveType, needsNewCopy, targetGroup } from '../../common/move-kind.js'
+import { isGroup } from '../../common/volume-kind.js'
 import {
   afterMaintenance,
   hasFeature,
@@ -23,7 +25,7 @@ import {
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isMissing, newerCopyNode, unavailability } from './availability.js'
 import { VOLUME_HOMES } from './contract.js'
-import { conversionOf, getsCopy, type MovePart, moveSource } from './conversion.js'
+import { conversionOf, type MovePart, moveSource } from './conversion.js'
 import { lackOfSpace } from './free-space.js'
 import { requireGroupNode } from './groups.js'
 import {
@@ -67,7 +69,8 @@ export function beginMove(
   const first = conversion ? conversion.parts[0]!.volume : volumeWithHome(tx, name, newId)
   const move = requestedMove(first)
   // One that has begun before the label was changed leaves the volume in its group.
-  const isSameKind = !conversion || !first.move || first.move.group === conversion.parts[0]!.group
+  const isSameKind =
+    !conversion || !first.move || targetGroup(moveKind(first.move)) === targetGroup(conversion.parts[0]!.kind)
   if (move !== null && isSameKind && queuedId === undefined && (wanted === null || wanted.id === move.target)) {
     const moving = tx.list('volume').filter((v) => requestedMove(v)?.id === move.id)
     return MoveVolumeResponse.create({
@@ -75,7 +78,7 @@ export function beginMove(
       names: shownNames(moving),
       sourceId: (findVolume(tx, name) ?? first).home,
       targetId: move.target,
-      isToStandby: move.isToStandby ?? false,
+      isToStandby: move === first.move && moveType(first.move) === 'toStandby',
       waitingFor: moveBlocker(tx, first)?.message ?? '',
       conversion: first.move && conversion ? conversion.description : '',
     })
@@ -84,9 +87,9 @@ export function beginMove(
   const source = requireSource(index, moveSource(tx, first) ?? first)
   const isResize =
     !conversion && wanted?.id === source.id && needsConversion(currentCopy(index, first), wantedSizeBytes(first))
-  const own: readonly MovePart[] = conversion?.parts ?? [{ volume: first }]
+  const own: readonly MovePart[] = conversion?.parts ?? [asCopy(first)]
   const others = isResize ? [] : mountedTogether(tx, index, own, wanted, newId)
-  const parts: readonly MovePart[] = [...own, ...others.map((volume) => ({ volume }))]
+  const parts: readonly MovePart[] = [...own, ...others.map(asCopy)]
   const volumes = parts.map(({ volume }) => volume)
   for (const volume of volumes.slice(1)) requireNoOtherMove(tx, volume, queuedId)
   const sources = volumes.flatMap((volume) => moveSource(tx, volume) ?? []).map((from) => requireSource(index, from))
@@ -94,9 +97,9 @@ export function beginMove(
     throw conflict('volumeAtTarget', `volume ${name} is already on ${hostnameOf(source)}`)
   const target = wanted ?? chooseTarget(tx, index, volumes, source)
   requireVolumeNode(target)
-  if (volumes.some((volume) => volume.isGroup)) for (const node of [target, ...sources]) requireGroupNode(node)
+  if (volumes.some((volume) => isGroup(volume))) for (const node of [target, ...sources]) requireGroupNode(node)
   for (const volume of volumes) requireNoExternalVolume(index, volumeName(volume), target)
-  const copies = parts.filter(getsCopy).map(({ volume }) => volume)
+  const copies = parts.filter(({ kind }) => needsNewCopy(kind)).map(({ volume }) => volume)
   for (const volume of copies) requireSizeSupport(target, wantedSizeBytes(volume))
   const takesStandby = (volume: Volume): boolean => !conversion && canTakeMove(index, volume, target)
   const needsSuitableTarget = !request.force && sources.some((node) => node.id !== target.id)
@@ -109,7 +112,7 @@ export function beginMove(
   const id = queuedId ?? newId()
   const restore = canQueue(tx) ? restoreOf(tx, volumes) : undefined
   const moving = parts.map(
-    ({ volume, group, isDissolving }): Volume =>
+    ({ volume, kind }): Volume =>
       restore
         ? { ...volume, queuedMove: { id, name, target: target.id, force: request.force } }
         : {
@@ -120,10 +123,8 @@ export function beginMove(
               copyId: newId(),
               target: target.id,
               attempt: 1,
-              isToStandby: takesStandby(volume),
+              ...moveFields(takesStandby(volume) ? { type: 'toStandby' } : kind),
               needsSuitableTarget: needsSuitableTarget && managersSupport(tx, 'operations'),
-              group: group ?? '',
-              isDissolving: isDissolving ?? false,
             }),
           },
   )
@@ -140,18 +141,17 @@ export function beginMove(
   })
 }
 
+const asCopy = (volume: Volume): MovePart => ({ volume, kind: { type: 'copy' } })
+
 /** Clients follow the move by these, so they must exist whichever way it ends. */
 const shownNames = (volumes: readonly Volume[]): string[] =>
-  volumes.filter((v) => !v.isGroup || (v.home !== '' && !v.move?.isDissolving)).map(volumeName)
+  volumes.filter((v) => !isGroup(v) || (v.home !== '' && moveType(v.move) !== 'dissolve')).map(volumeName)
 
 const canQueue = (view: ReadView): boolean => managersSupport(view, 'operations')
 
 /** Not the switch to a restored copy. */
-const requestedMove = ({
-  move,
-  queuedMove,
-}: Volume): (Pick<VolumeMove, 'id' | 'target'> & Partial<VolumeMove>) | null =>
-  queuedMove ?? (move?.isStaged ? null : move)
+const requestedMove = ({ move, queuedMove }: Volume): Pick<VolumeMove, 'id' | 'target'> | null =>
+  queuedMove ?? (isRestore(move) ? null : move)
 
 function requireNoOtherMove(view: ReadView, volume: Volume, queuedId: string | undefined): void {
   const name = volumeName(volume)

@@ -1,17 +1,20 @@
 // The move in which volumes join or leave groups (docs/internals/volume-groups.md). Pure.
-import type { Volume, VolumeMove } from '#proto'
+import type { Volume } from '#proto'
 import { conflict } from '../../common/index.js'
+import { type MoveKind, moveKind, readsSource } from '../../common/move-kind.js'
+import { groupOf, isGroup } from '../../common/volume-kind.js'
 import { partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { labelDisagreement } from './group-checks.js'
 import { asGroup, type GroupChange, groupChange, groupChanges, hasNoData, withLabels } from './groups.js'
 import { listOf, newVolume, volumeWithHome } from './homes.js'
-import { memberNames, volumeName, volumeObject } from './lookup.js'
+import { homedObject, memberNames, volumeName, volumeObject } from './lookup.js'
 import type { VolumeIndex } from './volume-index.js'
 
 /** A volume in a move, with its part in a conversion. */
-export interface MovePart extends Partial<Pick<VolumeMove, 'group' | 'isDissolving'>> {
+export interface MovePart {
   readonly volume: Volume
+  readonly kind: MoveKind
 }
 
 export interface Conversion {
@@ -41,7 +44,8 @@ export function conversionOf(
   for (const change of changes) requireLoaded(view, change.from || change.name)
   const volumes = changes.map(({ name, from, to, labels }): MovePart => {
     const volume = from === '' ? volumeWithHome(view, name, newId) : volumeObject(view, name)!
-    return { volume: to === '' ? withLabels(volume, labels) : volume, group: to }
+    if (to === '') return { volume: withLabels(volume, labels), kind: { type: 'copy' } }
+    return { volume, kind: { type: 'join', group: to } }
   })
   const groupParts = groups.map((group): MovePart => {
     const joining = decidingChange(changes, group)
@@ -50,7 +54,7 @@ export function conversionOf(
     const volume =
       joining && !stored?.home ? asGroup(withLabels(stored ?? newVolume(newId(), group, {}), joining.labels)) : stored!
     const stays = memberNames(view, volume).some((member) => !changes.some((change) => change.name === member))
-    return { volume, isDissolving: !joining && !stays }
+    return { volume, kind: { type: joining || stays ? 'copy' : 'dissolve' } }
   })
   return { parts: [...volumes, ...groupParts], description: describe(changes) + movedText(groupParts, targetId) }
 }
@@ -89,8 +93,10 @@ function connected(all: readonly GroupChange[], name: string): GroupChange[] {
 
 /** The other members move too, which the changes do not show. */
 function movedText(groups: readonly MovePart[], targetId: string): string {
-  const moved = groups.flatMap(({ volume, isDissolving }) =>
-    isDissolving || ['', targetId].includes(volume.home) ? [] : `${volumeName(volume)} leaves ${volume.homeHostname}`,
+  const moved = groups.flatMap(({ volume, kind }) =>
+    kind.type === 'dissolve' || ['', targetId].includes(volume.home)
+      ? []
+      : `${volumeName(volume)} leaves ${volume.homeHostname}`,
   )
   return moved.length > 0 ? ` (all of ${listOf(moved)})` : ''
 }
@@ -104,19 +110,17 @@ function describe(changes: readonly GroupChange[]): string {
 
 /** The object whose copy a moving volume is read from; null if it has no data, or none that is needed. */
 export function moveSource(view: Pick<ReadView, 'byName' | 'list'>, volume: Volume): Volume | null {
-  if ((volume.move?.isStaged && volume.move.group === '') || volume.move?.isDissolving) return null
-  const source = volume.group === '' ? volume : volumeObject(view, volume.group)
-  return source?.isGroup && source.home === '' ? null : source
+  if (volume.move && !readsSource(moveKind(volume.move))) return null
+  const source = homedObject(view, volume)
+  return isGroup(source) && source?.home === '' ? null : source
 }
-
-/** Whether the move gives the volume a copy of its own on the target. */
-export const getsCopy = (move: Pick<MovePart, 'group' | 'isDissolving'>): boolean => !move.group && !move.isDissolving
 
 /** @throws conflict `volumeInGroup` for a member, whose group has to be named instead */
 export function requireNoMember(volume: Volume | null, command: (group: string) => string): void {
-  if (!volume?.group) return
+  const group = groupOf(volume)
+  if (volume === null || group === null) return
   throw conflict(
     'volumeInGroup',
-    `volume ${volumeName(volume)} is in group ${volume.group}, whose members change together: run \`${command(volume.group)}\``,
+    `volume ${volumeName(volume)} is in group ${group}, whose members change together: run \`${command(group)}\``,
   )
 }

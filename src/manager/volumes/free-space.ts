@@ -1,6 +1,7 @@
 // Whether a node has the space for a volume with a size. Pure.
 import { type Node, type Volume, VolumeOrigin, type VolumeRequest, VolumeState } from '#proto'
 import { binarySize, conflict, HOST_FREE_BYTES_MIN } from '../../common/index.js'
+import { moveKind, moveType, needsNewCopy } from '../../common/move-kind.js'
 import { hostnameOf } from '../objects/index.js'
 import { volumeName } from './lookup.js'
 import { wantedSizeBytes } from './sizes.js'
@@ -38,7 +39,7 @@ export function requireSpaceToAdopt(
 function awaitsCopy({ id, description }: Node, volume: Volume): boolean {
   const { move, standby, origin } = volume
   const lacks = (...ids: string[]): boolean => !description?.volumes.some((c) => c.id !== '' && ids.includes(c.id))
-  if (move?.target === id && !move.isToStandby) return !move.group && !move.isDissolving && lacks(move.copyId)
+  if (move?.target === id && moveType(move) !== 'toStandby') return needsNewCopy(moveKind(move)) && lacks(move.copyId)
   if (standby?.nodeId === id) return lacks(standby.copyId, standby.formerCopyId)
   if (volume.home !== id || volume.state !== VolumeState.VOLUME_PENDING || !lacks(volume.copyId)) return false
   return origin === VolumeOrigin.ORIGIN_EMPTY || !description?.volumes.some((c) => c.name === volumeName(volume))

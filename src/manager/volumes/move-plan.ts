@@ -11,6 +11,8 @@ import {
   VolumeStandby,
   type VolumeTransfer,
 } from '#proto'
+import { isRestore, moveKind, targetGroup } from '../../common/move-kind.js'
+import { isGroup, isMember, withKind } from '../../common/volume-kind.js'
 import {
   blockedStop,
   directAddressOf,
@@ -25,7 +27,7 @@ import {
 import type { ReadView, Transaction } from '../store/contract.js'
 import { matchMembers } from './adopt.js'
 import { hasGroupData } from './availability.js'
-import { getsCopy, moveSource } from './conversion.js'
+import { moveSource } from './conversion.js'
 import { asMember } from './groups.js'
 import { replaceTask, restartUsers, withNewCopy } from './homes.js'
 import { memberNames, volumeName } from './lookup.js'
@@ -63,10 +65,11 @@ export function planMove(
   const fail = (error: string): Write[] => [update((volume) => withMoveEnded(volume, error, nowMs))]
 
   if (target === null) return fail('the target was removed from the swarm')
-  if (!move.isStaged && volumes.some((volume) => moveBlocker(view, volume))) return []
+  if (!isRestore(move) && volumes.some((volume) => moveBlocker(view, volume))) return []
   if (isLostNode(target)) return fail(`node ${hostnameOf(target)} went down`)
   const { home, homeHostname } = volumes[0]!
-  if (move.needsHome && home !== '' && isLostNode(view.get('node', home)))
+  const kind = moveKind(move)
+  if ('needsHome' in kind && kind.needsHome && home !== '' && isLostNode(view.get('node', home)))
     return fail(`node ${homeHostname} went down, and may still take writes: use --force to restore elsewhere`)
   const isCopied =
     move.phase === MovePhase.MOVE_SWITCHING || transfers.every(({ volume }) => transferOf(target, volume)?.isCaughtUp)
@@ -89,11 +92,11 @@ export function planMove(
   // A move's copy is staged only after the source was sealed, so the source is not needed any more.
   if (
     move.phase === MovePhase.MOVE_SWITCHING &&
-    volumes.every((volume) => !getsCopy(volume.move!) || hasAllData(index, target, volume, volumes))
+    volumes.every((volume) => hasAllData(index, target, volume, volumes))
   ) {
     if (users.some((task) => !isLostNode(view.get('node', task.nodeId)))) return stopUsers
     const complete = update((volume) => withMoveCompleted(index, volume, { target, nowMs, newId }))
-    const group = volumes.find((volume) => volume.isGroup && move.isStaged)
+    const group = volumes.find((volume) => isGroup(volume) && isRestore(move))
     if (!group) return [complete]
     const { members } = stagedCopy(target, group)!
     const late = memberNames(view, group).find((name) => !members.includes(name))
@@ -114,7 +117,7 @@ export function planMove(
     }),
   )
   // A restore's staged copy does not outlast an attempt.
-  const fatal = failures.find((f) => !f.isRetryable || move.isStaged)
+  const fatal = failures.find((f) => !f.isRetryable || isRestore(move))
   if (fatal) return fail(fatal.error)
   if (failures[0] && move.attempt >= MOVE_ATTEMPTS_MAX) return fail(`${failures[0].error} (${move.attempt} attempts)`)
   if (failures[0]) {
@@ -140,7 +143,7 @@ export function planMove(
 function beginSwitch(tx: Transaction, volumes: readonly Volume[]): void {
   const index = new VolumeIndex(tx)
   const users = volumes.flatMap((volume) => index.users(volume))
-  const refusal = volumes[0]!.move!.isStaged ? null : stopRefusal(tx, users)
+  const refusal = isRestore(volumes[0]!.move) ? null : stopRefusal(tx, users)
   for (const volume of volumes) {
     const move: VolumeMove = refusal
       ? { ...volume.move!, blockedStop: blockedStop('the move', refusal, volume.move!.blockedStop?.since ?? tx.now) }
@@ -157,45 +160,66 @@ export const withMoveEnded = (volume: Volume, error: string, nowMs: number): Vol
   lastMove: { id: volume.move!.id, copyId: volume.move!.copyId, error, ended: timestamp(nowMs) },
 })
 
-/** After a move to the standby, the two nodes have exchanged their roles. */
+/** Returns the volume in the generation that its move has made. */
 function withMoveCompleted(
   index: VolumeIndex,
   volume: Volume,
   { target, nowMs, newId }: { target: Node; nowMs: number; newId: () => string },
 ): Volume {
-  const { group, isStaged } = volume.move!
-  const reason = isStaged ? FormerCopyReason.FORMER_RESTORE : FormerCopyReason.FORMER_MOVE
+  const move = volume.move!
+  const kind = moveKind(move)
+  const reason = isRestore(move) ? FormerCopyReason.FORMER_RESTORE : FormerCopyReason.FORMER_MOVE
   const replacement = { reason, time: timestamp(nowMs) }
-  if (!getsCopy(volume.move!)) {
-    // The later generation has the former home retire its copy.
+  // The later generation has the former home retire its copy.
+  const withoutHome = (): Volume => {
     const next = { node: null, origin: VolumeOrigin.ORIGIN_EMPTY, copyId: newId() }
-    const emptied = withNewCopy(index, withMoveEnded(volume, '', nowMs), next, replacement)
-    return group === '' ? emptied : asMember(emptied, group)
+    return withNewCopy(index, withMoveEnded(volume, '', nowMs), next, replacement)
   }
-  const standby = volume.move!.isToStandby ? volume.standby : null
-  const { copyId } = standby ?? volume.move!
-  const ended = withMoveEnded({ ...volume, move: { ...volume.move!, copyId } }, '', nowMs)
-  return {
-    ...withNewCopy(index, ended, { node: target, origin: VolumeOrigin.ORIGIN_COPY, copyId }, replacement),
-    group: '',
-    standby:
-      standby &&
-      VolumeStandby.create({
+  const onTarget = (copyId: string): Volume => {
+    const ended = withMoveEnded({ ...volume, move: { ...move, copyId } }, '', nowMs)
+    const moved = withNewCopy(index, ended, { node: target, origin: VolumeOrigin.ORIGIN_COPY, copyId }, replacement)
+    return isMember(moved) ? withKind(moved, { type: 'single' }) : moved
+  }
+  switch (kind.type) {
+    case 'copy':
+    case 'restore':
+      return onTarget(move.copyId)
+    case 'toStandby': {
+      const { copyId, images } = volume.standby!
+      const standby = VolumeStandby.create({
         nodeId: volume.home,
         copyId: newId(),
         formerCopyId: volume.copyId,
         homeAddress: directAddressOf(target),
-        images: standby.images,
-      }),
+        images,
+      })
+      return { ...onTarget(copyId), standby }
+    }
+    case 'join':
+    case 'keep':
+      return asMember(withoutHome(), kind.group)
+    case 'dissolve':
+      return withoutHome()
   }
 }
 
-/** A restored copy of a group is staged before the members that keep their data are added to it. */
+/** Whether the target has all data of the volume's new copy. True for a volume that gets no copy of its own. */
 function hasAllData(index: VolumeIndex, target: Node, volume: Volume, moving: readonly Volume[]): boolean {
-  if (volume.move!.isToStandby) return standbyStatus(index.view, volume)?.sealedBy === volume.move!.copyId
-  const copy = stagedCopy(target, volume)
-  const added = moving.filter(({ move }) => move!.group === volumeName(volume))
-  return copy !== undefined && added.every((member) => copy.members.includes(volumeName(member)))
+  switch (moveKind(volume.move!).type) {
+    case 'toStandby':
+      return standbyStatus(index.view, volume)?.sealedBy === volume.move!.copyId
+    case 'copy':
+    case 'restore': {
+      // A restored copy of a group is staged before the members that keep their data are added to it.
+      const copy = stagedCopy(target, volume)
+      const added = moving.filter(({ move }) => targetGroup(moveKind(move!)) === volumeName(volume))
+      return copy !== undefined && added.every((member) => copy.members.includes(volumeName(member)))
+    }
+    case 'join':
+    case 'keep':
+    case 'dissolve':
+      return true
+  }
 }
 
 const stagedCopy = (node: Node, { move }: Volume): VolumeCopy | undefined =>

@@ -4,6 +4,7 @@ import { type Node, type Volume, type VolumeCopy, VolumeOrigin, VolumeState } fr
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, labelledSizeBytes, SIZE_LABEL, withSizeLabel } from '../../common/index.js'
 import { labelledGroup } from '../../common/volume-group.js'
+import { isGroup } from '../../common/volume-kind.js'
 import { hasFeature, hostnameOf } from '../objects/index.js'
 import { VOLUME_SIZE } from './contract.js'
 import { mountLabels } from './homes.js'
@@ -24,7 +25,7 @@ export const currentCopy = (index: VolumeIndex, volume: Volume): VolumeCopy | un
  * to join a group, whose size the label has.
  */
 export function withKeptSize(index: VolumeIndex, volume: Volume, labels: Labels): Labels {
-  const isJoining = !volume.isGroup && Boolean(labelledGroup(labels))
+  const isJoining = !isGroup(volume) && Boolean(labelledGroup(labels))
   if (!isJoining && mountLabels(index, volumeName(volume))?.[SIZE_LABEL] !== undefined) return labels
   const copy = currentCopy(index, volume)
   if (copy && !copy.size?.mountError) return withSizeLabel(labels, copy.size?.sizeBytes ?? 0)

@@ -1,6 +1,7 @@
 // The leader's decisions about standbys (docs/internals/standby.md). Pure.
 import { type Timestamp, type Volume, VolumeMove, VolumeStandby, VolumeState } from '#proto'
 import { imagesOfTask } from '../../common/task-images.js'
+import { moveFields } from '../../common/move-kind.js'
 import {
   claimHolders,
   clusterMs,
@@ -67,7 +68,7 @@ function nextState(context: Context, stored: Volume): Volume {
         copyId: newId(),
         target: standby.nodeId,
         attempt: 1,
-        isToStandby: true,
+        ...moveFields({ type: 'toStandby' }),
         needsSuitableTarget: true,
       }),
     }

@@ -1,6 +1,7 @@
 import { type Volume, type VolumeFailover, VolumeState } from '#proto'
 import { STANDBY_LABEL, secondsText, standbyAgeMaxMs } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { isGroup } from '../../common/volume-kind.js'
 import { claimHolders, clusterMs, hostnameOf, isLostNode, managersSupport, millis } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, problemKey } from '../problems/problem-key.js'
@@ -91,7 +92,7 @@ function ofStandby(view: ReadView, index: VolumeIndex, volume: Volume): Finding 
 function failedOver(index: VolumeIndex, volume: Volume, failover: VolumeFailover): Problem {
   const [name, sinceMs, host] = [volumeName(volume), millis(failover.time), failover.fromHostname]
   const hasCopy = formerCopies(index, volume).some(({ former }) => former.hostname === host)
-  const command = `shoal volume cp --retired --node ${host} ${volume.isGroup ? 'VOLUME' : name}:PATH DEST`
+  const command = `shoal volume cp --retired --node ${host} ${isGroup(volume) ? 'VOLUME' : name}:PATH DEST`
   const recovery = `; the copy on ${host} may have those of the lost writes that were flushed to its disk: when ${host} is back, read them with \`${command}\``
   return {
     kind: 'volume_failed_over',

@@ -1,5 +1,6 @@
 // Whether a node could take volumes and their tasks, in a move or as a standby. Pure.
 import { type Node, NodeAvailability, type Task, TaskState, TaskStatus, type Volume } from '#proto'
+import { isGroup } from '../../common/volume-kind.js'
 import { hostnameOf, isWanted } from '../objects/index.js'
 import { FILTERS, hasPlacementLabels, NodeInfo, PlacementPolicies, ServiceCounts } from '../placement/index.js'
 import type { ReadView } from '../store/contract.js'
@@ -35,7 +36,7 @@ export function objectionTo(
   const isOwnData = ({ copy }: NodeCopy): boolean =>
     volumes.some((v) => volumeName(v) === copy.name && v.home === node.id)
   for (const volume of volumes) {
-    const obstacle = (volume.isGroup ? groupObstacle(node) : null) ?? sizeObstacle(node, wantedSizeBytes(volume))
+    const obstacle = (isGroup(volume) ? groupObstacle(node) : null) ?? sizeObstacle(node, wantedSizeBytes(volume))
     if (obstacle !== null) return { cause: obstacle, remedy: '' }
     // An earlier generation is retired anyway.
     const name = [...new Set([volumeName(volume), ...memberNames(view, volume)])].find((own) => {

@@ -3,6 +3,7 @@ import { STACK_LABEL } from '../../common/stack-label.js'
 import { expandTemplate } from '../../common/swarm-template.js'
 import { templateValues } from '../../common/task-template.js'
 import { groupLabels, labelledGroup } from '../../common/volume-group.js'
+import { groupOf } from '../../common/volume-kind.js'
 import { isGlobal, maxReplicas } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { VolumeUse } from './contract.js'
@@ -32,20 +33,20 @@ export function volumeUses(task: Task): readonly VolumeUse[] {
 
 /** The same by what has a home: all mounts of a group's members are one use of the group. */
 export function homeUses(view: Pick<ReadView, 'byName' | 'list'>, task: Task): readonly VolumeUse[] {
-  return byGroup(volumeUses(task), (use) => volumeObject(view, use.name)?.group ?? '')
+  return byGroup(volumeUses(task), (use) => groupOf(volumeObject(view, use.name)) ?? '')
 }
 
 /** The same as it will be when all volumes are in the groups that their labels ask for. */
 export function wantedHomeUses(view: Pick<ReadView, 'byName' | 'list'>, task: Task): readonly VolumeUse[] {
-  return byGroup(volumeUses(task), (use) => use.group ?? volumeObject(view, use.name)?.group ?? '')
+  return byGroup(volumeUses(task), (use) => use.group ?? groupOf(volumeObject(view, use.name)) ?? '')
 }
 
 /** A group has only the labels of mounts that name it. */
-function byGroup(uses: readonly VolumeUse[], groupOf: (use: VolumeUse) => string): readonly VolumeUse[] {
-  if (!uses.some(groupOf)) return uses
+function byGroup(uses: readonly VolumeUse[], groupNameOf: (use: VolumeUse) => string): readonly VolumeUse[] {
+  if (!uses.some(groupNameOf)) return uses
   const byName = new Map<string, VolumeUse>()
   for (const own of uses) {
-    const name = groupOf(own)
+    const name = groupNameOf(own)
     const labels = own.group === name ? groupLabels(own.labels) : {}
     const use = name === '' ? own : { ...own, name, labels, members: [own.name] }
     const first = byName.get(use.name)

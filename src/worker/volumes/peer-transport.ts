@@ -1,4 +1,5 @@
-import { lstat, realpath } from 'node:fs/promises'
+import { lstat, readdir, realpath } from 'node:fs/promises'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Duplex } from 'node:stream'
 import type { Volume } from '#proto'
@@ -11,6 +12,7 @@ import {
   ShoalError,
   unavailable,
 } from '../../common/index.js'
+import { moveKind, needsNewCopy } from '../../common/move-kind.js'
 import type { LayerProcess, LayerTool, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import { dialPeer, type ImageDistribution, type SwarmContext } from '../images/index.js'
 import {
@@ -73,19 +75,19 @@ export class PeerVolumeTransport implements VolumeTransport {
   }
 
   async send(job: SendJob, signal: AbortSignal): Promise<void> {
-    const { copies, tool, server } = this.modules
+    const { tool, server } = this.modules
     const { name, group, labels, createdMs, mountpoint } = job.record
     // Another node may have sent a link in place of a member.
     if (group && !(await lstat(mountpoint).catch(() => null))?.isDirectory())
       throw conflict('memberMissing', `volume ${name} has no directory in its group ${group}: restore it from a backup`)
-    const header: Header = { labels, createdMs, bytes: await copies.allocatedBytes(job.record), canResume: true }
-    if (!job.volume.move!.group)
+    const header: Header = { labels, createdMs, bytes: await this.#bytesToSend(job), canResume: true }
+    if (needsNewCopy(moveKind(job.volume.move!)))
       requireSizeForData(name, { sizeBytes: wantedSizeBytes(job.volume), dataBytes: header.bytes })
     const root = await realpath(mountpoint)
     const port = await server.listen(this.#swarm())
     const connection = await this.#accept(job, port, signal)
     connection.write(`${upgradeResponse(MOVE_PROTOCOL)}${JSON.stringify(header)}\n`)
-    const sender = tool.start('send', ['--root', root])
+    const sender = tool.start('send', ['--root', root, '--', ...job.excludedMembers])
     // The target closes the connection when it has verified the copy, or when the move has failed.
     sender.stdout.pipe(connection, { end: false })
     signal.addEventListener('abort', () => connection.destroy(), { once: true })
@@ -94,6 +96,17 @@ export class PeerVolumeTransport implements VolumeTransport {
     } finally {
       await sender.kill()
     }
+  }
+
+  /** Measures the data of a volume, or of the members that its transfer includes. */
+  async #bytesToSend({ record, excludedMembers }: SendJob): Promise<number> {
+    const { copies } = this.modules
+    if (excludedMembers.length === 0) return copies.allocatedBytes(record)
+    let bytes = 0
+    for (const entry of await readdir(record.mountpoint, { withFileTypes: true }))
+      if (entry.isDirectory() && !excludedMembers.includes(entry.name))
+        bytes += await copies.allocatedBytes({ mountpoint: join(record.mountpoint, entry.name) })
+    return bytes
   }
 
   #accept({ volume, onListening }: SendJob, port: number, signal: AbortSignal): Promise<Duplex> {

@@ -1,6 +1,8 @@
 import { MovePhase, type Volume, VolumeTransfer } from '#proto'
 import { type Clock, conflict, isKind, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { moveKind, moveType, readsSource, targetGroup } from '../../common/move-kind.js'
+import { groupOf, isGroup, isMember } from '../../common/volume-kind.js'
 import type { VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import { LIVE_PASSES_MAX, SHORT_PASS_MS } from './options.js'
 import type { Standbys } from './standby/standbys.js'
@@ -74,12 +76,13 @@ export class Transfers {
   ensure(volume: Volume): void {
     const { state } = this.modules
     const { move } = volume
-    if (move === null || move.isDissolving) return
-    const isRestored = move.isStaged && move.group === ''
-    const isComplete = this.#isComplete(state.byName(move.group) ?? volume)
-    if (move.target === state.nodeId() && !isComplete && (isRestored || move.sourcePort !== null))
+    if (move === null) return
+    const kind = moveKind(move)
+    if (kind.type === 'dissolve') return
+    const isComplete = this.#isComplete(state.byName(targetGroup(kind) ?? '') ?? volume)
+    if (move.target === state.nodeId() && !isComplete && (!readsSource(kind) || move.sourcePort !== null))
       this.#start(this.#receives, volume, (transfer) => this.#receive(volume, transfer))
-    if (this.#sourceOf(volume).home === state.nodeId() && !isRestored)
+    if (this.#sourceOf(volume).home === state.nodeId() && readsSource(kind))
       this.#start(this.#sends, volume, (transfer) => this.#send(volume, transfer))
   }
 
@@ -93,14 +96,25 @@ export class Transfers {
     return record !== undefined && this.#joining(volume).every((v) => Object.hasOwn(record.members ?? {}, nameOf(v)))
   }
 
+  /** The volumes whose own transfers add them to the group's new copy. */
   #joining(group: Volume): Volume[] {
-    const all = [...this.modules.state.volumes.values()]
-    return all.filter(({ move }) => move?.id === group.move?.id && move?.group === nameOf(group))
+    return this.#movingWith(group).filter(({ move }) => targetGroup(moveKind(move!)) === nameOf(group))
+  }
+
+  /** The names of the group's members that have transfers of their own. The group's transfer leaves them out. */
+  #sentSeparately(group: Volume): string[] {
+    return this.#movingWith(group)
+      .filter((volume) => groupOf(volume) === nameOf(group))
+      .map(nameOf)
+  }
+
+  #movingWith(volume: Volume): Volume[] {
+    return [...this.modules.state.volumes.values()].filter(({ move }) => move !== null && move.id === volume.move?.id)
   }
 
   /** The object that has the volume's present copy. */
   #sourceOf(volume: Volume): Volume {
-    return (volume.group && this.modules.state.byName(volume.group)) || volume
+    return this.modules.state.byName(groupOf(volume) ?? '') ?? volume
   }
 
   #start(transfers: Map<string, Transfer>, volume: Volume, run: (transfer: Transfer) => Promise<void>): void {
@@ -136,7 +150,7 @@ export class Transfers {
     // A member is sent from its group's copy, which is sealed as a whole.
     const source = this.#sourceOf(volume)
     const [name, sealId] = [nameOf(source), source.move!.copyId]
-    const record = volume.group ? copies.groups.member(transfer.name) : copies.get(name)
+    const record = isMember(volume) ? copies.groups.member(transfer.name) : copies.get(name)
     if (record?.cluster?.copyId !== source.copyId) throw conflict('volumeMissing', `volume ${transfer.name} is missing`)
     // The target may have all of the data already. If not, it reports the broken connection.
     if (record.sealedBy === sealId) return
@@ -156,31 +170,48 @@ export class Transfers {
     const job = {
       volume,
       record,
+      excludedMembers: this.#sentSeparately(volume),
       onListening: (port: number) => this.#setStatus(volume, transfer, { port }),
       seal: () => {
         transfer.sealing = seal()
         return transfer.sealing
       },
     }
-    if (!move.isToStandby) return transport.send(job, abort.signal)
+    if (moveType(move) !== 'toStandby') return transport.send(job, abort.signal)
     // The standby requests its snapshots as always.
     job.onListening(0)
     await job.seal()
   }
 
   async #receive(volume: Volume, transfer: Transfer): Promise<void> {
+    const kind = moveKind(volume.move!)
+    const staged = this.#stagedCopy(volume)
+    if (kind.type === 'restore' && !staged)
+      throw conflict('noSuchCopy', `the staged copy of volume ${transfer.name} was removed`)
+    if (volume.move!.phase === MovePhase.MOVE_SWITCHING) throw restarted()
+    switch (kind.type) {
+      case 'copy':
+        return this.#receiveCopy(volume, transfer)
+      case 'toStandby':
+        return this.#receiveAsStandby(volume, transfer)
+      case 'join':
+      case 'keep':
+        return this.#receiveIntoGroup(volume, transfer, kind.group)
+      case 'restore':
+        return this.#addKeptMembers(volume, transfer, staged!)
+      default:
+        // A group that is dissolved gets no copy.
+        kind.type satisfies 'dissolve'
+    }
+  }
+
+  async #receiveCopy(volume: Volume, transfer: Transfer): Promise<void> {
     const { copies } = this.modules
     const { name, abort } = transfer
-    const { copyId, isStaged, phase, group } = volume.move!
-    const restored = isStaged && group === '' ? this.#stagedCopy(volume) : null
-    if (restored === undefined) throw conflict('noSuchCopy', `the staged copy of volume ${name} was removed`)
-    if (phase === MovePhase.MOVE_SWITCHING) throw restarted()
-    if (restored) return this.#addKeptMembers(volume, transfer, restored)
-    if (volume.move!.isToStandby) return this.#receiveAsStandby(volume, transfer)
-    if (group !== '') return this.#receiveIntoGroup(volume, transfer)
+    const { copyId } = volume.move!
     const key = partialKey(volume)
     const open = (): Promise<string> => copies.openPartial(key, wantedSizeBytes(volume))
-    if (volume.isGroup) transfer.directory = open()
+    if (isGroup(volume)) transfer.directory = open()
     // Its failure is thrown where the directory is awaited.
     transfer.directory?.catch(() => {})
     try {
@@ -189,14 +220,14 @@ export class Transfers {
         this.#sourceOf(volume).home === ''
           ? { labels: volume.spec?.annotations?.labels ?? null, createdMs: this.modules.clock.now() }
           : await this.#receiveFiles(volume, transfer, wantedSizeBytes(volume), async (resumes) => {
-              if (!resumes && !volume.isGroup) await copies.removePartial(key)
+              if (!resumes && !isGroup(volume)) await copies.removePartial(key)
               return transfer.directory ?? open()
             })
       const members = transfer.directory && {
         members: await this.#assemble(volume, await transfer.directory, abort.signal),
       }
       // A volume that has left a group takes none of the group's labels along.
-      const labels = volume.group ? (volume.spec?.annotations?.labels ?? null) : received.labels
+      const labels = isMember(volume) ? (volume.spec?.annotations?.labels ?? null) : received.labels
       await copies.stagePartial(key, copyId)
       await copies.complete(copyId, {
         name,
@@ -252,9 +283,9 @@ export class Transfers {
     )
   }
 
-  async #receiveIntoGroup(volume: Volume, transfer: Transfer): Promise<void> {
+  async #receiveIntoGroup(volume: Volume, transfer: Transfer, groupName: string): Promise<void> {
     const { copies, state } = this.modules
-    const group = state.byName(volume.move!.group)!
+    const group = state.byName(groupName)!
     this.ensure(group)
     const { directory } = this.#receives.get(group.move!.copyId)!
     if (!directory) throw restarted()
@@ -268,11 +299,11 @@ export class Transfers {
   /** Waits for the volumes that join the group. If one of them fails, the managers end the attempt. */
   async #assemble(group: Volume, directory: string, signal: AbortSignal): Promise<VolumeRecord['members']> {
     const { copies, state } = this.modules
-    const moving = [...state.volumes.values()].filter(({ move }) => move?.id === group.move!.id)
     const joining = this.#joining(group)
-    const leaving = moving.filter((volume) => volume.group === nameOf(group))
+    // An older source sends these with the group too.
+    const leaving = this.#sentSeparately(group)
     await state.until(() => joining.every(({ move }) => this.#receives.get(move!.copyId)?.isReceived), signal)
-    return copies.groups.assemble(directory, { joining: joining.map(nameOf), leaving: leaving.map(nameOf) })
+    return copies.groups.assemble(directory, { joining: joining.map(nameOf), leaving })
   }
 
   async #receiveAsStandby(volume: Volume, transfer: Transfer): Promise<void> {

@@ -21,6 +21,8 @@ export interface SendJob {
   /** It has a move. */
   readonly volume: Volume
   readonly record: VolumeRecord
+  /** The members of a group that are not sent, since they have transfers of their own. */
+  readonly excludedMembers: readonly string[]
   /** Called when the target can connect. 0: only through the managers. */
   readonly onListening: (port: number) => void
   /** Resolves when the volume is sealed. The final pass must not begin earlier. */

@@ -1,5 +1,6 @@
 import { type Assignments, type Task, TaskState, type Volume } from '#proto'
 import { Emitter, labelledSizeBytes } from '../../common/index.js'
+import { groupOf } from '../../common/volume-kind.js'
 import type { CopyIdentity, MemberLabels } from '../../runtime/index.js'
 
 /** What the managers have told this node about volumes, and about the tasks that may mount them. */
@@ -41,7 +42,7 @@ export class VolumeState {
 
   /** The labels of a group's members, with those that they share. */
   membersOf(group: Volume): MemberLabels {
-    const members = [...this.volumes.values()].filter((volume) => volume.group === nameOf(group))
+    const members = [...this.volumes.values()].filter((volume) => groupOf(volume) === nameOf(group))
     const shared = group.spec?.annotations?.labels
     return Object.fromEntries(members.map((m) => [nameOf(m), { ...shared, ...m.spec?.annotations?.labels }]))
   }
