@@ -1,12 +1,13 @@
 // Why a volume should not be armed. Pure.
 
-import { type Node, Reachability, type Volume } from '#proto'
+import type { Node, Volume } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { failoverMaxLossMs, MAX_LOSS_LABEL } from '../../common/index.js'
 import { hasFeature, hostnameOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { standbyStatus, VolumeIndex } from '../volumes/index.js'
 import { nodeObstacle } from '../volumes/standby-placement.js'
+import { commitObstacle, fullQuorumText } from './quorum.js'
 import { grantReport, reportedText } from './reports.js'
 
 export const VOLUME_FAILOVER = 'volume-failover'
@@ -20,8 +21,9 @@ export function armingObstacle(view: ReadView, volume: Volume): string {
   if (!home || !standby) return `its ${home ? 'standby' : 'home'} was removed from the swarm`
   const older = [home, standby].find((node) => !hasFeature(node, VOLUME_FAILOVER))
   if (older) return `node ${hostnameOf(older)} needs ${versionNeededFor(VOLUME_FAILOVER)}`
-  const needed = [home, standby].find((node) => !keepsQuorumWithout(view, node))
-  if (needed) return `the managers would lose their quorum with ${hostnameOf(needed)}`
+  // Rule 7.
+  const uncommitted = managersObstacle(view, 'failover', home) || managersObstacle(view, 'disarm', standby)
+  if (uncommitted) return uncommitted
   const unfit = volume.standby?.failingSince && nodeObstacle(view, new VolumeIndex(view), volume, standby)
   if (unfit) return `its tasks could not run on the standby: ${unfit}`
   const grant = grantReport(view, volume)
@@ -29,14 +31,14 @@ export function armingObstacle(view: ReadView, volume: Volume): string {
   return standbyStatus(view, volume)?.hasSnapshot ? '' : 'its standby has no snapshot yet'
 }
 
-export const unreachableManagers = (view: ReadView): Node[] =>
-  view.list('node').filter((node) => node.managerStatus?.reachability === Reachability.UNREACHABLE)
-
-/** Rule 7. Without a quorum, the home's loss could not be followed by a failover, nor the standby's by a disarm. */
-export function keepsQuorumWithout(view: ReadView, ...lost: readonly Node[]): boolean {
-  const lostManagers = lost.filter((node) => node.managerStatus !== null)
-  if (lostManagers.length === 0) return true
-  const managers = view.list('node').filter((node) => node.managerStatus !== null).length
-  const missing = new Set([...lostManagers, ...unreachableManagers(view)].map((node) => node.id)).size
-  return 2 * missing < managers
+/** Says why the managers could not commit their reaction to the node's loss; "" if they could. */
+function managersObstacle(view: ReadView, reaction: 'failover' | 'disarm', lost: Node): string {
+  const obstacle = commitObstacle(view, reaction, [lost])
+  if (obstacle === null) return ''
+  switch (obstacle.type) {
+    case 'noQuorum':
+      return `the managers would lose their quorum with ${hostnameOf(lost)}`
+    case 'diskFull':
+      return `the managers could not commit a ${reaction}: without ${hostnameOf(lost)}, ${fullQuorumText(obstacle.managers)}`
+  }
 }

@@ -4,7 +4,6 @@ import type { Reason, ReasonKind } from '../../common/forecast.js'
 import type { Steps } from '../../common/index.js'
 import {
   isFromEarlierBoot,
-  isJob,
   isLostNode,
   isReady,
   isTerminal,
@@ -14,6 +13,7 @@ import {
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { findVolume, VolumeIndex } from '../volumes/index.js'
+import { mustRun } from '../volumes/required-tasks.js'
 import { homeUses, sampleTask } from '../volumes/uses.js'
 import { isPerNode } from '../volumes/volume-index.js'
 
@@ -47,7 +47,7 @@ export function* readBaseline(
   const services: ServiceState[] = []
   for (const service of view.list('service')) {
     yield
-    if (service.pendingDelete || service.halt?.all || includes?.(service) === false) continue
+    if (includes?.(service) === false || !mustRun(view, service)) continue
     const [tasks, ready]: [Task[], Task[]] = [[], []]
     const volumes = new Set(service.spec?.schedule ? volumesOf(view, sampleTask(service)) : [])
     for (const task of view.iterateTasksOfService(service.id)) {
@@ -59,8 +59,6 @@ export function* readBaseline(
       for (const volume of volumesOf(view, task)) volumes.add(volume)
     }
     const replicas = replicaCount(view, service)
-    const isIdle = isJob(service) ? !service.spec?.schedule : replicas <= (service.halt?.places.length ?? 0)
-    if (isIdle && tasks.length === 0) continue
     services.push({ service, tasks, ready, needed: minAvailable(service, replicas) || 1, volumes: [...volumes] })
   }
   return { view, now, index, services }

@@ -9,11 +9,11 @@ import {
   secondsText,
   timeText,
 } from '../../common/index.js'
-import { unreachableManagers, wantsFailover } from '../failover/obstacles.js'
+import { wantsFailover } from '../failover/obstacles.js'
+import { unreachableManagers } from '../failover/quorum.js'
 import { hostnameOf, isRunning, lastBackupMs, stackOf } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
-import type { ReadView } from '../store/index.js'
 import { hostnames } from '../volumes/homes.js'
 import { findVolume, HOME_LABEL, volumeName, volumeUseOf } from '../volumes/index.js'
 import { wantsStandby } from '../volumes/standby-state.js'
@@ -27,7 +27,10 @@ const FAILOVER_LABELS = `the labels ${SIZE_LABEL}, ${STANDBY_LABEL} and ${MAX_LO
 const SYSTEM_PATH =
   /^\/(proc|sys|sys\/fs\/cgroup|dev|etc\/(localtime|hostname|hosts)|(var\/)?run\/shoal\/shoal\.sock)?\/?$/
 
-export function quorumRemedy(view: ReadView): string {
+/** Returns the remedy for managers that could not react to the failure. */
+export function quorumRemedy({ view, commitObstacle }: Failure): string {
+  if (commitObstacle?.type === 'diskFull')
+    return `free disk space on ${hostnames(commitObstacle.managers)}; \`shoal status\` shows what takes it`
   const missing = hostnames(unreachableManagers(view))
   return missing
     ? `bring ${missing} back, or replace what is lost for good with new managers`
@@ -60,7 +63,7 @@ export function volumeReason(failure: Failure, run: DryRun | null, volume: Volum
     )
   if (!wantsFailover(volume))
     return because(`would wait for \`shoal volume failover ${name}\``, `give the volume the label ${MAX_LOSS_LABEL}`)
-  if (!run) return because('does not fail over without a quorum', quorumRemedy(view))
+  if (!run) return because('does not fail over without a quorum that accepts changes', quorumRemedy(failure))
   // The details can name any service that mounts the volume.
   const isShared = new Set(index.services(name).map(({ service }) => stackOf(service.spec))).size > 1
   const details = (text: string): string => (isShared ? '' : `: ${text}`)

@@ -4,7 +4,7 @@ import { FAILOVER_AFTER, failoverAfterMs } from '../../common/index.js'
 import { CLAIM_AFTER_MS } from '../../common/volume-failover.js'
 import { grantedPeriodMs, nodeDownMs } from '../dispatcher/heartbeat-times.js'
 import { MAINTENANCE_GRACE_MS, RESTART_GRACE_MS, reconnectGraceMs } from '../dispatcher/options.js'
-import { keepsQuorumWithout } from '../failover/obstacles.js'
+import { type CommitObstacle, commitObstacle } from '../failover/quorum.js'
 import {
   clusterMs,
   createdMs,
@@ -27,7 +27,8 @@ const START_MAX_MS = 5 * 60_000
 export interface Failure extends Baseline {
   /** The nodes that fail, and those that are silent already. */
   readonly lost: ReadonlyMap<string, Node>
-  readonly keepsQuorum: boolean
+  /** Why the remaining managers could replace no task, and so fail over no volume; null if they could. */
+  readonly commitObstacle: CommitObstacle | null
   /** Until the nodes are down. */
   readonly detectionMs: number
 }
@@ -42,7 +43,7 @@ export function failureOf(baseline: Baseline, nodes: readonly Node[]): Failure {
   return {
     ...baseline,
     lost,
-    keepsQuorum: keepsQuorumWithout(view, ...lost.values()),
+    commitObstacle: commitObstacle(view, 'replacement', [...lost.values()]),
     detectionMs:
       nodeDownMs(view.cluster(), grantedPeriodMs(view)) + graceMs + Math.max(0, ...failing.map(announcedAbsenceMs)),
   }

@@ -35,7 +35,7 @@ export function* forecastFailures(
 
 function* forecastFailure(baseline: Baseline, images: ImageLocations, nodes: readonly Node[]): Steps<FailureForecast> {
   const failure = failureOf(baseline, nodes)
-  const { keepsQuorum } = failure
+  const keepsQuorum = failure.commitObstacle === null
   const context: Context = {
     ...failure,
     images,
@@ -67,7 +67,7 @@ function* forecastFailure(baseline: Baseline, images: ImageLocations, nodes: rea
     Reasons: [
       ...(keepsQuorum
         ? []
-        : [quorumReason(baseline.view, 'tasks on other nodes keep running, but nothing can be changed or replaced')]),
+        : [quorumReason(failure, 'tasks on other nodes keep running, but nothing can be changed or replaced')]),
       ...context.backupTargetReasons.values(),
     ],
     Stacks: Stacks.sort((a, b) => worstFirst(a, b) || (a.Name < b.Name ? -1 : 1)),

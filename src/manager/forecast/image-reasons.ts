@@ -10,7 +10,7 @@ import { isGlobal } from '../objects/index.js'
 import { hostnames } from '../volumes/homes.js'
 import { type Baseline, reason } from './baseline.js'
 import type { Failure } from './failure.js'
-import { isServerLost, nodesOfServer } from './servers.js'
+import { locateServer, serverState } from './servers.js'
 
 /** By reference: the answers of the nodes that have the image. */
 export type ImageLocations = ReadonlyMap<string, readonly NodeAnswer[]>
@@ -27,7 +27,7 @@ export function imageRequests({ view, services }: Baseline): LocateImageRequest[
   }
   return [...nodeByImage].map(([reference, nodeId]) => ({
     reference,
-    nodeIds: nodeId && nodesOfServer(view, registryOf(reference)).length === 0 ? [nodeId] : [],
+    nodeIds: nodeId && locateServer(view, registryOf(reference)).type === 'outside' ? [nodeId] : [],
   }))
 }
 
@@ -38,7 +38,8 @@ export const imageReasons = (failure: Failure, images: ImageLocations, task: Tas
 function reasonsForImage({ view, lost }: Failure, images: ImageLocations, task: Task, reference: string): Reason[] {
   const answers = images.get(reference) ?? []
   const isPublished = answers.some(({ answer }) => answer?.isPublished)
-  if (isPublished && !isServerLost(view, registryOf(reference), lost)) return []
+  const registry = isPublished ? registryObstacle({ view, lost }, reference) : 'no registry is known to have it'
+  if (registry === null) return []
   const left = answers.filter(({ nodeId }) => !lost.has(nodeId))
   if (digestIn(reference) ? left.length > 0 : resolveTag(view, task, left)) return []
   const holders = hostnames(answers.flatMap(({ nodeId }) => lost.get(nodeId) ?? []))
@@ -56,7 +57,6 @@ function reasonsForImage({ view, lost }: Failure, images: ImageLocations, task: 
         holders ? `run \`shoal image distribute ${reference}\`` : 'run `shoal deploy` again',
       ),
     ]
-  const registry = isPublished ? 'its registry would be down too' : 'no registry is known to have it'
   return [
     reason(
       'image',
@@ -64,4 +64,28 @@ function reasonsForImage({ view, lost }: Failure, images: ImageLocations, task: 
       `run \`shoal image distribute ${reference}\`, or use a registry outside the swarm`,
     ),
   ]
+}
+
+/** Returns why an image that no node has could not be pulled after the failure; empty if its registry stays up. */
+export function registryReasons(failure: Failure, reference: string): Reason[] {
+  const obstacle = registryObstacle(failure, reference)
+  if (obstacle === null) return []
+  return [
+    reason(
+      'image',
+      `image ${reference.split('@')[0]} is on no node, and ${obstacle}`,
+      'use a registry outside the swarm',
+    ),
+  ]
+}
+
+function registryObstacle(failure: Pick<Failure, 'view' | 'lost'>, reference: string): string | null {
+  switch (serverState(failure, registryOf(reference))) {
+    case 'up':
+      return null
+    case 'down':
+      return 'its registry would be down too'
+    case 'unknown':
+      return 'its registry is not known to be reachable from other nodes'
+  }
 }

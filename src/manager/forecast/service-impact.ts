@@ -9,6 +9,7 @@ import {
   survives,
 } from '../../common/forecast.js'
 import { failoverMaxLossMs, type Steps } from '../../common/index.js'
+import { commitObstacle } from '../failover/quorum.js'
 import { equal, holdsNode, isGlobal, isJob, isLostNode, isWanted, lastBackupOf, usesGateway } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
 import { volumeName } from '../volumes/index.js'
@@ -17,7 +18,8 @@ import { reason, type ServiceState, volumesOf } from './baseline.js'
 import { dataLeftBehind, failoverReason, missingSources, volumeReason } from './data-reasons.js'
 import type { DryRun } from './dry-run.js'
 import { type Failure, startMs } from './failure.js'
-import { type ImageLocations, imageReasons } from './image-reasons.js'
+import { fileServerReasons } from './file-servers.js'
+import { type ImageLocations, imageReasons, registryReasons } from './image-reasons.js'
 import { addressReasons, placementReason } from './placement-reasons.js'
 import { quorumReason } from './swarm-reasons.js'
 
@@ -79,10 +81,11 @@ function* impactOfRun(context: Context, state: ServiceState, run: DryRun | null)
     ...(isGlobal(service) ? [] : displaced.flatMap((task) => dataLeftBehind(context, task))),
   ]
   const verdict = yield* verdictOf(context, state, run, displaced)
-  const gateway = usesGateway(service) ? context.gatewayReasons : []
-  const outcome = gateway.length > 0 && survives(verdict.outcome) ? 'needs an operator' : verdict.outcome
+  const fileServers = fileServerReasons(context, state)
+  const lostServers = [...(usesGateway(service) ? context.gatewayReasons : []), ...fileServers]
+  const outcome = lostServers.length > 0 && survives(verdict.outcome) ? 'needs an operator' : verdict.outcome
   const reasons = [
-    ...gateway,
+    ...lostServers,
     ...verdict.reasons,
     ...leftBehind,
     ...unavailable.flatMap(
@@ -97,7 +100,7 @@ function* impactOfRun(context: Context, state: ServiceState, run: DryRun | null)
     DowntimeSeconds: survives(outcome)
       ? Math.ceil((verdict.downtimeMs ?? 0) / 1000 / DOWNTIME_STEP_S) * DOWNTIME_STEP_S
       : null,
-    MaxLossSeconds: leftBehind.length > 0 ? null : Math.ceil(lossMs / 1000),
+    MaxLossSeconds: leftBehind.length + fileServers.length > 0 ? null : Math.ceil(lossMs / 1000),
     Reasons: [...new Map(reasons.map((found) => [found.Cause, found])).values()].slice(0, REASONS_MAX),
   }
 }
@@ -123,7 +126,7 @@ function* verdictOf(
       reasons: [reason('not_serving', cause, `see \`shoal service explain ${serviceName(service)}\``)],
     }
   }
-  if (!context.keepsQuorum) return withoutQuorum(context, state, displaced)
+  if (context.commitObstacle) return withoutReplacements(context, state, displaced)
   if (!run) return { outcome: 'keeps serving', reasons: [] }
 
   const replacements = new Map(run.replacementsOf(service.id).map((task) => [task.slot, task]))
@@ -171,19 +174,28 @@ function* verdictOf(
   return { outcome: 'returns', reasons, downtimeMs: waitMs + startMs(ready) }
 }
 
-/** Tasks keep running, but nothing is replaced, and no load balancer or lease is changed. */
-function withoutQuorum(
-  { view, lost }: Failure,
-  { service, volumes }: ServiceState,
+/**
+ * Decides the outcome if the managers can replace no task. With full disks they still mark nodes as down and disarm
+ * volumes. Without a quorum, no load balancer or lease is changed either.
+ */
+function withoutReplacements(
+  failure: Failure,
+  { service, volumes, ready, needed }: ServiceState,
   displaced: readonly Task[],
 ): Verdict {
-  if (isJob(service)) return needsOperator(quorumReason(view, 'no further task of the job starts'))
+  const { view, lost } = failure
+  if (isJob(service)) return needsOperator(quorumReason(failure, 'no further task of the job starts'))
+  if (commitObstacle(view, 'disarm', [...lost.values()]) === null) {
+    const reasons = displaced.length > 0 ? [quorumReason(failure, 'its lost tasks are not replaced')] : []
+    const left = ready.filter((task) => !lost.has(task.nodeId))
+    return countSlots(left) >= needed ? { outcome: 'keeps serving', reasons } : needsOperator(...reasons)
+  }
   if (displaced.some((task) => !isLostNode(view.get('node', task.nodeId))))
-    return needsOperator(quorumReason(view, 'its lost tasks are neither replaced nor removed from load balancers'))
+    return needsOperator(quorumReason(failure, 'its lost tasks are neither replaced nor removed from load balancers'))
   const fenced = volumes.find((volume) => volume.lease && lost.has(volume.standby?.nodeId ?? ''))
   if (fenced?.isArmed || fenced?.lease?.obstacle === '')
     return needsOperator(
-      quorumReason(view, `volume ${volumeName(fenced)} loses its standby too, so its tasks are fenced`),
+      quorumReason(failure, `volume ${volumeName(fenced)} loses its standby too, so its tasks are fenced`),
     )
   return { outcome: 'keeps serving', reasons: [] }
 }
@@ -243,9 +255,10 @@ function jobVerdict(
     const { node, reason: message } = run.planner.probe(sample, context.now)
     const last = context.view.tasksOfService(service.id).at(-1)
     if (!node) reasons.push(placementReason(run, sample, message))
-    // No node has the image of a job that has never run.
+    // No node has the image of a job that has never run, so its registry decides.
     else if (context.images.get(sample.spec?.container?.image ?? '')?.length)
       reasons.push(...imageReasons(context, context.images, { ...sample, nodeId: node.node.id }))
+    else reasons.push(...registryReasons(context, sample.spec?.container?.image ?? ''))
     if (last && context.lost.has(last.nodeId)) reasons.push(...dataLeftBehind(context, last))
   }
   return reasons.length > 0 ? needsOperator(...reasons) : { outcome: 'keeps serving', reasons: interrupted }

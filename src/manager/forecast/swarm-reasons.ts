@@ -2,16 +2,20 @@
 import { type BackupTarget, JobResult } from '#proto'
 import type { Reason } from '../../common/forecast.js'
 import { isDirectory } from '../backups/targets.js'
+import { fullQuorumText } from '../failover/quorum.js'
 import { isServing } from '../gateway/gateway-nodes.js'
-import type { ReadView } from '../store/index.js'
 import { hostnames } from '../volumes/homes.js'
 import { reason } from './baseline.js'
 import { quorumRemedy } from './data-reasons.js'
 import type { Failure } from './failure.js'
-import { isServerLost } from './servers.js'
+import { serverState } from './servers.js'
 
-export const quorumReason = (view: ReadView, effect: string): Reason =>
-  reason('quorum', `the managers lose their quorum: ${effect}`, quorumRemedy(view))
+/** Returns the reason for an effect of managers that could not react to the failure. */
+export function quorumReason(failure: Failure, effect: string): Reason {
+  const obstacle = failure.commitObstacle
+  const cause = obstacle?.type === 'diskFull' ? fullQuorumText(obstacle.managers) : 'the managers lose their quorum'
+  return reason('quorum', `${cause}: ${effect}`, quorumRemedy(failure))
+}
 
 /** For the services with a domain. */
 export function gatewayReasons({ view, lost }: Failure): Reason[] {
@@ -43,10 +47,12 @@ export function backupTargetReasons(failure: Failure): Map<string, Reason> {
 function targetReason({ view, lost }: Failure, { id, url }: BackupTarget, subject: string): Reason | null {
   const remedy =
     'back up to storage outside the swarm: `shoal backup target add NAME LOCATION`, and the volume label shoal.backup.target'
-  if (!isDirectory(url))
-    return isServerLost(view, url.replace(/^s3:/, ''), lost)
-      ? reason('backup_target', `${subject} would be down too`, remedy)
-      : null
+  if (!isDirectory(url)) {
+    const state = serverState({ view, lost }, url.replace(/^s3:/, ''))
+    if (state === 'up') return null
+    const effect = state === 'down' ? 'would be down too' : 'is not known to be reachable from the other nodes'
+    return reason('backup_target', `${subject} ${effect}`, remedy)
+  }
   // Only a backup from another node shows that the directory is not on the host's own disk.
   const writers = new Set(
     view

@@ -6,7 +6,8 @@ import { versionNeededFor } from '../../common/features.js'
 import { failoverMaxLossMs, MAX_LOSS_LABEL, standbyAgeMaxMs } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { isMember } from '../../common/volume-kind.js'
-import { armingObstacle, unreachableManagers, wantsFailover } from '../failover/obstacles.js'
+import { armingObstacle, wantsFailover } from '../failover/obstacles.js'
+import { commitObstacle, fullQuorumText, unreachableManagers } from '../failover/quorum.js'
 import { fenceReport, reportedText } from '../failover/reports.js'
 import { claimHolders, clusterMs, hostnameOf, isLostNode, lastBackupMs, managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
@@ -83,8 +84,20 @@ function decideProtection(context: Context, volume: Volume): VolumeProtection {
   })
 }
 
-/** Null while the home works. */
-function afterFailure({ view, index, now }: Context, volume: Volume): Verdict | null {
+/** Decides the condition of a volume whose home has failed. Null while the home works. */
+function afterFailure(context: Context, volume: Volume): Verdict | null {
+  const verdict = takeoverVerdict(context, volume)
+  // A manager whose volume has failed may still be in the quorum, so no further node counts as lost.
+  const obstacle = verdict?.state === FAILING_OVER ? commitObstacle(context.view, 'failover', []) : null
+  if (obstacle?.type !== 'diskFull') return verdict
+  return {
+    state: NEEDS_OPERATOR,
+    reason: `it does not fail over from ${volume.homeHostname}: ${fullQuorumText(obstacle.managers)}`,
+  }
+}
+
+/** Decides whether the standby takes over, provided that the managers can commit it. Null while the home works. */
+function takeoverVerdict({ view, index, now }: Context, volume: Volume): Verdict | null {
   const { lease, homeHostname } = volume
   const needsOperator = (reason: string): Verdict => ({ state: NEEDS_OPERATOR, reason })
   if (volume.home === '') return null

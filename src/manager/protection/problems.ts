@@ -1,5 +1,5 @@
 import { ProtectionState } from '#proto'
-import { unreachableManagers } from '../failover/obstacles.js'
+import { unreachableManagers } from '../failover/quorum.js'
 import { millis, timestamp } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, problemKey } from '../problems/problem-key.js'

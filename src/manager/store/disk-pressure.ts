@@ -1,5 +1,15 @@
 // Which transactions are admitted while the managers' disks are full (docs/internals/manager.md, "A full disk"). Pure.
-import { type AuditEvent, DeploymentState, type Node, type Service, ServiceSpec, type Task, TaskState } from '#proto'
+import {
+  type AuditEvent,
+  DeploymentState,
+  type Node,
+  ProtectionState,
+  type Service,
+  ServiceSpec,
+  type Task,
+  TaskState,
+  type Volume,
+} from '#proto'
 import { type ShoalError, unavailable } from '../../common/index.js'
 import type { DiskPressure } from '../../raft/index.js'
 import { equal } from '../objects/equal.js'
@@ -7,17 +17,22 @@ import type { Kind, ReadView, Tables } from './contract.js'
 import type { Change } from './tables.js'
 
 /**
- * - `essential`: it stops or removes something, or is needed for that.
+ * - `essential`: it stops or removes something, or disarms a volume, or is needed for that.
  * - `status`: it records what has happened. There may be any number of these, so they get only a part of the reserve.
  * - `dependent`: it is admitted only together with an essential change.
  * - `growth`: it creates or starts something, and its transaction is refused.
  */
-type ChangeClass = 'essential' | 'status' | 'dependent' | 'growth'
+export type ChangeClass = 'essential' | 'status' | 'dependent' | 'growth'
 
 /** @param before the state on which the transaction began */
 export function isAdmitted(changes: readonly Change[], before: Pick<ReadView, 'get'>, pressure: DiskPressure): boolean {
   if (pressure === 'none' || changes.length === 0) return true
-  const classes = new Set(changes.map((change) => classOf(change, before)))
+  return admitsClasses(new Set(changes.map((change) => classOf(change, before))), pressure)
+}
+
+/** Whether a transaction with changes of these classes is admitted. */
+export function admitsClasses(classes: ReadonlySet<ChangeClass>, pressure: DiskPressure): boolean {
+  if (pressure === 'none') return true
   if (classes.has('growth')) return false
   return classes.has('essential') || (pressure === 'high' && !classes.has('dependent'))
 }
@@ -50,7 +65,7 @@ const UPDATES: { readonly [K in Kind]?: UpdateRule<K> } = {
   task: taskUpdate,
   node: nodeUpdate,
   network: (_, next) => (next.pendingDelete ? 'essential' : 'dependent'),
-  volume: (old, next) => (differsOnlyIn(old, next, ['formerCopies', 'protection']) ? 'status' : 'dependent'),
+  volume: volumeUpdate,
   deployment: (_, next) => (next.state === DeploymentState.DEPLOYMENT_CANCELLED ? 'essential' : 'dependent'),
 }
 
@@ -80,6 +95,22 @@ function taskUpdate(old: Task, next: Task): ChangeClass {
   return 'status'
 }
 
+function volumeUpdate(old: Volume, next: Volume): ChangeClass {
+  if (differsOnlyIn(old, next, ['isArmed', 'failoverEpoch', 'lease'])) {
+    // A home that has lost its standby stays fenced until the disarm. An obstacle has the home ask for one in advance.
+    const isDisarm = !next.isArmed && next.failoverEpoch > old.failoverEpoch
+    const addsObstacle =
+      old.lease?.obstacle === '' && !!next.lease?.obstacle && old.lease.request === next.lease.request
+    if (isDisarm || addsObstacle) return 'essential'
+  }
+  if (!differsOnlyIn(old, next, ['formerCopies', 'protection'])) return 'dependent'
+  return promisesFailover(old) && !promisesFailover(next) ? 'essential' : 'status'
+}
+
+const promisesFailover = ({ protection }: Volume): boolean =>
+  protection?.state === ProtectionState.PROTECTION_PROTECTED ||
+  protection?.state === ProtectionState.PROTECTION_FAILING_OVER
+
 function nodeUpdate(old: Node, next: Node): ChangeClass {
   if (!equal(old.spec, next.spec) || !equal(old.maintenanceRequest, next.maintenanceRequest)) return 'dependent'
   const essentials = ({ status, certificate, cleanUp, description: d }: Node): unknown => [
@@ -88,6 +119,10 @@ function nodeUpdate(old: Node, next: Node): ChangeClass {
     cleanUp,
     d?.cleaned,
     d?.disk?.isFull,
+    // Its requests to disarm.
+    d?.volumeFences
+      .filter((fence) => fence.epoch > 0 && fence.obstacle !== '')
+      .map((fence) => [fence.volumeId, fence.epoch]),
   ]
   return equal(essentials(old), essentials(next)) ? 'status' : 'essential'
 }

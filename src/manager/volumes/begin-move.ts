@@ -41,9 +41,10 @@ import {
 } from './homes.js'
 import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
+import { tasksOf } from './required-tasks.js'
 import { currentCopy, needsConversion, requireSizeSupport, wantedSizeBytes } from './sizes.js'
 import { canTakeMove } from './standby-placement.js'
-import { objectionTo, tasksOf } from './target-checks.js'
+import { objectionTo } from './target-checks.js'
 import { homeUses, isSoleUser } from './uses.js'
 import { VolumeIndex } from './volume-index.js'
 

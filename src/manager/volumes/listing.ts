@@ -15,9 +15,9 @@ import { hasCurrentCopy, isHomeWorking, newerCopyNode, unavailability } from './
 import { formerCopies, type ReportedFormerCopy } from './former-copies.js'
 import { mountLabels } from './homes.js'
 import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
+import { requiredTasks } from './required-tasks.js'
 import { standbyObstacle } from './standby-placement.js'
 import { standbyState, standbyStatus } from './standby-state.js'
-import { tasksOf } from './target-checks.js'
 import { type NodeCopy, VolumeIndex } from './volume-index.js'
 
 /** A named local volume or a group, as `shoal volume ls --cluster` shows it. */
@@ -82,7 +82,7 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
         : null,
       lastBackupMs: lastBackupMs(view, name) ?? lastBackupMs(view, homedName),
       services: serviceNames(index, own?.isGroup ? group!.members : [name]),
-      replicas: (volume?.standby ? tasksOf(index, homedName) : [])
+      replicas: (volume?.standby ? requiredTasks(view, index, homedName, 'failover') : [])
         .filter((task) => view.get('service', task.serviceId)?.spec?.mode?.replicated)
         .map(({ serviceAnnotations, slot }) => ({ service: serviceAnnotations?.name ?? '', slot })),
       copies: copiesOf(name),

@@ -9,9 +9,10 @@ import { VOLUME_STANDBY, type VolumeUse } from './contract.js'
 import { lackOfSpace } from './free-space.js'
 import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
+import { type HomeChange, requiredTasks } from './required-tasks.js'
 import { currentCopy, needsConversion, sizeObstacle, wantedSizeBytes } from './sizes.js'
 import { standbyStatus } from './standby-state.js'
-import { affinityObstacle, objectionTo, tasksOf } from './target-checks.js'
+import { affinityObstacle, objectionTo } from './target-checks.js'
 import { homeUses } from './uses.js'
 import type { VolumeIndex } from './volume-index.js'
 
@@ -45,9 +46,15 @@ export function chooseStandby(view: ReadView, index: VolumeIndex, volume: Volume
     )
     .map((node) => ({ node, load: volumes.filter((v) => v.home === node.id || v.standby?.nodeId === node.id).length }))
     .sort((a, b) => a.load - b.load)
+  const obstacle = (node: Node, change: HomeChange): string | null =>
+    nodeObstacle(view, index, volume, node, change) ?? lackOfSpace(node, size.sizeBytes, volumes)
+  const forAll = ranked.find(({ node }) => obstacle(node, 'move') === null)
+  if (forAll) return { node: forAll.node }
+  // A stopped service must not leave running ones without a standby.
+  const change = requiredTasks(view, index, volumeName(volume), 'failover').length > 0 ? 'failover' : 'move'
   const reasons: string[] = []
   for (const { node } of ranked) {
-    const reason = nodeObstacle(view, index, volume, node) ?? lackOfSpace(node, size.sizeBytes, volumes)
+    const reason = obstacle(node, change)
     if (reason === null) return { node }
     reasons.push(`on ${hostnameOf(node)}, ${reason}`)
   }
@@ -55,19 +62,32 @@ export function chooseStandby(view: ReadView, index: VolumeIndex, volume: Volume
 }
 
 /** Why the node could not run the volume's tasks; null if it could. */
-export const nodeObstacle = (view: ReadView, index: VolumeIndex, volume: Volume, node: Node): string | null =>
+export const nodeObstacle = (
+  view: ReadView,
+  index: VolumeIndex,
+  volume: Volume,
+  node: Node,
+  change: HomeChange = 'failover',
+): string | null =>
   standbySupportObstacle(node) ??
-  objectionTo(view, index, [volume], node)?.cause ??
-  affinityObstacle(view, index, volume, node)
+  objectionTo(view, index, [volume], node, change)?.cause ??
+  affinityObstacle(view, index, volume, node, change)
 
-/** Why the tasks could not run on the standby after a failover; null if they could. */
-export function standbyObstacle(view: ReadView, index: VolumeIndex, volume: Volume): string | null {
+/** Why the tasks could not run on the standby after a failover or a move; null if they could. */
+export function standbyObstacle(
+  view: ReadView,
+  index: VolumeIndex,
+  volume: Volume,
+  change: HomeChange = 'failover',
+): string | null {
   const node = view.get('node', volume.standby?.nodeId ?? '')
   if (node === null || isLostNode(node)) return 'the node is down'
   const name = volumeName(volume)
-  const [other] = tasksOf(index, name).flatMap((task) => secondVolume(view, index, homeUses(view, task), name) ?? [])
+  const [other] = requiredTasks(view, index, name, change).flatMap(
+    (task) => secondVolume(view, index, homeUses(view, task), name) ?? [],
+  )
   if (other) return `a task also mounts volume ${other.name}, which would stay behind`
-  return nodeObstacle(view, index, volume, node) ?? (standbyStatus(view, volume)?.imageError || null)
+  return nodeObstacle(view, index, volume, node, change) ?? (standbyStatus(view, volume)?.imageError || null)
 }
 
 /** Another volume that keeps the task on its node, or whose data it would lose on the standby. */
@@ -96,6 +116,6 @@ export function isStandbyReady(view: ReadView, index: VolumeIndex, volume: Volum
   return (
     isHomeWorking(index, volume) &&
     canTakeMove(index, volume, view.get('node', volume.standby!.nodeId)!) &&
-    standbyObstacle(view, index, volume) === null
+    standbyObstacle(view, index, volume, 'move') === null
   )
 }

@@ -18,9 +18,9 @@ import { isHomeWorking, newerCopyNode } from './availability.js'
 import { VOLUME_STANDBY } from './contract.js'
 import { volumeName } from './lookup.js'
 import type { VolumeWrite } from './plan.js'
+import { requiredTasks, tasksOf } from './required-tasks.js'
 import { chooseStandby, isStandbyReady, nodeObstacle } from './standby-placement.js'
 import { standbyStatus, wantsStandby, withoutStandby } from './standby-state.js'
-import { tasksOf } from './target-checks.js'
 import type { VolumeIndex } from './volume-index.js'
 
 /** How long a standby may fail before another node gets a full copy, in ms. */
@@ -90,7 +90,9 @@ function withDetails({ view, index, now }: Context, volume: Volume, hasSource: b
   const [node, status] = [view.get('node', standby.nodeId)!, standbyStatus(view, volume)]
   const isFailing =
     isLostNode(node) || (status?.error && !status.isHomeError) || nodeObstacle(view, index, volume, node)
-  const images = tasksOf(index, volumeName(volume)).flatMap((task) => imagesOfTask(task.spec))
+  const images = requiredTasks(view, index, volumeName(volume), 'failover').flatMap(
+    (task) => imagesOfTask(task.spec),
+  )
   return {
     ...volume,
     standby: {

@@ -7,22 +7,9 @@ import type { ReadView } from '../store/contract.js'
 import type { Unavailability } from './availability.js'
 import { groupObstacle } from './groups.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
+import { type HomeChange, requiredTasks } from './required-tasks.js'
 import { sizeObstacle, wantedSizeBytes } from './sizes.js'
-import { isPerNode, type NodeCopy, type VolumeIndex } from './volume-index.js'
-
-/** One task for each slot that follows the volume, with its service's current spec where that names the volume. */
-export function tasksOf(index: VolumeIndex, name: string): readonly Task[] {
-  const slots = new Map<string, Task>()
-  const samples = index.services(name).filter(({ service, use }) => !isPerNode(service, use))
-  for (const { task } of index.tasks(name)) {
-    const sample = samples.find(({ service }) => service.id === task.serviceId)
-    if (sample && isWanted(task)) slots.set(`${task.serviceId}.${task.slot}`, { ...sample.task, slot: task.slot })
-  }
-  for (const { task } of samples)
-    if (![...slots.values()].some((t) => t.serviceId === task.serviceId))
-      slots.set(`${task.serviceId}.${task.slot}`, task)
-  return [...slots.values()]
-}
+import type { NodeCopy, VolumeIndex } from './volume-index.js'
 
 /** Why the volumes should not go to the node; null if they can. */
 export function objectionTo(
@@ -30,6 +17,7 @@ export function objectionTo(
   index: VolumeIndex,
   volumes: readonly Volume[],
   node: Node,
+  change: HomeChange = 'move',
 ): Unavailability | null {
   const host = hostnameOf(node)
   // A volume that gets its home with this move has no id on its disk yet.
@@ -57,7 +45,9 @@ export function objectionTo(
   const info = new NodeInfo(node, new ServiceCounts())
   for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
   const bySlot = (all: readonly Volume[]): Map<string, Task> =>
-    new Map(all.flatMap((v) => tasksOf(index, volumeName(v))).map((t) => [`${t.serviceId}.${t.slot}`, t]))
+    new Map(
+      all.flatMap((v) => requiredTasks(view, index, volumeName(v), change)).map((t) => [`${t.serviceId}.${t.slot}`, t]),
+    )
   const tasks = bySlot(volumes)
   // A task whose volume is on the node, or moves there, needs its place even while it is not assigned to it.
   for (const [id, task] of bySlot(view.list('volume').filter((v) => (v.move?.target ?? v.home) === node.id))) {
@@ -77,12 +67,18 @@ export function objectionTo(
 }
 
 /** Why an affinity label would keep one of the volume's tasks off the node, with the tasks that it has now; null if none would. */
-export function affinityObstacle(view: ReadView, index: VolumeIndex, volume: Volume, node: Node): string | null {
+export function affinityObstacle(
+  view: ReadView,
+  index: VolumeIndex,
+  volume: Volume,
+  node: Node,
+  change: HomeChange,
+): string | null {
   const name = volumeName(volume)
   if (!index.services(name).some(({ service }) => hasPlacementLabels(service.spec))) return null
   const info = new NodeInfo(node, new ServiceCounts(new PlacementPolicies(() => view)))
   for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
-  const tasks = tasksOf(index, name)
+  const tasks = requiredTasks(view, index, name, change)
   for (const task of tasks) assign(info, `${task.serviceId}.${task.slot}`, task)
   for (const task of tasks) {
     const filter = info.policyOf(task)?.filters.find((f) => !f.fits(task, info))
