@@ -49,7 +49,7 @@ test('volumes with data join a group, move and fail over with it, and leave it a
   await write('db', 'row1')
   await write('files', 'file1')
 
-  const group = { 'shoal.group': 'data', 'shoal.size': '300M', 'shoal.standby': '2s' }
+  const group = { 'shoal.group': 'data', 'shoal.size': '512M', 'shoal.standby': '2s' }
   const plain = { 'shoal.group': 'data' }
   t.regex((await deploy({ db: plain, files: plain }, pins)).stderr, /no node meets the constraints of app_/)
   const labelled = await deploy({ db: group, files: group })
@@ -73,7 +73,11 @@ test('volumes with data join a group, move and fail over with it, and leave it a
   t.regex(await run('volume move app_queue m1'), /w1 is the standby now/)
   t.deepEqual([await read('db'), await read('files'), await read('queue')], ['row1', 'file1', 'job1'])
 
-  await deploy({ db: group, files: group, queue: { 'shoal.group': 'none' } })
+  // The member that leaves would not fit into the group's new size.
+  await run('exec app_queue.1 dd if=/dev/zero of=/data/large bs=1M count=240 conv=fsync')
+  const smaller = { ...group, 'shoal.size': '256M' }
+  const shrunk = await deploy({ db: smaller, files: smaller, queue: { 'shoal.group': 'none' } })
+  t.is(shrunk.status, 0, shrunk.stderr)
   t.regex(await run('volume move app_queue m1'), /app_queue out of group app_data\.group on m1/)
   t.deepEqual([await read('db'), await read('files'), await read('queue')], ['row1', 'file1', 'job1'])
   await run('volume move app_db w1')

@@ -33,12 +33,17 @@ const LISTING = `find . -type d -printf '%p %m %U %G %T@\\n' -o -printf '%p %y %
 find . -type f -size -100M -print0 | LC_ALL=C sort -z | xargs -0r md5sum`
 
 /** With `earlier`, it continues in that transfer's directories. */
-function transfer(t: ExecutionContext, alter = (chunk: Buffer): Buffer => chunk, earlier?: { root: string }) {
+function transfer(
+  t: ExecutionContext,
+  alter = (chunk: Buffer): Buffer => chunk,
+  earlier?: { root: string },
+  excluded: string[] = [],
+) {
   const root = earlier?.root ?? temporaryDirectory(t)
   const [from, to] = [join(root, 'from'), join(root, 'to')]
   for (const directory of [from, to]) mkdirSync(directory, { recursive: true })
   const tool = new LayerTool(LAYER_TOOL)
-  const sender = tool.start('send', ['--root', from])
+  const sender = tool.start('send', ['--root', from, ...excluded])
   const receiver = tool.start('receive', ['--root', to, ...(earlier ? ['--resume'] : [])])
   const kill = () => Promise.all([sender.kill(), receiver.kill()]).then(() => {})
   t.teardown(kill)
@@ -220,4 +225,16 @@ test('a name with a slash is refused', async (t) => {
   writeFileSync(join(from, '..-name'), 'x')
   await t.throwsAsync(finish(), { message: /not a file name/ })
   t.deepEqual(readdirSync(join(to, '..')).sort(), ['from', 'to'])
+})
+
+test('an excluded member is not sent, and is removed from a partial copy that an older source has sent', async (t) => {
+  const first = transfer(t)
+  sh(first.from, 'mkdir -p cache db/cache; echo row >db/cache/file; ln db/cache/file cache/link; echo x >cache/own')
+  await first.pass()
+  await first.kill()
+  const resumed = transfer(t, undefined, first, ['cache'])
+  await resumed.sendInventory()
+  await resumed.finish()
+  t.deepEqual(readdirSync(first.to), ['db'])
+  t.is(sh(first.to, 'cat db/cache/file'), 'row\n')
 })

@@ -3,7 +3,6 @@ import {
   type Node,
   NodeAvailability,
   type Service,
-  type ServiceSpec,
   TaskState as State,
   type Task,
   type TaskState,
@@ -46,6 +45,7 @@ import {
 import { matchesConstraints } from '../placement/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasBindData } from '../volumes/bind-data.js'
+import { fenceConflict } from '../volumes/fence-checks.js'
 import { hasLease, inheritedLocation, usesAtHome } from '../volumes/policy.js'
 import { mountsNamedVolume } from '../volumes/uses.js'
 import { isSharedInUpdate, isSoleWriter } from '../volumes/writers.js'
@@ -227,9 +227,12 @@ export class ServiceDraft {
     return this.view.list('node').some((node) => matchesConstraints(constraints, node))
   }
 
-  /** The secrets, configs and networks that the specification needs, and that have been removed. */
-  missingFor(spec: ServiceSpec | null): string[] {
-    return missingDependencies(spec, this.view)
+  /** Returns why the tasks of the rolled back service could not start, or null if they could. */
+  rollbackObstacle(rolledBack: Service): string | null {
+    const missing = missingDependencies(rolledBack.spec, this.view)
+    if (missing.length > 0) return `this has been removed: ${missing.join(', ')}`
+    const conflict = fenceConflict(this.view, rolledBack)
+    return conflict && `the earlier spec conflicts with ${conflict}`
   }
 
   managersSupport(feature: FeatureName): boolean {

@@ -1,5 +1,5 @@
 import type { Node, Task } from '#proto'
-import { TaskState, UpdateFailureAction, UpdateOrder, UpdateState, UpdateStatus } from '#proto'
+import { type Service, TaskState, UpdateFailureAction, UpdateOrder, UpdateState, UpdateStatus } from '#proto'
 import { filterInSteps, forEachInSteps, mapInSteps, type Steps, someInSteps } from '../../common/index.js'
 import {
   clusterMs,
@@ -351,27 +351,23 @@ function applyFailureAction(
 ): void {
   const cause = failureCause(failure.taskId, failure.error)
   const target = action === UpdateFailureAction.FAILURE_ROLLBACK ? automaticRollbackTarget(draft.service) : null
-  const missing = target ? draft.missingFor(target.spec).join(', ') : ''
+  const rolledBack = (service: Service): Service => ({
+    ...service,
+    ...automaticRollbackTarget(service),
+    previousSpec: null,
+    previousSpecVersion: null,
+    updateStatus: UpdateStatus.create({
+      state: UpdateState.ROLLBACK_STARTED,
+      startedAt: draft.now,
+      message: `update rolled back ${cause}`,
+    }),
+  })
+  const obstacle = target && draft.rollbackObstacle(rolledBack(draft.service))
   if (isRollback) draft.setUpdateStatus(UpdateState.ROLLBACK_PAUSED, `rollback paused ${cause}`)
-  else if (missing !== '')
-    draft.setUpdateStatus(
-      UpdateState.UPDATE_PAUSED,
-      `update paused ${cause}; it is not rolled back, since this has been removed: ${missing}`,
-    )
-  else if (target !== null) {
-    const startedAt = draft.now
-    draft.changeService((service) => ({
-      ...service,
-      ...automaticRollbackTarget(service),
-      previousSpec: null,
-      previousSpecVersion: null,
-      updateStatus: UpdateStatus.create({
-        state: UpdateState.ROLLBACK_STARTED,
-        startedAt,
-        message: `update rolled back ${cause}`,
-      }),
-    }))
-  } else draft.setUpdateStatus(UpdateState.UPDATE_PAUSED, `update paused ${cause}`)
+  else if (obstacle !== null)
+    draft.setUpdateStatus(UpdateState.UPDATE_PAUSED, `update paused ${cause}; it is not rolled back, since ${obstacle}`)
+  else if (target !== null) draft.changeService(rolledBack)
+  else draft.setUpdateStatus(UpdateState.UPDATE_PAUSED, `update paused ${cause}`)
 }
 
 /** Whether the slot's old task was stopped for a new one that does not run yet. */

@@ -24,7 +24,7 @@ export const volumes: Feature<VolumeControl> = {
       if (isRollback) return
       checkVolumeMounts(next.spec!)
       checkGroups(tx, change)
-      checkSizeLabels(tx, next, old)
+      checkSizeLabels(tx, next, old, change.otherServices)
       checkStandbyMounts(tx, next, old)
       checkWriters(tx, next, old)
     },

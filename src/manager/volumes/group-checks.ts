@@ -4,6 +4,7 @@ import { type Node, type Service, StepState, type Volume } from '#proto'
 import { conflict, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { GROUP_LABEL, isSharedLabel, labelledGroup } from '../../common/volume-group.js'
+import { groupOf, isGroup, isMember } from '../../common/volume-kind.js'
 import type { ServiceChange } from '../feature/index.js'
 import { badSpec, hostnameOf, isGlobal, matchesConstraints, serviceConstraints, stackOf } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
@@ -62,7 +63,7 @@ function checkMounts(view: ReadView, service: Service): void {
   for (const mount of service.spec?.task?.container?.mounts ?? []) {
     const refuse = (why: string): Error => badSpec(`volume ${printable(mount.source || `at ${mount.target}`)}: ${why}`)
     const [use, inNextSlot] = [1, 2].map((slot) => volumeUseOf(mount, sampleTask(service, slot)))
-    if (use && volumeObject(view, use.name)?.isGroup) throw refuse('it is a group: mount its members by their names')
+    if (use && isGroup(volumeObject(view, use.name))) throw refuse('it is a group: mount its members by their names')
     if (!use?.group && !labelledGroup(mount.volumeLabels)) continue
     if (!use || isGlobal(service) || use.labels[HOME_LABEL] === 'none')
       throw refuse(
@@ -132,7 +133,7 @@ export function groupWarnings(view: ReadView, service: Service): string[] {
       const { cause, remedy } = pendingConversion(index, change)
       return hasNoData(index, change) ? [] : [`volume ${use.name} ${cause}: ${remedy}`]
     }
-    const group = volumeObject(view, use.name)?.group
+    const group = groupOf(volumeObject(view, use.name))
     const hadLabel = before.some((old) => old.name === use.name && old.group)
     if (!group || use.group !== null || !(hadLabel || Object.keys(use.labels).some(isSharedLabel))) return []
     return [
@@ -156,7 +157,7 @@ function groupSuggestion(index: VolumeIndex, service: Service): string[] {
     standbyIntervalMs(use.labels) > 0 &&
     use.group === null &&
     !use.isPerSlot &&
-    !volumeObject(index.view, use.name)?.group
+    !isMember(volumeObject(index.view, use.name))
   if (stack === '' || !usesOf(service).some(isSeparate)) return []
   const services = index.view.list('service').filter((s) => stackOf(s.spec) === stack && !s.pendingDelete)
   const names = [...new Set(services.flatMap((s) => usesOf(s).flatMap((use) => (isSeparate(use) ? [use.name] : []))))]
@@ -193,7 +194,7 @@ export const groupProblems: ProblemRule = (view) => {
   const isDeploying = (stack: string): boolean =>
     view.list('deploymentStep').some(({ state, spec }) => state === StepState.STEP_PENDING && stackOf(spec) === stack)
   const disagreeing = view.list('volume').flatMap((group) => {
-    if (!group.isGroup || isDeploying(stackOf(group.spec))) return []
+    if (!isGroup(group) || isDeploying(stackOf(group.spec))) return []
     const name = volumeName(group)
     const cause = memberDisagreement(index, group)
     return cause ? [problem(name, { cause, remedy: AGREEMENT_REMEDY })] : []

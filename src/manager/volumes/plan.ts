@@ -1,21 +1,18 @@
 import { type Task, type Volume, VolumeOrigin, VolumeState } from '#proto'
-import { LABELS } from '../../common/label-table.js'
-import { memberLabels } from '../../common/volume-group.js'
 import { equal, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isOutdated } from './availability.js'
-import { BACKUP_LABEL, HOME_LABEL, isBackupLabel } from './contract.js'
+import { HOME_LABEL } from './contract.js'
+import { effectiveLabels } from './effective-labels.js'
 import { formerHome } from './former-copies.js'
-import { planGroups, withLabels } from './groups.js'
-import { labelsOf, mountLabels, newVolume, orphanTask, replaceTask, withNewCopy } from './homes.js'
+import { planGroups } from './groups.js'
+import { labelsOf, newVolume, orphanTask, replaceTask, withNewCopy } from './homes.js'
 import { findVolume, volumeName } from './lookup.js'
 import { planMove } from './move-plan.js'
 import { HomePolicy } from './policy.js'
 import { planQueuedMoves } from './queued-moves.js'
 import { rejoinedHome } from './reported-copies.js'
-import { withKeptSize } from './sizes.js'
 import { planUnknownCopies } from './unknown-copies.js'
-import { sampleTask, volumeUses } from './uses.js'
 import { copyIdFor, VolumeIndex } from './volume-index.js'
 
 /** One transaction. It fails with `outOfSequence` if a volume has changed since the plan was made. */
@@ -98,11 +95,10 @@ function* homesForRunningTasks(view: ReadView, index: VolumeIndex, newId: () => 
 /** The volume with what nodes report and services say; the same object if nothing has changed. */
 function withReportedState(index: VolumeIndex, volume: Volume): Volume {
   const name = volumeName(volume)
-  if (volume.group !== '') return withMemberLabels(index, volume)
   let home = index.view.get('node', volume.home)
   // A host that joins again has another node id, but the same copy.
   if (volume.home !== '' && isLostNode(home) && volume.move === null) home = rejoinedHome(index, volume) ?? home
-  const labels = withKeptSize(index, volume, mountLabels(index, name) ?? remainingLabels(index, volume))
+  const labels = effectiveLabels(index, volume)
   const next: Volume = {
     ...volume,
     spec: volume.spec && { ...volume.spec, annotations: { name, labels } },
@@ -111,31 +107,6 @@ function withReportedState(index: VolumeIndex, volume: Volume): Volume {
   }
   return equal(next, volume) ? volume : next
 }
-
-/** One that is leaving its group has all labels of its mount, since they describe its new copy. */
-function withMemberLabels(index: VolumeIndex, member: Volume): Volume {
-  if (member.move !== null) return member
-  const labels = mountLabels(index, volumeName(member)) ?? member.spec?.annotations?.labels ?? {}
-  const next = withLabels(member, memberLabels(labels))
-  return equal(next, member) ? member : next
-}
-
-/** For a volume that no mount has labels for. It keeps its own, except backup and standby labels that an update has just removed. */
-function remainingLabels(index: VolumeIndex, volume: Volume): Readonly<Record<string, string>> {
-  const name = volumeName(volume)
-  const labels = volume.spec?.annotations?.labels ?? {}
-  if (volume.isGroup || removableKeys(labels).length === 0) return labels
-  const previousUses = index
-    .services(name)
-    .flatMap(({ service, task }) => volumeUses(sampleTask({ id: service.id, spec: service.previousSpec }, task.slot)))
-  const removed = previousUses.flatMap((use) => (use.name === name ? removableKeys(use.labels) : []))
-  const remaining = Object.fromEntries(Object.entries(labels).filter(([key]) => !removed.includes(key)))
-  // The node's copy still has the schedule. The empty label overrides it, or it would count as unconfirmed.
-  return removed.includes(BACKUP_LABEL) ? { ...remaining, [BACKUP_LABEL]: '' } : remaining
-}
-
-const removableKeys = (labels: Readonly<Record<string, string>>): string[] =>
-  Object.keys(labels).filter((key) => isBackupLabel(key) || LABELS[key]?.isRemovable)
 
 /** The label `shoal.home=none` takes a home away, but not while the data is still on its way there. */
 const isReleased = (volume: Volume): boolean =>

@@ -1,6 +1,6 @@
 // What a deploy and `shoal status` say about the label shoal.size.
 
-import type { Node, Service, VolumeCopy, VolumeSize } from '#proto'
+import type { Node, Service, Task, VolumeCopy, VolumeSize } from '#proto'
 import {
   binarySize,
   conflict,
@@ -13,6 +13,8 @@ import {
   volumeUsedPercent,
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { groupOf } from '../../common/volume-kind.js'
+import type { ServiceChange } from '../feature/index.js'
 import {
   badSpec,
   desiredReplicas,
@@ -26,7 +28,7 @@ import { volumeOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from './contract.js'
 import { lackOfSpace } from './free-space.js'
-import { findVolume, volumeName } from './lookup.js'
+import { findVolume, volumeName, volumeObject } from './lookup.js'
 import { currentCopy, needsConversion, requireSizeSupport, sizeObstacle, wantedSizeBytes } from './sizes.js'
 import { standbyStatus } from './standby-state.js'
 import { sampleTask, volumeUses, wantedHomeUses } from './uses.js'
@@ -38,7 +40,12 @@ const CRITICAL_PERCENT = 95
 const SLOTS_MAX = 100
 
 /** @throws invalid `badSpec`; conflict `sizeUnsupported`, `sizeBelowData`, `noSpace` */
-export function checkSizeLabels(view: ReadView, service: Service, old: Service | null): void {
+export function checkSizeLabels(
+  view: ReadView,
+  service: Service,
+  old: Service | null,
+  otherServices: ServiceChange['otherServices'] = () => [],
+): void {
   const task = sampleTask(service)
   const container = task.spec?.container
   for (const mount of container?.mounts ?? []) {
@@ -61,7 +68,9 @@ export function checkSizeLabels(view: ReadView, service: Service, old: Service |
     if (before.get(name) === sizeBytes) continue
     const found = dataCopy(view, index, name)
     const size = found?.copy.size
-    if (size && sizeBytes < size.sizeBytes) requireSizeForData(name, { sizeBytes, dataBytes: size.usedBytes })
+    // Only the home knows how much data the remaining members have. It checks that before the move stops a task.
+    if (size && sizeBytes < size.sizeBytes && !losesMember(view, name, [service, ...otherServices()]))
+      requireSizeForData(name, { sizeBytes, dataBytes: size.usedBytes })
     const nodes = view
       .list('node')
       .filter((node) => node.description && matchesConstraints(serviceConstraints(service), node))
@@ -86,16 +95,25 @@ export function checkSizeLabels(view: ReadView, service: Service, old: Service |
   }
 }
 
+/** Whether a mount of these services takes a member out of the named group. That conversion also changes the group's size. */
+function losesMember(view: ReadView, group: string, services: readonly Service[] = view.list('service')): boolean {
+  const isLeaving = (use: VolumeUse): boolean =>
+    use.group !== null && use.group !== group && groupOf(volumeObject(view, use.name)) === group
+  return services.some((service) => checkedTasks(service).some((task) => volumeUses(task).some(isLeaving)))
+}
+
+/** Returns a task for each slot that has volumes of its own, or else one. */
+function checkedTasks(service: Service): Task[] {
+  const isPerSlot = volumeUses(sampleTask(service)).some((use) => use.isPerSlot)
+  const slots = isPerSlot ? Math.min(SLOTS_MAX, desiredReplicas(service)) : 1
+  return Array.from({ length: Math.max(1, slots) }, (_, i) => sampleTask(service, i + 1))
+}
+
 /** The service's volumes and groups that have the label, in all slots. */
 function sizedUses(view: ReadView, service: Service | null): VolumeUse[] {
-  const inSlot = (slot: number): VolumeUse[] =>
-    service
-      ? wantedHomeUses(view, sampleTask(service, slot)).filter(
-          (use) => SIZE_LABEL in use.labels && (slot === 1 || use.isPerSlot),
-        )
-      : []
-  const slots = service && inSlot(2).length > 0 ? Math.min(SLOTS_MAX, desiredReplicas(service)) : 1
-  return Array.from({ length: Math.max(1, slots) }, (_, i) => inSlot(i + 1)).flat()
+  return (service ? checkedTasks(service) : []).flatMap((task, i) =>
+    wantedHomeUses(view, task).filter((use) => SIZE_LABEL in use.labels && (i === 0 || use.isPerSlot)),
+  )
 }
 
 function dataCopy(view: ReadView, index: VolumeIndex, name: string): NodeCopy | undefined {
@@ -121,7 +139,7 @@ export function sizeWarnings(view: ReadView, service: Service): string[] {
       const found = dataCopy(view, index, name)
       const sizeBytes = labelledSizeBytes(labels) ?? 0
       const mismatch = found && sizeMismatch(found.copy, sizeBytes, hostnameOf(found.node))
-      return mismatch ? [`volume ${name} ${mismatch.cause}: ${mismatch.remedy}`] : []
+      return mismatch && !losesMember(view, name) ? [`volume ${name} ${mismatch.cause}: ${mismatch.remedy}`] : []
     }),
   ]
 }
@@ -148,6 +166,7 @@ export const sizeProblems: ProblemRule = (view) => {
   const ofLabels = view.list('volume').flatMap((volume): Problem[] => {
     const [name, copy, sizeBytes] = [volumeName(volume), currentCopy(index, volume), wantedSizeBytes(volume)]
     if (!copy || copy.size?.mountError || volume.move) return []
+    if (needsConversion(copy, sizeBytes) && losesMember(view, name)) return []
     const mismatch =
       copy.size?.growError && copy.size.sizeBytes < sizeBytes
         ? {

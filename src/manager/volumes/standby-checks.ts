@@ -15,9 +15,10 @@ import { GROUP_LABEL } from '../../common/volume-group.js'
 import { badSpec, matchesConstraints, serviceConstraints } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from './contract.js'
+import { effectiveLabels } from './effective-labels.js'
 import { lackOfSpace } from './free-space.js'
 import { mountLabels } from './homes.js'
-import { findVolume } from './lookup.js'
+import { findVolume, volumeName } from './lookup.js'
 import { secondVolume, standbySupportObstacle } from './standby-placement.js'
 import { sampleTask, wantedHomeUses } from './uses.js'
 import { VolumeIndex } from './volume-index.js'
@@ -56,8 +57,31 @@ export function checkStandbyMounts(view: ReadView, service: Service, old: Servic
   )
 }
 
+/** Says what protection a volume has lost through a change of the service. */
+export const standbyWarnings = (view: ReadView, service: Service): string[] => [
+  ...droppedLabelWarnings(view, service),
+  ...secondVolumeWarnings(view, service),
+]
+
+/** Warns of a second volume beside one whose standby another mount asks for, or none. A job may copy between the two. */
+function secondVolumeWarnings(view: ReadView, service: Service): string[] {
+  const uses = wantedHomeUses(view, sampleTask(service))
+  if (uses.length < 2) return []
+  const index = new VolumeIndex(view)
+  return uses.flatMap(({ name }) => {
+    const volume = findVolume(view, name)
+    const other =
+      volume &&
+      volumeName(volume) === name &&
+      standbyIntervalMs(effectiveLabels(index, volume)) > 0 &&
+      secondVolume(view, index, uses, name)
+    if (!other) return []
+    return `volume ${name} cannot fail over while this service runs, since it also mounts volume ${other.name}: give both the same label ${GROUP_LABEL}, or give a cache the label ${HOME_LABEL}=none`
+  })
+}
+
 /** Says what an update has turned off by leaving out a label. */
-export function standbyWarnings(view: ReadView, service: Service): string[] {
+function droppedLabelWarnings(view: ReadView, service: Service): string[] {
   const before = standbyUse(view, { ...service, spec: service.previousSpec })
   const now = before && wantedHomeUses(view, sampleTask(service)).find(({ name }) => name === before.name)
   // A group keeps its labels if the mount no longer names it.

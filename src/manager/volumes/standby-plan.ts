@@ -1,7 +1,7 @@
 // The leader's decisions about standbys (docs/internals/standby.md). Pure.
 import { type Timestamp, type Volume, VolumeMove, VolumeStandby, VolumeState } from '#proto'
-import { imagesOfTask } from '../../common/task-images.js'
 import { moveFields } from '../../common/move-kind.js'
+import { imagesOfTask } from '../../common/task-images.js'
 import {
   claimHolders,
   clusterMs,
@@ -90,9 +90,7 @@ function withDetails({ view, index, now }: Context, volume: Volume, hasSource: b
   const [node, status] = [view.get('node', standby.nodeId)!, standbyStatus(view, volume)]
   const isFailing =
     isLostNode(node) || (status?.error && !status.isHomeError) || nodeObstacle(view, index, volume, node)
-  const images = requiredTasks(view, index, volumeName(volume), 'failover').flatMap(
-    (task) => imagesOfTask(task.spec),
-  )
+  const images = requiredTasks(view, index, volumeName(volume), 'failover').flatMap((task) => imagesOfTask(task.spec))
   return {
     ...volume,
     standby: {

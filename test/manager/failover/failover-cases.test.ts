@@ -4,19 +4,30 @@ import {
   GrantReport,
   ManagerStatus,
   Reachability,
+  Schedule,
+  TaskState,
+  UpdateState,
+  UpdateStatus,
   VolumeFailover,
   VolumeLease,
+  VolumeStandby,
 } from '#proto'
 import { fencedTasks } from '../../../src/manager/failover/fenced-tasks.js'
 import { failover } from '../../../src/manager/failover/index.js'
 import { planFailover } from '../../../src/manager/failover/plan.js'
-import { findVolume } from '../../../src/manager/volumes/index.js'
+import { ServiceDraft } from '../../../src/manager/orchestrator/service-draft.js'
+import { findVolume, VolumeIndex } from '../../../src/manager/volumes/index.js'
+import { chooseStandby } from '../../../src/manager/volumes/standby-placement.js'
 import type { ServiceOptions } from '../support/service-spec.js'
 import {
   type Change,
   down,
   drained,
+  fullDisk,
+  group,
   home,
+  inState,
+  JOB,
   labelled,
   lacks,
   minutesAgo,
@@ -29,11 +40,12 @@ import {
   service,
   standby,
   standbyReports,
+  stopped,
   task,
   unregistered,
   volume,
 } from '../support/state.js'
-import { admissionOf, problemsOf, testTable } from '../support/table.js'
+import { admissionOf, newId, problemsOf, testTable } from '../support/table.js'
 
 const AUTOMATIC = { ...STANDBY, 'shoal.failover.max-loss': '1m' }
 const WAIT = { ...AUTOMATIC, 'shoal.failover.after': '30s' }
@@ -96,6 +108,17 @@ testTable('a volume is armed when its home is ready, and a failover could follow
     manager('w1'),
     manager('w3', Reachability.UNREACHABLE),
   ],
+  'a failover would need a full manager': [
+    /could not commit a failover: without w1, .* full disk \(w3\)/,
+    manager('m1'),
+    manager('w1'),
+    manager('w3'),
+    fullDisk('w3'),
+  ],
+  'only a disarm would need it': ['arm', manager('m1'), manager('w2'), manager('w3'), fullDisk('w3')],
+  'the full manager is the home': ['arm', manager('m1'), manager('w1'), manager('w3'), fullDisk('w1')],
+  'the only manager is full': [/could not commit a failover/, manager('m1'), fullDisk('m1')],
+  'one of five is full': ['arm', ...['m1', 'm2', 'm3', 'm4', 'w1'].map((id) => manager(id)), fullDisk('m2')],
   'an expired lease': ['arm', grant({ expiredEpoch: 4, claimedEpoch: 4 })],
 })
 
@@ -166,9 +189,14 @@ testTable(
     'a node is joining': ['', unregistered('w4'), app(WAIT)],
   },
 )
-testTable('a rollback is not refused for its fences', [], admissionOf(failover, 'app', true), {
-  'host network': ['', app(AUTOMATIC, ON_HOST)],
-})
+testTable(
+  'a rollback is not refused for the fences of a volume that does not exist',
+  [],
+  admissionOf(failover, 'app', true),
+  {
+    'host network': ['', app(AUTOMATIC, ON_HOST)],
+  },
+)
 
 const failedOver = (fields: Partial<VolumeFailover> = {}): Change =>
   volume('db', { lastFailover: VolumeFailover.create({ isAutomatic: true, copyId: 'db-copy', ...fields }) })
@@ -181,5 +209,89 @@ testTable(
     manual: [[], failedOver({ isAutomatic: false })],
     'moved since': [[], failedOver({ copyId: 'old' })],
     down: [[], failedOver(), down('w1')],
+  },
+)
+
+const importer = (options: ServiceOptions = {}): Change =>
+  service('import', [mount('db')], { ...onlyOn('w1'), ...options })
+const PINNED = /service import cannot run there/
+
+testTable('only the tasks that must run can prevent a failover', [...UNARMED, arm, app(AUTOMATIC), grant()], step, {
+  'a service': [PINNED, importer()],
+  'a stopped service': ['automatic failover', importer(), stopped('import')],
+  'its only slot is stopped': ['automatic failover', importer(), stopped('import', '1')],
+  'one of two slots is stopped': [PINNED, importer({ replicas: 2 }), stopped('import', '1')],
+  'no replicas': ['automatic failover', importer({ replicas: 0 })],
+  'a running job': [PINNED, importer(JOB), task('import.0', 'w1')],
+  'a finished job': ['automatic failover', importer(JOB), task('import.0', 'w1', inState(TaskState.TASK_COMPLETE))],
+  'a finished job with a second volume': ['automatic failover', service('import', [mount('db'), mount('dump')], JOB)],
+  'a scheduled job': [PINNED, importer({ ...JOB, spec: { schedule: Schedule.create() } })],
+})
+
+testTable(
+  'a standby that also suits the stopped services is preferred',
+  [standby(), volume('db', { standby: null })],
+  (tx) => chooseStandby(tx, new VolumeIndex(tx), findVolume(tx, 'db')!).node?.id ?? 'none',
+  {
+    'one suits all': ['w3', app(STANDBY), importer(onlyOn('w3')), stopped('import')],
+    'none suits all': ['w2', app(STANDBY, onlyOn('w2')), importer(), stopped('import')],
+    'all are stopped': ['none', importer(), stopped('import')],
+  },
+)
+
+const GROUP = { 'shoal.group': 'data' }
+const PROTECTED_GROUP = [
+  group('data.group', 'w1', ['db', 'files']),
+  labelled('data.group', { ...GROUP, ...AUTOMATIC }),
+  volume('data.group', { standby: VolumeStandby.create({ nodeId: 'w2' }) }),
+  app({ ...GROUP, ...AUTOMATIC }),
+]
+for (const isRollback of [false, true])
+  testTable(
+    `${isRollback ? 'a rollback' : 'an update'} is checked against the labels that the volume will have`,
+    [],
+    admissionOf(failover, 'app', isRollback),
+    {
+      'no mount names the group': [
+        /^refused: volume data.group: .* keeps that label/,
+        ...PROTECTED_GROUP,
+        app({}, ON_HOST),
+      ],
+      'the tasks can be fenced': ['', ...PROTECTED_GROUP, app({})],
+      'the member has not left yet': [/^refused/, ...PROTECTED_GROUP, app({ 'shoal.group': 'none' }, ON_HOST)],
+      'the group loses the label': ['', ...PROTECTED_GROUP, app({ ...GROUP, ...STANDBY }, ON_HOST)],
+      'another member keeps it': [
+        /^refused/,
+        ...PROTECTED_GROUP,
+        service('web', [mount('files', { ...GROUP, ...AUTOMATIC })]),
+        app({ ...GROUP, ...STANDBY }, ON_HOST),
+      ],
+      'a single volume loses the label': ['', ...UNARMED, app(AUTOMATIC), app({}, ON_HOST)],
+      'it has the label from a removed service': [
+        /^refused: volume db: .* keeps that label/,
+        ...UNARMED,
+        app({}, ON_HOST),
+      ],
+      'the label returns': [
+        /^refused: .* service web/,
+        home('db', 'w1'),
+        service('web', [mount('db')], ON_HOST),
+        app(AUTOMATIC),
+      ],
+    },
+  )
+
+testTable(
+  'an automatic rollback is checked against the labels that the volume will have',
+  [app({}, ON_HOST)],
+  (tx) => {
+    const failed = tx.get('service', 'app')!
+    const updateStatus = UpdateStatus.create({ state: UpdateState.ROLLBACK_STARTED })
+    const draft = new ServiceDraft(failed, tx.cluster(), tx.now, tx, newId)
+    return draft.rollbackObstacle({ ...failed, spec: failed.previousSpec, previousSpec: null, updateStatus })
+  },
+  {
+    'a group keeps the label': [/conflicts with volume data.group/, ...PROTECTED_GROUP, task('app.1', 'w1')],
+    'a single volume loses it': [null, ...UNARMED, app(AUTOMATIC), task('app.1', 'w1')],
   },
 )

@@ -31,6 +31,7 @@ import {
   copy,
   down,
   drained,
+  fullDisk,
   GIB,
   GLOBAL,
   home,
@@ -48,18 +49,27 @@ import {
   target,
   task,
 } from '../support/state.js'
-import { admissionOf, testTable } from '../support/table.js'
+import { admissionOf, type Cases, testTable } from '../support/table.js'
 
 const on = (nodeId: string, isPublished = false) => ({
   nodeId,
   answer: ImageAnswer.create({ digest: `sha256:${'a'.repeat(64)}`, isWhole: true, isPublished }),
 })
+const LOCAL_IMAGES = [
+  'localhost:5000/app',
+  '127.0.0.2:5000/app',
+  '[::1]:5000/app',
+  '0.0.0.0:5000/app',
+  'hub.localhost/app',
+]
 const IMAGES = new Map([
   ['app:1', [on('w1', true)]],
   ['built:1', [on('w1')]],
   ['distributed:1', [on('w1'), on('m1')]],
   ['w1:5000/app', [on('w1', true)]],
+  ['w1.example.com/app', [on('w1', true)]],
 ])
+for (const image of LOCAL_IMAGES) IMAGES.set(image, [on('w1', true)])
 
 /** A line for each reason of the swarm, and for each stack. */
 const failing =
@@ -258,3 +268,43 @@ testTable(
     'a third is down': [/: bring w2 back/, manager('w2', Reachability.UNREACHABLE), down('w2')],
   },
 )
+
+testTable(
+  'a quorum that needs a full manager replaces no task',
+  [...['m1', 'w1', 'w3'].map((id) => manager(id, Reachability.REACHABLE)), fullDisk('w3')],
+  failing(['w1']),
+  {
+    'one replica': [/full disk \(w3\).*\nweb needs an operator .*free disk space on w3/, onW1('web')],
+    'another replica is left': [
+      /\nweb keeps serving .*not replaced/,
+      onW1('web', [], { replicas: 2 }),
+      task('web.2', 'w2'),
+    ],
+    'five managers': [/^web returns/, onW1('web'), ...['m2', 'm3'].map((id) => manager(id, Reachability.REACHABLE))],
+  },
+)
+
+function registry(publishMode: PublishMode): Change {
+  const ports = [PortConfig.create({ publishedPort: 5000, publishMode })]
+  return all(service('zot', [], { spec: { endpoint: EndpointSpec.create({ ports }) } }), task('zot.1', 'w2'))
+}
+const share = (options: Record<string, string>): Change =>
+  all(service('web', [mount('files', {}, { volumeDriver: { name: 'local', options } })]), task('web.1', 'w2'))
+const UNKNOWN_REGISTRY = /^web needs .*registry is not known to be reachable/
+const LOCAL = { image: 'localhost:5000/app' }
+
+testTable('no promise relies on a server that may fail with the host', [], failing(['w1']), {
+  ...Object.fromEntries(
+    LOCAL_IMAGES.map((image): [string, Cases[string]] => [image, [UNKNOWN_REGISTRY, onW1('web', [], { image })]]),
+  ),
+  'a registry in the routing mesh': [/^web returns/, onW1('web', [], LOCAL), registry(PublishMode.INGRESS)],
+  'a registry with a host-mode port': [UNKNOWN_REGISTRY, onW1('web', [], LOCAL), registry(PublishMode.HOST)],
+  'a qualified host name': [/registry would be down too/, onW1('web', [], { image: 'w1.example.com/app' })],
+  'a node named docker': [/^web returns/, onW1('web'), reports('w1', { hostname: 'docker' })],
+  'a job that has never run': [UNKNOWN_REGISTRY, service('web', [], { ...SCHEDULED, image: 'localhost/job' })],
+  'S3 on localhost': [/not known to be reachable/, target('main', { url: 's3:http://localhost:9000/b' })],
+  'S3 without a scheme': [/would be down too/, target('main', { url: 's3:w1:9000/b' })],
+  NFS: [/^web needs .*file server w1:2049/, share({ type: 'nfs', o: 'rw,addr=w1', device: ':/files' })],
+  SMB: [/^web needs .*file server w1:445/, share({ type: 'cifs', device: '//w1/files' })],
+  'NFS elsewhere': ['web keeps serving', share({ type: 'nfs', device: 'nas.example.com:/files' })],
+})

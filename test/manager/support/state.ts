@@ -7,6 +7,7 @@ import {
   BackupTarget,
   Cluster,
   ClusterSpec,
+  DiskStatus,
   JobResult,
   Mount,
   MountType,
@@ -252,3 +253,4 @@ export const backedUp = (name: string, fields: Partial<BackupRun> = {}): Change 
   job(name, { runs: [endedRun(fields)], lastBackup: endedRun(fields) })
 export const inProgress = (name: string, fields: Partial<BackupRun> = {}): Change =>
   job(name, { runs: [activeRun(fields)] })
+export const fullDisk = (nodeId: string): Change => reports(nodeId, { disk: DiskStatus.create({ isFull: true }) })

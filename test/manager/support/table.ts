@@ -52,5 +52,5 @@ export const admissionOf =
       checks?.requireManagers?.(tx, AnySpec.create({ service: next.spec }))
       checks?.validateService?.(tx, { old, next, isRollback, caller: null, nowMs: NOW, otherServices })
     }
-    return admission!.serviceWarnings?.(tx, next).join('\n') ?? ''
+    return admission?.serviceWarnings?.(tx, next).join('\n') ?? ''
   }

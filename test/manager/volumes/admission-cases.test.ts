@@ -17,6 +17,7 @@ import {
   type Change,
   cluster,
   copy,
+  currentCopy,
   drained,
   GLOBAL,
   group,
@@ -288,3 +289,27 @@ testTable(
     ],
   },
 )
+
+const SMALLER = { ...GROUP, 'shoal.size': '256M' }
+testTable(
+  'a member that leaves does not count against the size of its group',
+  [
+    group('data.group', 'w1', ['db', 'files']),
+    currentCopy('w1', 'data.group', { members: ['db', 'files'], ...sized({ usedBytes: 2 ** 29 }) }),
+  ],
+  deploy,
+  {
+    'all stay': [/^refused: .*512MiB of data/, app(SMALLER)],
+    'one leaves': ['', service('web', [mount('files', { 'shoal.group': 'none' })]), app(SMALLER)],
+    'one changes its group': ['', service('web', [mount('files', { 'shoal.group': 'other' })]), app(SMALLER)],
+    'the one that leaves is smaller than the group': [
+      /^volume db is still in group[^\n]*$/,
+      app({ ...SMALLER, 'shoal.group': 'none' }),
+    ],
+  },
+)
+
+testTable('a deploy warns of a second volume beside one that keeps its standby', [standby()], deploy, {
+  'a second volume': [/db cannot fail over while this service runs/, service('app', [mount('db'), mount('logs')])],
+  'a cache': ['', service('app', [mount('db'), mount('logs', CACHE)])],
+})

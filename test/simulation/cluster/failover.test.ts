@@ -1,6 +1,6 @@
 // The table "Failures" of docs/reference/failover.md.
 import test, { type ExecutionContext } from 'ava'
-import { HostOptions, VolumeCopy } from '#proto'
+import { HostOptions, ProtectionState, VolumeCopy } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { isLostNode } from '../../../src/manager/objects/index.js'
 import { createService, type ServiceOptions, updateService } from './commands.js'
@@ -267,3 +267,29 @@ scenario('a third node that reports a copy does not get the key', async (t, sim)
   await sim.until('it gets the volume', received, 60_000)
   t.is(received()!.lease, null)
 })
+
+scenario('a volume is disarmed while its failover would need a manager with a full disk', async (t, sim) => {
+  const { home, standby } = pairOf(sim)
+  const { raftDisk } = sim.hosts.find((host) => host !== home && host !== standby)!
+  raftDisk.full = 1
+  await sim.until('the volume is disarmed', () => !carts(sim).isArmed, 60_000)
+  t.regex(carts(sim).protection!.reason, /could not commit a failover: .* full disk/)
+  raftDisk.full = 0
+  await untilArmed(sim)
+})
+
+scenario(
+  'when the standby fails while the Raft reserve is nearly used up, the home keeps serving',
+  async (t, sim) => {
+    const { raftDisk } = sim.hosts[0]!
+    raftDisk.full = 2
+    const fault = pairOf(sim)
+      .standby.powerOff(60_000)
+      .then(() => {
+        t.not(carts(sim).protection!.state, ProtectionState.PROTECTION_PROTECTED)
+        raftDisk.full = 0
+      })
+    await keepsServing(t, sim, 'the home', fault)
+  },
+  WORKERS,
+)

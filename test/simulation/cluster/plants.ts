@@ -52,7 +52,7 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
     check: 'single-writer',
     steps: ['restore', 'isolation'],
     file: 'manager/volumes/move-plan.js',
-    replace: ['move.needsHome &&', '!BUG && $&'],
+    replace: ['kind.needsHome &&', '!BUG && $&'],
   },
   addresses: {
     bug: 'a new leader reuses the addresses that were just released',

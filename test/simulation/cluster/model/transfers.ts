@@ -1,7 +1,7 @@
 import { intBetween, unavailable } from '../../../../src/common/index.js'
 import type { SendJob, VolumeTransport } from '../../../../src/worker/volumes/transport.js'
 import type { Simulation } from '../simulation.js'
-import { copyDirectory } from './disk.js'
+import { copyDirectory, removeDirectory } from './disk.js'
 import type { Process } from './process.js'
 
 interface End {
@@ -53,6 +53,7 @@ export class Transfers {
         const path = await job.directory(true)
         const pass = async (maxMs: number): Promise<void> => {
           copyDirectory(directories, connection.job.record.mountpoint, path)
+          for (const member of connection.job.excludedMembers) removeDirectory(directories, `${path}/${member}`)
           await during(process.sleep(intBetween(rng, 1, maxMs)))
         }
         await pass(10_000)
