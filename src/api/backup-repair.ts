@@ -12,7 +12,7 @@ interface RepairFollower extends RunFollower {
 const VOLUME_REMOVED = 'volumeNotFound'
 
 /**
- * Follows repairs, and backs up the volumes whose repositories were damaged. That can make earlier backups complete
+ * Follows repairs, and backs up the volumes whose repositories still lack data. That can make earlier backups complete
  * again, so damaged ones are removed only afterwards. A failure in one repository does not stop the others.
  *
  * @throws unavailable `runFailed`, with a line for each failure and for each repository that is still damaged
@@ -46,8 +46,9 @@ export async function followRepairs(
     const damage = async () => (await job())?.damage.filter((entry) => entry.target === target) ?? []
     const run = (await job())?.runs.find((other) => other.id === id)
     if (run?.result !== JobResult.RUN_COMPLETE) continue
-    if (backsUp && volume !== null && needsNewBackup(run)) {
-      const code = await follow(backups.startBackup(StartBackupRequest.create({ volumes, target })))
+    const lacksData = run.warning !== '' || (await damage()).length > 0
+    if (backsUp && volume !== null && needsNewBackup(run) && lacksData) {
+      const code = await follow(backups.startBackup(StartBackupRequest.create({ volumes, target, isForRepair: true })))
       const last = (await job())?.runs.at(-1)
       if (code !== VOLUME_REMOVED && (last?.id === id || last?.result !== JobResult.RUN_COMPLETE)) {
         errors.push(`${volume}: the missing data was not stored again: fix the cause, or use --no-backup`)

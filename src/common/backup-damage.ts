@@ -10,6 +10,10 @@ export const isDamaged = (
   { id, firstId = '' }: Pick<BackupSnapshot, 'id'> & Partial<BackupSnapshot>,
 ): boolean => [id, firstId].some((own) => damage?.backupIds.includes(shortSnapshotId(own)))
 
+/** `unchecked`: the repository is damaged, and it is not known whether this backup is affected. */
+export const backupStatus = (damage: BackupDamage | null, backup: BackupSnapshot): 'ok' | 'damaged' | 'unchecked' =>
+  isDamaged(damage, backup) ? 'damaged' : damage?.needsCheck ? 'unchecked' : 'ok'
+
 /** Adds a failed read. Unless its backups are known to be damaged, others may be affected too. */
 export function withReadError(known: BackupDamage | null, cause: string, ids: readonly string[]): BackupDamage {
   if (known && ids.length > 0 && ids.every((id) => isDamaged(known, { id }))) return known

@@ -583,6 +583,12 @@ const DEFINITIONS = {
     meaning: 'A backup target has lost or corrupted files. No backups expire in that repository until it is repaired',
     remedy: 'Run `shoal backup repair`. Add `--remove-damaged` to remove the backups that cannot be repaired',
   },
+  backup_lost: {
+    subjects: ['volume'],
+    severity: 'critical',
+    meaning: 'All backups of a volume have disappeared from their target, or were removed because of damage',
+    remedy: 'Put the lost files back and run `shoal backup repair VOLUME`, or run `shoal backup run VOLUME`',
+  },
   backup_verification_failed: {
     subjects: ['volume', 'swarm'],
     severity: 'warning',
@@ -611,7 +617,8 @@ const DEFINITIONS = {
     subjects: ['volume'],
     severity: 'critical',
     meaning: "A restore has failed. After a failed restore command, the volume's tasks get no traffic",
-    remedy: 'Correct the cause, then repeat `shoal volume restore VOLUME`',
+    remedy:
+      'Correct the cause, then repeat `shoal volume restore VOLUME`. To keep the present data, run `shoal backup cancel VOLUME`',
   },
   restore_waiting: {
     subjects: ['volume'],

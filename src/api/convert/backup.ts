@@ -50,6 +50,7 @@ export function snapshotsJson({ volume, target, snapshots }: BackupListing, jobs
       Mode: s.mode,
       Node: s.hostname,
       Manual: s.isManual,
+      ForRepair: s.isForRepair || undefined,
       Pinned: s.isPinned,
       Status: backupStatus(damageOf(job, target), s),
       LastVerified: time(success?.ended ?? null),

@@ -15,6 +15,7 @@ interface BackupJson {
   readonly Mode: string
   readonly Node: string
   readonly Manual?: boolean
+  readonly ForRepair?: boolean
   readonly Pinned?: boolean
   readonly Status?: 'ok' | 'damaged' | 'unchecked'
   /** These two are about the volume on this target, and may concern another of its backups. */
@@ -96,7 +97,7 @@ export function registerLists(parent: Command, cli: Cli): void {
         Status: b.Status ?? 'ok',
         CreatedAt: time(b.CreatedAt),
         Size: humanSize(b.Size, 3),
-        Retention: b.Pinned ? 'pinned' : b.Manual ? 'manual' : 'scheduled',
+        Retention: retentionOf(b),
         LastVerified: b.VerificationError ? 'failed' : time(b.LastVerified) || 'never',
       }))
       const shown = Object.keys(BACKUP_COLUMNS)
@@ -125,4 +126,10 @@ export function registerLists(parent: Command, cli: Cli): void {
       })
       printList(cli, rows, { columns: RUN_COLUMNS, shown: Object.keys(RUN_COLUMNS), id: 'Volume' }, f)
     })
+}
+
+function retentionOf({ Pinned, ForRepair, Manual }: BackupJson): string {
+  if (Pinned) return 'pinned'
+  if (ForRepair) return 'repair'
+  return Manual ? 'manual' : 'scheduled'
 }

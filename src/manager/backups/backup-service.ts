@@ -23,16 +23,25 @@ import {
   type UpdateBackupTargetRequest,
 } from '#proto'
 import { repositoryName } from '../../common/backup-members.js'
-import { conflict, invalid, Limiter, newObjectId, notFound, ShoalError, unavailable } from '../../common/index.js'
+import {
+  conflict,
+  invalid,
+  Limiter,
+  newObjectId,
+  notFound,
+  ShoalError,
+  timeText,
+  unavailable,
+} from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { Loop } from '../feature/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { lastBackupOf, lookUp, requireManagers } from '../objects/index.js'
+import { lastBackupOf, lookUp, requireManagers, restorableBackupOf } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { volumeName, volumeObject } from '../volumes/lookup.js'
 import { BackupCoordinator, type CoordinatorModules } from './coordinator.js'
 import { BACKUP_REPAIR, recordFinding } from './damage.js'
-import { fromRepository, groupsInStates, groupsOf, volumeBackups } from './group-backups.js'
+import { groupsInStates, groupsOf, volumeBackups } from './group-backups.js'
 import { chooseMembers } from './group-restores.js'
 import { backupId, chooseSnapshot, hasId, jobOf, stateJobId, volumeOfJob } from './jobs.js'
 import { callNode } from './node-client.js'
@@ -51,6 +60,7 @@ import {
   startRestore,
   updateTarget,
 } from './requests.js'
+import { listAndRecord } from './restorable.js'
 import { writableTarget } from './schedules.js'
 import { BACKUP_IMAGES } from './service-images.js'
 import {
@@ -297,6 +307,12 @@ export class BackupService {
         'noBackup',
         `there is no backup of volume ${volume}, but one of ${other}: ${restoreFromReplica(other, volume)}`,
       )
+    const elsewhere = snapshots.length === 0 ? restorableBackupOf(view, volume) : null
+    if (elsewhere && elsewhere.target !== target.id)
+      throw notFound(
+        'noBackup',
+        `there is no backup of volume ${volume} on target ${target.id}, but one of ${timeText(elsewhere.snapshot!.timeMs)} on ${elsewhere.target}: use --target ${elsewhere.target}`,
+      )
     const nodeId = request.node === '' ? '' : lookUp(view, 'node', request.node).id
     const candidates = id === '' ? new VolumeCatalog(view).ownBackups(volume, snapshots, nodeId) : snapshots
     const scope = candidates.length < snapshots.length ? " (those of other nodes' volumes need --snapshot)" : ''
@@ -397,10 +413,9 @@ export class BackupService {
     const { store, clock } = this.modules
     const access = accessOf(store.view(), target)
     const repository = volume === '' ? stateRepository(access, '') : volumeRepository(access, volume)
-    const { snapshots } = await this.#callSelf(repository, { list: {} })
-    return volume === ''
-      ? inJobOrder(snapshots, jobOf(store.view(), stateJobId(target.id)), clock.now())
-      : fromRepository(store.view(), volume, snapshots, clock.now())
+    const list = (): Promise<BackupResult> => this.#callSelf(repository, { list: {} })
+    if (volume !== '') return listAndRecord(this.modules, { name: volume, target: target.id }, list)
+    return inJobOrder((await list()).snapshots, jobOf(store.view(), stateJobId(target.id)), clock.now())
   }
 
   /** Runs restic on this manager's node. Errors name it, since the user may have asked another manager. */

@@ -1,6 +1,6 @@
 // Damage to repositories, as the store has it. Pure.
-import { BackupDamage, type BackupJob, type BackupRun, type BackupSnapshot, type RepositoryFinding } from '#proto'
-import { damageText, isDamaged, withReadError } from '../../common/backup-damage.js'
+import { BackupDamage, type BackupJob, type BackupRun, type RepositoryFinding } from '#proto'
+import { backupStatus, damageText, withReadError } from '../../common/backup-damage.js'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
@@ -10,6 +10,8 @@ import type { ReadView, Transaction } from '../store/index.js'
 import { jobOf, saveJob, stateJobId, volumeOfJob } from './jobs.js'
 import { DAMAGE_CAUSE_CHARS_MAX, DAMAGED_BACKUPS_MAX } from './options.js'
 import { locateRepository } from './targets.js'
+
+export { backupStatus }
 
 /** The name in `common/features.ts`. */
 export const BACKUP_REPAIR = 'backup-repair'
@@ -59,10 +61,6 @@ function damageAfter(known: BackupDamage | null, { damage, hasReadData }: Reposi
   if (!damage?.needsCheck && (hasReadData || !known?.needsCheck)) return damage
   return damage ? withReadError(known, damage.cause, damage.backupIds) : known
 }
-
-/** `unchecked`: the repository is damaged, and it is not known whether this backup is affected. */
-export const backupStatus = (damage: BackupDamage | null, backup: BackupSnapshot): 'ok' | 'damaged' | 'unchecked' =>
-  isDamaged(damage, backup) ? 'damaged' : damage?.needsCheck ? 'unchecked' : 'ok'
 
 /** The command that ends the damage, or finds its extent. */
 export function repairRemedy(jobId: string, { target, needsCheck }: BackupDamage): string {

@@ -1,6 +1,6 @@
 import { type BackupJob, type BackupRun, type BackupSnapshot, JobResult } from '#proto'
 import { sequenceOf } from '../../common/backup-sequence.js'
-import { copyKey, partlyLoadedCopyId } from '../objects/index.js'
+import { copyKey, millis, partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { saveVolume } from '../volumes/homes.js'
 import { findVolume } from '../volumes/lookup.js'
@@ -52,6 +52,22 @@ export function afterRestore(tx: Transaction, name: string, job: BackupJob, nowM
   const isCreated = volume?.generation === 0 && [volume.move?.copyId, volume.lastMove?.copyId].includes(run.id)
   if (isCreated && !volume.isGroup) tx.remove('volume', volume.id)
   return { ...job, runs: job.runs.with(-1, withoutEmptied(run)) }
+}
+
+/** `BackupJob.failedRestore` after a restore has ended. The restore of one member does not make up for that of another. */
+export function failedRestoreAfter({ id, failedRestore }: BackupJob, run: BackupRun): BackupRun | null {
+  const { volume, members } = run.restore!
+  const isOwnData = members.length > 0 ? members.every((m) => m.name === m.volume) : volumeJobId(volume) === id
+  if (run.result === JobResult.RUN_FAILED) return isOwnData && run.snapshot ? run : failedRestore
+  const isRestored = (name: string): boolean => members.length === 0 || members.some((m) => m.name === name)
+  return failedRestore?.restore?.members.every(({ name }) => isRestored(name)) ? null : failedRestore
+}
+
+/** The failed restore that the operator has yet to repeat or cancel. That of an earlier volume of the name does not count. */
+export function outstandingRestore(view: ReadView, name: string): BackupRun | null {
+  const run = view.get('backupJob', volumeJobId(name))?.failedRestore
+  const createdMs = millis(findVolume(view, name)?.meta?.createdAt ?? null)
+  return run && createdMs <= millis(run.ended) ? run : null
 }
 
 /** The restore of one member may leave the one that has shrunk as it is. */

@@ -9,6 +9,7 @@ import { downtimeProblems } from './downtime-problems.js'
 import { imageBackupProblems } from './image-problems.js'
 import { checkBackupLabels, restoreCommandWarnings } from './policy.js'
 import { backupProblems } from './problems.js'
+import { lostBackupProblems } from './restorable.js'
 import { verificationProblems } from './verification-problems.js'
 
 /** Backups of volumes and of the swarm's state. */
@@ -23,6 +24,7 @@ export const backups: Feature<BackupService> = {
     backupProblems,
     blockedBackupProblems,
     damageProblems,
+    lostBackupProblems,
     downtimeProblems,
     unconfirmedBackupProblems,
     imageBackupProblems,

@@ -1,7 +1,7 @@
 // Which members of a group a restore replaces, and what becomes of the others.
 import { type BackupRun, type BackupSnapshot, type BackupTarget, RestoredMember } from '#proto'
 import { conflict, notFound, timeText } from '../../common/index.js'
-import { afterMaintenance, lastBackupOf, volumeJobId } from '../objects/index.js'
+import { afterMaintenance, lastBackupOf, restorableBackupOf, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { hasGroupData } from '../volumes/availability.js'
 import { listOf } from '../volumes/homes.js'
@@ -9,7 +9,7 @@ import { memberNames, volumeObject } from '../volumes/lookup.js'
 import { RESTORE_COMMAND_LABEL } from './command-service.js'
 import { isPartlyLoaded } from './failed-restores.js'
 import type { BackupLister } from './group-backups.js'
-import { chooseSnapshot, isMadeUpTo, jobOf } from './jobs.js'
+import { chooseSnapshot, isDefaultCandidate, jobOf } from './jobs.js'
 import { findTarget } from './targets.js'
 import { VolumeCatalog } from './volume-catalog.js'
 
@@ -81,15 +81,17 @@ export async function chooseMembers(
   const { group, target, backups, atMs, id, isForced } = choice
   const catalog = new VolumeCatalog(view)
   const choose = (): BackupSnapshot => chooseSnapshot(backups, { atMs, id }, `group ${group} on target ${target.id}`)
-  const snapshot = id !== '' || backups.some((backup) => isMadeUpTo(backup, atMs)) ? choose() : null
+  const snapshot = id !== '' || backups.some((backup) => isDefaultCandidate(backup, atMs)) ? choose() : null
   const members = (snapshot?.members ?? [])
     .filter((name) => volumeObject(view, name)?.group === group || !catalog.exists(name))
     .map((name) => RestoredMember.create({ name, volume: name, target: target.id, snapshot }))
   const { kept, lost } = otherMembers(view, group, members, isForced)
   for (const name of lost) {
-    const from = findTarget(view, lastBackupOf(view, name)?.target ?? target.id)
+    const from = findTarget(view, (restorableBackupOf(view, name) ?? lastBackupOf(view, name))?.target ?? target.id)
     const canLoad = Boolean(catalog.labels(name)[RESTORE_COMMAND_LABEL]?.trim())
-    const own = (await list(from, name)).findLast((s) => isMadeUpTo(s, atMs) && (canLoad || s.mode !== 'command'))
+    const own = (await list(from, name)).findLast(
+      (s) => isDefaultCandidate(s, atMs) && (canLoad || s.mode !== 'command'),
+    )
     if (own) members.push(RestoredMember.create({ name, volume: name, target: from.id, snapshot: own }))
   }
   if (members.length > 0) return members

@@ -2,12 +2,26 @@ import { BackupJob, type BackupRun, type BackupSnapshot, ConfirmedLabels, JobRes
 import { repositoryName } from '../../common/backup-members.js'
 import { invalid, notFound, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { activeBackupRun as activeRun, equal, millis, timestamp, VOLUME_JOB, volumeJobId } from '../objects/index.js'
+import {
+  activeBackupRun as activeRun,
+  equal,
+  isSameRepository,
+  managersSupport,
+  millis,
+  restorableEntries,
+  restorableFromRun,
+  timestamp,
+  VOLUME_JOB,
+  volumeJobId,
+} from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { afterRestore } from './failed-restores.js'
+import { afterRestore, failedRestoreAfter } from './failed-restores.js'
 import { ATTEMPTS_MAX, LOCK_EXPIRY_MS, RETRY_DELAY_MS, RUNS_KEPT } from './options.js'
 
 const STATE = 'swarm/'
+
+/** The name in `common/features.ts` for `restorable` and `failedRestore` of jobs. */
+export const RESTORABLE_BACKUPS = 'restorable-backups'
 
 export const stateJobId = (target: string): string => STATE + target
 
@@ -88,17 +102,20 @@ export type Outcome = Partial<
 > & {
   /** Whether a scheduled backup that failed is repeated soon. */
   readonly isRetryable?: boolean
+  /** Whether the operator has ended the run, or replaced it by another. */
+  readonly isCancelled?: boolean
 }
 
 /** Ends a run. After a volume's backup, the swarm's state is due on the same target. */
 export function endRun(tx: Transaction, jobId: string, runId: string, outcome: Outcome, nowMs: number): void {
-  const { isRetryable, ...fields } = outcome
+  const { isRetryable, isCancelled, ...fields } = outcome
   const result = outcome.error ? JobResult.RUN_FAILED : JobResult.RUN_COMPLETE
   const run = updateRun(tx, jobId, runId, { ...fields, waitingFor: '', result, ended: timestamp(nowMs) })
   if (!run) return
   const job = jobOf(tx, jobId)
   if (run.restore) {
-    saveJob(tx, afterRestore(tx, volumeOfJob(jobId)!, job, nowMs))
+    const failedRestore = isCancelled || !managersSupport(tx, RESTORABLE_BACKUPS) ? null : failedRestoreAfter(job, run)
+    saveJob(tx, afterRestore(tx, volumeOfJob(jobId)!, { ...job, failedRestore }, nowMs))
     return
   }
   if (run.repair) {
@@ -106,7 +123,10 @@ export function endRun(tx: Transaction, jobId: string, runId: string, outcome: O
     return
   }
   if (!outcome.error) {
-    saveJob(tx, { ...job, lastBackup: run, shrinkage: shrinkageAfter(job, run) })
+    // With `backup run`, the operator accepts the present data.
+    const failedRestore = run.due || run.isForRepair ? job.failedRestore : null
+    const restorable = volumeOfJob(jobId) === null ? [] : restorableAfter(tx, job, run)
+    saveJob(tx, { ...job, lastBackup: run, restorable, failedRestore, shrinkage: shrinkageAfter(job, run) })
     recordMembers(tx, run)
     if (volumeOfJob(jobId) !== null) requestStateBackup(tx, run.target, nowMs)
     return
@@ -117,15 +137,28 @@ export function endRun(tx: Transaction, jobId: string, runId: string, outcome: O
     saveJob(tx, { ...job, next: timestamp(retryMs) })
 }
 
-/** Whether a repair has found damage, so that a backup should store the missing data again. */
+/** Whether a repair has found damage, which a new backup may have to make up for. */
 export const needsNewBackup = ({ repair, error, dataWarnings }: BackupRun): boolean =>
   Boolean(repair?.readsData) && error === '' && dataWarnings.length > 0
+
+/** `BackupJob.restorable` after a backup has succeeded. A repair's backup replaces no entry. */
+function restorableAfter(view: ReadView, job: BackupJob, run: BackupRun): BackupJob['restorable'] {
+  if (!managersSupport(view, RESTORABLE_BACKUPS)) return []
+  const entries = restorableEntries(job)
+  if (!run.snapshot || run.isForRepair) return entries
+  const added = restorableFromRun(run)
+  return [...entries.filter((entry) => !isSameRepository(entry, added)), added]
+}
 
 function recordMembers(tx: Transaction, run: BackupRun): void {
   const { group = '', members = [] } = run.snapshot ?? {}
   for (const member of group === '' ? [] : members) {
     const job = jobOf(tx, volumeJobId(member))
-    saveJob(tx, { ...job, groupBackups: [...job.groupBackups.filter((r) => r.snapshot?.group !== group), run] })
+    saveJob(tx, {
+      ...job,
+      restorable: restorableAfter(tx, job, run),
+      groupBackups: [...job.groupBackups.filter((r) => r.snapshot?.group !== group), run],
+    })
   }
 }
 
@@ -157,8 +190,12 @@ export function withoutStaleRun(job: BackupJob): BackupJob {
 export const isMadeUpTo = ({ timeMs }: BackupSnapshot, atMs: number): boolean =>
   atMs === 0 || Math.floor(timeMs / 1000) * 1000 <= atMs
 
+/** Whether a backup can be chosen without its ID. A repair has saved whatever the volume had, perhaps destroyed data. */
+export const isDefaultCandidate = (backup: BackupSnapshot, atMs: number): boolean =>
+  !backup.isForRepair && isMadeUpTo(backup, atMs)
+
 /**
- * The backup with this id, or else the latest up to `atMs` (0: the latest).
+ * The backup with this id, or else the latest up to `atMs` (0: the latest) that no repair has made.
  *
  * @param all oldest first
  * @param what for messages: "volume db on target main"
@@ -176,9 +213,15 @@ export function chooseSnapshot(
       throw notFound('noBackup', `there is no backup ${printable(id, 80)} of ${what}: see "shoal backup ls"`)
     return found[0]
   }
-  if (atMs === 0) return all.at(-1)!
+  const candidates = all.filter((s) => isDefaultCandidate(s, 0))
+  if (candidates.length === 0)
+    throw notFound(
+      'noBackup',
+      `the only backups of ${what} were made by a repair, the last of the data at ${timeText(all.at(-1)!.timeMs)}: choose that with --snapshot ${shortId(all.at(-1)!)}`,
+    )
+  if (atMs === 0) return candidates.at(-1)!
   // A time refers to the times that are listed, even if a clock was wrong.
-  const byTime = all.toSorted((a, b) => a.timeMs - b.timeMs)
+  const byTime = candidates.toSorted((a, b) => a.timeMs - b.timeMs)
   const chosen = byTime.findLast((s) => isMadeUpTo(s, atMs))
   if (chosen) return chosen
   throw notFound(

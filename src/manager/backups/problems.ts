@@ -1,11 +1,11 @@
 import { type BackupJob, type BackupRun, JobResult } from '#proto'
 import { timeText } from '../../common/index.js'
-import { lastBackupOf, millis } from '../objects/index.js'
+import { lastBackupOf, millis, restorableBackupOf } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
 import { nodeFailure, serviceOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/index.js'
 import { homeName } from '../volumes/lookup.js'
-import { isPartlyLoaded } from './failed-restores.js'
+import { isPartlyLoaded, outstandingRestore } from './failed-restores.js'
 import { isCombined } from './group-restores.js'
 import { activeRun, shortId, volumeOfJob } from './jobs.js'
 import { FAILURE_SHOWN_MS, OVERDUE_MS, SLOW_LOAD_MS } from './options.js'
@@ -20,12 +20,17 @@ export const backupProblems: ProblemRule = (view, nowMs) => {
     const volume = volumeOfJob(job.id)
     if (volume !== null && homeName(view, volume) !== volume) return []
     const last = volume === null ? job.lastBackup : lastBackupOf(view, volume)
-    const ofRuns = problemOf({ ...job, lastBackup: last, runs: reportedRuns(view, job) }, nowMs)
+    const failedRestore =
+      volume !== null && job.failedRestore && catalog.exists(volume) ? outstandingRestore(view, volume) : null
+    const isLost = volume !== null && restorableBackupOf(view, volume) === null
+    const ofRuns = problemOf({ ...job, lastBackup: last, runs: reportedRuns(view, job) }, nowMs, isLost)
+    const isReported = ofRuns?.kind.startsWith('restore_') || activeRun(job)?.restore
+    const outstanding = failedRestore && !isReported ? outstandingProblem(failedRestore, volume!) : []
     const isSuperseded = ({ kind, sinceMs }: Problem): boolean =>
       ['backup_failed', 'backup_unreliable'].includes(kind) &&
       (replicaWithLaterBackup(catalog.index, volume ?? '', sinceMs) !== null ||
         (last !== job.lastBackup && millis(last!.ended) > (sinceMs ?? 0)))
-    const problems = [ofRuns ? withCauses(ofRuns, job, catalog) : [], dataProblems(job, nowMs)]
+    const problems = [ofRuns ? withCauses(ofRuns, job, catalog) : [], outstanding, dataProblems(job, nowMs)]
       .flat()
       .filter((p) => !isSuperseded(p))
     if (problems.length === 0 || volume === null || job.schedule || job.error !== '') return problems
@@ -42,7 +47,7 @@ export const backupProblems: ProblemRule = (view, nowMs) => {
  */
 function reportedRuns(view: ReadView, job: BackupJob): BackupRun[] {
   return job.runs.flatMap((run, i) => {
-    if (run.repair) return []
+    if (run.repair || run.isAcknowledged) return []
     if (run.restore && run.ended && !isPartlyLoaded(job) && !view.get('backupTarget', run.target)) return []
     const repairs = job.runs.slice(i).filter((later) => later.repair && later.dataWarnings.length > 0)
     return [...job.damage, ...repairs].some(({ target }) => target === run.target) ? { ...run, warning: '' } : run
@@ -99,11 +104,28 @@ function restoreArguments(run: BackupRun | undefined, name: string): string {
   return `${snapshotFlag(run)}${volume}${volume === destination ? '' : ` ${mayReplace ? '--into' : '--as'} ${destination}`}`
 }
 
-function problemOf(job: BackupJob, nowMs: number): Problem | null {
+const restoreFailed = (run: BackupRun, name: string): Problem => ({
+  kind: 'restore_failed',
+  subject: { type: 'volume', name },
+  sinceMs: millis(run.ended),
+  cause: `was not restored${run.hostname && ` on ${run.hostname}`}: ${run.error}`,
+  remedy: `fix the cause, then: shoal volume restore ${restoreArguments(run, name)}`,
+})
+
+/** A failed restore that later runs have not made up for. */
+function outstandingProblem(run: BackupRun, name: string): Problem {
+  const problem = restoreFailed(run, name)
+  return { ...problem, remedy: `${problem.remedy}; or keep the present data: shoal backup cancel ${name}` }
+}
+
+/** The most urgent problem of a job's runs. `isLost`: none of its backups is known to restore. */
+function problemOf(job: BackupJob, nowMs: number, isLost: boolean): Problem | null {
   const volume = volumeOfJob(job.id)
   const subject: Subject = volume === null ? { type: 'swarm', name: '' } : { type: 'volume', name: volume }
   const rerun = `shoal backup run${volume === null ? '' : ` ${volume}`}`
-  const lastBackup = job.lastBackup ? `last backup: ${timeText(millis(job.lastBackup.ended))}` : 'it has no backup'
+  const lastBackup = job.lastBackup
+    ? `last backup: ${timeText(millis(job.lastBackup.ended))}${isLost ? ', lost or damaged' : ''}`
+    : 'it has no backup'
   const active = activeRun(job)
   const last = job.runs.findLast((run) => run !== active)
 
@@ -154,12 +176,7 @@ function problemOf(job: BackupJob, nowMs: number): Problem | null {
   if (!failed) return null
   const sinceMs = millis(failed.ended)
   const where = failed.hostname && ` on ${failed.hostname}`
-  if (failed.restore)
-    return {
-      ...{ kind: 'restore_failed', subject, sinceMs },
-      cause: `was not restored${where}: ${failed.error}`,
-      remedy: `fix the cause, then: shoal volume restore ${restoreArguments(failed, subject.name)}`,
-    }
+  if (failed.restore) return restoreFailed(failed, subject.name)
   const remedy = `fix the cause, then: ${rerun}`
   if (failed.warning !== '')
     return { kind: 'backup_retention_failed', subject, sinceMs, remedy, cause: `was backed up, but ${failed.warning}` }

@@ -3,6 +3,7 @@ import { notFound, ShoalError } from '../../common/index.js'
 import { damageAt, recordFinding } from './damage.js'
 import { jobOf, type Outcome, volumeOfJob } from './jobs.js'
 import type { NodeAccess } from './node-client.js'
+import { listAndRecord } from './restorable.js'
 import { accessOf, findTarget, imageRepository, stateRepository, volumeRepository } from './targets.js'
 
 const LOST_REMEDY =
@@ -16,8 +17,11 @@ export async function runRepair(
   call: (operation: Partial<BackupOperation>) => Promise<BackupResult>,
 ): Promise<Outcome> {
   const access = accessOf(store.view(), findTarget(store.view(), run.target))
-  const { lastBackup } = jobOf(store.view(), jobId)
-  const hasBackup = lastBackup?.target === run.target
+  const { lastBackup, restorable } = jobOf(store.view(), jobId)
+  const volume = volumeOfJob(jobId)
+  const hasBackup =
+    lastBackup?.target === run.target ||
+    restorable.some(({ target, group }) => target === run.target && [volume, ''].includes(group))
   const repair = async (id: string, repository: BackupRepository, isExpected: boolean): Promise<BackupResult> => {
     const { url } = repository
     const result = await call({ id, repository, repair: run.repair })
@@ -30,11 +34,14 @@ export async function runRepair(
       warning: LOST_REMEDY,
     }
   }
-  const volume = volumeOfJob(jobId)
   const own = volume === null ? stateRepository(access, '') : volumeRepository(access, volume)
   const { isMissing, dataWarnings, warning } = await repair(run.id, own, hasBackup)
   if (isMissing) throw notFound('noRepository', `there are no backups at ${own.url}: see "shoal backup ls"`)
-  if (volume !== null) return { dataWarnings, warning }
+  if (volume !== null) {
+    const list = (): Promise<BackupResult> => call({ id: `${run.id}-list`, repository: own, list: {} })
+    await listAndRecord({ store, clock }, { name: volume, target: run.target }, list)
+    return { dataWarnings, warning }
+  }
 
   const images = await repair(`${run.id}-images`, imageRepository(access), Boolean(lastBackup?.imageCount)).catch(
     (e: unknown) => {

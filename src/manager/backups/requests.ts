@@ -11,9 +11,9 @@ import {
   type StartRestoreRequest,
   type UpdateBackupTargetRequest,
 } from '#proto'
-import { damageText } from '../../common/backup-damage.js'
+import { damageText, isDamaged } from '../../common/backup-damage.js'
 import { repositoryName } from '../../common/backup-members.js'
-import { conflict, invalid, notFound, ShoalError } from '../../common/index.js'
+import { conflict, invalid, notFound, ShoalError, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { VOLUME_GROUPS } from '../../common/volume-group.js'
 import {
@@ -22,7 +22,9 @@ import {
   lastBackupOf,
   lookUp,
   managersSupport,
+  millis,
   requireManagers,
+  restorableBackupOf,
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -33,7 +35,7 @@ import { requireSizeSupport } from '../volumes/sizes.js'
 import { commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
 import { confirmLabels } from './confirmation.js'
 import { damageOf } from './damage.js'
-import { isShrunken, withRepairedCopy } from './failed-restores.js'
+import { isPartlyLoaded, isShrunken, outstandingRestore, withRepairedCopy } from './failed-restores.js'
 import { groupWarnings, isDump, memberWarnings, otherMembers, requireOthersKept } from './group-restores.js'
 import {
   activeRun,
@@ -44,6 +46,7 @@ import {
   jobOf,
   restoreSources,
   saveJob,
+  shortId,
   stateJobId,
   updateRun,
   volumeOfJob,
@@ -137,6 +140,7 @@ export function startBackup(tx: Transaction, ctx: PlanContext, given: StartBacku
       removeLocks,
       includesAllImages,
       isForced,
+      isForRepair: request.isForRepair,
     })
   })
   if (runs.length > 0) return StartedRuns.create({ runs })
@@ -162,7 +166,7 @@ function policyOf(catalog: VolumeCatalog, volume: string, nowMs: number): Policy
 
 /** The target to read a volume's backups from: the one named, or that of its last backup, or the default. */
 export function sourceTarget(view: ReadView, volume: string, name: string): BackupTarget {
-  const last = view.get('backupTarget', lastBackupOf(view, volume)?.target ?? '')
+  const last = view.get('backupTarget', (lastBackupOf(view, volume) ?? restorableBackupOf(view, volume))?.target ?? '')
   return name === '' && last ? last : findTarget(view, name)
 }
 
@@ -203,6 +207,7 @@ export function startRestore(
   const sources = restoreSources({ snapshot, restore: RestoreSource.create({ volume, members }) })
   // A restore or backup that still waits is replaced by this one.
   for (const v of new Set([name, ...sources])) if (isOnNode(activeRun(jobOf(tx, volumeJobId(v))))) throw inProgress(v)
+  if (newName === '' && request.atMs === 0 && request.snapshot === '') requireNoLaterDefault(tx, name, snapshot)
   const known = findVolume(tx, name)
   if (known) requireNoMove(tx, known)
   else requireHomeAllowed(tx, catalog.index, name)
@@ -245,6 +250,11 @@ export function startRestore(
   const source = jobOf(tx, volumeJobId(repositoryName(snapshot, volume)))
   const damage = damageOf(source, target)
   if (damage) warnings.push(`the repository is damaged, and ${damageText(damage)}: see "shoal backup ls ${volume}"`)
+  const restorable = restorableBackupOf(tx, volume)
+  if (restorable && isDamaged(damage, snapshot) && !restorable.snapshot!.isForRepair)
+    warnings.push(
+      `the newest backup that is known to restore is of ${timeText(restorable.snapshot!.timeMs)}: use --target ${restorable.target} --snapshot ${shortId(restorable.snapshot!)}`,
+    )
   if (isShrunken(source, snapshot))
     warnings.push(`the backup ${shrinkageText(source.shrinkage!)}: --snapshot restores that one`)
   const later = request.atMs === 0 && request.snapshot === '' ? replicaWithLaterBackup(catalog.index, volume) : null
@@ -256,10 +266,30 @@ export function startRestore(
   if (!request.dryRun) {
     const waiting = activeRun(jobOf(tx, jobId))
     if (waiting)
-      endRun(tx, jobId, waiting.id, { error: `replaced by ${waiting.restore ? 'another' : 'a'} restore` }, ctx.nowMs)
+      endRun(
+        tx,
+        jobId,
+        waiting.id,
+        { error: `replaced by ${waiting.restore ? 'another' : 'a'} restore`, isCancelled: true },
+        ctx.nowMs,
+      )
     saveJob(tx, withRun(jobOf(tx, jobId), run))
   }
   return StartedRuns.create({ runs: [{ jobId, run }], downHostname: down ? hostnameOf(down) : '', warnings })
+}
+
+/**
+ * Refuses to repeat a failed restore with a backup that the schedule has made since, of the data that was to be replaced.
+ *
+ * @throws conflict `backupAmbiguous`
+ */
+function requireNoLaterDefault(view: ReadView, name: string, latest: BackupSnapshot): void {
+  const failed = outstandingRestore(view, name)
+  if (!failed || backupId(failed.snapshot!) === backupId(latest) || latest.timeMs < millis(failed.started)) return
+  throw conflict(
+    'backupAmbiguous',
+    `the latest backup of volume ${name} was made after a restore had failed, and may have the data that you wanted to replace: repeat that restore with --target ${failed.target} --snapshot ${shortId(failed.snapshot!)}, or take the latest with --snapshot ${shortId(latest)}`,
+  )
 }
 
 /** The command that loads the output of a backup command. @throws conflict `noRestoreCommand` */
@@ -299,12 +329,18 @@ function defaultNode(
   return node
 }
 
-/** `backup cancel`. A restore that has not replaced the data yet leaves it as it is. */
+/** `backup cancel`. A restore that has not replaced the data yet leaves it as it is. One that has failed is acknowledged. */
 export function cancelRun(tx: Transaction, named: string, nowMs: number): void {
   const volume = activeRun(jobOf(tx, volumeJobId(named)))?.repair ? named : homeName(tx, named)
   const jobId = volumeJobId(volume)
   const run = activeRun(jobOf(tx, jobId))
   if (!run && [jobId, volumeJobId(named)].some((id) => cancelVerification(tx, id, nowMs))) return
+  const job = jobOf(tx, jobId)
+  if (!run && job.failedRestore && !isPartlyLoaded(job)) {
+    const runs = job.runs.map((r) => (r.restore && r.error !== '' ? { ...r, isAcknowledged: true } : r))
+    saveJob(tx, { ...job, runs, failedRestore: null })
+    return
+  }
   if (!run) throw notFound('noRun', `no backup or restore of volume ${printable(volume, 255)} is in progress`)
   const hasSwitched = run.restore !== null && findVolume(tx, volume)?.copyId === run.id
   if (hasSwitched && !run.restore?.isEmptied)
@@ -315,7 +351,7 @@ export function cancelRun(tx: Transaction, named: string, nowMs: number): void {
   const error = hasSwitched
     ? `cancelled after the data was replaced, so the volume is empty or partly loaded: restore it again, or ${formerDataRemedy(volume)}`
     : 'cancelled'
-  endRun(tx, jobId, run.id, { error }, nowMs)
+  endRun(tx, jobId, run.id, { error, isCancelled: true }, nowMs)
 }
 
 const formerDataRemedy = (volume: string): string =>
@@ -361,6 +397,8 @@ export function removeTarget(tx: Transaction, name: string): void {
       ...job,
       groupBackups,
       damage,
+      restorable: job.restorable.filter(({ target }) => target !== id),
+      ...(job.failedRestore?.target === id && { failedRestore: null }),
       ...(job.lastBackup?.target === id && { lastBackup: null, shrinkage: null }),
     })
   }

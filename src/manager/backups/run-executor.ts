@@ -33,12 +33,14 @@ import { findVolume, homeName, volumeObject } from '../volumes/lookup.js'
 import { copyIdFor } from '../volumes/volume-index.js'
 import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL, stoppedText } from './command-service.js'
 import { requireSafeBackup } from './damage.js'
-import { fromRepository, groupsOf, stateMembers, volumeBackups } from './group-backups.js'
+import { outstandingRestore } from './failed-restores.js'
+import { groupsOf, stateMembers, volumeBackups } from './group-backups.js'
 import { chooseMembers, groupWarnings, isDump, otherMembers, requireOthersKept } from './group-restores.js'
 import {
   activeRun,
+  backupId,
   chooseSnapshot,
-  isMadeUpTo,
+  isDefaultCandidate,
   jobOf,
   mayHaveStaleLocks,
   needsNewBackup,
@@ -51,6 +53,7 @@ import { STATE_KEEP, SWITCH_TIMEOUT_MS, TASK_START_TIMEOUT_MS } from './options.
 import { type Policy, widestKeep } from './policy.js'
 import { runRepair } from './repair-run.js'
 import { requireRestoreCommand } from './requests.js'
+import { listAndRecord } from './restorable.js'
 import { checkRestorePlacement } from './restore-placement.js'
 import { requireComplete } from './schedules.js'
 import { type ImageLookup, locateImages } from './service-images.js'
@@ -125,7 +128,7 @@ export class RunExecutor {
 
   async #backUpVolume(volume: string): Promise<BackupResult> {
     const { store, clock } = this.modules
-    const { nodeId, due } = this.run
+    const { nodeId, due, target, isForRepair } = this.run
     const removeLocks = this.#removesLocks()
     const view = store.view()
     // An older leader may have begun the run.
@@ -137,7 +140,8 @@ export class RunExecutor {
     const job = view.get('backupJob', this.jobId)
     const verifiedId = verifiedBackupId(job)
     // A repair must not cost the backup that it has repaired.
-    const followsRepair = job?.runs.slice(-2, -1).some(needsNewBackup)
+    const followsRepair = isForRepair || job?.runs.slice(-2, -1).some(needsNewBackup)
+    const unrestored = outstandingRestore(view, volume)?.snapshot
     const retention = BackupRetention.create({
       keep: followsRepair ? {} : { ...keep },
       isManual: !due,
@@ -145,6 +149,9 @@ export class RunExecutor {
       hasHome,
       maxShrinkPercent,
       verifiedId,
+      isForRepair,
+      volumeSizeBytes: catalog.sizeBytes(volume),
+      failedRestoreId: unrestored ? backupId(unrestored) : '',
     })
     const tasks = catalog.runningTasks(volume, nodeId, mode === 'command' ? COMMAND_LABEL : '')
     const ambiguity = mode === 'command' ? commandAmbiguity(catalog.index, volume, COMMAND_LABEL) : null
@@ -157,10 +164,17 @@ export class RunExecutor {
       stopTimeoutSeconds: Math.ceil(stopGraceMs(tasks) / 1000),
     })
     const repository = volumeRepository(this.#access(), volume)
-    const answer = await this.#call(() => ({ repository, backupVolume })).catch((e: unknown) => {
+    let answer = await this.#call(() => ({ repository, backupVolume })).catch((e: unknown) => {
       const { code, message } = ShoalError.from(e)
       throw ambiguity !== null && code === 'commandFailed' ? unavailable(code, `${message}; ${ambiguity}`) : e
     })
+    if (isForRepair) {
+      // An older node does not add the tag.
+      if (answer.snapshots[0]?.isForRepair === false) answer = await this.#applyRetention(repository, answer, retention)
+      // Earlier backups may be complete again.
+      const list = (): Promise<BackupResult> => this.#call(() => ({ id: `${this.run.id}-list`, repository, list: {} }))
+      await listAndRecord(this.modules, { name: volume, target }, list)
+    }
     const snapshots = answer.snapshots.map((backup) => ({
       ...backup,
       group: members.length > 0 ? volume : '',
@@ -344,8 +358,9 @@ export class RunExecutor {
         { volume, groups: groupsOf(store.view(), volume), nowMs: clock.now() },
         async (name) => {
           const [id, repository] = [newObjectId(), volumeRepository(accessOf(store.view(), from), name)]
-          const { snapshots } = await this.#call(() => ({ id, repository, list: {} }))
-          return fromRepository(store.view(), name, snapshots, clock.now())
+          return listAndRecord(this.modules, { name, target: from.id }, () =>
+            this.#call(() => ({ id, repository, list: {} })),
+          )
         },
       )
     const target = findTarget(store.view(), this.run.target)
@@ -361,7 +376,7 @@ export class RunExecutor {
       return this.#save({ snapshot: members[0]!.snapshot, restore: { ...this.run.restore!, members }, dataWarnings })
     }
     const own = new VolumeCatalog(store.view()).ownBackups(source, backups, '')
-    const hasOwn = own.some((backup) => isMadeUpTo(backup, atMs))
+    const hasOwn = own.some((backup) => isDefaultCandidate(backup, atMs))
     return this.#save({
       snapshot: chooseSnapshot(hasOwn ? own : backups, { atMs }, `volume ${source} on target ${target.id}`),
     })

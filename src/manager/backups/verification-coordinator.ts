@@ -12,11 +12,11 @@ import { newObjectId, notFound, ShoalError, type Timer, timeText, unavailable } 
 import { millis, WorkLoop } from '../objects/index.js'
 import type { Commit, ReadView } from '../store/index.js'
 import { type CoordinatorModules, concernsBackups } from './coordinator.js'
-import { fromRepository } from './group-backups.js'
 import { backupId, chooseSnapshot, jobOf, volumeOfJob } from './jobs.js'
 import { callNode } from './node-client.js'
 import { RECONNECT_DELAY_MS, SCHEDULE_POLL_MS } from './options.js'
 import { inJobOrder } from './order.js'
+import { listAndRecord } from './restorable.js'
 import { accessOf, findTarget, imageRepository, stateRepository, volumeRepository } from './targets.js'
 import { VERIFY_COMMAND_LABEL } from './verification-policy.js'
 import { activeVerification, endVerification, isBackingUp, reconcileVerifications } from './verifications.js'
@@ -137,13 +137,15 @@ export class VerificationCoordinator {
     const repository = volume === null ? stateRepository(access, '') : volumeRepository(access, volume)
     const job = jobOf(store.view(), jobId)
     const last = job.lastBackup?.target === run.target ? job.lastBackup : null
-    const { snapshots } = await this.#call(run, { id: newObjectId(), repository, list: {} }, signal)
+    const list = (): Promise<BackupResult> => this.#call(run, { id: newObjectId(), repository, list: {} }, signal)
     const what = `${volume === null ? "the swarm's state" : `volume ${volume}`} on target ${run.target}`
     const ordered =
       volume === null
-        ? inJobOrder(snapshots, job, clock.now())
-        : fromRepository(store.view(), volume, snapshots, clock.now())
-    const snapshot = chooseSnapshot(ordered, { atMs: 0, id: run.snapshot ? backupId(run.snapshot) : '' }, what)
+        ? inJobOrder((await list()).snapshots, job, clock.now())
+        : await listAndRecord(this.modules, { name: volume, target: run.target }, list)
+    // The last backup is verified also if a repair has made it.
+    const wanted = run.snapshot ?? ordered.at(-1)
+    const snapshot = chooseSnapshot(ordered, { atMs: 0, id: wanted ? backupId(wanted) : '' }, what)
     const lastMs = last?.snapshot?.timeMs ?? 0
     // An older backup must not pass in place of the last one.
     if (!run.snapshot && sequenceOf(snapshot) < sequenceOf(last?.snapshot))

@@ -1,4 +1,5 @@
-import { type BackupJob, type BackupRun, JobResult, type VolumeCopy } from '#proto'
+import { type BackupJob, type BackupRun, JobResult, RestorableBackup, type VolumeCopy } from '#proto'
+import { backupStatus } from '../../common/backup-damage.js'
 import { millisOf } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
 
@@ -6,16 +7,49 @@ export const VOLUME_JOB = 'volume/'
 
 export const volumeJobId = (volume: string): string => VOLUME_JOB + volume
 
-/** The last backup that has the volume, its own or a group's; null if there is none. */
+const endedMs = ({ ended }: BackupRun): number => (ended ? millisOf(ended.seconds, ended.nanos) : 0)
+
+/** The last run that has saved the volume, its own or a group's; null if there is none. Its backup may be lost by now. */
 export function lastBackupOf(view: Pick<ReadView, 'get'>, volume: string): BackupRun | null {
   const { lastBackup = null, groupBackups = [] } = view.get('backupJob', volumeJobId(volume)) ?? {}
-  const endedMs = ({ ended }: BackupRun): number => (ended ? millisOf(ended.seconds, ended.nanos) : 0)
   return groupBackups.reduce((last, run) => (last && endedMs(last) > endedMs(run) ? last : run), lastBackup)
 }
 
-/** The time of the data in that backup, in ms since 1970; null if there is none. */
+/** The entry of `BackupJob.restorable` for a backup run that has succeeded. */
+export const restorableFromRun = (run: BackupRun): RestorableBackup =>
+  RestorableBackup.create({
+    target: run.target,
+    group: run.snapshot?.group ?? '',
+    snapshot: run.snapshot,
+    savedMs: endedMs(run),
+  })
+
+export const isSameRepository = (a: RestorableBackup, b: RestorableBackup): boolean =>
+  a.target === b.target && a.group === b.group
+
+/** `BackupJob.restorable`, completed from the last runs for the repositories that have no stored entry. */
+export function restorableEntries({ restorable, lastBackup, groupBackups }: BackupJob): RestorableBackup[] {
+  const fromRuns = [lastBackup, ...groupBackups].flatMap((run) => (run?.snapshot ? restorableFromRun(run) : []))
+  return [...restorable, ...fromRuns.filter((entry) => !restorable.some((stored) => isSameRepository(stored, entry)))]
+}
+
+/** The volume's newest backup that is known to restore, on any target. A repair's counts only if there is no other. */
+export function restorableBackupOf(view: Pick<ReadView, 'get'>, volume: string): RestorableBackup | null {
+  const job = view.get('backupJob', volumeJobId(volume))
+  if (!job) return null
+  const isIntact = ({ target, group, snapshot, lostMs }: RestorableBackup): boolean => {
+    const damage = view.get('backupJob', volumeJobId(group || volume))?.damage.find((d) => d.target === target)
+    return lostMs === 0 && backupStatus(damage ?? null, snapshot!) === 'ok'
+  }
+  const intact = restorableEntries(job)
+    .filter(isIntact)
+    .sort((a, b) => a.savedMs - b.savedMs)
+  return intact.findLast(({ snapshot }) => !snapshot!.isForRepair) ?? intact.at(-1) ?? null
+}
+
+/** The time of the data in the newest backup that is known to restore, in ms since 1970; null if there is none. */
 export const lastBackupMs = (view: Pick<ReadView, 'get'>, volume: string): number | null =>
-  lastBackupOf(view, volume)?.snapshot?.timeMs ?? null
+  restorableBackupOf(view, volume)?.snapshot?.timeMs ?? null
 
 /** The copy that a failed restore has left; "" if there is none. An older leader records it in the run alone. */
 export function partlyLoadedCopyId({ partlyLoadedCopyId: recorded, runs }: BackupJob): string {

@@ -7,6 +7,8 @@ const MIB = 1024 ** 2
 const SYSFS = '/sys/fs/btrfs'
 /** The kernel rounds the size of a block group up to this. */
 const BLOCK_GROUP_STEP_BYTES = 16 * MIB
+/** The first MiB of the device, and the system block group. */
+const SYSTEM_BYTES = 5 * MIB
 const BLOCK_GROUP_BYTES_MAX = 1024 * MIB
 /** Relocating a fuller block group writes much and frees little. */
 const RELOCATED_PERCENT_MAX = 90
@@ -48,9 +50,14 @@ export const blockGroupBytes = (sizeBytes: number): number =>
 /**
  * mkfs gives metadata 8 MiB, which a few thousand files fill before the next check. Relocating it in a file system of
  * this size gives it a fortieth of the volume, from 32 to 256 MiB. The smallest volumes cannot spare that.
+ *
+ * @param dataBytes what has to fit. A volume that has grown, or is of version 0.3.0, may have less metadata and more data.
  */
-export const initialFileSystemBytes = (sizeBytes: number): number =>
-  sizeBytes < 512 * MIB ? sizeBytes : Math.min(Math.max(sizeBytes / 4, 256 * MIB), 2560 * MIB)
+export function initialFileSystemBytes(sizeBytes: number, dataBytes = 0): number {
+  const spareSteps = Math.floor((sizeBytes - SYSTEM_BYTES - dataBytes) / BLOCK_GROUP_STEP_BYTES)
+  if (sizeBytes < 512 * MIB || spareSteps < 1) return sizeBytes
+  return Math.min(Math.max(sizeBytes / 4, 256 * MIB), 2560 * MIB, 10 * spareSteps * BLOCK_GROUP_STEP_BYTES)
+}
 
 /** Whether writes are about to fail, however much space `df` shows. */
 export const isMetadataFull = ({ unallocatedBytes, metadata }: Allocation): boolean =>

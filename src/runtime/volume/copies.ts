@@ -68,12 +68,16 @@ export interface VolumeCopies {
   retire(name: string): Promise<boolean>
   /** Makes an inactive copy the volume of its name, of which there must be none. */
   activate(id: string, identity: CopyIdentity): Promise<void>
-  /** Creates the empty directory of a staged copy. Until `complete`, it is not listed, and a restart removes it. */
-  stage(id: string, sizeBytes?: number): Promise<string>
+  /**
+   * Creates the empty directory of a staged copy. Until `complete`, it is not listed, and a restart removes it.
+   *
+   * @param dataBytes with a size: the data that its file system has to leave space for
+   */
+  stage(id: string, sizeBytes?: number, dataBytes?: number): Promise<string>
   /** The keys of the partial copies. Unlike an incomplete staged copy, these outlast a restart. */
   partial(): Iterable<string>
   /** Returns the directory of a partial copy, which is created if it does not exist. */
-  openPartial(key: string, sizeBytes?: number): Promise<string>
+  openPartial(key: string, sizeBytes?: number, dataBytes?: number): Promise<string>
   /** Makes a partial copy what `stage` would have created. */
   stagePartial(key: string, id: string): Promise<void>
   removePartial(key: string): Promise<void>
@@ -225,7 +229,7 @@ export class LocalVolumeCopies implements VolumeCopies {
     })
   }
 
-  async stage(id: string, sizeBytes = 0): Promise<string> {
+  async stage(id: string, sizeBytes = 0, dataBytes = 0): Promise<string> {
     const data = join(this.#directory('staged', id), '_data')
     await this.#makeDirectory('staged')
     await mkdir(dirname(data), { mode: 0o755 })
@@ -234,7 +238,7 @@ export class LocalVolumeCopies implements VolumeCopies {
       return data
     }
     const image = new VolumeImage(dirname(data), this.table.tool)
-    await image.create(sizeBytes).catch(async (caught: unknown) => {
+    await image.create(sizeBytes, dataBytes).catch(async (caught: unknown) => {
       await this.remove(id)
       throw caught
     })
@@ -242,7 +246,7 @@ export class LocalVolumeCopies implements VolumeCopies {
     return image.data
   }
 
-  async openPartial(key: string, sizeBytes = 0): Promise<string> {
+  async openPartial(key: string, sizeBytes = 0, dataBytes = 0): Promise<string> {
     const data = join(this.#directory('staged', PARTIAL + key), '_data')
     this.#partial.add(key)
     const image = await this.#imageIn(dirname(data))
@@ -250,7 +254,7 @@ export class LocalVolumeCopies implements VolumeCopies {
     if (image) await this.monitor.check()
     if (existsSync(data)) return image?.data ?? data
     await this.remove(PARTIAL + key)
-    return this.stage(PARTIAL + key, sizeBytes)
+    return this.stage(PARTIAL + key, sizeBytes, dataBytes)
   }
 
   async stagePartial(key: string, id: string): Promise<void> {

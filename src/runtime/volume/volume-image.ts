@@ -77,13 +77,13 @@ export class VolumeImage {
   static directoryOf = (data: string): string => data.slice(0, -DATA.length - 1)
 
   /** Leaves it mounted. The directory must have no `_data`. @throws conflict `sizeUnsupported`, `noSpace` */
-  async create(sizeBytes: number): Promise<void> {
+  async create(sizeBytes: number, dataBytes = 0): Promise<void> {
     const obstacle = hostObstacle()
     if (obstacle) throw conflict('sizeUnsupported', `${SIZE_LABEL} cannot be used on this host: ${obstacle}`)
     await (await open(this.file, 'a', 0o600)).close()
     await this.tool.run('nocow', ['--source', this.file])
     await this.#allocate(sizeBytes)
-    const initialBytes = initialFileSystemBytes(sizeBytes)
+    const initialBytes = initialFileSystemBytes(sizeBytes, dataBytes)
     // Without --nodiscard, mkfs would release the space again.
     await run('mkfs.btrfs', '--quiet', '--nodiscard', ...LAYOUT, '--byte-count', String(initialBytes), this.file)
     await this.mount()

@@ -35,7 +35,6 @@ export const retentionOf = (operation: {
 /** Makes a saved snapshot a backup, and removes the backups that expire with it. With a `checkError`, none does. */
 export async function commitBackup(ctx: CommitContext, backup: NewBackup, checkError = ''): Promise<BackupResult> {
   const { saved, mode, volumes = [], images = [], members = [], stack = '', retention } = backup
-  const { isManual, nodeId, hasHome } = retention
   const about = BackupSnapshot.create({
     sizeBytes: saved.sizeBytes,
     mode,
@@ -44,9 +43,7 @@ export async function commitBackup(ctx: CommitContext, backup: NewBackup, checkE
     images: [...images],
     members: [...members],
     stack,
-    isManual,
-    nodeId,
-    hasHome,
+    ...classification(retention),
   })
   // The pin comes first. After a crash between the two steps, the next backup would be compared with the small one.
   const previous = await pinIfShrunk(ctx, about, retention)
@@ -63,11 +60,16 @@ export async function applyRetention(ctx: CommitContext, operation: ApplyRetenti
   const retention = operation.retention!
   const made = (await repository.list())?.find((s) => s.id === snapshotId || s.firstId === snapshotId)
   if (!made) throw notFound('noBackup', `backup ${snapshotId} is missing from the target`)
-  const { isManual, nodeId, hasHome } = retention
-  const classified = await repository.change(made, { isManual, nodeId, hasHome })
+  const classified = await repository.change(made, classification(retention))
   const previous = await pinIfShrunk(ctx, classified, retention)
   await repository.integrity.checkAndRepair()
   return { ...resultOf(classified, previous), warning: await removeExpired(ctx, classified, retention, '') }
+}
+
+/** The fields of a new backup that the leader decides. */
+function classification(retention: BackupRetention): Partial<BackupSnapshot> {
+  const { isManual, isForRepair, nodeId, hasHome, volumeSizeBytes } = retention
+  return { isManual, isForRepair, nodeId, hasHome, volumeSizeBytes }
 }
 
 /** Returns the backup that it has pinned. */
@@ -84,13 +86,13 @@ async function pinIfShrunk(
 async function removeExpired(
   { repository, onProgress }: CommitContext,
   added: BackupSnapshot,
-  { keep, verifiedId }: BackupRetention,
+  { keep, verifiedId, failedRestoreId }: BackupRetention,
   checkError: string,
 ): Promise<string> {
   const obstacle = retentionObstacle(repository, checkError)
   if (obstacle !== '') return `old snapshots were not removed: ${obstacle}`
   onProgress('Applying the retention')
-  const expired = expiredBackups(othersThan(added, repository), added, keep, verifiedId)
+  const expired = expiredBackups(othersThan(added, repository), added, keep, verifiedId, failedRestoreId)
   try {
     await readChanges(repository, added, expired)
   } catch (e) {

@@ -33,5 +33,10 @@ export async function stageGroup(
       else await restoreFiles(repository, snapshot, path, places)
     }
   }
-  return stageCopy(ctx, volumes, copyId, operation, { dataBytes, members: members.map(({ name }) => name), fill })
+  return stageCopy(ctx, volumes, copyId, operation, {
+    dataBytes,
+    backups: backups.map(({ snapshot }) => snapshot),
+    members: members.map(({ name }) => name),
+    fill,
+  })
 }

@@ -1,34 +1,18 @@
-import { lstat, mkdir, rename, rm, statfs } from 'node:fs/promises'
+import { lstat, mkdir, rename, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { PassThrough, type Readable } from 'node:stream'
 import { pipeline } from 'node:stream/promises'
 import { BackupResult, type BackupSnapshot, type LoadDumpOperation, type StageVolumeOperation } from '#proto'
-import {
-  binarySize,
-  conflict,
-  humanSize,
-  isOutOfSpace,
-  labelledSizeBytes,
-  requireSizeForData,
-  ShoalError,
-  unavailable,
-} from '../../common/index.js'
+import { conflict, labelledSizeBytes } from '../../common/index.js'
 import { TASK_LABEL } from '../task-label.js'
 import type { NodeVolumes } from '../volumes/index.js'
 import { DATA_DIR, DUMP_FILE, type OperationContext } from './backup-volume.js'
+import { type CopyContents, explainFullDataRoot, fillCopy } from './fill-copy.js'
 import { checkRestoredLinks } from './link-targets.js'
 import { withPipefail } from './pipefail.js'
 import { readAll } from './read-all.js'
 import type { Repository } from './repository.js'
 import { discardOutput, runInTask } from './task-command.js'
-
-/** What a staged copy is made of. */
-export interface CopyContents {
-  readonly dataBytes: number
-  /** For a copy of a group. */
-  readonly members?: readonly string[]
-  readonly fill: (path: string) => Promise<void>
-}
 
 /** Restores a snapshot into a staged copy. The volume itself does not change, and a failure leaves nothing. */
 export async function stageVolume(
@@ -44,6 +28,7 @@ export async function stageVolume(
   const members = member === '' ? [] : [member]
   return stageCopy(ctx, volumes, copyId, operation, {
     dataBytes: snapshot ? await restoredBytes(ctx.repository, snapshot, members) : 0,
+    backups: snapshot ? [snapshot] : [],
     async fill(path) {
       if (snapshot?.mode === 'command') await ctx.repository.restore(snapshot.id, path)
       else if (snapshot) await restoreFiles(ctx.repository, snapshot, path, [{ member, path }])
@@ -57,15 +42,17 @@ export async function stageCopy(
   volumes: Pick<NodeVolumes, 'stage'>,
   copyId: string,
   { volume, labels }: StageVolumeOperation,
-  { dataBytes, members, fill }: CopyContents,
+  contents: CopyContents,
 ): Promise<BackupResult> {
-  const sizeBytes = labelledSizeBytes(labels) ?? 0
-  requireSizeForData(volume, { sizeBytes, dataBytes })
-  const copy = await volumes.stage(volume, copyId, sizeBytes)
+  const { members } = contents
+  ctx.onProgress('Restoring')
+  const copy = await fillCopy(
+    volumes,
+    { volume, copyId, sizeBytes: labelledSizeBytes(labels) ?? 0 },
+    contents,
+    ctx.signal,
+  )
   try {
-    await requireSpace(copy.path, dataBytes)
-    ctx.onProgress('Restoring')
-    await fill(copy.path)
     const dataWarnings = await checkRestoredLinks(copy.path, ctx.signal)
     ctx.signal.throwIfAborted()
     requireNoStandaloneUser(ctx, volume, members !== undefined)
@@ -74,14 +61,7 @@ export async function stageCopy(
     return BackupResult.create({ dataWarnings })
   } catch (e) {
     await copy.discard()
-    if (sizeBytes > 0 && (isOutOfSpace(e) || ['diskFull', 'notEnoughSpace'].includes(ShoalError.from(e).code)))
-      throw conflict(
-        'sizeBelowData',
-        `the backup does not fit into ${binarySize(sizeBytes)}: raise the label shoal.size`,
-      )
-    throw isOutOfSpace(e)
-      ? unavailable('diskFull', "no space left in this node's data root: free some, or use another node")
-      : e
+    throw explainFullDataRoot(e)
   }
 }
 
@@ -97,15 +77,6 @@ export function requireNoStandaloneUser({ engine }: OperationContext, volume: st
     throw conflict(
       'volumeInUse',
       `volume ${volume} is in use by container ${user.name}, which is not a task: stop it first`,
-    )
-}
-
-async function requireSpace(path: string, dataBytes: number): Promise<void> {
-  const { bavail, bsize } = await statfs(path)
-  if (bavail * bsize < dataBytes)
-    throw unavailable(
-      'notEnoughSpace',
-      `the backup needs ${humanSize(dataBytes)}, and the data root has ${humanSize(bavail * bsize)} free: free some space, or use another node`,
     )
 }
 

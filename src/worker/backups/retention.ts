@@ -23,21 +23,22 @@ const PERIODS: Readonly<Record<string, (backup: BackupSnapshot) => string | numb
 /**
  * The backups that expire because `added` was made. Only those of the same volume and the same kind, manual or
  * scheduled, are counted, and pinned ones are not. Periods count as in `restic forget`: the newest backup of each of the
- * last N periods that have one is kept. Pure.
+ * last N periods that have one is kept. A repair's backup is not counted, and expires when all that are kept are newer. Pure.
  *
  * @param others the repository's other backups, oldest first
- * @param verifiedId a backup that is counted, but stays
+ * @param keptIds backups that are counted, but stay
  */
 export function expiredBackups(
   others: readonly BackupSnapshot[],
   added: BackupSnapshot,
   keep: Keep,
-  verifiedId = '',
+  ...keptIds: readonly string[]
 ): BackupSnapshot[] {
   const counts = added.isManual ? countsForManual(keep) : keep
   const periods = Object.entries(PERIODS).filter(([name]) => (counts[name] ?? 0) > 0)
   if (periods.length === 0) return []
-  const counted = others.filter((s) => !s.isPinned && s.isManual === added.isManual && isOfSameVolume(s, added))
+  const unpinned = others.filter((s) => !s.isPinned && isOfSameVolume(s, added))
+  const counted = unpinned.filter((s) => !s.isForRepair && s.isManual === added.isManual)
   // An older node's backup has no sequence, so a wrong clock may put it before others. It displaces none of those.
   const newestFirst = [added, ...counted.filter((s) => sequenceOf(s) <= sequenceOf(added)).reverse()]
   const kept = new Set<BackupSnapshot>()
@@ -46,10 +47,12 @@ export function expiredBackups(
     const newestOfEach = newestFirst.filter((s) => !seen.has(periodOf(s)) && seen.add(periodOf(s)))
     for (const backup of newestOfEach.slice(0, counts[name])) kept.add(backup)
   }
+  const outdated = unpinned.filter((s) => s.isForRepair && [...kept].every((k) => sequenceOf(k) > sequenceOf(s)))
   // The last backup of a former member stays, as that of a removed volume does.
-  const all = added.mode === 'swarm' ? [] : [...others, added]
+  const all =
+    added.mode === 'swarm' ? [] : [...others, added].sort((a, b) => Number(b.isForRepair) - Number(a.isForRepair))
   for (const last of new Map(all.flatMap((s) => s.members.map((name) => [name, s] as const))).values()) kept.add(last)
-  return newestFirst.filter((s) => !kept.has(s) && (s.firstId || s.id) !== verifiedId)
+  return [...newestFirst, ...outdated].filter((s) => !kept.has(s) && !keptIds.includes(s.firstId || s.id))
 }
 
 /** Several manual backups on one day are usual before a repair, when the later ones may have the damage. */
@@ -70,7 +73,7 @@ export function shrunkFrom(
 ): BackupSnapshot | null {
   // The size of a dump says nothing about the size of the files.
   const isDump = ({ mode }: BackupSnapshot): boolean => mode === 'command'
-  const previous = others.findLast((s) => isOfSameVolume(s, added) && isDump(s) === isDump(added))
+  const previous = others.findLast((s) => !s.isForRepair && isOfSameVolume(s, added) && isDump(s) === isDump(added))
   // A group is smaller without a member that has left it.
   if (!previous || previous.members.some((name) => !added.members.includes(name))) return null
   return added.sizeBytes * 100 < previous.sizeBytes * (100 - maxShrinkPercent) ? previous : null

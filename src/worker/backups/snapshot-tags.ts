@@ -19,6 +19,7 @@ export const INCOMPLETE = 'incomplete'
 export const PINNED = 'pinned'
 const MANUAL = 'manual'
 const HOME = 'home'
+const REPAIR = 'repair'
 
 /** A change of tags saves a new snapshot and deletes the old one. Where that was refused, the pinned one counts. */
 export function backupsOf(all: readonly SnapshotJson[]): BackupSnapshot[] {
@@ -46,6 +47,8 @@ export function tagsOf(backup: BackupSnapshot): string[] {
     backup.sequenceMin > 0 ? `sequence=${backup.sequenceMin}` : '',
     backup.hasHome ? HOME : '',
     backup.isManual ? MANUAL : '',
+    backup.isForRepair ? REPAIR : '',
+    backup.volumeSizeBytes > 0 ? `volume-size=${backup.volumeSizeBytes}` : '',
     backup.isPinned ? PINNED : '',
   ].filter((tag) => tag !== '')
 }
@@ -75,6 +78,8 @@ export function snapshotOf({ id, time, hostname, tags = [] }: SnapshotJson): Bac
     clusterId: values('mode')[0] === 'swarm' ? hostname : '',
     hasHome: tags.includes(HOME),
     isManual: tags.includes(MANUAL),
+    isForRepair: tags.includes(REPAIR),
+    volumeSizeBytes: Number(values('volume-size')[0]) || 0,
     isPinned: tags.includes(PINNED),
   })
 }

@@ -35,7 +35,7 @@ export interface NodeVolumes {
    * @param copyId unique; letters, digits and "-"
    * @param sizeBytes 0 for a plain directory
    */
-  stage(name: string, copyId: string, sizeBytes?: number): Promise<StagedCopy>
+  stage(name: string, copyId: string, sizeBytes?: number, dataBytes?: number): Promise<StagedCopy>
 }
 
 /** A copy that is being filled. */

@@ -201,10 +201,10 @@ export class VolumeAgent implements NodeVolumes {
     return this.#state.until(() => this.modules.copies.mounts(name).length === 0, signal)
   }
 
-  async stage(name: string, copyId: string, sizeBytes = 0): Promise<StagedCopy> {
+  async stage(name: string, copyId: string, sizeBytes = 0, dataBytes = 0): Promise<StagedCopy> {
     const { copies, clock } = this.modules
     return {
-      path: await copies.stage(copyId, sizeBytes),
+      path: await copies.stage(copyId, sizeBytes, dataBytes),
       complete: async (labels, names = []) => {
         await copies.flush()
         const createdMs = clock.now()

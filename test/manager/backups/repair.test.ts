@@ -2,8 +2,11 @@ import { BackupDamage, BackupResult, StartRepairRequest, StartVerificationReques
 import { followRepairs } from '../../../src/api/backup-repair.js'
 import { FEATURES } from '../../../src/common/features.js'
 import { BACKUP_REPAIR, damageProblems } from '../../../src/manager/backups/damage.js'
+import { lostBackupProblems } from '../../../src/manager/backups/restorable.js'
+import { lastBackupMs } from '../../../src/manager/objects/index.js'
 import type { StoredBackup } from '../../simulation/cluster/model/backup-node.js'
-import { type BackupScript, MINUTE, SNAPSHOT, testBackups } from './script.js'
+import { DB, GROUP, Shop } from './group-script.js'
+import { type BackupScript, HOURLY, MINUTE, SNAPSHOT, testBackups } from './script.js'
 
 const URL = '/mnt/b/volumes/db'
 const OLDER = { features: FEATURES.filter((name) => name !== BACKUP_REPAIR) }
@@ -26,11 +29,11 @@ async function setUp(c: BackupScript, damageOfLast?: StoredBackup['damage']): Pr
   if (damageOfLast) stored(c).at(-1)!.damage = damageOfLast
 }
 
-async function repair(c: BackupScript, removesDamaged = false): Promise<void> {
+async function repair(c: BackupScript, removesDamaged = false, backsUp = true): Promise<void> {
   const request = StartRepairRequest.create({ volumes: ['db'], repair: { readsData: true, removesDamaged: false } })
   const { runs } = await c.backups.startRepair(request)
   const follower = { backups: c.backups, clock: c.sim.clock, onProgress() {}, signal: new AbortController().signal }
-  await followRepairs(follower, runs, { removesDamaged, backsUp: true })
+  await followRepairs(follower, runs, { removesDamaged, backsUp })
 }
 
 const FINDERS: Record<string, (c: BackupScript) => Promise<unknown>> = {
@@ -150,4 +153,80 @@ testBackups('a repair fails if all backups are lost, and makes a new one', async
   stored(c).length = 0
   await t.throwsAsync(repair(c), { message: 'db: earlier backups on main are lost' })
   t.is(states(c), 'ok')
+})
+
+const restorableMs = (c: BackupScript, volume = 'db') => lastBackupMs(c.store.view(), volume)
+const lost = (c: BackupScript): string[] => lostBackupProblems(c.store.view(), c.now()).map((p) => p.subject.name)
+
+const LISTERS: Record<string, (c: BackupScript) => Promise<unknown>> = {
+  'a repair': (c) => repair(c, false, false),
+  'a listing': (c) => c.backups.list({ volume: 'db', target: '' }),
+  'a restore': (c) => c.restore({ dryRun: true }),
+  'a verification': FINDERS['a verification']!,
+}
+
+testBackups('every command that lists a repository updates the newest backup that restores', async (t, c) => {
+  await setUp(c)
+  const all = [...stored(c)]
+  for (const [lister, list] of Object.entries(LISTERS))
+    for (const count of [1, 0, 2]) {
+      c.sim.repositories.set(URL, all.slice(0, count))
+      await list(c).catch(() => {})
+      await c.settle()
+      t.is(restorableMs(c), all[count - 1]?.snapshot.timeMs ?? null, `${lister} with ${count} backups`)
+      t.deepEqual(lost(c), count === 0 ? ['db'] : [])
+    }
+})
+
+testBackups('a job of an older version has its last backup, until that is found to be damaged', async (t, c) => {
+  await setUp(c, 'corrupted')
+  const [first, second] = stored(c).map(({ snapshot }) => snapshot.timeMs)
+  await c.store.update((tx) => tx.update('backupJob', { ...tx.get('backupJob', 'volume/db')!, restorable: [] }))
+  t.is(restorableMs(c), second!)
+  await c.restore()
+  t.is(restorableMs(c), null)
+  await t.throwsAsync(repair(c))
+  t.is(restorableMs(c), first!)
+})
+
+testBackups("the loss of a group's backups is that of its members, until the next backup", async (t, c) => {
+  const shop = await Shop.create(c)
+  await shop.backUp(GROUP)
+  c.setBackups([], GROUP)
+  await shop.list(DB)
+  t.deepEqual([restorableMs(c, DB), restorableMs(c, GROUP), lost(c)], [null, null, [GROUP]])
+  await shop.backUp(GROUP)
+  t.truthy(restorableMs(c, DB))
+  t.deepEqual(lost(c), [])
+})
+
+testBackups("a repair's backup is restored only by its ID, and does not end a failed restore", async (t, c) => {
+  await setUp(c, 'missing')
+  await c.restore()
+  await repair(c, true)
+  t.regex(c.problems().join(), /^restore_failed/)
+  const [good, saved] = stored(c).map(({ snapshot }) => snapshot.id)
+  const chosen = async (request = {}) => (await c.restore({ ...request, dryRun: true })).runs[0]!.run!.snapshot!.id
+  t.deepEqual([await chosen(), await chosen({ atMs: c.now() }), await chosen({ snapshot: saved })], [good, good, saved])
+  stored(c).shift()
+  await t.throwsAsync(chosen(), { message: /made by a repair.*--snapshot/ })
+  await c.backups.cancelRun({ name: 'db' })
+  t.deepEqual(c.problems(), [])
+})
+
+testBackups('scheduled backups neither replace nor expire the backup of a failed restore', async (t, c) => {
+  c.setBackups([])
+  await c.addTarget()
+  await c.deploy({ ...HOURLY, 'shoal.backup.keep': 'last=1' })
+  await c.wait(40 * MINUTE)
+  const { id } = stored(c)[0]!.snapshot
+  c.answers.stageVolume = { failure: { kind: 'unavailable', code: 'diskFull', message: 'full' } }
+  await c.restore()
+  delete c.answers.stageVolume
+  await c.wait(60 * MINUTE)
+  t.regex(c.problems().join(), /^restore_failed/)
+  await t.throwsAsync(c.restore(), { code: 'backupAmbiguous' })
+  await c.restore({ snapshot: id })
+  await c.wait(MINUTE)
+  t.deepEqual(c.problems(), [])
 })
