@@ -53,10 +53,13 @@ async function chooseImage(
 ): Promise<ResolvedImage> {
   if (found.digest !== '' && !found.isPublished) {
     const unconfirmed = { Node: printable(found.silentHostname), TaggedAt: new Date(found.namedMs).toJSON() }
-    const built = { ...(await withPlatform(m, name, found.digest)), ...(found.silentHostname && { unconfirmed }) }
+    const built = { ...(await withPlatform(m, name, found)), ...(found.silentHostname && { unconfirmed }) }
     const inRegistry = namesRegistry(name) ? await digestInRegistry(m, fromRegistry) : null
     if (inRegistry === null || inRegistry === found.digest) return built
-    const warning = `${name} was built or loaded on a node, and is used instead of the different image in the registry: push it, or remove it from that node with "shoal rmi"`
+    const remedy = found.isStored
+      ? `to use the registry's, run "shoal pull ${name}" on a manager`
+      : 'push it, or remove it from that node with "shoal rmi"'
+    const warning = `${name} was built or loaded on a node, and is used instead of the different image in the registry: ${remedy}`
     return { ...built, warning }
   }
   try {
@@ -68,7 +71,7 @@ async function chooseImage(
       digest: found.digest,
       error: String(e),
     })
-    const onNodes = await withPlatform(m, name, found.digest)
+    const onNodes = await withPlatform(m, name, found)
     if (!found.isFromRegistry) return onNodes
     const warning = `failed to ask the registry for ${name}, so an image from an earlier pull is used, which may be outdated: ${ShoalError.from(e).message}`
     return { ...onNodes, warning, isCached: true }
@@ -94,17 +97,25 @@ async function digestInRegistry(
   }
 }
 
-/** Adds the platform, which is known if the image is here. */
-async function withPlatform(m: Pick<ApiModules, 'engine'>, name: string, digest: string): Promise<RemoteImage> {
+/** Adds the platforms that nodes have reported. Older ones report none, which leaves that of the image here. */
+async function withPlatform(
+  m: Pick<ApiModules, 'engine'>,
+  name: string,
+  found: FindImageResponse,
+): Promise<RemoteImage> {
+  const { digest } = found
   const image = await m.engine.images.get(name).catch((e: unknown) => {
     if (isKind(e, 'notFound')) return null
     throw e
   })
   const isSame = image !== null && hasDigest(image, name, digest)
-  const { os, architecture, variant } = isSame ? image.config : { os: '', architecture: '', variant: undefined }
+  const platforms = isSame && found.platforms.length === 0 ? [image.config] : found.platforms
   const descriptor: Descriptor =
     isSame && image.manifest?.digest === digest ? image.manifest : { mediaType: ANY_MANIFEST, digest, size: 0 }
-  return { descriptor, platforms: isSame ? [{ os, architecture, ...(variant && { variant }) }] : [] }
+  return {
+    descriptor,
+    platforms: platforms.map(({ os, architecture, variant }) => ({ os, architecture, ...(variant && { variant }) })),
+  }
 }
 
 const hasDigest = (image: Image, name: string, digest: string): boolean =>

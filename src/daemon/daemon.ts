@@ -599,7 +599,7 @@ function startImageGc(
       protectedIds = await protectedImages()
       return (await images.list())
         .filter((i) => inUse(i.id) === null)
-        .map((i) => ({ id: i.id, names: i.repoTags, lastTaggedMs: i.lastTaggedMs }))
+        .map((i) => ({ id: i.id, names: i.repoTags, lastTaggedMs: i.lastTaggedMs, arrivedMs: i.arrivedMs }))
     },
     remove: (name) => images.remove(name, { force: false, prune: true, inUse }),
   })

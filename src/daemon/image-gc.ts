@@ -10,9 +10,14 @@ const MIN_IMAGE_AGE_MS = 600_000
 interface UnusedImage {
   readonly id: string
   readonly names: readonly string[]
-  /** When the image was last pulled, built or named, in ms of the wall clock. */
+  /** When the image was last named on this host, in ms of the wall clock; 0 if it never was. */
   readonly lastTaggedMs: number
+  /** When it was last pulled, loaded or built; absent if an older version did that. */
+  readonly arrivedMs?: number
 }
+
+/** The time from which an image's age counts; 0 if that is not known. */
+const ageStartMs = ({ lastTaggedMs, arrivedMs = 0 }: UnusedImage): number => Math.max(lastTaggedMs, arrivedMs)
 
 /** What the removal of images needs of the daemon. */
 export interface ImageGcModules {
@@ -35,9 +40,11 @@ export async function usedPercentAt(path: string): Promise<number> {
 /** Removes unused images, oldest first, while disk usage is above the threshold. */
 export class ImageGc {
   readonly #timer: Timer
+  readonly #startedMs: number
   #running: Promise<void> | null = null
 
   constructor(private readonly deps: ImageGcModules) {
+    this.#startedMs = deps.clock.now()
     this.#timer = deps.clock.every(POLL_INTERVAL_MS, () => void this.runOnce())
   }
 
@@ -62,9 +69,10 @@ export class ImageGc {
     const { clock, logger, threshold, usedPercent, unused, remove } = this.deps
     const isFull = async (): Promise<boolean> => threshold() > 0 && (await usedPercent()) > threshold()
     if (!(await isFull())) return
+    // An image without a time may have arrived just before the upgrade.
     const old = (await unused())
-      .filter((i) => i.lastTaggedMs <= clock.now() - MIN_IMAGE_AGE_MS)
-      .sort((a, b) => a.lastTaggedMs - b.lastTaggedMs)
+      .filter((i) => (ageStartMs(i) || this.#startedMs) <= clock.now() - MIN_IMAGE_AGE_MS)
+      .sort((a, b) => ageStartMs(a) - ageStartMs(b))
     const removed: string[] = []
     for (const image of old) {
       if (!(await isFull())) break

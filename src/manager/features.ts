@@ -7,6 +7,7 @@ import { failover } from './failover/index.js'
 import type { Admission, ApiModules, Feature, FeatureApi, LoopModules } from './feature/index.js'
 import { forecast } from './forecast/index.js'
 import { gateway } from './gateway/index.js'
+import { TagRecorder } from './images/index.js'
 import { jobs } from './jobs/index.js'
 import { labels } from './labels/index.js'
 import { maintenance } from './maintenance/index.js'
@@ -66,7 +67,10 @@ export class RunningFeatures {
   readonly apis: FeatureApis
   readonly #apis = new Map<string, FeatureApi>()
 
+  readonly #lookUpImage: ApiModules['lookUpImage']
+
   constructor(modules: ApiModules) {
+    this.#lookUpImage = modules.lookUpImage
     for (const [name, { api }] of FEATURES) if (api) this.#apis.set(name, api.create(modules))
     this.apis = Object.fromEntries(this.#apis) as unknown as FeatureApis
   }
@@ -78,6 +82,7 @@ export class RunningFeatures {
   startLoops(modules: LoopModules, term: Term): void {
     for (const [name, feature] of FEATURES)
       term.add(name, ...(feature.startLoops?.(modules, this.#apis.get(name)) ?? []))
+    term.add('images', new TagRecorder({ ...modules, lookUpImage: this.#lookUpImage }))
   }
 
   async stop(): Promise<void> {

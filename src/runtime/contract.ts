@@ -79,6 +79,8 @@ export interface Image {
   readonly sizeBytes: number
   readonly createdMs: number
   readonly lastTaggedMs: number
+  /** When the image was last pulled, loaded or built on this host; absent if an older version did that. */
+  readonly arrivedMs?: number
   readonly parent: Digest | null
   /** The exact bytes of the config blob. */
   readonly rawConfig: Uint8Array

@@ -69,3 +69,23 @@ test('a clean-up does what system prune does, and is done once', async (t) => {
   void asked({ id: '2', until: { seconds: 1, nanos: 0, clockOffsetMs: 0 } })
   t.is(calls.length, 4, 'neither again nor long after')
 })
+
+test("an image's age counts from its arrival, or from the daemon's start if an older version has pulled it", async (t) => {
+  const clock = new FakeClock()
+  const arrivals = { fresh: clock.now(), unknown: undefined, old: clock.now() - HOUR }
+  const removed = new Set<string>()
+  const gc = new ImageGc({
+    clock,
+    logger: nullLogger,
+    threshold: () => 80,
+    usedPercent: async () => 90,
+    unused: async () =>
+      Object.entries(arrivals).map(([id, arrivedMs]) => ({ id, names: [], lastTaggedMs: 0, arrivedMs })),
+    remove: async (name) => removed.add(name),
+  })
+  await clock.advance(9 * 60_000)
+  t.deepEqual([...removed], ['old'])
+  await clock.advance(2 * 60_000)
+  t.deepEqual([...removed], ['old', 'unknown', 'fresh'])
+  await gc.stop()
+})

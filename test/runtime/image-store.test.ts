@@ -73,6 +73,8 @@ test('images saved and loaded elsewhere have the same ids, names and manifest di
     t.is(image.id, id)
     t.is(image.manifest?.digest, (await a.images.get(name)).manifest?.digest)
     t.is(image.lastTaggedMs, 0, 'it was loaded, not tagged')
+    t.true(image.arrivedMs! > 0)
+    t.like((await b.images.share.find(name))?.platforms, [{ os: 'linux', architecture: image.config.architecture }])
   }
   t.is((await b.images.get(made)).parent, base)
   t.is((await b.images.get(base)).parent, null)

@@ -1,2 +1,3 @@
 export * from './locator.js'
 export { needsImage } from './source-selector.js'
+export { TagRecorder } from './tag-recorder.js'

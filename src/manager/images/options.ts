@@ -13,3 +13,9 @@ export const PEER_RECORD_TTL_MS = 5 * 60_000
 export const PERMIT_MS = 60 * 60_000
 /** How many images nodes may fetch that none of their tasks needs. */
 export const PERMITS_MAX = 1_000
+/** How many names are stored. Beyond that, the oldest that no service uses are removed. */
+export const STORED_TAGS_MAX = 1_000
+/** How many platforms of one image are accepted from a node. */
+export const PLATFORMS_MAX = 32
+/** How long after an election or a change of services their images' names are looked up, in ms. Nodes connect meanwhile. */
+export const RECORD_DELAY_MS = 5_000

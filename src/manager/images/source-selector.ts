@@ -3,13 +3,14 @@ import {
   type ImageAnswer,
   ImageQuery,
   ImageSource,
+  type ImageTag,
   type NodeAnswer,
   NodeRole,
   type PermitImageRequest,
 } from '#proto'
 import { joinHostPort } from '../../common/host-port.js'
-import { type Clock, forbidden, invalid } from '../../common/index.js'
 import { imagesOfTask } from '../../common/task-images.js'
+import { type Clock, forbidden, invalid, isKind } from '../../common/index.js'
 import { directAddressOf, hostnameOf, isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import {
@@ -21,7 +22,16 @@ import {
   RESOLVE_TIMEOUT_MS,
 } from './options.js'
 import { PeerTracker } from './peer-tracker.js'
-import { isTrusted, latest, namedMs, newestWorkerBuild, type ResolvedTag, resolveTag } from './tag-resolution.js'
+import { fullTag, saveTag, tagOfAbsentNode, wantedTag } from './stored-tags.js'
+import {
+  isTrusted,
+  latest,
+  namedMs,
+  newestWorkerBuild,
+  platformsOf,
+  type ResolvedTag,
+  resolveTag,
+} from './tag-resolution.js'
 
 export interface SourceSelectorModules {
   readonly store: Store
@@ -60,6 +70,13 @@ interface WaitBudget {
   isLeft: boolean
 }
 
+/** A stored tag that decides a lookup, with the answers of the nodes that have its image. */
+interface StoredResolution {
+  readonly tag: ImageTag
+  readonly resolved: ResolvedTag
+  readonly holders: readonly NodeAnswer[]
+}
+
 /** How often other sources are chosen because the chosen ones do not answer. */
 const ROUNDS_MAX = 8
 
@@ -85,12 +102,14 @@ export class ImageSourceSelector {
       if (known.digest !== '') return known
     }
     const answers = await this.#sharedQuery(lookup.reference, named, budget)
-    const resolved = named === '' ? resolveTag(this.modules.store.view(), lookup, answers) : null
+    const stored = named === '' ? await this.#storedTag(lookup.reference, answers, budget) : null
+    const resolved = named === '' ? (stored?.resolved ?? resolveTag(this.modules.store.view(), lookup, answers)) : null
     const digest = named || (resolved?.digest ?? '')
     // A registry may give another image under this name to the next node that asks.
     if (digest === '') return FindImageResponse.create()
     const entry = this.#entry(digest)
-    for (const { nodeId, answer } of answers) if (answer?.digest === digest) recordAnswer(entry, nodeId, answer)
+    for (const { nodeId, answer } of stored?.holders ?? answers)
+      if (answer?.digest === digest) recordAnswer(entry, nodeId, answer)
     const found = await this.#choose(lookup, digest, budget)
     return resolved && found.digest !== '' ? { ...found, isPublished: resolved.isPublished } : found
   }
@@ -113,24 +132,33 @@ export class ImageSourceSelector {
     const answered = new Set(answers.filter((a) => a.answer).map((a) => a.nodeId))
     const silent = nodes.map((node) => node.id).filter((id) => !answered.has(id))
     const isRegistryImage = best?.isFallback ? latest(answers)?.isPublished : best?.isPublished
-    if (!isRegistryImage && silent.length > 0) {
+    const mayBeBuilt =
+      !isRegistryImage || (digest === '' && tagOfAbsentNode(this.modules.store.view(), reference, answers))
+    if (mayBeBuilt && silent.length > 0) {
       const waitMs = QUERY_TIMEOUT_MS + BUSY_NODE_TIMEOUT_MS - RESOLVE_TIMEOUT_MS
       answers = [...answers, ...(await this.modules.ask(silent, query, waitMs))]
       best = resolve(answers)
     }
+    const stored = digest === '' ? await this.#storedTag(reference, answers, { isLeft: true }) : null
+    best = stored?.resolved ?? best
     const isPublished = best?.isPublished ?? false
     const isFromRegistry = best?.isFallback ? (latest(answers)?.isPublished ?? false) : isPublished
     const build = newestWorkerBuild(this.modules.store.view(), answers)
-    const builder = nodes.find((node) => node.id === build?.nodeId)
+    const isNewest = build && namedMs(build.answer!) >= (stored?.tag.namedMs ?? 0)
+    const builder = isNewest && nodes.find((node) => node.id === build.nodeId)
     const found =
       digest === '' && !isPublished ? latest(answers.filter((a) => a.answer?.digest === best?.digest)) : null
+    const foundMs = stored?.tag.namedMs ?? (found && namedMs(found))
     const absent =
-      found && nodes.find((node) => isTrusted(node) && !answers.some((a) => a.nodeId === node.id && a.answer))
+      foundMs !== null &&
+      nodes.find((node) => isTrusted(node) && !answers.some((a) => a.nodeId === node.id && a.answer))
     return FindImageResponse.create({
       digest: best?.digest ?? '',
       isPublished,
       isFromRegistry,
-      ...(absent && { silentHostname: hostnameOf(absent), namedMs: namedMs(found) }),
+      isStored: stored !== null,
+      platforms: stored?.tag.platforms ?? platformsOf(this.modules.store.view(), answers, best?.digest ?? ''),
+      ...(absent && { silentHostname: hostnameOf(absent), namedMs: foundMs }),
       ...(builder && { workerBuildHostname: hostnameOf(builder), workerBuildDigest: build!.answer!.digest }),
     })
   }
@@ -156,7 +184,8 @@ export class ImageSourceSelector {
         query,
         QUERY_TIMEOUT_MS,
       )
-    const { digest = '', isPublished = false } = resolveTag(store.view(), lookup, answers) ?? {}
+    const stored = await this.#storedTag(lookup.reference, answers, { isLeft: false })
+    const { digest = '', isPublished = false } = stored?.resolved ?? resolveTag(store.view(), lookup, answers) ?? {}
     return FindImageResponse.create({ digest, isPublished })
   }
 
@@ -184,6 +213,39 @@ export class ImageSourceSelector {
     if (isPermitted || view.get('node', nodeId)?.role === NodeRole.MANAGER) return 'granted'
     if (needsImage(view, nodeId, reference)) return 'needed'
     throw forbidden('notManager', `node ${nodeId} is not a manager, and none of its tasks needs the image ${reference}`)
+  }
+
+  /** Stores what the answers say of a name. Returns the stored tag if its node is absent, and another has the image. */
+  async #storedTag(
+    reference: string,
+    answers: readonly NodeAnswer[],
+    budget: WaitBudget,
+  ): Promise<StoredResolution | null> {
+    if (reference.includes('@')) return null
+    await this.#recordTag(reference, answers)
+    const tag = tagOfAbsentNode(this.modules.store.view(), reference, answers)
+    if (!tag) return null
+    const { digest } = tag
+    const holders = (await this.#sharedQuery(reference, digest, budget)).filter(
+      ({ answer }) => answer?.digest === digest,
+    )
+    if (!holders.some(({ answer }) => answer!.isWhole)) return null
+    return { tag, holders, resolved: { digest, isPublished: !tag.isTrusted, isFallback: !tag.isTrusted } }
+  }
+
+  async #recordTag(reference: string, answers: readonly NodeAnswer[]): Promise<void> {
+    const { store } = this.modules
+    const id = fullTag(reference)
+    if (wantedTag(store.view(), reference, answers) === store.view().get('imageTag', id)) return
+    try {
+      await store.update((tx) => {
+        const wanted = wantedTag(tx, reference, answers)
+        if (wanted !== tx.get('imageTag', id)) saveTag(tx, id, wanted)
+      })
+    } catch (e) {
+      // The lookup has its answer also with a full disk or during an election. The next one stores the tag.
+      if (!isKind(e, 'unavailable')) throw e
+    }
   }
 
   async #choose(

@@ -1,11 +1,13 @@
-import type { ImageAnswer, Node, NodeAnswer } from '#proto'
+import type { ImageAnswer, Node, NodeAnswer, TagPlatform } from '#proto'
 import { isManager } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
+
+import { PLATFORMS_MAX } from './options.js'
 
 /** The node label by which an operator lets a worker's images count as a manager's do. Its value is `trusted`. */
 export const IMAGES_LABEL = 'shoal.images'
 
-const hasLabel = (node: Node): boolean => node.spec?.annotations?.labels[IMAGES_LABEL] === 'trusted'
+export const hasLabel = (node: Node): boolean => node.spec?.annotations?.labels[IMAGES_LABEL] === 'trusted'
 export const isTrusted = (node: Node | null): boolean => node !== null && (isManager(node) || hasLabel(node))
 
 /** The image that nodes have under a name. */
@@ -63,5 +65,18 @@ export const latest = (answers: readonly NodeAnswer[]): ImageAnswer | null =>
 /** A build from the cache and a `tag` give the name to an image that was created earlier. */
 export const namedMs = ({ createdMs, taggedMs }: ImageAnswer): number => Math.max(createdMs, taggedMs)
 
-const present = (answers: readonly NodeAnswer[]): ImageAnswer[] =>
+export const present = (answers: readonly NodeAnswer[]): ImageAnswer[] =>
   answers.flatMap(({ answer }) => (answer && /^sha256:[0-9a-f]{64}$/.test(answer.digest) ? [answer] : []))
+
+/** The platforms of an image, as a trusted node reports them, or else any node. */
+export function platformsOf(
+  view: Pick<ReadView, 'get'>,
+  answers: readonly NodeAnswer[],
+  digest: string,
+): TagPlatform[] {
+  const knowing = answers.filter(({ answer }) => answer?.digest === digest && answer.platforms.length > 0)
+  const chosen = knowing.find(({ nodeId }) => isTrusted(view.get('node', nodeId))) ?? knowing[0]
+  return (chosen?.answer?.platforms ?? [])
+    .filter(({ os, architecture, variant }) => [os, architecture, variant].every((part) => /^[\w.-]{0,32}$/.test(part)))
+    .slice(0, PLATFORMS_MAX)
+}

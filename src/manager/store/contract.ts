@@ -8,6 +8,7 @@ import type {
   Deployment,
   DeploymentStep,
   Domain,
+  ImageTag,
   Incident,
   Network,
   Node,
@@ -31,6 +32,7 @@ import type { Specified } from './read-versions.js'
 export interface Tables {
   readonly cluster: Cluster
   readonly alertState: AlertState
+  readonly imageTag: ImageTag
   readonly incident: Incident
   readonly stackRevision: StackRevision
   readonly revisionSpec: RevisionSpec

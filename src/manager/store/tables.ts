@@ -9,6 +9,7 @@ import {
   Deployment,
   DeploymentStep,
   Domain,
+  ImageTag,
   Incident,
   type Meta,
   Network,
@@ -63,6 +64,7 @@ export const KINDS: readonly Kind[] = [
   'domain',
   'backupTarget',
   'backupJob',
+  'imageTag',
 ]
 
 /** Makes the secondary keys. */
@@ -141,6 +143,7 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   alertState: { codec: AlertState, uniqueName: () => null, keys: () => [] },
   incident: { codec: Incident, uniqueName: () => null, keys: () => [] },
   stackRevision: { codec: StackRevision, uniqueName: () => null, keys: () => [] },
+  imageTag: { codec: ImageTag, uniqueName: () => null, keys: () => [] },
   revisionSpec: { codec: RevisionSpec, uniqueName: () => null, keys: () => [] },
   deployment: { codec: Deployment, uniqueName: () => null, keys: () => [] },
   deploymentStep: { codec: DeploymentStep, uniqueName: () => null, keys: () => [] },

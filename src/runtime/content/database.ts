@@ -51,6 +51,8 @@ export interface ImageRecord {
   readonly blobs: readonly Descriptor[]
   readonly parent: Digest | null
   readonly lastTaggedMs: number
+  /** When the image was last pulled, loaded or built; absent in older records. */
+  readonly arrivedMs?: number
   /**
    * Whether a build or commit of this host made the image. Only such images are results that later builds may continue
    * from.

@@ -76,6 +76,7 @@ export async function installImage(store: ImageStore, lease: Lease, o: InstallOp
             blobs: o.blobs,
             parent: o.parent ?? before?.parent ?? null,
             lastTaggedMs: o.isTagged ? now : (before?.lastTaggedMs ?? 0),
+            arrivedMs: now,
             isMadeHere: o.isMadeHere ?? before?.isMadeHere ?? false,
           },
         },

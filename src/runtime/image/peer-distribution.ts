@@ -2,7 +2,7 @@ import { type FSWatcher, watch } from 'node:fs'
 import { type FileHandle, open, rm } from 'node:fs/promises'
 import { type Clock, internal, notFound } from '../../common/index.js'
 import type { ImageRecord } from '../content/database.js'
-import type { Digest } from '../contract.js'
+import type { Digest, ImagePlatform } from '../contract.js'
 import { isIndex, parseManifest } from '../registry/media-types.js'
 import { parseReference, repositoryOf, withDefaultTag } from '../registry/reference.js'
 import { aliasesOf } from './layer-aliases.js'
@@ -19,6 +19,9 @@ export interface SharedImage {
   /** Whether it has the name from a pull, and not from a build, `load` or `tag` on this host. */
   readonly isPulled?: boolean
   readonly taggedMs?: number
+  readonly arrivedMs?: number
+  /** The platforms of the image, or of all images in its index. */
+  readonly platforms?: readonly ImagePlatform[]
 }
 
 /** The longest wait for a notification that a file has grown, in milliseconds. After this, the file is read anyway. */
@@ -52,7 +55,16 @@ export class ImageShare {
       createdMs: Number.isNaN(created) ? 0 : created,
       isPulled: Boolean(found.reference?.manifest) && !found.reference?.parts && !record.isMadeHere,
       taggedMs: found.reference?.taggedMs ?? record.lastTaggedMs,
+      arrivedMs: record.arrivedMs ?? 0,
+      platforms: (await this.#platformsOfIndex(wanted || own)) ?? [config],
     }
+  }
+
+  /** The platforms in an index, without attestations; null for the manifest of a single image. */
+  async #platformsOfIndex(digest: Digest): Promise<ImagePlatform[] | null> {
+    const top = await this.#manifest(digest)
+    if (!top || !isIndex(top)) return null
+    return top.manifests.flatMap(({ platform }) => (platform && platform.os !== 'unknown' ? platform : []))
   }
 
   /** Whether a registry is known to have every layer, in any compression, in the repository of this name. */

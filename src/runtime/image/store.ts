@@ -285,6 +285,7 @@ export class ImageStore {
       sizeBytes: this.sizeOf(record),
       createdMs: Number.isNaN(created) ? 0 : created,
       lastTaggedMs: record.lastTaggedMs,
+      arrivedMs: record.arrivedMs,
       parent: record.parent,
       rawConfig: raw,
       manifest: record.manifest,

@@ -20,6 +20,13 @@ const NEW = `sha256:${'1'.repeat(64)}`
 const task = (image: string, desiredState: TaskState = TaskState.TASK_RUNNING): Task =>
   Task.create({ desiredState, spec: { ...Task.create().spec!, container: { image } as never } as never })
 
+/** A store that has only nodes. Its upgrade is not finalized, so no tags are stored. */
+function storeOf<V extends { get(kind: string, id: string): unknown }>(nodes: V): Store {
+  const get = (kind: string, id: string): unknown => (kind === 'node' ? nodes.get(kind, id) : null)
+  const cluster = () => ({ maintenance: { unfinalized: { features: [] } } })
+  return { view: () => ({ ...nodes, get, cluster }) } as unknown as Store
+}
+
 /** Nodes "m" (a manager) and workers; each answers with what it has, and notes whom it is to serve. */
 function cluster(tasks: Readonly<Record<string, readonly Task[]>>, trusted: readonly string[] = []) {
   const has = new Map<string, Partial<ImageAnswer>>()
@@ -47,7 +54,7 @@ function cluster(tasks: Readonly<Record<string, readonly Task[]>>, trusted: read
       return [NodeAnswer.create({ nodeId, answer: ImageAnswer.create({ isWhole: true, port: 7946, ...answer }) })]
     })
   const directory = new ImageSourceSelector({
-    store: { view: () => view } as unknown as Store,
+    store: storeOf(view),
     clock: systemClock,
     ask,
   })
@@ -140,7 +147,7 @@ test("a silent node delays the resolution of a registry's tag by a second, and m
       return ids!.map((nodeId) => ({ nodeId, answer: nodeId === 'm' ? ImageAnswer.create(known) : late }))
     }
     const selector = new ImageSourceSelector({
-      store: { view: () => view } as unknown as Store,
+      store: storeOf(view),
       clock: systemClock,
       ask,
     })
@@ -170,7 +177,7 @@ test('a query names a manager that has not answered, with the time of the build 
   const nodes = ['m1', 'm2'].map((id) => Node.create({ id, role: NodeRole.MANAGER }))
   const query = (answering: readonly string[], known: Partial<ImageAnswer> = {}) =>
     new ImageSourceSelector({
-      store: { view: () => ({ get: () => nodes[0], list: () => nodes }) } as unknown as Store,
+      store: storeOf({ get: () => nodes[0], list: () => nodes }),
       clock: systemClock,
       ask: async () =>
         answering.map((nodeId) => ({
