@@ -1,6 +1,6 @@
 // Finds the database servers that a container's command starts, through wrappers and shell scripts.
 import { posix } from 'node:path'
-import { resolvePath, SERVERS, type ServerData, serverData } from './server-options.js'
+import { POSTGRES_FILES, resolvePath, SERVERS, type ServerData, serverData } from './server-options.js'
 import { expandValue, expandWord, parseScript, type ShellCommand, type ShellState, UNKNOWN } from './shell-script.js'
 
 export interface ExpectedServer extends ServerData {
@@ -43,14 +43,16 @@ const SHEBANG = /^#!.*[/ ](ba|a|da|k|z)?sh\b/
 const ASSIGNMENT = /^([A-Za-z_]\w*)=(.*)$/s
 /** Programs that run the command in their arguments. */
 const WRAPPER =
-  /^(exec|env|gosu|su-exec|setpriv|runuser|su|sudo|chpst|(s6-)?setuidgid|tini(-static)?|dumb-init|docker-init|catatonit|nice|ionice|nohup|setsid|numactl|taskset|stdbuf|busybox)$/
+  /^(exec|exec_as_user|env|gosu|su-exec|setpriv|runuser|su|sudo|chpst|(s6-)?setuidgid|tini(-static)?|dumb-init|docker-init|catatonit|nice|ionice|nohup|setsid|numactl|taskset|stdbuf|busybox)$/
 /** Those whose first operand is a user. */
-const TAKES_USER = /^(gosu|su-exec|(s6-)?setuidgid|su)$/
+const TAKES_USER = /^(exec_as_user|gosu|su-exec|(s6-)?setuidgid|su)$/
 const OPTION_WITH_VALUE = /^(-[un]|--(user|reuid|regid|groups|inh-caps|bounding-set))$/
 /** Programs that write to the files in their arguments. */
 const EDITOR = /^(sed|cp|mv|ln|tee|install|perl|python3?|gomplate)$/
 /** Variables of database images. */
-const IMAGE_VARIABLE = /^(PGDATA|(REDIS|VALKEY)_(VERSION|DATA_DIR))$/
+const IMAGE_VARIABLE = /^(PGDATA|POSTGRESQL_(DATA|VOLUME)_DIR|(REDIS|VALKEY)_(VERSION|DATA_DIR))$/
+/** The scripts of Bitnami's PostgreSQL images. Their libraries are too long and conditional to follow. */
+const BITNAMI_SCRIPT = /^\/opt\/bitnami\/scripts\/postgresql(-repmgr)?\/(entrypoint|run)\.sh$/
 
 export async function expectedServers(command: ContainerCommand): Promise<Expectation> {
   const variables = new Map(command.env.flatMap((entry) => assignmentOf(entry)))
@@ -85,6 +87,9 @@ class EntrypointReader {
       this.#changed.has(path) && !this.container.hasRun ? null : this.#read(path)
     const server = await serverData({ ...process, argv, readConfig })
     if (server) return [{ ...server, isCertain: process.isCertain }]
+    const bitnamiScript = BITNAMI_SCRIPT.exec(program)?.[2]
+    if (bitnamiScript === 'entrypoint') return this.run(args, process, depth + 1)
+    if (bitnamiScript === 'run') return [await this.#bitnamiServer(process, depth)]
     if (SHELL.test(posix.basename(program))) {
       const first = args.findIndex((arg, i) => !/^[-+]/.test(arg) && !/^[-+]\w*o$/.test(args[i - 1] ?? ''))
       if (first < 0) return []
@@ -97,6 +102,17 @@ class EntrypointReader {
       return this.#script(file.text, Object.assign(process, { argv: [file.path, ...args] }), depth)
     if (EDITOR.test(posix.basename(program))) for (const arg of args) this.#changed.add(resolvePath(process.cwd, arg))
     return []
+  }
+
+  /** The server of Bitnami's run.sh. One script has the defaults of its variables. */
+  async #bitnamiServer(shell: Process, depth: number): Promise<ExpectedServer> {
+    const { isCertain, variables, cwd } = shell
+    const given = new Map(variables)
+    await this.#script((await this.#read('/opt/bitnami/scripts/postgresql-env.sh')) ?? '', shell, depth)
+    const known = (name: string): string | undefined =>
+      [variables.get(name), given.get(name)].find((value) => value && !value.includes(UNKNOWN))
+    const directory = known('POSTGRESQL_DATA_DIR') ?? `${known('POSTGRESQL_VOLUME_DIR') ?? '/bitnami/postgresql'}/data`
+    return { kind: 'PostgreSQL', directory: resolvePath(cwd, directory), files: POSTGRES_FILES, isCertain }
   }
 
   async #script(text: string, shell: Process, depth: number): Promise<ExpectedServer[]> {

@@ -53,7 +53,10 @@ function postgresData(args: readonly string[], { variables, cwd }: Invocation): 
   const option = (pattern: RegExp): string | undefined =>
     args.flatMap((arg, i) => pattern.exec(/^(-D|--pgdata)$/.test(arg) ? `-D${args[i + 1]}` : arg)?.[1] ?? []).at(-1)
   const directory =
-    option(/^(?:--|-c)?data[_-]directory=(.+)/s) ?? option(/^(?:-D|--pgdata=)(.+)/s) ?? variables.get('PGDATA')
+    option(/^(?:--|-c)?data[_-]directory=(.+)/s) ??
+    option(/^(?:-D|--pgdata=)(.+)/s) ??
+    variables.get('PGDATA') ??
+    variables.get('POSTGRESQL_DATA_DIR')
   return { kind: 'PostgreSQL', directory: resolvePath(cwd, directory ?? UNKNOWN), files: POSTGRES_FILES }
 }
 

@@ -92,7 +92,9 @@ export interface ShellState {
 /** As PATH_MAX. A script that keeps doubling a variable must not use up the memory. */
 export const VALUE_CHARS_MAX = 4096
 const ALL_ARGUMENTS = /^"?\$(?:[@*]|\{[@*]\})"?$/
-const PART = /\\(.)|\$(\w+)|\$\{(\w+)(?::?[-=]([^{}]*)|:?\?[^{}]*)?\}|\$[({@*#?!$].*|`.*|./gs
+/** A substitution that looks a program up in the PATH. The program's name stands for its result. */
+const PATH_LOOKUP = /(?:\$\(|`) *(?:command -v|which|type -[pP]) +["']?([\w.-]+)["']? *[)`]/g
+const PART = /\\(.)|\$(\w+)|\$\{(\w+)(?::?[-=]((?:[^{}]|\{[^{}]*\})*)|:?\?[^{}]*)?\}|\$[({@*#?!$].*|`.*|./gs
 
 /** The fields that a word expands to. */
 export function expandWord(word: string, state: ShellState): string[] {
@@ -102,7 +104,8 @@ export function expandWord(word: string, state: ShellState): string[] {
 }
 
 /** Without field splitting, as in an assignment. The rest of a word is unknown from its first command substitution on. */
-export function expandValue(word: string, state: ShellState): string {
+export function expandValue(written: string, state: ShellState): string {
+  const word = written.replace(PATH_LOOKUP, '$1')
   let [value, quote] = ['', '']
   const parts = new RegExp(PART)
   for (let match = parts.exec(word); match; match = parts.exec(word)) {

@@ -56,6 +56,7 @@ exec "$@" $EXTRA_FLAGS`,
   '/etc/more.conf': 'APPENDONLY yes',
 }
 const PG = 'PostgreSQL /pg .'
+const BITNAMI = '/opt/bitnami/scripts/postgresql'
 const AOF = 'appendonlydir/appendonly.aof'
 
 const CASES: readonly (readonly [string | string[], ...string[]])[] = [
@@ -80,6 +81,13 @@ const CASES: readonly (readonly [string | string[], ...string[]])[] = [
   ['sourcing', 'PostgreSQL /srv/h1 .'],
   ['by-role', `maybe ${PG}`],
   ['by-verb dump', `maybe ${PG}`],
+  [['sh', '-c', 'program=$(command -v postgres); exec "$program"'], PG],
+  [['sh', '-c', 'exec_as_user db "`which postgres`"'], PG],
+  [['sh', '-c', `postgres -D "\${DIR:-\${PGDATA}/sub}"`], 'PostgreSQL /pg/sub .'],
+  [`${BITNAMI}/entrypoint.sh ${BITNAMI}/run.sh`, 'PostgreSQL /bitnami/postgresql/data .'],
+  [`env POSTGRESQL_VOLUME_DIR=/v ${BITNAMI}/run.sh`, 'PostgreSQL /v/data .'],
+  [`env POSTGRESQL_DATA_DIR=/d ${BITNAMI}/run.sh`, 'PostgreSQL /d .'],
+  [`${BITNAMI}/entrypoint.sh psql`],
   ['loop'],
   ['growing'],
   ['redis-entry redis-server', 'Redis /data dump.rdb'],
