@@ -609,6 +609,8 @@ export interface LiveContainer {
   connectLog(fifo: string): Promise<void>
   update(resources: Record<string, unknown>): Promise<void>
   onOom(listener: () => void): () => void
+  /** Calls back when the container is frozen for a snapshot, at once if it is now, and when it is thawed. */
+  onFreeze(listener: (isFrozen: boolean) => void): () => void
 }
 
 /** Runs containers behind shims. */

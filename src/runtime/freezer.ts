@@ -10,12 +10,14 @@ export interface FreezableContainer {
   readonly cgroup: string
   readonly isPaused: boolean
   readonly runDirectory: string
+  /** Called before the container is frozen, and after it is thawed. */
+  setFrozen(isFrozen: boolean): void
 }
 
 /** In the run directory of a container that may be frozen for a snapshot. */
 const MARKER = 'frozen'
 
-/** Unlike `pause`, freezing for a snapshot changes no container's state, and fails no request: requests wait for it. */
+/** Unlike `pause`, freezing for a snapshot changes no container's status, and fails no request: requests wait for it. */
 export class Freezer {
   readonly #containers = new Map<string, FreezableContainer>()
   /** By container id: the end of its snapshot, and its requests in progress. */
@@ -77,9 +79,10 @@ export class Freezer {
     }
     try {
       await Promise.all(writers.map((c) => writeFile(join(c.runDirectory, MARKER), '').catch(ignoreIfGone)))
+      for (const writer of writers) writer.setFrozen(true)
       return await snapshot(writers.map((c) => join(hierarchy.path, c.cgroup)))
     } finally {
-      await Promise.all(writers.map(thawAfterSnapshot))
+      await Promise.all(writers.map((writer) => thawAfterSnapshot(writer).finally(() => writer.setFrozen(false))))
     }
   }
 }

@@ -65,7 +65,12 @@ test('a container counts as running until nothing of it is in use any more', asy
   const effects = { store: done, monitor: done, stopHealth: done, deleteShim: done, publish: done }
   const host = { ...effects, clock: { now: () => 0 }, release: () => [cleanup] }
   const container = new Container(record as never, { lower: [] } as never, '/nowhere', () => host as never)
-  await container.lifecycle.adopt({ pid: 7, onOom: done, exited: Promise.resolve({ exitCode: 3, error: '' }) } as never)
+  await container.lifecycle.adopt({
+    pid: 7,
+    onOom: done,
+    onFreeze: done,
+    exited: Promise.resolve({ exitCode: 3, error: '' }),
+  } as never)
   await new Promise(setImmediate)
   t.like(container.record, { status: 'exited', pid: 0, exitCode: 3 })
   const told: unknown[] = []

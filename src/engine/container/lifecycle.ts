@@ -1,5 +1,6 @@
 import { type Clock, Emitter, type Logger, Mutex, ShoalError, type Timer } from '../../common/index.js'
 import type { LiveContainer } from '../../runtime/index.js'
+import { ContainerTimers } from './container-timers.js'
 import type { ContainerRecord } from './record.js'
 import { policyOf } from './restart-policy.js'
 import * as machine from './state-machine.js'
@@ -12,7 +13,7 @@ export interface ExitStatus {
 
 /** What the effects of one container need from the rest of the engine. */
 export interface LifecycleHost {
-  readonly clock: Pick<Clock, 'now' | 'after'>
+  readonly clock: Pick<Clock, 'now' | 'monotonic' | 'after'>
   readonly logger: Pick<Logger, 'info' | 'warn' | 'error'>
   store(sync: boolean): Promise<void>
   /** Leaves nothing if it fails. */
@@ -38,6 +39,8 @@ export class Lifecycle {
   readonly removed = new Emitter<ExitStatus>()
   /** Held while the container starts and while the daemon writes to its rootfs; both at once would mount it twice. */
   readonly rootfsLock = new Mutex()
+  /** For the timeouts of the state machine and the health check. */
+  readonly timers: ContainerTimers
   readonly #queue = new Mutex()
   /** Exists during `locked`, so that a long commit does not delay signals. */
   #signalQueue: Mutex | null = null
@@ -53,6 +56,7 @@ export class Lifecycle {
     private readonly host: LifecycleHost,
   ) {
     this.#state = machine.loadState(record)
+    this.timers = new ContainerTimers(host.clock)
   }
 
   get state(): machine.State {
@@ -148,6 +152,8 @@ export class Lifecycle {
         })
       case 'monitor':
         live.onOom(() => void this.#send({ type: 'oom' }))
+        // These bypass the queue, in which a request may be waiting for the end of the snapshot.
+        live.onFreeze((isFrozen) => void this.#handle({ type: isFrozen ? 'frozen' : 'thawed' }))
         void live.exited.then((exit) => this.#send({ type: 'exited', exit }))
         return host.monitor(live)
       case 'signal':
@@ -162,9 +168,13 @@ export class Lifecycle {
       case 'deleteShim':
         return this.#shimDeletion ?? host.deleteShim()
       case 'timer':
-        return this.#timers.push(host.clock.after(effect.delayMs, () => void this.#send(effect.event)))
+        return this.#timers.push(this.timers.after(effect.delayMs, () => void this.#send(effect.event)))
       case 'cancelTimers':
         return this.#timers.splice(0).map((timer) => timer.cancel())
+      case 'suspendTimers':
+        return this.timers.suspend()
+      case 'resumeTimers':
+        return this.timers.resume()
       case 'publish':
         return host.publish(effect.action, effect.attributes)
       case 'notify':

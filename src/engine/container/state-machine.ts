@@ -64,11 +64,12 @@ export type Event =
   | { readonly type: 'foundStopped'; readonly exit: ExitRecord | null }
   | { readonly type: 'backoffElapsed' | 'daemonStarted'; readonly countsAsRestart: boolean }
   | { readonly type: 'oom' | 'cleanedUp' | 'stopped' | 'removed' | 'layersLost' }
+  | { readonly type: 'frozen' | 'thawed' }
   | (Failure & { readonly error: ShoalError })
 
 export type Effect =
   | { readonly type: 'launch' | 'monitor' | 'pause' | 'resume' | 'thaw' | 'stopHealth' | 'cancelAttachments' }
-  | { readonly type: 'deleteShim' | 'cancelTimers' | 'remove' | 'unregister' }
+  | { readonly type: 'deleteShim' | 'cancelTimers' | 'suspendTimers' | 'resumeTimers' | 'remove' | 'unregister' }
   | { readonly type: 'store' | 'cleanUp'; readonly sync: boolean }
   | { readonly type: 'signal'; readonly signal: number }
   | { readonly type: 'timer'; readonly delayMs: number; readonly event: Event }
@@ -131,6 +132,11 @@ export function step(state: State, event: Event, facts: Facts): Transition {
       return onStarted(state, event.process, facts)
     case 'startFailed':
       return onStartFailed(state, event.error, facts)
+    // A snapshot freezes the container at any time, also between the effects of another event. So these change no state.
+    case 'frozen':
+      return to(state, { type: 'suspendTimers' })
+    case 'thawed':
+      return to(state, { type: 'resumeTimers' })
     case 'oom':
       return to({ ...state, oomKilled: true }, publish('oom'))
     case 'exited':

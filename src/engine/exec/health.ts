@@ -3,6 +3,7 @@ import type { LiveContainer } from '../../runtime/index.js'
 import type { ContainerState } from '../api-types.js'
 import type { Container } from '../container/container.js'
 import { containerEvent } from '../container/container-events.js'
+import type { ContainerTimers } from '../container/container-timers.js'
 import type { EngineContext } from '../context.js'
 import { execProcess } from './exec-process.js'
 import {
@@ -18,6 +19,8 @@ import { killProcessTree } from './kill-process-tree.js'
 
 /** How much of a check's output is kept, in bytes. */
 const MAX_OUTPUT_BYTES = 4096
+/** A freeze of this length can make a check exceed a timeout of its own, such as that of `curl --max-time`. */
+const LONG_FREEZE_MS = 500
 
 /** Null if the container has no health check. */
 export function startHealth(ctx: EngineContext, container: Container, live: LiveContainer): HealthMonitor | null {
@@ -33,6 +36,10 @@ export class HealthMonitor {
   #isStopped = false
   #isPaused = false
   #pauses = 0
+  #hasIgnoredLastProbe = false
+  readonly #timers: ContainerTimers
+  /** The time for which earlier runs of the container were frozen. */
+  readonly #frozenBeforeMs: number
 
   constructor(
     private readonly ctx: EngineContext,
@@ -40,6 +47,8 @@ export class HealthMonitor {
     private readonly live: LiveContainer,
     private readonly plan: HealthPlan,
   ) {
+    this.#timers = container.lifecycle.timers
+    this.#frozenBeforeMs = this.#timers.suspendedMs
     this.#schedule()
   }
 
@@ -64,12 +73,12 @@ export class HealthMonitor {
   }
 
   #sinceStartMs(): number {
-    return this.ctx.clock.now() - this.live.startedAtMs
+    return this.ctx.clock.now() - this.live.startedAtMs - (this.#timers.suspendedMs - this.#frozenBeforeMs)
   }
 
   #schedule(): void {
     if (this.#isStopped) return
-    this.#timer = this.ctx.clock.after(nextProbeMs(this.#state, this.plan, this.#sinceStartMs()), () => {
+    this.#timer = this.#timers.after(nextProbeMs(this.#state, this.plan, this.#sinceStartMs()), () => {
       if (this.#isPaused) this.#schedule()
       else void this.#probe().finally(() => this.#schedule())
     })
@@ -78,6 +87,7 @@ export class HealthMonitor {
   async #probe(): Promise<void> {
     const startMs = this.ctx.clock.now()
     const pauses = this.#pauses
+    const frozenMs = this.#timers.suspendedMs
     let outcome: { readonly exitCode: number; readonly output: string }
     try {
       outcome = await this.#run()
@@ -86,6 +96,10 @@ export class HealthMonitor {
     }
     // A check that was paused with its container fails by its timeout, which says nothing about the container.
     if (this.#isStopped || (this.#pauses !== pauses && outcome.exitCode !== 0)) return
+    // A failure after a long freeze is ignored, but not twice in a row: frequent snapshots must not hide a real one.
+    const wasFrozen = this.#timers.suspendedMs - frozenMs >= LONG_FREEZE_MS
+    this.#hasIgnoredLastProbe = wasFrozen && outcome.exitCode > 0 && !this.#hasIgnoredLastProbe
+    if (this.#hasIgnoredLastProbe) return
     const result: ProbeResult = { startMs, endMs: this.ctx.clock.now(), ...outcome }
     const before = this.#state.status
     this.#state = afterProbe(this.#state, result, this.plan, this.#sinceStartMs())
@@ -122,7 +136,7 @@ export class HealthMonitor {
       }
     })()
     let timedOut = false
-    const timer = ctx.clock.after(plan.timeoutMs, () => {
+    const timer = this.#timers.after(plan.timeoutMs, () => {
       timedOut = true
       void killProcessTree(handle, ctx.clock)
     })

@@ -50,6 +50,8 @@ export class ShimContainer implements LiveContainer {
   /** Pending while the container is frozen; execs wait for it. */
   #thawed: Promise<void> = Promise.resolve()
   #thaw: () => void = () => {}
+  #isFrozen = false
+  readonly #freezeChanged = new Emitter<boolean>()
   readonly #oom = new Emitter<void>()
   readonly #ended = new Emitter<void>()
   readonly #execExits = new Map<string, (exitCode: number) => void>()
@@ -220,6 +222,16 @@ export class ShimContainer implements LiveContainer {
 
   async update(resources: Record<string, unknown>): Promise<void> {
     await this.connection.request('update', { resources }, SLOW_REQUEST_TIMEOUT_MS)
+  }
+
+  setFrozen(isFrozen: boolean): void {
+    this.#isFrozen = isFrozen
+    this.#freezeChanged.emit(isFrozen)
+  }
+
+  onFreeze(listener: (isFrozen: boolean) => void): () => void {
+    if (this.#isFrozen) listener(true)
+    return this.#freezeChanged.on(listener)
   }
 
   onOom(listener: () => void): () => void {

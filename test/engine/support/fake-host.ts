@@ -218,7 +218,15 @@ export class FakeHost {
         if (shim.exit) throw SHIM_GONE
         if (number === 9) this.exit(137)
       })
-    return { pid: shim.pid, startedAtMs: shim.pid, isPaused: shim.isPaused, exited, signal, onOom: ignore } as never
+    return {
+      pid: shim.pid,
+      startedAtMs: shim.pid,
+      isPaused: shim.isPaused,
+      exited,
+      signal,
+      onOom: ignore,
+      onFreeze: ignore,
+    } as never
   }
 
   #launch(): LiveContainer {
@@ -244,6 +252,7 @@ export class FakeHost {
     return {
       clock: {
         now: () => 1,
+        monotonic: () => 1,
         after: (_, callback) => {
           const fire = (): void => {
             this.timers.delete(fire)
