@@ -11,7 +11,7 @@ export interface FreezableContainer {
   readonly isPaused: boolean
   readonly runDirectory: string
   /** Called before the container is frozen, and after it is thawed. */
-  setFrozen(isFrozen: boolean): void
+  setFrozen?(isFrozen: boolean): void
 }
 
 /** In the run directory of a container that may be frozen for a snapshot. */
@@ -79,10 +79,10 @@ export class Freezer {
     }
     try {
       await Promise.all(writers.map((c) => writeFile(join(c.runDirectory, MARKER), '').catch(ignoreIfGone)))
-      for (const writer of writers) writer.setFrozen(true)
+      for (const writer of writers) writer.setFrozen?.(true)
       return await snapshot(writers.map((c) => join(hierarchy.path, c.cgroup)))
     } finally {
-      await Promise.all(writers.map((writer) => thawAfterSnapshot(writer).finally(() => writer.setFrozen(false))))
+      await Promise.all(writers.map((writer) => thawAfterSnapshot(writer).finally(() => writer.setFrozen?.(false))))
     }
   }
 }

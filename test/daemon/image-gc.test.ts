@@ -4,6 +4,7 @@ import { nullLogger, systemClock } from '../../src/common/index.js'
 import { ImageGc } from '../../src/daemon/image-gc.js'
 import { systemPrune } from '../../src/daemon/system-prune.js'
 import { Pruner } from '../../src/worker/executor/pruner.js'
+import { FakeClock } from '../manager/support/fake-clock.js'
 
 const HOUR = 3_600_000
 

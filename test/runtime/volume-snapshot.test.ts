@@ -85,6 +85,17 @@ test.serial('each row in a snapshot has the file that was closed before it, for 
   }
 })
 
+test.serial('a container is notified before its freeze and after its thaw', async (t) => {
+  const { volumes, container, isThawed } = await setUp(t)
+  const calls: object[] = []
+  volumes.freezer.add('c1', { ...container, setFrozen: (isFrozen) => calls.push({ isFrozen, runs: isThawed() }) })
+  await volumes.copies.snapshots.take('db', newObjectId())
+  t.deepEqual(
+    calls,
+    [true, false].map((isFrozen) => ({ isFrozen, runs: true })),
+  )
+})
+
 test.serial('the snapshot of a group freezes the writers of its members', async (t) => {
   const { volumes, writes } = await setUp(t, 'uploads')
   const frozen = volumes.freezer.withWriters.bind(volumes.freezer)

@@ -155,6 +155,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       ...{ volumes: list(q, 'volume'), target: text(q, 'target'), node: text(q, 'node') },
       removeLocks: bool(q, 'removeLocks'),
       resume: bool(q, 'resume'),
+      isForRepair: false,
       isWholeStack: bool(q, 'wholeStack'),
       force: bool(q, 'force'),
       includesAllImages: bool(q, 'allImages'),

@@ -19,7 +19,7 @@ export function fullTag(reference: string): string {
 
 /**
  * The stored tag, if it decides in place of its node. It does not if that node answers, or if a node with at least the same
- * trust has built, tagged or pulled another image of the name since.
+ * trust has built, tagged, loaded or pulled another image of the name since.
  */
 export function tagOfAbsentNode(view: ReadView, reference: string, answers: readonly NodeAnswer[]): ImageTag | null {
   const tag = view.get('imageTag', fullTag(reference))
@@ -28,7 +28,7 @@ export function tagOfAbsentNode(view: ReadView, reference: string, answers: read
   if (!tag.isTrusted && (trusted.length > 0 || view.list('node').some(hasLabel))) return null
   const isReplaced = (tag.isTrusted ? trusted : present(answers)).some((answer) => {
     if (answer.digest === tag.digest) return answer.isPublished
-    return Math.max(namedMs(answer), answer.isPublished ? answer.arrivedMs : 0) > tag.namedMs
+    return Math.max(namedMs(answer), answer.isCopy ? 0 : answer.arrivedMs) > tag.namedMs
   })
   return isReplaced ? null : tag
 }

@@ -77,7 +77,7 @@ export interface VolumeCopies {
   /** The keys of the partial copies. Unlike an incomplete staged copy, these outlast a restart. */
   partial(): Iterable<string>
   /** Returns the directory of a partial copy, which is created if it does not exist. */
-  openPartial(key: string, sizeBytes?: number, dataBytes?: number): Promise<string>
+  openPartial(key: string, sizeBytes?: number): Promise<string>
   /** Makes a partial copy what `stage` would have created. */
   stagePartial(key: string, id: string): Promise<void>
   removePartial(key: string): Promise<void>
@@ -246,7 +246,7 @@ export class LocalVolumeCopies implements VolumeCopies {
     return image.data
   }
 
-  async openPartial(key: string, sizeBytes = 0, dataBytes = 0): Promise<string> {
+  async openPartial(key: string, sizeBytes = 0): Promise<string> {
     const data = join(this.#directory('staged', PARTIAL + key), '_data')
     this.#partial.add(key)
     const image = await this.#imageIn(dirname(data))
@@ -254,7 +254,7 @@ export class LocalVolumeCopies implements VolumeCopies {
     if (image) await this.monitor.check()
     if (existsSync(data)) return image?.data ?? data
     await this.remove(PARTIAL + key)
-    return this.stage(PARTIAL + key, sizeBytes, dataBytes)
+    return this.stage(PARTIAL + key, sizeBytes)
   }
 
   async stagePartial(key: string, id: string): Promise<void> {

@@ -45,11 +45,14 @@ export async function stageCopy(
   contents: CopyContents,
 ): Promise<BackupResult> {
   const { members } = contents
-  ctx.onProgress('Restoring')
+  const fill = (path: string): Promise<void> => {
+    ctx.onProgress('Restoring')
+    return contents.fill(path)
+  }
   const copy = await fillCopy(
     volumes,
     { volume, copyId, sizeBytes: labelledSizeBytes(labels) ?? 0 },
-    contents,
+    { ...contents, fill },
     ctx.signal,
   )
   try {

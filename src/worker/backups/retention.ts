@@ -23,7 +23,7 @@ const PERIODS: Readonly<Record<string, (backup: BackupSnapshot) => string | numb
 /**
  * The backups that expire because `added` was made. Only those of the same volume and the same kind, manual or
  * scheduled, are counted, and pinned ones are not. Periods count as in `restic forget`: the newest backup of each of the
- * last N periods that have one is kept. A repair's backup is not counted, and expires when all that are kept are newer. Pure.
+ * last N periods that have one is kept. Those of repairs get only the places that manual backups leave free. Pure.
  *
  * @param others the repository's other backups, oldest first
  * @param keptIds backups that are counted, but stay
@@ -47,7 +47,8 @@ export function expiredBackups(
     const newestOfEach = newestFirst.filter((s) => !seen.has(periodOf(s)) && seen.add(periodOf(s)))
     for (const backup of newestOfEach.slice(0, counts[name])) kept.add(backup)
   }
-  const outdated = unpinned.filter((s) => s.isForRepair && [...kept].every((k) => sequenceOf(k) > sequenceOf(s)))
+  const ofRepairs = added.isManual ? unpinned.filter((s) => s.isForRepair).reverse() : []
+  const outdated = ofRepairs.slice(Math.max(0, (counts.last ?? 0) - kept.size))
   // The last backup of a former member stays, as that of a removed volume does.
   const all =
     added.mode === 'swarm' ? [] : [...others, added].sort((a, b) => Number(b.isForRepair) - Number(a.isForRepair))
