@@ -295,6 +295,9 @@ int create_freeze_mount_points(const char *top);
 int command_nocow(const char *source);
 int command_nocow_convert(const char *directory);
 int command_set_received(const char *snapshot);
+int command_get_version(char **directories, int count);
+int command_set_version(const char *directory, const char *record);
+int command_exchange(const char *first, const char *second);
 struct snapshot_options {
 	const char *source, *parent, *name;
 	bool is_read_only;

@@ -224,6 +224,12 @@ static int run(int argc, char **argv)
 		return command_nocow(source);
 	if (strcmp(command, "nocow-convert") == 0)
 		return command_nocow_convert(need(apply.root, "root"));
+	if (strcmp(command, "get-version") == 0)
+		return command_get_version(argv + optind, argc - optind);
+	if (strcmp(command, "set-version") == 0)
+		return command_set_version(need(apply.root, "root"), need(options, "options"));
+	if (strcmp(command, "exchange") == 0)
+		return command_exchange(need(source, "source"), need(apply.root, "root"));
 	if (strcmp(command, "set-received") == 0)
 		return command_set_received(need(apply.root, "root"));
 	if (strcmp(command, "snapshot") == 0) {

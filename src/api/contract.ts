@@ -3,6 +3,7 @@ import type { BackupImage, BackupRepository, BackupSnapshot, DiskStatus, Reposit
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
 import type { ImageRestore } from '../common/backup-images.js'
+import type { DockerdProject } from '../common/compose-host.js'
 import type { Clock, ProxySettings, Rng } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { Engine, PluginService } from '../engine/index.js'
@@ -237,6 +238,8 @@ export interface ApiModules {
     unfence(name: string): Promise<void>
     transfers(): readonly { readonly name: string; readonly receivedBytes: number; readonly totalBytes: number }[]
   }
+  /** Looks for a Compose project in the data root of a dockerd on this host. */
+  readonly findDockerdProject?: (project: string) => Promise<DockerdProject | null>
   /** The fullest file system of the data root. */
   readonly diskStatus?: () => DiskStatus | null
   /** Finds what keeps containers from working on this host. */

@@ -28,6 +28,7 @@ import { registerChanges } from './routes/changes.js'
 import { registerClusterStats } from './routes/cluster-stats.js'
 import { registerClusterVolumes } from './routes/cluster-volumes.js'
 import { registerComposeState } from './routes/compose-state.js'
+import { registerComposeTakeover } from './routes/compose-takeover.js'
 import { registerConfigs } from './routes/configs.js'
 import { registerContainers } from './routes/containers.js'
 import { registerDistribution } from './routes/distribution.js'
@@ -41,6 +42,7 @@ import { registerMaintenance } from './routes/maintenance.js'
 import { registerMigrate } from './routes/migrate.js'
 import { registerNetworks } from './routes/networks.js'
 import { registerNodeOperations } from './routes/node-operations.js'
+import { registerNodeVolumeSources } from './routes/node-volume-sources.js'
 import { registerNodes } from './routes/nodes.js'
 import { registerOperations } from './routes/operations.js'
 import { registerPlugins } from './routes/plugins.js'
@@ -66,6 +68,7 @@ import { registerUsage } from './routes/usage.js'
 import { registerUsers } from './routes/users.js'
 import { registerVolumeCopies } from './routes/volume-copies.js'
 import { registerVolumeFiles } from './routes/volume-files.js'
+import { registerVolumeSources } from './routes/volume-sources.js'
 import { registerVolumes } from './routes/volumes.js'
 import { atLeast } from './streams.js'
 import { unknownPath } from './unknown-path.js'
@@ -255,6 +258,9 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerClusterVolumes(app, modules)
   registerVolumeCopies(app, modules)
   registerVolumeFiles(app, modules)
+  registerComposeTakeover(app, modules)
+  registerNodeVolumeSources(app, modules)
+  registerVolumeSources(app, modules)
   registerImagePreload(app, modules)
   registerRegistries(app, modules)
   registerGateway(app, modules)

@@ -1,5 +1,6 @@
 // The labels that older versions would ignore or misread. The managers' admission, the scheduler's filter, the check of a
 // new manager and the command's refusal all read this table (docs/internals/checklists.md, "A new label").
+
 import { AUTOSCALE_LABEL } from './autoscale.js'
 import { extendedUnitLabels } from './extended-units.js'
 import type { FeatureName } from './features.js'
@@ -8,6 +9,7 @@ import { LABELS, labelGroup } from './label-table.js'
 import { printable } from './printable.js'
 import { HEALTH_LABEL, usesReadiness } from './readiness.js'
 import { SECRET_ENV_LABEL, usesSecretEnv } from './secret-env.js'
+import { SOURCE_LABEL } from './source-label.js'
 import { GROUP_LABEL, labelledGroup } from './volume-group.js'
 import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
 import {
@@ -118,6 +120,11 @@ export const LABEL_GATES: readonly LabelGate[] = [
     isAppliedByNode: true,
   },
   { feature: 'volume-homes', usesIn: onVolumes('shoal.home=one', (labels) => labels['shoal.home'] === 'one') },
+  {
+    feature: 'volume-sources',
+    usesIn: onVolumes(SOURCE_LABEL, (labels) => labels[SOURCE_LABEL]),
+    isAppliedByNode: true,
+  },
   { feature: 'volume-groups', usesIn: onVolumes(GROUP_LABEL, labelledGroup) },
   { feature: 'volume-failover', usesIn: onVolumes(MAX_LOSS_LABEL, failoverMaxLossMs) },
   // Any node that can run the service may become the standby.

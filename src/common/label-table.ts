@@ -350,6 +350,11 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     usage: { default: 'no limit', example: '40G' },
     syntax: { matches: (value) => value === 'none' || parseSize(value) !== null, remedy: 'give a size such as 40G' },
   },
+  'shoal.source': {
+    places: ['volume'],
+    role: 'deployer',
+    meaning: "Set by `shoal deploy`: the version of a [project's path](project-data.md) that the volume follows",
+  },
   'shoal.standby': {
     places: ['volume'],
     role: 'deployer',

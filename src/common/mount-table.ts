@@ -5,17 +5,29 @@ export interface MountEntry {
   readonly target: string
   readonly type: string
   readonly source: string
+  /** MAJOR:MINOR of the file system. */
+  readonly device: string
+  /** The directory of the file system that is mounted. */
+  readonly root: string
+  readonly isWritable: boolean
 }
 
-/** The mounts of this process's namespace. The table has octal escapes (proc(5)). */
-export function mountTable(): MountEntry[] {
+/** The mounts of a process's namespace. The table has octal escapes (proc(5)). */
+export function mountTable(pid = 'self'): MountEntry[] {
   const decode = (text = ''): string =>
     text.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8)))
-  const lines = readFileSync('/proc/self/mountinfo', 'utf8').split('\n').filter(Boolean)
+  const lines = readFileSync(`/proc/${pid}/mountinfo`, 'utf8').split('\n').filter(Boolean)
   return lines.map((line) => {
     const fields = line.split(' ')
     const [type = '', source] = fields.slice(fields.indexOf('-', 6) + 1)
-    return { target: decode(fields[4]), type, source: decode(source) }
+    return {
+      target: decode(fields[4]),
+      type,
+      source: decode(source),
+      device: fields[2]!,
+      root: decode(fields[3]),
+      isWritable: fields[5]!.startsWith('rw'),
+    }
   })
 }
 

@@ -16,6 +16,7 @@ import {
   runtimeProgram,
 } from '../engine/index.js'
 import { createCaClient, createManager } from '../manager/index.js'
+import { findDockerdProject } from '../migrate/docker/compose-project.js'
 import { ClusterNode, NetworkAttacher, warnWhenFull } from '../node/index.js'
 import { createNetworkService } from '../overlay/index.js'
 import {
@@ -382,6 +383,7 @@ export class Daemon {
     const api: Api = await createApi({
       serviceImages: protectedImages,
       isStoppedForBackup: (id) => backups.suspensions.isStopped(id),
+      findDockerdProject,
       volumeHomes: {
         isDefault: o.volumeHomes,
         hasHome: (name) => volumeAgent.hasHome(name),

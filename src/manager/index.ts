@@ -44,6 +44,7 @@ export { checkPlannedTasks } from './scheduler/index.js'
 export {
   authorizeBackup,
   authorizeVolumeRemoval,
+  authorizeVolumeWrite,
   type BackupAccess,
   isGrantedTo,
   isRestricted,
@@ -56,4 +57,5 @@ export * from './store/index.js'
 export type { TimelineFilter } from './timeline/index.js'
 export type { ReportedFormerCopy } from './volumes/former-copies.js'
 export { type ClusterVolume, listVolumes } from './volumes/index.js'
+export { locateSource } from './volumes/locate-source.js'
 export { fileSystemProblems } from './volumes/size-checks.js'

@@ -4,6 +4,7 @@ import type { Freezer } from './freezer.js'
 import type { CopyIdentity, VolumeCopies } from './volume/copies.js'
 import type { ImageMonitor } from './volume/image-monitor.js'
 import type { RetiredCopies } from './volume/retired-copies.js'
+import type { VolumeSources } from './volume/sources.js'
 
 /** `sha256:` and 64 hexadecimal digits. */
 export type Digest = string
@@ -392,7 +393,10 @@ export interface MigratedVolume {
 
 /** The volumes of this host. */
 export interface VolumeService {
+  readonly sources: VolumeSources
   readonly copies: VolumeCopies & {
+    /** Makes a staged copy whose data is on disk a retired one, in place of `complete`. */
+    completeRetired(id: string, record: Parameters<VolumeCopies['complete']>[1]): Promise<void>
     readonly retired: RetiredCopies
     readonly monitor: Pick<ImageMonitor, 'start' | 'check' | 'stop'>
   }

@@ -65,6 +65,7 @@ export type { CopyIdentity, InactiveCopy, VolumeCopies } from './volume/copies.j
 export type { MemberLabels, VolumeGroups } from './volume/groups.js'
 export { startProgram } from './volume/programs.js'
 export type { SizeStatus, VolumeSizes } from './volume/sizes.js'
+export type { VersionReference, VolumeSources } from './volume/sources.js'
 export type { IncomingSnapshot, StandbySnapshot, VolumeSnapshots } from './volume/standby-contract.js'
 export { hasVolumeImage } from './volume/volume-image.js'
 export { createVolumeService, type VolumeOptions } from './volume/volumes.js'

@@ -9,6 +9,7 @@ import type { ContainerView } from '../../engine/index.js'
 import {
   authorizeBackup,
   authorizeVolumeRemoval,
+  authorizeVolumeWrite,
   type BackupAccess,
   lookUp,
   requireAdmin,
@@ -78,6 +79,9 @@ export const imageInPath: Target = ({ request, scope, role }) => {
 
 export const ownVolumeInPath: Target = ({ request, scope }) =>
   authorizeVolumeRemoval(scope.view(), scope.caller, paramsOf(request).name)
+
+export const writtenVolumeInPath: Target = ({ request, scope }) =>
+  authorizeVolumeWrite(scope.view(), scope.caller, paramsOf(request).name)
 
 /** The parameters of backup routes that deployers may give. Others concern nodes or the whole target. */
 const BACKUP_PARAMETERS = [

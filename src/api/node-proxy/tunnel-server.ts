@@ -14,6 +14,8 @@ const FOR_EXECS = /^\/exec\/[^/?]+\/(start|resize|json)(\?|$)/
 const FOR_NODES =
   /^\/shoal\/(node\/stats|node\/images|node\/volumes|node\/volumes\/remove|node\/volume-copies|node\/volume-copies\/remove)(\?|$)/
 const FOR_VOLUME_FILES = /^\/shoal\/node\/volume-files\/[^/?]+\/(archive|files)(\?|$)/
+/** `shoal deploy` fills the swarm's volumes, and takes over the Compose project of a stack's name. */
+const FOR_DEPLOYS = /^\/shoal\/node\/(volume-sources|compose)\//
 
 /** Serves the connections that the agent has opened for a manager. */
 export class TunnelServer {
@@ -39,7 +41,7 @@ export class TunnelServer {
   #check(request: FastifyRequest): void {
     const { containers } = this.deps.engine
     const { id = '' } = request.params as { id?: string }
-    if (FOR_NODES.test(request.url) || FOR_VOLUME_FILES.test(request.url)) return
+    if (FOR_NODES.test(request.url) || FOR_VOLUME_FILES.test(request.url) || FOR_DEPLOYS.test(request.url)) return
     const isExec = FOR_EXECS.test(request.url)
     if (!isExec && !FOR_CONTAINERS.test(request.url))
       throw forbidden('notForManagers', `managers may not ask ${request.method} ${request.url} of another node`)

@@ -1,5 +1,7 @@
 // Keeps the services that mount absolute paths on the one node that has those paths.
+
 import { resolve } from 'node:path'
+import type { ComposeHost } from '../../common/compose-host.js'
 import { labelledGroup } from '../../common/volume-group.js'
 import type { Project } from '../../compose/index.js'
 import type { Service, Task } from '../../compose/stack/index.js'
@@ -30,6 +32,7 @@ export async function chooseNodes(
   { api, context }: Pick<DeployContext, 'api' | 'context'>,
   { project, mounts }: Classification,
   deployed: DeployedStack,
+  takenOver: ComposeHost | null = null,
 ): Promise<Map<string, PinnedNode>> {
   const pinned = new Map<string, PinnedNode>()
   if (!mounts.some(isHostPath)) return pinned
@@ -56,7 +59,7 @@ export async function chooseNodes(
     const users = deployed.services.filter((service) =>
       hostPathsOf(service).some((a) => paths.some((b) => overlap(a, b))),
     )
-    const previous = previousNode(users, tasks, nodes)
+    const previous = takenOver ? { name: takenOver.Hostname, id: takenOver.NodeID } : previousNode(users, tasks, nodes)
     const homes = together.map(({ mount }) => deployed.homes.get(project.volumes[mount.source!]?.name ?? '')?.NodeID)
     const byId = (id: string | undefined, among = eligible): NodeJson | undefined =>
       among.find((node) => node.ID === id)

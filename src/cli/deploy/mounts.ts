@@ -1,11 +1,14 @@
 // The step of `shoal deploy` that translates mounts (docs/reference/project-mounts.md).
+
 import { statSync } from 'node:fs'
 import { homedir } from 'node:os'
 import type { Project } from '../../compose/index.js'
 import type { Api } from '../api.js'
 import type { ImageResolver } from '../stack/images.js'
 import { type Classification, classifyMounts } from './classify-mounts.js'
+import { findComposeHost } from './compose-host.js'
 import type { DeployContext, PlannedStep } from './contract.js'
+import { planData } from './data.js'
 import { fetchDeployedStack } from './deployed-stack.js'
 import { chooseNodes, withPinnedNodes } from './host-paths.js'
 import { deployedAnonymousVolumes, fetchImageVolumes } from './image-volumes.js'
@@ -25,10 +28,10 @@ export async function planMounts(
   const imageVolumes = await fetchImageVolumes(deploy, declared, { images, deployed })
   const classified = classifyMounts(declared, { ...localFileSystem(), volumes: deployed.volumes, imageVolumes })
   for (const warning of unmountedDataWarnings(classified, deployed)) deploy.context.warn(warning)
-  const pinned = await chooseNodes(deploy, classified, deployed)
+  const pinned = await chooseNodes(deploy, classified, deployed, await findComposeHost(deploy, declared.name))
   let versions = await planProjectFiles(deploy, classified, deployed)
   const project = withPinnedNodes(classified.project, pinned)
-  const data: PlannedStep = { project, lines: [], apply: async () => project }
+  const data = await planData(deploy, project, classified.sources)
   const lines = classified.mounts.map((mount) =>
     mountLine(mount, { project: data.project, deployed, versions, pinned }),
   )

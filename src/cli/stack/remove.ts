@@ -81,6 +81,18 @@ export async function removeStacks(
   if (failures.length > 0) throw new Exit(1, failures.join('\n'))
 }
 
+/** Removes a stack's services and networks, and waits until its tasks have ended. Its secrets and configs stay. */
+export async function removeServicesAndNetworks(cli: Cli, stack: string): Promise<void> {
+  const api = await cli.api()
+  await cancelDeployment(api, stack)
+  const [services, , , networks] = await listResources(api, { filters: stackFilter(stack) })
+  const onWait = (why: string): void => cli.err(`waiting to remove stack ${stack}: ${why}\n`)
+  await Promise.all(services.map(({ ID }) => remove(api, `/services/${ID}`, onWait)))
+  await Promise.all(networks.map(({ Id }) => remove(api, `/networks/${Id}`, onWait)))
+  const warning = await waitForRemovedTasks(pollerFor(api, cli), stack)
+  if (warning) cli.err(`WARNING: ${warning}\n`)
+}
+
 /** Adds its errors to `failures`. Returns false if the stack has no volumes. */
 async function removeVolumes(cli: Cli, api: Api, stack: string, failures: string[]): Promise<boolean> {
   const { Removed, Errors } = await api

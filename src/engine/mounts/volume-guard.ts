@@ -18,6 +18,7 @@ export function guardVolumes(volumes: VolumeService, registry: ContainerIndex): 
   ]
   return {
     copies: volumes.copies,
+    sources: volumes.sources,
     freezer: volumes.freezer,
     start: () => volumes.start(),
     create: (spec) => volumes.create({ ...spec, isHeld: (name) => users(name).length > 0 }),

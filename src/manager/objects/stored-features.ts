@@ -69,6 +69,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => view.list('volume').some((volume) => failoverAfterMs(volume.spec?.annotations?.labels)),
   },
   {
+    feature: 'volume-sources',
+    what: "the versions of projects' paths in volumes",
+    isInUse: (view) => view.list('volume').some((volume) => volume.source),
+  },
+  {
     feature: 'former-copies',
     what: 'the former copies of volumes',
     isInUse: (view) => view.list('volume').some((volume) => volume.formerCopies.length > 0),

@@ -4,4 +4,10 @@ export { stackPolicy } from './feature.js'
 export { isGrantedTo } from './grants.js'
 export type { PlannedStack } from './preflight.js'
 export { StackScope } from './scope.js'
-export { authorizeBackup, authorizeVolumeRemoval, type BackupAccess, ownVolumeFilter } from './volumes.js'
+export {
+  authorizeBackup,
+  authorizeVolumeRemoval,
+  authorizeVolumeWrite,
+  type BackupAccess,
+  ownVolumeFilter,
+} from './volumes.js'

@@ -51,14 +51,28 @@ export function authorizeBackup(view: ReadView, caller: Caller, access: BackupAc
     throw forbidden('adminRequired', `no service mounts volume ${shown(volume)}: only an admin may back it up`)
   if (verb !== 'restore') return
   // A restore stops the tasks of these services, and may run a command in one.
-  const name = homeName(view, destination || volume)
-  for (const spec of usersOf(index, name)) {
+  authorizeUsers(view, caller, { name: homeName(view, destination || volume), verb: 'restore' })
+}
+
+/** @throws forbidden unless the caller may replace the volume's files, and so what its services read */
+export function authorizeVolumeWrite(view: ReadView, caller: Caller, name: string): void {
+  requireOwnVolume(view, caller, name)
+  authorizeUsers(view, caller, { name, verb: 'fill' })
+}
+
+/** Checks that the caller may change every service that mounts the volume. */
+function authorizeUsers(
+  view: ReadView,
+  caller: Caller,
+  { name, verb }: { readonly name: string; readonly verb: string },
+): void {
+  for (const spec of usersOf(new VolumeIndex(view), name)) {
     if (!mayDeploy(caller, stackOf(spec)))
       throw forbidden(
         'otherStack',
-        `a service of another stack mounts volume ${shown(name)}: only an admin may restore it`,
+        `a service of another stack mounts volume ${shown(name)}: only an admin may ${verb} it`,
       )
-    authorizeService(view, caller, spec, 'restore a volume of')
+    authorizeService(view, caller, spec, `${verb} a volume of`)
   }
 }
 

@@ -11,6 +11,7 @@ import { groupHomeObstacle, isChangingGroup } from './groups.js'
 import { ambiguousMessage, labelsOf, newVolume, saveVolume, withNewCopy } from './homes.js'
 import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
+import { isChangingSource } from './sources.js'
 import { unknownGroupObstacle, unreportedNode } from './unknown-copies.js'
 import { homeUses, isSoleUser, volumeUses } from './uses.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
@@ -88,6 +89,8 @@ export class VolumePlacement {
       const unknown = isPerNode(service, use) ? null : unknownGroupObstacle(this.#index, use.name, task)
       if (unknown) return wait(use.name, unknown)
     }
+    const updating = volumeUses(task).find((use) => isChangingSource(this.#index, use.name))
+    if (updating) return wait(updating.name, { cause: 'is getting new files', remedy: '' })
     let found: VolumeConstraint = NONE
     const constraints = this.#homeUses(task, service).map((use) => this.#homeConstraint(task, use))
     for (const next of constraints) {

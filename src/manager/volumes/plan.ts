@@ -12,6 +12,7 @@ import { planMove } from './move-plan.js'
 import { HomePolicy } from './policy.js'
 import { planQueuedMoves } from './queued-moves.js'
 import { rejoinedHome } from './reported-copies.js'
+import { planSources } from './sources.js'
 import { planUnknownCopies } from './unknown-copies.js'
 import { copyIdFor, VolumeIndex } from './volume-index.js'
 
@@ -51,7 +52,7 @@ export function planVolumes(
   for (const volumes of moves.values())
     if (volumes.every((volume) => withReportedState(index, volume) === volume))
       writes.push(...planMove(view, index, volumes, nowMs, newId))
-  writes.push(...planQueuedMoves(view, nowMs, newId))
+  writes.push(...planQueuedMoves(view, nowMs, newId), ...planSources(index))
   return writes
 }
 

@@ -4,6 +4,7 @@ import {
   type FailoverVolumeRequest,
   type MoveVolumeRequest,
   type MoveVolumeResponse,
+  type PrepareGroupsRequest,
   type Timestamp,
   VolumeHomes,
   type VolumeRequest,
@@ -11,6 +12,7 @@ import {
 import type { FeatureName } from '../../common/features.js'
 import { peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, forbidden, newObjectId } from '../../common/index.js'
+import { VOLUME_SOURCES } from '../../common/source-label.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { requireManagers } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
@@ -19,6 +21,7 @@ import { beginMove } from './begin-move.js'
 import { abandonVolume, cancelMove, removeVolume } from './commands.js'
 import { VOLUME_HOMES, VOLUME_STANDBY } from './contract.js'
 import { type ClusterVolume, listVolumes } from './listing.js'
+import { prepareGroups } from './prepare-groups.js'
 import { failOver } from './promote-standby.js'
 
 export interface VolumeControlModules extends LeaderCallModules {
@@ -43,6 +46,7 @@ export class VolumeControl {
       Adopt: (request) => change((tx) => adoptVolume(tx, request, newObjectId)),
       Abandon: ({ name }) => change((tx) => abandonVolume(tx, name, newObjectId)),
       Failover: (request) => change((tx) => failOver(tx, request)),
+      PrepareGroups: (request) => change((tx) => prepareGroups(tx, request, newObjectId)),
       Remove: (request) => change((tx) => removeVolume(tx, request)),
     })
   }
@@ -64,6 +68,8 @@ export class VolumeControl {
   abandon = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('Abandon', request)
   failover = async (request: FailoverVolumeRequest): Promise<Empty> =>
     this.#leader(VOLUME_STANDBY).call('Failover', request)
+  prepareGroups = async (request: PrepareGroupsRequest): Promise<Empty> =>
+    this.#leader(VOLUME_SOURCES).call('PrepareGroups', request)
   remove = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('Remove', request)
 
   handlers(): grpc.UntypedServiceImplementation {

@@ -45,7 +45,8 @@ interface MountRecord {
   readonly Spec?: { readonly Source?: string }
 }
 
-interface ContainerRecord {
+/** A container's config.v2.json. */
+export interface ContainerRecord {
   readonly ID: string
   readonly Name: string
   readonly Created: string

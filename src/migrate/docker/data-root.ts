@@ -50,7 +50,7 @@ export async function findDockerRoot(from: string | null, settings = SETTINGS): 
     throw invalid(
       'usernsRemap',
       `dockerd runs with "userns-remap": what is in ${join(path, shifted)} has shifted owners and cannot be taken over; use docker save and docker cp`,
-      { path },
+      { path, remappedPath: join(path, shifted) },
     )
   const features = (isOwn && (read.features as Record<string, unknown> | undefined)) || {}
   const snapshotter = features['containerd-snapshotter']

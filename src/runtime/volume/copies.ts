@@ -272,6 +272,12 @@ export class LocalVolumeCopies implements VolumeCopies {
     this.changed.emit()
   }
 
+  async completeRetired(id: string, given: Parameters<VolumeCopies['complete']>[1]): Promise<void> {
+    const directory = this.#directory('staged', id)
+    const record = await this.#writeRecord(directory, given)
+    await this.#retire({ ...record, mountpoint: join(directory, '_data') }, () => {})
+  }
+
   standbyDirectory(id: string): string | null {
     return this.#inactive.get(id)?.state === 'standby' ? this.#directory('standby', id) : null
   }

@@ -7,6 +7,7 @@ import type { VolumeRecord } from '../contract.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 import { filesLeft } from './files-left.js'
+import { versionsPath } from './source-directory.js'
 
 /** The labels of volumes, by their names. */
 export type MemberLabels = Readonly<Record<string, Readonly<Record<string, string>>>>
@@ -135,6 +136,8 @@ export class LocalVolumeGroups implements VolumeGroups {
     if (!(await lstat(memberPath(data, member)).catch(() => null))) return
     await mkdir(removed, { mode: 0o700 })
     await rename(memberPath(data, member), join(removed, member))
+    const versions = versionsPath(data, member)
+    if (await lstat(versions).catch(() => null)) await rename(versions, join(removed, '.versions'))
     await syncDirectory(data)
     await purge().catch(filesLeft(`volume ${member}`, removed))
   }

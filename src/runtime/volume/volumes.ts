@@ -33,6 +33,7 @@ import { LayerTool } from '../snapshot/layer-tool.js'
 import { isCopyDirectory, LocalVolumeCopies } from './copies.js'
 import { filesLeft } from './files-left.js'
 import { PluginDriver, type PluginVolume, VOLUME_DRIVER } from './plugin-driver.js'
+import { VolumeSources } from './sources.js'
 import { VolumeImage } from './volume-image.js'
 
 /** Where volumes are kept. */
@@ -84,6 +85,7 @@ const directoryName = (name: string): string => encodeURIComponent(name)
 class Volumes implements VolumeService {
   readonly copies: LocalVolumeCopies
   readonly freezer: Freezer
+  readonly sources: VolumeSources
   readonly #root: string
   readonly #tool: LayerTool
   readonly #records = new Map<string, VolumeRecord>()
@@ -103,6 +105,13 @@ class Volumes implements VolumeService {
     this.#root = options.root
     this.#tool = new LayerTool(options.layerTool ?? defaultLayerTool())
     this.freezer = new Freezer(modules.logger)
+    this.sources = new VolumeSources({
+      clock: modules.clock,
+      root: this.#root,
+      tool: this.#tool,
+      volumes: this,
+      withMountLock: (name, change) => this.#withLock(name, change),
+    })
     this.copies = new LocalVolumeCopies({
       ...{ clock: modules.clock, logger: modules.logger, root: this.#root, tool: this.#tool },
       records: this.#records,

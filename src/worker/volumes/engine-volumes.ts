@@ -43,6 +43,7 @@ export function createVolumeAgent(modules: EngineVolumesModules): VolumeAgent {
     ...modules,
     copies,
     userOf,
+    sources: volumes.sources,
     transport: new PeerVolumeTransport({ ...modules, copies }),
     snapshotTransport: new PeerSnapshotTransport(modules),
     ensureImage: (reference, signal) => ensureImage(modules, reference, signal),

@@ -1,6 +1,5 @@
 import { type Task, TaskState } from '#proto'
 import type { Executor, TaskController } from '../contract.js'
-import type { TaskGate } from './task-gate.js'
 import type { VolumeAgent } from './volume-agent.js'
 
 /** An executor that also describes the node's volumes, and starts tasks only as their volumes allow. */
@@ -11,13 +10,14 @@ export function withVolumes(executor: Executor, volumes: VolumeAgent): Executor 
     describe: async () => ({ ...(await executor.describe()), ...volumes.report() }),
     controller(task, dependencies) {
       const controller = executor.controller(task, dependencies)
-      return task.volumes.length === 0 ? controller : gated(controller, task, volumes.gate)
+      return task.volumes.length === 0 ? controller : gated(controller, task, volumes)
     },
   }
 }
 
 /** The result type has the compiler check that optional methods are forwarded too. */
-function gated(controller: TaskController, task: Task, gate: TaskGate): Required<TaskController> {
+function gated(controller: TaskController, task: Task, volumes: VolumeAgent): Required<TaskController> {
+  const { gate } = volumes
   // A task that an earlier daemon had started only has its container looked up.
   const wasStarted = (task.status?.state ?? TaskState.TASK_NEW) >= TaskState.TASK_STARTING
   return {
@@ -28,6 +28,7 @@ function gated(controller: TaskController, task: Task, gate: TaskGate): Required
     async start(signal, runs, onReadiness) {
       const release = await gate.admit(task, signal)
       try {
+        await volumes.installSources(task, signal)
         return await controller.start(signal, runs, onReadiness)
       } finally {
         release()

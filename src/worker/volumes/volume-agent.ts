@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util'
+import type { Task } from '#proto'
 import { type Assignments, VolumeState as CreationState, type NodeDescription, type Volume, VolumeOrigin } from '#proto'
 import { type Clock, Emitter, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -8,6 +9,7 @@ import { dataExists, existingData, isAbandoned } from './existing-data.js'
 import { MEASURE_INTERVAL_MS, REPORT_INTERVAL_MS, RETRY_MS } from './options.js'
 import { reportCopies } from './report.js'
 import { SizeReporter } from './size-reporter.js'
+import { installSources, type SourceGateModules } from './source-gate.js'
 import type { StandbyImageModules } from './standby/images.js'
 import { type StandbyAge, Standbys } from './standby/standbys.js'
 import type { SnapshotTransport } from './standby/transport.js'
@@ -28,6 +30,8 @@ export interface VolumeAgentModules extends StandbyImageModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly copies: VolumeCopies
+  /** Absent if the node's volumes have no files, as in a simulation. */
+  readonly sources?: SourceGateModules['sources']
   /** For sharing it with another component. */
   readonly state?: VolumeState
   readonly transport: VolumeTransport
@@ -185,6 +189,12 @@ export class VolumeAgent implements NodeVolumes {
   volumes = (): readonly Volume[] => [...this.#state.volumes.values()]
   onChange = (listener: () => void): (() => void) => this.#state.changed.on(listener)
   blockStarts = (name: string): (() => void) => this.gate.blockStarts(name)
+
+  /** Installs the wanted versions of the task's volumes. Call it after the gate has admitted the task. */
+  async installSources(task: Task, signal: AbortSignal): Promise<void> {
+    const { sources, userOf } = this.modules
+    if (sources) await installSources({ state: this.#state, sources, userOf }, task, signal)
+  }
 
   dataPath(name: string): string | null {
     const [volume, record] = [this.#state.byName(name), this.modules.copies.get(name)]

@@ -1,0 +1,171 @@
+// The routes with which `shoal deploy` finds and stops a project of `compose up` (docs/internals/project-data.md).
+
+import { statSync } from 'node:fs'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import {
+  COMPOSE_PROJECT_LABEL,
+  type ComposeContainer,
+  type ComposeHost,
+  type ComposeHosts,
+  type ComposeMount,
+  type ComposeResources,
+} from '../../common/compose-host.js'
+import { conflict, isKind } from '../../common/index.js'
+import type { ContainerView } from '../../engine/index.js'
+import { isRestricted } from '../../manager/index.js'
+import type { NetworkRecord } from '../../overlay/index.js'
+import { object } from '../body.js'
+import type { ApiModules } from '../contract.js'
+import { networkJson } from '../convert/network.js'
+import { forwardToNode, getFromNode } from '../node-proxy/node-request.js'
+import { networkEvent } from '../object-events.js'
+import { type Query, text } from '../query.js'
+import { isTaskContainer } from '../task-containers.js'
+import { CREATE, type CreateBody, localSpec } from './networks.js'
+
+type P = { Params: { name: string } }
+type Body = { readonly Containers?: string[] | null; readonly Networks?: CreateBody[] | null }
+
+const LIST_TIMEOUT_MS = 10_000
+/** How long a node waits until the stack's network of the same name is gone, and how often it checks. */
+const RELEASE_TIMEOUT_MS = 30_000
+const RELEASE_POLL_INTERVAL_MS = 100
+
+const nodePath = (project: string): string => `/shoal/node/compose/${encodeURIComponent(project)}`
+
+/** Registers the managers' routes, and the nodes' routes behind them. */
+export function registerComposeTakeover(app: FastifyInstance, m: ApiModules): void {
+  app.get<P>('/shoal/stacks/:name/compose', (request) => listHosts(m, request))
+  app.get<P>('/shoal/node/compose/:name', ({ params }) => localResources(m, params.name))
+
+  for (const [verb, change] of Object.entries({ stop, start, remove })) {
+    app.post<P>(`/shoal/stacks/:name/compose/${verb}`, (request, reply) => {
+      const nodeId = text(request.query as Query, 'node')
+      return forwardToNode(m, request, reply, { nodeId, path: `${nodePath(request.params.name)}/${verb}` })
+    })
+    app.post<P>(`/shoal/node/compose/:name/${verb}`, async (request) => {
+      const project = request.params.name
+      const body = object<Body>(request.body, { Containers: 'string[]', Networks: [CREATE] }, 'project')
+      const containers = containersOf(m, project).filter(({ id }) => body.Containers?.includes(id))
+      const networks = (body.Networks ?? []).filter((network) => network?.Labels?.[COMPOSE_PROJECT_LABEL] === project)
+      await change(m, { project, containers, networks })
+      return {}
+    })
+  }
+}
+
+async function listHosts(m: ApiModules, { params, caller }: FastifyRequest<P>): Promise<ComposeHosts> {
+  // If this node is not a manager, this throws the explanation.
+  m.cluster.control()
+  const Hosts: ComposeHost[] = []
+  const Unreachable: string[] = []
+  const MayTakeOver = !isRestricted(caller)
+  await Promise.all(
+    (m.cluster.nodeProxy()?.nodes() ?? []).map(async ({ nodeId, hostname, isReady }) => {
+      const signal = AbortSignal.timeout(LIST_TIMEOUT_MS)
+      // The node may have just gone down, or its version may not have the route.
+      const found =
+        isReady && (await getFromNode<ComposeResources>(m, nodeId, nodePath(params.name), signal).catch(() => null))
+      if (!found) Unreachable.push(hostname)
+      else if (found.Dockerd || found.Containers.length + found.Networks.length + found.Volumes.length > 0)
+        Hosts.push({ ...(MayTakeOver ? found : withoutDetails(found)), NodeID: nodeId, Hostname: hostname })
+    }),
+  )
+  return { Hosts, Unreachable: Unreachable.sort(), MayTakeOver }
+}
+
+const withoutDetails = (found: ComposeResources): ComposeResources => ({
+  ...found,
+  Containers: found.Containers.map((container) => ({ ...container, Labels: {}, Mounts: [] })),
+  Networks: found.Networks.map(({ Name }) => ({ Name, OtherContainers: [], Definition: {} })),
+})
+
+const containersOf = ({ engine }: ApiModules, project: string): ContainerView[] =>
+  engine.containers.list().filter((c) => c.config.Labels?.[COMPOSE_PROJECT_LABEL] === project && !isTaskContainer(c))
+
+const networksOf = ({ engine }: ApiModules, project: string): NetworkRecord[] =>
+  engine.networks.networks().filter((n) => n.scope === 'local' && n.labels[COMPOSE_PROJECT_LABEL] === project)
+
+async function localResources(m: ApiModules, project: string): Promise<ComposeResources> {
+  const { networks, volumes } = m.engine
+  const containers = containersOf(m, project)
+  return {
+    Containers: containers.map(containerJson),
+    Networks: networksOf(m, project).map((network) => ({
+      Name: network.name,
+      OtherContainers: networks
+        .endpoints(network.id)
+        .flatMap(({ sandboxId, name }) => (containers.some(({ id }) => id === sandboxId) ? [] : name)),
+      Definition: networkJson(network, networks, [], false),
+    })),
+    Volumes: [...volumes.copies.active()].flatMap((v) => (v.labels?.[COMPOSE_PROJECT_LABEL] === project ? v.name : [])),
+    Dockerd: (await m.findDockerdProject?.(project)) ?? null,
+  }
+}
+
+const containerJson = ({ id, name, config, state, mounts }: ContainerView): ComposeContainer => ({
+  ID: id,
+  Name: name,
+  Labels: Object.fromEntries(
+    Object.entries(config.Labels ?? {}).filter(([key]) => key.startsWith('com.docker.compose.')),
+  ),
+  IsRunning: ['running', 'paused', 'restarting'].includes(state.status),
+  Mounts: mounts
+    .filter(({ type }) => type === 'bind' || type === 'volume')
+    .map((mount) => ({
+      Volume: mount.name,
+      Source: mount.source,
+      Destination: mount.destination,
+      IsWritable: mount.rw,
+      Kind: mount.type === 'volume' ? 'directory' : kindOf(mount.source),
+    })),
+})
+
+function kindOf(path: string): ComposeMount['Kind'] {
+  const stats = statSync(path, { throwIfNoEntry: false })
+  if (stats?.isDirectory()) return 'directory'
+  return stats?.isFile() ? 'file' : 'other'
+}
+
+/** The containers and networks of a project that a request names. */
+interface Selection {
+  readonly project: string
+  readonly containers: readonly ContainerView[]
+  readonly networks: readonly CreateBody[]
+}
+
+/** Stops the containers, and then removes the networks. */
+async function stop(m: ApiModules, { project, containers, networks }: Selection): Promise<void> {
+  await changeAll(containers, (id) => m.engine.containers.stop(id))
+  for (const network of networksOf(m, project).filter(({ name }) => networks.some(({ Name }) => Name === name))) {
+    await m.engine.networks.removeNetwork(network.id)
+    m.engine.events.publish(networkEvent('destroy', network))
+  }
+}
+
+/** Creates the networks that are missing, and then starts the containers. */
+async function start(m: ApiModules, { containers, networks }: Selection): Promise<void> {
+  const deadlineMs = m.clock.monotonic() + RELEASE_TIMEOUT_MS
+  for (const body of networks) {
+    const scope = (): string | undefined => m.engine.networks.networks().find(({ name }) => name === body.Name)?.scope
+    while (scope() === 'swarm') {
+      if (m.clock.monotonic() > deadlineMs) throw conflict('networkNameInUse', `the stack still uses ${body.Name}`)
+      await m.clock.sleep(RELEASE_POLL_INTERVAL_MS)
+    }
+    if (scope() === 'local') continue
+    const created = await m.engine.networks.createNetwork(localSpec(body, body.Driver || 'bridge'))
+    m.engine.events.publish(networkEvent('create', created))
+  }
+  await changeAll(containers, (id) => m.engine.containers.start(id))
+}
+
+/** Removes stopped containers, and keeps their volumes. */
+function remove(m: ApiModules, { containers }: Selection): Promise<void> {
+  return changeAll(containers, (id) => m.engine.containers.remove(id, { force: false, volumes: false, link: false }))
+}
+
+/** Waits for all changes before it throws the first error, so that the next request cannot overtake one. */
+async function changeAll(containers: readonly ContainerView[], change: (id: string) => Promise<void>): Promise<void> {
+  for (const result of await Promise.allSettled(containers.map(({ id }) => change(id))))
+    if (result.status === 'rejected' && !isKind(result.reason, 'notModified')) throw result.reason
+}

@@ -1,0 +1,112 @@
+// A node's side of volume-sources.ts, which managers reach through a tunnel.
+import { finished } from 'node:stream/promises'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
+import { COMPOSE_PROJECT_LABEL } from '../../common/compose-host.js'
+import { conflict, invalid, isOutOfSpace, notFound, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
+import { isVersionId } from '../../common/source-label.js'
+import type { VersionInfo } from '../../common/volume-source.js'
+import type { VersionReference, VolumeRecord } from '../../runtime/index.js'
+import { object } from '../body.js'
+import type { ApiModules } from '../contract.js'
+import { progress } from '../progress.js'
+import { type Query, text } from '../query.js'
+import { bodyOf } from '../streams.js'
+
+type P = { Params: { name: string; id: string } }
+type Body = Partial<VersionInfo> & { readonly Container?: string; readonly Destination?: string }
+
+const BODY = {
+  Digest: 'string',
+  FileName: 'string',
+  Origin: 'string',
+  LocalFingerprint: 'string',
+  Permissions: 'string',
+  IsData: 'boolean',
+  Replaces: 'boolean',
+  Container: 'string',
+  Destination: 'string',
+} as const
+/** A version's record has to fit into an extended attribute. */
+const INFO_BYTES_MAX = 2048
+
+/** Registers the routes that inspect and fill this node's volumes. */
+export function registerNodeVolumeSources(app: FastifyInstance, m: ApiModules): void {
+  const { volumes, containers } = m.engine
+
+  /** The node's other volumes are not the managers'. */
+  const swarmVolume = async (name: string): Promise<VolumeRecord> => {
+    const record = await volumes.get(name)
+    if (record.cluster) return record
+    throw conflict('volumeWithoutHome', `volume ${name} has no home: run \`shoal volume adopt ${name} NODE\``)
+  }
+  const withVersion = async (
+    { params: { name, id }, query }: FastifyRequest<P>,
+    write: (reference: VersionReference, volume: VolumeRecord) => Promise<void>,
+  ): Promise<void> => {
+    if (!isVersionId(id)) throw invalid('badVersion', 'a version id has 16 hexadecimal digits')
+    const volume = await swarmVolume(name)
+    const owner = { volumeId: text(query as Query, 'volumeId'), generation: Number(text(query as Query, 'generation')) }
+    await write({ name, id, owner }, volume).catch((caught: unknown) => {
+      if (!isOutOfSpace(caught)) throw caught
+      const remedy = volume.labels?.[SIZE_LABEL] ? `raise its ${SIZE_LABEL}` : 'free some space on that host'
+      throw conflict('noSpace', `no space is left for volume ${name}: ${remedy}`)
+    })
+  }
+
+  app.get<P>('/shoal/node/volume-sources/:name', async ({ params }) =>
+    volumes.sources.inspect((await swarmVolume(params.name)).name),
+  )
+
+  app.put<P>('/shoal/node/volume-sources/:name/:id', async (request) => {
+    const body = bodyOf(request)
+    try {
+      await withVersion(request, (version) =>
+        volumes.sources.receive(version, body.iterator({ destroyOnReturn: false })),
+      )
+    } finally {
+      // A client that is still sending reads no error. One that has gone needs none.
+      await finished(body.resume()).catch(() => {})
+    }
+    return {}
+  })
+
+  app.post<P>('/shoal/node/volume-sources/:name/:id/commit', async (request) => {
+    const info = versionInfo(object<Body>(request.body, BODY, 'version'))
+    await withVersion(request, (version) => volumes.sources.commit(version, info))
+    return {}
+  })
+
+  app.post<P>('/shoal/node/volume-sources/:name/:id/import', (request, reply) => {
+    const body = object<Body>(request.body, BODY, 'version')
+    return progress(request, reply, (onProgress, signal) =>
+      withVersion(request, (version, volume) => {
+        const { name, config, mounts, state } = containers.get(body.Container ?? '')
+        const mount = mounts.find(({ destination }) => destination === body.Destination)
+        const project = config.Labels?.[COMPOSE_PROJECT_LABEL]
+        if (!mount || !project || project !== volume.labels?.[STACK_LABEL])
+          throw notFound('noSuchMount', `container ${name} has no such mount, or belongs to another project`)
+        if (state.pid !== 0) throw conflict('containerRunning', `container ${name} is running again: stop it`)
+        const onBytes = (current: number): void => onProgress({ status: 'Copying', progressDetail: { current } })
+        // Sends the response's headers, so that the client can cancel the copy.
+        onBytes(0)
+        const source = { path: mount.source, startedMs: state.startedAtMs, signal, onBytes }
+        return volumes.sources.import(version, source, versionInfo(body))
+      }),
+    )
+  })
+}
+
+function versionInfo(body: Body): VersionInfo {
+  const info = {
+    Digest: body.Digest ?? '',
+    FileName: body.FileName ?? '',
+    Origin: body.Origin ?? '',
+    LocalFingerprint: body.LocalFingerprint ?? '',
+    Permissions: body.Permissions ?? '',
+    IsData: body.IsData ?? false,
+    Replaces: body.Replaces ?? false,
+  }
+  if (Buffer.byteLength(JSON.stringify(info)) > INFO_BYTES_MAX)
+    throw invalid('badBody', `version: the fields have more than ${INFO_BYTES_MAX} bytes`)
+  return info
+}

@@ -1,0 +1,61 @@
+// The requests that create a project's volumes before its services, and ask about their contents.
+import { randomBytes } from 'node:crypto'
+import { setTimeout } from 'node:timers/promises'
+import { isUnknownRoute } from '../../common/engine-client.js'
+import { versionNeededFor } from '../../common/features.js'
+import { VOLUME_SOURCES } from '../../common/source-label.js'
+import type { SourceContents, SourceStatus } from '../../common/volume-source.js'
+import type { Project } from '../../compose/index.js'
+import { type FindFile, STACK, serviceSpec } from '../../compose/stack/index.js'
+import { Exit } from '../command.js'
+import type { DeployContext } from './contract.js'
+
+/** How long a node may take to create a volume, and how often that is checked. */
+const CREATE_TIMEOUT_MS = 120_000
+const POLL_INTERVAL_MS = 100
+
+export const newVersionId = (): string => randomBytes(8).toString('hex')
+
+export const sourcePath = (volume: string): string => `/shoal/volumes/${encodeURIComponent(volume)}/source`
+
+export function sourceStatus({ api }: DeployContext, volume: string): Promise<SourceStatus> {
+  return api.get<SourceStatus>(sourcePath(volume)).catch((error: unknown) => {
+    if (!isUnknownRoute(error)) throw error
+    throw new Exit(1, `a writable path of the project needs ${versionNeededFor(VOLUME_SOURCES)}: upgrade ${api.host}`)
+  })
+}
+
+/** Has the leader give the project's groups a home. `nodeId` is "" if the leader chooses it. */
+export async function createVolumes({ api }: DeployContext, project: Project, nodeId: string): Promise<void> {
+  const Services = Object.keys(project.services).map((name) => placementSpec(project, name))
+  await api.post(`/shoal/stacks/${encodeURIComponent(project.name)}/volumes`, { body: { Services, NodeID: nodeId } })
+}
+
+/** The parts of a service that decide about the home. Its networks, secrets and configs may not exist yet. */
+function placementSpec(project: Project, name: string): object {
+  const noFile: FindFile = (_, key) => ({ id: key, name: key })
+  const { Name, Mode, EndpointSpec, TaskTemplate } = serviceSpec(project, name, noFile)
+  const { Image, Mounts, HostConfig } = TaskTemplate.ContainerSpec as Record<string, unknown>
+  const { Resources, Placement } = TaskTemplate as Record<string, unknown>
+  return {
+    Name,
+    Labels: { [STACK.namespace]: project.name },
+    Mode,
+    EndpointSpec,
+    TaskTemplate: { ContainerSpec: { Image, Mounts, HostConfig }, Resources, Placement },
+  }
+}
+
+/** Waits until the home has created the volume. */
+export async function waitForVolume(
+  deploy: DeployContext,
+  volume: string,
+): Promise<SourceStatus & { readonly Contents: SourceContents }> {
+  const deadlineMs = performance.now() + CREATE_TIMEOUT_MS
+  while (performance.now() < deadlineMs) {
+    const { Contents, ...status } = await sourceStatus(deploy, volume)
+    if (Contents) return { ...status, Contents }
+    await setTimeout(POLL_INTERVAL_MS, undefined, { signal: deploy.signal })
+  }
+  throw new Exit(1, `no node has created volume ${volume}: see \`shoal status\`, and run the command again`)
+}

@@ -1,0 +1,60 @@
+// What a node has of a project that `compose up` has started (docs/internals/project-data.md, "Takeover").
+
+export const COMPOSE_PROJECT_LABEL = 'com.docker.compose.project'
+
+/** A bind mount or volume of a container. */
+export interface ComposeMount {
+  /** The volume's name, or "" for a bind mount. */
+  readonly Volume: string
+  readonly Source: string
+  readonly Destination: string
+  readonly IsWritable: boolean
+  readonly Kind: 'file' | 'directory' | 'other'
+}
+
+export interface ComposeContainer {
+  readonly ID: string
+  readonly Name: string
+  /** Only the labels of Compose. */
+  readonly Labels: Readonly<Record<string, string>>
+  readonly IsRunning: boolean
+  readonly Mounts: readonly ComposeMount[]
+}
+
+export interface ComposeNetwork {
+  readonly Name: string
+  /** The names of the running containers of other projects that are connected to it. */
+  readonly OtherContainers: readonly string[]
+  /** The body that creates the network again. */
+  readonly Definition: object
+}
+
+/** What a dockerd on the same host has of the project. */
+export interface DockerdProject {
+  readonly Containers: number
+  readonly IsRunning: boolean
+  /** The volumes that its containers mount, or that have the project's prefix. */
+  readonly Volumes: readonly string[]
+}
+
+export interface ComposeResources {
+  readonly Containers: readonly ComposeContainer[]
+  readonly Networks: readonly ComposeNetwork[]
+  readonly Volumes: readonly string[]
+  readonly Dockerd: DockerdProject | null
+}
+
+export interface ComposeHost extends ComposeResources {
+  readonly NodeID: string
+  readonly Hostname: string
+}
+
+/** The response of `GET /shoal/stacks/NAME/compose`. */
+export interface ComposeHosts {
+  /** The nodes that have anything of the project. */
+  readonly Hosts: readonly ComposeHost[]
+  /** The host names of the nodes that could not be asked. */
+  readonly Unreachable: readonly string[]
+  /** Whether the user is an admin. Others get no mounts, labels and network definitions. */
+  readonly MayTakeOver: boolean
+}

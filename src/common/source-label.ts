@@ -1,0 +1,6 @@
+/** The volume label that names a version of the volume's source (docs/internals/project-data.md). */
+export const SOURCE_LABEL = 'shoal.source'
+/** The name in `features.ts`. */
+export const VOLUME_SOURCES = 'volume-sources'
+
+export const isVersionId = (text: string): boolean => /^[0-9a-f]{16}$/.test(text)

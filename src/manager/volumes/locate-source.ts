@@ -1,0 +1,50 @@
+// Finds the node that a deploy asks about a volume's contents. Pure.
+import { type Node, type Volume, VolumeOrigin, VolumeState } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
+import { conflict } from '../../common/index.js'
+import { VOLUME_SOURCES } from '../../common/source-label.js'
+import { hasFeature, hostnameOf, isLostNode, requireManagers } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
+import { unavailability } from './availability.js'
+import { ambiguousMessage } from './homes.js'
+import { findVolume, volumeObject } from './lookup.js'
+import { VolumeIndex } from './volume-index.js'
+
+/** A volume's own object, and the node with its data. Either is null if it does not exist yet. */
+export interface SourceLocation {
+  readonly volume: Volume | null
+  readonly node: Node | null
+}
+
+/** @throws conflict if the volume may have data that cannot be reached now */
+export function locateSource(view: ReadView, name: string): SourceLocation {
+  requireManagers(view, VOLUME_SOURCES, "copying a project's data")
+  const node = dataNode(new VolumeIndex(view), name)
+  if (node && isLostNode(node))
+    throw conflict('nodeDown', `volume ${name} is on ${hostnameOf(node)}, which is down: start that host`)
+  if (node && !hasFeature(node, VOLUME_SOURCES))
+    throw conflict(
+      'nodeTooOld',
+      `volume ${name} is on ${hostnameOf(node)}: upgrade that node to ${versionNeededFor(VOLUME_SOURCES)}`,
+    )
+  return { volume: volumeObject(view, name), node }
+}
+
+function dataNode(index: VolumeIndex, name: string): Node | null {
+  const homed = findVolume(index.view, name)
+  const nodes = [...new Set(index.dataCopies(name).map(({ node }) => node))]
+  if (homed === null || homed.generation === 0) {
+    if (nodes.length > 1) throw conflict('volumeAmbiguous', ambiguousMessage(name, nodes), { name })
+    return nodes[0] ?? null
+  }
+  const isActivating = homed.state === VolumeState.VOLUME_PENDING && homed.origin === VolumeOrigin.ORIGIN_COPY
+  const unavailable = unavailability(index, homed)
+  if (unavailable || isActivating)
+    throw conflict(
+      'volumeUnavailable',
+      `volume ${name} ${unavailable?.cause ?? 'is switching to another copy'}: ${unavailable?.remedy || 'try again when that has ended'}`,
+    )
+  // The home is about to retire the copy that it reports.
+  if (homed.state === VolumeState.VOLUME_PENDING && homed.origin === VolumeOrigin.ORIGIN_EMPTY) return null
+  return nodes.find(({ id }) => id === homed.home) ?? null
+}

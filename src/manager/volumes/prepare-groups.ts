@@ -1,0 +1,127 @@
+// Creates a stack's groups before its services, so that a deploy can fill them (docs/internals/project-data.md).
+
+import { type Node, type PrepareGroupsRequest, type Task, TaskState, TaskStatus, type Volume } from '#proto'
+import { versionNeededFor } from '../../common/features.js'
+import { conflict, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
+import { VOLUME_SOURCES } from '../../common/source-label.js'
+import { GROUP_LABEL } from '../../common/volume-group.js'
+import { hasFeature, hostnameOf, isWanted, requireManagers, stackOf } from '../objects/index.js'
+import { FILTERS, NodeInfo, ServiceCounts } from '../placement/index.js'
+import type { Transaction } from '../store/contract.js'
+import type { VolumeUse } from './contract.js'
+import { lackOfSpace } from './free-space.js'
+import { asGroup, asMember, groupNameConflict } from './groups.js'
+import { ambiguousMessage, newVolume, requireNoMove, saveVolume, withNewCopy } from './homes.js'
+import { findVolume, volumeName, volumeObject } from './lookup.js'
+import { sizeObstacle, wantedSizeBytes } from './sizes.js'
+import { isUnplaced, registerGroup, unreportedNode } from './unknown-copies.js'
+import { sampleTask, volumeUses } from './uses.js'
+import { VolumeIndex } from './volume-index.js'
+
+/** Gives the services' groups a home, and adds the members that have no data anywhere. Idempotent. */
+export function prepareGroups(tx: Transaction, request: PrepareGroupsRequest, newId: () => string): void {
+  requireManagers(tx, VOLUME_SOURCES, "copying a project's data")
+  const { quotaConstraints } = request
+  const stack = stackOf(request.services[0])
+  const tasks = request.services.map((spec) => sampleTask({ id: spec.annotations?.name ?? '', spec, quotaConstraints }))
+  const uses = tasks.flatMap(volumeUses).filter((use) => use.group && !use.isPerSlot)
+  for (const name of new Set(uses.map((use) => use.group!))) {
+    registerExistingGroup(tx, name, newId)
+    const index = new VolumeIndex(tx)
+    const nameConflict = groupNameConflict(index, name, stack)
+    if (nameConflict) throw conflict('groupNameInUse', `${nameConflict}: choose another ${GROUP_LABEL}`)
+    const members = uses.filter((use) => use.group === name)
+    const added = members.filter((use) => !volumeObject(tx, use.name) && index.dataCopies(use.name).length === 0)
+    const stored = volumeObject(tx, name)
+    if (added.length === 0 && stored?.home !== '') continue
+    const labels = creationLabels(members[0]!, stack)
+    const group = stored ?? asGroup(newVolume(newId(), name, labels))
+    requireNoMove(tx, group)
+    for (const member of new Set(added.map((use) => use.name)))
+      tx.create('volume', asMember(newVolume(newId(), member, labels), name))
+    if (group.home !== '') continue
+    const users = tasks.filter((task) => volumeUses(task).some((use) => use.group === name))
+    const node = chooseHome(tx, group, { users, nodeId: request.nodeId })
+    saveVolume(tx, withNewCopy(index, group, { node, origin: group.origin, copyId: newId() }))
+  }
+}
+
+/** Keeps the copy of the group that a node has from an earlier swarm. */
+function registerExistingGroup(tx: Transaction, name: string, newId: () => string): void {
+  const index = new VolumeIndex(tx)
+  const copies = isUnplaced(index, name) ? index.copies(name).filter(({ copy }) => copy.members.length > 0) : []
+  if (copies.length > 1)
+    throw conflict(
+      'volumeAmbiguous',
+      ambiguousMessage(
+        name,
+        copies.map(({ node }) => node),
+      ),
+      { name },
+    )
+  if (copies[0]) registerGroup(tx, copies[0], newId)
+}
+
+/** The labels that a copy is created with. Backups and a standby begin with the services. */
+const creationLabels = ({ labels }: VolumeUse, stack: string): Record<string, string> => ({
+  ...Object.fromEntries(Object.entries(labels).filter(([key]) => key === GROUP_LABEL || key === SIZE_LABEL)),
+  [STACK_LABEL]: stack,
+})
+
+/** Chooses the node that has data of the group's tasks, or else the suitable node with the fewest tasks. */
+function chooseHome(
+  tx: Transaction,
+  group: Volume,
+  { users, nodeId }: { readonly users: readonly Task[]; readonly nodeId: string },
+): Node {
+  const name = volumeName(group)
+  const required = tx.get('node', nodeId) ?? nodeWithData(tx, users)
+  const unreported = required ? undefined : unreportedNode(new VolumeIndex(tx))
+  if (unreported)
+    throw conflict(
+      'noHome',
+      `${name} may be on ${hostnameOf(unreported)}, which has not reported to the leader yet: try again`,
+    )
+  const ranked = (required ? [required] : tx.list('node'))
+    .map((node) => ({ node, tasks: tx.tasksOfNode(node.id).filter(isWanted).length }))
+    .sort((a, b) => a.tasks - b.tasks)
+  const best = ranked.find(({ node }) => homeObstacle(tx, group, users, node) === null)
+  if (best) return best.node
+  const reasons = ranked.slice(0, 3).map(({ node }) => homeObstacle(tx, group, users, node))
+  const subject = required ? `${hostnameOf(required)} has the project's data, but cannot` : 'no node can'
+  throw conflict('noHome', `${subject} be the home of ${name}: ${reasons.join('; ')}`)
+}
+
+function nodeWithData(tx: Transaction, users: readonly Task[]): Node | null {
+  const index = new VolumeIndex(tx)
+  for (const { name } of users.flatMap(volumeUses).filter((use) => use.group)) {
+    const known = findVolume(tx, name)
+    if (known?.home) return tx.get('node', known.home)
+    // The copies of an abandoned volume do not count.
+    if (known && known.generation > 0) continue
+    const nodes = [...new Set(index.dataCopies(name).map(({ node }) => node))]
+    if (nodes.length > 1) throw conflict('volumeAmbiguous', ambiguousMessage(name, nodes), { name })
+    if (nodes[0]) return nodes[0]
+  }
+  return null
+}
+
+/** Why the node cannot have the group and all its tasks, with the remedy; null if it can. */
+function homeObstacle(tx: Transaction, group: Volume, users: readonly Task[], node: Node): string | null {
+  const host = hostnameOf(node)
+  if (!hasFeature(node, VOLUME_SOURCES)) return `upgrade ${host} to ${versionNeededFor(VOLUME_SOURCES)}`
+  const sizeBytes = wantedSizeBytes(group)
+  const noSpace = sizeObstacle(node, sizeBytes) ?? lackOfSpace(node, sizeBytes, tx.list('volume'))
+  if (noSpace) return noSpace
+  const info = new NodeInfo(node, new ServiceCounts())
+  const replaced = new Set(users.map((task) => task.serviceAnnotations?.name))
+  for (const task of tx.tasksOfNode(node.id)) if (!replaced.has(task.serviceAnnotations?.name)) info.updateTask(task)
+  for (const task of users) {
+    const filter = FILTERS.find((candidate) => !candidate.fits(task, info))
+    if (filter)
+      return `service ${task.serviceId} cannot run on ${host} (${filter.compare(task, info)}): change the service or the node`
+    const status = TaskStatus.create({ state: TaskState.TASK_ASSIGNED })
+    info.updateTask({ ...task, id: task.serviceId, nodeId: node.id, status })
+  }
+  return null
+}

@@ -1,0 +1,166 @@
+// The versions of a volume's source, on real directories.
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs'
+import { join } from 'node:path'
+import test, { type ExecutionContext } from 'ava'
+import { scanSource } from '../../src/cli/deploy/local-source.js'
+import { nullLogger, systemClock, systemRng } from '../../src/common/index.js'
+import { createVolumeService, type VersionReference } from '../../src/runtime/index.js'
+import { LAYER_TOOL, temporaryDirectory } from './image-kit.js'
+
+const GROUP = 'data.group'
+const INFO = {
+  Digest: '',
+  FileName: '',
+  Origin: '',
+  LocalFingerprint: '',
+  Permissions: '',
+  IsData: false,
+  Replaces: false,
+}
+
+const version = (n: number): VersionReference => ({
+  name: 'db',
+  id: String(n).padStart(16, '0'),
+  owner: { volumeId: 'member', generation: 0 },
+})
+
+/** The empty member db. Each version has its text in the file f. */
+async function setUp(t: ExecutionContext) {
+  const top = temporaryDirectory(t)
+  const volumes = createVolumeService(
+    { root: join(top, 'volumes'), layerTool: LAYER_TOOL },
+    { clock: systemClock, rng: systemRng, logger: nullLogger },
+  )
+  await volumes.start()
+  await volumes.copies.claim(GROUP, { volumeId: 'id', generation: 1, copyId: 'first' }, {})
+  await volumes.copies.groups.addMembers(GROUP, { db: {}, other: {} })
+  const { sources } = volumes
+  const root = (await volumes.get('db')).mountpoint
+  const path = join(top, 'local')
+  mkdirSync(path, { mode: 0o750 })
+  const scan = (text: string) => {
+    writeFileSync(join(path, 'f'), text)
+    return scanSource({ path, displayPath: './local' }, { projectDirectory: top })
+  }
+  const send = async (n: number, text: string, Replaces = false): Promise<void> => {
+    const local = await scan(text)
+    await sources.receive(version(n), local.archive())
+    await sources.commit(version(n), { ...INFO, Digest: await local.digest(), Replaces })
+  }
+  const file = join(root, 'f')
+  const read = (): string => readFileSync(file, 'utf8')
+  return { volumes, sources, root, path, file, stored: join(root, '../.sources/db'), scan, send, read }
+}
+
+test('an unchanged volume gets any stored version, whatever its modes and times', async (t) => {
+  const { sources, root, file, send, read } = await setUp(t)
+  await send(1, 'one')
+  await send(2, 'two')
+  t.is(read(), 'one')
+  t.is(statSync(root).mode & 0o777, 0o750)
+  chmodSync(file, 0o600)
+  utimesSync(file, 1, 1)
+  for (const [n, text] of [
+    [2, 'two'],
+    [1, 'one'],
+    [9, 'one'],
+    [2, 'two'],
+  ] as const) {
+    t.true(await sources.install(version(n)))
+    t.is(read(), text)
+  }
+})
+
+test('a write after the check is kept, also if size and time stay the same', async (t) => {
+  const { volumes, sources, file, send, read } = await setUp(t)
+  await send(1, 'a'.repeat(10_000_001))
+  await volumes.mount('db', 'container')
+  await send(2, 'two')
+  t.false(await sources.install(version(2)))
+  const { mtime } = statSync(file)
+  writeFileSync(file, 'b', { flag: 'r+' })
+  utimesSync(file, mtime, mtime)
+  t.like(await sources.inspect('db'), { State: 'unchanged' }, 'a large volume is not read for a plan')
+  await volumes.unmount('db', 'container')
+  t.true(await sources.install(version(2)))
+  t.is(read().slice(0, 2), 'ba')
+  t.like(await sources.inspect('db'), { State: 'data' })
+})
+
+test('files without a record, as an earlier version leaves them, are data', async (t) => {
+  const { sources, file, send, read } = await setUp(t)
+  writeFileSync(file, 'rows')
+  await send(1, 'one')
+  await sources.install(version(1))
+  t.is(read(), 'rows')
+})
+
+test('a replacement keeps a former copy, can be rolled back, and replaces data only once', async (t) => {
+  const { volumes, sources, file, send, read } = await setUp(t)
+  await send(1, 'one')
+  writeFileSync(file, 'rows')
+  await send(2, 'two', true)
+  await sources.install(version(2))
+  t.is(read(), 'two')
+  const [former] = volumes.copies.inactive()
+  t.like(former, { state: 'retired', record: { name: 'db', cluster: { volumeId: 'member' } } })
+  t.is(readFileSync(join(former!.record.mountpoint, 'f'), 'utf8'), 'rows')
+  await sources.install(version(1))
+  await sources.install(version(2))
+  t.is(read(), 'rows')
+})
+
+test('a broken upload leaves nothing, and cannot be committed', async (t) => {
+  const { sources, root, stored, scan, send, read } = await setUp(t)
+  async function* broken(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of (await scan('one')).archive()) yield chunk
+    throw new Error('connection lost')
+  }
+  await t.throwsAsync(sources.receive(version(1), broken()), { message: 'connection lost' })
+  await t.throwsAsync(sources.commit(version(1), INFO), { code: 'uploadLost' })
+  t.deepEqual([...readdirSync(root), ...readdirSync(stored)], [])
+  await send(2, 'two')
+  t.is(read(), 'two')
+})
+
+test("a host's files follow the project only if they are the client's, and older than their container", async (t) => {
+  const { sources, path, scan } = await setUp(t)
+  const same = await (await scan('one')).digest()
+  const cases = [
+    [same, Infinity, 'unchanged'],
+    ['other', Infinity, 'data'],
+    [same, 0, 'data'],
+  ] as const
+  for (const [n, [Digest, startedMs, State]] of cases.entries()) {
+    const source = { path, startedMs, signal: new AbortController().signal, onBytes: () => {} }
+    await sources.import(version(n), source, { ...INFO, Digest })
+    t.like(await sources.inspect('db'), { State, OnlyFile: 'f' })
+  }
+})
+
+test('stored versions are limited, and are removed with their volume', async (t) => {
+  const { volumes, stored, send } = await setUp(t)
+  for (let n = 0; n < 23; n++) await send(n, `text ${n}`)
+  t.is(readdirSync(stored).length, 20)
+  await volumes.remove('db', { force: false })
+  t.false(existsSync(stored))
+})
+
+test('a missing subpath is created, and never outside the volume', async (t) => {
+  const { sources, root, path } = await setUp(t)
+  await sources.ensureSubpath('db', 'a/b')
+  t.true(statSync(join(root, 'a/b')).isDirectory())
+  symlinkSync(path, join(root, 'link'))
+  await sources.ensureSubpath('db', 'link/c').catch(() => {})
+  t.deepEqual(readdirSync(path), [])
+})
