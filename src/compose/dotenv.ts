@@ -22,7 +22,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
 /**
  * Reads KEY=VALUE lines as docker does: with comments, `export`, quotes that may span lines, and variables except in
  * single quotes. A KEY without a value gets the one from `lookup`, or is left out. `warn` is called for values with
- * a variable that is not set.
+ * a variable that is not set. `fallback` has the variables that neither `lookup` nor the file defines.
  *
  * @throws invalid `composeFile` with the line of the mistake
  */
@@ -31,9 +31,10 @@ export function parseEnvFile(
   file: string,
   lookup: Lookup,
   warn: (text: string) => void = () => {},
+  fallback: Lookup = () => undefined,
 ): Map<string, string> {
   const out = new Map<string, string>()
-  const find = limitExpansion()((name) => lookup(name) ?? out.get(name))
+  const find = limitExpansion()((name) => lookup(name) ?? out.get(name) ?? fallback(name))
   const text = decode(bytes, file).replaceAll('\r\n', '\n')
   let line = 1
   const fail = (why: string): never => {

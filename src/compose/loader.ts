@@ -131,7 +131,7 @@ export class Loader {
       this.#extend(value, { file, scope, chain: [], forgotten })
       this.#countPorts(value)
       applyResets(model, forgotten)
-      this.#include(value, file, scope)
+      this.#include(value, file, scope, forgotten)
       if ('version' in value) {
         this.warn(`${file}: the attribute \`version\` is obsolete: it is ignored and can be removed`)
         delete value.version
@@ -251,12 +251,14 @@ export class Loader {
     return { model, forgotten }
   }
 
-  #include(model: Mapping, file: string, scope: Scope): void {
+  /** Adds the included projects to a file's model. The file's own definitions are merged over theirs. */
+  #include(model: Mapping, file: string, scope: Scope, forgotten: ResetPaths): void {
     const { include } = model
     delete model.include
     if (include === undefined || include === null) return
     const at = DocumentPath.top.down(model, 'include')
     if (!Array.isArray(include)) throw at.error('must be a list')
+    const included = mapping()
     for (const [i, entry] of include.entries()) {
       const here = at.down(include, i)
       const one = isMapping(entry) ? entry : mapping({ path: entry })
@@ -278,8 +280,13 @@ export class Loader {
       const lookup = this.#includedVariables(paths(one.env_file), directory, scope.lookup, here)
       const imported = this.model([first, ...overrides], { directory, lookup, chain })
       for (const section of ['services', 'volumes', 'networks', 'secrets', 'configs'])
-        importSection(model, imported, section, here)
+        importSection(included, imported, section, here)
     }
+    applyResets(
+      included,
+      forgotten.filter((path) => path.length > 1),
+    )
+    Object.assign(model, mergeFiles(included, model, DocumentPath.top))
   }
 
   /** The variables for an included project. Those from here win over those of its own files. */
@@ -307,7 +314,7 @@ function importSection(model: Mapping, imported: Mapping, section: string, at: D
   const to = isMapping(model[section]) ? model[section] : mapping()
   for (const [name, v] of Object.entries(from)) {
     if (name in to && !same(to[name]!, v))
-      at.fail(`${section}.${name} conflicts with its definition in the included project`)
+      at.fail(`${section}.${name} is defined differently in an earlier included project`)
     put(to, name, from, v)
   }
   model[section] = to

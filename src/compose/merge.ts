@@ -109,7 +109,7 @@ const MERGES = rules<Merge>({
 })
 
 /**
- * Merges `over` into `base`, which is changed. Mappings are merged, lists appended and single values replaced, except
+ * Merges `over` into `base`, which is changed. Mappings are merged, new entries of lists appended and single values replaced, except
  * at the places in MERGES.
  */
 export const mergeFiles = (base: Mapping, over: Mapping, top: DocumentPath): Mapping =>
@@ -128,7 +128,8 @@ function merged(base: Tree, over: Tree, at: DocumentPath, inner: Rules<Merge> | 
   }
   if (Array.isArray(base)) {
     if (!Array.isArray(over)) at.fail('cannot be merged with the list in an earlier file')
-    return joined(base, over)
+    const known = new Set(base.map((entry) => JSON.stringify(entry)))
+    return joined(base, over, (entry) => !known.has(JSON.stringify(entry)))
   }
   return over
 }

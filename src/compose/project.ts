@@ -233,6 +233,8 @@ function withFiles(
   }
   const environment = new Map<string, string | null>()
   const literal = new Map<string, string>()
+  const own = new Map(Object.entries(s.environment ?? {}))
+  const ownVariable: Lookup = (name) => own.get(name) ?? undefined
   for (const { path = '', required = true, format } of s.env_file ?? []) {
     const bytes = files.read(path)
     if (!bytes && required) at.env.fail(`no such file: ${path} (required: false makes it optional)`)
@@ -241,7 +243,8 @@ function withFiles(
     const raw = loader.options.isStack ? literalValues(bytes, path, find) : null
     for (const [key, value] of raw ?? []) literal.set(key, value)
     try {
-      const read = format === 'raw' ? parseRawEnvFile(bytes, path, find) : parseEnvFile(bytes, path, find, warn)
+      const read =
+        format === 'raw' ? parseRawEnvFile(bytes, path, find) : parseEnvFile(bytes, path, find, warn, ownVariable)
       addAll(environment, read, at.env)
     } catch (e) {
       if (raw && e instanceof Error && e.message.startsWith(`${path}:`))

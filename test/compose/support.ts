@@ -1,4 +1,11 @@
-import { type Files, findProject, loadProject, type Project, withoutUnused } from '../../src/compose/index.js'
+import {
+  type Files,
+  findProject,
+  loadProject,
+  type Project,
+  selectServices,
+  withoutUnused,
+} from '../../src/compose/index.js'
 import { checkForSwarm } from '../../src/compose/stack/index.js'
 import type { Case } from './cases.js'
 
@@ -13,7 +20,7 @@ export const diskOf = (files: ReadonlyMap<string, string | Uint8Array>): Files =
   },
 })
 
-export function loadCase(c: Case): Project {
+export function loadCase(c: Case, services: readonly string[] = []): Project {
   const dir = `${ROOT}/${c.name}`
   const files = diskOf(new Map([...c.files].map(([path, text]) => [`${dir}/${path}`, text])))
   const flag = (name: string): string[] => c.args.flatMap((a, i) => (c.args[i - 1] === name ? [a] : []))
@@ -27,7 +34,7 @@ export function loadCase(c: Case): Project {
     environment: { HOME: '/home/user', PWD: dir, ...c.env },
   }
   const warn = (): void => {}
-  return withoutUnused(loadProject(files, { ...findProject(files, request, warn), warn }))
+  return withoutUnused(selectServices(loadProject(files, { ...findProject(files, request, warn), warn }), services))
 }
 
 /** A project "p" of one file, or of several: names and texts. Warnings are collected. */
