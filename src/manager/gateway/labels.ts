@@ -1,4 +1,3 @@
-import { domainToASCII } from 'node:url'
 import type { GatewaySpec, ServiceSpec } from '#proto'
 import {
   ALLOW_LABEL,
@@ -13,9 +12,9 @@ import {
   REDIRECT_LABEL,
   TLS_LABEL,
 } from '../../common/domain-labels.js'
+import { badLabel, PATH_LENGTH_MAX, parseName, parseRoute, quoted } from '../../common/domain-route.js'
 import { isWildcard } from '../../common/gateway.js'
-import { invalid, ShoalError } from '../../common/index.js'
-import { printable } from '../../common/printable.js'
+import { ShoalError } from '../../common/index.js'
 import { formatCidr, parseCidr } from '../ipam/cidr.js'
 import {
   ALLOW_ENTRIES_MAX,
@@ -23,6 +22,8 @@ import {
   RESERVED_SUFFIXES,
   ROUTES_PER_SERVICE_MAX,
 } from './options.js'
+
+export { isDomainName, normalName, quoted } from '../../common/domain-route.js'
 
 /** What the labels of one service ask of the gateway. */
 export interface DomainLabels {
@@ -46,18 +47,8 @@ export interface DomainLabels {
 }
 
 const OPTION_LABELS = [TLS_LABEL, PROTOCOL_LABEL, ALLOW_LABEL, AUTH_LABEL, ERROR_PAGE_LABEL, CHECK_LABEL]
-const DNS_LABEL = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/
-const PATH_SEGMENT = /^(?!\.\.?$)[A-Za-z0-9._~-]+$/
 /** The characters of a path and a query (RFC 3986). */
 const CHECK_PATH = /^\/(?:[\w.~!$&'()*+,;=:@/?-]|%[0-9A-Fa-f]{2})*$/
-const PATH_LENGTH_MAX = 255
-const DEFAULT_PORT = 80
-
-/** A user's text as part of a message. */
-export const quoted = (text: string): string => `"${printable(text, 100)}"`
-
-const badLabel = (label: string, why: string): ShoalError =>
-  invalid('badLabel', `label ${printable(label, 100)}: ${why}`, { label })
 
 /**
  * Parses the gateway's labels; null if the service has none. As with `shoal.schedule`, container labels count too.
@@ -157,27 +148,6 @@ function parseReference(label: string, value: string | undefined, form: string):
   return reference.name
 }
 
-function parseRoute(text: string): DomainLabels['routes'][number] {
-  const parts = /^([^/:]*)(\/[^:]*)?(?::([^/:]*))?$/.exec(text)
-  if (!parts)
-    throw badLabel(
-      DOMAIN_LABEL,
-      `${quoted(text)} is not NAME[/PATH][:PORT]: leave out the scheme and put the port last, as in example.com/api:8080`,
-    )
-  const [, name = '', givenPath = '', port = String(DEFAULT_PORT)] = parts
-  const path = givenPath.replace(/\/$/, '')
-  const segments = path.split('/').slice(1)
-  if (path.length > PATH_LENGTH_MAX || !segments.every((s) => PATH_SEGMENT.test(s)))
-    throw badLabel(
-      DOMAIN_LABEL,
-      `${quoted(givenPath)} is not a path prefix: use up to ${PATH_LENGTH_MAX} letters, digits and . _ ~ - between slashes`,
-    )
-  if (segments[0] === '.shoal') throw badLabel(DOMAIN_LABEL, 'paths below /.shoal are reserved for the gateway')
-  if (!/^\d{1,5}$/.test(port) || Number(port) < 1 || Number(port) > 65_535)
-    throw badLabel(DOMAIN_LABEL, `${quoted(port)} in ${quoted(text)} is not a port: use 1 to 65535`)
-  return { name: parseName(DOMAIN_LABEL, name), path, port: Number(port) }
-}
-
 /** Checks the routes that have the path. Another port is another server, and a wildcard may not know a made-up name. */
 function withCheck(routes: DomainLabels['routes'], checkPath: string): DomainLabels['routes'] {
   if (checkPath === '') return routes
@@ -197,25 +167,6 @@ function withCheck(routes: DomainLabels['routes'], checkPath: string): DomainLab
   return routes.map((route) =>
     checked.includes(route) && route.port === checked[0]!.port ? { ...route, checkPath } : route,
   )
-}
-
-/** A name in the form that is stored: lower case, without the final dot. */
-export const normalName = (text: string): string => text.replace(/[A-Z]/g, (c) => c.toLowerCase()).replace(/\.$/, '')
-
-/** Whether a normalized name is a DNS name, and not an IP address. */
-export const isDomainName = (name: string): boolean =>
-  name.length <= 253 && name.split('.').every((label) => DNS_LABEL.test(label)) && !/(^|\.)\d+$/.test(name)
-
-function parseName(label: string, text: string): string {
-  const name = normalName(text)
-  if (isDomainName(name.replace(/^\*\./, 'x.'))) return name
-  const ascii = /\P{ASCII}/u.test(name) ? domainToASCII(name) : ''
-  const remedy = isDomainName(ascii.replace(/^\*\./, 'x.'))
-    ? `use its ASCII form ${ascii}`
-    : name.includes('*')
-      ? 'a wildcard is the whole first label, as in *.example.com'
-      : 'use letters, digits, hyphens and dots, as in shop.example.com'
-  throw badLabel(label, `${quoted(text)} is not a domain name: ${remedy}`)
 }
 
 function checkDuplicates({ routes, redirects }: DomainLabels): void {

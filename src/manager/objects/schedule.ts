@@ -1,6 +1,7 @@
-import { Cron } from 'croner'
 import { JobResult, type JobRun, type JobStatus, Schedule } from '#proto'
-import { invalid, type ShoalError } from '../../common/index.js'
+import { badSchedule, parseCron } from '../../common/cron.js'
+
+export { withRangeSteps } from '../../common/cron.js'
 
 const HOUR_MS = 3_600_000
 const DAY_MS = 24 * HOUR_MS
@@ -9,11 +10,6 @@ const DAY_MS = 24 * HOUR_MS
  * a year.
  */
 const LOOKBACK_WINDOWS_MS = [HOUR_MS, DAY_MS, 32 * DAY_MS, 400 * DAY_MS, Number.POSITIVE_INFINITY]
-/**
- * The form of a schedule: five fields, or a word that stands for them. The library accepts more, such as seconds and
- * dates.
- */
-const FORM = /^(@[a-z]+|\S+(\s+\S+){4})$/i
 
 /** As in cron, a clock that is set back by less than this repeats no job, in ms. */
 export const CLOCK_CORRECTION_MS = 3 * HOUR_MS
@@ -22,38 +18,6 @@ export const CLOCK_CORRECTION_MS = 3 * HOUR_MS
 const lastResults = new Map<string, { readonly afterMs: number; readonly dueMs: number }>()
 const LAST_RESULTS_MAX = 1000
 const keyOf = ({ timeZone, cron }: Schedule): string => JSON.stringify([timeZone, cron])
-
-const badSchedule = (message: string): ShoalError => invalid('badSchedule', message)
-
-/** The last minute, hour, day of month, month and day of week. */
-const FIELD_MAXIMA = [59, 23, 31, 12, 6]
-
-/** Rewrites a step from a number, such as the minutes 5/15, to the range 5-59/15. The library accepts only the range. */
-export function withRangeSteps(cron: string): string {
-  let index = 0
-  return cron.replace(/\S+/g, (field) => {
-    const last = FIELD_MAXIMA[index++]
-    return field.replace(/(?<=^|,)\d+(?=\/)/g, (first) => `${first}-${last}`)
-  })
-}
-
-function parseCron({ cron, timeZone }: Schedule): Cron {
-  if (!FORM.test(cron.trim()))
-    throw badSchedule(
-      `schedule "${cron}": give minute, hour, day of month, month and day of week, as in "0 3 * * *", or @hourly, @daily, @weekly, @monthly, @yearly`,
-    )
-  try {
-    // As with cron, lists and ranges are fixed times: each is due once on the days on which the clocks change.
-    return new Cron(withRangeSteps(cron.trim()), {
-      timezone: timeZone || 'UTC',
-      mode: '5-part',
-      paused: true,
-      fixedTimeRule: 'no-wildcard',
-    })
-  } catch (e) {
-    throw badSchedule(`schedule "${cron}": ${(e as Error).message.replace(/^\w+: /, '')}`)
-  }
-}
 
 /** Reads "0 4 * * 0" or "CRON_TZ=Europe/Berlin 0 4 * * 0". It does not check the schedule. */
 export function parseScheduleText(text: string): Schedule {

@@ -1,6 +1,7 @@
 // What a deploy and `shoal status` say about the label shoal.group.
 
 import { type Node, type Service, StepState, type Volume } from '#proto'
+import { conversionRemedy } from '../../common/conversion-remedy.js'
 import { conflict, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { GROUP_LABEL, isSharedLabel, labelledGroup } from '../../common/volume-group.js'
@@ -175,7 +176,7 @@ function pendingConversion(index: VolumeIndex, { name, from, to }: GroupChange):
     (dataNode ? hostnameOf(dataNode) : 'NODE')
   return {
     cause: to === '' ? `is still in group ${from}` : `is not in group ${to} yet, since it has data`,
-    remedy: `convert it with \`shoal volume move ${name} ${host}\`, which restarts the tasks of the whole group`,
+    remedy: `${conversionRemedy(name, host)}, which restarts the tasks of the whole group`,
   }
 }
 

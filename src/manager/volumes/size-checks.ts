@@ -1,6 +1,7 @@
 // What a deploy and `shoal status` say about the label shoal.size.
 
 import type { Node, Service, Task, VolumeCopy, VolumeSize } from '#proto'
+import { conversionRemedy } from '../../common/conversion-remedy.js'
 import {
   binarySize,
   conflict,
@@ -148,7 +149,7 @@ function sizeMismatch(copy: VolumeCopy, sizeBytes: number, host: string): Pick<P
   if (!needsConversion(copy, sizeBytes)) return null
   return {
     cause: `has ${copy.size ? `a size of ${binarySize(copy.size.sizeBytes)}` : 'no size limit'}, but its ${SIZE_LABEL} is ${sizeBytes ? binarySize(sizeBytes) : 'none'}`,
-    remedy: `convert it with \`shoal volume move ${copy.name} ${host}\`, which restarts its tasks`,
+    remedy: `${conversionRemedy(copy.name, host)}, which restarts its tasks`,
   }
 }
 
