@@ -168,6 +168,10 @@ export const WORDS: Readonly<Record<string, Entry>> = {
     text: 'Deploy a Compose project to the swarm, with its files and data',
     load: async () => (await import('./deploy/index.js')).registerDeploy,
   },
+  protect: {
+    text: 'Add a domain, backups and a standby to a Compose project',
+    load: async () => (await import('./protect/index.js')).registerProtect,
+  },
   diff: { text: "Inspect changes to files or directories on a container's filesystem", load: files },
   events: {
     text: 'Get real time events from the server',

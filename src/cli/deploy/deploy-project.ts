@@ -6,6 +6,7 @@ import type { Project } from '../../compose/index.js'
 import { translateProject } from '../../compose/stack/index.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
+import { pollerFor } from '../polling.js'
 import {
   applyChanges,
   buildImages,
@@ -21,8 +22,10 @@ import {
 } from '../stack/deploy.js'
 import { withSeccompProfiles } from '../stack/project.js'
 import type { DataFlags, DeployContext, PlannedStep } from './contract.js'
+import { convertData, planConversions, withoutConversionWarnings } from './conversion.js'
+import { printForecast } from './forecast.js'
 import { abortOnInterrupt } from './interrupt.js'
-import { loadDeployedProject } from './load.js'
+import { loadDeployedProject, shoalFilePath } from './load.js'
 import { withFreeNetworkNames } from './local-networks.js'
 import { planMounts } from './mounts.js'
 
@@ -31,7 +34,7 @@ export type ProjectDeployFlags = DeployFlags & DataFlags
 /** Deploys a Compose project as a stack. No data is sent and nothing is stopped until all checks have passed. */
 export async function deployProject(context: Context, flags: ProjectDeployFlags, progress: Progress): Promise<void> {
   const declared = loadDeployedProject(context)
-  const run = await createDeploy(context, flags, progress)
+  const run = withoutConversionWarnings(await createDeploy(context, flags, progress))
   const interrupt = new AbortController()
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
   printLines(deploy, [filesLine(context, declared)])
@@ -43,10 +46,24 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
 
   const planned = await checkAndPlan(run, await withFreeNetworkNames(run.api, mounts.project))
   await validateChanges(run, planned)
-  printLines(deploy, [...mounts.lines, ...translation.lines])
+  printLines(deploy, [...mounts.lines, ...translation.lines, ...(await planConversions(deploy, planned.project))])
   if (flags.dryRun) return context.cli.out(dryRunText({ ...planned, project }, flags))
 
   await applyStep(run, mounts, interrupt)
+  await finishProtection(deploy, planned.project)
+}
+
+/** Converts the data that its labels ask for. A project with compose.shoal.yaml then gets its forecast. */
+async function finishProtection(deploy: DeployContext, project: Project): Promise<void> {
+  const { api, context, flags, progress } = deploy
+  const print = (line: string): void => printLines(deploy, [line])
+  progress.close()
+  await convertData(deploy, project, print)
+  if (flags.detach || !project.files.includes(shoalFilePath(context))) return
+  // The deploy has succeeded, with or without a forecast.
+  await printForecast(pollerFor(api, context.cli), project, print).catch((error: Error) =>
+    progress.warn(`no forecast: ${error.message}`),
+  )
 }
 
 /** Sends a step's files and data, and runs the deployment. */

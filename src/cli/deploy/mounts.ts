@@ -16,6 +16,7 @@ import type { PathFacts } from './local-paths.js'
 import { realPath } from './local-source.js'
 import { mountLine } from './mount-lines.js'
 import { planProjectFiles, sendProjectFiles, withFileVersions } from './project-files.js'
+import { withProtection } from './protection.js'
 import { unmountedDataWarnings } from './unmounted-data.js'
 
 /** Plans what each mount becomes. `images` must have resolved and built the services' images. */
@@ -30,7 +31,7 @@ export async function planMounts(
   for (const warning of unmountedDataWarnings(classified, deployed)) deploy.context.warn(warning)
   const pinned = await chooseNodes(deploy, classified, deployed, await findComposeHost(deploy, declared.name))
   let versions = await planProjectFiles(deploy, classified, deployed)
-  const project = withPinnedNodes(classified.project, pinned)
+  const project = await withProtection(deploy, withPinnedNodes(classified.project, pinned))
   const data = await planData(deploy, project, classified.sources)
   const lines = classified.mounts.map((mount) =>
     mountLine(mount, { project: data.project, deployed, versions, pinned }),

@@ -1,0 +1,81 @@
+// The end of `shoal deploy` for a protected project: what the failure of each host would do to its stack.
+import { type FailureForecast, type Forecast, impactText, survives } from '../../common/forecast.js'
+import { failoverMaxLossMs, standbyIntervalMs } from '../../common/volume-standby.js'
+import type { Project } from '../../compose/index.js'
+import { followOperation, type OperationStatus } from '../operation-wait.js'
+import { nameList, type Poller, Stopwatch } from '../polling.js'
+import { fetchProjectVolumes, type ProjectVolume } from './project-volumes.js'
+import { BACKUP_LABEL, isProjectData, protectionLabels } from './protection.js'
+
+/** How long the command waits for a standby that is not copying, in ms. Arming takes about 10 s. */
+const STANDBY_TIMEOUT_MS = 45_000
+/** The same if the leader reports an obstacle, which may be from before the deploy. */
+const OBSTACLE_TIMEOUT_MS = 15_000
+
+/** Waits for the stack's new standbys, and prints its forecast. */
+export async function printForecast(poller: Poller, project: Project, print: (line: string) => void): Promise<void> {
+  const volumes = await waitForStandbys(poller, project, print)
+  if (volumes.some(({ labels, current }) => labels[BACKUP_LABEL] && current.LastBackup === null))
+    print(`There is no backup yet. To make the first one now: shoal backup run --stack ${project.name}`)
+  const forecast = await poller.get<Forecast>('/shoal/forecast')
+  const lines = forecastLines(forecast, project.name)
+  // On a single host, all reasons have the same remedy.
+  const isSingleHost = forecast.Failures.length === 1
+  for (const line of isSingleHost ? lines.slice(0, 1) : lines) print(line)
+  if (isSingleHost) print('To survive that, add two hosts: shoal swarm join-token manager')
+  if (volumes.some(isProjectData) && !standbyIntervalMs(protectionLabels(project)))
+    print('To keep a copy of the data on a second host: shoal protect --standby')
+}
+
+function waitForStandbys(poller: Poller, project: Project, print: (line: string) => void): Promise<ProjectVolume[]> {
+  const stopwatch = new Stopwatch()
+  const statusOf = (volumes: ProjectVolume[], nowMs: number): OperationStatus => {
+    const waiting = volumes.find(lacksProtection)?.current
+    if (!waiting) return { state: 'completed' }
+    const { Group, Name, Standby, Protection } = waiting
+    const name = Group ?? Name
+    const isCopying = Standby?.State === 'copying' && Standby.Error === ''
+    const timeoutMs = Protection?.Lost && Standby?.State !== 'ready' ? OBSTACLE_TIMEOUT_MS : STANDBY_TIMEOUT_MS
+    if (stopwatch.elapsedMs(isCopying ? '' : name, nowMs) >= timeoutMs)
+      return { state: 'completed', message: `${name} is not protected: ${Protection?.Reason ?? 'see `shoal status`'}` }
+    return { state: 'running', message: `Waiting for the standby of ${name}; Ctrl-C ends only the waiting` }
+  }
+  return followOperation(poller, { read: () => fetchProjectVolumes(poller, project), statusOf }, print)
+}
+
+/** Whether a volume lacks the standby or the automatic failover that its labels ask for. */
+function lacksProtection({ labels, current }: ProjectVolume): boolean {
+  const condition = current.Protection?.Condition
+  if (!standbyIntervalMs(labels) || condition === 'protected') return false
+  return condition !== 'manual' || failoverMaxLossMs(labels) > 0
+}
+
+/** Formats one stack's forecast. Hosts whose failures have the same result share their lines. Pure. */
+export function forecastLines({ Failures }: Forecast, stack: string): string[] {
+  const byResult = new Map<string, { readonly lines: readonly string[]; readonly hosts: string[] }>()
+  for (const failure of Failures) {
+    const lines = resultLines(failure, stack)
+    const result = byResult.get(lines.join('\n')) ?? { lines, hosts: [] }
+    result.hosts.push(...failure.Nodes.map(({ Hostname }) => Hostname))
+    if (lines.length > 0) byResult.set(lines.join('\n'), result)
+  }
+  return [...byResult.values()].flatMap(({ hosts, lines: [impact, ...reasons] }) => [
+    `If ${hosts.length > 1 ? 'one of ' : ''}${nameList(hosts)} fails: stack ${stack} ${impact}`,
+    ...reasons,
+  ])
+}
+
+/** The impact on the stack, followed by each reason for which it would need an operator. */
+function resultLines(failure: FailureForecast, name: string): string[] {
+  const stack = failure.Stacks.find(({ Name, Type }) => Type === 'stack' && Name === name)
+  if (!stack) return []
+  const ofServices = stack.Services.filter(({ Outcome }) => !survives(Outcome)).flatMap(({ Name, Reasons }) =>
+    Reasons.filter(({ Kind }) => Kind !== 'quorum').map((reason) => ({ ...reason, subject: Name })),
+  )
+  const reasons = [...failure.Reasons.map((reason) => ({ ...reason, subject: 'swarm' })), ...ofServices]
+  const lines = [...new Set(reasons.map(({ Cause }) => Cause))].flatMap((cause) => {
+    const same = reasons.filter(({ Cause }) => Cause === cause)
+    return [`  ${nameList(same.map(({ subject }) => subject))}: ${cause}`, `    remedy: ${same[0]!.Remedy}`]
+  })
+  return [impactText(stack), ...lines]
+}

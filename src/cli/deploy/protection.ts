@@ -1,0 +1,67 @@
+// The labels that compose.shoal.yaml gives to all data of a project (docs/reference/protect.md).
+import { LABELS } from '../../common/label-table.js'
+import { didYouMean } from '../../common/suggest.js'
+import { GROUP_LABEL, isSharedLabel, labelledGroup } from '../../common/volume-group.js'
+import { volumeSizeBytes } from '../../common/volume-size.js'
+import { checkStandbyLabels } from '../../common/volume-standby.js'
+import { isMapping, type Project, type Volume } from '../../compose/index.js'
+import { Exit } from '../command.js'
+import { DATA_GROUP } from './classify-mounts.js'
+import type { DeployContext } from './contract.js'
+import { fetchStandbyShortage } from './standby-hosts.js'
+
+export type Labels = Readonly<Record<string, string>>
+
+/** The top-level extension with Shoal's settings, and its key for the labels of the project's data. */
+export const VOLUME_LABELS_PATH = ['x-shoal', 'volume_labels'] as const
+export const BACKUP_LABEL = 'shoal.backup'
+
+const GROUP_LABELS = Object.keys(LABELS).filter(isSharedLabel)
+
+/** Reads the labels of the project's data. @throws Exit with the line of a mistake */
+export function protectionLabels(project: Project): Labels {
+  const [extension, key] = VOLUME_LABELS_PATH
+  const mistake = (path: readonly string[], text: string): Exit => new Exit(1, project.withLocation(path, text))
+  const settings = project.extensions[extension] ?? {}
+  if (!isMapping(settings)) throw mistake([extension], `must be a mapping with the key ${key}`)
+  const unknown = Object.keys(settings).find((other) => other !== key)
+  if (unknown !== undefined) throw mistake([extension, unknown], `unknown key: use ${key}`)
+  const given = settings[key] ?? {}
+  if (!isMapping(given)) throw mistake(VOLUME_LABELS_PATH, 'must be a mapping, such as { shoal.size: 10G }')
+  const entries = Object.entries(given).map(([name, value]) => {
+    const path = [...VOLUME_LABELS_PATH, name]
+    if (!GROUP_LABELS.includes(name))
+      throw mistake(path, `not a label of a volume group${didYouMean(name, GROUP_LABELS) || ': set it on a volume'}`)
+    if (typeof value === 'object') throw mistake(path, 'must be a string')
+    return [name, String(value)]
+  })
+  return Object.fromEntries(entries)
+}
+
+/** Whether a volume of a project whose mounts are translated is in the group of the project's data. */
+export const isProjectData = (volume: Volume): boolean => volume.labels?.[GROUP_LABEL] === DATA_GROUP
+
+/** The name of the group of a project's data. */
+export const dataGroupName = ({ name }: Project): string => labelledGroup({ [GROUP_LABEL]: DATA_GROUP }, name)!
+
+/** Adds the labels to each volume of the project's data. Those that need more hosts are left out, with a warning. */
+export async function withProtection(
+  { api, progress }: Pick<DeployContext, 'api' | 'progress'>,
+  project: Project,
+): Promise<Project> {
+  const wanted = protectionLabels(project)
+  try {
+    volumeSizeBytes(wanted)
+    checkStandbyLabels({ ...Object.values(project.volumes).find(isProjectData)?.labels, ...wanted })
+  } catch (error) {
+    throw new Exit(1, project.withLocation(VOLUME_LABELS_PATH, (error as Error).message))
+  }
+  const shortage = await fetchStandbyShortage(api, dataGroupName(project), wanted)
+  if (shortage) progress.warn(shortage.message)
+  const labels = Object.fromEntries(Object.entries(wanted).filter(([key]) => !shortage?.labels.includes(key)))
+  const volumes = Object.entries(project.volumes).map(([key, volume]) => [
+    key,
+    isProjectData(volume) ? { ...volume, labels: { ...volume.labels, ...labels } } : volume,
+  ])
+  return { ...project, volumes: Object.fromEntries(volumes) }
+}

@@ -1,0 +1,58 @@
+// Whether the swarm has the hosts for a standby and for an automatic failover.
+import {
+  FAILOVER_AFTER_LABEL,
+  failoverMaxLossMs,
+  MAX_LOSS_LABEL,
+  STANDBY_LABEL,
+  standbyIntervalMs,
+} from '../../common/volume-standby.js'
+import type { Api } from '../api.js'
+import { fetchClusterVolumes } from './project-volumes.js'
+
+/** The labels that have to wait for more hosts. */
+export interface StandbyShortage {
+  readonly labels: readonly string[]
+  readonly message: string
+}
+
+interface NodeJson {
+  readonly ID: string
+  readonly Spec: { readonly Role: string }
+}
+
+/** The fewest managers that keep their quorum without one of them. */
+const MANAGERS_MIN = 3
+const FAILOVER_LABELS = [MAX_LOSS_LABEL, FAILOVER_AFTER_LABEL]
+const ADD_MANAGERS = 'with `shoal swarm join-token manager`, then run `shoal deploy` again'
+
+/**
+ * Returns which of a group's wanted labels cannot work yet, or null if all can. A label that the group has already never
+ * waits: the loss of a host must raise an alert, and not turn the protection off.
+ */
+export async function fetchStandbyShortage(
+  api: Api,
+  group: string,
+  wanted: Readonly<Record<string, string>>,
+): Promise<StandbyShortage | null> {
+  if (!standbyIntervalMs(wanted)) return null
+  const [nodes, volumes] = await Promise.all([api.get<NodeJson[]>('/nodes'), fetchClusterVolumes(api)])
+  const members = volumes.filter(({ Group }) => Group === group)
+  if (nodes.length < 2 && !members.some(({ Labels }) => standbyIntervalMs(Labels)))
+    return {
+      labels: [STANDBY_LABEL, ...FAILOVER_LABELS],
+      message: `there is no standby yet, since the swarm has one host: add two more ${ADD_MANAGERS}`,
+    }
+  if (!failoverMaxLossMs(wanted) || members.some(({ Labels }) => failoverMaxLossMs(Labels))) return null
+  const workers = nodes.filter(({ Spec }) => Spec.Role !== 'manager').map(({ ID }) => ID)
+  const managers = nodes.length - workers.length
+  const copies = [members[0]?.Home, members[0]?.Standby]
+  if (managers >= MANAGERS_MIN || copies.every((copy) => copy && workers.includes(copy.NodeID))) return null
+  const remedy =
+    nodes.length >= MANAGERS_MIN
+      ? 'run `shoal node promote NODE`, then `shoal deploy` again'
+      : `add ${MANAGERS_MIN - managers} ${ADD_MANAGERS}`
+  return {
+    labels: FAILOVER_LABELS,
+    message: `the standby does not take over by itself yet, since that needs ${MANAGERS_MIN} managers and the swarm has ${managers}: ${remedy}`,
+  }
+}

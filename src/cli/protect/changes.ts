@@ -1,0 +1,135 @@
+// Translates the flags of `shoal protect` into labels. Pure.
+import { parseCron } from '../../common/cron.js'
+import { DOMAIN_LABEL, labelEntries } from '../../common/domain-labels.js'
+import { parseRoute, quoted } from '../../common/domain-route.js'
+import { labelledSizeBytes, SIZE_LABEL, volumeSizeBytes } from '../../common/volume-size.js'
+import { FAILOVER_AFTER_LABEL, MAX_LOSS_LABEL, STANDBY_LABEL, standbyIntervalMs } from '../../common/volume-standby.js'
+import type { Project, Service } from '../../compose/index.js'
+import { Exit } from '../command.js'
+import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
+
+/** What is absent stays as it is. */
+export interface ProtectFlags {
+  readonly domain?: readonly string[]
+  readonly backup?: string
+  readonly standby?: boolean
+  readonly size?: string
+  readonly dryRun?: boolean
+}
+
+export const KEEP_LABEL = `${BACKUP_LABEL}.keep`
+export const TIME_ZONE_LABEL = `${BACKUP_LABEL}.timezone`
+
+const SCHEDULES = new Map([
+  ['hourly', '0 * * * *'],
+  ['daily', '0 3 * * *'],
+  ['weekly', '0 3 * * 0'],
+])
+/** The retention of a new schedule. `last` keeps a day of hourly backups. */
+const KEEP = 'last=24,daily=7,weekly=4,monthly=6'
+const STANDBY: Labels = { [STANDBY_LABEL]: '10s', [MAX_LOSS_LABEL]: '2m' }
+const HTTP_PORT = 80
+
+const isNone = (text: string): boolean => text.trim().toLowerCase() === 'none'
+
+/** Returns the labels of the project's data with the flags applied. A new standby may still lack its size. */
+export function changedVolumeLabels(current: Labels, flags: ProtectFlags): Labels {
+  const labels = { ...current }
+  if (flags.backup !== undefined && isNone(flags.backup)) {
+    delete labels[BACKUP_LABEL]
+    if (!labels[`${BACKUP_LABEL}.verify`]) delete labels[TIME_ZONE_LABEL]
+  } else if (flags.backup !== undefined) {
+    labels[BACKUP_LABEL] = parseBackupFlag(flags.backup)
+    if (!current[BACKUP_LABEL]) labels[KEEP_LABEL] ??= KEEP
+  }
+  if (flags.standby && !standbyIntervalMs(current)) Object.assign(labels, STANDBY)
+  if (flags.standby === false && STANDBY_LABEL in current) {
+    // Unlike a missing label, this value causes no warning in the deploy.
+    labels[STANDBY_LABEL] = 'none'
+    delete labels[MAX_LOSS_LABEL]
+    delete labels[FAILOVER_AFTER_LABEL]
+  }
+  if (flags.size !== undefined) {
+    labels[SIZE_LABEL] = flags.size.trim()
+    checkFlag('--size', flags.size, () => volumeSizeBytes(labels))
+    if (lacksSize(labels)) throw new Exit(1, 'a standby needs a size: give one such as 10G, or add --no-standby')
+  }
+  return labels
+}
+
+export const lacksSize = (labels: Labels): boolean => standbyIntervalMs(labels) > 0 && !labelledSizeBytes(labels)
+
+function parseBackupFlag(text: string): string {
+  const cron = SCHEDULES.get(text.trim().toLowerCase()) ?? text.trim()
+  return checkFlag('--backup', text, () => {
+    if (!/^@|\s/.test(cron)) throw new Error('use hourly, daily, weekly, none, or a schedule such as "0 3 * * *"')
+    if (parseCron({ cron, timeZone: '' }).nextRun(new Date(0)) === null) throw new Error('there is no such day')
+    return cron
+  })
+}
+
+/** Runs a label's parser, and reports its error as the flag's. */
+function checkFlag<T>(flag: string, value: string, parse: () => T): T {
+  try {
+    return parse()
+  } catch (error) {
+    const cause = (error as Error).message.replace(/^(label|schedule) .*?: /, '')
+    throw new Exit(1, `invalid ${flag} ${quoted(value)}: ${cause}`)
+  }
+}
+
+/** The routes that a service has in the project's files. */
+export const routesOf = (service: Service): string[] =>
+  labelEntries(service.deploy?.labels?.[DOMAIN_LABEL] ?? service.labels?.[DOMAIN_LABEL] ?? '')
+
+/** Returns the routes of each service that has or had any. The flags for a service replace its routes. */
+export function changedRoutes(project: Project, flags: readonly string[]): Map<string, string[]> {
+  const services = new Map(Object.entries({ ...project.disabled, ...project.services }))
+  const given = new Map<string, string[]>()
+  for (const flag of flags)
+    checkFlag('--domain', flag, () => {
+      const [name = '', text = ''] = flag.split(/=(.*)/s)
+      if (labelEntries(text).length === 0)
+        throw new Error('give SERVICE=NAME[:PORT], such as web=shop.example.com:3000')
+      const service = services.get(name)
+      if (!service) throw new Error(`no such service: the project has ${[...services.keys()].sort().join(', ')}`)
+      const routes = isNone(text) ? [] : labelEntries(text).map((entry) => normalRoute(entry, service))
+      given.set(name, [...new Set([...(given.get(name) ?? []), ...routes])])
+    })
+  const current = [...services].map(([name, service]) => [name, routesOf(service)] as const)
+  const all = new Map([...current.filter(([, routes]) => routes.length > 0), ...given])
+  requireUniqueRoutes([...all].filter(([name]) => given.has(name) || name in project.services))
+  return all
+}
+
+function requireUniqueRoutes(services: readonly (readonly [string, readonly string[]])[]): void {
+  const owners = new Map<string, string>()
+  for (const [service, routes] of services)
+    for (const address of routes.map((route) => route.replace(/:\d+$/, ''))) {
+      const owner = owners.get(address)
+      if (owner === service) throw new Exit(1, `${address} is given twice for ${service}: choose one port`)
+      if (owner)
+        throw new Exit(
+          1,
+          `${address} cannot go to both ${owner} and ${service}: add a path to one, or use --domain ${owner}=none`,
+        )
+      owners.set(address, service)
+    }
+}
+
+/** The TCP ports on which the file says that a service listens. */
+export function containerPorts({ ports = [], expose = [] }: Service): number[] {
+  const published = ports.filter(({ protocol = 'tcp' }) => protocol === 'tcp').map(({ target }) => Number(target))
+  const exposed = expose.map((entry) => Number(String(entry).replace(/\/tcp$/, '')))
+  return [...new Set([...published, ...exposed])].filter(Boolean)
+}
+
+/** Returns a route with its port, which by default is the service's only one. */
+function normalRoute(text: string, service: Service): string {
+  const { name, path, port } = parseRoute(text)
+  const ports = containerPorts(service)
+  if (text.includes(':') || ports.length === 0 || ports.includes(HTTP_PORT)) return `${name}${path}:${port}`
+  if (ports.length > 1)
+    throw new Error(`the service has the ports ${ports.join(', ')}: add the one for HTTP, as in ${text}:${ports[0]}`)
+  return `${name}${path}:${ports[0]}`
+}

@@ -1,0 +1,22 @@
+import { type Cli, type Command, collect } from '../command.js'
+import { Context, type ProjectFlags } from '../compose/context.js'
+import { projectFlags } from '../deploy/index.js'
+import type { ProtectFlags } from './changes.js'
+import { protectProject } from './protect-project.js'
+
+/** `protect` writes a project's compose.shoal.yaml. */
+export function registerProtect(parent: Command, cli: Cli): void {
+  projectFlags(parent.command('protect').description('Add a domain, backups and a standby to a Compose project'))
+    .option('--backup <schedule>', 'back up the data: "hourly", "daily", "weekly", a crontab schedule, or "none"')
+    .option('--domain <route>', 'serve a service with HTTPS: SERVICE=NAME[/PATH][:PORT], or SERVICE=none', collect)
+    .option('--dry-run', 'print compose.shoal.yaml instead of writing it')
+    .option(
+      '--size <size>',
+      'the size limit of all data together, or "none" (default with --standby: three times the data)',
+    )
+    .option('--standby', 'keep a copy of the data on a second host, which takes over by itself')
+    .option('--no-standby', 'remove the standby')
+    .action((flags: ProtectFlags & ProjectFlags) =>
+      protectProject(new Context(cli, () => ({ ...flags, ansi: 'auto', progress: 'auto' })), flags),
+    )
+}

@@ -1,0 +1,122 @@
+// The steps of `shoal protect`, in their order. It changes only compose.shoal.yaml.
+import { existsSync } from 'node:fs'
+import { relative } from 'node:path'
+import { DOMAIN_LABEL } from '../../common/domain-labels.js'
+import { readFileText } from '../../common/file-text.js'
+import { printable } from '../../common/printable.js'
+import { humanSize } from '../../common/size.js'
+import { requireSizeForData, volumeSizeBytes } from '../../common/volume-size.js'
+import type { Project } from '../../compose/index.js'
+import { translateProject } from '../../compose/stack/index.js'
+import { Exit } from '../command.js'
+import type { Context } from '../compose/context.js'
+import type { Classification } from '../deploy/classify-mounts.js'
+import { loadDeployedProject, SHOAL_FILE, shoalFilePath } from '../deploy/load.js'
+import { classifyProject } from '../deploy/mounts.js'
+import { dataGroupName, type Labels, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
+import { writeOutputFile } from '../output-file.js'
+import { changedRoutes, changedVolumeLabels, lacksSize, type ProtectFlags, routesOf } from './changes.js'
+import { measureData } from './data-size.js'
+import { missingPrerequisites } from './prerequisites.js'
+import { askForFlags, Prompt } from './questions.js'
+import { editLabels, type LabelEdit } from './shoal-file.js'
+import { type Protection, projectWarnings, STANDBY_COSTS, summaryLines } from './summary.js'
+
+/** Updates the project's compose.shoal.yaml, and says what the swarm still lacks. */
+export async function protectProject(context: Context, flags: ProtectFlags): Promise<void> {
+  const declared = loadDeployedProject(context)
+  const path = shoalFilePath(context)
+  const prompt = process.stdin.isTTY ? new Prompt(context.cli, process.stdin) : null
+  if (!prompt && !hasSettings(flags) && !existsSync(path))
+    throw new Exit(1, 'nothing to add: give --domain, --backup or --standby, or run the command on a terminal')
+  const api = await context.api()
+  const classified = await classifyProject(api, translateProject(declared).project)
+  const protection = await chooseProtection({ context, classified, prompt }, flags).finally(() => prompt?.close())
+  const summary = summaryLines(classified, protection)
+  const missing = await missingPrerequisites(api, dataGroupName(declared), protection)
+
+  const before = existsSync(path) ? readFileText(path) : ''
+  const after = editLabels(before, [...routeEdits(declared, protection), ...volumeEdits(declared, protection, before)])
+  if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
+
+  printLines(context, [...summary, ...(flags.standby ? ['', ...STANDBY_COSTS] : [])])
+  for (const warning of projectWarnings(classified, protection)) context.warn(printable(warning))
+  if (missing.length > 0) printLines(context, ['', 'Still missing:', ...missing.map((line) => `  - ${line}`)])
+  const shown = relative('.', path)
+  if (after === before) printLines(context, ['', `No change to ${shown}.`])
+  else if (flags.dryRun) printLines(context, ['', `Would write ${shown}:`, ...after.trimEnd().split(/\r?\n/)])
+  else printLines(context, ['', `Wrote ${shown}. To apply it: shoal deploy`])
+}
+
+const hasSettings = ({ domain, backup, standby, size }: ProtectFlags): boolean =>
+  [domain, backup, standby, size].some((value) => value !== undefined)
+
+const printLines = ({ cli }: Context, lines: readonly string[]): void =>
+  cli.out(lines.map((line) => `${printable(line)}\n`).join(''))
+
+/** What the choice of the settings works with. */
+interface ChoiceContext {
+  readonly context: Context
+  readonly classified: Classification
+  /** Null without a terminal. */
+  readonly prompt: Prompt | null
+}
+
+/** Applies the flags, or else the user's answers, to the project's settings. */
+async function chooseProtection(choice: ChoiceContext, given: ProtectFlags): Promise<Protection> {
+  const { project } = choice.classified
+  const current = protectionLabels(project)
+  const prompt = hasSettings(given) ? null : choice.prompt
+  const flags = prompt ? await askForFlags(prompt, project, current) : given
+  const routes = changedRoutes(project, flags.domain ?? [])
+  const labels = changedVolumeLabels(current, flags)
+  if (flags.size === undefined && !lacksSize(labels)) return { routes, labels }
+  return { routes, labels: await withSize({ ...choice, prompt }, labels, flags.size) }
+}
+
+/** Returns the labels with a size that the data fits in: the given one, or one that follows from the data. */
+async function withSize(
+  { context, classified, prompt }: ChoiceContext,
+  labels: Labels,
+  given: string | undefined,
+): Promise<Labels> {
+  const { dataBytes, proposal } = await measureData(await context.api(), classified)
+  const apply = (size: string): Labels => {
+    const sized = changedVolumeLabels(labels, { size })
+    requireSizeForData(dataGroupName(classified.project), {
+      sizeBytes: volumeSizeBytes(sized),
+      dataBytes: dataBytes ?? 0,
+    })
+    return sized
+  }
+  if (given !== undefined) return apply(given)
+  if (dataBytes !== null)
+    printLines(context, [
+      `The project has ${humanSize(dataBytes, 3)} of data. Its size should be at least three times that.`,
+    ])
+  if (prompt) return prompt.ask('Size limit of all data', proposal, apply)
+  if (dataBytes !== null) return apply(proposal)
+  throw new Exit(
+    1,
+    'cannot measure the data, since its host does not answer or a local path is unreadable: give --size, at least three times the data',
+  )
+}
+
+function routeEdits(project: Project, { routes }: Protection): LabelEdit[] {
+  return [...routes].flatMap(([name, entries]) => {
+    const value = entries.join(',')
+    if (value === routesOf(project.services[name] ?? project.disabled[name]!).join(',')) return []
+    return { path: ['services', name, 'deploy', 'labels'], label: DOMAIN_LABEL, value: value || null }
+  })
+}
+
+/** The edits of the labels that differ. The others keep their text, which may have variables. */
+function volumeEdits(project: Project, { labels }: Protection, text: string): LabelEdit[] {
+  const current = protectionLabels(project)
+  const changed = Object.keys({ ...current, ...labels }).filter((label) => labels[label] !== current[label])
+  const [extension] = VOLUME_LABELS_PATH
+  // Compose replaces an extension as a whole, so a second one would drop the labels of the first.
+  if (changed.length > 0 && Object.keys(current).length > 0 && !text.includes(extension))
+    throw new Exit(1, project.withLocation([extension], `move it to ${SHOAL_FILE}, or edit it here`))
+  return changed.map((label) => ({ path: VOLUME_LABELS_PATH, label, value: labels[label] ?? null }))
+}

@@ -1,0 +1,92 @@
+// Edits labels in the text of compose.shoal.yaml, and keeps its comments and other keys. Pure.
+import {
+  type Document,
+  isAlias,
+  isCollection,
+  isMap,
+  isScalar,
+  isSeq,
+  parseDocument,
+  type YAMLMap,
+  type YAMLSeq,
+} from 'yaml'
+import { Exit } from '../command.js'
+import { SHOAL_FILE } from '../deploy/load.js'
+
+/** A change of one label. */
+export interface LabelEdit {
+  /** The keys that lead to the labels. */
+  readonly path: readonly string[]
+  readonly label: string
+  /** Null removes the label. */
+  readonly value: string | null
+}
+
+const HEADER = ' `shoal deploy` reads this file last. Edit it, or run `shoal protect`; keep it in version control.'
+const MERGE_KEY = '<<'
+
+/** Returns the edited text. `text` is "" for a new file. @throws Exit if an edit would have another effect than it asks for */
+export function editLabels(text: string, edits: readonly LabelEdit[]): string {
+  if (edits.length === 0) return text
+  // With this schema all scalars are strings, so a value such as 0440 keeps its form.
+  const document: Document = parseDocument(text.replaceAll('\r\n', '\n'), { schema: 'failsafe' })
+  if (document.errors.length > 0) throw cannotEdit(edits[0]!, 'the file is not a single YAML document')
+  if (text === '') document.commentBefore = HEADER
+  if (!isMap(document.contents)) document.contents = document.createNode({})
+  for (const edit of edits) applyEdit(document, edit)
+  const edited = document.toString({ lineWidth: 0, singleQuote: text.includes('"') ? null : true })
+  return text.includes('\r\n') ? edited.replaceAll('\n', '\r\n') : edited
+}
+
+function applyEdit(document: Document, edit: LabelEdit): void {
+  const { path, label, value } = edit
+  const labels = findOrCreateLabels(document, edit)
+  const existing = isSeq(labels)
+    ? labels.items.find((item) => isScalar(item) && String(item.value).split('=')[0] === label)
+    : labels.get(label, true)
+  if (isScalar(existing) && existing.anchor) throw cannotEdit(edit, 'its value has a YAML anchor')
+  if (value === null) {
+    if (existing === undefined) throw cannotEdit(edit, 'it comes from another file or a YAML anchor')
+    labels.delete(isSeq(labels) ? labels.items.indexOf(existing) : label)
+    removeEmpty(document, path)
+    return
+  }
+  const text = (isSeq(labels) ? `${label}=${value}` : value).replaceAll('$', () => '$$')
+  if (isScalar(existing)) existing.value = text
+  else if (isSeq(labels)) labels.add(document.createNode(text))
+  else labels.set(label, document.createNode(text))
+}
+
+function findOrCreateLabels(document: Document, edit: LabelEdit): YAMLMap | YAMLSeq {
+  let parent = document.contents as YAMLMap | YAMLSeq
+  for (const key of edit.path) {
+    const child: unknown = parent.get(key, true)
+    // A new key would hide a merged one, and a change of an anchored node would reach its aliases.
+    const isShared =
+      child === undefined ? isMerged(document, parent, key) : isAlias(child) || (isCollection(child) && child.anchor)
+    if (isShared) throw cannotEdit(edit, `${key} uses a YAML anchor`)
+    if (parent.items.length === 0) parent.flow = false
+    if (!isCollection(child)) parent.set(key, document.createNode({}))
+    parent = parent.get(key) as YAMLMap | YAMLSeq
+  }
+  return parent
+}
+
+/** Whether a mapping may get the key from its merge key. */
+function isMerged(document: Document, mapping: YAMLMap | YAMLSeq, key: string): boolean {
+  if (!mapping.has(MERGE_KEY)) return false
+  return [mapping.toJS(document)[MERGE_KEY]].flat().some((merged) => key in merged || MERGE_KEY in merged)
+}
+
+/** Removes the empty collections at the end of a path. An empty service would be an error once upstream renames it. */
+function removeEmpty(document: Document, path: readonly string[]): void {
+  const node = document.getIn(path)
+  if (path.length < 2 || !isCollection(node) || node.items.length > 0 || node.tag) return
+  document.deleteIn(path)
+  removeEmpty(document, path.slice(0, -1))
+}
+
+function cannotEdit({ path, label, value }: LabelEdit, cause: string): Exit {
+  const change = value === null ? `remove ${label} from` : `set ${label} to "${value}" in`
+  return new Exit(1, `cannot update ${SHOAL_FILE}, since ${cause}: ${change} ${path.join('.')} by hand`)
+}

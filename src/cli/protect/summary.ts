@@ -1,0 +1,101 @@
+// What `shoal protect` says about a project's protection. Pure.
+import { parseRoute } from '../../common/domain-route.js'
+import { binarySize } from '../../common/size.js'
+import { fenceObstacle } from '../../common/volume-failover.js'
+import { labelledSizeBytes } from '../../common/volume-size.js'
+import { failoverMaxLossMs, MAX_LOSS_LABEL, STANDBY_LABEL, standbyIntervalMs } from '../../common/volume-standby.js'
+import type { Project } from '../../compose/index.js'
+import type { Classification } from '../deploy/classify-mounts.js'
+import { SHOAL_FILE } from '../deploy/load.js'
+import { BACKUP_LABEL, isProjectData, type Labels } from '../deploy/protection.js'
+import { containerPorts, KEEP_LABEL, TIME_ZONE_LABEL } from './changes.js'
+
+/** The labels of a project's data, and the routes of its services. */
+export interface Protection {
+  readonly labels: Labels
+  readonly routes: ReadonlyMap<string, readonly string[]>
+}
+
+/** The facts are those of docs/manual/standby.md. */
+export const STANDBY_COSTS: readonly string[] = [
+  'A standby is a copy of the data on a second host, which takes over after a minute. It costs:',
+  '  - the last seconds of writes, in a failover;',
+  '  - write speed: PostgreSQL commits a few hundred transactions a second, instead of over a thousand;',
+  '  - the whole size, reserved on both hosts. They need btrfs-progs, and 7946/udp between them.',
+]
+
+const GATEWAY_PORTS = ['80', '443']
+
+/** One line for each setting. */
+export function summaryLines({ project, mounts }: Classification, { labels, routes }: Protection): string[] {
+  const domains = [...routes].flatMap(([service, entries]) =>
+    entries.map(parseRoute).map(({ name, path, port }) => `${name}${path} -> ${service}, port ${port}`),
+  )
+  const data = mounts
+    .filter(({ kind, mount }) => kind === 'volume' && isProjectData(project.volumes[mount.source!] ?? {}))
+    .map(({ service, shownSource, mount }) =>
+      /^(VOLUME|anonymous)$/.test(shownSource) ? `${service}:${mount.target}` : shownSource,
+    )
+  const sizeBytes = labelledSizeBytes(labels)
+  const failover = failoverMaxLossMs(labels)
+    ? `takes over by itself if at most ${labels[MAX_LOSS_LABEL]} of writes are lost`
+    : 'takes over with `shoal volume failover`'
+  const backups = `"${labels[BACKUP_LABEL]}" ${labels[TIME_ZONE_LABEL] ?? 'UTC'}, keeping ${labels[KEEP_LABEL] || 'all'}`
+  return [
+    ...(domains.length > 0 ? domains : ['none']).map((domain) => `Domain:   ${domain}`),
+    `Data:     ${[...new Set(data)].join(', ') || 'none yet'}; volumes that are added later are included`,
+    `Backups:  ${labels[BACKUP_LABEL] ? backups : 'none'}`,
+    ...(sizeBytes
+      ? [`Size:     ${binarySize(sizeBytes)} for all data; \`shoal protect --size\` raises it without a restart`]
+      : []),
+    `Standby:  ${standbyIntervalMs(labels) ? `a snapshot every ${labels[STANDBY_LABEL]}; ${failover}` : 'none'}`,
+  ]
+}
+
+/** Warns of what in the project's files limits its protection. */
+export const projectWarnings = (classified: Classification, { labels, routes }: Protection): string[] => [
+  ...portWarnings(classified.project, routes),
+  ...(labels[BACKUP_LABEL] || standbyIntervalMs(labels) ? unprotectedData(classified) : []),
+  ...(failoverMaxLossMs(labels) ? unfencedServices(classified.project) : []),
+]
+
+function portWarnings(project: Project, routes: Protection['routes']): string[] {
+  if ([...routes.values()].flat().length === 0) return []
+  return Object.entries(project.services).flatMap(([name, service]) => {
+    const routed = (routes.get(name) ?? []).map((route) => parseRoute(route).port)
+    const remedy = `give the service \`ports: !reset []\` in ${SHOAL_FILE}`
+    return (service.ports ?? []).flatMap(({ published = '', target, host_ip = '', protocol = 'tcp' }) => {
+      if (protocol !== 'tcp' || published === '') return []
+      if (GATEWAY_PORTS.includes(String(published)))
+        return `${name} publishes port ${published}, which the gateway needs: ${remedy}`
+      if (routed.includes(Number(published)) && !containerPorts(service).includes(Number(published)))
+        return `${published} is a published port of ${name}, but a domain needs the container's: use ${target}`
+      const isPublic = routed.includes(Number(target)) && !/^(127\.|::1$)/.test(host_ip)
+      return isPublic ? `${name} is also reachable without HTTPS, on port ${published}: to close that, ${remedy}` : []
+    })
+  })
+}
+
+function unprotectedData({ project, mounts }: Classification): string[] {
+  const warnings = mounts.flatMap(({ kind, shownSource, mount }) => {
+    if (mount.read_only) return []
+    if (kind === 'host')
+      return `${shownSource} is a path of one host, and is not protected: use a relative path to make it a volume`
+    if (kind !== 'volume' || isProjectData(project.volumes[mount.source!] ?? {})) return []
+    return `these settings do not apply to volume ${shownSource}, which is outside the project's group: only its own labels count`
+  })
+  return [...new Set(warnings)]
+}
+
+function unfencedServices(project: Project): string[] {
+  return Object.entries(project.services).flatMap(([name, service]) => {
+    const obstacle = fenceObstacle({
+      networks: [service.network_mode ?? ''],
+      isPrivileged: service.privileged ?? false,
+      addedCapabilities: service.cap_add ?? [],
+    })
+    if (!obstacle || !service.volumes?.some(({ source = '' }) => isProjectData(project.volumes[source] ?? {})))
+      return []
+    return `the deploy will refuse an automatic failover, since ${name} ${obstacle}: change that, or remove ${MAX_LOSS_LABEL} from ${SHOAL_FILE}`
+  })
+}
