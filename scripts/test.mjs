@@ -27,7 +27,7 @@ import { groupByProcess, isSystemTest, longestFirst } from '../build/test/runner
 import { filesOfShard, isInShortRun, parseShard } from '../build/test/runner/sizes.js'
 import { TestRun } from '../build/test/runner/test-run.js'
 import { testName, writeTimes } from '../build/test/runner/times.js'
-import { writeCertificates } from '../build/test/support/certificates.js'
+import { writeCertificates } from '../build/test/support/api-certificates.js'
 import { run as runToEnd } from '../build/test/support/run.js'
 import { testSeed } from '../build/test/support/seed.js'
 import { findPrograms } from '../build/test/support/skip.js'

@@ -12,7 +12,7 @@ import { serveCalls } from '../../src/buildkit/wire/call-server.js'
 import { ClientConnection } from '../../src/buildkit/wire/connection.js'
 import { BASE, engine, never } from '../buildkit/engine.js'
 import { folder, sendsFiles, serve as serveFiles } from '../buildkit/fake-client.js'
-import { writeCertificates } from '../support/certificates.js'
+import { writeCertificates } from '../support/api-certificates.js'
 import { ask, listen, message, serve } from './serve.js'
 
 /** The connection after the answer, or the answer that refuses it. */

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { buffer, text } from 'node:stream/consumers'
 import test from 'ava'
 import { rejectPlaintextRequests } from '../../src/api/plaintext-on-tls.js'
-import { writeCertificates } from '../support/certificates.js'
+import { writeCertificates } from '../support/api-certificates.js'
 
 test('a client without TLS gets a 400 on a TLS port, and TLS clients are unaffected', async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-plain-'))

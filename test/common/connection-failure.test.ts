@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
 import { connectionFailure } from '../../src/common/index.js'
-import { writeCertificates } from '../support/certificates.js'
+import { writeCertificates } from '../support/api-certificates.js'
 
 test("TLS failures are reported with Go's messages", async (t) => {
   const dir = mkdtempSync(join(tmpdir(), 'shoal-failure-'))

@@ -8,7 +8,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { join } from 'node:path'
 import { createServer as createTlsServer } from 'node:tls'
 import test from 'ava'
-import { writeCertificates } from '../support/certificates.js'
+import { writeCertificates } from '../support/api-certificates.js'
 import { freePort } from '../support/free-port.js'
 import { canRunContainers } from '../support/root.js'
 import { bin, eventually, type Json, type TestContainer } from './helpers.js'

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { DOCKER_VERSION, ShoalError } from '../../src/common/index.js'
 import { PluginDistribution } from '../../src/runtime/index.js'
-import { writeCertificates } from '../support/certificates.js'
+import { writeCertificates } from '../support/api-certificates.js'
 import {
   type Exchange,
   type Host,

@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { Transport } from '../../src/runtime/registry/transport.js'
-import { writeCertificates } from '../support/certificates.js'
+import { writeCertificates } from '../support/api-certificates.js'
 
 const LOGIN = { username: 'me', password: 's3cret' }
 /** A TLS record's type (RFC 8446, 5.1), its first byte. */
