@@ -17,6 +17,8 @@ export interface ResolvedImage extends RemoteImage {
   readonly warning?: string
   /** The registry has failed, and this is what a node has pulled earlier. */
   readonly isCached?: true
+  /** It was built or loaded on a node, and is in no registry. */
+  readonly isBuilt?: boolean
   /** Set if a node that does not answer may have a later build: its name, and when this image got the name. */
   readonly unconfirmed?: { readonly Node: string; readonly TaggedAt: string }
 }
@@ -53,7 +55,11 @@ async function chooseImage(
 ): Promise<ResolvedImage> {
   if (found.digest !== '' && !found.isPublished) {
     const unconfirmed = { Node: printable(found.silentHostname), TaggedAt: new Date(found.namedMs).toJSON() }
-    const built = { ...(await withPlatform(m, name, found)), ...(found.silentHostname && { unconfirmed }) }
+    const built = {
+      ...(await withPlatform(m, name, found)),
+      isBuilt: true,
+      ...(found.silentHostname && { unconfirmed }),
+    }
     const inRegistry = namesRegistry(name) ? await digestInRegistry(m, fromRegistry) : null
     if (inRegistry === null || inRegistry === found.digest) return built
     const remedy = found.isStored
@@ -72,7 +78,7 @@ async function chooseImage(
       error: String(e),
     })
     const onNodes = await withPlatform(m, name, found)
-    if (!found.isFromRegistry) return onNodes
+    if (!found.isFromRegistry) return { ...onNodes, isBuilt: true }
     const warning = `failed to ask the registry for ${name}, so an image from an earlier pull is used, which may be outdated: ${ShoalError.from(e).message}`
     return { ...onNodes, warning, isCached: true }
   }

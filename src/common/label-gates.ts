@@ -26,6 +26,8 @@ type Labels = Readonly<Record<string, string>>
 
 /** The labels of one service, by their place. */
 export interface ServiceLabels {
+  /** Whether it has `HostConfig.Compose`, which is gated like a label. */
+  readonly hasComposeOptions?: boolean
   readonly service: Labels
   readonly container: Labels
   readonly volumes: readonly { readonly name: string; readonly labels: Labels }[]
@@ -174,6 +176,14 @@ export const LABEL_GATES: readonly LabelGate[] = [
     feature: 'placement',
     usesIn: ({ service }) =>
       PLACEMENT_LABELS.filter((key) => key in service).map((key) => ({ what: `the label ${key}` })),
+  },
+  {
+    feature: 'compose-options',
+    usesIn: onService('the Compose options of "shoal deploy"', ({ hasComposeOptions }) => hasComposeOptions === true),
+    nodes: 'eligible',
+    alternative: 'add a constraint',
+    isAppliedByNode: true,
+    isEssential: true,
   },
   { feature: 'autoscale', usesIn: onService('autoscaling', ({ service }) => AUTOSCALE_LABEL in service) },
   {

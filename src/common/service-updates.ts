@@ -14,6 +14,8 @@ export interface ImageDigest {
   readonly warning: string | undefined
   /** The registry has failed, and this is what a node has pulled earlier. */
   readonly isCached: boolean
+  /** It was built or loaded on a node, and is in no registry. */
+  readonly isBuilt?: true
   /** Set if a node that does not answer may have a later build: its name, and when this image got the name. */
   readonly unconfirmed?: { readonly Node: string; readonly TaggedAt: string }
 }
@@ -29,6 +31,7 @@ export async function imageDigest(
     Platforms: { architecture: string; os: string }[] | null
     Warning?: string
     Cached?: boolean
+    Built?: boolean
     Unconfirmed?: ImageDigest['unconfirmed']
   }>(`/distribution/${name}/json`, undefined, headers)
   return {
@@ -36,6 +39,7 @@ export async function imageDigest(
     platforms: (d.Platforms ?? []).map((p) => ({ Architecture: p.architecture, OS: p.os })),
     warning: d.Warning,
     isCached: d.Cached ?? false,
+    ...(d.Built && { isBuilt: true }),
     ...(d.Unconfirmed && { unconfirmed: d.Unconfirmed }),
   }
 }

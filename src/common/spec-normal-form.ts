@@ -56,6 +56,8 @@ const ZERO: readonly unknown[] = [0, false]
 
 /** Maps whose keys are the user's. Every entry counts, also an empty one. */
 const MAPS: ReadonlySet<string> = new Set(['driveropts', 'labels', 'options', 'sysctls', 'volumelabels'])
+const isMap = (parent: string, field: string): boolean =>
+  MAPS.has(field) || (parent === 'compose' && field === 'annotations')
 
 const cleanPath = (path: string): string => (path.startsWith('/') ? posix.resolve(path) : path)
 const capability = (name: string): string => name.toUpperCase().replace(/^CAP_/, '')
@@ -116,7 +118,10 @@ function normalize(value: unknown, parent: string, field: string): unknown {
     return entries.length > 0 ? (rule(LISTS)?.(entries) ?? entries) : undefined
   }
   const entries = Object.entries(value)
-    .map(([k, v]): [string, unknown] => [k, MAPS.has(field) ? String(v ?? '') : normalize(v, field, k.toLowerCase())])
+    .map(([k, v]): [string, unknown] => [
+      k,
+      isMap(parent, field) ? String(v ?? '') : normalize(v, field, k.toLowerCase()),
+    ])
     .filter(([, v]) => v !== undefined)
   // A service's mode is given by which of its fields is present.
   return entries.length > 0 || parent === 'mode' ? Object.fromEntries(entries.sort(byKey)) : undefined

@@ -3,9 +3,13 @@ import { splitDomain } from './image-reference.js'
 
 type Spec = Pick<TaskSpec, 'container'> | null | undefined
 
-/** The images that a node needs to run a task: its container's, and then those that it mounts. */
+/** The images that a node needs to run a task: its container's, those that it mounts, and those of its init containers. */
 export const imagesOfTask = (spec: Spec): string[] =>
-  [...new Set([spec?.container?.image ?? '', ...mountedImages(spec)])].filter((image) => image !== '')
+  [...new Set([spec?.container?.image ?? '', ...mountedImages(spec), ...initImages(spec)])].filter(
+    (image) => image !== '',
+  )
+
+const initImages = (spec: Spec): string[] => (spec?.container?.host?.compose?.preStart ?? []).map((hook) => hook.image)
 
 /** The sources of a task's mounts of type image. */
 export const mountedImages = (spec: Spec): string[] =>

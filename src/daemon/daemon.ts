@@ -46,6 +46,7 @@ import {
   findConsumers,
   type GatewaySupervisor,
   ImageDistribution,
+  isInitContainer,
   listServiceImages,
   type MaintenanceAgent,
   managerSecretFetcher,
@@ -184,7 +185,11 @@ export class Daemon {
       container: (id) => {
         const c = engine.containers.list().find((x) => x.id === id)
         return c
-          ? { name: c.name, hostname: c.config.Hostname ?? '', isTask: isTaskContainer(c) || isGatewayContainer(c) }
+          ? {
+              name: c.name,
+              hostname: c.config.Hostname ?? '',
+              isTask: isTaskContainer(c) || isInitContainer(c) || isGatewayContainer(c),
+            }
           : null
       },
     })

@@ -1,7 +1,9 @@
 import { type HostOptions, JobResult, type JobStatus, Overlap, type Schedule } from '#proto'
+import type { ComposeOptionsJson } from '../../common/compose-options.js'
 import { type Int64, invalid } from '../../common/index.js'
 import { checkDeviceRequests, type DeviceRequest } from '../../engine/index.js'
 import type { ShapeOf } from '../body.js'
+import { COMPOSE_OPTIONS, composeOptionsFrom, composeOptionsJson } from './compose-options.js'
 import { enumNames } from './enum-names.js'
 import { omitEmpty, timeJson } from './proto.js'
 
@@ -28,6 +30,7 @@ export interface TaskHostJson {
   IpcMode?: string
   CgroupParent?: string
   SecurityOpt?: string[] | null
+  Compose?: ComposeOptionsJson | null
 }
 
 /** The types of a schedule. */
@@ -58,6 +61,7 @@ export const TASK_HOST: ShapeOf<TaskHostJson> = {
   IpcMode: 'string',
   CgroupParent: 'string',
   SecurityOpt: 'string[]',
+  Compose: COMPOSE_OPTIONS,
 }
 
 const overlaps = enumNames<Overlap>('overlap', {
@@ -120,6 +124,7 @@ export const hostFrom = (h: TaskHostJson | null | undefined): HostOptions | null
         ipcMode: h.IpcMode ?? '',
         cgroupParent: h.CgroupParent ?? '',
         securityOptions: h.SecurityOpt ?? [],
+        compose: h.Compose ? composeOptionsFrom(h.Compose) : null,
       }
     : null
 
@@ -146,6 +151,7 @@ export const hostJson = (h: HostOptions): TaskHostJson =>
     IpcMode: h.ipcMode,
     CgroupParent: h.cgroupParent,
     SecurityOpt: h.securityOptions,
+    ...(h.compose && { Compose: composeOptionsJson(h.compose) }),
   }) as TaskHostJson
 
 /** Fields of a job's status that docker does not have. */

@@ -24,6 +24,7 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
       Descriptor: image.descriptor,
       Platforms: image.platforms,
       Warning: image.warning,
+      Built: image.isBuilt,
       Cached: image.isCached,
       Unconfirmed: image.unconfirmed,
     }

@@ -11,6 +11,7 @@ interface LabelledSpec {
   readonly Labels?: Labels
   readonly TaskTemplate?: {
     readonly ContainerSpec?: {
+      readonly HostConfig?: { readonly Compose?: object }
       readonly Labels?: Labels
       readonly Mounts?:
         | readonly { readonly Source?: string; readonly VolumeOptions?: { readonly Labels?: Labels } }[]
@@ -48,6 +49,7 @@ export async function checkLabelSupport(api: Pick<Api, 'get'>, changes: readonly
 function labelsOf(spec: LabelledSpec): ServiceLabels {
   const container = spec.TaskTemplate?.ContainerSpec
   return {
+    hasComposeOptions: Boolean(container?.HostConfig?.Compose),
     service: spec.Labels ?? {},
     container: container?.Labels ?? {},
     volumes: (container?.Mounts ?? []).map((mount) => ({

@@ -256,7 +256,12 @@ export class AllocationState {
   }
 
   /** Allocates one address of each family that the network has: all or nothing. */
-  allocateAddresses(owner: string, networkId: string, requested: readonly string[] = []): Outcome<readonly string[]> {
+  allocateAddresses(
+    owner: string,
+    networkId: string,
+    requested: readonly string[] = [],
+    { mayBeReserved = false } = {},
+  ): Outcome<readonly string[]> {
     const network = this.#networks.get(networkId)
     if (network === undefined) return failure(`network ${networkId} has no addresses yet`)
     const taken: string[] = []
@@ -268,7 +273,7 @@ export class AllocationState {
       const pool = network.pools.find((p) => p.contains(address))
       if (pool === undefined) return undo(`address ${address} is not in a subnet of network ${network.name}`)
       const cidr = `${address.split('/')[0]}/${pool.subnet.prefix}`
-      if (pool.isReserved(address) || !this.#claim(owner, networkId, cidr))
+      if ((pool.isReserved(address) && !mayBeReserved) || !this.#claim(owner, networkId, cidr))
         return undo(`address ${address} is in use in network ${network.name}`)
       taken.push(cidr)
     }

@@ -1,5 +1,6 @@
 import type { Endpoint, Network, NetworkAttachment, NetworkAttachmentConfig, PortConfig, Service, Task } from '#proto'
 import { NetworkAttachment as Attachment, EndpointMode, Endpoint as EndpointType, PublishMode } from '#proto'
+import { virtualIpKey } from '../../common/compose-options.js'
 import { addressesOfVip, ingressNetwork, isOverlay, type NetworkReads, resolveNetwork } from '../ipam/networks.js'
 import {
   equal,
@@ -29,6 +30,12 @@ function vipNetworks(service: Service, view: NetworkReads): Outcome<readonly Net
   return { ok: true, value: networks }
 }
 
+/** The auxiliary addresses that a network reserves as the service's virtual IPs. */
+function reservedVips({ spec }: Service, { ipam }: Network): string[] {
+  const key = virtualIpKey(spec?.annotations?.name ?? '')
+  return (ipam?.configs ?? []).flatMap(({ reserved }) => reserved[key] ?? [])
+}
+
 /** The service's desired endpoint. It keeps the addresses and ports that it has. On failure nothing is allocated. */
 export function planEndpoint(service: Service, view: NetworkReads, allocations: AllocationState): Outcome<Endpoint> {
   const networks = vipNetworks(service, view)
@@ -40,7 +47,9 @@ export function planEndpoint(service: Service, view: NetworkReads, allocations: 
   const taken: (readonly [string, string])[] = []
   for (const network of networks.value) {
     if (virtualIps.some((v) => v.networkId === network.id)) continue
-    const result = allocations.allocateAddresses(service.id, network.id)
+    const result = allocations.allocateAddresses(service.id, network.id, reservedVips(service, network), {
+      mayBeReserved: true,
+    })
     if (!result.ok) {
       for (const [networkId, address] of taken) allocations.releaseAddress(service.id, networkId, address)
       allocations.setPorts(service.id, service.endpoint?.ports ?? [])

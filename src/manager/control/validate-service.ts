@@ -222,6 +222,15 @@ function checkHost(host: HostOptions | null): void {
   }
   for (const option of host.securityOptions)
     if (!SECURITY_OPTION.test(option)) throw badSpec(`invalid --security-opt 2: "${option}"`)
+  if (host.compose) checkComposeOptions(host.compose)
+}
+
+function checkComposeOptions({ postStart, preStop, links }: NonNullable<HostOptions['compose']>): void {
+  for (const { command, image } of [...postStart, ...preStop])
+    if (command.length === 0 || image !== '')
+      throw badSpec("a PostStart or PreStop hook runs in the task's container: give it a Command and no Image")
+  const link = links.find((text) => !/^[^:]+:[^:]+$/.test(text))
+  if (link !== undefined) throw badSpec(`invalid link ${JSON.stringify(link)}: write NAME:ALIAS`)
 }
 
 function checkHealth(h: HealthConfig | null): void {

@@ -44,7 +44,10 @@ export class AddressPool {
   get usage(): { readonly used: number; readonly total: number } {
     let excluded = 0
     for (const offset of this.#excluded) if (offset >= this.#lowest && offset <= this.#highest) excluded++
-    return { used: this.#owners.size, total: Math.max(0, this.#highest - this.#lowest + 1 - excluded) }
+    // A reserved address can be a service's virtual IP.
+    let used = this.#owners.size
+    for (const offset of this.#excluded) if (this.#owners.has(offset)) used--
+    return { used, total: Math.max(0, this.#highest - this.#lowest + 1 - excluded) }
   }
 
   /** The next free address as a CIDR; null when the pool is exhausted. */

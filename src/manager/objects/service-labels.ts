@@ -6,6 +6,7 @@ import { mountedImages } from '../../common/task-images.js'
 export function serviceLabelsOf(spec: Pick<ServiceSpec, 'annotations' | 'task'> | null): ServiceLabels {
   const container = spec?.task?.container
   return {
+    hasComposeOptions: Boolean(container?.host?.compose),
     service: spec?.annotations?.labels ?? {},
     container: container?.labels ?? {},
     volumes: (container?.mounts ?? []).map((mount) => ({ name: mount.source, labels: mount.volumeLabels })),

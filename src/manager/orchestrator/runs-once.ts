@@ -7,10 +7,11 @@ import type { ServiceDraft } from './service-draft.js'
 /**
  * Whether a service that is being updated is used like a job, as for a migration in a stack: it is not restarted after
  * an exit with 0, and no task of the old version was running. For a server with such a restart policy, an early exit
- * with 0 is a failure.
+ * with 0 is a failure, unless its Compose options say that it may complete.
  */
 export function* runsOnce(draft: ServiceDraft): Steps<boolean> {
   if (restartRules(draft.service.spec?.task ?? null, false).condition === RestartCondition.RESTART_ANY) return false
+  if (draft.service.spec?.task?.container?.host?.compose?.mayComplete) return true
   let hasOldTask = false
   for (const slot of draft.slots.values()) {
     yield

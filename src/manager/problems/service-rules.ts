@@ -236,7 +236,8 @@ function taskCounts(
   const running = condition.serving + slots.filter((slot) => slot.some((t) => isRunning(t) && isUnready(t))).length
   // A server that exits with status 0 is down all the same, so only a task that is meant to run once may complete.
   const runsOnce =
-    service.spec?.task?.restart?.condition === RestartCondition.RESTART_NONE && !service.spec.endpoint?.ports.length
+    service.spec?.task?.container?.host?.compose?.mayComplete ||
+    (service.spec?.task?.restart?.condition === RestartCondition.RESTART_NONE && !service.spec.endpoint?.ports.length)
   if (!isGlobal(service) && !runsOnce) return { running, wanted: condition.desired }
   return {
     running,

@@ -1,8 +1,10 @@
 // The classification of every field of a service (docs/reference/deployers.md).
 
 import type {
+  ComposeOptions,
   ContainerSpec,
   HostOptions,
+  LifecycleHook,
   PortConfig,
   Privileges,
   ResourceRequirements,
@@ -33,6 +35,7 @@ export function serviceViolations(scope: StackScope, spec: ServiceSpec): Violati
 
 /** They raise a process above the host's own. */
 const PRIORITY_ULIMITS = ['nice', 'rtprio']
+const DEFAULT_CPU_SHARES = 1024
 
 const each =
   (isAllowed: (value: string) => boolean) =>
@@ -64,6 +67,46 @@ const PRIVILEGES: Fields<Privileges> = {
   noNewPrivileges: 'allowed',
 }
 
+const HOOK: Fields<LifecycleHook> = {
+  command: 'allowed',
+  image: { name: 'Image', check: checkImage },
+  user: 'allowed',
+  privileged: refused('Privileged'),
+  workingDir: 'allowed',
+  env: 'allowed',
+}
+
+const COMPOSE: Fields<ComposeOptions> = {
+  preStart: { name: 'PreStart', fields: HOOK },
+  postStart: { name: 'PostStart', fields: HOOK },
+  preStop: { name: 'PreStop', fields: HOOK },
+  mayComplete: 'allowed',
+  resolvesToSelf: 'allowed',
+  links: 'allowed',
+  // The other service may be an admin's, with access to the host.
+  networkService: refused('NetworkService'),
+  pidService: refused('PidService'),
+  ipcService: refused('IpcService'),
+  exposedPorts: 'allowed',
+  domainname: 'allowed',
+  annotations: refused('Annotations'),
+  cgroupnsMode: oneOf('CgroupnsMode', ['private']),
+  usernsMode: refused('UsernsMode'),
+  utsMode: refused('UTSMode'),
+  runtime: refused('Runtime'),
+  cpuShares: {
+    name: 'CpuShares',
+    check: (shares) =>
+      shares > DEFAULT_CPU_SHARES ? denied(`only an admin may set it above ${DEFAULT_CPU_SHARES}`) : [],
+  },
+  // A quota counts only the limit in Resources.
+  cpuPeriod: refused('CpuPeriod'),
+  cpuQuota: refused('CpuQuota'),
+  cpusetCpus: 'allowed',
+  blkioWeight: refused('BlkioWeight'),
+  oomKillDisable: refused('OomKillDisable'),
+}
+
 const HOST: Fields<HostOptions> = {
   devices: refused('Devices'),
   deviceCgroupRules: refused('DeviceCgroupRules'),
@@ -74,6 +117,7 @@ const HOST: Fields<HostOptions> = {
   cgroupParent: refused('CgroupParent'),
   securityOptions: { name: 'SecurityOpt', check: each((option) => /^no-new-privileges([:=]true)?$/.test(option)) },
   deviceRequests: refused('DeviceRequests'),
+  compose: { name: 'Compose', fields: COMPOSE },
 }
 
 const FILE = {

@@ -1,10 +1,10 @@
 import { BackupImage, type VerifyOperation } from '#proto'
 import { digestIn } from '../../common/backup-images.js'
 import { type Clock, goDuration, newObjectId, ShoalError, unavailable } from '../../common/index.js'
-import { printable } from '../../common/printable.js'
 import type { ContainerService } from '../../engine/index.js'
+import { lastLine } from '../last-line.js'
 import type { ImageArchives } from './image-archives.js'
-import { STDERR_CHARS_MAX, VERIFY_COMMAND_TIMEOUT_MS } from './options.js'
+import { VERIFY_COMMAND_TIMEOUT_MS } from './options.js'
 import { enablePipefail } from './pipefail.js'
 
 /** What a verify command needs. */
@@ -19,7 +19,6 @@ export interface VerifyCommandContext {
 const CONTAINER_LABEL = 'shoal.backup-verification'
 /** Where the container has the restored files. */
 const MOUNT_PATH = '/backup'
-const MESSAGE_CHARS_MAX = 300
 const REMOVAL = { force: true, volumes: true, link: false }
 
 /**
@@ -95,15 +94,4 @@ async function runContainer(
     timer.cancel()
     await containers.remove(id, REMOVAL)
   }
-}
-
-/** Never rejects. */
-async function lastLine(output: AsyncIterable<{ readonly data: Uint8Array }>): Promise<string> {
-  let text = ''
-  try {
-    for await (const { data } of output) text = (text + Buffer.from(data).toString()).slice(-STDERR_CHARS_MAX)
-  } catch {
-    // The output only explains the exit status.
-  }
-  return printable(text.trim().split('\n').at(-1) ?? '', MESSAGE_CHARS_MAX)
 }

@@ -1,4 +1,5 @@
 import {
+  type ComposeOptions,
   type ContainerSpec,
   type Mount,
   MountType,
@@ -26,6 +27,8 @@ export interface FileMount {
 export function containerBody(task: Task, spec: ContainerSpec, files: readonly FileMount[]): CreateContainerBody {
   const hostPorts = (task.endpoint?.ports ?? []).filter((p) => p.publishMode === PublishMode.HOST)
   const health = spec.healthcheck
+  const compose = spec.host?.compose
+  const exposedPorts = [...hostPorts.map(portKey), ...(compose?.exposedPorts ?? [])]
   // With an empty list, the image's command runs if the service has none.
   const clearsEntrypoint = spec.command.length === 1 && spec.command[0] === ''
   return {
@@ -52,7 +55,8 @@ export function containerBody(task: Task, spec: ContainerSpec, files: readonly F
           },
         }
       : {}),
-    ExposedPorts: Object.fromEntries(hostPorts.map((p) => [portKey(p), {}])),
+    ExposedPorts: Object.fromEntries(exposedPorts.map((port) => [port, {}])),
+    ...(compose?.domainname ? { Domainname: compose.domainname } : {}),
     HostConfig: hostConfig(task, spec, hostPorts, files),
     NetworkingConfig: { EndpointsConfig: endpoints(task) },
   }
@@ -172,7 +176,26 @@ function hostOptions(host: ContainerSpec['host']): HostConfig {
     ...(host.pidMode ? { PidMode: host.pidMode } : {}),
     ...(host.ipcMode ? { IpcMode: host.ipcMode } : {}),
     ...(host.cgroupParent ? { CgroupParent: host.cgroupParent } : {}),
+    ...(host.compose && composeHostConfig(host.compose)),
   }
+}
+
+/** The Compose options that are fields of a container's HostConfig. Those that are not set keep the engine's defaults. */
+function composeHostConfig(options: ComposeOptions): HostConfig {
+  const fields: HostConfig = {
+    Annotations: options.annotations,
+    CgroupnsMode: options.cgroupnsMode,
+    UsernsMode: options.usernsMode,
+    UTSMode: options.utsMode,
+    Runtime: options.runtime,
+    CpuShares: options.cpuShares,
+    CpuPeriod: options.cpuPeriod,
+    CpuQuota: options.cpuQuota,
+    CpusetCpus: options.cpusetCpus,
+    BlkioWeight: options.blkioWeight,
+    OomKillDisable: options.oomKillDisable,
+  }
+  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value))
 }
 
 function securityOptions(spec: ContainerSpec): string[] {
@@ -250,14 +273,25 @@ function endpoints(t: Task): Record<string, EndpointSettings> {
     if (!a.network) continue
     const addressOf = (isV6: boolean) => a.addresses.find((x) => x.includes(':') === isV6)?.replace(/\/\d+$/, '')
     const [v4, v6] = [addressOf(false), addressOf(true)]
+    const links = isOverlay(a.network) ? linksOf(t, a.aliases) : []
     out[a.network.id] = {
       NetworkID: a.network.id,
       DNSNames: [...(isOverlay(a.network) ? [] : [t.serviceAnnotations?.name ?? '']), ...a.aliases].filter(Boolean),
       DriverOpts: a.driverOpts,
+      ...(links.length > 0 ? { Links: links } : {}),
       ...(v4 || v6 ? { IPAMConfig: { ...(v4 ? { IPv4Address: v4 } : {}), ...(v6 ? { IPv6Address: v6 } : {}) } } : {}),
     }
   }
   return out
+}
+
+/** The DNS aliases that only this task has on a network, as NAME:ALIAS. `aliases` are those of its service there. */
+function linksOf(task: Task, aliases: readonly string[]): string[] {
+  const options = task.spec?.container?.host?.compose
+  if (!options) return []
+  const ownNames = options.resolvesToSelf ? [task.serviceAnnotations?.name ?? '', ...aliases] : []
+  // An alias that is scoped to the stack has the form NAME@STACK.
+  return [...ownNames.map((name) => `${taskName(task)}:${name.split('@')[0]}`), ...options.links]
 }
 
 /** Leaves out a size that the engine would refuse. Only an earlier version can have stored one. */

@@ -1,4 +1,5 @@
 import {
+  type ComposeOptions,
   type ContainerStatus,
   type LogLine,
   type LogRequest,
@@ -15,6 +16,7 @@ import type { Logger } from '../../common/log.js'
 import { usesReadiness } from '../../common/readiness.js'
 import { hasLogin } from '../../common/registry-login.js'
 import { secretEnvironment, secretVariables } from '../../common/secret-env.js'
+import { DEFAULT_STOP_GRACE_MS } from '../../common/spec-normal-form.js'
 import { imagesOfTask, registryAuthFor } from '../../common/task-images.js'
 import { VOLUME_HAS_WRITER } from '../../common/volume-writers.js'
 import type { ContainerView, Engine } from '../../engine/index.js'
@@ -30,7 +32,14 @@ import { checkProjectFilesOwner } from '../images/project-files.js'
 import { TASK_LABEL } from '../task-label.js'
 import { containerBody } from './container-config.js'
 import { oomMessage, unhealthyMessage } from './failure-cause.js'
+import { type ContainerRequest, execHooks, removeInitContainer, runInitContainers } from './lifecycle-hooks.js'
 import { READINESS_EVENTS, readinessOf } from './readiness.js'
+import {
+  joinedServices,
+  untilNamespaceOwnerStops,
+  waitForJoinedServices,
+  withSharedNamespaces,
+} from './shared-namespaces.js'
 import { withChosenDevices } from './task-devices.js'
 
 /** The kinds of errors that would occur again if this node tried once more. */
@@ -38,6 +47,13 @@ const REJECTED_KINDS = new Set(['invalid', 'notFound', 'forbidden', 'conflict'])
 
 /** After this long, in ms, a refused start is tried again although the other writer runs: a label may have changed. */
 const REFUSAL_VALID_MS = 60_000
+
+/** The end of a task that has to be replaced, so that it joins the other service's next container. */
+const NAMESPACE_LOST: TaskExit = {
+  exitCode: 0,
+  message: 'the task whose namespace it shares has stopped',
+  isInterrupted: true,
+}
 
 const rejected = (e: unknown): ShoalError => {
   const s = ShoalError.from(e)
@@ -93,6 +109,10 @@ export class ContainerController implements TaskController {
     this.logger = modules.logger
   }
 
+  get #composeOptions(): ComposeOptions | null {
+    return this.#task.spec?.container?.host?.compose ?? null
+  }
+
   #container(): ContainerView | null {
     const { containers } = this.engine
     if (this.#containerId === '') {
@@ -114,7 +134,9 @@ export class ContainerController implements TaskController {
     return c
   }
 
-  prepare(signal: AbortSignal): Promise<void> {
+  async prepare(signal: AbortSignal): Promise<void> {
+    // The container whose namespaces it joins may be replaced until the start, so `start` creates this one.
+    if (joinedServices(this.#composeOptions).length > 0 && !this.#container()) return this.#sharedPull(signal)
     return this.#prepare(signal, this.#task.predecessorId !== '')
   }
 
@@ -167,24 +189,30 @@ export class ContainerController implements TaskController {
   async #create(): Promise<void> {
     const stack = this.#task.serviceAnnotations?.labels[STACK_LABEL] ?? ''
     for (const image of imagesOfTask(this.#task.spec)) await checkProjectFilesOwner(this.engine.images, image, stack)
-    const node = await this.modules.node()
-    const cdi = this.#task.assignedGenericResources.length > 0 ? await this.engine.devices() : undefined
-    const spec = withChosenDevices(this.#task, expandContainerSpec(this.#task, node), '/dev', cdi)
-    const mounts = await this.#writeFiles()
     try {
-      await this.engine.containers.create(containerBody(this.#task, spec, mounts), {
-        name: taskName(this.#task),
-        isReplaceable: true,
-        secretEnv: secretVariables(spec).map(({ index, ...variable }) => ({
-          ...variable,
-          path: mounts[index]!.source,
-        })),
-      })
+      const { body, options } = await this.#containerRequest()
+      await this.engine.containers.create(body, options)
     } catch (e) {
       await this.modules.files.remove(this.#task.id)
       throw e
     }
     this.#hasCreated = true
+  }
+
+  /** Writes the task's files, and returns the arguments that create its container. */
+  async #containerRequest(): Promise<ContainerRequest> {
+    const node = await this.modules.node()
+    const cdi = this.#task.assignedGenericResources.length > 0 ? await this.engine.devices() : undefined
+    const spec = withChosenDevices(this.#task, expandContainerSpec(this.#task, node), '/dev', cdi)
+    const mounts = await this.#writeFiles()
+    const secretEnv = secretVariables(spec).map(({ index, ...variable }) => ({
+      ...variable,
+      path: mounts[index]!.source,
+    }))
+    return {
+      body: withSharedNamespaces(this.engine.containers, containerBody(this.#task, spec, mounts), this.#composeOptions),
+      options: { name: taskName(this.#task), isReplaceable: true, secretEnv },
+    }
   }
 
   /**
@@ -244,12 +272,15 @@ export class ContainerController implements TaskController {
     const iterator = changes[Symbol.asyncIterator]()
     const first = iterator.next()
     try {
-      await this.engine.containers.start(c.id).catch((e: unknown) => {
+      await this.#startContainer(c, signal).catch((e: unknown) => {
         const error = ShoalError.from(e)
         if (error.code === VOLUME_HAS_WRITER) this.#refusal = { error, atMs: this.modules.clock.monotonic() }
         if (!isKind(e, 'notModified')) throw e
       })
       const isRunning = (): boolean => isUp(this.#requireContainer())
+      const postStart = this.#composeOptions?.postStart ?? []
+      if (postStart.length > 0 && isRunning())
+        await execHooks({ containers: this.engine.containers, containerId: c.id, signal }, 'post_start', postStart)
       const settled = (): boolean => {
         if (!isRunning()) return true
         const health = this.#requireContainer().state.health?.status ?? 'none'
@@ -274,6 +305,17 @@ export class ContainerController implements TaskController {
     }
   }
 
+  /** Starts the container, after its `pre_start` hooks. */
+  async #startContainer({ id, state }: ContainerView, signal: AbortSignal): Promise<void> {
+    const { containers } = this.engine
+    const hooks = this.#composeOptions?.preStart ?? []
+    if (hooks.length > 0 && state.status === 'created') {
+      await runInitContainers({ containers, containerId: id, signal }, hooks, await this.#containerRequest())
+      await this.#ensureNetworks()
+    }
+    await containers.start(id)
+  }
+
   /** Spares the engine a start while the other writer still runs. One that a backup has stopped keeps its volume too. */
   #repeatRefusal(): void {
     if (this.#refusal === null) return
@@ -288,6 +330,8 @@ export class ContainerController implements TaskController {
   async #createAgain(signal: AbortSignal): Promise<void> {
     this.#containerId = ''
     await this.modules.files.remove(this.#task.id)
+    const { containers } = this.engine
+    await waitForJoinedServices({ containers, clock: this.modules.clock, signal }, this.#composeOptions)
     await this.#prepare(signal, false)
   }
 
@@ -300,7 +344,11 @@ export class ContainerController implements TaskController {
       const end = await Promise.race([
         this.#untilExit(c.id, both.signal),
         this.#watchHealth(c.id, both.signal, onReadiness),
+        ...(joinedServices(this.#composeOptions).length > 0
+          ? [untilNamespaceOwnerStops(this.engine.containers, c, both.signal).then(() => NAMESPACE_LOST)]
+          : []),
       ])
+      if (end === NAMESPACE_LOST) await this.shutdown()
       await this.modules.files.remove(this.#task.id)
       return end
     } finally {
@@ -351,12 +399,30 @@ export class ContainerController implements TaskController {
     if (!c) return
     await this.modules.stoppedForBackup?.forget(c.id)
     const grace = this.#task.spec?.container?.stopGracePeriod ?? null
+    if (this.#composeOptions?.preStart.length) await removeInitContainer(this.engine.containers, c.id)
+    if (c.state.status === 'running')
+      await this.#runPreStop(c.id, grace === null ? DEFAULT_STOP_GRACE_MS : Number(grace) / 1e6)
     await this.engine.containers
       .stop(c.id, grace !== null ? { timeoutSeconds: Math.ceil(Number(grace) / 1e9) } : {})
       .catch((e: unknown) => {
         if (!isKind(e, 'notModified') && !isKind(e, 'notFound')) throw e
       })
     await this.modules.files.remove(this.#task.id)
+  }
+
+  /** Runs the `pre_stop` hooks. The container is stopped also if they fail or time out. */
+  async #runPreStop(containerId: string, timeoutMs: number): Promise<void> {
+    const hooks = this.#composeOptions?.preStop ?? []
+    if (hooks.length === 0) return
+    const timeout = new AbortController()
+    const timer = this.modules.clock.after(timeoutMs, () => timeout.abort(new Error('the stop grace period is over')))
+    try {
+      await execHooks({ containers: this.engine.containers, containerId, signal: timeout.signal }, 'pre_stop', hooks)
+    } catch (error) {
+      this.logger.warn('pre_stop hook failed', { taskId: this.#task.id, error: String(error) })
+    } finally {
+      timer.cancel()
+    }
   }
 
   async remove(): Promise<void> {

@@ -20,6 +20,7 @@ import type { ImageDistribution } from '../images/index.js'
 import { TASK_LABEL } from '../task-label.js'
 import { UsageSampler } from '../usage/index.js'
 import { ContainerController } from './controller.js'
+import { removeInitContainer } from './lifecycle-hooks.js'
 import { issuerOf, nodePlatform } from './node-description.js'
 import { machineResources, type NodeResources } from './node-resources.js'
 import { Pruner, type PrunerModules } from './pruner.js'
@@ -149,6 +150,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
     },
     async removeTask(taskId) {
       const c = m.engine.containers.list().find((x) => x.config.Labels?.[TASK_LABEL] === taskId)
+      if (c) await removeInitContainer(m.engine.containers, c.id)
       if (c)
         await m.engine.containers.remove(c.id, { force: true, volumes: true, link: false }).catch((e: unknown) => {
           if (!isKind(e, 'notFound')) throw e
