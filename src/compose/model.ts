@@ -1,3 +1,4 @@
+import type { ComposeOptionsJson } from '../common/compose-options.js'
 import { list, map, struct, type TypeOf } from './schema.js'
 import * as parts from './service-fields.js'
 import {
@@ -121,6 +122,8 @@ export const SERVICE_FIELDS = {
 export const service = struct(SERVICE_FIELDS, { refused })
 /** A service as it was read. */
 export type Service = TypeOf<typeof service> & {
+  /** Only after the translation for `shoal deploy`: the settings that Swarm's services do not have. */
+  readonly composeOptions?: ComposeOptionsJson
   /** The paths of `label_file`, once their content is in `labels`. Only the hash needs them. */
   readonly labelFiles?: readonly string[]
   /** Only in stacks: the variables of `env_file` that `docker stack deploy` reads differently, with the values it reads. */

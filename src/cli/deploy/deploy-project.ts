@@ -3,24 +3,21 @@
 import { relative } from 'node:path'
 import { printable } from '../../common/printable.js'
 import type { Project } from '../../compose/index.js'
-import { translateProject } from '../../compose/stack/index.js'
+import { withLiteralText } from '../../compose/translate/index.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { pollerFor } from '../polling.js'
 import {
   applyChanges,
-  buildImages,
   checkStack,
   createDeploy,
   type DeployFlags,
   dryRunText,
-  fetchExisting,
   type PlannedStack,
   planChanges,
   type StackDeploy,
   validateChanges,
 } from '../stack/deploy.js'
-import { withSeccompProfiles } from '../stack/project.js'
 import type { DataFlags, DeployContext, PlannedStep } from './contract.js'
 import { convertData, planConversions, withoutConversionWarnings } from './conversion.js'
 import { printForecast } from './forecast.js'
@@ -28,6 +25,7 @@ import { abortOnInterrupt } from './interrupt.js'
 import { loadDeployedProject, shoalFilePath } from './load.js'
 import { withFreeNetworkNames } from './local-networks.js'
 import { planMounts } from './mounts.js'
+import { buildAndTranslate } from './translate.js'
 
 export type ProjectDeployFlags = DeployFlags & DataFlags
 
@@ -39,14 +37,16 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
   printLines(deploy, [filesLine(context, declared)])
 
-  const translation = translateProject(withSeccompProfiles(declared))
+  const translation = await buildAndTranslate(run, declared)
   const { project } = translation
-  await prepareImages(run, project)
   const mounts = await planMounts(deploy, project, run.images)
 
   const planned = await checkAndPlan(run, await withFreeNetworkNames(run.api, mounts.project))
   await validateChanges(run, planned)
   printLines(deploy, [...mounts.lines, ...translation.lines, ...(await planConversions(deploy, planned.project))])
+  const orphans = flags.prune ? [] : planned.plan.orphans.map(({ Spec }) => Spec.Name)
+  if (orphans.length > 0)
+    run.warn(`the project no longer has ${orphans.join(', ')}: add --prune to remove such services`)
   if (flags.dryRun) return context.cli.out(dryRunText({ ...planned, project }, flags))
 
   await applyStep(run, mounts, interrupt)
@@ -84,15 +84,8 @@ async function applyStep(run: StackDeploy, step: PlannedStep, interrupt: AbortCo
   await step.finish?.()
 }
 
-/** Resolves and builds the images. That comes before the mounts are planned, since images declare volumes. */
-async function prepareImages(run: StackDeploy, project: Project): Promise<void> {
-  const existing = await fetchExisting(run.api, project.name)
-  await run.images.resolveAll(project, existing.services)
-  await buildImages(run, { project, existing })
-}
-
 async function checkAndPlan(run: StackDeploy, project: Project): Promise<PlannedStack> {
-  return planChanges(run, await checkStack(run, project))
+  return planChanges(run, await checkStack(run, withLiteralText(project)))
 }
 
 /** The line that names the project and the files that were read. */

@@ -2,6 +2,7 @@ import { isUnknownRoute } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
 import { Limiter } from '../../common/mutex.js'
 import type { Project } from '../../compose/index.js'
+import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { stackPath } from '../stack/history.js'
@@ -25,12 +26,8 @@ export async function fetchImageVolumes(
   const lookUp = async (image: string): Promise<void> => {
     const users = services.filter(([, service]) => service.image === image)
     try {
-      const { Volumes } = await api.get<{ Volumes: string[] }>(
-        `${stackPath(project.name)}/image/volumes`,
-        { reference: images.pinnedName(image) },
-        images.sendsLogin ? registryAuthHeader(image) : {},
-      )
-      for (const [name] of users) volumes.set(name, Volumes)
+      const paths = await fetchVolumesOfImage(api, { stack: project.name, image, images })
+      for (const [name] of users) volumes.set(name, paths)
     } catch (error) {
       if (isUnknownRoute(error))
         throw new Exit(
@@ -51,6 +48,19 @@ export async function fetchImageVolumes(
     [...new Set(services.map(([, service]) => service.image!))].map((image) => limiter.run(() => lookUp(image))),
   )
   return volumes
+}
+
+/** The paths that an image declares with VOLUME. */
+export async function fetchVolumesOfImage(
+  api: Api,
+  { stack, image, images }: { readonly stack: string; readonly image: string; readonly images: ImageResolver },
+): Promise<string[]> {
+  const { Volumes } = await api.get<{ Volumes: string[] }>(
+    `${stackPath(stack)}/image/volumes`,
+    { reference: images.pinnedName(image) },
+    images.sendsLogin ? registryAuthHeader(image) : {},
+  )
+  return Volumes
 }
 
 /** The targets of the anonymous volumes that each deployed service keeps. */

@@ -5,7 +5,7 @@ import { Progress } from '../compose/progress.js'
 import { checkDeployFlags, deployFlags, type ProgressFlags } from '../stack/deploy-flags.js'
 import { deployProject, type ProjectDeployFlags } from './deploy-project.js'
 
-type Flags = ProjectDeployFlags & ProgressFlags & Omit<ProjectFlags, 'ansi'>
+type Flags = ProjectDeployFlags & ProgressFlags & Omit<ProjectFlags, 'ansi'> & { readonly rollback: boolean }
 
 /** Adds the flags of `compose` that choose a project. */
 export const projectFlags = (command: Command): Command =>
@@ -22,6 +22,8 @@ export function registerDeploy(parent: Command, cli: Cli): void {
   deployFlags(projectFlags(deploy))
     .option('--build', 'also build the images that a registry has')
     .option('--data <mode>', 'start new volumes as a "copy" of their local paths, or "empty"')
+    .option('--no-build', 'do not build any image')
+    .option('--no-rollback', 'keep the services of a failed deploy, for their logs')
     .option('--replace <path>', "replace the cluster's data with this local path, and keep a former copy", collect)
     .action(async (given: Flags, command: Command) => {
       const flags = checkDeployFlags(given, command)
@@ -30,7 +32,7 @@ export function registerDeploy(parent: Command, cli: Cli): void {
       const context = new Context(cli, () => ({ ...flags, ansi: 'auto' }))
       const progress = new Progress(cli, style(context, flags.quiet))
       try {
-        await deployProject(context, { ...flags, rollbackOnFailure: true }, progress)
+        await deployProject(context, { ...flags, rollbackOnFailure: flags.rollback }, progress)
       } finally {
         progress.close()
       }

@@ -29,7 +29,7 @@ function describe({ kind, service, shownSource, mount }: ClassifiedMount, plan: 
     case 'anonymous':
       return 'a new volume for each task, since the service has several'
     case 'host':
-      return `path on ${plan.pinned.get(service)!.hostname}, where the service stays; nothing backs it up: use a relative path to make it a volume`
+      return `path on ${plan.pinned.get(service)!.hostname}, where the service stays; nothing backs it up: use a relative path to make it a volume${mount.bind?.selinux ? '; with SELinux, label it yourself with chcon' : ''}`
     case 'system':
       return /^(docker|shoal)\.sock$/.test(basename(shownSource))
         ? "each node's own socket, which shows only that node's containers"

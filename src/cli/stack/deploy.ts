@@ -5,6 +5,7 @@ import {
   type Existing,
   inactiveProfileWarnings,
   networkName,
+  oneHostWarnings,
   planStack,
   type StackPlan,
   serviceText,
@@ -77,6 +78,7 @@ export interface PlannedStack extends CheckedStack {
 /** Deploys a stack, or with `dryRun` validates it and prints the plan. */
 export async function deploy(context: Context, declared: Project, f: DeployFlags, progress: Progress): Promise<void> {
   const run = await createDeploy(context, f, progress)
+  for (const warning of oneHostWarnings(declared)) run.warn(warning)
   const checked = await checkStack(run, declared)
   await buildImages(run, checked)
   const planned = await planChanges(run, checked)
@@ -114,9 +116,9 @@ export async function checkStack({ api, flags, images, warn }: StackDeploy, decl
 }
 
 /** Builds the images of services with a `build` section. A dry run builds none. */
-export async function buildImages(
+async function buildImages(
   { context, api, progress, flags, images }: StackDeploy,
-  { project, existing }: Pick<CheckedStack, 'project' | 'existing'>,
+  { project, existing }: CheckedStack,
 ): Promise<void> {
   await buildMissingImages(context, api, project, existing.services, images, flags, progress)
   if (flags.requiresDigests) images.requireResolved(project)

@@ -20,6 +20,8 @@ export class ImageResolver {
   readonly #kept = new Set<string>()
   /** Ids of the images that were built here, by name. */
   readonly built = new Map<string, string>()
+  /** The names of the services that keep their digest for as long as their image has the same name. */
+  readonly keepsImage = new Set<string>()
 
   constructor(
     readonly api: Api,
@@ -66,6 +68,11 @@ export class ImageResolver {
     return this.#digests.get(image) !== null
   }
 
+  /** The result of an image's lookup. Null if it has failed, and undefined if there was none. */
+  lookupOf(image: string): ImageDigest | null | undefined {
+    return this.#digests.get(image)
+  }
+
   /** Why the lookup has failed. An image that was built here needs none. */
   #failure(image: string, isBuilt: boolean): string | undefined {
     const found = this.#digests.get(image)
@@ -109,6 +116,8 @@ export class ImageResolver {
     })
     const before = old?.Spec
     const isSame = before?.Labels?.[STACK.image] === image
+    if (before && isSame && this.keepsImage.has(spec.Name))
+      return withImage(before.TaskTemplate.ContainerSpec.Image, before.TaskTemplate.Placement?.Platforms)
     if (found?.warning) this.warn(found.warning)
     if (before && isSame && found && mayBeOlder(found, old)) {
       this.warn(

@@ -6,6 +6,7 @@ import {
   envFileConflicts,
   findConflicts,
   type NodeVolume,
+  newNetworkErrors,
   renamedVolumeWarnings,
   type Service,
   type ServiceStep,
@@ -26,7 +27,11 @@ export async function checkDefinitions(
   const volumes = hasVolumes ? await stackVolumes(api, p.name, existing) : []
   const conflicts = findConflicts(p, existing.networks, volumes)
   for (const warning of [...conflicts.warnings, ...renamedVolumeWarnings(p, existing.services)]) warn(warning)
-  const errors = [...conflicts.errors, ...envFileConflicts(p, existing.services)]
+  const errors = [
+    ...conflicts.errors,
+    ...newNetworkErrors(p, existing.networks),
+    ...envFileConflicts(p, existing.services),
+  ]
   if (errors.length > 0) throw new Exit(1, [...errors, 'Nothing was deployed.'].join('\n'))
 }
 

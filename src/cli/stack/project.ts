@@ -4,6 +4,7 @@ import { findProject, imageOf, loadProject, type Project } from '../../compose/i
 import { checkForSwarm, STACK } from '../../compose/stack/index.js'
 import { Exit } from '../command.js'
 import { securityOption } from '../container/create-options.js'
+import { unreadEnvWarning } from './unread-env.js'
 
 /** The flags that choose the files of a stack. */
 export interface FileFlags {
@@ -44,7 +45,20 @@ export function stackProject(
     warn,
   )
   if (found.files.length === 0) throw new Exit(1, 'Specify a Compose file (with --compose-file)')
-  const p = loadProject(disk, { ...found, isStack: true, addsNames, warn })
+  const unset = new Set(found.profiles.length === 0 ? ['COMPOSE_PROFILES'] : [])
+  const lookup = (variable: string): string | undefined => {
+    const value = found.lookup(variable)
+    if (value === undefined) unset.add(variable)
+    return value
+  }
+  let p: Project
+  try {
+    p = loadProject(disk, { ...found, lookup, isStack: true, addsNames, warn })
+  } finally {
+    // A missing variable is often the cause of an error in the file.
+    const warning = found.envFiles.length === 0 && unreadEnvWarning(found.directory, unset)
+    if (warning) warn(warning)
+  }
   checkForSwarm(p, warn)
   if (!addsNames) return p
   const services = Object.entries(p.services).map(([n, s]) => [n, { ...s, image: imageOf(p, n) }])

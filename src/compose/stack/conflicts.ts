@@ -1,6 +1,7 @@
 import { ignoredLabels } from '../../common/known-labels.js'
 import { findLabel } from '../../common/label-table.js'
 import { type ExistingVolume, labelChanges, matches, networkChanges, volumeChanges } from '../drift.js'
+import { LABEL } from '../labels.js'
 import type { Project } from '../project.js'
 import type { Existing } from './plan.js'
 import { networkName, networksOf } from './spec.js'
@@ -131,5 +132,35 @@ export function renamedVolumeWarnings(p: Project, deployed: readonly Service[]):
     return old
       ? `volume ${key} is now ${name}, and its data stays in ${old}: to keep using that, give it "name: ${old}"`
       : []
+  })
+}
+
+/** An error for each network that a deploy would have to create, and that the managers would refuse. */
+export function newNetworkErrors(p: Project, networks: Existing['networks']): string[] {
+  return [...new Set(Object.values(p.services).flatMap(networksOf))].flatMap((key) => {
+    const { external, driver } = p.networks[key] ?? {}
+    const name = networkName(p, key)
+    const existing = networks.filter((n) => n.Name === name)
+    const error = (why: string, ...path: string[]): string => p.withLocation(['networks', key, ...path], why)
+    if (external || existing.some((n) => n.Scope === 'swarm')) return []
+    if (existing.some((n) => n.Labels?.[LABEL.project]))
+      return error(
+        `${name} is a local network of "compose up": remove it with "shoal compose down", or take the project over with "shoal deploy"`,
+      )
+    if (existing.length > 0) return []
+    if (driver === 'bridge')
+      return error(
+        'a bridge network cannot be used with services: remove the driver, or use "shoal deploy", which makes it an overlay',
+        'driver',
+      )
+    if (driver === 'macvlan' || driver === 'ipvlan')
+      return error(
+        `a local ${driver} network cannot be used with services: create it with "shoal network create --scope swarm --config-from", and use external: true`,
+        'driver',
+      )
+    if (/^[a-z\d]([\w-]{0,61}[a-z\d])?$/i.test(name)) return []
+    return error(
+      `the name ${name} must be valid as a DNS name component: give it a "name:" of up to 63 letters, digits, - and _, or use "shoal deploy"`,
+    )
   })
 }

@@ -2,11 +2,13 @@ export {
   envFileConflicts,
   findConflicts,
   type NodeVolume,
+  newNetworkErrors,
   renamedVolumeWarnings,
   volumesOf,
   withDeployedVolumes,
 } from './conflicts.js'
 export { replacing } from './host-options.js'
+export { oneHostWarnings } from './one-host-warnings.js'
 export {
   type Existing,
   inactiveProfileWarnings,
@@ -19,7 +21,6 @@ export {
 export { planRollback, type RollbackPlan, specChanges } from './rollback-plan.js'
 export { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'
 export { hasEnded, hasFailed, type State, slotOf, stateOf } from './state.js'
-export { type Translation, translateProject } from './translate.js'
 export {
   deployedSpec,
   hasSchedule,

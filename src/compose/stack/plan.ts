@@ -5,7 +5,7 @@ import type { Project } from '../project.js'
 import { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'
 import { differences } from './spec-diff.js'
 import { stateOf } from './state.js'
-import { deployedSpec, modeName, type Service, type ServiceSpec, type Task } from './types.js'
+import { deployedSpec, isJob, modeName, type Service, type ServiceSpec, type Task } from './types.js'
 
 /** What the swarm has already. `services` are those of the stack, `networks` all that exist. */
 export interface Existing {
@@ -69,9 +69,36 @@ export function planStack(p: Project, existing: Existing, find: FindFile, pin: P
     networks: used.filter(
       (key) => !p.networks[key]?.external && !existing.networks.some((n) => n.Name === networkName(p, key)),
     ),
-    services,
+    services: withComposeRestarts(p, services, names),
     orphans: existing.services.filter((s) => !declared.has(s.Spec.Name)),
   }
+}
+
+/**
+ * Adds the restarts of `compose up`, for the services of `shoal deploy`: of a server that has exited, and of a service whose
+ * dependency with `restart: true` gets new tasks.
+ */
+function withComposeRestarts(
+  p: Project,
+  steps: readonly ServiceStep[],
+  networks: ReadonlyMap<string, string>,
+): ServiceStep[] {
+  const byService = new Map(steps.map((step) => [step.service, step]))
+  const getsNewTasks = ({ do: action, spec, old }: ServiceStep): boolean =>
+    action === 'update'
+      ? spec.TaskTemplate.ForceUpdate !== (old!.Spec.TaskTemplate.ForceUpdate ?? 0) ||
+        differences({ ...spec, TaskTemplate: old!.Spec.TaskTemplate }, spec, networks).length > 0
+      : action !== 'keep'
+  return steps.map((step): ServiceStep => {
+    const { composeOptions, depends_on: dependencies = {} } = p.services[step.service]!
+    if (!composeOptions || isJob(step.spec.Mode) || getsNewTasks(step)) return step
+    const reasons = Object.entries(dependencies)
+      .filter(([name, { restart }]) => restart && byService.has(name) && getsNewTasks(byService.get(name)!))
+      .map(([name]) => `restart after ${name}`)
+    if (step.old?.Condition?.Reason === 'completed' && !composeOptions.MayComplete) reasons.push('it has exited')
+    if (reasons.length === 0) return step
+    return { ...step, do: 'update', spec: forceUpdate(step.spec), changes: [...step.changes, ...reasons] }
+  })
 }
 
 /** Null unless the service has failed. The managers decide that, except those that serve no conditions. */

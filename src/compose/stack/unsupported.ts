@@ -70,13 +70,8 @@ export function checkForSwarm(p: Project, warn: (text: string) => void): void {
     throw composeError(
       `Compose file contains unsupported options:\n\n${refused.map((k) => `${k}: ${REFUSED[k]}`).join('\n\n')}`,
     )
+  checkServiceValues(p)
   for (const [name, s] of services) {
-    if (!s.image && !s.build) throw composeError(`invalid image reference for service ${name}: no image specified`)
-    if (s.image && !isImageReference(s.image)) {
-      const why = `invalid reference format ${JSON.stringify(s.image)}: write [REGISTRY/]NAME[:TAG], with NAME in lower case`
-      throw composeError(p.withLocation(['services', name, 'image'], why))
-    }
-    checkHostOptions(p, name, s)
     // Services that were deployed with this key rely on being restarted after a crash.
     if (s.restart === 'no' && !s.deploy?.restart_policy && !isOneShot(p, name)) {
       const why = `"no" is ignored in a stack, and the task is restarted when it exits: set deploy.restart_policy.condition to none`
@@ -88,6 +83,18 @@ export function checkForSwarm(p: Project, warn: (text: string) => void): void {
   const deprecated = used(Object.keys(DEPRECATED) as Key[])
   if (deprecated.length > 0)
     warn(`Ignoring deprecated options: ${deprecated.map((k) => `${k}: ${DEPRECATED[k]}`).join('; ')}`)
+}
+
+/** Checks the services' images and host options. @throws invalid `composeFile` */
+export function checkServiceValues(p: Project): void {
+  for (const [name, s] of Object.entries(p.services)) {
+    if (!s.image && !s.build) throw composeError(`invalid image reference for service ${name}: no image specified`)
+    if (s.image && !isImageReference(s.image)) {
+      const why = `invalid reference format ${JSON.stringify(s.image)}: write [REGISTRY/]NAME[:TAG], with NAME in lower case`
+      throw composeError(p.withLocation(['services', name, 'image'], why))
+    }
+    checkHostOptions(p, name, s)
+  }
 }
 
 /** Refuses the values that `service create` refuses too, before a deploy has changed anything. */

@@ -1,6 +1,6 @@
 // Each row of the table of label gates, with an older follower, leader, worker and daemon.
 import test from 'ava'
-import { AnySpec, Mount, MountType, Node, NodeDescription, NodeRole, type ServiceSpec, Task } from '#proto'
+import { AnySpec, ComposeOptions, HostOptions, Mount, MountType, Node, NodeDescription, NodeRole, type ServiceSpec, Task } from '#proto'
 import { checkLabelSupport } from '../../../src/cli/service/label-support.js'
 import { FEATURES, releaseOf } from '../../../src/common/features.js'
 import { LABEL_GATES } from '../../../src/common/label-gates.js'
@@ -22,7 +22,8 @@ function specWith(overrides: Record<string, string>): ServiceSpec {
     )
   const mount = Mount.create({ type: MountType.VOLUME, source: 'db', target: '/db', volumeLabels: at('volume') })
   const image = Mount.create({ type: MountType.IMAGE, source: 'tools', target: '/tools' })
-  return spec({ annotations: named('web', at('service')) }, { labels: at('container'), mounts: [mount, image] })
+  const host = HostOptions.create({ compose: ComposeOptions.create({ mayComplete: true }) })
+  return spec({ annotations: named('web', at('service')) }, { labels: at('container'), mounts: [mount, image], host })
 }
 
 const SPECS = [specWith({}), specWith({ 'shoal.job.timeout': '1d' }), specWith({ 'shoal.size': '1Gi' })]

@@ -1,0 +1,65 @@
+// Builds and resolves the images of a project, by its `build` sections and `pull_policy`.
+import { stackOfImage } from '../../common/stack-image.js'
+import { findImage } from '../../compose/executor/engine.js'
+import { imageOf, type Project } from '../../compose/index.js'
+import { type Existing, STACK } from '../../compose/stack/index.js'
+import { swarmServiceName } from '../../compose/translate/index.js'
+import { ApiError } from '../api.js'
+import { Exit } from '../command.js'
+import { buildService, inBuildOrder } from '../compose/images.js'
+import type { StackDeploy } from '../stack/deploy.js'
+
+/** Builds the project's own images, and looks up the others. A dry run builds none. Returns the lines for the plan. */
+export async function prepareImages(run: StackDeploy, p: Project, existing: Existing): Promise<string[]> {
+  const { images, flags } = run
+  const named = Object.entries(p.services).filter(([, s]) => s.image)
+  await images.resolveAll({ ...p, services: Object.fromEntries(named) }, existing.services)
+  const buildable = Object.keys(p.services).filter((name) => p.services[name]!.build && flags.build !== false)
+  const lines: string[] = []
+  for (const name of inBuildOrder(p, buildable)) {
+    const image = imageOf(p, name)
+    if (!(await needsBuild(run, p, name))) lines.push(`Image ${image}: exists, and is built only with --build`)
+    else if (flags.dryRun) lines.push(`Image ${image}: would be built`)
+    else await build(run, p, name)
+  }
+  for (const [name] of named) await applyPullPolicy(run, p, name, existing)
+  return lines
+}
+
+/** As in Compose, a published image is not built from a checkout that may have another version. */
+async function needsBuild({ images, flags }: StackDeploy, p: Project, name: string): Promise<boolean> {
+  const { image, pull_policy: policy } = p.services[name]!
+  if (!image || flags.build || policy === 'build' || policy === 'never') return true
+  if (images.lookupOf(image) === undefined) await images.resolveDigest(image)
+  const found = images.lookupOf(image)
+  // A deployer loads the images of its stack, since it may not build.
+  return found ? Boolean(found.isBuilt) && stackOfImage(image) === null : !image.includes('@')
+}
+
+async function build({ context, api, images, progress }: StackDeploy, p: Project, name: string): Promise<void> {
+  const image = imageOf(p, name)
+  const previous = await findImage(api, image).catch((error: unknown) => {
+    if (!(error instanceof ApiError) || error.status !== 403) throw error
+    const why = `only an admin may build on the cluster: build the image elsewhere, push it or "shoal load" it as stack.shoal/${p.name}/${name}, and set image: to that name`
+    throw new Exit(1, p.withLocation(['services', name, 'build'], why))
+  })
+  await buildService(context.cli, p, name, previous, { progress })
+  await images.resolveDigest(image)
+  const built = await findImage(api, image)
+  if (built) images.built.set(image, built.Id)
+}
+
+/** With `missing` and `never`, a deployed service does not follow its tag in the registry. */
+async function applyPullPolicy(run: StackDeploy, p: Project, name: string, { services }: Existing): Promise<void> {
+  const { api, images, flags } = run
+  const { image = '', pull_policy: policy } = p.services[name]!
+  if ((policy !== 'missing' && policy !== 'never') || images.lookupOf(image)?.isBuilt) return
+  if (Object.values(p.services).some((s) => s.build && s.image === image)) return
+  const serviceName = swarmServiceName(p, name)
+  if (services.some(({ Spec }) => Spec.Name === serviceName && Spec.Labels[STACK.image] === image)) {
+    if (!flags.requiresDigests) images.keepsImage.add(serviceName)
+  } else if (policy === 'never' && !images.lookupOf(image)?.isCached && !(await findImage(api, image))) {
+    const why = `the manager does not have ${image}: build, load or pull it there first`
+    throw new Exit(1, p.withLocation(['services', name, 'pull_policy'], why))
+  }
+}

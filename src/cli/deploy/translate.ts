@@ -1,0 +1,59 @@
+import type { Project } from '../../compose/index.js'
+import { imageOf } from '../../compose/index.js'
+import type { Existing } from '../../compose/stack/index.js'
+import {
+  type SwarmFacts,
+  type Translation,
+  translateProject,
+  volumesFromSources,
+} from '../../compose/translate/index.js'
+import { type Api, ApiError } from '../api.js'
+import { fetchExisting, type StackDeploy } from '../stack/deploy.js'
+import { withSeccompProfiles } from '../stack/project.js'
+import { fetchVolumesOfImage } from './image-volumes.js'
+import { prepareImages } from './images.js'
+import { withStorableFiles } from './secrets-configs.js'
+
+/** Checks the project's keys, builds its images, and translates all but its mounts. */
+export async function buildAndTranslate(run: StackDeploy, declared: Project): Promise<Translation> {
+  const { api, images, flags } = run
+  const input = withStorableFiles(withSeccompProfiles(declared))
+  const existing = await fetchExisting(api, declared.name)
+  const swarm = await swarmFacts(api, declared, existing)
+  // Refusals come before the builds, which take long.
+  const { project: checked } = translateProject(input, swarm)
+  const imageLines = await prepareImages(run, declared, existing)
+  await images.resolveAll(checked, existing.services)
+  if (flags.requiresDigests) images.requireResolved(checked)
+  const { project, lines } = translateProject(input, { ...swarm, imageVolumes: await inheritedVolumes(run, declared) })
+  return { project, lines: [...imageLines, ...lines] }
+}
+
+async function swarmFacts(api: Api, p: Project, { networks }: Existing): Promise<SwarmFacts> {
+  const hasHostAddress = Object.values(p.services).some((s) => s.ports?.some((port) => port.host_ip))
+  return {
+    nodeAddresses: hasHostAddress ? await nodeAddresses(api) : [],
+    unattachableNetworks: networks.filter((n) => n.Scope === 'swarm' && !n.Attachable).map((n) => n.Name),
+  }
+}
+
+/** Empty for a user who may not list nodes. */
+async function nodeAddresses(api: Api): Promise<string[]> {
+  try {
+    const nodes = await api.get<{ Status?: { Addr?: string } }[]>('/nodes')
+    return [...new Set(nodes.flatMap(({ Status }) => Status?.Addr ?? []))]
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 403) return []
+    throw error
+  }
+}
+
+/** The volumes that images declare, for the services that `volumes_from` names. */
+async function inheritedVolumes({ api, images, flags }: StackDeploy, p: Project): Promise<Map<string, string[]>> {
+  const volumes = new Map<string, string[]>()
+  for (const name of new Set(volumesFromSources(p))) {
+    if (!p.services[name] || (flags.dryRun && !images.lookupOf(imageOf(p, name)))) continue
+    volumes.set(name, await fetchVolumesOfImage(api, { stack: p.name, image: imageOf(p, name), images }))
+  }
+  return volumes
+}

@@ -1,0 +1,57 @@
+import type { ComposeOptionsJson, LifecycleHookJson } from '../../common/compose-options.js'
+import type { Service } from '../model.js'
+import type { Project } from '../project.js'
+import { hasReplicas, mapServices } from './map-services.js'
+import { swarmServiceName } from './names.js'
+
+/** Collects the keys that Swarm's services do not have, which the nodes apply from `HostConfig.Compose`. */
+export const withComposeOptions = (p: Project): Project =>
+  mapServices(p, (s, name) => ({ ...s, composeOptions: composeOptions(p, s, name) }))
+
+function composeOptions(p: Project, s: Service, name: string): ComposeOptionsJson {
+  const links = [
+    ...(s.links ?? []).map((link) => link.replace(/^[^:]+/, (service) => swarmServiceName(p, service))),
+    ...(s.external_links ?? []),
+  ]
+  const options: ComposeOptionsJson = {
+    PreStart: s.pre_start?.map((hook) => hookJson({ ...hook, image: hook.image === s.image ? undefined : hook.image })),
+    PostStart: s.post_start?.map(hookJson),
+    PreStop: s.pre_stop?.map(hookJson),
+    // Replicas may use the service's name to find each other.
+    ResolvesToSelf: !hasReplicas(s) || checksOwnName(s, name),
+    // A link without an alias adds no name.
+    Links: links.filter((link) => link.includes(':')),
+    ExposedPorts: s.expose?.map((port) => (port.includes('/') ? port : `${port}/tcp`)),
+    Domainname: s.domainname,
+    Annotations: s.annotations,
+    CgroupnsMode: s.cgroup,
+    UsernsMode: s.userns_mode,
+    UTSMode: s.uts,
+    Runtime: s.runtime,
+    CpuShares: s.cpu_shares,
+    CpuPeriod: s.cpu_period,
+    CpuQuota: s.cpu_quota,
+    CpusetCpus: s.cpuset,
+    BlkioWeight: s.blkio_config?.weight,
+    OomKillDisable: s.oom_kill_disable,
+  }
+  return Object.fromEntries(
+    Object.entries(options).filter(([, value]) => (Array.isArray(value) ? value.length : value)),
+  )
+}
+
+/** Whether the command of a service's health check has its name or one of its aliases. */
+function checksOwnName({ healthcheck, networks = {} }: Service, name: string): boolean {
+  const words = (healthcheck?.test ?? []).flatMap((argument) => argument.split(/[^\w.-]+/))
+  const aliases = Object.values(networks).flatMap((endpoint) => endpoint?.aliases ?? [])
+  return [name, ...aliases].some((own) => words.includes(own))
+}
+
+const hookJson = (hook: NonNullable<Service['pre_start']>[number]): LifecycleHookJson => ({
+  Command: [...(hook.command ?? [])],
+  Image: hook.image,
+  User: hook.user,
+  Privileged: hook.privileged,
+  WorkingDir: hook.working_dir,
+  Env: Object.entries(hook.environment ?? {}).map(([key, value]) => (value === null ? key : `${key}=${value}`)),
+})

@@ -1,0 +1,40 @@
+import type { Service } from '../model.js'
+import type { Project } from '../project.js'
+import type { Port } from '../service-fields.js'
+import { hostAddress } from '../stack/host-options.js'
+import { mapServices } from './map-services.js'
+import { swarmServiceName } from './names.js'
+
+/** Leaves the ports that `compose up` would publish. The routing mesh serves 0.0.0.0 and :: with one entry. */
+export const withPublishedPorts = (p: Project): Project =>
+  mapServices(p, (s) => {
+    const keyOf = (port: Port): string => [hostAddress(port), port.published, port.target, port.protocol].join()
+    const ports = whyUnpublished(p, s) ? [] : (s.ports ?? [])
+    return { ...s, ports: [...new Map(ports.map((port) => [keyOf(port), port])).values()] }
+  })
+
+/** The plan's lines for the ports that are not reachable on every node. */
+export function portLines(p: Project): string[] {
+  return Object.entries(p.services).flatMap(([name, s]) => {
+    const node = `the node that "shoal service ps ${swarmServiceName(p, name)}" shows`
+    if (s.network_mode === 'host') return `Ports of ${name}: on the host network of ${node}`
+    const why = whyUnpublished(p, s)
+    if (why) return s.ports?.length ? `Ports of ${name}: not published, since ${why}` : []
+    return (s.ports ?? []).flatMap((port) => {
+      const ip = hostAddress(port)
+      if (!ip) return []
+      const published = port.published || 'PORT'
+      const address = `${ip.includes(':') ? `[${ip}]` : ip}:${published}`
+      const remedy = /^(127\.|::1$)/.test(ip)
+        ? `Reach it with "ssh -L ${published}:${address} NODE", or by HTTPS after "shoal protect --domain ${name}=DOMAIN:${port.target}"`
+        : 'That node needs this address'
+      return `Port ${address} of ${name}: only on ${node}. ${remedy}`
+    })
+  })
+}
+
+/** Why Docker publishes no port of a container; "" if it does. */
+function whyUnpublished(p: Project, { network_mode: mode, networks = {} }: Service): string {
+  if (mode) return mode === 'host' || mode === 'none' ? `its network_mode is ${mode}` : ''
+  return Object.keys(networks).every((key) => p.networks[key]?.internal) ? 'all its networks are internal' : ''
+}
