@@ -10,7 +10,7 @@ import { type Block, readPage } from './pages.js'
 const DATA = '/var/lib/postgresql/data'
 /** The programs of the image `postgres:17`. A table is a file with one value. */
 const POSTGRES = {
-  postgres: 'test -s "$POSTGRES_PASSWORD_FILE" && exec sleep 1d',
+  postgres: 'test -s "$POSTGRES_PASSWORD_FILE" -o -n "$POSTGRES_PASSWORD" && exec sleep 1d',
   pg_isready: `test -d ${DATA}`,
   pg_dump: `tar -c -C ${DATA} .`,
   pg_restore: `if [ "$1" = --file ]; then tar -tf "$3"; else tar -x -C ${DATA}; fi`,
@@ -35,6 +35,7 @@ export class ApplicationLab {
     this.replacements = [
       ['192.0.2.', `${subnet}.`],
       ['/mnt/backups', join(manual.home, 'backups')],
+      ['--backup daily', `--backup '0 3 * * *'`],
       ['0 3 * * *', `0 ${hour} * * *`],
       [/ --email \S+/g, ''],
       ['shop.example.com', 'shop.internal'],

@@ -1,13 +1,14 @@
 // Runs docs/manual/deploy.md, in its variant without a public domain.
 
 import { spawn } from 'node:child_process'
-import { join } from 'node:path'
+import { join, resolve } from 'node:path'
 import test from 'ava'
 import { until } from '../integration/support.js'
 import { requireBtrfs } from '../support/btrfs.js'
 import { requireProgram } from '../support/skip.js'
 import { presetElectionTimeout, TEST_TIMEOUTS } from '../support/timeouts.js'
 import { ApplicationLab } from './application-lab.js'
+import { readPage } from './pages.js'
 
 const SUBNET = '10.109.1'
 /** A webhook receiver that prints its requests. */
@@ -29,43 +30,75 @@ const curl = (address: string): string => `curl --noproxy '*' --cacert root.pem 
 const webImage = (): Promise<string> =>
   app.shell('m1', "shoal service ps --filter desired-state=running --format '{{.Image}}' shop_web")
 
-test('an application gets HTTPS, a restore, an alert, an update, a rollback, two more hosts and a standby', async (t) => {
-  t.timeout(900_000)
-  const { lab } = app.manual
-  const receiver = spawn('nsenter', [`--net=/run/netns/${lab.plan.switchNetns}`, process.execPath, '-e', RECEIVER])
-  t.teardown(() => void receiver.kill())
-  let received = ''
-  receiver.stdout.on('data', (chunk) => {
-    received += chunk
-  })
-  app.replacements.push(
-    ['test: curl -f', 'test: busybox wget -O-'],
-    ['curl', `shoal domain ca >root.pem; ${curl(lab.host('m1').address)}`],
-    [/(?<=--webhook )https:\/\/[^/]+/g, `http://${SUBNET}.254:8000`],
-  )
-
-  for (const host of lab.plan.hosts) await presetElectionTimeout(join(host.dataRoot, 'swarm'), TEST_TIMEOUTS)
-  await app.run('Prepare the host')
-  await app.shell('m1', `shoal swarm update --dispatcher-heartbeat ${TEST_TIMEOUTS.dispatcherHeartbeatPeriod}ns`)
-  await app.run('Deploy', 'Test a restore')
-
-  await until('the receiver listens', 60, async () => received.includes('listening'))
-  await app.run('Add an alert')
-  await until('the alert arrives', 60, async () => received.includes('POST /shop-alerts'))
-
-  await app.run('Update')
-  t.regex(await webImage(), /^nginx:1\.29\S*$/)
-  await app.run('Roll back')
-  t.regex(await webImage(), /^nginx:1\.28\S*$/)
-
-  await app.run('Add two hosts')
-  for (const { name, address } of lab.plan.hosts)
-    await until(`${name} serves the domain`, 120, () =>
-      app.shell('client', `${curl(address)} -fsS https://shop.internal/`),
+test.serial(
+  'an application gets HTTPS, a restore, an alert, an update, a rollback, two more hosts and a standby',
+  async (t) => {
+    t.timeout(900_000)
+    const { lab } = app.manual
+    const receiver = spawn('nsenter', [`--net=/run/netns/${lab.plan.switchNetns}`, process.execPath, '-e', RECEIVER])
+    t.teardown(() => void receiver.kill())
+    let received = ''
+    receiver.stdout.on('data', (chunk) => {
+      received += chunk
+    })
+    app.replacements.push(
+      ['protect --standby', 'protect --standby --size 256M'],
+      ['curl', `shoal domain ca >root.pem; ${curl(lab.host('m1').address)}`],
+      [/(?<=--webhook )https:\/\/[^/]+/g, `http://${SUBNET}.254:8000`],
     )
 
-  await app.shell('m1', "sed -i 's/size: 10G/size: 256M/' compose.yaml")
-  await app.run('Survive the loss of a host')
-  t.is(await app.shell('m1', "shoal exec shop_db.1 psql -U postgres -tAc 'SELECT * FROM trial'"), '42')
-  t.deepEqual(app.remainingSections, [])
+    for (const host of lab.plan.hosts) await presetElectionTimeout(join(host.dataRoot, 'swarm'), TEST_TIMEOUTS)
+    await app.run('Prepare the host')
+    await app.shell('m1', `shoal swarm update --dispatcher-heartbeat ${TEST_TIMEOUTS.dispatcherHeartbeatPeriod}ns`)
+    await app.run('Deploy', 'Add HTTPS and backups', 'Test a restore')
+
+    await until('the receiver listens', 60, async () => received.includes('listening'))
+    await app.run('Add an alert')
+    await until('the alert arrives', 60, async () => received.includes('POST /shop-alerts'))
+
+    await app.run('Update')
+    t.regex(await webImage(), /^nginx:1\.29\S*$/)
+    await app.run('Roll back')
+    t.regex(await webImage(), /^nginx:1\.28\S*$/)
+
+    await app.run('Add two hosts')
+    for (const { name, address } of lab.plan.hosts)
+      await until(`${name} serves the domain`, 120, () =>
+        app.shell('client', `${curl(address)} -fsS https://shop.internal/`),
+      )
+
+    await app.run('Survive the loss of a host')
+    t.is(await app.shell('m1', "shoal exec shop_db.1 psql -U postgres -tAc 'SELECT * FROM trial'"), '42')
+    t.deepEqual(app.remainingSections, [])
+  },
+)
+
+test.serial('hooks, links, a fixed address, a shared namespace and a final exit work as in Compose', async (t) => {
+  t.timeout(600_000)
+  const file = resolve('test/compose/translate/project.yaml')
+  const deploy = (release: number, flags = ''): Promise<string> =>
+    app.shell('m1', `IMAGE=nginx:1.28 RELEASE=${release} shoal deploy -p keys -f ${file} ${flags}`)
+  const inClient = (command: string): Promise<string> => app.shell('m1', `shoal exec keys_client.1 sh -c '${command}'`)
+  await deploy(1)
+  t.notRegex(await deploy(1, '--dry-run'), /Update|Create/)
+  await deploy(2)
+  for (const host of ['store', 'database', '172.29.85.2:81'])
+    t.is(
+      await inClient(`echo $(busybox wget -qO- http://${host}/log)`),
+      'pre_start post_start pre_stop pre_start post_start',
+    )
+  t.is(await inClient('echo "$GREETING"'), '{{ .Name }}')
+  t.regex(await app.shell('m1', 'shoal stack status keys'), /No problems found/)
+})
+
+test('the README shows only commands and output of the guide, which has run', (t) => {
+  const linesOf = (page: string, languages: readonly string[]): string[] =>
+    readPage(page)
+      .blocks.filter(({ language }) => languages.includes(language))
+      .flatMap(({ text }) => text.split('\n').map((line) => line.replace(/^\$ /, '')))
+  const ofGuide = linesOf('docs/manual/deploy.md', ['console', 'sh'])
+  t.deepEqual(
+    linesOf('README.md', ['console']).filter((line) => !ofGuide.includes(line)),
+    [],
+  )
 })

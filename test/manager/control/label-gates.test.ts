@@ -1,6 +1,17 @@
 // Each row of the table of label gates, with an older follower, leader, worker and daemon.
 import test from 'ava'
-import { AnySpec, ComposeOptions, HostOptions, Mount, MountType, Node, NodeDescription, NodeRole, type ServiceSpec, Task } from '#proto'
+import {
+  AnySpec,
+  ComposeOptions,
+  HostOptions,
+  Mount,
+  MountType,
+  Node,
+  NodeDescription,
+  NodeRole,
+  type ServiceSpec,
+  Task,
+} from '#proto'
 import { checkLabelSupport } from '../../../src/cli/service/label-support.js'
 import { FEATURES, releaseOf } from '../../../src/common/features.js'
 import { LABEL_GATES } from '../../../src/common/label-gates.js'
