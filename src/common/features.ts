@@ -75,7 +75,14 @@ const SINCE_0_4_0 = [
   'task-changes',
 ] as const
 
-const SINCE_0_5_0 = ['volume-sources', 'restorable-backups', 'image-tags', 'image-mounts', 'compose-options'] as const
+const SINCE_0_5_0 = [
+  'adopt-copy',
+  'volume-sources',
+  'restorable-backups',
+  'image-tags',
+  'image-mounts',
+  'compose-options',
+] as const
 
 /** The features by the release that added them, the oldest first. */
 const RELEASES = [

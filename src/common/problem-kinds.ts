@@ -432,7 +432,7 @@ const DEFINITIONS = {
     severity: 'warning',
     meaning: 'Tasks cannot use it, for example because its home is down',
     remedy:
-      'Start that host. If it is lost, run `shoal volume failover VOLUME` with a standby, `shoal volume restore --force VOLUME` with a backup, or else `shoal volume abandon VOLUME`',
+      'Start that host. If it is lost, run `shoal volume failover VOLUME` with a standby, `shoal volume restore --force VOLUME` with a backup, or else `shoal volume abandon VOLUME`. The first two lose the latest writes, and the last all data, of all members of a group',
   },
   volume_data_left_behind: {
     subjects: ['volume'],
@@ -471,7 +471,8 @@ const DEFINITIONS = {
     subjects: ['volume'],
     severity: 'critical',
     meaning: 'The file system of a volume with `shoal.size` does not mount, or has become read-only',
-    remedy: 'See `dmesg` on its host. If it is damaged, run `shoal volume restore VOLUME`',
+    remedy:
+      'See `dmesg` on its host. If it is damaged, run `shoal volume restore VOLUME`, which loses the writes since the backup',
   },
   volume_size_mismatch: {
     subjects: ['volume'],

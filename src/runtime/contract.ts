@@ -1,7 +1,7 @@
 import type { Readable } from 'node:stream'
 import type { Int64, UserMaps } from '../common/index.js'
 import type { Freezer } from './freezer.js'
-import type { CopyIdentity, VolumeCopies } from './volume/copies.js'
+import type { CopyIdentity, LocalVolumeCopies, VolumeCopies } from './volume/copies.js'
 import type { ImageMonitor } from './volume/image-monitor.js'
 import type { RetiredCopies } from './volume/retired-copies.js'
 import type { VolumeSources } from './volume/sources.js'
@@ -368,6 +368,8 @@ export interface VolumeRecord {
   readonly isRebuilt?: boolean
   /** The attempt to move the volume for which it is sealed. Nothing can mount it meanwhile. */
   readonly sealedBy?: string
+  /** Of a retired copy: it was a standby, and the managers did not know its volume any more. */
+  readonly isOrphaned?: boolean
   /** Of a group: the volumes that are directories of its data. Containers mount only those. */
   readonly members?: Readonly<Record<string, Pick<VolumeRecord, 'labels' | 'createdMs'>>>
   /** Of a member: the name of its group, whose `cluster` and `sealedBy` it shows. */
@@ -397,6 +399,8 @@ export interface VolumeService {
   readonly copies: VolumeCopies & {
     /** Makes a staged copy whose data is on disk a retired one, in place of `complete`. */
     completeRetired(id: string, record: Parameters<VolumeCopies['complete']>[1]): Promise<void>
+    readonly operations: LocalVolumeCopies['operations']
+    readonly readActive: LocalVolumeCopies['readActive']
     readonly retired: RetiredCopies
     readonly monitor: Pick<ImageMonitor, 'start' | 'check' | 'stop'>
   }

@@ -1,4 +1,5 @@
 // The members of a group's copy, on real directories.
+import { once } from 'node:events'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
@@ -154,4 +155,34 @@ test('a volume, member or copy whose files cannot be deleted is gone, and the er
   await t.throwsAsync(volumes.copies.remove([...volumes.copies.inactive()][0]!.id), error)
   t.deepEqual([await names(volumes), [...volumes.copies.inactive()]], [['files'], []])
   t.deepEqual(readdirSync((await volumes.create({ name: 'plain' })).mountpoint), [])
+})
+
+test('a seal and a retirement cancel file operations, but only once no container has the group', async (t) => {
+  for (const change of ['seal', 'retire'] as const) {
+    const { volumes, copies } = await withGroup(t)
+    await Promise.all([volumes.mount('db', 'c1'), volumes.mount('db', 'cp')])
+    let isCancelled = false
+    void copies.operations.run({ user: 'cp' }, async (signal) => {
+      await once(signal, 'abort')
+      await volumes.unmount('db', 'cp')
+      isCancelled = true
+    })
+    t.deepEqual([copies.mounts(GROUP), await copies[change](GROUP, 'move'), isCancelled], [['c1'], false, false])
+    await volumes.unmount('db', 'c1')
+    t.deepEqual([await copies[change](GROUP, 'move'), isCancelled], [true, true])
+  }
+})
+
+test('the directory of a former member becomes a retired copy, once it is not mounted', async (t) => {
+  const { root, data, volumes, copies } = await withGroup(t)
+  const retire = () => copies.retireMember({ group: GROUP, name: 'db' }, IDENTITY)
+  await Promise.all([volumes.mount('db', 'c1'), volumes.mount('files', 'c2')])
+  await retire()
+  t.deepEqual([...copies.inactive()], [])
+  await volumes.unmount('db', 'c1')
+  await retire()
+  const later = await open(root)
+  const [copy] = later.copies.inactive()
+  t.like(copy, { state: 'retired', record: { name: 'db', cluster: IDENTITY, labels: { kind: 'rows' } } })
+  t.deepEqual([read(copy!.record.mountpoint), readdirSync(data), await names(later)], ['db', ['files'], ['files']])
 })

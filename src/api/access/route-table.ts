@@ -289,6 +289,7 @@ const FOR_ADMINS: readonly string[] = [
   'POST /shoal/volumes/:name/unfence',
   'POST /shoal/volumes/:name/abandon',
   'POST /shoal/volumes/:name/adopt',
+  'POST /shoal/volumes/:name/adopt-copy',
   'GET /shoal/volumes/:name/archive',
   'HEAD /shoal/volumes/:name/archive',
   'POST /shoal/volumes/:name/cancel-move',

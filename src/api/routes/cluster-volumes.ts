@@ -10,7 +10,7 @@ import {
   type VolumeProtection,
   VolumeRequest,
 } from '#proto'
-import { type FailoverJson, notFound, rfc3339, type StandbyJson, unavailable } from '../../common/index.js'
+import { type FailoverJson, invalid, notFound, rfc3339, type StandbyJson, unavailable } from '../../common/index.js'
 import { retirementMs } from '../../common/retired-copy.js'
 import {
   type ClusterVolume,
@@ -166,13 +166,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
       return reply.code(204).send()
     })
 
-  app.post<P>('/shoal/volumes/:name/adopt', async (request, reply) => {
-    const q = request.query as Query
-    const adopt = VolumeRequest.create({
-      name: request.params.name,
-      nodeId: text(q, 'node'),
-      retired: bool(q, 'retired'),
-    })
+  const adoptCopy = async (adopt: VolumeRequest): Promise<void> => {
     const node = proxy()
       .nodes()
       .find((n) => n.isReady && (n.nodeId.startsWith(adopt.nodeId) || n.hostname === adopt.nodeId))
@@ -182,6 +176,19 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
         ? await ask<NodeCopiesJson>(node.nodeId, 'GET', '', MEASURE_TIMEOUT_MS).catch(() => null)
         : null
     await volumes().adopt({ ...adopt, freeBytes: space?.FreeBytes ?? null, releasedBytes: space?.ReleasedBytes ?? {} })
+  }
+
+  app.post<P>('/shoal/volumes/:name/adopt', async ({ params: { name }, query }, reply) => {
+    const q = query as Query
+    await adoptCopy(VolumeRequest.create({ name, nodeId: text(q, 'node'), retired: bool(q, 'retired') }))
+    return reply.code(204).send()
+  })
+
+  app.post<P>('/shoal/volumes/:name/adopt-copy', async ({ params: { name }, query }, reply) => {
+    const q = query as Query
+    const copyId = text(q, 'copy')
+    if (copyId === '') throw invalid('badCopyId', 'the parameter copy is missing: give the ID of a retired copy')
+    await adoptCopy(VolumeRequest.create({ name, nodeId: text(q, 'node'), retired: true, copyId }))
     return reply.code(204).send()
   })
 
@@ -207,10 +214,15 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     if (home?.status?.state === NodeState.NODE_DOWN)
       throw unavailable(
         'nodeDown',
-        `volume ${name} is on ${volume.homeHostname}, which is down: bring it back, or run \`shoal volume abandon ${group?.name ?? name}\` first`,
+        `volume ${name} is on ${volume.homeHostname}, which is down: bring it back, or ${removalRemedy({ name, volume, group })}`,
       )
     if (home) await ask(home.id, 'POST', `/remove?name=${encodeURIComponent(name)}`, REMOVE_TIMEOUT_MS)
     else await volumes().remove(VolumeRequest.create({ name }))
+    // A standby goes with its volume, also one from an earlier swarm. A new volume of this name would wait for it.
+    const isLast = (group?.members.length ?? 0) <= 1
+    for (const { node, copy } of isLast ? copies : [])
+      if (copy.isOrphaned && node.status?.state === NodeState.NODE_READY)
+        await ask(node.id, 'POST', `/remove?id=${encodeURIComponent(copy.id)}`, REMOVE_TIMEOUT_MS)
     return reply.code(204).send()
   })
 
@@ -222,6 +234,16 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
         ask(nodeId, 'POST', `/remove?id=${encodeURIComponent(id)}`, REMOVE_TIMEOUT_MS, onSent),
     }),
   )
+}
+
+/** What lets a volume be removed while its home is down, without harm to the other members of its group. */
+export function removalRemedy({ name, volume, group }: Pick<ClusterVolume, 'name' | 'volume' | 'group'>): string {
+  const others = group?.members.filter((member) => member !== name) ?? []
+  if (!group || others.length === 0) return `run \`shoal volume abandon ${group?.name ?? name}\` first`
+  const how = volume?.standby
+    ? `\`shoal volume failover ${group.name}\` uses its standby, without the last writes`
+    : 'see `shoal status`'
+  return `first recover group ${group.name}, which also has the data of ${others.join(', ')}: ${how}`
 }
 
 function clusterVolumeJson(
@@ -259,6 +281,8 @@ function clusterVolumeJson(
       State: COPY_STATES[copy.state],
       Generation: copy.generation,
       ...(copy.state === CopyState.COPY_RETIRED && { ID: copy.id, RetiredAt: retiredAt(copy.id) }),
+      ...(copy.state === CopyState.COPY_ACTIVE && ![volume?.copyId, ''].includes(copy.id) && { ID: copy.id }),
+      ...(copy.members.length > 0 && { Members: copy.members }),
       ...(copy.size && { FileSystem: sizeJson(copy.size) }),
       Size: answers.get(node.id)?.Copies.find((c) => c.Name === copy.name && c.ID === copy.id)?.Size ?? -1,
     })),

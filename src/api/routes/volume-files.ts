@@ -17,7 +17,7 @@ type P = { Params: { name: string } }
 /** The name in `common/features.ts`. */
 const VOLUME_FILES = 'volume-files'
 
-/** The calls behind `volume cp` and `volume files`. `?copy=ID` names a retired copy; without it, the home's is read. */
+/** The calls behind `volume cp` and `volume files`. `?copy=ID` names a retired or unused copy; without it, the home's is read. */
 export function registerVolumeFiles(app: FastifyInstance, m: ApiModules): void {
   const volumes = (): Promise<readonly ClusterVolume[]> => m.cluster.features().volumes.list()
 
@@ -36,8 +36,10 @@ export function registerVolumeFiles(app: FastifyInstance, m: ApiModules): void {
 
   const toNode = (call: string) => async (request: FastifyRequest<P>, reply: FastifyReply) => {
     const [q, { name }] = [request.query as Query, request.params]
-    const [path, copy] = [archivePath(q), text(q, 'copy')]
-    const node = holderOf(await volumes(), name, copy)
+    const path = archivePath(q)
+    const all = await volumes()
+    const copy = text(q, 'copy') || onlyCopyWithoutHome(all, name)
+    const node = holderOf(all, name, copy)
     const proxy = m.cluster.nodeProxy()
     if (proxy === null) throw unavailable('starting', 'this manager is starting; try again')
     const connection = await proxy.connect(node.id, clientGone(request))
@@ -82,9 +84,22 @@ export function retiredCopies(volumes: readonly ClusterVolume[], name: string): 
 
 const isDown = (node: Node): boolean => node.status?.state === NodeState.NODE_DOWN
 
+/** The active copies with files of the volume that have or had a home, on nodes that are up. */
+const activeCopies = (volumes: readonly ClusterVolume[], name: string): ClusterVolume['copies'] =>
+  volumes
+    .flatMap(({ copies }) => copies)
+    .filter(({ node, copy }) => copy.state === CopyState.COPY_ACTIVE && copy.id !== '' && !isDown(node))
+    .filter(({ copy }) => copy.name === name || copy.members.includes(name))
+
+/** The id of the one copy of a volume whose home the managers do not know, as in a new swarm; "" otherwise. */
+function onlyCopyWithoutHome(volumes: readonly ClusterVolume[], name: string): string {
+  const [only, ...others] = activeCopies(volumes, name)
+  return only && others.length === 0 && !volumes.find((v) => v.name === name)?.volume?.home ? only.copy.id : ''
+}
+
 function holderOf(volumes: readonly ClusterVolume[], name: string, copyId: string): Node {
   const node = copyId
-    ? retiredCopies(volumes, name).find(({ copy }) => copy.id === copyId)?.node
+    ? [...retiredCopies(volumes, name), ...activeCopies(volumes, name)].find(({ copy }) => copy.id === copyId)?.node
     : homeOf(volumes, name)
   if (!node) throw notFound('noSuchCopy', `volume ${name} has no retired copy ${copyId}`)
   const host = hostnameOf(node)
@@ -109,6 +124,12 @@ function homeOf(volumes: readonly ClusterVolume[], name: string): Node {
 }
 
 function treeOf({ engine: { volumes }, volumeHomes }: ApiModules, name: string, id: string): Tree {
+  const active = [...volumes.copies.active()].find(({ cluster }) => cluster?.copyId === id)
+  if (active)
+    return {
+      description: `the copy ${id} of volume ${name}`,
+      hold: (read) => volumes.copies.readActive({ name: active.name, member: active.name === name ? '' : name }, read),
+    }
   if (id !== '') {
     const copy = [...volumes.copies.inactive()].find((c) => c.id === id)
     const member = copy?.record.name === name ? '' : name
@@ -123,8 +144,10 @@ function treeOf({ engine: { volumes }, volumeHomes }: ApiModules, name: string, 
     description: `volume ${name}`,
     async hold(read) {
       const user = `volume cp ${newHexId()}`
-      const root = await volumes.mount(name, user)
-      return read(root).finally(() => volumes.unmount(name, user))
+      return volumes.copies.operations.run({ user }, async (signal) => {
+        const root = await volumes.mount(name, user)
+        return read(root, signal).finally(() => volumes.unmount(name, user))
+      })
     },
   }
 }

@@ -21,6 +21,10 @@ export interface ClusterVolumeJson {
   readonly Services: readonly string[]
   readonly LastBackup: string | null
   readonly Copies: readonly (NodeName & {
+    /** Of a retired copy, and of an active one that had a home and that tasks do not use. */
+    readonly ID?: string
+    /** Of a group's copy. Absent before 0.5.0. */
+    readonly Members?: readonly string[]
     readonly State: 'active' | 'staged' | 'retired' | 'standby'
     readonly Generation: number
     readonly Size: number
@@ -170,29 +174,50 @@ export async function adoptVolume(
   cli: Cli,
   name: string,
   reference: string,
-  flags: { force?: boolean; retired?: boolean },
+  flags: { force?: boolean; retired?: boolean; copy?: string },
 ): Promise<void> {
+  if (flags.copy !== undefined && !flags.retired) throw new Exit(1, '--copy needs --retired')
+  if (flags.copy === '')
+    throw new Exit(1, `--copy needs an ID: see \`shoal volume inspect --cluster ${printable(name)}\``)
   const api = await cli.api()
   const { ID, Description } = await getNode(api, reference)
-  const { Home, Copies } = await api.get<ClusterVolumeJson>(volumePath(name))
-  const hasCopy = Copies.some((c) => c.NodeID === ID && c.State === (flags.retired ? 'retired' : 'active'))
-  if (hasCopy && Home !== null && (Home.NodeID !== ID || flags.retired))
+  const { Home, Copies, Group, Members = [] } = await api.get<ClusterVolumeJson>(volumePath(name))
+  const copies = Copies.filter(
+    (c) => c.NodeID === ID && c.State === (flags.retired ? 'retired' : 'active') && c.ID === (flags.copy ?? c.ID),
+  )
+  const use = `Tasks will use the ${flags.retired ? 'retired ' : ''}copy of ${name} on ${Description.Hostname}`
+  const members = Group === name ? Members : []
+  if (copies.length > 0 && Home !== null && (Home.NodeID !== ID || flags.retired)) {
+    const sentences = [
+      `WARNING! ${use}, and the current one on ${Home.Hostname} is retired.`,
+      members.length > 0 && `That replaces the data of ${members.join(', ')}.`,
+      Group && Group !== name && `The volume leaves group ${Group}.`,
+      Home.NodeID !== ID && CUT_OFF,
+    ]
+    await confirmChange(cli, flags.force, sentences.filter(Boolean).join(' '))
+  } else if (flags.copy && copies[0]?.Members)
     await confirmChange(
       cli,
       flags.force,
-      `WARNING! Tasks will use the ${flags.retired ? 'retired ' : ''}copy of ${name} on ${Description.Hostname}, and the current one on ${Home.Hostname} is retired. ${Home.NodeID === ID ? '' : CUT_OFF}`.trim(),
+      printable(`WARNING! ${use}, and the current data of ${copies[0].Members.join(', ')} is retired.`),
     )
-  await api.post(`${volumePath(name)}/adopt`, { query: { node: ID, retired: flags.retired } })
+  // A daemon before 0.5.0 would ignore a parameter, and adopt another copy.
+  if (flags.copy) await api.post(`${volumePath(name)}/adopt-copy`, { query: { node: ID, copy: flags.copy } })
+  else await api.post(`${volumePath(name)}/adopt`, { query: { node: ID, retired: flags.retired } })
   cli.out(`${name}\n`)
 }
 
 export async function abandonVolume(cli: Cli, name: string, flags: { force?: boolean }): Promise<void> {
   const api = await cli.api()
-  const { Home } = await api.get<ClusterVolumeJson>(volumePath(name))
+  const { Home, Group, Members = [], Standby } = await api.get<ClusterVolumeJson>(volumePath(name))
+  const members = Group === name ? `That empties ${Members.join(', ')}. ` : ''
+  const standby = Standby
+    ? `\`shoal volume failover ${name}\` would use its standby on ${Standby.Hostname} instead. `
+    : ''
   await confirmChange(
     cli,
     flags.force,
-    `WARNING! Tasks will start on an empty volume ${name}, without the data on ${Home?.Hostname ?? 'its node'}. ${CUT_OFF}`,
+    `WARNING! Tasks will start on an empty volume ${name}, without the data on ${Home?.Hostname ?? 'its node'}. ${members}${standby}${CUT_OFF}`,
   )
   await api.post(`${volumePath(name)}/abandon`)
   cli.out(`${name}\n`)

@@ -3,7 +3,7 @@ import type { Api } from '../api.js'
 import { type Cli, type Command, Exit, type ListFlags, printList } from '../command.js'
 import { ago, humanSize } from '../format/units.js'
 import { getNode } from '../node-reference.js'
-import { type NodeName, volumePath } from './cluster.js'
+import { type ClusterVolumeJson, type NodeName, volumePath } from './cluster.js'
 
 interface SourceFlags {
   readonly retired?: boolean
@@ -33,7 +33,7 @@ const sourceFlags = (command: Command): Command =>
   command
     .option('--retired', 'read the newest retired copy instead of the current one')
     .option('--node <node>', 'with --retired: only consider the copies on this node')
-    .option('--copy <id>', 'with --retired: read the copy with this ID')
+    .option('--copy <id>', 'read the copy with this ID; a retired one needs --retired')
 
 /** `volume cp` and `volume files`. */
 export function registerFiles(parent: Command, cli: Cli): void {
@@ -71,7 +71,10 @@ async function copyFromVolume(
   const archive = { url: `${volumePath(name)}/archive`, query: { copy: await chooseCopy(cli, api, name, flags) } }
   await copyOut(api, { archive, path }, to, flags).catch((caught: NodeJS.ErrnoException) => {
     if (caught.code !== 'ECONNRESET') throw caught
-    throw new Exit(1, `not all files were copied: the copy of ${name} was adopted or removed, or its node has failed`)
+    throw new Exit(
+      1,
+      `not all files were copied: the copy of ${name} was ${flags.retired ? 'adopted or removed' : 'moved or replaced'}, or its node has failed`,
+    )
   })
 }
 
@@ -100,6 +103,10 @@ function modeText(mode: number): string {
 /** The id of the retired copy that the flags mean; "" for the current copy. Others that they fit are named. */
 async function chooseCopy(cli: Cli, api: Api, name: string, flags: SourceFlags): Promise<string> {
   if (!flags.retired) {
+    if (flags.copy && flags.node === undefined) {
+      const { Copies } = await api.get<ClusterVolumeJson>(volumePath(name))
+      if (Copies.some(({ ID, State }) => ID === flags.copy && State === 'active')) return flags.copy
+    }
     if (flags.node !== undefined || flags.copy !== undefined) throw new Exit(1, '--node and --copy need --retired')
     return ''
   }

@@ -155,7 +155,10 @@ export function registerVolume(parent: Command, cli: Cli): void {
     .argument('<node>')
     .option('-f, --force', 'do not prompt for confirmation')
     .option('--retired', "use the node's newest retired copy")
-    .action((name: string, node: string, f: { force?: boolean; retired?: boolean }) => adoptVolume(cli, name, node, f))
+    .option('--copy <id>', 'with --retired: use the copy with this ID')
+    .action((name: string, node: string, f: { force?: boolean; retired?: boolean; copy?: string }) =>
+      adoptVolume(cli, name, node, f),
+    )
   parent
     .command('abandon')
     .description('Give up a volume whose home is lost, and start with an empty one')

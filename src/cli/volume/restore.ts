@@ -64,9 +64,9 @@ export function registerRestore(parent: Command, cli: Cli): void {
       const replicas = f.detach || f.as ? [] : await runningReplicas(poller, volume)
       await showProgress(cli, await waitForTarget(cli, api.stream('POST', PATH, { query })), { quiet: false })
       if (replicas.length === 0) return
-      const { Home } = await poller.get<ClusterVolumeJson>(volumePath(volume))
+      const { Home, Group } = await poller.get<ClusterVolumeJson>(volumePath(volume))
       if (Home === null) return
-      const undo = `go back to the former data with \`shoal volume adopt --retired ${volume} NODE\``
+      const undo = `go back to the former data with \`shoal volume adopt --retired ${Group ?? volume} NODE\`, which lacks the later writes${Group ? ' to all members' : ''}`
       await waitForReplicas(poller, replicas, { node: Home, undo }, (line) => cli.out(`${printable(line)}\n`))
     })
 }

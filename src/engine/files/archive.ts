@@ -131,7 +131,7 @@ export async function getArchive(
   path: string,
 ): Promise<{ readonly stat: PathStat; readonly tar: Readable }> {
   const result = await streamed<{ readonly stat: PathStat }>((use) =>
-    withFileView(ctx, container, 'read', async (view) => {
+    withFileView(ctx, container, 'read', async (view, signal) => {
       const file = await findFile(container, view, path)
       const stats = await pathStat(view, path, file)
       // A source that is gone, like the secrets of a stopped task, has no files that the copy could lack.
@@ -140,7 +140,10 @@ export async function getArchive(
           throw mountFailed(path, mount)
       const emptied = file.inside === '/' ? KERNEL_DIRECTORIES : []
       const name = stats.name === '/' ? '.' : stats.name
-      await use({ stat: stats }, layerTool(ctx).packTree(view.root, file.inside, name, view.users, emptied))
+      signal?.throwIfAborted()
+      const packer = layerTool(ctx).packTree(view.root, file.inside, name, view.users, emptied)
+      signal?.addEventListener('abort', () => void packer.kill())
+      await use({ stat: stats }, packer)
     }),
   )
   containerEvent(ctx, container, 'archive-path', { path })
@@ -203,10 +206,12 @@ export async function putArchive(
   if (container.record.status === 'removing') throw conflict('removing', `container ${container.id} is being removed`)
   const { User } = container.record.config
   const owner = options.copyUidGid && User ? { owner: await containerUser(ctx, container, User) } : {}
-  await withFileView(ctx, container, 'write', async (view) => {
+  await withFileView(ctx, container, 'write', async (view, signal) => {
     const target = await findFile(container, view, path, true)
     if (!target.stats.isDirectory()) throw invalid('notADirectory', 'extraction point is not a directory', { path })
     await checkWritable(view, path, target)
+    signal?.throwIfAborted()
+    signal?.addEventListener('abort', () => tar.destroy(signal.reason))
     await layerTool(ctx)
       .apply({
         root: view.root,

@@ -27,14 +27,30 @@ export interface FileView extends MountView {
 /** The engine's shoal-layer. */
 export const layerTool = (ctx: EngineContext): LayerTool => new LayerTool(join(ctx.options.nativeDir, 'shoal-layer'))
 
-/** Runs `fn` with the container's files. Writing to a container that is not running blocks its start. */
-export async function withFileView<T>(
+/**
+ * Runs `fn` with the container's files. Writing to a container that is not running blocks its start. The signal is aborted
+ * when one of its volumes is to be moved or replaced.
+ */
+export function withFileView<T>(
   ctx: EngineContext,
   container: Container,
   access: 'read' | 'write',
-  fn: (view: FileView) => Promise<T>,
+  fn: (view: FileView, signal?: AbortSignal) => Promise<T>,
 ): Promise<T> {
   const user = `${container.id}:copy ${newHexId()}`
+  if (!container.record.mounts.some(({ type }) => type === 'volume'))
+    return withMounts(ctx, container, { access, user }, fn)
+  return ctx.volumes.copies.operations.run({ user }, (signal) =>
+    withMounts(ctx, container, { access, user }, (view) => fn(view, signal)),
+  )
+}
+
+async function withMounts<T>(
+  ctx: EngineContext,
+  container: Container,
+  { access, user }: { readonly access: 'read' | 'write'; readonly user: string },
+  fn: (view: FileView) => Promise<T>,
+): Promise<T> {
   const cleanup = new UndoList(ctx.logger, { containerId: container.id })
   const use = (view: FileView): Promise<T> => fn(view).finally(() => view.close())
   try {

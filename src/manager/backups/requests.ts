@@ -355,7 +355,7 @@ export function cancelRun(tx: Transaction, named: string, nowMs: number): void {
 }
 
 const formerDataRemedy = (volume: string): string =>
-  `go back to the former data with "shoal volume adopt --retired ${volume} NODE"`
+  `go back to the former data with "shoal volume adopt --retired ${volume} NODE", which lacks all later writes`
 
 /** Before a pin or unpin, which needs restic's exclusive lock and changes the id that a restore reads. */
 export function requireNoRun(view: ReadView, volume: string, target: string): void {

@@ -1,5 +1,6 @@
 import { Assignment, type Assignments, type NodeDescription, type Volume } from '#proto'
-import { isGroup } from '../../common/volume-kind.js'
+import { groupOf, isGroup } from '../../common/volume-kind.js'
+import { stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { NO_SUBSCRIPTIONS, type Subscriptions, subscriptionKey } from './subscriptions.js'
 
@@ -53,10 +54,20 @@ export class VolumeAssignments {
     this.#changed.clear()
   }
 
-  /** They are sent in the same message, since the loop over the changes reaches them too. */
-  #addMembers(view: ReadView, { spec }: Volume): void {
-    for (const { id, group } of view.list('volume')) {
-      if (group !== spec?.annotations?.name) continue
+  /**
+   * Adds a group's members and, for its home, the former members whose directories it has to retire. They are sent in the
+   * same message, since the loop over the changes reaches them too.
+   */
+  #addMembers(view: ReadView, group: Volume): void {
+    const copies = group.home === this.nodeId ? view.get('node', this.nodeId)?.description?.volumes : []
+    const directories = copies?.find((copy) => copy.id === group.copyId)?.members ?? []
+    // A node can report any name, so its report counts only within the group's stack.
+    const isFormer = ({ spec, formerCopies }: Volume): boolean =>
+      directories.includes(spec?.annotations?.name ?? '') &&
+      (stackOf(spec) === stackOf(group.spec) || formerCopies.some(({ copyId }) => copyId === group.copyId))
+    for (const volume of view.list('volume')) {
+      const { id } = volume
+      if (isGroup(volume) || (groupOf(volume) !== group.spec?.annotations?.name && !isFormer(volume))) continue
       this.#add(id)
       this.#changed.add(id)
     }

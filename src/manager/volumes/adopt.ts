@@ -11,12 +11,12 @@ import {
   VolumeState,
 } from '#proto'
 import { conflict, notFound } from '../../common/index.js'
-import { withKind } from '../../common/volume-kind.js'
+import { printable } from '../../common/printable.js'
+import { groupOf, isGroup, withKind } from '../../common/volume-kind.js'
 import { hostnameOf, isIncompleteCopy, lookUp } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isHomeWorking, newerCopyNode } from './availability.js'
-import { requireNoMember } from './conversion.js'
-import type { Replacement } from './former-copies.js'
+import { type Replacement, withFormerMembership } from './former-copies.js'
 import { requireSpaceToAdopt } from './free-space.js'
 import { asGroup, asMember, requireGroupNode } from './groups.js'
 import {
@@ -30,6 +30,7 @@ import {
   withNewCopy,
 } from './homes.js'
 import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
+import { adoptCommand, adoptEffects, haveAllMembersLeft } from './remedies.js'
 import { isCurrentCopy, nodesWithLaterCopy } from './reported-copies.js'
 import { standbyStatus } from './standby-state.js'
 import { groupFromCopy, isUnplaced } from './unknown-copies.js'
@@ -42,33 +43,15 @@ import { type NodeCopy, VolumeIndex } from './volume-index.js'
 export function adoptVolume(tx: Transaction, request: VolumeRequest, newId: () => string): void {
   const { name, nodeId, retired } = request
   const node = lookUp(tx, 'node', nodeId)
-  const host = hostnameOf(node)
   const index = new VolumeIndex(tx)
   requireVolumeNode(node)
   requireHomeAllowed(tx, index, name, node)
   const known = volumeObject(tx, name)
-  const group = volumeObject(tx, known?.group ?? '')
+  const group = volumeObject(tx, groupOf(known) ?? '')
   for (const volume of [known, group]) if (volume) requireNoMove(tx, volume)
-  const copiesOn = (state: CopyState, of = name): VolumeCopy[] =>
-    index.copies(of, state).flatMap((c) => (c.node.id === node.id ? [c.copy] : []))
-  // The id of a retired copy begins with the time of its retirement.
-  const retiredCopies = copiesOn(CopyState.COPY_RETIRED).sort((a, b) => (a.id < b.id ? -1 : 1))
-  const newestRetired = retiredCopies.findLast((copy) => !isIncompleteCopy(tx, copy)) ?? retiredCopies.at(-1)
-  const copy = retired ? newestRetired : copiesOn(CopyState.COPY_ACTIVE)[0]
-  const hasNewerData = ({ id, members }: VolumeCopy): boolean =>
-    members.includes(name) && (!retired || id > (copy?.id ?? ''))
-  if (group && copiesOn(retired ? CopyState.COPY_RETIRED : CopyState.COPY_ACTIVE, known!.group).some(hasNewerData))
-    requireNoMember(known, (of) => `shoal volume adopt ${retired ? '--retired ' : ''}${of} ${host}`)
-  if (copy === undefined)
-    throw notFound(
-      'volumeNotFound',
-      retired
-        ? `node ${host} has no retired copy of volume ${name}: see \`shoal volume ls --cluster\``
-        : newestRetired === undefined
-          ? `node ${host} has no volume named ${name}: see \`shoal volume ls --cluster\``
-          : `node ${host} has only a retired copy of volume ${name}, which lacks all later writes: use it with --retired`,
-    )
-  const reclaimed = retired ? [] : unknownMembers(index, { node, copy })
+  const copy = chooseCopy(index, request, node)
+  const formerMembers = request.copyId !== '' && haveAllMembersLeft(index, copy) ? copy.members : []
+  const reclaimed = retired ? formerMembers : unknownMembers(index, { node, copy })
   if (retired) requireSpaceToAdopt(node, copy.id, request, tx.list('volume'))
   for (const { task } of index.tasks(name)) if (task.dataLeftOn !== '') tx.update('task', { ...task, dataLeftOn: '' })
   if (
@@ -87,19 +70,61 @@ export function adoptVolume(tx: Transaction, request: VolumeRequest, newId: () =
     (copy.members.length > 0
       ? groupFromCopy(index, { node, copy }, newId())
       : newVolume(newId(), name, labelsOf(index, name, node)))
-  const isGroup = known?.isGroup ?? copy.members.length > 0
-  if (isGroup) requireGroupNode(node)
-  const volume = saveVolume(
-    tx,
-    withNewCopy(index, { ...(isGroup ? asGroup(bare) : bare), group: '' }, { node, ...next }, adoption(tx)),
-  )
-  if (isGroup && copy.members.length > 0) matchMembers(tx, volume, { node, members: copy.members, reclaimed }, newId)
-  if (isGroup && memberNames(tx, volume).length === 0)
+  const adoptsGroup = isGroup(bare)
+  if (adoptsGroup) requireGroupNode(node)
+  const base = group ? withKind(withFormerMembership(index, bare, group, adoption(tx)), { type: 'single' }) : bare
+  const volume = saveVolume(tx, withNewCopy(index, adoptsGroup ? asGroup(base) : base, { node, ...next }, adoption(tx)))
+  if (adoptsGroup && copy.members.length > 0)
+    matchMembers(tx, volume, { node, members: copy.members, reclaimed, isFirstCopy: bare.generation === 0 }, newId)
+  if (adoptsGroup && memberNames(tx, volume).length === 0)
     throw conflict(
       'groupWithoutMembers',
-      `the members of that copy of ${name} (${listOf(copy.members)}) have left the group, and their later data is not lost: see \`shoal volume ls --cluster\``,
+      `the members of that copy of ${name} (${listOf(copy.members)}) have left the group, and their later data is not lost: ${retired ? `to replace it anyway, add --copy ${copy.id}` : 'see `shoal volume ls --cluster`'}`,
     )
   if (group) dissolveIfEmpty(tx, group, newId)
+}
+
+/** Returns the node's copy that the request means. @throws notFound `volumeNotFound`; conflict `volumeInGroup` */
+function chooseCopy(index: VolumeIndex, { name, retired, copyId }: VolumeRequest, node: Node): VolumeCopy {
+  const host = hostnameOf(node)
+  // The id of a retired copy begins with the time of its retirement.
+  const all = index.copiesContaining(name).toSorted((a, b) => (a.copy.id < b.copy.id ? -1 : 1))
+  const copiesIn = (state: CopyState): VolumeCopy[] =>
+    all.flatMap((found) => (found.node.id === node.id && found.copy.state === state ? found.copy : []))
+  const candidates = copiesIn(retired ? CopyState.COPY_RETIRED : CopyState.COPY_ACTIVE).filter(
+    ({ id }) => copyId === '' || id === copyId,
+  )
+  const own = candidates.filter((copy) => copy.name === name)
+  const chosen = own.findLast((copy) => !isIncompleteCopy(index.view, copy)) ?? own.at(-1)
+  const group = groupOf(volumeObject(index.view, name))
+  const isPreferred = (copy: VolumeCopy): boolean =>
+    !chosen || (copy.name === group && (retired ? copy.id > chosen.id : index.isOutdated(chosen) || chosen.id === ''))
+  const ofGroup = candidates.findLast((copy) => copy.name !== name && isPreferred(copy))
+  if (ofGroup) {
+    const found = { node, copy: ofGroup }
+    throw conflict(
+      'volumeInGroup',
+      `on ${host}, volume ${name} is in group ${ofGroup.name}, whose members change together: run ${adoptCommand(index, found)}${adoptEffects(index, name, found)}`,
+    )
+  }
+  if (chosen) return chosen
+  if (copyId !== '') {
+    const others = all.flatMap((found) =>
+      found.copy.state === CopyState.COPY_RETIRED ? `${found.copy.id} on ${hostnameOf(found.node)}` : [],
+    )
+    throw notFound(
+      'volumeNotFound',
+      `node ${host} has no retired copy ${printable(copyId, 100)} of volume ${name}: the volume has ${listOf(others.reverse()) || 'none'}`,
+    )
+  }
+  throw notFound(
+    'volumeNotFound',
+    retired
+      ? `node ${host} has no retired copy of volume ${name}: see \`shoal volume ls --cluster\``
+      : copiesIn(CopyState.COPY_RETIRED).length === 0
+        ? `node ${host} has no volume named ${name}: see \`shoal volume ls --cluster\``
+        : `node ${host} has only a retired copy of volume ${name}, which lacks all later writes: use it with --retired`,
+  )
 }
 
 /** The members of an active copy whose data there the store does not know. Adopting the copy chooses that data for them. */
@@ -125,6 +150,16 @@ function dissolveIfEmpty(tx: Transaction, group: Volume, newId: () => string): v
   )
 }
 
+/** The copy that has just become a group's data. */
+interface GroupCopy {
+  readonly node: Node
+  readonly members: readonly string[]
+  /** The members that get their data from it, even if they have other data. */
+  readonly reclaimed?: readonly string[]
+  /** The group has had no copy before. */
+  readonly isFirstCopy?: boolean
+}
+
 /**
  * Makes the members of a group those that its new copy has. One that the copy lacks leaves, and its tasks wait for its data
  * instead of starting without. One that has left since comes back only if its later data is lost, or if it is among
@@ -133,15 +168,10 @@ function dissolveIfEmpty(tx: Transaction, group: Volume, newId: () => string): v
 export function matchMembers(
   tx: Transaction,
   group: Volume,
-  {
-    node,
-    members,
-    reclaimed = [],
-  }: { readonly node: Node; readonly members: readonly string[]; readonly reclaimed?: readonly string[] },
+  { node, members, reclaimed = [], isFirstCopy = false }: GroupCopy,
   newId: () => string,
 ): void {
   const index = new VolumeIndex(tx)
-  const isFirstCopy = group.generation === 1 && group.origin === VolumeOrigin.ORIGIN_EXISTING
   const next = (volume: Volume, home: Node | null): Volume =>
     withNewCopy(index, volume, { node: home, origin: VolumeOrigin.ORIGIN_EMPTY, copyId: newId() }, adoption(tx))
   for (const name of memberNames(tx, group).filter((member) => !members.includes(member))) {
@@ -158,12 +188,12 @@ export function matchMembers(
   for (const name of members) {
     const own = volumeObject(tx, name)
     const homed = findVolume(tx, name)
-    if (own?.isGroup || homed?.id === group.id) continue
+    if (isGroup(own) || homed?.id === group.id) continue
     const hasOtherData = homed ? hasData(index, homed) : index.copies(name).length > 0
     if (hasOtherData && !reclaimed.includes(name)) continue
     if (homed?.move) requireNoMove(tx, homed)
     saveVolume(tx, asMember(own ? next(own, null) : newVolume(newId(), name, labelsOf(index, name)), volumeName(group)))
-    if (homed?.isGroup) dissolveIfEmpty(tx, homed, newId)
+    if (homed && isGroup(homed)) dissolveIfEmpty(tx, homed, newId)
   }
 }
 

@@ -25,7 +25,7 @@ import {
 import { VOLUME_HOMES } from './contract.js'
 import { latestRetiredCopy } from './former-copies.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
-import { abandonRemedy, adoptRemedy, nodeReference } from './remedies.js'
+import { abandonRemedy, adoptCommand, adoptEffects, adoptRemedy, nodeReference } from './remedies.js'
 import { claimants, nodesWithLaterCopy, unknownCopies } from './reported-copies.js'
 import { standbyStatus } from './standby-state.js'
 import { copyIdFor, type VolumeIndex } from './volume-index.js'
@@ -148,7 +148,7 @@ function olderDataRemedy(index: VolumeIndex, name: string, flags: string): strin
     ? `restore a backup${backupMs ? lacksWritesSince(backupMs) : ''} with \`shoal volume restore ${flags}${name}\`, or `
     : ''
   const adopt = former
-    ? `go back to a retired copy${ageOf(former.former)} with \`shoal volume adopt --retired ${name} ${hostnameOf(former.node)}\`, or `
+    ? `go back to a retired copy${ageOf(former.former)} with ${adoptCommand(index, former)}${adoptEffects(index, name, former)}, or `
     : ''
   return `if the data is lost, ${restore}${adopt}${abandonRemedy(index, name)}`
 }

@@ -5,7 +5,6 @@ import { hasFeature, hostnameOf, isLostNode, refused } from '../objects/index.js
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isMissing, lostHomeRemedy } from './availability.js'
 import { VOLUME_HOMES } from './contract.js'
-import { requireNoMember } from './conversion.js'
 import { formerHome } from './former-copies.js'
 import {
   labelsOf,
@@ -21,6 +20,7 @@ import {
 import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
 import { withMoveEnded } from './move-plan.js'
 import { endQueuedMove } from './queued-moves.js'
+import { standbyStatus } from './standby-state.js'
 import { isUnplaced, registerGroup } from './unknown-copies.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
 
@@ -42,8 +42,8 @@ export function abandonVolume(tx: Transaction, name: string, newId: () => string
   const found = copies.find(({ node }) => !isLostNode(node)) ?? copies[0]
   if (found?.copy.name === name && found.copy.members.length > 0) registerGroup(tx, found, newId)
   const index = new VolumeIndex(tx)
-  requireNoMember(volumeObject(tx, name), (group) => `shoal volume abandon ${group}`)
   const known = findVolume(tx, name)
+  if (known && volumeName(known) !== name) throw memberNotAbandoned(tx, name, known)
   if (known === null && index.dataNodes(name).length === 0) throw noSuchVolume(name)
   if (known?.home === '') return
   if (known) requireNoMove(tx, known)
@@ -61,6 +61,16 @@ export function abandonVolume(tx: Transaction, name: string, newId: () => string
   const next = { node: null, origin: VolumeOrigin.ORIGIN_EMPTY, copyId: newId() }
   const replacement = { reason: FormerCopyReason.FORMER_ABANDON, time: tx.now }
   restartUsers(tx, saveVolume(tx, withNewCopy(index, volume, next, replacement)))
+}
+
+function memberNotAbandoned(view: ReadView, name: string, group: Volume): Error {
+  const standby = standbyStatus(view, group)?.hasSnapshot
+    ? `use its standby, without the last writes, with \`shoal volume failover ${volumeName(group)}\`; or `
+    : ''
+  return conflict(
+    'volumeInGroup',
+    `volume ${name} is in group ${volumeName(group)}, whose members change together: ${standby}run \`shoal volume abandon ${volumeName(group)}\`, which empties ${listOf(memberNames(view, group))}`,
+  )
 }
 
 /**
@@ -82,7 +92,8 @@ export function removeVolume(tx: Transaction, { name, nodeId }: VolumeRequest): 
   if (volume.isGroup && name === volumeName(volume) && members.length > 0)
     throw conflict('volumeInUse', `remove ${name}: it is a group: remove its members ${listOf(members)}`)
   const isLast = members.length <= 1
-  const former = isLast ? formerHome(index, volume) : null
+  // A member may have failed over before it joined.
+  const former = formerHome(index, volumeObject(tx, name)!) ?? (isLast ? formerHome(index, volume) : null)
   if (former)
     throw conflict(
       'volumeInUse',

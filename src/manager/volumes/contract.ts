@@ -64,3 +64,6 @@ export interface StagedCopyReference {
   /** For a copy of a group: the members that it lacks, whose present data is copied into it before the switch. */
   readonly keptMembers?: readonly string[]
 }
+
+/** The feature of `volume adopt --copy`, in `common/features.ts`. */
+export const ADOPT_COPY = 'adopt-copy'

@@ -2,7 +2,7 @@
 import type { Volume } from '#proto'
 import { conflict } from '../../common/index.js'
 import { type MoveKind, moveKind, readsSource } from '../../common/move-kind.js'
-import { groupOf, isGroup } from '../../common/volume-kind.js'
+import { isGroup } from '../../common/volume-kind.js'
 import { partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { labelDisagreement } from './group-checks.js'
@@ -113,14 +113,4 @@ export function moveSource(view: Pick<ReadView, 'byName' | 'list'>, volume: Volu
   if (volume.move && !readsSource(moveKind(volume.move))) return null
   const source = homedObject(view, volume)
   return isGroup(source) && source?.home === '' ? null : source
-}
-
-/** @throws conflict `volumeInGroup` for a member, whose group has to be named instead */
-export function requireNoMember(volume: Volume | null, command: (group: string) => string): void {
-  const group = groupOf(volume)
-  if (volume === null || group === null) return
-  throw conflict(
-    'volumeInGroup',
-    `volume ${volumeName(volume)} is in group ${group}, whose members change together: run \`${command(group)}\``,
-  )
 }

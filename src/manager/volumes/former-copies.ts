@@ -47,6 +47,18 @@ export function withFormerCopy(
   return { ...volume, formerCopies: [...volume.formerCopies, former].slice(-FORMER_COPIES_MAX) }
 }
 
+/** Adds a member's directory in its group's current copy to its former copies. The group's home retires that directory. */
+export function withFormerMembership(
+  index: VolumeIndex,
+  member: Volume,
+  group: Volume,
+  replacement: Replacement,
+): Volume {
+  const directory = { ...group, generation: member.generation, formerCopies: member.formerCopies }
+  const hasFailed = isLostNode(index.view.get('node', group.home))
+  return { ...member, formerCopies: withFormerCopy(index, directory, { ...replacement, hasFailed }).formerCopies }
+}
+
 /** When the managers first knew of the home's failure. An operator may replace it days later. */
 function failureTime({ view }: VolumeIndex, { home, protection }: Volume, now: Timestamp): Timestamp {
   const node = view.get('node', home)
@@ -61,9 +73,11 @@ function failureTime({ view }: VolumeIndex, { home, protection }: Volume, now: T
 
 /** The stored former copies without those that their nodes no longer have, or whose nodes were removed. */
 export const remainingFormerCopies = ({ view }: VolumeIndex, volume: Volume): FormerCopy[] =>
-  volume.formerCopies.filter(({ nodeId, generation }) => {
+  volume.formerCopies.filter(({ nodeId, generation, copyId }) => {
     const node = view.get('node', nodeId)
-    const isIt = (copy: VolumeCopy): boolean => isFormer(volume, copy) && copy.generation === generation
+    const isIt = (copy: VolumeCopy): boolean =>
+      (isFormer(volume, copy) && copy.generation === generation) ||
+      (copy.id === copyId && copy.members.includes(volumeName(volume)))
     return node !== null && (isLostNode(node) || node.description?.volumes.some(isIt))
   })
 
@@ -106,9 +120,23 @@ export const formerHome = (index: VolumeIndex, volume: Volume): Node | null =>
     ({ copy, former }) => former.reason === FormerCopyReason.FORMER_FAILOVER && copy.state === CopyState.COPY_ACTIVE,
   )?.node ?? null
 
-/** The latest complete copy that the volume has retired on a node that is up; null if there is none. */
-export const latestRetiredCopy = (index: VolumeIndex, volume: Volume): ReportedFormerCopy | null =>
-  formerCopies(index, volume).find(
-    ({ node, copy }) =>
-      copy.state === CopyState.COPY_RETIRED && !isLostNode(node) && !isIncompleteCopy(index.view, copy),
-  ) ?? null
+/** The complete retired copy with the volume's latest data on a node that is up, also a group's; null if there is none. */
+export function latestRetiredCopy(index: VolumeIndex, volume: Volume): ReportedFormerCopy | null {
+  const isUsable = ({ node, copy }: NodeCopy): boolean =>
+    copy.state === CopyState.COPY_RETIRED && !isLostNode(node) && !isIncompleteCopy(index.view, copy)
+  const retired = index.copiesContaining(volumeName(volume)).filter(isUsable)
+  const describe = ({ node, copy }: NodeCopy): ReportedFormerCopy => {
+    const owner = index.view.get('volume', copy.volumeId)
+    const listed = owner && formerCopies(index, owner).find((former) => former.copy === copy)
+    return listed ?? { node, copy, former: unrecorded(volume, node, copy) }
+  }
+  // After a swarm restore, a node may have retired the current generation or a later one.
+  const own = retired
+    .filter(({ copy }) => copy.volumeId === volume.id && (volume.isFromBackup || isFormer(volume, copy)))
+    .sort((a, b) => b.copy.generation - a.copy.generation)
+  const ofGroups = retired
+    .filter(({ copy }) => copy.name !== volumeName(volume))
+    .sort((a, b) => (a.copy.id < b.copy.id ? 1 : -1))
+  const latest = own[0] ?? ofGroups[0]
+  return latest ? describe(latest) : null
+}

@@ -1,4 +1,4 @@
-import { CopyState, JobResult, MovePhase, type Volume } from '#proto'
+import { JobResult, MovePhase, type Volume } from '#proto'
 import type { StandbyState } from '../../common/index.js'
 import {
   activeBackupRun,
@@ -18,6 +18,7 @@ import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
 import { requiredTasks } from './required-tasks.js'
 import { standbyObstacle } from './standby-placement.js'
 import { standbyState, standbyStatus } from './standby-state.js'
+import { orphanedStandby } from './unknown-copies.js'
 import { type NodeCopy, VolumeIndex } from './volume-index.js'
 
 /** A named local volume or a group, as `shoal volume ls --cluster` shows it. */
@@ -34,7 +35,7 @@ export interface ClusterVolume {
   readonly replicas: readonly { readonly service: string; readonly slot: number }[]
   /** Those with its own name. No other entry has them. */
   readonly copies: readonly NodeCopy[]
-  /** Of a member: the copies of its group. */
+  /** Of a member: the copies of its group. Also the active copies of other groups that have data of it. */
   readonly groupCopies: readonly NodeCopy[]
   /** A member has its group's, and then its own from before it joined. */
   readonly formerCopies: readonly ReportedFormerCopy[]
@@ -56,9 +57,12 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
   const reported = [...index.allCopies].flatMap(([name, copies]) =>
     copies.some(({ copy }) => !copy.isExternal) ? [name] : [],
   )
+  const members = [...index.allCopies.values()]
+    .flatMap((copies) => copies.flatMap(({ copy }) => copy.members))
+    .filter((name) => index.dataCopies(name).length > 0)
   const copiesOf = (name: string): NodeCopy[] =>
     (index.allCopies.get(name) ?? []).filter(({ copy }) => !copy.isExternal)
-  return [...new Set([...view.list('volume').map(volumeName), ...reported])].sort().map((name) => {
+  return [...new Set([...view.list('volume').map(volumeName), ...reported, ...members])].sort().map((name) => {
     const [volume, own] = [findVolume(view, name), volumeObject(view, name)]
     const group = volume?.isGroup ? { name: volumeName(volume), members: memberNames(view, volume) } : null
     const homedName = group?.name ?? name
@@ -86,11 +90,14 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
         .filter((task) => view.get('service', task.serviceId)?.spec?.mode?.replicated)
         .map(({ serviceAnnotations, slot }) => ({ service: serviceAnnotations?.name ?? '', slot })),
       copies: copiesOf(name),
-      groupCopies: homedName === name ? [] : copiesOf(homedName),
+      groupCopies: [
+        ...(homedName === name ? [] : copiesOf(homedName)),
+        ...index.dataCopies(name).filter(({ copy }) => ![name, homedName].includes(copy.name)),
+      ],
       formerCopies: [...new Set([volume, own])].flatMap((object) => (object ? formerCopies(index, object) : [])),
       status: volume
         ? statusOf(index, volume)
-        : index.copies(name, CopyState.COPY_ACTIVE).length > 0
+        : index.dataNodes(name).length > 0 || orphanedStandby(index, name)
           ? 'no home'
           : 'removed',
     }
@@ -110,7 +117,9 @@ function whyMoveWaits(view: VolumeIndex['view'], volume: Volume): string {
 
 function whyUnusable(index: VolumeIndex, name: string, volume: Volume | null): string {
   if (volume === null) {
-    const nodes = index.localCopies(name).map(({ node }) => node)
+    const standby = orphanedStandby(index, name)
+    if (standby) return `only in a former standby on ${hostnameOf(standby.node)}`
+    const nodes = index.dataCopies(name).map(({ node }) => node)
     return nodes.length > 0 && nodes.every(isLostNode) ? `on ${hostnameOf(nodes[0]!)}, which is down` : ''
   }
   const home = index.view.get('node', volume.home)

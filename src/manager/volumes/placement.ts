@@ -12,7 +12,7 @@ import { ambiguousMessage, labelsOf, newVolume, saveVolume, withNewCopy } from '
 import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
 import { isChangingSource } from './sources.js'
-import { unknownGroupObstacle, unreportedNode } from './unknown-copies.js'
+import { unknownCopyObstacle, unreportedNode } from './unknown-copies.js'
 import { homeUses, isSoleUser, volumeUses } from './uses.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
 import { writersAtHome } from './writers.js'
@@ -86,7 +86,7 @@ export class VolumePlacement {
     const changing = volumeUses(task).find((use) => use.group !== null && isChangingGroup(this.#index, use.name))
     if (changing) return wait(changing.name, { cause: 'is changing its group', remedy: '' })
     for (const use of volumeUses(task)) {
-      const unknown = isPerNode(service, use) ? null : unknownGroupObstacle(this.#index, use.name, task)
+      const unknown = isPerNode(service, use) ? null : unknownCopyObstacle(this.#index, use, task)
       if (unknown) return wait(use.name, unknown)
     }
     const updating = volumeUses(task).find((use) => isChangingSource(this.#index, use.name))

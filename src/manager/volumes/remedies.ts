@@ -1,6 +1,6 @@
 // The commands that messages propose for a volume's data, each with what it would lose. Pure.
-import { CopyState, type Node } from '#proto'
-import { isGroup } from '../../common/volume-kind.js'
+import { CopyState, type Node, type VolumeCopy } from '#proto'
+import { groupOf, isGroup } from '../../common/volume-kind.js'
 import { hostnameOf } from '../objects/index.js'
 import { listOf } from './homes.js'
 import { memberNames, volumeObject } from './lookup.js'
@@ -12,6 +12,10 @@ export function nodeReference({ view }: VolumeIndex, node: Node): string {
   return view.list('node').some((other) => other.id !== node.id && hostnameOf(other) === host) ? node.id : host
 }
 
+/** Whether it is a group's copy, and none of its members is in that group now. Only its id then brings them back. */
+export const haveAllMembersLeft = ({ view }: VolumeIndex, { name, members }: VolumeCopy): boolean =>
+  members.length > 0 && members.every((member) => groupOf(volumeObject(view, member)) !== name)
+
 /** The command that adopts exactly this copy, in backquotes. */
 export function adoptCommand(index: VolumeIndex, { node, copy }: NodeCopy): string {
   const reference = `${copy.name} ${nodeReference(index, node)}`
@@ -19,7 +23,8 @@ export function adoptCommand(index: VolumeIndex, { node, copy }: NodeCopy): stri
   const isOnlyOne = index
     .copies(copy.name, CopyState.COPY_RETIRED)
     .every((other) => other.node.id !== node.id || other.copy.id === copy.id)
-  return `\`shoal volume adopt --retired ${isOnlyOne ? '' : `--copy ${copy.id} `}${reference}\``
+  const needsId = !isOnlyOne || haveAllMembersLeft(index, copy)
+  return `\`shoal volume adopt --retired ${needsId ? `--copy ${copy.id} ` : ''}${reference}\``
 }
 
 /** Proposes to adopt a copy for the named volume. */

@@ -1,11 +1,13 @@
 // Copies on nodes' disks that the store does not describe, as in a new swarm or after `swarm restore`. Pure.
-import { type Node, NodeState, type Task, type Volume, VolumeOrigin } from '#proto'
+
+import { CopyState, type Node, NodeState, type Task, type Volume, VolumeOrigin } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
 import { isGroupName, VOLUME_GROUPS } from '../../common/volume-group.js'
 import { isGroup, isMember } from '../../common/volume-kind.js'
 import { hostnameOf, isLostNode, managersSupport, stackOf } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import type { Unavailability } from './availability.js'
+import type { VolumeUse } from './contract.js'
 import { asGroup, asMember } from './groups.js'
 import { hostnames, labelsOf, newVolume, saveVolume, withNewCopy } from './homes.js'
 import { findVolume, volumeName, volumeObject } from './lookup.js'
@@ -94,7 +96,7 @@ export function groupFromCopy(index: VolumeIndex, { node, copy }: NodeCopy, id: 
 }
 
 /** Why a task must wait for a volume whose data is in a group's copy that the store lacks; null if it need not. */
-export function unknownGroupObstacle(index: VolumeIndex, name: string, task: Task): Unavailability | null {
+function unknownGroupObstacle(index: VolumeIndex, name: string, task: Task): Unavailability | null {
   const copies = isUnplaced(index, name) ? index.dataCopies(name) : []
   const inGroup = copies.find(({ copy }) => copy.name !== name)
   if (!inGroup) return isMisplaced(index, name) ? { cause: 'has data outside its group', remedy: '' } : null
@@ -109,6 +111,31 @@ export function unknownGroupObstacle(index: VolumeIndex, name: string, task: Tas
         ? `exists on ${hostnames(copies.map(({ node }) => node))}`
         : `${cause}, but that group also exists elsewhere`,
     remedy: copies.map((found) => adoptRemedy(index, name, found)).join(', or '),
+  }
+}
+
+/** Returns a standby from another swarm or a later state, if it has the only data of a volume that the store lacks. */
+export function orphanedStandby(index: VolumeIndex, name: string): NodeCopy | null {
+  if (!isUnplaced(index, name) || index.dataNodes(name).length > 0) return null
+  const isOrphaned = ({ node, copy }: NodeCopy): boolean =>
+    index.view.get('volume', copy.volumeId) === null &&
+    (copy.isOrphaned || (copy.state === CopyState.COPY_STANDBY && !isLostNode(node)))
+  // A member that the placed group lacks has been removed.
+  return (
+    index.copiesContaining(name).findLast((found) => isOrphaned(found) && isUnplaced(index, found.copy.name)) ?? null
+  )
+}
+
+/** Why a task must wait for a volume with data that the store does not describe; null if it need not. */
+export function unknownCopyObstacle(index: VolumeIndex, use: VolumeUse, task: Task): Unavailability | null {
+  const standby = orphanedStandby(index, use.name) ?? (use.group ? orphanedStandby(index, use.group) : null)
+  if (!standby) return unknownGroupObstacle(index, use.name, task)
+  const cause = `has data only in a former standby on ${hostnameOf(standby.node)}`
+  // Its node is about to retire or remove it.
+  if (!standby.copy.isOrphaned) return { cause, remedy: '' }
+  return {
+    cause,
+    remedy: `join the host that was its home; or, without the last writes, ${adoptRemedy(index, use.name, standby)}; or delete that data with \`shoal volume prune --retired --filter name=${standby.copy.name}\``,
   }
 }
 

@@ -19,7 +19,7 @@ import type { ReadView, Store, Transaction } from '../store/index.js'
 import { adoptVolume } from './adopt.js'
 import { beginMove } from './begin-move.js'
 import { abandonVolume, cancelMove, removeVolume } from './commands.js'
-import { VOLUME_HOMES, VOLUME_STANDBY } from './contract.js'
+import { ADOPT_COPY, VOLUME_HOMES, VOLUME_STANDBY } from './contract.js'
 import { type ClusterVolume, listVolumes } from './listing.js'
 import { prepareGroups } from './prepare-groups.js'
 import { failOver } from './promote-standby.js'
@@ -64,7 +64,8 @@ export class VolumeControl {
 
   move = async (request: MoveVolumeRequest): Promise<MoveVolumeResponse> => this.#leader().call('Move', request)
   cancelMove = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('CancelMove', request)
-  adopt = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('Adopt', request)
+  adopt = async (request: VolumeRequest): Promise<Empty> =>
+    this.#leader(request.copyId ? ADOPT_COPY : VOLUME_HOMES).call('Adopt', request)
   abandon = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('Abandon', request)
   failover = async (request: FailoverVolumeRequest): Promise<Empty> =>
     this.#leader(VOLUME_STANDBY).call('Failover', request)

@@ -16,9 +16,12 @@ import {
   withSizeLabel,
 } from '../../common/index.js'
 import { retiredCopyId } from '../../common/retired-copy.js'
+import { memberLabels } from '../../common/volume-group.js'
 import type { VolumeRecord } from '../contract.js'
+import { copyTree } from '../copy-tree.js'
 import type { RuntimeModules } from '../options.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
+import { FileOperations } from './file-operations.js'
 import { filesLeft } from './files-left.js'
 import { LocalVolumeGroups, type VolumeGroups } from './groups.js'
 import { uncommittedBytes } from './host-space.js'
@@ -55,7 +58,7 @@ export interface VolumeCopies {
   active(): Iterable<VolumeRecord>
   get(name: string): VolumeRecord | null
   inactive(): Iterable<InactiveCopy>
-  /** Who has the volume, or a member of it, mounted: container ids, with a suffix for `cp` and the like. */
+  /** Who has the volume, or a member of it, mounted: container ids, some with a suffix. File operations are left out. */
   mounts(name: string): readonly string[]
   /** Calls the listener after a change of copies or mounts. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void
@@ -86,8 +89,10 @@ export interface VolumeCopies {
     id: string,
     record: Pick<VolumeRecord, 'name' | 'labels' | 'createdMs' | 'cluster' | 'members'>,
   ): Promise<void>
-  /** Also for a standby copy. */
-  retireStaged(id: string): Promise<void>
+  /** Also for a standby copy. `isOrphaned`: the managers do not know its volume. */
+  retireStaged(id: string, isOrphaned?: boolean): Promise<void>
+  /** Makes a directory of a group's active copy a retired copy of its own. Does nothing while it is mounted or sealed. */
+  retireMember(member: { readonly group: string; readonly name: string }, identity: CopyIdentity): Promise<void>
   /** Deletes an inactive or incomplete copy. */
   remove(id: string): Promise<void>
   /** Flushes the file system that has the volumes. */
@@ -104,6 +109,8 @@ export interface VolumeTable extends Pick<RuntimeModules, 'clock' | 'logger'> {
   readonly records: Map<string, VolumeRecord>
   readonly locks: KeyedMutex
   readonly users: (name: string) => readonly string[]
+  /** Whether the member's directory in that group is mounted. */
+  readonly isMemberMounted: (group: string, name: string) => boolean
   readonly writersOf: (name: string) => WithWriters
   readonly create: (name: string, labels: Readonly<Record<string, string>>) => Promise<unknown>
 }
@@ -127,12 +134,14 @@ export class LocalVolumeCopies implements VolumeCopies {
   readonly snapshots: LocalVolumeSnapshots
   readonly groups: LocalVolumeGroups
   readonly retired: LocalRetiredCopies
+  readonly operations: FileOperations
 
   constructor(private readonly table: VolumeTable) {
     const onGrown = (name: string, sizeBytes: number): Promise<void> => {
       const record = this.#plain(name)
       return this.#save({ ...record, labels: withSizeLabel(record.labels ?? {}, sizeBytes) })
     }
+    this.operations = new FileOperations(table.users)
     this.monitor = new ImageMonitor(table)
     this.sizes = new LocalVolumeSizes({ ...table, monitor: this.monitor, onGrown })
     this.snapshots = new LocalVolumeSnapshots({ ...table, monitor: this.monitor, copies: this })
@@ -168,7 +177,7 @@ export class LocalVolumeCopies implements VolumeCopies {
   get = (name: string): VolumeRecord | null => this.table.records.get(name) ?? null
   inactive = (): Iterable<InactiveCopy> => this.#inactive.values()
   partial = (): Iterable<string> => this.#partial
-  mounts = (name: string): readonly string[] => this.table.users(name)
+  mounts = (name: string): readonly string[] => this.table.users(name).filter((user) => !this.operations.hasUser(user))
   onChange = (listener: () => void): (() => void) => this.changed.on(listener)
 
   async claim(name: string, cluster: CopyIdentity, labels: Readonly<Record<string, string>>): Promise<void> {
@@ -199,15 +208,66 @@ export class LocalVolumeCopies implements VolumeCopies {
     )
   }
 
-  async retireStaged(id: string): Promise<void> {
-    await this.#retire(this.#require(id).record, () => this.#inactive.delete(id))
+  async retireStaged(id: string, isOrphaned = false): Promise<void> {
+    const record = { ...this.#require(id).record, ...(isOrphaned && { isOrphaned }) }
+    if (isOrphaned) await replaceFile(join(dirname(record.mountpoint), 'volume.json'), stringifyWithChecksum(record))
+    await this.#retire(record, () => this.#inactive.delete(id))
+  }
+
+  /** The files are copied, since a sized group is another file system. A crash can leave them in both places. */
+  retireMember(
+    { group, name }: { readonly group: string; readonly name: string },
+    cluster: CopyIdentity,
+  ): Promise<void> {
+    const { clock, locks, isMemberMounted } = this.table
+    const known = this.get(group)?.members?.[name]
+    const labels = memberLabels(known?.labels ?? {})
+    return this.readActive({ name: group, member: name }, (source, signal) =>
+      this.groups.withoutMounts({ group, name }, async () => {
+        const isBusy = await locks.run(
+          group,
+          async () => isMemberMounted(group, name) || this.#plain(group).sealedBy !== undefined,
+        )
+        if (isBusy) return
+        if ((await this.allocatedBytes({ mountpoint: source })) > (await this.freeBytes()))
+          throw conflict(
+            'noSpace',
+            `no space for a retired copy of volume ${name}, so its files stay in group ${group}`,
+          )
+        const id = `member-${randomBytes(12).toString('hex')}`
+        try {
+          const mountpoint = await this.stage(id)
+          await copyTree(source, mountpoint, { clock, signal })
+          const createdMs = known?.createdMs ?? clock.now()
+          const record = await this.#writeRecord(dirname(mountpoint), { name, labels, createdMs, cluster })
+          await this.#retire({ ...record, mountpoint }, () => {})
+        } catch (caught) {
+          await this.remove(id)
+          throw caught
+        }
+        await locks.run(group, () => this.groups.remove({ name, group }))
+      }),
+    )
+  }
+
+  /** Calls `read` with the directory of an active copy, or with that of its member unless `member` is empty. */
+  readActive<T>(
+    { name, member }: { readonly name: string; readonly member: string },
+    read: (root: string, signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    return this.operations.run({ copy: name }, async (signal) => {
+      const data = await this.table.locks.run(name, async () =>
+        this.sizes.statuses().has(name) ? this.sizes.mount(name) : this.#plain(name).mountpoint,
+      )
+      return read(member === '' ? data : await this.groups.directory(data, { name: member, group: name }), signal)
+    })
   }
 
   activate = (id: string, cluster: CopyIdentity): Promise<void> =>
     this.retired.adopt(id, () => this.#activate(id, cluster))
 
   async #activate(id: string, cluster: CopyIdentity): Promise<void> {
-    const { sealedBy: _, isRebuilt: __, ...stored } = this.#require(id).record
+    const { sealedBy: _, isRebuilt: __, isOrphaned: ___, ...stored } = this.#require(id).record
     const { name } = stored
     await this.table.locks.run(name, async () => {
       if (this.get(name) !== null) throw conflict('volumeExists', `a volume named ${name} already exists`, { name })
@@ -396,12 +456,18 @@ export class LocalVolumeCopies implements VolumeCopies {
     return record
   }
 
-  #unlessMounted(name: string, fn: (record: VolumeRecord) => Promise<void>): Promise<boolean> {
-    return this.table.locks.run(name, async () => {
-      if (this.mounts(name).length > 0) return false
-      await fn(this.#plain(name))
-      return true
-    })
+  /** Cancels the file operations first, outside the lock, which they need to unmount. */
+  async #unlessMounted(name: string, fn: (record: VolumeRecord) => Promise<void>): Promise<boolean> {
+    while (this.mounts(name).length === 0) {
+      await this.operations.cancel(name)
+      const isDone = await this.table.locks.run(name, async () => {
+        if (this.mounts(name).length > 0 || this.operations.holds(name)) return false
+        await fn(this.#plain(name))
+        return true
+      })
+      if (isDone) return true
+    }
+    return false
   }
 
   async #save(record: VolumeRecord): Promise<void> {

@@ -38,12 +38,17 @@ export interface GroupModules extends Pick<RuntimeModules, 'clock'> {
   readonly save: (record: VolumeRecord) => Promise<void>
 }
 
+type MemberName = Pick<VolumeRecord, 'name' | 'group'>
+
 const NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{1,254}$/
 /** Beside `_data`, so that backups leave them out, and in the same subvolume, so that a rename reaches them. */
 const [INCOMING, REMOVED] = ['incoming', 'removed']
 
 /** Only the group has a record on disk, so all members change their state with its one rename. */
 export class LocalVolumeGroups implements VolumeGroups {
+  /** The former members that are being retired, as GROUP/NAME. */
+  readonly #retiring = new Set<string>()
+
   constructor(private readonly modules: GroupModules) {}
 
   member(name: string): VolumeRecord | null {
@@ -90,14 +95,23 @@ export class LocalVolumeGroups implements VolumeGroups {
   }
 
   /** The directory to mount. Another node may have sent a link in its place. @throws conflict `memberMissing` */
-  async directory(data: string, { name, group }: VolumeRecord): Promise<string> {
+  async directory(data: string, { name, group }: MemberName): Promise<string> {
+    if (this.#retiring.has(`${group}/${name}`))
+      throw conflict('volumeElsewhere', `volume ${name} has left group ${group}: use it on its home`, { name })
     const path = memberPath(data, name)
     if ((await lstat(path).catch(() => null))?.isDirectory()) return path
     throw conflict('memberMissing', `volume ${name} has no directory in its group ${group}: restore it from a backup`)
   }
 
+  /** Refuses new mounts of the member while `run` runs. */
+  withoutMounts({ name, group }: MemberName, run: () => Promise<void>): Promise<void> {
+    const key = `${group}/${name}`
+    this.#retiring.add(key)
+    return run().finally(() => this.#retiring.delete(key))
+  }
+
   /** Deletes a member with its files. Needs the group's lock. */
-  async remove({ name, group }: VolumeRecord): Promise<void> {
+  async remove({ name, group }: MemberName): Promise<void> {
     const record = this.modules.records.get(group!)!
     if (record.sealedBy !== undefined)
       throw conflict('volumeSealed', `remove ${name}: its group ${group} is being moved to another node`, { name })

@@ -117,6 +117,8 @@ class Volumes implements VolumeService {
       records: this.#records,
       locks: this.#locks,
       users: (name) => this.#usersOfCopy(name),
+      isMemberMounted: (group, name) =>
+        [...(this.#users.get(name)?.values() ?? [])].some((path) => path.startsWith(`${this.#directory(group)}/`)),
       writersOf: (name) => (device, snapshot) => this.freezer.withWriters(this.#usersOfCopy(name), device, snapshot),
       create: (name, labels) =>
         this.#create({ name, driver: 'local', ...(Object.keys(labels).length > 0 && { labels }) }),

@@ -26,7 +26,7 @@ export function reportCopies(copies: Pick<VolumeCopies, 'active' | 'inactive'>):
 }
 
 function reportOf(
-  { name, driver, options, labels, cluster, members }: VolumeRecord,
+  { name, driver, options, labels, cluster, members, isOrphaned = false }: VolumeRecord,
   state: CopyState,
   id: string,
 ): VolumeCopy {
@@ -41,6 +41,7 @@ function reportOf(
     isExternal: driver !== 'local' || Object.keys(options ?? {}).length > 0,
     labels: Object.fromEntries(own),
     members: Object.keys(members ?? {}).sort(),
+    isOrphaned,
     driverKind: volumeDriverKind(driver, options ?? {}),
     stack: labels?.[STACK_LABEL]?.slice(0, LABEL_CHARS_MAX) ?? '',
   })

@@ -6,6 +6,7 @@ import type { Logger } from '../../common/log.js'
 import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import type { NodeVolumes, StagedCopy } from './contract.js'
 import { dataExists, existingData, isAbandoned } from './existing-data.js'
+import { formerMemberIdentity } from './former-members.js'
 import { MEASURE_INTERVAL_MS, REPORT_INTERVAL_MS, RETRY_MS } from './options.js'
 import { reportCopies } from './report.js'
 import { SizeReporter } from './size-reporter.js'
@@ -52,6 +53,8 @@ export class VolumeAgent implements NodeVolumes {
   readonly #removedStandbys = new Set<string>()
   /** By the id of a group: the members that its copy has had. */
   readonly #createdMembers = new Map<string, ReadonlySet<string>>()
+  /** The former members that are being retired, as GROUP/NAME, and whether a pass has asked for that again meanwhile. */
+  readonly #retiring = new Map<string, boolean>()
   /** Why the last change of a volume failed, by name. */
   readonly #errors = new Map<string, string>()
   readonly #reportChanged = new Emitter<void>()
@@ -266,8 +269,9 @@ export class VolumeAgent implements NodeVolumes {
       if (state === 'retired' || this.#isReferenced(id) || volumes.some((v) => v.standby?.copyId === id)) continue
       // A restored copy has no identity, and its switch may not have begun yet.
       const isObsolete = record.cluster !== undefined || this.volumes().some((v) => v.lastMove?.copyId === id)
+      const isOrphaned = state === 'standby' && !this.#state.volumes.has(record.cluster?.volumeId ?? '')
       if (this.#removedStandbys.delete(id)) await this.#attempt(record.name, () => copies.remove(id))
-      else if (isObsolete) await this.#attempt(record.name, () => copies.retireStaged(id))
+      else if (isObsolete) await this.#attempt(record.name, () => copies.retireStaged(id, isOrphaned))
     }
     for (const volume of volumes) {
       if (this.#state.volumes.get(volume.id) !== volume) continue
@@ -349,6 +353,7 @@ export class VolumeAgent implements NodeVolumes {
       }
     }
     this.#createdMembers.set(group.id, created)
+    for (const name of Object.keys(recorded ?? {})) void this.#retireFormerMember(group, name)
     // An adopted copy can have the earlier files of a volume that is in another group now.
     const foreign = Object.keys(recorded ?? {}).filter((name) => {
       const other = this.#state.byName(this.#state.byName(name)?.group ?? '')
@@ -364,6 +369,19 @@ export class VolumeAgent implements NodeVolumes {
       if (copies.get(name) !== null && (await copies.retire(name)))
         logger.info('retired a volume that has the name of a member', { volume: name, group: nameOf(group) })
     if (refused[0]) throw dataExists(refused[0], this.modules.nodeId())
+  }
+
+  /** Retires the directory of a volume that has left the group. That copies its files, so no pass waits for it. */
+  async #retireFormerMember(group: Volume, name: string): Promise<void> {
+    const identity = formerMemberIdentity(group, this.#state.byName(name))
+    if (identity === null) return
+    const key = `${nameOf(group)}/${name}`
+    const isRunning = this.#retiring.has(key)
+    this.#retiring.set(key, isRunning)
+    if (isRunning) return
+    await this.#attempt(key, () => this.modules.copies.retireMember({ group: nameOf(group), name }, identity))
+    if (this.#retiring.get(key) && !this.#errors.has(key)) this.#kick()
+    this.#retiring.delete(key)
   }
 
   /** Returns the data that an empty or older member would replace, although no command has given it up. */

@@ -118,9 +118,10 @@ export class Shop extends ScriptedCluster {
 
   /** Runs the first `volume adopt` that a message proposes. */
   adoptAsIn(message: string): Promise<void> {
-    const [, retired, name, nodeId] = /`shoal volume adopt (--retired )?(\S+) (\S+)`/.exec(message) ?? []
+    const [, retired, copyId = '', name, nodeId] =
+      /`shoal volume adopt (--retired )?(?:--copy (\S+) )?(\S+) (\S+)`/.exec(message) ?? []
     if (!name) throw new Error(`no adopt command in: ${message}`)
-    return this.command('adopt', name, { nodeId, retired: Boolean(retired) })
+    return this.command('adopt', name, { nodeId, copyId, retired: Boolean(retired) })
   }
 
   /** For good. */

@@ -150,3 +150,16 @@ scripted('a restored state does not repeat an abandon', async (t, shop) => {
   await shop.adoptAsIn(await shop.problem('volume_unavailable'))
   t.deepEqual(await dataOf(shop, 'db'), [1])
 })
+
+scripted('in a new swarm without the home, tasks wait for the choice about its standby', async (t, shop) => {
+  await shop.start('db', STANDBY)
+  await shop.untilStandby()
+  await shop.sim.clock.sleep(30_000)
+  const { home } = shop.volume()
+  await forget(shop)
+  await shop.describe(home, { volumes: [] })
+  t.regex((await shop.features.volumes.list())[0]!.unusable, /only in a former standby/)
+  for (const name of ['files', 'db']) await shop.put(name, STANDBY)
+  await shop.adoptAsIn(taskErrors(shop))
+  t.deepEqual([await dataOf(shop, 'db'), await dataOf(shop, 'files')], [[1], []])
+})

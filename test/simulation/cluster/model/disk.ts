@@ -81,7 +81,7 @@ export class SimulatedDisk {
       this.changed.emit()
       return result
     }
-    const unsealed = ({ sealedBy: _, ...record }: VolumeRecord): VolumeRecord => record
+    const unsealed = ({ sealedBy: _, isOrphaned: __, ...record }: VolumeRecord): VolumeRecord => record
     const retire = (record: VolumeRecord): void => {
       const id = retiredCopyId(Date.now(), `${this.host}-${String(++this.#ids).padStart(6, '0')}`)
       inactive.set(id, { id, state: 'retired', record })
@@ -168,9 +168,23 @@ export class SimulatedDisk {
               record: { ...this.create(given.name, `${this.host}/${id}`), ...given },
             }),
         ),
-      retireStaged: (id) =>
+      retireMember: async ({ group, name }, cluster) => {
+        await io()
+        const record = active.get(group)
+        const source = `${record?.mountpoint}/${name}`
+        const isMounted = this.resolve(name)?.group === group && mounts(name).length > 0
+        if (!record || record.sealedBy !== undefined || isMounted || !this.directories.has(source)) return
+        const copy = { ...this.create(name), cluster }
+        copyDirectory(this.directories, source, copy.mountpoint)
+        removeDirectory(this.directories, source)
+        retire(copy)
+        const { [name]: _, ...members } = record.members ?? {}
+        active.set(group, { ...record, members })
+        this.changed.emit()
+      },
+      retireStaged: (id, isOrphaned) =>
         change(() => {
-          retire(inactive.get(id)!.record)
+          retire({ ...inactive.get(id)!.record, isOrphaned })
           inactive.delete(id)
         }),
       remove: (id) => change(() => void inactive.delete(id)),
