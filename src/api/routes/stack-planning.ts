@@ -40,7 +40,11 @@ export function registerStackPlanning(app: FastifyInstance, m: ApiModules): void
     for (const constraint of given) checkConstraint(constraint)
     const spec = ServiceSpec.create({ annotations: { name: '', labels: { [STACK_LABEL]: request.params.name } } })
     const constraints = [...given, ...quotaConstraintsOf(view, spec)]
-    const nodes = view.list('node').filter((node) => matchesConstraints(constraints, node))
+    const volume = text(request.query as Query, 'volume')
+    const nodes = view
+      .list('node')
+      .filter((node) => matchesConstraints(constraints, node))
+      .filter((node) => volume === '' || node.description?.volumes.some((copy) => copy.name === volume))
     return { NodeIDs: nodes.map((node) => node.id) }
   })
 }

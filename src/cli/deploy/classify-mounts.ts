@@ -265,9 +265,10 @@ class MountClassifier {
     const uses = this.#uses((other) => other.type === 'volume' && other.source === key)
     if (!isPlainVolume(volume) || uses.some((use) => isGlobal(use.service))) return translated
     if (volume.external) {
-      // Other stacks may use it, so it stays out of the group.
+      // Other stacks may use it, so it stays out of the group. An unknown one has a plugin or driver options.
       const known = this.facts.volumes.get(volume.name!)
-      const labels = { [HOME_LABEL]: known?.[HOME_LABEL] ?? 'one', ...mount.volume?.labels }
+      if (!known) return translated
+      const labels = { [HOME_LABEL]: known[HOME_LABEL] ?? 'one', ...mount.volume?.labels }
       return { ...translated, mount: { ...mount, volume: { ...mount.volume, labels } } }
     }
     const given = Object.assign({}, volume.labels, ...uses.map((use) => use.mount.volume?.labels))

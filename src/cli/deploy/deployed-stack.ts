@@ -7,7 +7,7 @@ import type { ClusterVolumeJson } from '../volume/cluster.js'
 /** What earlier deploys have left in the cluster. Volumes stay after `stack rm`. */
 export interface DeployedStack {
   readonly services: readonly Service[]
-  /** The labels of all visible volumes, by name. */
+  /** The labels of the visible volumes that can have a home, by name. */
   readonly volumes: ReadonlyMap<string, Readonly<Record<string, string>>>
   readonly homes: ReadonlyMap<string, ClusterVolumeJson['Home']>
 }
@@ -21,6 +21,6 @@ export async function fetchDeployedStack(api: Api, stack: string): Promise<Deplo
   const volumes = new Map(Volumes.map(({ Name, Labels }) => [Name, Labels]))
   // A volume keeps the labels that it was created with, so those of its mounts are newer.
   for (const { Source, VolumeOptions } of services.flatMap(({ Spec }) => mountsOfSpec(Spec, 'volume')))
-    if (Source) volumes.set(Source, { ...volumes.get(Source), ...VolumeOptions?.Labels })
+    if (Source && VolumeOptions?.Labels) volumes.set(Source, { ...volumes.get(Source), ...VolumeOptions.Labels })
   return { services, volumes, homes: new Map(Volumes.map(({ Name, Home }) => [Name, Home])) }
 }

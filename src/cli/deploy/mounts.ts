@@ -10,6 +10,7 @@ import { findComposeHost } from './compose-host.js'
 import type { DeployContext, PlannedStep } from './contract.js'
 import { planData } from './data.js'
 import { fetchDeployedStack } from './deployed-stack.js'
+import { withExternalVolumes } from './external-volumes.js'
 import { chooseNodes, withPinnedNodes } from './host-paths.js'
 import { deployedAnonymousVolumes, fetchImageVolumes } from './image-volumes.js'
 import type { PathFacts } from './local-paths.js'
@@ -27,7 +28,8 @@ export async function planMounts(
 ): Promise<PlannedStep> {
   const deployed = await fetchDeployedStack(deploy.api, declared.name)
   const imageVolumes = await fetchImageVolumes(deploy, declared, { images, deployed })
-  const classified = classifyMounts(declared, { ...localFileSystem(), volumes: deployed.volumes, imageVolumes })
+  const volumes = await withExternalVolumes(deploy.api, declared, deployed)
+  const classified = classifyMounts(declared, { ...localFileSystem(), volumes, imageVolumes })
   for (const warning of unmountedDataWarnings(classified, deployed)) deploy.context.warn(warning)
   const pinned = await chooseNodes(deploy, classified, deployed, await findComposeHost(deploy, declared.name))
   let versions = await planProjectFiles(deploy, classified, deployed)

@@ -2,6 +2,7 @@ import test from 'ava'
 import type { Api } from '../../../src/cli/api.js'
 import type { Context } from '../../../src/cli/compose/context.js'
 import { type Classification, classifyMounts, type MountFacts } from '../../../src/cli/deploy/classify-mounts.js'
+import { withExternalVolumes } from '../../../src/cli/deploy/external-volumes.js'
 import { chooseNodes } from '../../../src/cli/deploy/host-paths.js'
 import { stableName } from '../../../src/cli/deploy/local-paths.js'
 import { mountLine } from '../../../src/cli/deploy/mount-lines.js'
@@ -118,6 +119,22 @@ test('a deploy names the data that it leaves behind', (t) => {
   t.deepEqual(unmountedDataWarnings(first, deployed), [])
   const warnings = unmountedDataWarnings(classify([['./renamed:/data', './up:/up']]), deployed)
   t.regex(warnings.join('\n'), /mounts .\/data\/, .*\n.*anonymous volume \/cache of a.*\n.*stays in \/p\/up/)
+})
+
+test('an external volume has to exist, and gets a home unless it has driver options', async (t) => {
+  const get = async (path: string, query?: { volume: string }) => {
+    if (query) return { NodeIDs: query.volume === 'nfs' ? ['w1'] : [] }
+    return path === '/volumes/fresh' ? { Driver: 'local' } : Promise.reject({ status: 404 })
+  }
+  const labelsOf = async (name: string) => {
+    const withFacts = (facts: Partial<MountFacts>) => classify([[`${name}:/x`]], facts, { [name]: { external: true } })
+    const deployed = { services: [], volumes: new Map(), homes: new Map() }
+    const volumes = await withExternalVolumes({ get } as unknown as Api, withFacts({}).project, deployed)
+    return withFacts({ volumes }).mounts[0]!.mount.volume?.labels
+  }
+  t.deepEqual(await labelsOf('fresh'), { 'shoal.home': 'one' })
+  t.is(await labelsOf('nfs'), undefined)
+  await t.throwsAsync(labelsOf('typo'), { message: /external volume "typo" not found/ })
 })
 
 test('two paths to the same directory share a volume', (t) => {
