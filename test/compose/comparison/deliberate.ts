@@ -24,6 +24,14 @@ export const DELIBERATE: Readonly<Record<string, (difference: Difference, projec
     path.endsWith('/read_only') && shoal === true && mentions(project, ':ro,rw'),
   'a port on 0.0.0.0 and one without an address are the same': ({ path }, project) =>
     path.endsWith('/ports') && mentions(project, '0.0.0.0:'),
+  'Compose keeps a port twice if only one entry has a name': ({ path, docker, shoal }) =>
+    path.endsWith('/ports') &&
+    [docker].flat().length === [shoal].flat().length + 1 &&
+    JSON.stringify(docker).includes('"name"'),
+  'Compose reads "!override null" as text': ({ docker }, project) =>
+    String(docker) === 'null' && mentions(project, '!override null'),
+  'Compose ends a default before a line break': ({ path, docker }) =>
+    /\/(V|l)\d$/.test(path) && /\n.*\}/s.test(String(docker)),
   'Compose skips the label_file of a service in an inactive profile': ({ path, docker }, project) =>
     path.startsWith('/services/app/labels') &&
     docker === undefined &&
