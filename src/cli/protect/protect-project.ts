@@ -31,7 +31,9 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     throw new Exit(1, 'nothing to add: give --domain, --backup or --standby, or run the command on a terminal')
   const api = await context.api()
   const classified = await classifyProject(api, translateProject(declared).project)
-  const protection = await chooseProtection({ context, classified, prompt }, flags).finally(() => prompt?.close())
+  const protection = await chooseProtection({ context, declared, classified, prompt }, flags).finally(() =>
+    prompt?.close(),
+  )
   const summary = summaryLines(classified, protection)
   const missing = await missingPrerequisites(api, dataGroupName(declared), protection)
 
@@ -40,7 +42,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   if (!flags.dryRun && after !== before) await writeOutputFile(path, after)
 
   printLines(context, [...summary, ...(flags.standby ? ['', ...STANDBY_COSTS] : [])])
-  for (const warning of projectWarnings(classified, protection)) context.warn(printable(warning))
+  for (const warning of projectWarnings(declared, classified, protection)) context.warn(printable(warning))
   if (missing.length > 0) printLines(context, ['', 'Still missing:', ...missing.map((line) => `  - ${line}`)])
   const shown = relative('.', path)
   if (after === before) printLines(context, ['', `No change to ${shown}.`])
@@ -57,6 +59,7 @@ const printLines = ({ cli }: Context, lines: readonly string[]): void =>
 /** What the choice of the settings works with. */
 interface ChoiceContext {
   readonly context: Context
+  readonly declared: Project
   readonly classified: Classification
   /** Null without a terminal. */
   readonly prompt: Prompt | null
@@ -64,7 +67,8 @@ interface ChoiceContext {
 
 /** Applies the flags, or else the user's answers, to the project's settings. */
 async function chooseProtection(choice: ChoiceContext, given: ProtectFlags): Promise<Protection> {
-  const { project } = choice.classified
+  // Domains belong to the services of the files, and not to those that the translation adds or renames.
+  const project = { ...choice.declared, volumes: choice.classified.project.volumes }
   const current = protectionLabels(project)
   const prompt = hasSettings(given) ? null : choice.prompt
   const flags = prompt ? await askForFlags(prompt, project, current) : given

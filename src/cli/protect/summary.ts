@@ -53,8 +53,12 @@ export function summaryLines({ project, mounts }: Classification, { labels, rout
 }
 
 /** Warns of what in the project's files limits its protection. */
-export const projectWarnings = (classified: Classification, { labels, routes }: Protection): string[] => [
-  ...portWarnings(classified.project, routes),
+export const projectWarnings = (
+  declared: Project,
+  classified: Classification,
+  { labels, routes }: Protection,
+): string[] => [
+  ...portWarnings(declared, routes),
   ...(labels[BACKUP_LABEL] || standbyIntervalMs(labels) ? unprotectedData(classified) : []),
   ...(failoverMaxLossMs(labels) ? unfencedServices(classified.project) : []),
 ]
