@@ -67,7 +67,9 @@ export function registerBackups(parent: Command, cli: Cli): void {
     )
   parent
     .command('cancel')
-    .description('Cancel the backup, restore or verification of volumes that is in progress')
+    .description(
+      'Cancel the backup, restore or verification of volumes that is in progress, or a restore that has failed',
+    )
     .argument('<volume...>')
     .action(async (volumes: string[]) => {
       const api = await cli.api()
@@ -75,7 +77,8 @@ export function registerBackups(parent: Command, cli: Cli): void {
         await api.post('/shoal/backups/cancel', { query: { volume } })
         const [job] = await api.get<JobJson[]>('/shoal/backups/runs', { volume })
         const { Kind, Error: error = 'cancelled' } = job?.Runs.at(-1) ?? {}
-        if (Kind === 'restore' && error !== 'cancelled') cli.err(`WARNING: the restore of ${volume} was ${error}\n`)
+        if (Kind === 'restore' && error.startsWith('cancelled '))
+          cli.err(`WARNING: the restore of ${volume} was ${error}\n`)
       })
     })
   parent

@@ -10,7 +10,16 @@ import {
 } from '../../common/forecast.js'
 import { failoverMaxLossMs, type Steps } from '../../common/index.js'
 import { commitObstacle } from '../failover/quorum.js'
-import { equal, holdsNode, isGlobal, isJob, isLostNode, isWanted, lastBackupOf, usesGateway } from '../objects/index.js'
+import {
+  equal,
+  holdsNode,
+  isGlobal,
+  isJob,
+  isLostNode,
+  isWanted,
+  restorableBackupOf,
+  usesGateway,
+} from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
 import { volumeName } from '../volumes/index.js'
 import { sampleTask } from '../volumes/uses.js'
@@ -89,7 +98,7 @@ function* impactOfRun(context: Context, state: ServiceState, run: DryRun | null)
     ...verdict.reasons,
     ...leftBehind,
     ...unavailable.flatMap(
-      (volume) => context.backupTargetReasons.get(lastBackupOf(view, volumeName(volume))?.target ?? '') ?? [],
+      (volume) => context.backupTargetReasons.get(restorableBackupOf(view, volumeName(volume))?.target ?? '') ?? [],
     ),
     ...failedOver.map((volume) => failoverReason(context, volume)),
   ]

@@ -47,6 +47,13 @@ export function restorableBackupOf(view: Pick<ReadView, 'get'>, volume: string):
   return intact.findLast(({ snapshot }) => !snapshot!.isForRepair) ?? intact.at(-1) ?? null
 }
 
+/** Whether the volume was backed up, and not all of its backups are known to be lost. They may need a repair. */
+export function mayHaveBackup(view: Pick<ReadView, 'get'>, volume: string): boolean {
+  const job = view.get('backupJob', volumeJobId(volume))
+  if (!job?.restorable.length) return lastBackupOf(view, volume) !== null
+  return restorableEntries(job).some(({ lostMs }) => lostMs === 0)
+}
+
 /** The time of the data in the newest backup that is known to restore, in ms since 1970; null if there is none. */
 export const lastBackupMs = (view: Pick<ReadView, 'get'>, volume: string): number | null =>
   restorableBackupOf(view, volume)?.snapshot?.timeMs ?? null

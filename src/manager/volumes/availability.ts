@@ -18,7 +18,7 @@ import {
   isLostNode,
   isManager,
   lastBackupMs,
-  lastBackupOf,
+  mayHaveBackup,
   millis,
   volumeJobId,
 } from '../objects/index.js'
@@ -134,7 +134,7 @@ function olderDataRemedy(index: VolumeIndex, name: string, flags: string): strin
   const job = view.get('backupJob', volumeJobId(name))
   const names = [name, ...(volume ? memberNames(view, volume) : [])]
   const hasBackup =
-    names.some((n) => lastBackupOf(view, n)) ||
+    names.some((n) => mayHaveBackup(view, n)) ||
     job?.rebuiltMs ||
     job?.runs.some((run) => run.restore?.volume === name && run.snapshot)
   // A member of a cluster that returns with old data can harm the others.

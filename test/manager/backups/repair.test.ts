@@ -3,7 +3,7 @@ import { followRepairs } from '../../../src/api/backup-repair.js'
 import { FEATURES } from '../../../src/common/features.js'
 import { BACKUP_REPAIR, damageProblems } from '../../../src/manager/backups/damage.js'
 import { lostBackupProblems } from '../../../src/manager/backups/restorable.js'
-import { lastBackupMs } from '../../../src/manager/objects/index.js'
+import { lastBackupMs, mayHaveBackup } from '../../../src/manager/objects/index.js'
 import type { StoredBackup } from '../../simulation/cluster/model/backup-node.js'
 import { DB, GROUP, Shop } from './group-script.js'
 import { type BackupScript, HOURLY, MINUTE, SNAPSHOT, testBackups } from './script.js'
@@ -174,6 +174,7 @@ testBackups('every command that lists a repository updates the newest backup tha
       await list(c).catch(() => {})
       await c.settle()
       t.is(restorableMs(c), all[count - 1]?.snapshot.timeMs ?? null, `${lister} with ${count} backups`)
+      t.is(mayHaveBackup(c.store.view(), 'db'), count > 0)
       t.deepEqual(lost(c), count === 0 ? ['db'] : [])
     }
 })
