@@ -8,7 +8,7 @@ import { nodeFailure } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { standbyStatus, volumeName } from '../volumes/index.js'
 import { wantsFailover } from './obstacles.js'
-import { unreachableManagers } from './quorum.js'
+import { fullDiskCauses, unreachableManagers } from './quorum.js'
 import { fenceReport, reportedText } from './reports.js'
 
 /** Volumes that do not fail over, or would not. A standby that is missing or still copying has problems of its own. */
@@ -45,7 +45,9 @@ function unarmed(view: ReadView, volume: Volume): Problem | null {
     remedy: standby!.failingSince
       ? 'correct that, or wait until the standby is replaced'
       : `it needs a quorum that survives the loss of either copy's node and has free disk space, port ${LEASE_PORT}/udp open between them, and containers that can be fenced; or remove the label ${MAX_LOSS_LABEL}`,
-    causedBy: [standby!.nodeId, ...unreachableManagers(view).map((node) => node.id)].flatMap(nodeFailure),
+    causedBy: [standby!.nodeId, ...unreachableManagers(view).map((node) => node.id)]
+      .flatMap(nodeFailure)
+      .concat(fullDiskCauses(view, volume)),
   }
 }
 

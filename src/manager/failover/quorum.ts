@@ -1,6 +1,7 @@
 // Whether the managers that remain after a failure could react to it. Arming, protection and the forecast ask this. Pure.
-import { type Node, Reachability } from '#proto'
+import { type Node, Reachability, type Volume } from '#proto'
 import { hasFullDisk } from '../objects/index.js'
+import { problemKey } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { admitsClasses, type ChangeClass } from '../store/disk-pressure.js'
 import { hostnames } from '../volumes/homes.js'
@@ -42,5 +43,15 @@ export const fullQuorumText = (managers: readonly Node[]): string =>
 
 /** Returns the managers that the leader cannot reach. */
 export const unreachableManagers = (view: ReadView): Node[] => view.list('node').filter(isUnreachable)
+
+/** Returns the keys of the managers' full disks, for `causedBy` of a volume that these keep from failing over. */
+export function fullDiskCauses(view: ReadView, volume: Volume): string[] {
+  const home = view.get('node', volume.home)
+  const obstacle = commitObstacle(view, 'failover', home ? [home] : [])
+  if (obstacle?.type !== 'diskFull') return []
+  return obstacle.managers.map(({ id }) =>
+    problemKey({ kind: 'disk_unwritable', subject: { type: 'node', name: '', id } }),
+  )
+}
 
 const isUnreachable = (node: Node): boolean => node.managerStatus?.reachability === Reachability.UNREACHABLE

@@ -3,6 +3,7 @@ import test, { type ExecutionContext } from 'ava'
 import { HostOptions, ProtectionState, VolumeCopy } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { isLostNode } from '../../../src/manager/objects/index.js'
+import { problemKey } from '../../../src/manager/problems/problem-key.js'
 import { createService, type ServiceOptions, updateService } from './commands.js'
 import { runStep, simulate } from './run.js'
 import type { Simulation } from './simulation.js'
@@ -274,6 +275,9 @@ scenario('a volume is disarmed while its failover would need a manager with a fu
   raftDisk.full = 1
   await sim.until('the volume is disarmed', () => !carts(sim).isArmed, 60_000)
   t.regex(carts(sim).protection!.reason, /could not commit a failover: .* full disk/)
+  const problem = (kind: string) => sim.problems().find((p) => p.kind === kind)!
+  await sim.until('it is reported', () => !!problem('failover_unarmed'), 60_000)
+  t.true(problem('failover_unarmed').causedBy?.includes(problemKey(problem('disk_unwritable'))))
   raftDisk.full = 0
   await untilArmed(sim)
 })
