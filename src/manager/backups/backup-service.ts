@@ -34,6 +34,7 @@ import {
   unavailable,
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { groupOf, isGroup, isMember } from '../../common/volume-kind.js'
 import type { Loop } from '../feature/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { lastBackupOf, lookUp, requireManagers, restorableBackupOf } from '../objects/index.js'
@@ -243,7 +244,9 @@ export class BackupService {
     return {
       targets: targets.map((target) => BackupTarget.create({ ...target, key: '' })),
       jobs: view.list('backupJob').map((job) => coordinator.withProgress(this.#verifier?.withProgress(job) ?? job)),
-      groups: Object.fromEntries(view.list('volume').flatMap((v) => (v.group ? [[volumeName(v), v.group]] : []))),
+      groups: Object.fromEntries(
+        view.list('volume').flatMap((v) => (isMember(v) ? [[volumeName(v), groupOf(v)!]] : [])),
+      ),
     }
   }
 
@@ -281,9 +284,10 @@ export class BackupService {
     if (request.newName !== '') checkVolumeName(request.newName)
     const { volume, newName, atMs, snapshot: id, force: isForced } = request
     const { target, snapshots: backups } = await this.#candidates(request)
-    const isGroup = volumeObject(store.view(), volume)?.isGroup ?? backups.at(-1)?.group === volume
+    const known = volumeObject(store.view(), volume)
+    const namesGroup = known ? isGroup(known) : backups.at(-1)?.group === volume
     const choice = { group: volume, target, backups, atMs, id, isForced }
-    const members = isGroup && newName === '' ? await chooseMembers(store.view(), choice, this.#volumeBackups) : []
+    const members = namesGroup && newName === '' ? await chooseMembers(store.view(), choice, this.#volumeBackups) : []
     const snapshot = members[0]?.snapshot ?? this.#chooseBackup(request, target, backups)
     const chosen = { ...request, target: target.id }
     return store.update((tx) => startRestore(tx, this.#leader().context(), chosen, snapshot, members))

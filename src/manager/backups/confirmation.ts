@@ -1,6 +1,7 @@
 // A backup gives its node the target's credentials and the volume's password. So the labels of a volume that was created
 // by hand on a worker count only after a manager has confirmed them.
 import { type BackupJob, ConfirmedLabels, CopyState, type Node } from '#proto'
+import { isGroup } from '../../common/volume-kind.js'
 import { equal, hostnameOf, isLostNode, isManager, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -49,7 +50,7 @@ function needsConfirmation(view: ReadView, index: VolumeIndex, reported: NodeCop
   if (view.get('backupJob', volumeJobId(copy.name))?.isScheduledByService) return false
   const volume = findVolume(view, copy.name)
   if (volume === null) return !index.isConfirmed(reported)
-  if (volume.isGroup) return false
+  if (isGroup(volume)) return false
   const stored = Object.entries(volume.spec?.annotations?.labels ?? {})
   const isFromCopy = stored.every(([key, value]) => copy.labels[key] === value)
   return volume.home === node.id && isFromCopy && !stored.some(([key]) => isBackupLabel(key))

@@ -1,5 +1,6 @@
 import { type BackupJob, type BackupRun, type BackupSnapshot, JobResult } from '#proto'
 import { sequenceOf } from '../../common/backup-sequence.js'
+import { isGroup } from '../../common/volume-kind.js'
 import { copyKey, millis, partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { saveVolume } from '../volumes/homes.js'
@@ -50,7 +51,7 @@ export function afterRestore(tx: Transaction, name: string, job: BackupJob, nowM
   // The object was created for the switch. Without a home, it would let the next task start on an empty volume.
   // A group stays as long as it has members.
   const isCreated = volume?.generation === 0 && [volume.move?.copyId, volume.lastMove?.copyId].includes(run.id)
-  if (isCreated && !volume.isGroup) tx.remove('volume', volume.id)
+  if (isCreated && !isGroup(volume)) tx.remove('volume', volume.id)
   return { ...job, runs: job.runs.with(-1, withoutEmptied(run)) }
 }
 

@@ -1,6 +1,7 @@
 // A volume's backups are those in its own repository, and those of groups that have it.
 import { BackupJob, type BackupSnapshot, type BackupTarget } from '#proto'
 import { sequenceOf } from '../../common/backup-sequence.js'
+import { groupOf } from '../../common/volume-kind.js'
 import { lastBackupOf, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { volumeObject } from '../volumes/lookup.js'
@@ -28,7 +29,7 @@ export function fromRepository(
 /** The groups whose backups may have the volume, as far as this cluster knows. */
 export const groupsOf = (view: ReadView, volume: string): string[] =>
   [
-    volumeObject(view, volume)?.group,
+    groupOf(volumeObject(view, volume)),
     ...jobOf(view, volumeJobId(volume)).groupBackups.map((run) => run.snapshot?.group),
   ].flatMap((group) => group || [])
 

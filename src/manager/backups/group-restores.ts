@@ -1,6 +1,7 @@
 // Which members of a group a restore replaces, and what becomes of the others.
 import { type BackupRun, type BackupSnapshot, type BackupTarget, RestoredMember } from '#proto'
 import { conflict, notFound, timeText } from '../../common/index.js'
+import { groupOf, isGroup } from '../../common/volume-kind.js'
 import { afterMaintenance, lastBackupOf, restorableBackupOf, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { hasGroupData } from '../volumes/availability.js'
@@ -45,7 +46,7 @@ export function otherMembers(
   isForced: boolean,
 ): OtherMembers {
   const group = volumeObject(view, name)
-  if (!group?.isGroup) return { kept: [], lost: [] }
+  if (!group || !isGroup(group)) return { kept: [], lost: [] }
   const home = view.get('node', group.home)
   const { index } = new VolumeCatalog(view)
   const hasData = hasGroupData(index, group, home && !isForced ? afterMaintenance(view, home) : home)
@@ -83,7 +84,7 @@ export async function chooseMembers(
   const choose = (): BackupSnapshot => chooseSnapshot(backups, { atMs, id }, `group ${group} on target ${target.id}`)
   const snapshot = id !== '' || backups.some((backup) => isDefaultCandidate(backup, atMs)) ? choose() : null
   const members = (snapshot?.members ?? [])
-    .filter((name) => volumeObject(view, name)?.group === group || !catalog.exists(name))
+    .filter((name) => groupOf(volumeObject(view, name)) === group || !catalog.exists(name))
     .map((name) => RestoredMember.create({ name, volume: name, target: target.id, snapshot }))
   const { kept, lost } = otherMembers(view, group, members, isForced)
   for (const name of lost) {

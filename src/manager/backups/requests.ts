@@ -16,6 +16,7 @@ import { repositoryName } from '../../common/backup-members.js'
 import { conflict, invalid, notFound, ShoalError, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { VOLUME_GROUPS } from '../../common/volume-group.js'
+import { isGroup } from '../../common/volume-kind.js'
 import {
   afterMaintenance,
   hostnameOf,
@@ -188,7 +189,7 @@ export function startRestore(
   // A member is restored in a new copy of its group.
   const name = homeName(tx, destination)
   const jobId = volumeJobId(name)
-  if (mayReplace && (snapshot.group === volume || volumeObject(tx, destination)?.isGroup))
+  if (mayReplace && (snapshot.group === volume || isGroup(volumeObject(tx, destination))))
     throw invalid('badVolumeName', '--into works on one volume, not on a group: name a member, and repeat it for each')
   if (mayReplace && !catalog.exists(name) && catalog.index.services(name).length === 0)
     throw notFound('volumeNotFound', `there is no volume ${name}: deploy its service first, or create it with --as`)
@@ -202,7 +203,7 @@ export function startRestore(
   const members = isMember ? [RestoredMember.create({ name: destination, volume, target, snapshot })] : [...allMembers]
   const hasGroup = members.length > 0 || snapshot.group !== ''
   if (hasGroup) requireManagers(tx, VOLUME_GROUPS, "restoring a group's backup")
-  if (allMembers.length > 0 && catalog.exists(name) && !volumeObject(tx, name)?.isGroup)
+  if (allMembers.length > 0 && catalog.exists(name) && !isGroup(volumeObject(tx, name)))
     throw conflict('volumeExists', `${name} is a volume, and its backup is a group's: remove the volume, or use --as`)
   const sources = restoreSources({ snapshot, restore: RestoreSource.create({ volume, members }) })
   // A restore or backup that still waits is replaced by this one.

@@ -25,6 +25,7 @@ import { SHOAL_0_2_0 } from '../../common/features.js'
 import { conflict, newObjectId, ShoalError, STACK_LABEL, unavailable, withSizeLabel } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { findPipelines } from '../../common/shell-pipeline.js'
+import { isGroup } from '../../common/volume-kind.js'
 import { endReason, hostnameOf, isLostNode, isWanted, restoreBlocker } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { requireGroupNode } from '../volumes/groups.js'
@@ -366,7 +367,7 @@ export class RunExecutor {
     const target = findTarget(store.view(), this.run.target)
     const backups = await list(target, source)
     const { atMs } = this.run.restore!
-    if (volumeObject(store.view(), source)?.isGroup) {
+    if (isGroup(volumeObject(store.view(), source))) {
       const members = await chooseMembers(
         store.view(),
         { group: source, target, backups, atMs, id: '', isForced: true },

@@ -11,6 +11,7 @@ import {
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, labelledSizeBytes, notFound, STACK_LABEL } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { isGroup, isMember } from '../../common/volume-kind.js'
 import {
   desiredReplicas,
   hasFeature,
@@ -73,13 +74,13 @@ export class VolumeCatalog {
   /** False for a member, and for a group without members: one that is being formed, or that all have left. */
   hasOwnBackups(name: string): boolean {
     const volume = volumeObject(this.view, name)
-    return volume === null || (volume.group === '' && memberNames(this.view, volume).length > 0)
+    return volume === null || (!isMember(volume) && memberNames(this.view, volume).length > 0)
   }
 
   /** Empty unless it is a group. */
   members(name: string): string[] {
     const volume = volumeObject(this.view, name)
-    return volume?.isGroup ? memberNames(this.view, volume) : []
+    return volume && isGroup(volume) ? memberNames(this.view, volume) : []
   }
 
   exists(name: string): boolean {
@@ -108,7 +109,7 @@ export class VolumeCatalog {
   /** @throws invalid `badBackupLabel` */
   policy(name: string, nowMs: number): Policy {
     const labels = backupLabels(this.labels(name))
-    if (volumeObject(this.view, name)?.isGroup) checkGroupLabels(labels)
+    if (isGroup(volumeObject(this.view, name))) checkGroupLabels(labels)
     return parsePolicy(labels, nowMs)
   }
 
@@ -234,7 +235,7 @@ export class VolumeCatalog {
       .list('node')
       .filter((n) => isReady(n) && n.spec?.availability === NodeAvailability.ACTIVE && hasFeature(n, BACKUPS))
       .filter((n) => uses.every((use) => this.canRun(use, n)) && !sizeObstacle(n, this.sizeBytes(name)))
-      .filter((n) => !volumeObject(this.view, name)?.isGroup || !groupObstacle(n))
+      .filter((n) => !isGroup(volumeObject(this.view, name)) || !groupObstacle(n))
     const siblings = uses.flatMap(({ task }) => homeUses(this.view, task).filter((use) => use.name !== name))
     const shared = new Set(siblings.map((use) => this.placeOf(use.name)))
     return (

@@ -6,6 +6,7 @@ import { releaseOf, versionNeededFor } from '../../common/features.js'
 import { HEARTBEAT_PERIODS } from '../../common/heartbeat.js'
 import { conflict, FAILOVER_AFTER, failoverAfterMs, labelledSizeBytes } from '../../common/index.js'
 import { LABEL_GATES } from '../../common/label-gates.js'
+import { isGroup } from '../../common/volume-kind.js'
 import type { ReadView } from '../store/index.js'
 import { activeBackupRun } from './backup-jobs.js'
 import { ROOT_KEY_TYPES, usesRootKeyTypes } from './root-key-types.js'
@@ -61,7 +62,7 @@ const STORED_FEATURES: readonly StoredFeature[] = [
   {
     feature: 'volume-groups',
     what: 'the groups of volumes',
-    isInUse: (view) => view.list('volume').some((volume) => volume.isGroup),
+    isInUse: (view) => view.list('volume').some((volume) => isGroup(volume)),
   },
   {
     feature: FAILOVER_AFTER,

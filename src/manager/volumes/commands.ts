@@ -1,6 +1,7 @@
 import { FormerCopyReason, type Node, type Volume, VolumeOrigin, type VolumeRequest } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, forbidden } from '../../common/index.js'
+import { isGroup } from '../../common/volume-kind.js'
 import { hasFeature, hostnameOf, isLostNode, refused } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isMissing, lostHomeRemedy } from './availability.js'
@@ -89,7 +90,7 @@ export function removeVolume(tx: Transaction, { name, nodeId }: VolumeRequest): 
   if (services.length > 0)
     throw conflict('volumeInUse', `remove ${name}: volume is in use by service ${listOf(services)}`)
   const members = memberNames(tx, volume)
-  if (volume.isGroup && name === volumeName(volume) && members.length > 0)
+  if (isGroup(volume) && name === volumeName(volume) && members.length > 0)
     throw conflict('volumeInUse', `remove ${name}: it is a group: remove its members ${listOf(members)}`)
   const isLast = members.length <= 1
   // A member may have failed over before it joined.

@@ -9,6 +9,7 @@ import {
   type Volume,
   type VolumeCopy,
 } from '#proto'
+import { isMember } from '../../common/volume-kind.js'
 import { clusterMs, hostnameOf, isIncompleteCopy, isLostNode, managersSupport } from '../objects/index.js'
 import { FORMER_COPIES } from './contract.js'
 import { volumeName } from './lookup.js'
@@ -84,7 +85,7 @@ export const remainingFormerCopies = ({ view }: VolumeIndex, volume: Volume): Fo
 /** A copy gets another id when it is retired, but keeps its generation. A member's own copies are all former ones. */
 const isFormer = (volume: Volume, { volumeId, generation, state }: VolumeCopy): boolean =>
   volumeId === volume.id &&
-  (generation < volume.generation || volume.group !== '') &&
+  (generation < volume.generation || isMember(volume)) &&
   (state === CopyState.COPY_ACTIVE || state === CopyState.COPY_RETIRED)
 
 /** The former copies that nodes report, the latest first. */

@@ -3,7 +3,9 @@
 import { CopyState, type Node, type Volume, VolumeOrigin } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, labelledSizeBytes, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
+import { moveType } from '../../common/move-kind.js'
 import { groupLabels, labelledGroup, memberLabels, VOLUME_GROUPS } from '../../common/volume-group.js'
+import { groupOf, isGroup, withKind } from '../../common/volume-kind.js'
 import { hasFeature, hostnameOf, managersSupport, matchesConstraints, stackOf } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
@@ -28,8 +30,8 @@ export interface GroupChange {
  */
 export function groupChange(index: VolumeIndex, name: string): GroupChange | null {
   const own = volumeObject(index.view, name)
-  if (own?.isGroup) return null
-  const from = own?.group ?? ''
+  if (isGroup(own)) return null
+  const from = groupOf(own) ?? ''
   const mount = index.services(name).find(({ service, use }) => use.group !== null && !isPerNode(service, use))
   const stack = mount && stackOf(mount.service.spec)
   const labels = mount
@@ -53,7 +55,7 @@ export function groupChanges(index: VolumeIndex): GroupChange[] {
 /** Why a group of this stack cannot have the name; null if it can. */
 export function groupNameConflict(index: VolumeIndex, name: string, stack = ''): string | null {
   const known = volumeObject(index.view, name)
-  if (known?.isGroup) return stackOf(known.spec) === stack ? null : `${name} is a group of another stack`
+  if (known && isGroup(known)) return stackOf(known.spec) === stack ? null : `${name} is a group of another stack`
   if (index.copies(name).some(({ copy }) => copy.members.length > 0 && ![stack, ''].includes(copy.stack)))
     return `${name} is a group of another stack`
   const isTaken = known !== null || index.copies(name).some(({ copy }) => copy.members.length === 0)
@@ -68,7 +70,7 @@ export function hasNoData(index: VolumeIndex, { name, from, to }: GroupChange): 
     found.copy.name === to && (!volumeObject(index.view, to)?.generation || isCurrentCopy(index, found))
   if (!stored?.generation && !index.dataCopies(name).every(isInGroup)) return false
   if (stored === null) return index.copies(name).length === 0
-  return stored.home === '' && stored.move === null && (stored.isGroup || stored.origin === VolumeOrigin.ORIGIN_EMPTY)
+  return stored.home === '' && stored.move === null && (isGroup(stored) || stored.origin === VolumeOrigin.ORIGIN_EMPTY)
 }
 
 /** Whether the reconciler is about to change the volume's group, so that no task may get it yet. */
@@ -79,7 +81,7 @@ export function isChangingGroup(index: VolumeIndex, name: string): boolean {
 
 /** A group that is being dissolved gets no new copy, so what a new member wrote meanwhile would be lost. */
 const canChangeAtOnce = (index: VolumeIndex, change: GroupChange): boolean =>
-  hasNoData(index, change) && !volumeObject(index.view, change.to)?.move?.isDissolving
+  hasNoData(index, change) && moveType(volumeObject(index.view, change.to)?.move) !== 'dissolve'
 
 /** Adds the volumes without data to their groups, and removes the groups that have no members. */
 export function* planGroups(
@@ -110,20 +112,18 @@ function changeGroup(
   const stored = volumeObject(tx, name)
   if (to !== '' && volumeObject(tx, to) === null) tx.create('volume', asGroup(newVolume(to, labels)))
   if (stored === null) tx.create('volume', asMember(newVolume(name, labels), to))
-  else tx.update('volume', to === '' ? { ...stored, group: '' } : asMember(stored, to))
+  else tx.update('volume', to === '' ? withKind(stored, { type: 'single' }) : asMember(stored, to))
 }
 
 /** Makes a group of a volume that has the group's name and a member's labels. A new one keeps what its home has. */
 export const asGroup = (volume: Volume): Volume => ({
-  ...withLabels(volume, groupLabels(volume.spec?.annotations?.labels ?? {})),
-  isGroup: true,
+  ...withKind(withLabels(volume, groupLabels(volume.spec?.annotations?.labels ?? {})), { type: 'group' }),
   origin: volume.generation === 0 ? VolumeOrigin.ORIGIN_ANY : VolumeOrigin.ORIGIN_EMPTY,
 })
 
 /** The volume must have no home. */
 export const asMember = (volume: Volume, group: string): Volume => ({
-  ...withLabels(volume, memberLabels(volume.spec?.annotations?.labels ?? {})),
-  group,
+  ...withKind(withLabels(volume, memberLabels(volume.spec?.annotations?.labels ?? {})), { type: 'member', group }),
   origin: VolumeOrigin.ORIGIN_EMPTY,
 })
 
@@ -134,7 +134,7 @@ export const withLabels = (volume: Volume, labels: Labels): Volume => ({
 
 /** Its object tells the former home to retire its copy, so it stays until then. */
 const isObsolete = (index: VolumeIndex, group: Volume): boolean =>
-  group.isGroup &&
+  isGroup(group) &&
   group.home === '' &&
   group.move === null &&
   group.queuedMove === null &&

@@ -16,6 +16,8 @@ import {
 } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, notFound, type ShoalError } from '../../common/index.js'
+import { moveFields } from '../../common/move-kind.js'
+import { isGroup } from '../../common/volume-kind.js'
 import { hasFeature, holdsNode, hostnameOf, isWanted, requireManagers, requireUnclaimed } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isHomeWorking } from './availability.js'
@@ -68,7 +70,7 @@ export function labelsOf(index: VolumeIndex, name: string, home?: Node): Record<
 /** Null if no service gives the volume labels. Where services disagree, the oldest wins. */
 export function mountLabels(index: VolumeIndex, name: string): Record<string, string> | null {
   const stored = volumeObject(index.view, name)
-  if (stored?.isGroup) return agreedLabels(index, stored)
+  if (stored && isGroup(stored)) return agreedLabels(index, stored)
   const labels = index.services(name).flatMap(({ use }) => Object.entries(use.labels))
   return labels.length > 0 ? Object.fromEntries(labels.reverse()) : null
 }
@@ -193,7 +195,7 @@ export function switchToStagedCopy(tx: Transaction, staged: StagedCopyReference,
   if (node === null) throw notFound('nodeNotFound', `node ${nodeId} not found`)
   const known = findVolume(tx, name)
   if (known?.move?.copyId === copyId || known?.lastMove?.copyId === copyId) return
-  if (known && known.isGroup !== (keptMembers !== undefined))
+  if (known && isGroup(known) !== (keptMembers !== undefined))
     throw conflict('groupChanged', `${name} has joined or left a group meanwhile: restore it again`)
   requireVolumeNode(node)
   const index = new VolumeIndex(tx)
@@ -201,11 +203,21 @@ export function switchToStagedCopy(tx: Transaction, staged: StagedCopyReference,
   else requireNoMove(tx, known)
   requireNoExternalVolume(index, name, node)
   const phase = keptMembers?.length ? MovePhase.MOVE_COPYING : MovePhase.MOVE_SWITCHING
-  const move = VolumeMove.create({ id: copyId, copyId, target: nodeId, phase, isStaged: true, needsHome, attempt: 1 })
+  const move = VolumeMove.create({
+    id: copyId,
+    copyId,
+    target: nodeId,
+    phase,
+    attempt: 1,
+    ...moveFields({ type: 'restore', needsHome }),
+  })
   const volume = known ?? newVolume(newId(), name, staged.labels)
   saveVolume(tx, { ...(keptMembers && !known ? asGroup(volume) : volume), move })
   for (const member of keptMembers ?? [])
-    saveVolume(tx, { ...volumeObject(tx, member)!, move: { ...move, copyId: newId(), group: name } })
+    saveVolume(tx, {
+      ...volumeObject(tx, member)!,
+      move: { ...move, copyId: newId(), ...moveFields({ type: 'keep', group: name, needsHome }) },
+    })
 }
 
 /** "a", "a and b", "a, b and c". Long lists are cut. */

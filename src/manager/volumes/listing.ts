@@ -1,5 +1,6 @@
 import { JobResult, MovePhase, type Volume } from '#proto'
 import type { StandbyState } from '../../common/index.js'
+import { isGroup, isMember } from '../../common/volume-kind.js'
 import {
   activeBackupRun,
   hostnameOf,
@@ -64,12 +65,12 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
     (index.allCopies.get(name) ?? []).filter(({ copy }) => !copy.isExternal)
   return [...new Set([...view.list('volume').map(volumeName), ...reported, ...members])].sort().map((name) => {
     const [volume, own] = [findVolume(view, name), volumeObject(view, name)]
-    const group = volume?.isGroup ? { name: volumeName(volume), members: memberNames(view, volume) } : null
+    const group = volume && isGroup(volume) ? { name: volumeName(volume), members: memberNames(view, volume) } : null
     const homedName = group?.name ?? name
     return {
       name,
       labels:
-        (own?.group ? mountLabels(index, name) : null) ??
+        (isMember(own) ? mountLabels(index, name) : null) ??
         own?.spec?.annotations?.labels ??
         mountLabels(index, name) ??
         index.copies(name)[0]?.copy.labels ??
@@ -85,7 +86,7 @@ export function listVolumes(view: ReadView): ClusterVolume[] {
           }
         : null,
       lastBackupMs: lastBackupMs(view, name) ?? lastBackupMs(view, homedName),
-      services: serviceNames(index, own?.isGroup ? group!.members : [name]),
+      services: serviceNames(index, isGroup(own) ? group!.members : [name]),
       replicas: (volume?.standby ? requiredTasks(view, index, homedName, 'failover') : [])
         .filter((task) => view.get('service', task.serviceId)?.spec?.mode?.replicated)
         .map(({ serviceAnnotations, slot }) => ({ service: serviceAnnotations?.name ?? '', slot })),

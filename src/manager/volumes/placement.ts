@@ -1,5 +1,6 @@
 import { MovePhase, type Node, type Service, type Task, TaskState, type Volume, VolumeOrigin } from '#proto'
 import { labelledSizeBytes } from '../../common/index.js'
+import { isGroup } from '../../common/volume-kind.js'
 import { hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isOutdated, nodeUnavailability, type Unavailability, unavailability } from './availability.js'
@@ -139,7 +140,7 @@ export class VolumePlacement {
         )
         const isCurrent = (volume: Volume): boolean => {
           const present = findVolume(tx, volumeName(volume))
-          if (present?.move?.phase === MovePhase.MOVE_SWITCHING || (present?.move && present.isGroup && !present.home))
+          if (present?.move?.phase === MovePhase.MOVE_SWITCHING || (present?.move && isGroup(present) && !present.home))
             return false
           // The volume has joined a group.
           if (present !== null && volumeName(present) !== volumeName(volume)) return false
@@ -178,7 +179,7 @@ export class VolumePlacement {
       name,
       excluded,
       sizeBytes,
-      groupConstraints: volume?.isGroup ? groupConstraints(this.view, this.#index, name) : undefined,
+      groupConstraints: isGroup(volume) ? groupConstraints(this.view, this.#index, name) : undefined,
       volumes: sizeBytes ? this.#allVolumes() : [],
       preference: () => this.#homePreference(task),
     })
@@ -186,7 +187,7 @@ export class VolumePlacement {
       const unavailable = unavailability(this.#index, volume) ?? this.#previousUser(task, use, volume)
       if (unavailable !== null) return wait(name, unavailable)
       if (volume.home !== '') return { kind: 'home', node: this.view.get('node', volume.home)!, name }
-      if (volume.isGroup && volume.move) return wait(name, { cause: 'is being converted', remedy: '' })
+      if (isGroup(volume) && volume.move) return wait(name, { cause: 'is being converted', remedy: '' })
       if (volume.origin === VolumeOrigin.ORIGIN_EMPTY && volume.generation > 0) return newHome()
     }
     const last = this.view.get('node', task.lastNodeId)

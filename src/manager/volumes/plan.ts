@@ -1,4 +1,5 @@
 import { type Task, type Volume, VolumeOrigin, VolumeState } from '#proto'
+import { isMember } from '../../common/volume-kind.js'
 import { equal, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasCurrentCopy, isOutdated } from './availability.js'
@@ -41,7 +42,7 @@ export function planVolumes(
       continue
     }
     if (refreshed !== volume) writes.push((tx) => tx.update('volume', refreshed))
-    for (const task of index.users(volume).filter((user) => volume.group === '' && isOutdated(user, volume))) {
+    for (const task of index.users(volume).filter((user) => !isMember(volume) && isOutdated(user, volume))) {
       if (isWanted(task) && task.replace === null) writes.push((tx) => replaceTask(tx, task))
       if (!isWanted(task) && isOnFailedCopy(view, task, volume))
         writes.push((tx) => orphanTask(tx, task, 'the file system of its volume has failed'))
@@ -112,7 +113,7 @@ function withReportedState(index: VolumeIndex, volume: Volume): Volume {
 /** The label `shoal.home=none` takes a home away, but not while the data is still on its way there. */
 const isReleased = (volume: Volume): boolean =>
   volume.spec?.annotations?.labels[HOME_LABEL] === 'none' &&
-  volume.group === '' &&
+  !isMember(volume) &&
   volume.move === null &&
   volume.standby === null &&
   (volume.state === VolumeState.VOLUME_CREATED || volume.origin !== VolumeOrigin.ORIGIN_COPY)

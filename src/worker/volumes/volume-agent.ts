@@ -3,6 +3,7 @@ import type { Task } from '#proto'
 import { type Assignments, VolumeState as CreationState, type NodeDescription, type Volume, VolumeOrigin } from '#proto'
 import { type Clock, Emitter, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { groupOf, isGroup } from '../../common/volume-kind.js'
 import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import type { NodeVolumes, StagedCopy } from './contract.js'
 import { dataExists, existingData, isAbandoned } from './existing-data.js'
@@ -286,7 +287,7 @@ export class VolumeAgent implements NodeVolumes {
     const record = copies.get(name)
     const identity = record?.cluster
     if (identity?.copyId === volume.copyId) {
-      if (volume.isGroup) await this.#reconcileMembers(volume)
+      if (isGroup(volume)) await this.#reconcileMembers(volume)
       return copies.sizes.grow(name, wantedSizeBytes(volume))
     }
     if (volume.generation === 0) return
@@ -338,7 +339,7 @@ export class VolumeAgent implements NodeVolumes {
     // `volume rm` can delete a member here before the assignments say so. It must not be created again.
     const created = new Set<string>()
     const refused: VolumeRecord[] = []
-    for (const member of this.volumes().filter((volume) => volume.group === nameOf(group))) {
+    for (const member of this.volumes().filter((volume) => groupOf(volume) === nameOf(group))) {
       const existing = this.#dataReplacedBy(member, group)
       if (existing) {
         refused.push(existing)
@@ -356,7 +357,7 @@ export class VolumeAgent implements NodeVolumes {
     for (const name of Object.keys(recorded ?? {})) void this.#retireFormerMember(group, name)
     // An adopted copy can have the earlier files of a volume that is in another group now.
     const foreign = Object.keys(recorded ?? {}).filter((name) => {
-      const other = this.#state.byName(this.#state.byName(name)?.group ?? '')
+      const other = this.#state.byName(groupOf(this.#state.byName(name)) ?? '')
       return other?.home === group.home && other.id !== group.id
     })
     if (
