@@ -1,9 +1,11 @@
 // Matches the mounts of a project's containers with the volumes of its stack. Pure.
+
 import { basename, relative, resolve } from 'node:path'
 import type { ComposeContainer, ComposeHost, ComposeMount } from '../../common/compose-host.js'
 import { labelledGroup } from '../../common/volume-group.js'
 import type { Project } from '../../compose/index.js'
 import { LABEL } from '../../compose/labels.js'
+import { serviceKey } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import type { DataSource } from './contract.js'
 import { isWithin } from './paths.js'
@@ -34,7 +36,11 @@ const isAnonymous = ({ Volume }: ComposeMount): boolean => /^[0-9a-f]{64}$/.test
 export function matchMounts(project: Project, sources: readonly DataSource[], host: ComposeHost): MatchedMounts {
   const mounts = host.Containers.filter(({ Labels }) => Labels[LABEL.isOneOff] !== 'True').flatMap((container) =>
     container.Mounts.map(
-      (mount): HostMount => ({ ...mount, container, service: container.Labels[LABEL.service] ?? '' }),
+      (mount): HostMount => ({
+        ...mount,
+        container,
+        service: serviceKey(project, container.Labels[LABEL.service] ?? ''),
+      }),
     ),
   )
   const copies = Object.entries(project.volumes).flatMap(([volumeKey, { name = '', labels }]): HostCopy[] => {

@@ -1,7 +1,9 @@
 // Replaces the containers and networks of `compose up` with a stack (docs/reference/project-data.md, "Takeover").
+
 import type { ComposeContainer, ComposeHost } from '../../common/compose-host.js'
 import type { Project } from '../../compose/index.js'
 import { LABEL } from '../../compose/labels.js'
+import { serviceKey } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import { removeServicesAndNetworks } from '../stack/remove.js'
 import { composePath, findComposeHost, projectHosts } from './compose-host.js'
@@ -73,7 +75,7 @@ function checkHost(
     throw refuse('a takeover keeps the data. Leave out --data empty, or run "shoal compose down --volumes" there')
   for (const { Name, Labels } of host.Containers.filter((container) => container.IsRunning)) {
     if (Labels[LABEL.isOneOff] === 'True') throw refuse(`${Name} of "compose run" is running. Wait for it, or stop it`)
-    if (!Object.hasOwn(project.services, Labels[LABEL.service] ?? ''))
+    if (!Object.hasOwn(project.services, serviceKey(project, Labels[LABEL.service] ?? '')))
       throw refuse(`${Name} is running, but its service is not in this deploy. Add its --profile or -f, or stop it`)
   }
 }

@@ -15,7 +15,7 @@ import { checkTranslatable } from './refusals.js'
 import { withVolumesFrom } from './volumes-from.js'
 
 export { withLiteralText } from './literal-text.js'
-export { swarmServiceName } from './names.js'
+export { serviceKey, swarmServiceName } from './names.js'
 export { volumesFromSources } from './volumes-from.js'
 
 /** What the translation needs to know of the swarm. */

@@ -16,7 +16,7 @@ export function validName(name: string, maxLength = NAME_LENGTH_MAX): string {
 }
 
 /** The key that a service of the file has in the stack. */
-const serviceKey = (p: Project, name: string): string => validName(name, NAME_LENGTH_MAX - p.name.length - 1)
+export const serviceKey = (p: Project, name: string): string => validName(name, NAME_LENGTH_MAX - p.name.length - 1)
 
 /** The name that a service of the file has in the swarm. */
 export const swarmServiceName = (p: Project, name: string): string => `${p.name}_${serviceKey(p, name)}`
