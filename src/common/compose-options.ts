@@ -15,6 +15,7 @@ export interface ComposeOptionsJson {
   PostStart?: LifecycleHookJson[] | null
   PreStop?: LifecycleHookJson[] | null
   MayComplete?: boolean
+  ExitIsFinal?: boolean
   ResolvesToSelf?: boolean
   Links?: string[] | null
   NetworkService?: string

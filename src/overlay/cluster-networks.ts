@@ -38,7 +38,6 @@ import {
   type NetworkState,
   recordOf,
   type StateTouched,
-  startingAliases,
 } from './swarm/network-state.js'
 import { NetworkStore } from './swarm/network-store.js'
 import type { VxlanConfig } from './swarm/overlay-sandbox.js'
@@ -211,7 +210,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
 
   aliases(networkId: string, address: string): Readonly<Record<string, string>> {
     const e = this.#entries.get(networkId)
-    return e && !e.record.ingress ? { ...startingAliases(e.state, address), ...loadingAliases(e.state, address) } : {}
+    return e ? loadingAliases(e.state, address) : {}
   }
 
   services(networkId: string): ServiceList {

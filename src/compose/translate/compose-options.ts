@@ -6,9 +6,9 @@ import { swarmServiceName } from './names.js'
 
 /** Collects the keys that Swarm's services do not have, which the nodes apply from `HostConfig.Compose`. */
 export const withComposeOptions = (p: Project): Project =>
-  mapServices(p, (s, name) => ({ ...s, composeOptions: composeOptions(p, s, name) }))
+  mapServices(p, (s) => ({ ...s, composeOptions: composeOptions(p, s) }))
 
-function composeOptions(p: Project, s: Service, name: string): ComposeOptionsJson {
+function composeOptions(p: Project, s: Service): ComposeOptionsJson {
   const links = [
     ...(s.links ?? []).map((link) => link.replace(/^[^:]+/, (service) => swarmServiceName(p, service))),
     ...(s.external_links ?? []),
@@ -18,7 +18,7 @@ function composeOptions(p: Project, s: Service, name: string): ComposeOptionsJso
     PostStart: s.post_start?.map(hookJson),
     PreStop: s.pre_stop?.map(hookJson),
     // Replicas may use the service's name to find each other.
-    ResolvesToSelf: !hasReplicas(s) || checksOwnName(s, name),
+    ResolvesToSelf: !hasReplicas(s),
     // A link without an alias adds no name.
     Links: links.filter((link) => link.includes(':')),
     ExposedPorts: s.expose?.map((port) => (port.includes('/') ? port : `${port}/tcp`)),
@@ -38,13 +38,6 @@ function composeOptions(p: Project, s: Service, name: string): ComposeOptionsJso
   return Object.fromEntries(
     Object.entries(options).filter(([, value]) => (Array.isArray(value) ? value.length : value)),
   )
-}
-
-/** Whether the command of a service's health check has its name or one of its aliases. */
-function checksOwnName({ healthcheck, networks = {} }: Service, name: string): boolean {
-  const words = (healthcheck?.test ?? []).flatMap((argument) => argument.split(/[^\w.-]+/))
-  const aliases = Object.values(networks).flatMap((endpoint) => endpoint?.aliases ?? [])
-  return [name, ...aliases].some((own) => words.includes(own))
 }
 
 const hookJson = (hook: NonNullable<Service['pre_start']>[number]): LifecycleHookJson => ({

@@ -15,6 +15,7 @@ import { checkTranslatable } from './refusals.js'
 import { withVolumesFrom } from './volumes-from.js'
 
 export { withLiteralText } from './literal-text.js'
+export { mapServices } from './map-services.js'
 export { serviceKey, swarmServiceName } from './names.js'
 export { volumesFromSources } from './volumes-from.js'
 

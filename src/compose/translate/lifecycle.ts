@@ -10,8 +10,9 @@ import { hasReplicas, mapServices, mapValues } from './map-services.js'
 export function withLifecycle(p: Project): Project {
   return mapServices(p, (s, name): Service => {
     if (isOneShot(p, name) || s.deploy?.mode?.endsWith('-job')) return s
+    const isNeverRestarted = ['no', 'none', 'false'].includes(s.restart ?? '')
     // With the condition "none", the task of a lost host would not be replaced.
-    const restart = !s.restart || ['no', 'none', 'false'].includes(s.restart) ? 'on-failure' : s.restart
+    const restart = !s.restart || isNeverRestarted ? 'on-failure' : s.restart
     const condition = s.deploy?.restart_policy ? s.deploy.restart_policy.condition : restart.split(':')[0]
     const isServer = Boolean(s.ports?.length) || DOMAIN_LABEL in { ...s.labels, ...s.deploy?.labels }
     const mayComplete = !isServer && (condition === 'on-failure' || condition === 'none')
@@ -20,7 +21,11 @@ export function withLifecycle(p: Project): Project {
       restart,
       // Compose never stops an unhealthy container, so files do not allow for a slow first start.
       deploy: { ...s.deploy, labels: { [HEALTH_LABEL]: 'readiness', ...s.deploy?.labels } },
-      composeOptions: { ...s.composeOptions, ...(mayComplete && { MayComplete: true }) },
+      composeOptions: {
+        ...s.composeOptions,
+        ...(mayComplete && { MayComplete: true }),
+        ...(isNeverRestarted && !s.deploy?.restart_policy && { ExitIsFinal: true }),
+      },
     }
   })
 }
@@ -48,7 +53,14 @@ export function withPreStartJobs(p: Project): Project {
 function hookService(s: Service, hook: NonNullable<Service['pre_start']>[number]): Service {
   const { volumes, secrets, configs, network_mode, dns, dns_search, dns_opt, extra_hosts } = s
   return {
-    ...{ volumes, secrets, configs, network_mode, dns, dns_search, dns_opt, extra_hosts },
+    volumes,
+    secrets,
+    configs,
+    network_mode,
+    dns,
+    dns_search,
+    dns_opt,
+    extra_hosts,
     image: hook.image || s.image,
     command: hook.command,
     user: hook.user ?? (hook.image ? undefined : s.user),

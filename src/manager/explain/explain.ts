@@ -7,6 +7,7 @@ import {
   clusterMs,
   desiredReplicas,
   hasFailedByItself,
+  hasFinalExit,
   isGlobal,
   isHalted,
   isJob,
@@ -270,6 +271,7 @@ function endingOf(view: View, task: Task): string {
 }
 
 function policyOf(task: Task): string {
+  if (hasFinalExit(task)) return 'its Compose file has restart: "no"'
   const restart = task.spec?.restart
   if (restart?.condition === RestartCondition.RESTART_NONE) return 'its restart condition is "none"'
   if (restart?.condition === RestartCondition.RESTART_ON_FAILURE && stateOf(task) === TaskState.TASK_COMPLETE)

@@ -27,6 +27,7 @@ import {
 import {
   errorOf,
   hasEndedByItself,
+  hasFinalExit,
   isFromEarlierBoot,
   isReady,
   isRunning,
@@ -199,6 +200,7 @@ class SlotSummary {
     const newest = slot.at(-1)!
     const restart = newest.spec?.restart
     const isLastAttempt =
+      hasFinalExit(newest) ||
       (restart?.condition === RestartCondition.RESTART_NONE && !isGlobal(this.service)) ||
       (newest === failed && (restart?.condition === RestartCondition.RESTART_NONE || !!restart?.maxAttempts))
     // A task is shut down in the same transaction that creates its replacement.

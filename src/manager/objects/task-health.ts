@@ -68,6 +68,10 @@ export function hasEndedByItself(task: Task): boolean {
 export const hasFailedByItself = (task: Task): boolean =>
   hasEndedByItself(task) && stateOf(task) !== TaskState.TASK_COMPLETE
 
+/** Whether the process of a task has exited, and its Compose file has `restart: "no"`. */
+export const hasFinalExit = (task: Task): boolean =>
+  Boolean(task.spec?.container?.host?.compose?.exitIsFinal) && endReason(task) === TaskEndReason.END_EXITED
+
 /** The error of a task that has ended, for messages. */
 export const errorOf = (task: Task): string =>
   task.status?.err || (stateOf(task) === TaskState.TASK_COMPLETE ? 'task: exited with status 0' : '')

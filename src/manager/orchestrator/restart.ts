@@ -7,6 +7,7 @@ import {
   createdMs,
   endReason,
   hasEndedByItself,
+  hasFinalExit,
   isInvalidNode,
   isJob,
   isMoving,
@@ -52,7 +53,7 @@ export function restartRules(spec: TaskSpec | null, job: boolean): RestartRules 
 
 /** Whether the slot may have another task after this one. */
 export function mayRestart(task: Task, slot: readonly Task[], rules: RestartRules): boolean {
-  if (rules.condition === RestartCondition.RESTART_NONE) return false
+  if (rules.condition === RestartCondition.RESTART_NONE || hasFinalExit(task)) return false
   if (rules.condition === RestartCondition.RESTART_ON_FAILURE && stateOf(task) === TaskState.TASK_COMPLETE) return false
   return rules.maxAttempts === 0 || !hasEndedByItself(task) || attemptsBefore(task, slot) < rules.maxAttempts
 }

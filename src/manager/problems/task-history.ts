@@ -5,6 +5,7 @@ import {
   crashLoop,
   exitsInRow,
   hasEndedByItself,
+  hasFinalExit,
   isRunning,
   isStable,
   isUnschedulable,
@@ -131,6 +132,7 @@ export class TaskHistory {
 }
 
 function restartLimit(task: Task): string {
+  if (hasFinalExit(task)) return 'its Compose file has restart: "no"'
   const { condition, maxAttempts } = task.spec?.restart ?? {}
   if (condition === RestartCondition.RESTART_NONE) return 'its restart condition is "none"'
   if (condition === RestartCondition.RESTART_ON_FAILURE && stateOf(task) === TaskState.TASK_COMPLETE)

@@ -81,6 +81,7 @@ const COMPOSE: Fields<ComposeOptions> = {
   postStart: { name: 'PostStart', fields: HOOK },
   preStop: { name: 'PreStop', fields: HOOK },
   mayComplete: 'allowed',
+  exitIsFinal: 'allowed',
   resolvesToSelf: 'allowed',
   links: 'allowed',
   // The other service may be an admin's, with access to the host.

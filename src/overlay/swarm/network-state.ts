@@ -275,20 +275,6 @@ export function loadingAliases(s: NetworkState, address: string): Record<string,
   return Object.fromEntries(entries)
 }
 
-/**
- * The aliases by which the task at this address reaches itself under its service's names, while the service has no ready
- * task. Its virtual IP refuses connections then, so a health check that uses such a name could never pass.
- */
-export function startingAliases(s: NetworkState, address: string): Record<string, string> {
-  const own = endpointsAt(s, new Set([address])).find((e) => !e.ready)
-  const service = own && s.services[own.serviceId]
-  if (!service) return {}
-  const siblings = endpointLookup(s).find([service.serviceId])
-  if (siblings.some((id) => s.endpoints[id]!.ready)) return {}
-  const names = lower([service.name, ...service.aliases])
-  return Object.fromEntries(names.map((name) => [name.split('@')[0], own.name.toLowerCase()]))
-}
-
 /** Docker's option for encryption. Its value does not matter. */
 export const ENCRYPTED = 'encrypted'
 /** Whether the network is encrypted. */

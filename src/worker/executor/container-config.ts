@@ -13,6 +13,7 @@ import { addInt64, type Int64, withoutInvalidSize, withSizeLabel } from '../../c
 import type { CreateContainerBody, EndpointSettings, HostConfig, MountSpec, PortBinding } from '../../engine/index.js'
 import { taskName } from '../dependencies/index.js'
 import { TASK_LABEL } from '../task-label.js'
+import { healthCheckHosts } from './health-check-hosts.js'
 
 /** The protocols' names in the ports of containers. */
 export const PROTOCOLS = { [PortProtocol.TCP]: 'tcp', [PortProtocol.UDP]: 'udp', [PortProtocol.SCTP]: 'sctp' } as const
@@ -287,11 +288,15 @@ function endpoints(t: Task): Record<string, EndpointSettings> {
 
 /** The DNS aliases that only this task has on a network, as NAME:ALIAS. `aliases` are those of its service there. */
 function linksOf(task: Task, aliases: readonly string[]): string[] {
-  const options = task.spec?.container?.host?.compose
-  if (!options) return []
-  const ownNames = options.resolvesToSelf ? [task.serviceAnnotations?.name ?? '', ...aliases] : []
-  // An alias that is scoped to the stack has the form NAME@STACK.
-  return [...ownNames.map((name) => `${taskName(task)}:${name.split('@')[0]}`), ...options.links]
+  const container = task.spec?.container
+  const options = container?.host?.compose
+  // The service's address refuses connections until a task is healthy, so a health check could not pass through it.
+  const checked = healthCheckHosts(container?.healthcheck?.test ?? [], container?.env ?? [])
+  const ownNames = [task.serviceAnnotations?.name ?? '', ...aliases]
+    // An alias that is scoped to the stack has the form NAME@STACK.
+    .map((name) => name.split('@')[0]!.toLowerCase())
+    .filter((name) => options?.resolvesToSelf || checked.has(name))
+  return [...ownNames.map((name) => `${taskName(task)}:${name}`), ...(options?.links ?? [])]
 }
 
 /** Leaves out a size that the engine would refuse. Only an earlier version can have stored one. */

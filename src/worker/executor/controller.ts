@@ -280,7 +280,14 @@ export class ContainerController implements TaskController {
       const isRunning = (): boolean => isUp(this.#requireContainer())
       const postStart = this.#composeOptions?.postStart ?? []
       if (postStart.length > 0 && isRunning())
-        await execHooks({ containers: this.engine.containers, containerId: c.id, signal }, 'post_start', postStart)
+        await execHooks(
+          { containers: this.engine.containers, containerId: c.id, signal },
+          'post_start',
+          postStart,
+        ).catch((error: unknown) => {
+          // If the container has exited, its status is the better explanation.
+          if (isRunning()) throw error
+        })
       const settled = (): boolean => {
         if (!isRunning()) return true
         const health = this.#requireContainer().state.health?.status ?? 'none'

@@ -77,8 +77,14 @@ function initContainerBody(task: CreateContainerBody, hook: LifecycleHook, conta
     Labels: stack ? { [STACK_LABEL]: stack } : {},
     Healthcheck: { Test: ['NONE'] },
     HostConfig: {
-      ...{ NetworkMode, Dns, DnsSearch, DnsOptions, ExtraHosts },
-      ...{ Memory: Memory ?? 0, NanoCpus: NanoCpus ?? 0, ...(PidsLimit ? { PidsLimit } : {}) },
+      NetworkMode,
+      Dns,
+      DnsSearch,
+      DnsOptions,
+      ExtraHosts,
+      Memory: Memory ?? 0,
+      NanoCpus: NanoCpus ?? 0,
+      ...(PidsLimit ? { PidsLimit } : {}),
       Privileged: hook.privileged,
       VolumesFrom: [containerId],
       // Each container has its own snapshot of a mounted image.
