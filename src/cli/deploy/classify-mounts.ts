@@ -2,13 +2,13 @@
 import { basename, join, relative, resolve } from 'node:path'
 import { AUTOSCALE_LABEL } from '../../common/autoscale.js'
 import type { MountPoint } from '../../common/directory-tree.js'
+import { isSocketPath, isSystemPath, isWithin, overlap } from '../../common/mount-paths.js'
 import { projectFilesRepository } from '../../common/project-files.js'
 import { GROUP_LABEL, isSharedLabel } from '../../common/volume-group.js'
 import { type Mount, type Project, type Service, scaleOf, type Volume } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { DataSource } from './contract.js'
 import { isLocalSource, LocalPaths, PATH_LABEL, type PathFacts, type PathVolume, stableName } from './local-paths.js'
-import { isSocketPath, isSystemPath, isWithin, overlap } from './paths.js'
 
 /** The value of `shoal.group` for a project's data. */
 export const DATA_GROUP = 'data'
@@ -278,7 +278,8 @@ class MountClassifier {
 
   #absolute(service: Service, mount: Mount): Translated {
     const path = mount.source!.startsWith('/') ? resolve(mount.source!) : mount.source!
-    const isOnEachNode = isGlobal(service) || (isSystemPath(path) && !this.#isSharedDirectory(path))
+    const hasNoData = isSystemPath(path) || isWithin(path, '/tmp')
+    const isOnEachNode = isGlobal(service) || (hasNoData && !this.#isSharedDirectory(path))
     // A directory in a socket's place would keep its server from starting.
     const bind = { ...mount.bind, create_host_path: createsSource(mount) && !isSocketPath(path) }
     return { kind: isOnEachNode ? 'system' : 'host', shownSource: path, mount: { ...mount, bind } }

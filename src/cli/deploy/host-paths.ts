@@ -2,6 +2,7 @@
 
 import { resolve } from 'node:path'
 import type { ComposeHost } from '../../common/compose-host.js'
+import { overlap } from '../../common/mount-paths.js'
 import { labelledGroup } from '../../common/volume-group.js'
 import type { Project } from '../../compose/index.js'
 import type { Service, Task } from '../../compose/stack/index.js'
@@ -12,7 +13,6 @@ import { mountsOfSpec } from '../stack/spec-mounts.js'
 import { type Classification, type ClassifiedMount, HOME_LABEL, mapServices } from './classify-mounts.js'
 import type { DeployContext } from './contract.js'
 import type { DeployedStack } from './deployed-stack.js'
-import { overlap } from './paths.js'
 
 interface NodeJson {
   readonly ID: string

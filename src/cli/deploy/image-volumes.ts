@@ -2,6 +2,7 @@ import { isUnknownRoute } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
 import { Limiter } from '../../common/mutex.js'
 import type { Project } from '../../compose/index.js'
+import { STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 import { registryAuthHeader } from '../registry-auth.js'
@@ -15,7 +16,12 @@ import type { DeployedStack } from './deployed-stack.js'
 /** How many images are looked up at a time. Over SSH, each connection is a login. */
 const LOOKUPS_MAX = 4
 
-/** Finds the paths that each service's image declares with VOLUME. If a lookup fails, the service keeps those that it has. */
+/**
+ * Finds the paths that each service's image declares with VOLUME. If a lookup fails, a service that has the image already
+ * keeps its volumes.
+ *
+ * @throws Exit for any other service, whose data in such a path the next deploy would lose
+ */
 export async function fetchImageVolumes(
   { api, context, flags }: DeployContext,
   project: Project,
@@ -23,6 +29,8 @@ export async function fetchImageVolumes(
 ): Promise<Map<string, readonly string[]>> {
   const services = Object.entries(project.services)
   const volumes = deployedAnonymousVolumes(project, deployed)
+  const deployedImage = (name: string): string | undefined =>
+    deployed.services.find(({ Spec }) => Spec.Name === `${project.name}_${name}`)?.Spec.Labels[STACK.image]
   const lookUp = async (image: string): Promise<void> => {
     const users = services.filter(([, service]) => service.image === image)
     try {
@@ -37,9 +45,12 @@ export async function fetchImageVolumes(
       if ((error as { status?: number }).status === 0) throw error
       // A dry run builds nothing.
       if (flags.dryRun && users.some(([, service]) => service.build)) return
-      if (users.every(([name]) => volumes.has(name))) return
-      context.warn(
-        `failed to read which volumes ${image} declares, so only those in the Compose file are kept across deploys: ${(error as Error).message}`,
+      if (users.every(([name]) => deployedImage(name) === image)) return
+      const message = `failed to read which volumes the image ${image} declares: ${(error as Error).message}`
+      if (flags.dryRun) return context.warn(message)
+      throw new Exit(
+        1,
+        `${message}\nNothing was deployed. Check the image's name, and try again; for a private registry, use --with-registry-auth or "shoal swarm login".`,
       )
     }
   }

@@ -1,8 +1,8 @@
 // Decides which local paths of a project are volumes, and how each is named. Pure.
 import { createHash } from 'node:crypto'
 import { dirname, relative, resolve } from 'node:path'
+import { isWithin, overlap } from '../../common/mount-paths.js'
 import type { Project } from '../../compose/index.js'
-import { isWithin, overlap } from './paths.js'
 
 /** The volume label with the local path, such as `./app.conf`. That of a directory ends with a slash. */
 export const PATH_LABEL = 'shoal.path'

@@ -10,8 +10,8 @@ import {
   treeDigest,
   walkTree,
 } from '../../common/directory-tree.js'
+import { isSystemPath, isWithin } from '../../common/mount-paths.js'
 import { Exit } from '../command.js'
-import { isSystemPath, isWithin } from './paths.js'
 import { type ArchiveOptions, archiveTree } from './tree-archive.js'
 
 /** A local path, and its form in messages. */
@@ -147,7 +147,7 @@ function entryWarning(entry: TreeEntry, tree: SourcePath, project: string): stri
   const target = resolve(dirname(path), decodeName(entry.target))
   if (isWithin(target, project) || isWithin(target, tree.path)) return null
   // Such as a log that points to /dev/stdout, or a database's link to its socket.
-  if (isSystemPath(target) && !isWithin(target, '/tmp')) return null
+  if (isSystemPath(target)) return null
   return `${shownPath(path, tree)} is a symbolic link that leaves the project, to ${decodeName(entry.target)}. Only the link is copied: if the container does not have its target, replace the link with a copy`
 }
 

@@ -2,13 +2,13 @@
 
 import { basename, relative, resolve } from 'node:path'
 import type { ComposeContainer, ComposeHost, ComposeMount } from '../../common/compose-host.js'
+import { isWithin } from '../../common/mount-paths.js'
 import { labelledGroup } from '../../common/volume-group.js'
 import type { Project } from '../../compose/index.js'
 import { LABEL } from '../../compose/labels.js'
 import { serviceKey } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import type { DataSource } from './contract.js'
-import { isWithin } from './paths.js'
 
 /** A container's mount that its node copies into a volume of the stack. */
 export interface HostCopy {

@@ -20,7 +20,7 @@ export function unmountedDataWarnings({ project, mounts }: Classification, deplo
       const origin = isAnonymous ? `the anonymous volume ${Target} of ${service}` : VolumeOptions?.Labels?.[PATH_LABEL]
       if (origin && !mounted.has(Source))
         warnings.add(
-          `the file no longer mounts ${origin}, and its data stays in volume ${Source}: to keep using it, declare a volume with "name: ${Source}"`,
+          `the stack no longer mounts ${origin}, and its data stays in volume ${Source}: to keep using it, declare a volume with "name: ${Source}"`,
         )
     }
     for (const { Source, Target, ReadOnly } of mountsOfSpec(Spec, 'bind')) {

@@ -2,11 +2,14 @@ import test from 'ava'
 import type { Api } from '../../../src/cli/api.js'
 import type { Context } from '../../../src/cli/compose/context.js'
 import { type Classification, classifyMounts, type MountFacts } from '../../../src/cli/deploy/classify-mounts.js'
+import type { DeployContext } from '../../../src/cli/deploy/contract.js'
 import { withExternalVolumes } from '../../../src/cli/deploy/external-volumes.js'
 import { chooseNodes } from '../../../src/cli/deploy/host-paths.js'
+import { fetchImageVolumes } from '../../../src/cli/deploy/image-volumes.js'
 import { stableName } from '../../../src/cli/deploy/local-paths.js'
 import { mountLine } from '../../../src/cli/deploy/mount-lines.js'
 import { unmountedDataWarnings } from '../../../src/cli/deploy/unmounted-data.js'
+import { ImageResolver } from '../../../src/cli/stack/images.js'
 import type { Service } from '../../../src/compose/stack/index.js'
 import { mountOf } from '../../../src/compose/stack/mounts.js'
 import { projectOf } from '../../compose/support.js'
@@ -135,6 +138,28 @@ test('an external volume has to exist, and gets a home unless it has driver opti
   t.deepEqual(await labelsOf('fresh'), { 'shoal.home': 'one' })
   t.is(await labelsOf('nfs'), undefined)
   await t.throwsAsync(labelsOf('typo'), { message: /external volume "typo" not found/ })
+})
+
+test("an image's volume is not dropped in silence, after a failed lookup or with a second replica", async (t) => {
+  const imageVolumes = new Map([['a', ['/db']]])
+  const { project, mounts } = classify([[]], { imageVolumes })
+  const Mounts = mounts.map(({ mount }) => mountOf(project, mount))
+  const deployedWith = (image: string) => {
+    const Spec = {
+      Name: 'p_a',
+      Labels: { 'com.docker.stack.image': image },
+      TaskTemplate: { ContainerSpec: { Mounts } },
+    }
+    return { services: [{ Spec } as unknown as Service], volumes: new Map(), homes: new Map() }
+  }
+  const api = { get: () => Promise.reject(new Error('too many requests')) } as unknown as Api
+  const images = new ImageResolver(api, 'always', () => {})
+  const lookUp = (image: string) =>
+    fetchImageVolumes({ api, flags: {} } as DeployContext, project, { images, deployed: deployedWith(image) })
+  t.deepEqual(await lookUp('app'), imageVolumes)
+  await t.throwsAsync(lookUp('older'), { message: /too many requests\nNothing was deployed/ })
+  const scaled = classify([{ scale: 2 }], { imageVolumes })
+  t.regex(unmountedDataWarnings(scaled, deployedWith('app')).join(), /its data stays in volume p_a-db-/)
 })
 
 test('two paths to the same directory share a volume', (t) => {

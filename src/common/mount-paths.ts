@@ -7,7 +7,6 @@ const SYSTEM_PATHS = [
   '/sys',
   '/run',
   '/var/run',
-  '/tmp',
   '/lib/modules',
   '/usr/lib/modules',
   '/usr/share/zoneinfo',
@@ -15,8 +14,11 @@ const SYSTEM_PATHS = [
   '/etc/timezone',
   '/etc/machine-id',
   '/etc/hostname',
+  '/etc/hosts',
   '/etc/os-release',
 ]
+/** Where udisks mounts external disks, which have users' data. */
+const REMOVABLE_MEDIA = /^(\/var)?\/run\/media\//
 
 /** Whether a path is a directory itself, or is below it. */
 export const isWithin = (path: string, directory: string): boolean =>
@@ -30,4 +32,6 @@ export const isSocketPath = (path: string): boolean => /\.sock(et)?$/.test(path)
 
 /** Whether a path belongs to the operating system, or is a socket by its name. */
 export const isSystemPath = (path: string): boolean =>
-  path === '/' || isSocketPath(path) || SYSTEM_PATHS.some((system) => isWithin(path, system))
+  path === '/' ||
+  isSocketPath(path) ||
+  (SYSTEM_PATHS.some((system) => isWithin(path, system)) && !REMOVABLE_MEDIA.test(path))
