@@ -47,7 +47,7 @@ export async function restoreManager(
   const { clock, rng, logger } = modules
   const { manifest } = backup
   const index = manifest.index + INDEX_GAP
-  const state = withMaintenanceCancelled(withDeploymentsCancelled(StoreSnapshot.decode(backup.state)))
+  const state = restoredState(StoreSnapshot.decode(backup.state))
   const cluster = state.clusters[0]
   if (!cluster)
     throw invalid('backupEmpty', 'the backup holds no cluster: it was made before its first manager was ready')
@@ -60,17 +60,7 @@ export async function restoreManager(
     ...newNode(identity.nodeId, NodeRole.MANAGER, NodeAvailability.ACTIVE, identity.cert, ingressIndex),
     meta: Meta.create({ version: Version.create({ index }), createdAt: now, updatedAt: now }),
   }
-  const backupJobs = state.backupJobs.map(withoutStaleRun).map(withoutPendingVerification)
-  const volumes = state.volumes.map((volume) => ({ ...volume, queuedMove: null, isFromBackup: true }))
-  const clusters = state.clusters.map(withUsersDisabled)
-  const encoded = StoreSnapshot.encode({
-    ...state,
-    clusters,
-    backupJobs,
-    volumes,
-    incidents: [],
-    nodes: [...state.nodes, node],
-  })
+  const encoded = StoreSnapshot.encode({ ...state, nodes: [...state.nodes, node] })
   const unlockKey = cluster.unlockKey.length > 0 ? cluster.unlockKey : null
   await seedRaftState(
     { dir: `${options.dir}/raft`, nodeId: identity.nodeId, address: options.advertiseAddress, kek: unlockKey },
@@ -78,6 +68,18 @@ export async function restoreManager(
     { rng, logger },
   )
   return { identity, unlockKey, dataPath: cluster.dataPath }
+}
+
+/** A saved state as the restored cluster begins with it: without the operations that were in progress, and with its users disabled. */
+export function restoredState(saved: StoreSnapshot): StoreSnapshot {
+  const state = withMaintenanceCancelled(withDeploymentsCancelled(saved))
+  return {
+    ...state,
+    clusters: state.clusters.map(withUsersDisabled),
+    backupJobs: state.backupJobs.map(withoutStaleRun).map(withoutPendingVerification),
+    volumes: state.volumes.map((volume) => ({ ...volume, queuedMove: null, isFromBackup: true })),
+    incidents: [],
+  }
 }
 
 async function issue(cluster: Cluster, nodeId: string, nowMs: number): Promise<NodeIdentity> {

@@ -75,7 +75,7 @@ export const updateService = (
     return control.update(UpdateRequest.create({ kind, id, version: meta!.version, ...fields }), caller)
   })
 
-export const updateNode = (sim: Simulation, { nodeId }: Host, fields: Partial<NodeSpec>) =>
+export const updateNode = (sim: Simulation, { nodeId }: Pick<Host, 'nodeId'>, fields: Partial<NodeSpec>) =>
   sim.call(async ({ control }, signal) => {
     const kind = ObjectKind.KIND_NODE
     const { id, meta, spec } = (await control.get(GetRequest.create({ kind, reference: nodeId }))).object!.node!

@@ -87,14 +87,7 @@ export class Simulation {
     const first = this.#newHost(name!)
     this.hosts.push(first)
     first.start()
-    await first.command((node) =>
-      node.init({
-        ...first.addresses,
-        ...{ defaultAddressPool: [], subnetSize: 0, dataPathPort: 4789, forceNewCluster: false },
-        availability: NodeAvailability.ACTIVE,
-        spec: ClusterSpec.create({ volumeHomes: true, ...this.options.cluster }),
-      }),
-    )
+    await this.initSwarm(first)
     for (const other of others) await this.join(other)
     await this.until('all nodes are ready', () =>
       this.view()
@@ -103,10 +96,30 @@ export class Simulation {
     )
   }
 
-  /** Adds a host. Its node and its files are as after the first step of a join, which the daemon continues. */
+  /** `swarm init`. */
+  async initSwarm(first: Host): Promise<void> {
+    await first.command((node) =>
+      node.init({
+        ...first.addresses,
+        ...{ defaultAddressPool: [], subnetSize: 0, dataPathPort: 4789, forceNewCluster: false },
+        availability: NodeAvailability.ACTIVE,
+        spec: ClusterSpec.create({ volumeHomes: true, ...this.options.cluster }),
+      }),
+    )
+  }
+
+  /** Adds a host. */
   async join(name: string): Promise<Host> {
     const host = this.#newHost(name)
-    const role = name.startsWith('m') ? NodeRole.MANAGER : NodeRole.WORKER
+    await this.admit(host)
+    this.hosts.push(host)
+    host.start()
+    return host
+  }
+
+  /** Creates a host's node and files as the first step of a join does. Its next daemon continues the join. */
+  async admit(host: Host): Promise<void> {
+    const role = host.name.startsWith('m') ? NodeRole.MANAGER : NodeRole.WORKER
     const identity = await this.retry(async () => {
       const ca = signer(this.view().cluster()!)
       const issued = await firstIdentity(host, role === NodeRole.MANAGER ? 'manager' : 'worker', ca)
@@ -123,9 +136,6 @@ export class Simulation {
     })
     const remoteManagers = this.raft.members.map(({ nodeId, address }) => ({ nodeId, address }))
     await new NodeStateStore(host.swarmDir).save({ ...host.addresses, remoteManagers, autolock: false }, identity)
-    this.hosts.push(host)
-    host.start()
-    return host
   }
 
   #newHost(name: string): Host {

@@ -32,6 +32,8 @@ export interface StoredBackup {
   readonly contents: readonly number[]
   /** Of a group: the contents of its members. */
   readonly members?: Readonly<Record<string, readonly number[]>>
+  /** Of the swarm's state: its file. */
+  readonly state?: Uint8Array | undefined
   /** When they were read, in true time. */
   readonly createdMs: number
   /** Any check finds data that is `missing`. Data that is `corrupted` has to be read. */
@@ -208,7 +210,7 @@ export class BackupNode {
       const sequenceMin = sequenceOf(repository.backups.at(-1)?.snapshot) + 1
       const clusterId = volume === '' ? sim.clusterId : ''
       const snapshot = BackupSnapshot.create({ ...about, id, timeMs, sequenceMin, clusterId, hostname: host.name })
-      repository.add({ snapshot, volume, contents, members, createdMs })
+      repository.add({ snapshot, volume, contents, members, createdMs, state: request.backupState?.state })
       const saved = request.backupVolume?.members.length ? members : volume === '' ? {} : { [volume]: contents }
       for (const [name, ids] of Object.entries(saved))
         sim.observations.backups.push({ volume: name, id, createdMs, result: { ids, damaged: [] } })

@@ -61,6 +61,17 @@ export class SimulatedDisk {
     return this.active.get(name) ?? this.member(name)
   }
 
+  /** Deletes a volume, or a member's files. A group goes with its last member. */
+  removeVolume(name: string): void {
+    const { mountpoint, group = name } = this.resolve(name)!
+    const record = this.active.get(group)!
+    const { [name]: _, ...members } = record.members ?? {}
+    removeDirectory(this.directories, mountpoint)
+    if (Object.keys(members).length > 0) this.active.set(group, { ...record, members })
+    else this.active.delete(group)
+    this.changed.emit()
+  }
+
   #membersIn(data: string): NonNullable<VolumeRecord['members']> {
     const names = [...this.directories.keys()].flatMap((path) =>
       path.startsWith(`${data}/`) ? [path.slice(data.length + 1)] : [],

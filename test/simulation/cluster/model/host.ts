@@ -15,6 +15,9 @@ import type { RaftDisk } from './raft.js'
 /** systemd kills a daemon that has not stopped by then, in ms. */
 const STOP_TIMEOUT_MS = 90_000
 
+/** How long a fault lasts: in ms, or until a promise resolves. */
+type FaultDuration = number | Promise<void>
+
 /** A machine: what outlives a daemon, with its init system and package manager. */
 export class Host implements MaintenanceHost {
   daemon: Daemon | null = null
@@ -45,7 +48,8 @@ export class Host implements MaintenanceHost {
   constructor(
     readonly sim: Simulation,
     readonly name: string,
-    readonly nodeId: string,
+    /** A host that joins again gets another. */
+    public nodeId: string,
     readonly address: string,
   ) {
     this.version = sim.options.version ?? '0.3.0'
@@ -122,18 +126,18 @@ export class Host implements MaintenanceHost {
   }
 
   /** Each of these resolves when the fault has ended. They can overlap. */
-  async killDaemon(ms: number): Promise<void> {
+  async killDaemon(duration: FaultDuration): Promise<void> {
     const { sim } = this
     this.#holds++
     this.daemon?.process.kill()
     this.daemon = null
     sim.network.changed.emit()
-    await sim.clock.sleep(ms)
+    await this.#end(duration)
     if (--this.#holds === 0) this.start()
   }
 
-  async powerOff(ms: number): Promise<void> {
-    const off = Promise.all([this.isolate(ms), this.killDaemon(ms)])
+  async powerOff(duration: FaultDuration): Promise<void> {
+    const off = Promise.all([this.isolate(duration), this.killDaemon(duration)])
     this.boots++
     this.leases.kill()
     this.rebootRequiredSinceMs = 0
@@ -143,8 +147,12 @@ export class Host implements MaintenanceHost {
     await off
   }
 
-  isolate(ms: number): Promise<void> {
-    return this.sim.clock.sleep(ms).then(this.#cutLinks())
+  isolate(duration: FaultDuration): Promise<void> {
+    return this.#end(duration).then(this.#cutLinks())
+  }
+
+  #end(duration: FaultDuration): Promise<void> {
+    return typeof duration === 'number' ? this.sim.clock.sleep(duration) : duration
   }
 
   /** Isolates it until `reconnect`. */

@@ -51,6 +51,10 @@ export interface RaftDisk {
 const ELECTION_MS = [1000, 2000] as const
 const POLL_MS = 100
 
+export async function* asStream(pieces: Iterable<Uint8Array>): AsyncIterable<Uint8Array> {
+  yield* pieces
+}
+
 export class RaftGroup {
   readonly log: (readonly Proposal[])[] = []
   readonly running = new Set<Member>()
@@ -80,9 +84,18 @@ export class RaftGroup {
   add(nodeId: string, address: string): RaftMember {
     const raftId = this.members.length + this.learners.length + this.removed.length + 1
     const member = RaftMember.create({ raftId, nodeId, address })
-    if (raftId === 1) this.members = [member]
+    if (this.members.length === 0) this.members = [member]
     else this.learners = [...this.learners, member]
     return member
+  }
+
+  /** Begins another log, which is empty or follows a snapshot. No member may be running. */
+  async replaceLog(snapshot: RaftDisk['saved']): Promise<void> {
+    this.leader = null
+    this.#pending = []
+    this.log.length = 0
+    this.log.length = snapshot?.index ?? 0
+    await this.modules.observer.restore(this.log.length, asStream(snapshot?.pieces ?? []))
   }
 
   isLearner(raftId: number): boolean {
@@ -215,10 +228,7 @@ export class Member implements RaftNode {
     this.#key = key
     if (bootstrap) await this.rotateKek(kek)
     const { saved } = this.disk
-    async function* pieces(): AsyncIterable<Uint8Array> {
-      yield* saved!.pieces
-    }
-    if (saved) await this.machine.restore(saved.index, pieces())
+    if (saved) await this.machine.restore(saved.index, asStream(saved.pieces))
     this.#applied = saved?.index ?? 0
     this.process.exited.on(() => this.#leave())
     this.group.running.add(this)
