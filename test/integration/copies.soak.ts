@@ -1,4 +1,4 @@
-// npm run soak -- copies [SEQUENCES] [--seed N] [--batch SIZE] [--sequence STEPS] [--no-shrink] [--trace]
+// npm run soak -- copies [SEQUENCES] [--seed N] [--batch SIZE] [--sequence STEPS] [--short] [--no-shrink] [--trace]
 // Random sequences of commands on real daemons, against a model of the acknowledged writes: docs/internals/copies-soak.md.
 
 import { mkdirSync } from 'node:fs'

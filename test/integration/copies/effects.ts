@@ -60,6 +60,9 @@ const adopt: Effect = async ({ stack, command: { args, flags }, acceptsLoss }) =
   })
   return ({ ok }) => {
     if (!ok) return
+    stack.log(
+      `that can be ${copies.map(({ volume, writes }) => `${volume} with [${writes}]`).join(', ') || 'no known copy'}`,
+    )
     for (const volume of stack.volumes.filter(acceptsLoss)) {
       const alternatives = copies.filter((copy) => copy.volume === volume).map(({ writes }) => writes)
       if (members.includes(volume)) stack.model(volume).replace(alternatives)

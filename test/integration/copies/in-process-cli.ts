@@ -15,7 +15,11 @@ export async function runInProcess(socket: string, [noun = '', ...words]: readon
     output += stripVTControlCharacters(text)
   }
   const path = [noun]
-  const cli: Cli = { api: () => Api.fromFlags({ host: `unix://${socket}` }, path.join(' '), print), out: print, err: print }
+  const cli: Cli = {
+    api: () => Api.fromFlags({ host: `unix://${socket}` }, path.join(' '), print),
+    out: print,
+    err: print,
+  }
   const program = new Command('shoal').enablePositionalOptions().exitOverride()
   let command: Command = program.command(noun)
   const register = await NOUNS[noun]!.load(words)

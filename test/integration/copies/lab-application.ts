@@ -21,7 +21,11 @@ export function stackFile(
     environment: { VERSION: String(release.version) },
     stop_signal: 'SIGKILL',
     volumes: [`${journalDir}:/journal`, ...volumes.map((volume) => `${volume}:/data/${stack}_${volume}`)],
-    deploy: { placement: { constraints: release.needsWorker ? ['node.role==worker'] : [] }, update_config: { monitor: '1ms' }, restart_policy: { delay: '1s' } },
+    deploy: {
+      placement: { constraints: release.needsWorker ? ['node.role==worker'] : [] },
+      update_config: { monitor: '1ms' },
+      restart_policy: { delay: '1s' },
+    },
     ...(!isFenced && { networks: ['host'] }),
   })
   return JSON.stringify({

@@ -1,7 +1,7 @@
 import test from 'ava'
-import { commandWords, remediesIn } from './command.js'
 import type { Failure } from './batch.js'
 import { CLUSTER_ACTIONS } from './cluster-actions.js'
+import { commandWords, remediesIn } from './command.js'
 import { VolumeModel } from './model.js'
 import { generateBatch, isClusterStep, parseSequence, type Sequence, sequenceText } from './sequence.js'
 import { shrink } from './shrink.js'

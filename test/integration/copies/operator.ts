@@ -32,7 +32,7 @@ export async function runCommand(stack: Stack, rng: Rng, line: string): Promise<
   if (!remedy) return ok
   const isSameVerb = remedy.command.verb === command.verb
   const acceptsLoss = (volume: string): boolean =>
-    isNamed(volume) ? isSameVerb || remedy.announcesLoss : output.includes(volume) || /\bmembers\b/.test(output)
+    isNamed(volume) ? isSameVerb || remedy.announcesLoss : output.includes(volume)
   if (!(await follow(stack, rng, remedy, acceptsLoss))) return false
   if (isSameVerb) return true
   await stack.refresh()

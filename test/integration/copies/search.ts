@@ -14,6 +14,7 @@ export interface SearchOptions {
   readonly only: Sequence | null
   /** Whether the search ends at the first failure, and shrinks it. */
   readonly shrinks: boolean
+  readonly isShort: boolean
   readonly traces: boolean
 }
 
@@ -32,18 +33,21 @@ export function readOptions(defaults: Pick<SearchOptions, 'sequences' | 'batchSi
         batch: { type: 'string' },
         sequence: { type: 'string' },
         'no-shrink': { type: 'boolean' },
+        short: { type: 'boolean' },
         trace: { type: 'boolean' },
       },
       allowPositionals: true,
     })
     const only = values.sequence === undefined ? null : parseSequence(values.sequence)
-    if (only && (positionals.length > 0 || values.batch)) throw new Error('--sequence excludes SEQUENCES and --batch')
+    if (only && (positionals.length > 0 || values.batch || values.short))
+      throw new Error('--sequence excludes SEQUENCES, --batch and --short')
     return {
       sequences: only ? 1 : positive('SEQUENCES', positionals.join(' ') || String(defaults.sequences)),
       batchSize: positive('--batch', values.batch ?? String(defaults.batchSize)),
       seed: soakSeed(values.seed),
       only,
       shrinks: !values['no-shrink'],
+      isShort: values.short ?? false,
       traces: values.trace ?? false,
     }
   } catch (error) {
@@ -71,7 +75,7 @@ export async function search(options: SearchOptions, runBatch: BatchRunner): Pro
   let done = 0
   for (let { seed } = options; done < options.sequences && !(options.shrinks && failures.length > 0); seed++) {
     const size = Math.min(options.batchSize, options.sequences - done)
-    const results = await runBatch(options.only ? [options.only] : generateBatch(seed, size), observer)
+    const results = await runBatch(options.only ? [options.only] : generateBatch(seed, size, options), observer)
     for (const failure of results.filter((result) => result !== null)) {
       failures.push(failure)
       printFailure('FAILED', failure)

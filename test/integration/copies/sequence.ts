@@ -16,26 +16,36 @@ export interface Sequence {
   readonly steps: readonly Step[]
 }
 
-/** How many cluster actions are drawn for a batch. */
-const CLUSTER_DRAWS = 2
+/** How many actions are drawn. One number of each list is chosen at random. */
+interface Length {
+  readonly clusterActions: number
+  /** The stack actions before the first cluster step, between two, and after the last. */
+  readonly before: readonly number[]
+  readonly between: readonly number[]
+  readonly after: readonly number[]
+}
+
+const LONG: Length = { clusterActions: 2, before: [1, 2, 3], between: [1, 2], after: [1, 2] }
+const SHORT: Length = { clusterActions: 1, before: [1, 2, 2], between: [1], after: [0, 1, 1] }
 
 export const isClusterStep = ({ action }: Step): boolean => Object.hasOwn(CLUSTER_ACTIONS, action)
 
 /** Sequences that have the same cluster steps, so that they can share a cluster. */
-export function generateBatch(seed: number, size: number): Sequence[] {
+export function generateBatch(seed: number, size: number, { isShort = false } = {}): Sequence[] {
+  const length = isShort ? SHORT : LONG
   const rng = seededRng(seed)
   const shared: Step[] = []
-  for (let i = 0; i < CLUSTER_DRAWS; i++) {
+  for (let i = 0; i < length.clusterActions; i++) {
     const unused = Object.entries(CLUSTER_ACTIONS).filter(([name]) => !shared.some(({ action }) => action === name))
     const step = draw(rng, unused)
     const { precededBy } = CLUSTER_ACTIONS[step.action]!
     if (precededBy) shared.splice(intBetween(rng, 0, shared.length), 0, { action: precededBy, seed: 0 })
     shared.push(step)
   }
-  return Array.from({ length: size }, () => generateSequence(rng, shared))
+  return Array.from({ length: size }, () => generateSequence(rng, shared, length))
 }
 
-function generateSequence(rng: Rng, shared: readonly Step[]): Sequence {
+function generateSequence(rng: Rng, shared: readonly Step[], length: Length): Sequence {
   const steps: Step[] = []
   const addStackSteps = (count: number): void => {
     for (let i = 0; i < count; i++) {
@@ -45,11 +55,10 @@ function generateSequence(rng: Rng, shared: readonly Step[]): Sequence {
       steps.push(draw(rng, possible))
     }
   }
-  addStackSteps(pick(rng, [1, 2, 2]))
+  addStackSteps(pick(rng, length.before))
   for (const step of shared) {
     steps.push(step)
-    // The last cluster step is followed by its recovery anyway.
-    addStackSteps(step === shared.at(-1) ? intBetween(rng, 0, 1) : pick(rng, [1, 1, 2]))
+    addStackSteps(pick(rng, step === shared.at(-1) ? length.after : length.between))
   }
   return { seed: newSeed(rng), steps }
 }

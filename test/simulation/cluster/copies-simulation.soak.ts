@@ -1,4 +1,4 @@
-// npm run soak -- copies-simulation [SEQUENCES] [--seed N] [--batch SIZE] [--sequence STEPS] [--no-shrink] [--trace]
+// npm run soak -- copies-simulation [SEQUENCES] [--seed N] [--batch SIZE] [--sequence STEPS] [--short] [--no-shrink] [--trace]
 // The actions and checks of the copies soak on the simulated cluster: docs/internals/copies-soak.md.
 
 import { readOptions, search } from '../../integration/copies/search.js'

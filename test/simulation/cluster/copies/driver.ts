@@ -1,4 +1,14 @@
-import { BackupTarget, Mount, MountType, NodeRole, NodeState, ObjectKind, Placement, RemoveRequest, type ServiceSpec } from '#proto'
+import {
+  BackupTarget,
+  Mount,
+  MountType,
+  NodeRole,
+  NodeState,
+  ObjectKind,
+  Placement,
+  RemoveRequest,
+  type ServiceSpec,
+} from '#proto'
 import { followRuns } from '../../../../src/api/backup-progress.js'
 import { retiredCopies } from '../../../../src/api/routes/volume-files.js'
 import { type Clock, newObjectId, ShoalError } from '../../../../src/common/index.js'
@@ -205,6 +215,9 @@ function serviceSpecs(stack: string, { version, needsWorker, services, volumes }
       volumeLabels: { [STACK_LABEL]: stack, ...volumes[volume] },
     })
   return Object.entries(services).map(([name, mounted]) =>
-    serviceSpec(`${stack}_${name}`, { task: { placement }, container: { env: [`VERSION=${version}`], mounts: mounted.map(mount) } }),
+    serviceSpec(`${stack}_${name}`, {
+      task: { placement },
+      container: { env: [`VERSION=${version}`], mounts: mounted.map(mount) },
+    }),
   )
 }
