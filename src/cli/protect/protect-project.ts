@@ -14,7 +14,9 @@ import type { Classification } from '../deploy/classify-mounts.js'
 import { loadDeployedProject, SHOAL_FILE, shoalFilePath } from '../deploy/load.js'
 import { classifyProject } from '../deploy/mounts.js'
 import { dataGroupName, type Labels, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
+import { withStorableFiles } from '../deploy/secrets-configs.js'
 import { writeOutputFile } from '../output-file.js'
+import { withSeccompProfiles } from '../stack/project.js'
 import { changedRoutes, changedVolumeLabels, lacksSize, type ProtectFlags, routesOf } from './changes.js'
 import { measureData } from './data-size.js'
 import { missingPrerequisites } from './prerequisites.js'
@@ -30,7 +32,10 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   if (!prompt && !hasSettings(flags) && !existsSync(path))
     throw new Exit(1, 'nothing to add: give --domain, --backup or --standby, or run the command on a terminal')
   const api = await context.api()
-  const classified = await classifyProject(api, translateProject(declared).project)
+  const classified = await classifyProject(
+    api,
+    translateProject(withStorableFiles(withSeccompProfiles(declared))).project,
+  )
   const protection = await chooseProtection({ context, declared, classified, prompt }, flags).finally(() =>
     prompt?.close(),
   )
