@@ -186,3 +186,11 @@ test('the directory of a former member becomes a retired copy, once it is not mo
   t.like(copy, { state: 'retired', record: { name: 'db', cluster: IDENTITY, labels: { kind: 'rows' } } })
   t.deepEqual([read(copy!.record.mountpoint), readdirSync(data), await names(later)], ['db', ['files'], ['files']])
 })
+
+test('a retired copy lists the directory that another group has hidden', async (t) => {
+  const { root, copies } = await withGroup(t)
+  await copies.groups.addMembers(GROUP, {}, ['db'])
+  await copies.retire(GROUP)
+  const [copy] = (await open(root)).copies.inactive()
+  t.deepEqual(Object.keys(copy!.record.members!).sort(), ['db', 'files'])
+})

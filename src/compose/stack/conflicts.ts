@@ -53,7 +53,7 @@ export function findConflicts(p: Project, networks: Existing['networks'], volume
       `volume ${wanted.name}${hosts.length > 0 ? ` on ${hosts.slice(0, MAX_NODES_SHOWN).join(', ')}${more}` : ''}`,
       changed.flatMap((v) => volumeChanges(wanted, v)),
       changed.flatMap((v) => fixedLabelChanges(wanted, v)),
-      'give it a new "name:", so that the services get a new volume, or remove the services and then the volume on each node ("shoal volume rm" deletes the data of a local volume)',
+      'give it a new "name:", so that the services get a new volume without its data, or remove the services and then the volume on each node ("shoal volume rm" deletes the data of a local volume)',
     )
   }
   return { errors, warnings }

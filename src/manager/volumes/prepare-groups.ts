@@ -14,7 +14,7 @@ import { asGroup, asMember, groupNameConflict } from './groups.js'
 import { ambiguousMessage, newVolume, requireNoMove, saveVolume, withNewCopy } from './homes.js'
 import { findVolume, volumeName, volumeObject } from './lookup.js'
 import { sizeObstacle, wantedSizeBytes } from './sizes.js'
-import { isUnplaced, registerGroup, unreportedNode } from './unknown-copies.js'
+import { isUnplaced, registerGroup, registrationObstacle, unreportedNode } from './unknown-copies.js'
 import { sampleTask, volumeUses } from './uses.js'
 import { VolumeIndex } from './volume-index.js'
 
@@ -59,6 +59,8 @@ function registerExistingGroup(tx: Transaction, name: string, newId: () => strin
       ),
       { name },
     )
+  const obstacle = registrationObstacle(index, name)
+  if (obstacle) throw conflict('volumeAmbiguous', `volume ${name} ${obstacle.cause}: ${obstacle.remedy}`, { name })
   if (copies[0]) registerGroup(tx, copies[0], newId)
 }
 

@@ -65,7 +65,25 @@ function groupCopyToRegister(index: VolumeIndex, name: string): NodeCopy | null 
   const group = volumeObject(index.view, found.copy.name)
   if (group !== null && (!isGroup(group) || group.move !== null)) return null
   const isOnlyCopy = isUnplaced(index, found.copy.name) && index.dataCopies(found.copy.name).length === 1
-  return isOnlyCopy || isCurrentCopy(index, found) ? found : null
+  return (isOnlyCopy && !placedMember(index, found)) || isCurrentCopy(index, found) ? found : null
+}
+
+/** Returns a member of an unknown copy for which the store has other data. Only the operator can say which is right. */
+const placedMember = (index: VolumeIndex, { copy }: NodeCopy): string | undefined =>
+  copy.members.find((name) => !isUnplaced(index, name) && index.dataCopies(name).some((found) => found.copy === copy))
+
+/** Why a group without a home cannot have the copy that a node reports; null if it can, or if there is none. */
+export function registrationObstacle(index: VolumeIndex, group: string): Unavailability | null {
+  for (const found of isUnplaced(index, group) ? index.dataCopies(group) : []) {
+    const member = placedMember(index, found)
+    if (member === undefined) continue
+    const host = hostnameOf(found.node)
+    return {
+      cause: `waits for a choice: group ${group} on ${host} has other data of volume ${member} than the managers know`,
+      remedy: `${adoptRemedy(index, group, found)}, which retires the present data of its members; or delete that data with \`shoal volume rm ${member}\` on ${host}`,
+    }
+  }
+  return null
 }
 
 /** Makes the copy's node the home of its group, if that has none, and adds the members whose data is only in that group. */
@@ -105,13 +123,15 @@ function unknownGroupObstacle(index: VolumeIndex, name: string, task: Task): Una
   if (index.copies(name).some(({ node }) => used.includes(node.id))) return null
   const cause = `has data in group ${inGroup.copy.name} on ${hostnameOf(inGroup.node)}`
   if (groupCopyToRegister(index, name)) return { cause, remedy: '' }
-  return {
-    cause:
-      copies.length > 1
-        ? `exists on ${hostnames(copies.map(({ node }) => node))}`
-        : `${cause}, but that group also exists elsewhere`,
-    remedy: copies.map((found) => adoptRemedy(index, name, found)).join(', or '),
-  }
+  return (
+    registrationObstacle(index, inGroup.copy.name) ?? {
+      cause:
+        copies.length > 1
+          ? `exists on ${hostnames(copies.map(({ node }) => node))}`
+          : `${cause}, but that group also exists elsewhere`,
+      remedy: copies.map((found) => adoptRemedy(index, name, found)).join(', or '),
+    }
+  )
 }
 
 /** Returns a standby from another swarm or a later state, if it has the only data of a volume that the store lacks. */
@@ -129,7 +149,10 @@ export function orphanedStandby(index: VolumeIndex, name: string): NodeCopy | nu
 /** Why a task must wait for a volume with data that the store does not describe; null if it need not. */
 export function unknownCopyObstacle(index: VolumeIndex, use: VolumeUse, task: Task): Unavailability | null {
   const standby = orphanedStandby(index, use.name) ?? (use.group ? orphanedStandby(index, use.group) : null)
-  if (!standby) return unknownGroupObstacle(index, use.name, task)
+  if (!standby) {
+    const ofGroup = use.group && isUnplaced(index, use.name) ? registrationObstacle(index, use.group) : null
+    return ofGroup ?? unknownGroupObstacle(index, use.name, task)
+  }
   const cause = `has data only in a former standby on ${hostnameOf(standby.node)}`
   // Its node is about to retire or remove it.
   if (!standby.copy.isOrphaned) return { cause, remedy: '' }

@@ -200,12 +200,26 @@ export class LocalVolumeCopies implements VolumeCopies {
   }
 
   retire(name: string): Promise<boolean> {
-    return this.#unlessMounted(name, (record) =>
-      this.#retire(record, () => {
+    return this.#unlessMounted(name, async (record) =>
+      this.#retire(await this.#withAllMembers(record), () => {
         this.table.records.delete(name)
         this.sizes.delete(name)
       }),
     )
+  }
+
+  /** Records the directories of a group that are no members, so that commands find them in its retired copy. */
+  async #withAllMembers(record: VolumeRecord): Promise<VolumeRecord> {
+    if (!record.members) return record
+    try {
+      const members = { ...(await this.groups.membersIn(record.mountpoint, record)), ...record.members }
+      if (Object.keys(members).length === Object.keys(record.members).length) return record
+      await replaceFile(join(dirname(record.mountpoint), 'volume.json'), stringifyWithChecksum({ ...record, members }))
+      return { ...record, members }
+    } catch {
+      // A copy on a failed or full file system has to be retired too.
+      return record
+    }
   }
 
   async retireStaged(id: string, isOrphaned = false): Promise<void> {
@@ -239,8 +253,7 @@ export class LocalVolumeCopies implements VolumeCopies {
           const mountpoint = await this.stage(id)
           await copyTree(source, mountpoint, { clock, signal })
           const createdMs = known?.createdMs ?? clock.now()
-          const record = await this.#writeRecord(dirname(mountpoint), { name, labels, createdMs, cluster })
-          await this.#retire({ ...record, mountpoint }, () => {})
+          await this.completeRetired(id, { name, labels, createdMs, cluster })
         } catch (caught) {
           await this.remove(id)
           throw caught

@@ -374,7 +374,7 @@ export class VolumeAgent implements NodeVolumes {
 
   /** Retires the directory of a volume that has left the group. That copies its files, so no pass waits for it. */
   async #retireFormerMember(group: Volume, name: string): Promise<void> {
-    const identity = formerMemberIdentity(group, this.#state.byName(name))
+    const identity = formerMemberIdentity(this.#state, group, name)
     if (identity === null) return
     const key = `${nameOf(group)}/${name}`
     const isRunning = this.#retiring.has(key)

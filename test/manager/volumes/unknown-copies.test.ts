@@ -120,7 +120,7 @@ for (const [what, before, after] of [
     await shop.move('shop_db', 'w2')
     shop.data('db')!.push(2)
     await forget(shop, saved)
-    await shop.put('db', before)
+    for (const name of ['db', 'new']) await shop.put(name, after)
     const problem = await shop.problem('volume_unavailable')
     t.notRegex(problem, /abandon|--retired/)
     await shop.adoptAsIn(problem)
