@@ -100,15 +100,16 @@ async function follow(
 ): Promise<boolean> {
   const args = [...command.args]
   const flags = { ...command.flags }
-  if (args[1] === 'NODE') args[1] = await chooseHost(stack, rng, args[0]!)
-  if (flags.node === 'NODE') flags.node = await chooseHost(stack, rng, args[0]!)
+  if (args[1] === 'NODE')
+    args[1] = command.verb === 'volume adopt' ? await chooseHost(stack, rng, args[0]!) : anyHost(stack, rng)
+  if (flags.node === 'NODE') flags.node = anyHost(stack, rng)
   const { ok, output } = await stack.run({ ...command, args, flags }, acceptsLoss)
   stack.cluster.count(`remedy: ${command.verb}`, ok)
   const [next] = ok || !followsError ? [] : ownRemedies(stack, output)
   return next ? follow(stack, rng, next, (volume) => next.announcesLoss || acceptsLoss(volume), false) : ok
 }
 
-/** Fills in the placeholder NODE, as an operator who has looked at the copies: a host that has the expected data, or any. */
+/** Chooses the node of an adopt, as an operator who has looked at the copies: a host that has the expected data, or any. */
 async function chooseHost(stack: Stack, rng: Rng, name: string): Promise<string> {
   const complete = (await stack.copies()).filter(
     ({ volume, owner, writes }) =>
