@@ -1,0 +1,141 @@
+// npm run soak -- projects [NAME...]: deploys the Compose projects of the reference data four times each, with stand-in
+// programs, and compares every mount with what it would contain on one host. One project may be refused; none may be wrong.
+import assert from 'node:assert/strict'
+import { cpSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import type { Project } from '../../src/compose/index.js'
+import { SHOAL, webRootfs } from '../../src/lab/index.js'
+import { run } from '../support/run.js'
+import { sharedDir } from '../support/shared.js'
+import { type Listing, listFiles, OneHostModel } from './projects/one-host-model.js'
+import { IMAGE_VOLUME, standIns } from './projects/stand-ins.js'
+import { call, lab, ok, type Result, SHOALD, swarm, tasks, until, webImage } from './support.js'
+
+const REFUSED_MAX = 1
+const COMMAND_TIMEOUT_MS = 900_000
+
+const reference = sharedDir('real', 'compose-files')
+assert.ok(reference, 'the reference data real/compose-files is missing: set SHOAL_SHARED')
+const rows = readFileSync(join(reference, 'sources.tsv'), 'utf8').trim().split('\n').slice(1)
+const filesByProject = new Map(rows.map((row) => row.split('\t')).map(([name, files]) => [name!, files!.split(' ')]))
+const names = process.argv.length > 2 ? process.argv.slice(2) : [...filesByProject.keys()]
+for (const name of names)
+  assert.ok(filesByProject.has(name), `no project ${name}: use ${[...filesByProject.keys()].join(', ')}`)
+
+const l = await lab('projects', '10.92.184', 1, 2, [], SHOALD, undefined, true)
+const m1 = l.host('m1')
+const scratch = mkdtempSync(join(tmpdir(), 'shoal-projects-'))
+
+/** Runs a command in a project's directory. */
+function shoal(name: string, args: readonly string[], release = 1): Promise<Result> {
+  const client = join(scratch, name, 'client')
+  const env = {
+    PATH: process.env.PATH,
+    HOME: join(client, 'home'),
+    DOCKER_HOST: `unix://${m1.socket}`,
+    SOAK_RELEASE: String(release),
+  }
+  return run(SHOAL, args, { cwd: join(client, name), env, timeout: COMMAND_TIMEOUT_MS })
+}
+
+function output({ status, stdout, stderr }: Result): string {
+  if (status !== 0) throw new Error(`status ${status}: ${stderr.trim().split('\n').slice(-5).join('\n')}`)
+  return stdout
+}
+
+/** The root directories of a service's containers. Reading through them costs far less than an exec. */
+async function rootsOf(service: string): Promise<string[]> {
+  const wanted = (await tasks(m1, service)).filter((task) => task.DesiredState === 'running')
+  assert.ok(wanted.length > 0 && wanted.every((task) => task.Status.State === 'running'), `${service} does not run`)
+  return wanted.map((task) => `/proc/${task.Status.ContainerStatus!.PID}/root`).sort()
+}
+
+/** The files that a job's latest task has printed. */
+async function printedBy(service: string): Promise<Listing> {
+  const all = (await tasks(m1, service)) as unknown as { ID: string; CreatedAt: string }[]
+  const [latest] = all.sort((a, b) => Date.parse(b.CreatedAt) - Date.parse(a.CreatedAt))
+  const log = await ok(m1, 'service', 'logs', '--raw', latest!.ID)
+  return Object.fromEntries([...log.matchAll(/^(\w{32}) {2}(.+)$/gm)].map(([, sum, path]) => [path!, sum!]))
+}
+
+/** Deploys a project four times, and returns its line of the report. */
+async function soak(name: string, images: { image: string; databaseImage: string }): Promise<string> {
+  const client = join(scratch, name, 'client')
+  cpSync(join(reference!, name), join(client, name), { recursive: true })
+  const flags = ['-p', name, ...filesByProject.get(name)!.flatMap((file) => ['-f', file])]
+  const project = JSON.parse(output(await shoal(name, ['compose', ...flags, 'config', '--format', 'json']))) as Project
+  const { override, mounts, jobs } = standIns(project, { ...images, client, system: join(scratch, name, 'system') })
+  writeFileSync(join(client, name, 'stand-ins.yaml'), override)
+  const model = new OneHostModel(mounts, { client, model: join(scratch, name, 'model') })
+  // The project's installer would create them.
+  for (const volume of Object.values(project.volumes ?? {}))
+    if (volume.external) await call(m1.socket, 'POST', '/volumes/create', { body: { Name: volume.name } })
+  const services = Object.keys(project.services).filter((service) => !jobs.has(service))
+  const deploy = (release: number): Promise<Result> =>
+    shoal(name, ['deploy', ...flags, '-f', 'stand-ins.yaml'], release)
+
+  const check = async (step: string, { withJobs = false } = {}): Promise<string[]> => {
+    const compare = (service: string, actual: Listing): void => {
+      const where = `${service} after ${step}`
+      assert.deepEqual({ [where]: actual }, { [where]: model.expected(service) })
+    }
+    const roots: string[] = []
+    for (const service of services)
+      for (const root of await rootsOf(`${name}_${service}`)) {
+        const own = mounts.filter((mount) => mount.service === service)
+        compare(service, Object.assign({}, ...own.map(({ target }) => listFiles(root + target, target))))
+        roots.push(root)
+      }
+    for (const job of withJobs ? jobs : []) compare(job, await printedBy(`${name}_${job}`))
+    return roots
+  }
+
+  const first = await deploy(1)
+  const refusal = first.stderr.split('\n').find((line) => !/^WARN/i.test(line) && /\.ya?ml:\d+/.test(line))
+  if (first.status !== 0 && refusal) return `refused: ${refusal}`
+  output(first)
+  await check('the first deploy', { withJobs: true })
+
+  model.editProject('# second deploy\n')
+  output(await deploy(1))
+  const before = await check('a deploy of edited files')
+
+  for (const mount of mounts.filter(({ service }) => !jobs.has(service))) {
+    const [root] = await rootsOf(`${name}_${mount.service}`)
+    if (mount.isWritable) model.write(mount, root!)
+    else assert.throws(() => utimesSync(root + mount.target, 0, 0), { code: 'EROFS' })
+  }
+  output(await deploy(1))
+  assert.deepEqual(await check('writes and an unchanged deploy'), before, 'an unchanged deploy has replaced tasks')
+
+  model.editProject('# fourth deploy\n')
+  output(await deploy(2))
+  const replaced = await check('a new release', { withJobs: true })
+  assert.ok(!replaced.some((root) => before.includes(root)), 'a new release has kept a task')
+  return `works: ${services.length + jobs.size} services, ${mounts.length} mounts`
+}
+
+try {
+  await swarm(l)
+  const image = await webImage(l, m1)
+  const databaseImage = `${l.plan.registry}/database:1`
+  const query = new URLSearchParams({ fromSrc: '-', repo: databaseImage, changes: `VOLUME ${IMAGE_VOLUME}` })
+  await call(m1.socket, 'POST', `/images/create?${query}`, { stream: webRootfs() })
+  await ok(m1, 'push', databaseImage)
+  // The manager has to read its volumes from the registry.
+  await ok(m1, 'rmi', databaseImage)
+  const results: string[] = []
+  for (const name of names) {
+    results.push(await soak(name, { image, databaseImage }).catch((error: Error) => `FAILED: ${error.message}`))
+    console.log(`${name.padEnd(10)} ${results.at(-1)}`)
+    await shoal(name, ['stack', 'rm', name])
+    await until('its ports are free', 300, async () => (await call<object[]>(m1.socket, 'GET', '/tasks')).length === 0)
+  }
+  const count = (result: string): number => results.filter((line) => line.startsWith(result)).length
+  console.log(`${count('works')} work, ${count('refused')} refused, ${count('FAILED')} failed`)
+  if (count('FAILED') > 0 || count('refused') > REFUSED_MAX) process.exitCode = 1
+} finally {
+  await l.down()
+  rmSync(scratch, { recursive: true, force: true })
+}

@@ -1,0 +1,78 @@
+// An override file that replaces a project's programs, and leaves its networks, ports, order and restart policies alone.
+import { join, resolve } from 'node:path'
+import type { Project, Service } from '../../../src/compose/index.js'
+import type { ModelMount } from './one-host-model.js'
+
+/** The path that the stand-in for databases declares with VOLUME, as their images do. */
+export const IMAGE_VOLUME = '/var/lib/stand-in'
+const DATABASE = /postgres|pgvector|mysql|mariadb|mongo|redis|valkey/
+/** The socket of a lab's own host. */
+const LAB_SOCKET = '/etc/shoal/shoal.sock'
+
+export interface StandInOptions {
+  readonly image: string
+  readonly databaseImage: string
+  /** The directory with the project and the home directory. */
+  readonly client: string
+  /** A directory that replaces the system's paths, which a lab shares with its machine. */
+  readonly system: string
+}
+
+export interface StandIns {
+  readonly override: string
+  readonly mounts: readonly ModelMount[]
+  /** The services that others wait for to exit. They print the MD5 sums of their files. */
+  readonly jobs: ReadonlySet<string>
+}
+
+export function standIns({ services }: Pick<Project, 'services'>, options: StandInOptions): StandIns {
+  const dependencies = Object.values(services).flatMap((service) => Object.entries(service.depends_on ?? {}))
+  const awaited = (condition: string) =>
+    new Set(dependencies.filter(([name, d]) => name in services && d.condition === condition).map(([name]) => name))
+  const jobs = awaited('service_completed_successfully')
+  const healthy = awaited('service_healthy')
+  const mounts: ModelMount[] = []
+  const lines = Object.entries(services).map(([name, service]) => {
+    const isDatabase = DATABASE.test(service.image ?? '')
+    const volumes = (service.volumes ?? []).map((mount) => {
+      if (mount.type !== 'bind' || mount.source!.startsWith(options.client)) return mount
+      return { ...mount, source: mount.source!.endsWith('.sock') ? LAB_SOCKET : join(options.system, mount.source!) }
+    })
+    const own = modelMounts(name, isDatabase ? [...volumes, { type: 'volume', target: IMAGE_VOLUME }] : volumes)
+    mounts.push(...own)
+    const list = [
+      'find',
+      '/dev/null',
+      ...own.map((mount) => mount.target),
+      ...'-type f -size +0 -exec md5sum {} +'.split(' '),
+    ]
+    const keys = {
+      image: isDatabase ? options.databaseImage : options.image,
+      entrypoint: ['/bin/busybox'],
+      command: jobs.has(name) ? list : ['sleep', '1d'],
+      user: '0',
+      stop_signal: 'SIGKILL',
+      environment: { RELEASE: '$SOAK_RELEASE' },
+      volumes: volumes.filter((mount) => !service.volumes!.includes(mount)),
+      deploy: jobs.has(name) ? {} : { update_config: { monitor: '100ms' } },
+    }
+    const check = { test: ['CMD', '/bin/true'], interval: '1h', start_period: '1h', start_interval: '200ms' }
+    return [
+      `  ${name}:`,
+      ...Object.entries(keys).map(([key, value]) => `    ${key}: ${JSON.stringify(value)}`),
+      `    healthcheck: !override ${JSON.stringify(healthy.has(name) ? check : { disable: true })}`,
+      ...['build', 'platform', 'pull_policy'].map((key) => `    ${key}: !reset null`),
+    ]
+  })
+  return { override: ['services:', ...lines.flat(), ''].join('\n'), mounts, jobs }
+}
+
+const modelMounts = (service: string, volumes: NonNullable<Service['volumes']>): ModelMount[] =>
+  volumes
+    .filter(({ type, source }) => type !== 'tmpfs' && source !== LAB_SOCKET)
+    .map(({ source, target, read_only }) => ({
+      service,
+      source: source?.replace(/\/$/, '') || encodeURIComponent(`${service}:${target}`),
+      target: resolve(target!),
+      isWritable: !read_only,
+    }))
