@@ -11,7 +11,7 @@ const api = {
   host: '',
   async get(path: string) {
     const name = /^\/distribution\/(published|built):/.exec(path)?.[1]
-    if (!name) throw new ApiError(404, 'not found')
+    if (!name) throw new ApiError('not found', 404)
     return { Descriptor: { digest: 'sha256:new' }, Built: name === 'built' }
   },
 } as unknown as Api

@@ -9,7 +9,7 @@ services:
     <<: *server
     container_name: database
     # It listens only on the address of its own name.
-    command: busybox httpd -f -h /data -p db.main:80
+    command: sh -c 'exec busybox httpd -f -h /data -p $$(ping -c 1 db.main | head -1 | tr "()" "  " | cut -d " " -f 4):80'
     cpu_shares: 512
     volumes: [/data]
     networks: { default: { ipv4_address: 172.29.85.2 } }

@@ -1,6 +1,16 @@
 // Only a task's own failures use restart attempts.
 import test from 'ava'
-import { NodeAvailability, Placement, RestartCondition, RestartPolicy, type Task, TaskState } from '#proto'
+import {
+  ComposeOptions,
+  ContainerSpec,
+  HostOptions,
+  NodeAvailability,
+  Placement,
+  RestartCondition,
+  RestartPolicy,
+  type Task,
+  TaskState,
+} from '#proto'
 import { startCluster, type TestCluster } from '../support/cluster.js'
 
 const NODE_EVENTS: Record<string, (c: TestCluster, task: Task) => Promise<void>> = {
@@ -69,5 +79,24 @@ test('after a reboot, a replacement waits only for a delay that the service asks
   )
   await c.report(c.running(ids[0]!)[0]!.id, TaskState.TASK_FAILED)
   t.deepEqual(await runningAfter(1_000), [0, 1])
+  await c.stop()
+})
+
+test('with restart: "no" in a Compose project, a task that loses its node is replaced, and one that fails is not', async (t) => {
+  const c = await startCluster(2)
+  const restart = RestartPolicy.create({ condition: RestartCondition.RESTART_ON_FAILURE, delay: 0 })
+  const placement = Placement.create({ constraints: ['node.labels.closed!=yes'] })
+  const host = HostOptions.create({ compose: ComposeOptions.create({ exitIsFinal: true }) })
+  const container = ContainerSpec.create({ image: 'web', host })
+  const id = await c.createService('web', { task: { restart, placement, container } })
+  await c.clock.advance(1_000)
+  for (const [name, event] of Object.entries(NODE_EVENTS)) {
+    await event(c, c.running(id)[0]!)
+    await c.clock.advance(1_000)
+    t.is(c.running(id).length, 1, name)
+  }
+  await c.report(c.running(id)[0]!.id, TaskState.TASK_FAILED)
+  await c.clock.advance(10_000)
+  t.is(c.running(id).length, 0)
   await c.stop()
 })
