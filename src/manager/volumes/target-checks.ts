@@ -43,12 +43,13 @@ export function objectionTo(
       remedy: `run \`shoal node update --availability active ${host}\`, or use --force`,
     }
   const info = new NodeInfo(node, new ServiceCounts())
-  for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
   const bySlot = (all: readonly Volume[]): Map<string, Task> =>
     new Map(
       all.flatMap((v) => requiredTasks(view, index, volumeName(v), change)).map((t) => [`${t.serviceId}.${t.slot}`, t]),
     )
   const tasks = bySlot(volumes)
+  // In a conversion, the volumes' tasks may be on the node already. They stop before their replacements start.
+  for (const task of view.tasksOfNode(node.id)) if (!tasks.has(`${task.serviceId}.${task.slot}`)) info.updateTask(task)
   // A task whose volume is on the node, or moves there, needs its place even while it is not assigned to it.
   for (const [id, task] of bySlot(view.list('volume').filter((v) => (v.move?.target ?? v.home) === node.id))) {
     const wanted = view.tasksOfSlot(task.serviceId, task.slot).filter(isWanted)

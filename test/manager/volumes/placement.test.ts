@@ -2,10 +2,14 @@
 import test, { type ExecutionContext } from 'ava'
 import {
   DeployedService,
+  EndpointSpec,
   Mount,
   MountType,
+  MoveVolumeRequest,
   NodeAvailability,
   Placement,
+  PortConfig,
+  PublishMode,
   ResourceRequirements,
   Resources,
   type ServiceSpec,
@@ -140,4 +144,17 @@ scripted('the home of a new group has room for the reservations of all its servi
     ]),
     ['w2'],
   )
+})
+
+scripted("a conversion in place is not refused for its own task's host port and reservation", async (t, cluster) => {
+  const ports = [PortConfig.create({ targetPort: 3306, publishedPort: 3306, publishMode: PublishMode.HOST })]
+  const options = { volumes: ['rows'], task: reserving(5), spec: { endpoint: EndpointSpec.create({ ports }) } }
+  await cluster.createService('db', { ...options, volumeLabels: ONE })
+  const hosts = await update(cluster, () => serviceSpec('db', { ...options, volumeLabels: { 'shoal.group': 'data' } }))
+  await cluster.sim.call(({ features }) =>
+    features.volumes.move(MoveVolumeRequest.create({ name: 'rows', nodeId: hosts[0]! })),
+  )
+  await cluster.sim.clock.sleep(60_000)
+  t.is(cluster.sim.view().byName('volume', 'rows')?.group, 'data.group')
+  t.deepEqual(cluster.hostsOf('db'), hosts)
 })
