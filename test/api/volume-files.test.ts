@@ -19,3 +19,14 @@ test('the retired copies of a volume include those of groups that had it, once e
   t.deepEqual(found('db'), ['2000-b rejoined', '1000-a n1'])
   t.deepEqual(found('shop.group'), ['3000-c n1', '2000-b rejoined'])
 })
+
+test("a standby that was retired after its home's copy is not the newest", (t) => {
+  const retired = (id: string, generation: number) => on(id, { name: 'db', volumeId: 'v', id, generation })
+  const homes = [retired('1000-first', 1), retired('2000-home', 2)]
+  const formerCopies = homes.map((found) => ({ ...found, former: { writesUntil: {} } }))
+  const volume = { copies: [...homes, retired('2050-standby', 2)], formerCopies } as unknown as ClusterVolume
+  t.deepEqual(
+    retiredCopies([volume], 'db').map(({ copy }) => copy.id),
+    ['2000-home', '2050-standby', '1000-first'],
+  )
+})

@@ -79,7 +79,23 @@ export function retiredCopies(volumes: readonly ClusterVolume[], name: string): 
     .filter(({ copy }) => copy.state === CopyState.COPY_RETIRED && [copy.name, ...copy.members].includes(name))
   // A host that has joined again is listed twice, and one of its nodes is down.
   const downFirst = found.toSorted((a, b) => Number(isDown(b.node)) - Number(isDown(a.node)))
-  return [...new Map(downFirst.map((c) => [c.copy.id, c])).values()].sort((a, b) => (a.copy.id < b.copy.id ? 1 : -1))
+  const byRetirement = [...new Map(downFirst.map((c) => [c.copy.id, c])).values()].sort((a, b) =>
+    a.copy.id < b.copy.id ? 1 : -1,
+  )
+  // A standby may be retired after its home's copy, but lacks the last writes. The managers record only homes.
+  const formerHomes = new Set(
+    volumes.flatMap(({ formerCopies = [] }) =>
+      formerCopies.flatMap(({ copy, former }) => (former.writesUntil ? copy.id : [])),
+    ),
+  )
+  const ranked = byRetirement.map((found, position) => {
+    const { id, volumeId, generation } = found.copy
+    const home = byRetirement.findIndex(
+      ({ copy }) => formerHomes.has(copy.id) && copy.volumeId === volumeId && copy.generation >= generation,
+    )
+    return { found, rank: !formerHomes.has(id) && home > position ? home + 0.5 : position }
+  })
+  return ranked.sort((a, b) => a.rank - b.rank).map(({ found }) => found)
 }
 
 const isDown = (node: Node): boolean => node.status?.state === NodeState.NODE_DOWN

@@ -115,6 +115,8 @@ function takeoverVerdict({ view, index, now }: Context, volume: Volume): Verdict
   if (isWorking && !hasNewerCopy) return null
   const failure = `it ${unavailability(index, volume)?.cause ?? `has a failed file system on ${homeHostname}`}`
   if (!standby || isWorking) return needsOperator(failure)
+  // The standby lacks the writes of a newer copy.
+  if (!volume.isArmed && hasNewerCopy) return needsOperator(failure)
   if (!volume.isArmed)
     return needsOperator(`${failure}; \`shoal volume failover ${volumeName(volume)}\` uses its standby`)
   const obstacle = standbyObstacle(view, index, volume)

@@ -99,7 +99,11 @@ export const formerCopies = (index: VolumeIndex, volume: Volume): ReportedFormer
         volume.formerCopies.find((f) => f.nodeId === node.id && f.generation === copy.generation) ??
         unrecorded(volume, node, copy),
     }))
-    .sort((a, b) => b.copy.generation - a.copy.generation)
+    .sort(latestFirst)
+
+/** Within a generation, the home's copy comes before that of its standby, which is not recorded. */
+const latestFirst = (a: ReportedFormerCopy, b: ReportedFormerCopy): number =>
+  b.copy.generation - a.copy.generation || Number(a.former.writesUntil === null) - Number(b.former.writesUntil === null)
 
 /** A standby that has ended, a copy on a host that has joined again, or one that Shoal 0.3.0 has replaced. */
 function unrecorded({ home, lastFailover }: Volume, node: Node, copy: VolumeCopy): FormerCopy {
@@ -134,10 +138,10 @@ export function latestRetiredCopy(index: VolumeIndex, volume: Volume): ReportedF
   // After a swarm restore, a node may have retired the current generation or a later one.
   const own = retired
     .filter(({ copy }) => copy.volumeId === volume.id && (volume.isFromBackup || isFormer(volume, copy)))
-    .sort((a, b) => b.copy.generation - a.copy.generation)
+    .map(describe)
+    .sort(latestFirst)
   const ofGroups = retired
     .filter(({ copy }) => copy.name !== volumeName(volume))
     .sort((a, b) => (a.copy.id < b.copy.id ? 1 : -1))
-  const latest = own[0] ?? ofGroups[0]
-  return latest ? describe(latest) : null
+  return own[0] ?? (ofGroups[0] ? describe(ofGroups[0]) : null)
 }
