@@ -560,6 +560,7 @@ int command_apply(const struct apply_options *o)
 	ap.tree.record = o->implied != NULL;
 	open_blob(&ap);
 	open_streams(&ap);
+	ap.source.digest.is_skipped = ap.sink.plain.is_skipped = o->skips_digests;
 	for (;;) {
 		struct archive_entry *e;
 		int r = archive_read_next_header(ap.tar, &e);

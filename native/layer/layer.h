@@ -48,6 +48,7 @@ void readahead_end(struct readahead *a);
 struct digest {
 	SHA256_CTX ctx;
 	uint64_t bytes;
+	bool is_skipped; /* only the bytes are counted, and the text is empty */
 };
 #define DIGEST_TEXT 72 /* "sha256:" + 64 + NUL */
 void digest_start(struct digest *d);
@@ -213,6 +214,7 @@ char *join_path(const char *dir, const char *name);
 /* ------------------------------------------------------------------ commands */
 
 struct apply_options {
+	bool skips_digests;
 	const char *root, *path, *blob, *implied;
 	bool resume, recompress, plain, keep_owner, no_overwrite_dir;
 	bool contain;     /* a name that would escape is resolved from the root, like an absolute one */

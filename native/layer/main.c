@@ -10,7 +10,7 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 
-enum option_id { ROOT = 1, PATH, NAME, BLOB, IMPLIED, RESUME, RECOMPRESS, PLAIN, NO_OWNER, NO_OVERWRITE_DIR, BYTES_MAX, ENTRIES_MAX, OVERLAY, GZIP, LOWER, UPPER, WORK, LIST, SOURCE, TYPE, OPTIONS_TEXT, OWNER, NO_TIMES, FLATTEN, CONTAIN, FROM, TO, PATTERNS, EXCLUDE, INCLUDE, PARENTS, LINKS, MODE, KNOWN, STILL, UIDS, GIDS, ZSTD, OLDEST, NEWEST, ANSWER, IDLE, MAKE, EXPECT, KEEP, CONTENTS, MOUNT_NAMESPACE, KEEP_TARGET, READ_ONLY, TIMEOUT };
+enum option_id { ROOT = 1, PATH, NAME, BLOB, IMPLIED, RESUME, RECOMPRESS, PLAIN, NO_OWNER, NO_OVERWRITE_DIR, BYTES_MAX, ENTRIES_MAX, OVERLAY, GZIP, LOWER, UPPER, WORK, LIST, SOURCE, TYPE, OPTIONS_TEXT, OWNER, NO_TIMES, FLATTEN, CONTAIN, FROM, TO, PATTERNS, EXCLUDE, INCLUDE, PARENTS, LINKS, MODE, KNOWN, STILL, UIDS, GIDS, ZSTD, OLDEST, NEWEST, ANSWER, IDLE, MAKE, EXPECT, KEEP, CONTENTS, MOUNT_NAMESPACE, KEEP_TARGET, NO_DIGEST, READ_ONLY, TIMEOUT };
 
 static const struct option OPTIONS[] = {
 	{ "root", 1, NULL, ROOT }, { "path", 1, NULL, PATH }, { "name", 1, NULL, NAME }, { "blob", 1, NULL, BLOB },
@@ -26,7 +26,7 @@ static const struct option OPTIONS[] = {
 	{ "zstd", 0, NULL, ZSTD }, { "oldest", 1, NULL, OLDEST }, { "newest", 1, NULL, NEWEST },
 	{ "answer", 1, NULL, ANSWER }, { "idle", 1, NULL, IDLE }, { "make", 0, NULL, MAKE }, { "expect", 1, NULL, EXPECT },
 	{ "keep", 1, NULL, KEEP }, { "contents", 0, NULL, CONTENTS },
-	{ "mount-namespace", 1, NULL, MOUNT_NAMESPACE }, { "keep-target", 0, NULL, KEEP_TARGET },
+	{ "mount-namespace", 1, NULL, MOUNT_NAMESPACE }, { "keep-target", 0, NULL, KEEP_TARGET }, { "no-digest", 0, NULL, NO_DIGEST },
 	{ "read-only", 0, NULL, READ_ONLY }, { "timeout", 1, NULL, TIMEOUT }, { 0 },
 };
 
@@ -131,6 +131,7 @@ static int run(int argc, char **argv)
 		case CONTENTS: copy.contents = true; break;
 		case MOUNT_NAMESPACE: mount_namespace = optarg; break;
 		case KEEP_TARGET: apply.keeps_target = true; break;
+		case NO_DIGEST: apply.skips_digests = true; break;
 		case READ_ONLY: snapshot.is_read_only = true; break;
 		case TIMEOUT: snapshot.timeout_ms = (int)parse_number(optarg); break;
 		case STILL: pack.is_immutable = true; break;

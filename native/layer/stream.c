@@ -15,17 +15,23 @@
 void digest_start(struct digest *d)
 {
 	d->bytes = 0;
+	d->is_skipped = false;
 	SHA256_Init(&d->ctx);
 }
 
 void digest_add(struct digest *d, const void *data, size_t size)
 {
 	d->bytes += size;
-	SHA256_Update(&d->ctx, data, size);
+	if (!d->is_skipped)
+		SHA256_Update(&d->ctx, data, size);
 }
 
 void digest_end(struct digest *d, char text[DIGEST_TEXT])
 {
+	if (d->is_skipped) {
+		text[0] = 0;
+		return;
+	}
 	unsigned char raw[SHA256_DIGEST_LENGTH];
 	SHA256_Final(raw, &d->ctx);
 	strcpy(text, "sha256:");

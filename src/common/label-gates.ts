@@ -9,7 +9,7 @@ import { LABELS, labelGroup } from './label-table.js'
 import { printable } from './printable.js'
 import { HEALTH_LABEL, usesReadiness } from './readiness.js'
 import { SECRET_ENV_LABEL, usesSecretEnv } from './secret-env.js'
-import { SOURCE_LABEL } from './source-label.js'
+import { labelledVersion, SOURCE_LABEL } from './source-label.js'
 import { GROUP_LABEL, labelledGroup } from './volume-group.js'
 import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
 import {
@@ -124,7 +124,7 @@ export const LABEL_GATES: readonly LabelGate[] = [
   { feature: 'volume-homes', usesIn: onVolumes('shoal.home=one', (labels) => labels['shoal.home'] === 'one') },
   {
     feature: 'volume-sources',
-    usesIn: onVolumes(SOURCE_LABEL, (labels) => labels[SOURCE_LABEL]),
+    usesIn: onVolumes(SOURCE_LABEL, labelledVersion),
     isAppliedByNode: true,
   },
   { feature: 'volume-groups', usesIn: onVolumes(GROUP_LABEL, labelledGroup) },

@@ -4,3 +4,9 @@ export const SOURCE_LABEL = 'shoal.source'
 export const VOLUME_SOURCES = 'volume-sources'
 
 export const isVersionId = (text: string): boolean => /^[0-9a-f]{16}$/.test(text)
+
+/** Returns the version that a volume's labels name, or null. Earlier releases have left other values to users. */
+export function labelledVersion(labels: Readonly<Record<string, string>>): string | null {
+  const value = labels[SOURCE_LABEL] ?? ''
+  return isVersionId(value) ? value : null
+}

@@ -95,10 +95,11 @@ test.serial("a takeover gets the host's data, is undone after a failure, and has
   t.timeout(600_000)
   const file = (more: object = {}): object => ({
     services: { app: service(['./uploads:/uploads', 'db:/db', '/cache'], { ports: ['8080:80'], ...more }) },
-    volumes: { db: {} },
+    volumes: { db: { name: 'pages' } },
   })
   const onHost = write('wiki', { 'compose.yaml': file(), 'app.conf': 'one\n' })
   const append = (text: string): string => `for d in uploads db cache; do echo ${text} >>/$d/f; done`
+  await succeeds(m1, ['volume', 'create', 'pages'])
   await succeeds(w1, ['compose', ...onHost, 'up', '-d'])
   await inside('wiki-app-1', append('a'), w1)
 

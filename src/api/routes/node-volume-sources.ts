@@ -33,53 +33,22 @@ const INFO_BYTES_MAX = 2048
 export function registerNodeVolumeSources(app: FastifyInstance, m: ApiModules): void {
   const { volumes, containers } = m.engine
 
-  /** The node's other volumes are not the managers'. */
-  const swarmVolume = async (name: string): Promise<VolumeRecord> => {
-    const record = await volumes.get(name)
-    if (record.cluster) return record
-    throw conflict('volumeWithoutHome', `volume ${name} has no home: run \`shoal volume adopt ${name} NODE\``)
-  }
-  const withVersion = async (
-    { params: { name, id }, query }: FastifyRequest<P>,
-    write: (reference: VersionReference, volume: VolumeRecord) => Promise<void>,
-  ): Promise<void> => {
-    if (!isVersionId(id)) throw invalid('badVersion', 'a version id has 16 hexadecimal digits')
-    const volume = await swarmVolume(name)
-    const owner = { volumeId: text(query as Query, 'volumeId'), generation: Number(text(query as Query, 'generation')) }
-    await write({ name, id, owner }, volume).catch((caught: unknown) => {
-      if (!isOutOfSpace(caught)) throw caught
-      const remedy = volume.labels?.[SIZE_LABEL] ? `raise its ${SIZE_LABEL}` : 'free some space on that host'
-      throw conflict('noSpace', `no space is left for volume ${name}: ${remedy}`)
-    })
-  }
-
   app.get<P>('/shoal/node/volume-sources/:name', async ({ params }) =>
-    volumes.sources.inspect((await swarmVolume(params.name)).name),
+    volumes.sources.inspect((await swarmVolume(m, params.name)).name),
   )
 
-  app.put<P>('/shoal/node/volume-sources/:name/:id', async (request) => {
-    const body = bodyOf(request)
-    try {
-      await withVersion(request, (version) =>
-        volumes.sources.receive(version, body.iterator({ destroyOnReturn: false })),
-      )
-    } finally {
-      // A client that is still sending reads no error. One that has gone needs none.
-      await finished(body.resume()).catch(() => {})
-    }
-    return {}
-  })
+  app.put<P>('/shoal/node/volume-sources/:name/:id', (request) => receiveUpload(m, request))
 
   app.post<P>('/shoal/node/volume-sources/:name/:id/commit', async (request) => {
     const info = versionInfo(object<Body>(request.body, BODY, 'version'))
-    await withVersion(request, (version) => volumes.sources.commit(version, info))
+    await withVersion(m, request, (version) => volumes.sources.commit(version, info))
     return {}
   })
 
   app.post<P>('/shoal/node/volume-sources/:name/:id/import', (request, reply) => {
     const body = object<Body>(request.body, BODY, 'version')
     return progress(request, reply, (onProgress, signal) =>
-      withVersion(request, (version, volume) => {
+      withVersion(m, request, (version, volume) => {
         const { name, config, mounts, state } = containers.get(body.Container ?? '')
         const mount = mounts.find(({ destination }) => destination === body.Destination)
         const project = config.Labels?.[COMPOSE_PROJECT_LABEL]
@@ -93,6 +62,43 @@ export function registerNodeVolumeSources(app: FastifyInstance, m: ApiModules): 
         return volumes.sources.import(version, source, versionInfo(body))
       }),
     )
+  })
+}
+
+/** Unpacks a request's body as a version of a volume of this node. */
+export async function receiveUpload(m: ApiModules, request: FastifyRequest<P>): Promise<object> {
+  const body = bodyOf(request)
+  try {
+    await withVersion(m, request, (version) =>
+      m.engine.volumes.sources.receive(version, body.iterator({ destroyOnReturn: false })),
+    )
+  } finally {
+    // A client that is still sending reads no error. One that has gone needs none.
+    await finished(body.resume()).catch(() => {})
+  }
+  return {}
+}
+
+/** Returns a volume of the swarm. The node's other volumes are not the managers'. */
+async function swarmVolume(m: ApiModules, name: string): Promise<VolumeRecord> {
+  const record = await m.engine.volumes.get(name)
+  if (record.cluster) return record
+  throw conflict('volumeWithoutHome', `volume ${name} has no home: run \`shoal volume adopt ${name} NODE\``)
+}
+
+/** Runs a write to the version that a request names, and explains a full disk. */
+async function withVersion(
+  m: ApiModules,
+  { params: { name, id }, query }: FastifyRequest<P>,
+  write: (reference: VersionReference, volume: VolumeRecord) => Promise<void>,
+): Promise<void> {
+  if (!isVersionId(id)) throw invalid('badVersion', 'a version id has 16 hexadecimal digits')
+  const volume = await swarmVolume(m, name)
+  const owner = { volumeId: text(query as Query, 'volumeId'), generation: Number(text(query as Query, 'generation')) }
+  await write({ name, id, owner }, volume).catch((caught: unknown) => {
+    if (!isOutOfSpace(caught)) throw caught
+    const remedy = volume.labels?.[SIZE_LABEL] ? `raise its ${SIZE_LABEL}` : 'free some space on that host'
+    throw conflict('noSpace', `no space is left for volume ${name}: ${remedy}`)
   })
 }
 

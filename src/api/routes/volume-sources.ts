@@ -1,4 +1,5 @@
 // The managers' routes with which `shoal deploy` fills volumes (docs/internals/project-data.md).
+
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { DEPLOYMENT_LIMITS } from '../../common/deployment.js'
 import { conflict, invalid } from '../../common/index.js'
@@ -11,6 +12,7 @@ import type { ServiceSpecJson } from '../convert/service-json.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
 import { forwardToNode, getFromNode } from '../node-proxy/node-request.js'
 import { clientGone } from '../streams.js'
+import { receiveUpload } from './node-volume-sources.js'
 
 type P = { Params: { name: string; id: string } }
 type PrepareBody = { readonly Services?: ServiceSpecJson[] | null; readonly NodeID?: string | null }
@@ -51,6 +53,8 @@ export function registerVolumeSources(app: FastifyInstance, m: ApiModules): void
     const { name, id } = request.params
     const { node, volume } = locateSource(await view(), name)
     if (!node || !volume) throw conflict('volumeWithoutHome', `volume ${name} has no home yet`)
+    // A tunnel to this node itself would only slow the upload down.
+    if (request.method === 'PUT' && node.id === m.cluster.state().nodeId) return receiveUpload(m, request)
     const owner = new URLSearchParams({ volumeId: volume.id, generation: String(volume.generation) })
     const path = `${nodePath(name)}/${encodeURIComponent(id)}${call}?${owner}`
     return forwardToNode(m, request, reply, { nodeId: node.id, path })

@@ -143,7 +143,11 @@ class HostRequests {
     } finally {
       progress.close()
     }
-    context.cli.err(`The takeover was undone: ${this.project} is a Compose project on ${host.Hostname} again.\n`)
+    const state =
+      running(host).length > 0
+        ? `run again on ${host.Hostname}`
+        : `are still stopped. To start them, run "shoal compose up -d" on ${host.Hostname}`
+    context.cli.err(`The takeover was undone, and the containers of ${this.project} ${state}.\n`)
   }
 
   async remove(host: ComposeHost): Promise<void> {

@@ -11,6 +11,9 @@ export type TunnelCall = (
   | grpc.ClientDuplexStream<ReachFrame, ReachFrame>
 ) & { cancel?(): void }
 
+/** The limit for a frame that combines several writes. */
+const COMBINED_BYTES_MAX = 1024 * 1024
+
 const broken = (): ShoalError =>
   new ShoalError('unavailable', 'tunnelBroken', 'the tunnel to the other node was closed unexpectedly')
 
@@ -60,6 +63,14 @@ export class Tunnel extends Duplex {
   override _write(chunk: Uint8Array, _encoding: string, done: (e?: Error | null) => void): void {
     if (this.#send(ReachFrame.create({ data: chunk }))) done()
     else this.call.once('drain', () => done())
+  }
+
+  /** Combines pending writes, such as the header, data and end of an HTTP chunk, since each frame has a fixed cost. */
+  override _writev(writes: { chunk: Uint8Array }[], done: (e?: Error | null) => void): void {
+    let rest = Buffer.concat(writes.map(({ chunk }) => chunk))
+    for (; rest.length > COMBINED_BYTES_MAX; rest = rest.subarray(COMBINED_BYTES_MAX))
+      this.#send(ReachFrame.create({ data: rest.subarray(0, COMBINED_BYTES_MAX) }))
+    this._write(rest, '', done)
   }
 
   override _final(done: (e?: Error | null) => void): void {

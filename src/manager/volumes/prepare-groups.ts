@@ -1,6 +1,14 @@
 // Creates a stack's groups before its services, so that a deploy can fill them (docs/internals/project-data.md).
 
-import { type Node, type PrepareGroupsRequest, type Task, TaskState, TaskStatus, type Volume } from '#proto'
+import {
+  type Node,
+  type PrepareGroupsRequest,
+  type Task,
+  TaskState,
+  TaskStatus,
+  type Volume,
+  VolumeOrigin,
+} from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
 import { VOLUME_SOURCES } from '../../common/source-label.js'
@@ -25,6 +33,8 @@ export function prepareGroups(tx: Transaction, request: PrepareGroupsRequest, ne
   const stack = stackOf(request.services[0])
   const tasks = request.services.map((spec) => sampleTask({ id: spec.annotations?.name ?? '', spec, quotaConstraints }))
   const uses = tasks.flatMap(volumeUses).filter((use) => use.group && !use.isPerSlot)
+  const chosen = tx.get('node', request.nodeId)
+  if (chosen) for (const { name } of uses) useCopyOn(tx, { name, node: chosen }, newId)
   for (const name of new Set(uses.map((use) => use.group!))) {
     registerExistingGroup(tx, name, newId)
     const index = new VolumeIndex(tx)
@@ -44,6 +54,24 @@ export function prepareGroups(tx: Transaction, request: PrepareGroupsRequest, ne
     const node = chooseHome(tx, group, { users, nodeId: request.nodeId })
     saveVolume(tx, withNewCopy(index, group, { node, origin: group.origin, copyId: newId() }))
   }
+}
+
+/** Makes the node's volume of this name the one that tasks get, although other nodes may have one too. */
+function useCopyOn(
+  tx: Transaction,
+  { name, node }: { readonly name: string; readonly node: Node },
+  newId: () => string,
+): void {
+  const index = new VolumeIndex(tx)
+  const known = findVolume(tx, name)
+  if (known?.home === node.id || !index.mayHave(node, name)) return
+  if (known || index.tasks(name).some(({ task }) => task.nodeId !== node.id))
+    throw conflict(
+      'volumeAmbiguous',
+      `the swarm has another volume ${name} than the one on ${hostnameOf(node)}: choose that one with \`shoal volume adopt ${name} ${hostnameOf(node)}\``,
+    )
+  const volume = newVolume(newId(), name, {})
+  saveVolume(tx, withNewCopy(index, volume, { node, origin: VolumeOrigin.ORIGIN_ANY, copyId: newId() }))
 }
 
 /** Keeps the copy of the group that a node has from an earlier swarm. */

@@ -1,6 +1,6 @@
 // Decides which version of its source a volume is to have (docs/internals/project-data.md). Pure.
 import type { Volume, VolumeSource } from '#proto'
-import { SOURCE_LABEL } from '../../common/source-label.js'
+import { labelledVersion, SOURCE_LABEL } from '../../common/source-label.js'
 import { equal } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import { restartUsers } from './homes.js'
@@ -32,7 +32,7 @@ function wantedSource(index: VolumeIndex, volume: Volume): VolumeSource | null {
   const stored = volume.source
   const labels = index
     .services(volumeName(volume))
-    .filter(({ use }) => SOURCE_LABEL in use.labels)
+    .filter(({ use }) => labelledVersion(use.labels) !== null)
     .map(({ service, use }) => ({ serviceId: service.id, version: use.labels[SOURCE_LABEL]! }))
   const deciding =
     labels.find(({ serviceId, version }) => version !== stored?.version && version !== stored?.labels[serviceId]) ??

@@ -63,6 +63,8 @@ export interface ApplyOptions {
   readonly plain?: boolean
   /** Whether a name that leads out of the root begins at the root, as an absolute one does. */
   readonly contain?: boolean
+  /** Leaves the result's digests empty, which saves most of the CPU time. */
+  readonly skipsDigests?: boolean
   readonly keepOwner?: boolean
   /** The owner of everything, whatever the tar says. */
   readonly owner?: Owner
@@ -452,6 +454,7 @@ export function applyArgs(o: ApplyOptions): string[] {
   if (o.resume) args.push('--resume')
   if (o.recompress) args.push('--recompress')
   if (o.plain) args.push('--plain')
+  if (o.skipsDigests) args.push('--no-digest')
   if (o.contain) args.push('--contain')
   if (o.keepOwner === false) args.push('--no-owner')
   if (o.owner) args.push('--owner', `${o.owner.uid}:${o.owner.gid}`)

@@ -71,7 +71,7 @@ export class VolumeSources {
   receive({ name, id }: VersionReference, archive: AsyncIterable<Uint8Array>): Promise<void> {
     return this.#writePartial(name, id, async (root, directory) => {
       const limited = whileSpaceRemains(archive, () => this.#freeBytes(name, directory))
-      await this.modules.tool.apply({ root, plain: true }).consume(limited)
+      await this.modules.tool.apply({ root, plain: true, skipsDigests: true }).consume(limited)
     })
   }
 

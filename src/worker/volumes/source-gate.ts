@@ -1,7 +1,7 @@
 // Installs the wanted versions of a task's volumes before it starts (docs/internals/project-data.md).
 import type { Task } from '#proto'
 import { conflict } from '../../common/index.js'
-import { SOURCE_LABEL } from '../../common/source-label.js'
+import { labelledVersion } from '../../common/source-label.js'
 import type { VolumeSources } from '../../runtime/index.js'
 import type { VolumeState } from './volume-state.js'
 
@@ -22,7 +22,7 @@ export async function installSources(
     const containers = () => sources.users(name).flatMap((user) => userOf(user, name) ?? [])
     // An earlier daemon may have started the task.
     if (containers().some(({ taskId }) => taskId === task.id)) continue
-    if (SOURCE_LABEL in volumeLabels) await state.until(() => state.isSynced, signal)
+    if (labelledVersion(volumeLabels)) await state.until(() => state.isSynced, signal)
     for (;;) {
       const volume = state.byName(name)
       if (!volume?.source) break
@@ -40,6 +40,6 @@ export async function installSources(
         signal,
       )
     }
-    if (SOURCE_LABEL in volumeLabels && volumeSubpath !== '') await sources.ensureSubpath(name, volumeSubpath)
+    if (labelledVersion(volumeLabels) && volumeSubpath !== '') await sources.ensureSubpath(name, volumeSubpath)
   }
 }

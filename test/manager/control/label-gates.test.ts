@@ -37,7 +37,12 @@ function specWith(overrides: Record<string, string>): ServiceSpec {
   return spec({ annotations: named('web', at('service')) }, { labels: at('container'), mounts: [mount, image], host })
 }
 
-const SPECS = [specWith({}), specWith({ 'shoal.job.timeout': '1d' }), specWith({ 'shoal.size': '1Gi' })]
+const SPECS = [
+  specWith({}),
+  specWith({ 'shoal.source': '0123456789abcdef' }),
+  specWith({ 'shoal.job.timeout': '1d' }),
+  specWith({ 'shoal.size': '1Gi' }),
+]
 
 const daemon = (Name: string, Version: string) => ({ get: async <T>() => ({ Components: [{ Name, Version }] }) as T })
 

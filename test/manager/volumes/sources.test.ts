@@ -11,6 +11,9 @@ import {
 } from '../../simulation/cluster/commands.js'
 import { runScript, ScriptedCluster } from '../../simulation/cluster/scripted-cluster.js'
 
+const V1 = '1'.repeat(16)
+const V2 = '2'.repeat(16)
+
 const spec = (name: string, version: string, options: ServiceOptions = {}): ServiceSpec =>
   serviceSpec(name, {
     volumes: ['shop_conf'],
@@ -29,12 +32,12 @@ test.serial('the label that has changed last decides, and all tasks of the volum
       await new ScriptedCluster(sim).settle()
       for (const name of names) await untilAvailable(sim, name)
     }
-    for (const name of names) await create(sim, { service: spec(name, 'v1') })
+    for (const name of names) await create(sim, { service: spec(name, V1) })
     await settle()
     const steps = [
-      ['shop_b', 'v2', names],
-      ['shop_a', 'v2', ['shop_a']],
-      ['shop_b', 'v1', names],
+      ['shop_b', V2, names],
+      ['shop_a', V2, ['shop_a']],
+      ['shop_b', V1, names],
     ] as const
     for (const [name, version, expected] of steps) {
       const before = names.map((service) => sim.containers(service)[0])
@@ -52,7 +55,7 @@ test.serial('the label that has changed last decides, and all tasks of the volum
 test.serial('a prepared group gets the node that suits all its services, and keeps it', (t) =>
   runScript({ hosts: ['m1', 'w1', 'w2'] }, async (sim) => {
     const prepare = (...constraints: string[]) => {
-      const services = constraints.map((constraint, i) => spec(`shop_s${i}`, 'v1', where(constraint)))
+      const services = constraints.map((constraint, i) => spec(`shop_s${i}`, V1, where(constraint)))
       return sim.call(({ features }) => features.volumes.prepareGroups(PrepareGroupsRequest.create({ services })))
     }
     await t.throwsAsync(prepare('node.hostname==w1', 'node.hostname==w2'), { code: 'noHome' })
