@@ -164,3 +164,15 @@ test('a missing subpath is created, and never outside the volume', async (t) => 
   await sources.ensureSubpath('db', 'link/c').catch(() => {})
   t.deepEqual(readdirSync(path), [])
 })
+
+test('a move does not wait for a stalled upload', async (t) => {
+  const { volumes, sources, stored } = await setUp(t)
+  let sealed: Promise<boolean> | undefined
+  async function* stalled(): AsyncGenerator<Uint8Array> {
+    sealed = volumes.copies.seal(GROUP, 'move')
+    yield await new Promise<Uint8Array>(() => {})
+  }
+  await t.throwsAsync(sources.receive(version(1), stalled()), { code: 'copyGone' })
+  t.true(await sealed)
+  t.deepEqual(readdirSync(stored), [])
+})

@@ -74,7 +74,7 @@ export async function receiveUpload(m: ApiModules, request: FastifyRequest<P>): 
     )
   } finally {
     // A client that is still sending reads no error. One that has gone needs none.
-    await finished(body.resume()).catch(() => {})
+    await finished(body.on('data', () => {}).resume()).catch(() => {})
   }
   return {}
 }

@@ -22,7 +22,14 @@ import { asGroup, asMember, groupNameConflict } from './groups.js'
 import { ambiguousMessage, newVolume, requireNoMove, saveVolume, withNewCopy } from './homes.js'
 import { findVolume, volumeName, volumeObject } from './lookup.js'
 import { sizeObstacle, wantedSizeBytes } from './sizes.js'
-import { isUnplaced, registerGroup, registrationObstacle, unreportedNode } from './unknown-copies.js'
+import {
+  isUnplaced,
+  orphanedStandby,
+  registerGroup,
+  registrationObstacle,
+  unknownCopyObstacle,
+  unreportedNode,
+} from './unknown-copies.js'
 import { sampleTask, volumeUses } from './uses.js'
 import { VolumeIndex } from './volume-index.js'
 
@@ -33,6 +40,7 @@ export function prepareGroups(tx: Transaction, request: PrepareGroupsRequest, ne
   const stack = stackOf(request.services[0])
   const tasks = request.services.map((spec) => sampleTask({ id: spec.annotations?.name ?? '', spec, quotaConstraints }))
   const uses = tasks.flatMap(volumeUses).filter((use) => use.group && !use.isPerSlot)
+  requireNoOrphanedStandby(new VolumeIndex(tx), tasks)
   const chosen = tx.get('node', request.nodeId)
   if (chosen) for (const { name } of uses) useCopyOn(tx, { name, node: chosen }, newId)
   for (const name of new Set(uses.map((use) => use.group!))) {
@@ -54,6 +62,16 @@ export function prepareGroups(tx: Transaction, request: PrepareGroupsRequest, ne
     const node = chooseHome(tx, group, { users, nodeId: request.nodeId })
     saveVolume(tx, withNewCopy(index, group, { node, origin: group.origin, copyId: newId() }))
   }
+}
+
+/** Refuses to create an empty volume whose only data is in a standby of an earlier swarm. */
+function requireNoOrphanedStandby(index: VolumeIndex, tasks: readonly Task[]): void {
+  for (const task of tasks)
+    for (const use of volumeUses(task)) {
+      if (!use.group || ![use.name, use.group].some((name) => orphanedStandby(index, name))) continue
+      const { cause, remedy } = unknownCopyObstacle(index, use, task)!
+      throw conflict('volumeUnavailable', `volume ${use.name} ${cause}: ${remedy || 'try again'}`)
+    }
 }
 
 /** Makes the node's volume of this name the one that tasks get, although other nodes may have one too. */

@@ -4,7 +4,15 @@ import { existsSync, statfsSync } from 'node:fs'
 import { opendir, realpath, stat } from 'node:fs/promises'
 import { join } from 'node:path'
 import { treeDigest } from '../../common/directory-tree.js'
-import { type Clock, conflict, HOST_FREE_BYTES_MIN, KeyedMutex, newHexId, unavailable } from '../../common/index.js'
+import {
+  type Clock,
+  conflict,
+  HOST_FREE_BYTES_MIN,
+  KeyedMutex,
+  newHexId,
+  unavailable,
+  unlessAborted,
+} from '../../common/index.js'
 import { memberLabels } from '../../common/volume-group.js'
 import { SMALL_SOURCE_BYTES, type SourceContents, summarizeTree, type VersionInfo } from '../../common/volume-source.js'
 import type { VolumeService } from '../contract.js'
@@ -69,9 +77,10 @@ export class VolumeSources {
 
   /** Unpacks a tar archive beside the volume. Nothing uses it until `commit`. */
   receive({ name, id }: VersionReference, archive: AsyncIterable<Uint8Array>): Promise<void> {
-    return this.#writePartial(name, id, async (root, directory) => {
+    return this.#writePartial(name, id, async (root, directory, cancelled) => {
       const limited = whileSpaceRemains(archive, () => this.#freeBytes(name, directory))
-      await this.modules.tool.apply({ root, plain: true, skipsDigests: true }).consume(limited)
+      const unpacker = this.modules.tool.apply({ root, plain: true, skipsDigests: true })
+      await unlessAborted(unpacker.consume(limited), cancelled).finally(() => unpacker.kill())
     })
   }
 
@@ -87,10 +96,11 @@ export class VolumeSources {
   /** Replaces an unused volume's contents with a copy of a host path. They are data unless they match `info.Digest`. */
   async import(reference: VersionReference, source: HostSource, info: VersionInfo): Promise<void> {
     const { name, id } = reference
-    const options = { ...source, clock: this.modules.clock, skipsFlush: true }
     const tree = { path: await realpath(source.path), fileName: info.FileName || null }
     const before = await summarizeTree(tree)
-    await this.#writePartial(name, id, async (partial, directory) => {
+    await this.#writePartial(name, id, async (partial, directory, cancelled) => {
+      const signal = AbortSignal.any([source.signal, cancelled])
+      const options = { signal, onBytes: source.onBytes, clock: this.modules.clock, skipsFlush: true }
       if (before.diskBytes > this.#freeBytes(name, directory)) throw diskFull()
       if ((await stat(tree.path)).isDirectory()) await copyTree(tree.path, partial, options)
       else await copyFileInto(source.path, partial, options)
@@ -115,13 +125,16 @@ export class VolumeSources {
    * Installs a stored version, unless the volume has data or the version is gone. Returns false, and does nothing, if
    * the volume's users have to stop first.
    */
-  install(reference: VersionReference): Promise<boolean> {
-    return this.#locked(reference.name, async (directory) => {
+  async install(reference: VersionReference): Promise<boolean> {
+    const isDone = await this.#locked(reference.name, async (directory) => {
       const stored = await directory.find(reference.id)
       if (stored === null) return true
       if (!stored.version.Replaces && (await directory.compare('quick')).State === 'data') return true
       return this.#install(reference, directory, stored)
     })
+    // The tasks are being stopped, so they must not wait for a slow `volume cp`.
+    if (!isDone) await this.modules.volumes.copies.operations.cancel(reference.name)
+    return isDone
   }
 
   /** Creates a missing directory in the volume, as the engine does for the source of a bind mount. */
@@ -180,18 +193,22 @@ export class VolumeSources {
   #writePartial(
     name: string,
     id: string,
-    write: (partial: string, directory: SourceDirectory) => Promise<void>,
+    write: (partial: string, directory: SourceDirectory, cancelled: AbortSignal) => Promise<void>,
   ): Promise<void> {
-    return this.#mounted(name, async (directory) => {
-      this.#receiving.add(id)
-      try {
-        await write(await directory.createPartial(id), directory)
-        this.#received.set(name, id)
-      } finally {
-        this.#receiving.delete(id)
-        await this.#locks.run(name, () => this.#removePartials(name, directory))
-      }
-    })
+    const user = USER + newHexId()
+    // As a file operation, it is cancelled by a move, whose stopped tasks would otherwise wait for it.
+    return this.modules.volumes.copies.operations.run({ user }, (cancelled) =>
+      this.#mounted({ name, user }, async (directory) => {
+        this.#receiving.add(id)
+        try {
+          await write(await directory.createPartial(id), directory, cancelled)
+          this.#received.set(name, id)
+        } finally {
+          this.#receiving.delete(id)
+          await this.#locks.run(name, () => this.#removePartials(name, directory))
+        }
+      }),
+    )
   }
 
   #removePartials(name: string, directory: SourceDirectory): Promise<void> {
@@ -208,13 +225,15 @@ export class VolumeSources {
   }
 
   #locked<T>(name: string, use: (directory: SourceDirectory) => Promise<T>): Promise<T> {
-    return this.#locks.run(name, () => this.#mounted(name, use))
+    return this.#locks.run(name, () => this.#mounted({ name, user: USER + newHexId() }, use))
   }
 
   /** The mount keeps a move from sealing the copy meanwhile. */
-  async #mounted<T>(name: string, use: (directory: SourceDirectory) => Promise<T>): Promise<T> {
+  async #mounted<T>(
+    { name, user }: { readonly name: string; readonly user: string },
+    use: (directory: SourceDirectory) => Promise<T>,
+  ): Promise<T> {
     const { volumes, tool } = this.modules
-    const user = USER + newHexId()
     const root = await volumes.mount(name, user)
     try {
       return await use(new SourceDirectory(await realpath(root), name, tool))
