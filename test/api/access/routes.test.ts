@@ -39,6 +39,9 @@ const FOR_DEPLOYERS = [
   ...withMethod('GET', '/distribution/* /shoal/stacks/:name/image /shoal/backups/archive /exec/:id/json'),
   ...withMethod('GET', '/shoal/stacks/:name/image/volumes /shoal/stacks/:name/nodes /shoal/stacks/:name/files'),
   'POST /shoal/stacks/:name/files',
+  ...withMethod('GET', '/shoal/stacks/:name/compose /shoal/volumes/:name/source'),
+  ...withMethod('POST', '/shoal/stacks/:name/volumes /shoal/volumes/:name/source/:id/commit'),
+  'PUT /shoal/volumes/:name/source/:id',
   ...withMethod(
     'DELETE',
     '/services/:id /networks/:id /secrets/:id /configs/:id /shoal/volumes/:name /shoal/stacks/:name/volumes',
