@@ -4,13 +4,15 @@ import assert from 'node:assert/strict'
 import { cpSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
+import { pack } from 'tar-stream'
 import type { Project } from '../../src/compose/index.js'
-import { SHOAL, webRootfs } from '../../src/lab/index.js'
+import { SHOAL } from '../../src/lab/index.js'
 import { run } from '../support/run.js'
 import { sharedDir } from '../support/shared.js'
 import { type Listing, listFiles, OneHostModel } from './projects/one-host-model.js'
 import { IMAGE_VOLUME, standIns } from './projects/stand-ins.js'
-import { call, lab, ok, type Result, SHOALD, swarm, tasks, until, webImage } from './support.js'
+import { call, lab, ok, type Result, SHOALD, swarm, tasks, until } from './support.js'
 
 const REFUSED_MAX = 1
 const COMMAND_TIMEOUT_MS = 900_000
@@ -116,15 +118,25 @@ async function soak(name: string, images: { image: string; databaseImage: string
   return `works: ${services.length + jobs.size} services, ${mounts.length} mounts`
 }
 
+/** Pushes an image with only busybox, which fills no volume. The manager has to read it from the registry. */
+async function pushStandIn(name: string, changes: string): Promise<string> {
+  const repo = `${l.plan.registry}/${name}:1`
+  const tar = pack()
+  tar.entry({ name: 'bin/busybox', mode: 0o755 }, readFileSync('/bin/busybox'))
+  for (const applet of ['true', 'md5sum']) tar.entry({ name: `bin/${applet}`, type: 'symlink', linkname: 'busybox' })
+  tar.finalize()
+  await call(m1.socket, 'POST', `/images/create?${new URLSearchParams({ fromSrc: '-', repo, changes })}`, {
+    stream: Readable.from(tar),
+  })
+  await ok(m1, 'push', repo)
+  await ok(m1, 'rmi', repo)
+  return repo
+}
+
 try {
   await swarm(l)
-  const image = await webImage(l, m1)
-  const databaseImage = `${l.plan.registry}/database:1`
-  const query = new URLSearchParams({ fromSrc: '-', repo: databaseImage, changes: `VOLUME ${IMAGE_VOLUME}` })
-  await call(m1.socket, 'POST', `/images/create?${query}`, { stream: webRootfs() })
-  await ok(m1, 'push', databaseImage)
-  // The manager has to read its volumes from the registry.
-  await ok(m1, 'rmi', databaseImage)
+  const image = await pushStandIn('app', 'ENV PATH=/bin')
+  const databaseImage = await pushStandIn('database', `VOLUME ${IMAGE_VOLUME}`)
   const results: string[] = []
   for (const name of names) {
     results.push(await soak(name, { image, databaseImage }).catch((error: Error) => `FAILED: ${error.message}`))

@@ -61,7 +61,8 @@ export function standIns({ services }: Pick<Project, 'services'>, options: Stand
       `  ${name}:`,
       ...Object.entries(keys).map(([key, value]) => `    ${key}: ${JSON.stringify(value)}`),
       `    healthcheck: !override ${JSON.stringify(healthy.has(name) ? check : { disable: true })}`,
-      ...['build', 'platform', 'pull_policy'].map((key) => `    ${key}: !reset null`),
+      // A lab cannot raise ulimits above its machine's.
+      ...['build', 'platform', 'pull_policy', 'ulimits'].map((key) => `    ${key}: !reset null`),
     ]
   })
   return { override: ['services:', ...lines.flat(), ''].join('\n'), mounts, jobs }
