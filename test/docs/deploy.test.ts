@@ -88,7 +88,8 @@ test.serial('hooks, links, a fixed address, a shared namespace and a final exit 
       'pre_start post_start pre_stop pre_start post_start',
     )
   t.is(await inClient('echo "$GREETING"'), '{{ .Name }}')
-  t.regex(await app.shell('m1', 'shoal stack status keys'), /No problems found/)
+  t.regex(await app.shell('m1', 'shoal stack status keys'), /keys_once +0\/1 +complete.*No problems found/s)
+  t.notRegex(await app.shell('m1', 'shoal node what-if m2 || true'), /not serving|unknown|Usage/)
 })
 
 test('the README shows only commands and output of the guide, which has run', (t) => {

@@ -1,4 +1,5 @@
 // Translates each mount of a Compose project into its form in the cluster (docs/reference/project-mounts.md). Pure.
+
 import { basename, join, relative, resolve } from 'node:path'
 import { AUTOSCALE_LABEL } from '../../common/autoscale.js'
 import type { MountPoint } from '../../common/directory-tree.js'
@@ -6,6 +7,7 @@ import { isSocketPath, isSystemPath, isWithin, overlap } from '../../common/moun
 import { projectFilesRepository } from '../../common/project-files.js'
 import { GROUP_LABEL, isSharedLabel } from '../../common/volume-group.js'
 import { type Mount, type Project, type Service, scaleOf, type Volume } from '../../compose/index.js'
+import { mapServices } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import type { DataSource } from './contract.js'
 import { isLocalSource, LocalPaths, PATH_LABEL, type PathFacts, type PathVolume, stableName } from './local-paths.js'
@@ -88,12 +90,6 @@ function withoutLocalDevices(project: Project): Project {
     service.volumes ? { ...service, volumes: service.volumes.map(translate) } : service,
   )
 }
-
-/** Returns a project with each service changed. */
-export const mapServices = (project: Project, change: (service: Service, name: string) => Service): Project => ({
-  ...project,
-  services: Object.fromEntries(Object.entries(project.services).map(([name, s]) => [name, change(s, name)])),
-})
 
 class MountClassifier {
   readonly #paths: LocalPaths

@@ -1,4 +1,5 @@
 // Sends the read-only paths of a project to the cluster, where each version of a path is an image.
+
 import { createHash } from 'node:crypto'
 import { basename } from 'node:path'
 import { Readable } from 'node:stream'
@@ -7,10 +8,11 @@ import { decodeName, type TreeEntry } from '../../common/directory-tree.js'
 import { CHECKSUM_HEADER, type ProjectFilesJson } from '../../common/project-files.js'
 import { humanSize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
+import { mapServices } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import { stackPath } from '../stack/history.js'
 import { mountsOfSpec, type SpecMount } from '../stack/spec-mounts.js'
-import { type Classification, FILES_ROOT, type FilesSource, mapServices } from './classify-mounts.js'
+import { type Classification, FILES_ROOT, type FilesSource } from './classify-mounts.js'
 import type { DeployContext } from './contract.js'
 import type { DeployedStack } from './deployed-stack.js'
 import { type LocalSource, scanSource } from './local-source.js'

@@ -144,8 +144,9 @@ function serviceState(service: ServiceState, problems: readonly ReportedProblem[
   const update = UPDATE_STATES[UpdateStatus?.State ?? '']
   if (update) return update
   if (problems.some((p) => p.Kind === 'crash_loop')) return 'crash loop'
-  const { RunningTasks = 0, DesiredTasks = 0 } = ServiceStatus ?? {}
-  if (RunningTasks < DesiredTasks) return RunningTasks === 0 ? 'down' : 'degraded'
+  const { RunningTasks = 0, DesiredTasks = 0, CompletedTasks = 0 } = ServiceStatus ?? {}
+  if (CompletedTasks > 0 && CompletedTasks >= DesiredTasks) return 'complete'
+  if (RunningTasks + CompletedTasks < DesiredTasks) return RunningTasks === 0 ? 'down' : 'degraded'
   return UpdateStatus?.State === 'rollback_completed' ? 'rolled back' : ''
 }
 

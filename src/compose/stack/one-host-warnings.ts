@@ -1,11 +1,11 @@
 // The warnings of `stack deploy` about files that were written for one host.
+
 import { posix } from 'node:path'
+import { isSystemPath } from '../../common/mount-paths.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import type { Key } from '../tree.js'
 
-/** The paths that belong to each node's own system. */
-const SYSTEM_PATH = /^\/(dev|proc|sys|run|tmp|etc|lib|usr|var\/(run|log|lib\/docker))(\/|$)|^\/$|\.sock$/
 const IGNORED_ADDRESSES = ['ipv4_address', 'ipv6_address', 'link_local_ips', 'mac_address'] as const
 
 interface BindMount {
@@ -47,7 +47,7 @@ function localPathWarnings(p: Project, bySource: ReadonlyMap<string, BindMount[]
 
 function unsharedWarnings(p: Project, bySource: ReadonlyMap<string, BindMount[]>): string[] {
   const isData = (source: string): boolean =>
-    bySource.has(source) && !source.includes('{{') && (p.localSources?.has(source) || !SYSTEM_PATH.test(source))
+    bySource.has(source) && !source.includes('{{') && (p.localSources?.has(source) || !isSystemPath(source))
   const byRoot = new Map<string, BindMount[]>()
   for (const [source, mounts] of bySource) {
     if (!isData(source)) continue

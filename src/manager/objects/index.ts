@@ -1,4 +1,5 @@
 export * from './backup-jobs.js'
+export * from './completed-slots.js'
 export * from './constraints.js'
 export * from './crash-loop.js'
 export { credentialLines, credentialValue, isDnsCredentials } from './credentials.js'

@@ -1,9 +1,11 @@
 import { NodeState, type Service, ServiceStatus, TaskState } from '#proto'
 import type { Steps } from '../../common/index.js'
 import type { ReadView } from '../store/index.js'
+import { completedSlots } from './completed-slots.js'
 import { desiredReplicas } from './replicas.js'
 import { activeRun } from './schedule.js'
 import { type ConditionScope, serviceCondition } from './service-condition.js'
+import { isJob } from './task.js'
 import { TaskCounts } from './task-counts.js'
 import { isRunning } from './task-health.js'
 
@@ -22,8 +24,10 @@ export function* serviceStatuses(
       if (isRunning(task)) runningByNode.set(task.nodeId, (runningByNode.get(task.nodeId) ?? 0) + 1)
       yield
     }
+    const status = serviceStatus(counts, service, unreachableTasks(view, runningByNode))
     statuses.push({
-      ...serviceStatus(counts, service, unreachableTasks(view, runningByNode)),
+      ...status,
+      completedTasks: isJob(service) ? status.completedTasks : completedSlots(view, service),
       condition: scope && (yield* serviceCondition(view, service, scope)),
     })
     yield

@@ -1,6 +1,6 @@
 // Which tasks have to run on a volume's next home. Pure.
 import type { Service, Task } from '#proto'
-import { isGlobal, isHalted, isJob, isTerminal, isWanted, replicaCount } from '../objects/index.js'
+import { completedSlots, isGlobal, isHalted, isJob, isTerminal, isWanted, replicaCount } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { isPerNode, type VolumeIndex } from './volume-index.js'
 
@@ -9,12 +9,16 @@ export type HomeChange = 'failover' | 'move'
 
 /**
  * Whether the service has to run after a failure. A service that is removed, stopped or scaled to 0 does not, nor does a
- * finished job without a schedule.
+ * finished job without a schedule, or a Compose service that has completed.
  */
 export function mustRun(view: ReadView, service: Service): boolean {
   if (service.pendingDelete || service.halt?.all) return false
   if (service.spec?.schedule) return true
-  if (!isJob(service) && replicaCount(view, service) > (service.halt?.places.length ?? 0)) return true
+  if (
+    !isJob(service) &&
+    replicaCount(view, service) > (service.halt?.places.length ?? 0) + completedSlots(view, service)
+  )
+    return true
   for (const task of view.iterateTasksOfService(service.id)) if (isWanted(task) && !isTerminal(task)) return true
   return false
 }
