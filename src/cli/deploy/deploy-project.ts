@@ -25,6 +25,7 @@ import { abortOnInterrupt } from './interrupt.js'
 import { loadDeployedProject, shoalFilePath } from './load.js'
 import { withFreeNetworkNames } from './local-networks.js'
 import { planMounts } from './mounts.js'
+import { renamedProjectWarnings } from './renamed-project.js'
 import { buildAndTranslate } from './translate.js'
 
 export type ProjectDeployFlags = DeployFlags & DataFlags
@@ -47,6 +48,8 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   const orphans = flags.prune ? [] : planned.plan.orphans.map(({ Spec }) => Spec.Name)
   if (orphans.length > 0)
     run.warn(`the project no longer has ${orphans.join(', ')}: add --prune to remove such services`)
+  if (planned.existing.services.length === 0)
+    for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
   if (flags.dryRun) return context.cli.out(dryRunText({ ...planned, project }, flags))
 
   await applyStep(run, mounts, interrupt)

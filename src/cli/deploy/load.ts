@@ -1,16 +1,21 @@
 import { existsSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { type Project, withoutUnused } from '../../compose/index.js'
+import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 
 /** The file with a project's settings for the swarm, which `shoal protect` writes. */
 export const SHOAL_FILE = 'compose.shoal.yaml'
+const SPELLINGS = [SHOAL_FILE, 'compose.shoal.yml', 'docker-compose.shoal.yaml', 'docker-compose.shoal.yml']
 
 /** The path of the project's compose.shoal.yaml, beside its first Compose file. It need not exist. */
 export function shoalFilePath(context: Context): string {
   const { files, directory } = context.projectFiles()
   const first = files.find((file) => file !== '-')
-  return join(first ? dirname(first) : directory, SHOAL_FILE)
+  const path = join(first ? dirname(first) : directory, SHOAL_FILE)
+  const existing = SPELLINGS.map((name) => join(dirname(path), name)).filter((file) => existsSync(file))
+  if (existing.length > 1) throw new Exit(1, `the project has ${existing.join(' and ')}: merge them into one`)
+  return existing[0] ?? path
 }
 
 /** Reads a project as `compose` does, and then its compose.shoal.yaml. */

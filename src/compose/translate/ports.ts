@@ -26,7 +26,7 @@ export function portLines(p: Project): string[] {
       const published = port.published || 'PORT'
       const address = `${ip.includes(':') ? `[${ip}]` : ip}:${published}`
       const remedy = /^(127\.|::1$)/.test(ip)
-        ? `Reach it with "ssh -L ${published}:${address} NODE", or by HTTPS after "shoal protect --domain ${name}=DOMAIN:${port.target}"`
+        ? `Reach it with "ssh -L ${published}:${address} NODE"`
         : 'That node needs this address'
       return `Port ${address} of ${name}: only on ${node}. ${remedy}`
     })

@@ -1,8 +1,12 @@
 // The files beside a Compose file that are no mounts: those of secrets and configs, and .env.
+
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test from 'ava'
+import type { Context } from '../../../src/cli/compose/context.js'
+import { shoalFilePath } from '../../../src/cli/deploy/load.js'
+import { renamedProjectWarnings } from '../../../src/cli/deploy/renamed-project.js'
 import { withStorableFiles } from '../../../src/cli/deploy/secrets-configs.js'
 import { stackProject } from '../../../src/cli/stack/project.js'
 import { projectOf } from '../../compose/support.js'
@@ -40,4 +44,20 @@ test('stack deploy names the variables of an unread .env that the file uses, als
   t.is(warnings.length, 0)
   t.throws(() => stackProject('s', { composeFile }, (text) => warnings.push(text)))
   t.regex(warnings.at(-1)!, /\.env sets SHOP_DATA, but is not read.*--env-file.*shoal deploy/)
+})
+
+test('compose.shoal.yml counts too, but not beside compose.shoal.yaml', (t) => {
+  const context = { projectFiles: () => ({ files: [], directory: dir }) } as unknown as Context
+  t.is(write('compose.shoal.yml', ''), shoalFilePath(context))
+  write('compose.shoal.yaml', '')
+  t.throws(() => shoalFilePath(context), { message: /merge them/ })
+})
+
+test('a project in a renamed directory is told of its earlier stack', async (t) => {
+  const Labels = { 'com.docker.stack.namespace': 'old', 'com.docker.stack.image': 'one' }
+  const api = { get: async <T>() => [{ Spec: { Name: 'old_a', Labels } }] as T }
+  const warnings = (image: string): Promise<string[]> =>
+    renamedProjectWarnings(api, projectOf(`services: {a: {image: ${image}, volumes: ["db:/db"]}}\nvolumes: {db: {}}`))
+  t.regex((await warnings('one')).join(), /add -p old$/)
+  t.deepEqual(await warnings('two'), [])
 })
