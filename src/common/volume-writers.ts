@@ -50,3 +50,6 @@ export const secondWriterError = (volume: string, writer: { readonly id: string;
     `volume ${volume} is in use by container ${writer.name}, and has the label ${WRITERS_LABEL}=one: stop that container or its service, or mount the volume read-only`,
     { containerId: writer.id },
   )
+
+/** Part of the warning about replicas that share a volume. `shoal deploy` leaves it out, since they do so in Compose too. */
+export const SHARED_BY_REPLICAS = 'all replicas run on that node and write to it at once'

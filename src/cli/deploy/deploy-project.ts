@@ -2,6 +2,7 @@
 
 import { relative } from 'node:path'
 import { printable } from '../../common/printable.js'
+import { SHARED_BY_REPLICAS } from '../../common/volume-writers.js'
 import type { Project } from '../../compose/index.js'
 import { withLiteralText } from '../../compose/translate/index.js'
 import type { Context } from '../compose/context.js'
@@ -33,7 +34,7 @@ export type ProjectDeployFlags = DeployFlags & DataFlags
 /** Deploys a Compose project as a stack. No data is sent and nothing is stopped until all checks have passed. */
 export async function deployProject(context: Context, flags: ProjectDeployFlags, progress: Progress): Promise<void> {
   const declared = loadDeployedProject(context)
-  const run = withoutConversionWarnings(await createDeploy(context, flags, progress))
+  const run = withoutConversionWarnings(withoutSharingWarnings(await createDeploy(context, flags, progress)))
   const interrupt = new AbortController()
   const deploy: DeployContext = { context, api: run.api, progress, flags, signal: interrupt.signal }
   printLines(deploy, [filesLine(context, declared)])
@@ -86,6 +87,14 @@ async function applyStep(run: StackDeploy, step: PlannedStep, interrupt: AbortCo
   }
   await step.finish?.()
 }
+
+/** Drops the managers' advice to give each replica its own volume, which would split a project's data. */
+const withoutSharingWarnings = (run: StackDeploy): StackDeploy => ({
+  ...run,
+  warn(text) {
+    if (!text.includes(SHARED_BY_REPLICAS)) run.warn(text)
+  },
+})
 
 async function checkAndPlan(run: StackDeploy, project: Project): Promise<PlannedStack> {
   return planChanges(run, await checkStack(run, withLiteralText(project)))

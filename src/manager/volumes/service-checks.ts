@@ -1,6 +1,6 @@
 import { MountType, type Node, NodeAvailability, type Service, type ServiceSpec, UpdateOrder } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
-import { WRITERS_LABEL } from '../../common/volume-writers.js'
+import { SHARED_BY_REPLICAS, WRITERS_LABEL } from '../../common/volume-writers.js'
 import { badSpec, equal, matchesConstraints, serviceConstraints } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from './contract.js'
@@ -89,7 +89,7 @@ export function volumeWarnings(view: ReadView, service: Service): string[] {
         ...warnings,
         ...(isShared && writers !== 'shared' && isNew(use) && !isAcknowledged(use)
           ? [
-              `${volume} has a home: all replicas run on that node and write to it at once; for a volume for each replica, put {{.Task.Slot}} in its name`,
+              `${volume} has a home: ${SHARED_BY_REPLICAS}; for a volume for each replica, put {{.Task.Slot}} in its name`,
             ]
           : []),
       ]
