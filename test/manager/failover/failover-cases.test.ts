@@ -181,7 +181,7 @@ testTable(
       service('web', [mount('db', AUTOMATIC)]),
       app({}, ON_HOST),
     ],
-    'none has it': ['', reports('m1', { features: [] }), app(STANDBY, ON_HOST)],
+    'none has it': ['', reports('m1', { features: ['volume-size', 'volume-standby'] }), app(STANDBY, ON_HOST)],
     'older manager': [/max-loss needs/, lacks('m1', 'volume-failover'), app(AUTOMATIC)],
     'older worker': [/upgrade w3/, lacks('w3', 'failover-after'), app(AUTOMATIC), app(WAIT)],
     'which is excluded': ['', lacks('w3', 'failover-after'), app(WAIT, onlyOn('w1'))],
