@@ -79,8 +79,11 @@ export function envFileConflicts(p: Project, deployed: readonly Service[]): stri
  * the volume's own label still counts. A misspelt one has no effect, and its own warning.
  */
 function fixedLabelChanges(wanted: Project['volumes'][string], actual: ExistingVolume): string[] {
+  // These labels ask for a home too.
+  const homeLabels = actual.Labels?.['shoal.home'] === 'one' ? ['shoal.group', 'shoal.size', 'shoal.backup'] : []
+  const decidesHome = ['shoal.home', ...homeLabels].some((name) => name in (wanted.labels ?? {}))
   const canChange = (name: string): boolean =>
-    name === 'shoal.home' ? name in (wanted.labels ?? {}) : (findLabel(name)?.places.includes('volume') ?? false)
+    name === 'shoal.home' ? decidesHome : (findLabel(name)?.places.includes('volume') ?? false)
   const isMistake = (name: string): boolean => ignoredLabels({ [name]: '' }, 'volume').some((label) => label.isMistake)
   const fixed = <T>(labels: Readonly<Record<string, T>> | null | undefined): Record<string, T> =>
     Object.fromEntries(Object.entries(labels ?? {}).filter(([name]) => !canChange(name) && !isMistake(name)))

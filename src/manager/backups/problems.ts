@@ -25,7 +25,7 @@ export const backupProblems: ProblemRule = (view, nowMs) => {
     const isLost = volume !== null && restorableBackupOf(view, volume) === null
     const ofRuns = problemOf({ ...job, lastBackup: last, runs: reportedRuns(view, job) }, nowMs, isLost)
     const isReported = ofRuns?.kind.startsWith('restore_') || activeRun(job)?.restore
-    const outstanding = failedRestore && !isReported ? outstandingProblem(failedRestore, volume!) : []
+    const outstanding = failedRestore && !isReported ? outstandingProblem(job, failedRestore, volume!) : []
     const isSuperseded = ({ kind, sinceMs }: Problem): boolean =>
       ['backup_failed', 'backup_unreliable'].includes(kind) &&
       (replicaWithLaterBackup(catalog.index, volume ?? '', sinceMs) !== null ||
@@ -104,17 +104,30 @@ function restoreArguments(run: BackupRun | undefined, name: string): string {
   return `${snapshotFlag(run)}${volume}${volume === destination ? '' : ` ${mayReplace ? '--into' : '--as'} ${destination}`}`
 }
 
-const restoreFailed = (run: BackupRun, name: string): Problem => ({
+/** Proposes the same restore again, unless its backup is still damaged after a repair, and only the repair's own restores. */
+function restoreRemedy(job: BackupJob, run: BackupRun, name: string): string {
+  const damage = job.damage.find(({ target }) => target === run.target)
+  const saved = job.restorable.find(
+    ({ target, snapshot, lostMs }) => target === run.target && snapshot?.isForRepair && lostMs === 0,
+  )?.snapshot
+  const isDamaged = (snapshot: BackupRun['snapshot']): boolean =>
+    snapshot !== null && (damage?.backupIds.includes(shortId(snapshot)) ?? false)
+  if (!saved || isDamaged(saved) || !isDamaged(run.snapshot))
+    return `fix the cause, then: shoal volume restore ${restoreArguments(run, name)}`
+  return `that backup is damaged; for the data as the repair found it: shoal volume restore ${restoreArguments({ ...run, snapshot: saved }, name)}`
+}
+
+const restoreFailed = (job: BackupJob, run: BackupRun, name: string): Problem => ({
   kind: 'restore_failed',
   subject: { type: 'volume', name },
   sinceMs: millis(run.ended),
   cause: `was not restored${run.hostname && ` on ${run.hostname}`}: ${run.error}`,
-  remedy: `fix the cause, then: shoal volume restore ${restoreArguments(run, name)}`,
+  remedy: restoreRemedy(job, run, name),
 })
 
 /** A failed restore that later runs have not made up for. */
-function outstandingProblem(run: BackupRun, name: string): Problem {
-  const problem = restoreFailed(run, name)
+function outstandingProblem(job: BackupJob, run: BackupRun, name: string): Problem {
+  const problem = restoreFailed(job, run, name)
   return { ...problem, remedy: `${problem.remedy}; or keep the present data: shoal backup cancel ${name}` }
 }
 
@@ -176,7 +189,7 @@ function problemOf(job: BackupJob, nowMs: number, isLost: boolean): Problem | nu
   if (!failed) return null
   const sinceMs = millis(failed.ended)
   const where = failed.hostname && ` on ${failed.hostname}`
-  if (failed.restore) return restoreFailed(failed, subject.name)
+  if (failed.restore) return restoreFailed(job, failed, subject.name)
   const remedy = `fix the cause, then: ${rerun}`
   if (failed.warning !== '')
     return { kind: 'backup_retention_failed', subject, sinceMs, remedy, cause: `was backed up, but ${failed.warning}` }

@@ -252,9 +252,9 @@ export function startRestore(
   const damage = damageOf(source, target)
   if (damage) warnings.push(`the repository is damaged, and ${damageText(damage)}: see "shoal backup ls ${volume}"`)
   const restorable = restorableBackupOf(tx, volume)
-  if (restorable && isDamaged(damage, snapshot) && !restorable.snapshot!.isForRepair)
+  if (restorable && isDamaged(damage, snapshot))
     warnings.push(
-      `the newest backup that is known to restore is of ${timeText(restorable.snapshot!.timeMs)}: use --target ${restorable.target} --snapshot ${shortId(restorable.snapshot!)}`,
+      `the newest backup that is known to restore is of ${timeText(restorable.snapshot!.timeMs)}${restorable.snapshot!.isForRepair ? ', and has the data as a repair found it' : ''}: use --target ${restorable.target} --snapshot ${shortId(restorable.snapshot!)}`,
     )
   if (isShrunken(source, snapshot))
     warnings.push(`the backup ${shrinkageText(source.shrinkage!)}: --snapshot restores that one`)

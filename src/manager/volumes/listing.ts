@@ -19,7 +19,7 @@ import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
 import { requiredTasks } from './required-tasks.js'
 import { standbyObstacle } from './standby-placement.js'
 import { standbyState, standbyStatus } from './standby-state.js'
-import { orphanedStandby } from './unknown-copies.js'
+import { hasOnlyEarlierCopies, orphanedStandby } from './unknown-copies.js'
 import { type NodeCopy, VolumeIndex } from './volume-index.js'
 
 /** A named local volume or a group, as `shoal volume ls --cluster` shows it. */
@@ -120,6 +120,7 @@ function whyUnusable(index: VolumeIndex, name: string, volume: Volume | null): s
   if (volume === null) {
     const standby = orphanedStandby(index, name)
     if (standby) return `only in a former standby on ${hostnameOf(standby.node)}`
+    if (hasOnlyEarlierCopies(index, name)) return 'from an earlier swarm, and on no node of this one'
     const nodes = index.dataCopies(name).map(({ node }) => node)
     return nodes.length > 0 && nodes.every(isLostNode) ? `on ${hostnameOf(nodes[0]!)}, which is down` : ''
   }

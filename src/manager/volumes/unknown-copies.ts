@@ -2,9 +2,10 @@
 
 import { CopyState, type Node, NodeState, type Task, type Volume, VolumeOrigin } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
+import { retirementMs } from '../../common/retired-copy.js'
 import { isGroupName, VOLUME_GROUPS } from '../../common/volume-group.js'
 import { isGroup, isMember } from '../../common/volume-kind.js'
-import { hostnameOf, isLostNode, managersSupport, stackOf } from '../objects/index.js'
+import { hostnameOf, isLostNode, managersSupport, millis, stackOf } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
 import type { Unavailability } from './availability.js'
 import type { VolumeUse } from './contract.js'
@@ -167,3 +168,13 @@ export const unreportedNode = ({ view }: VolumeIndex): Node | undefined =>
   view
     .list('node')
     .find((node) => node.description !== null && node.status?.state === NodeState.NODE_UNKNOWN && !isLostNode(node))
+
+/** Whether a copy that was retired before this swarm began has data that no active copy has. Its home may never join. */
+export function hasOnlyEarlierCopies(index: VolumeIndex, name: string): boolean {
+  const createdMs = millis(index.view.cluster()?.meta?.createdAt ?? null)
+  return index.copies(name, CopyState.COPY_RETIRED).some(({ copy }) => {
+    const volumes = copy.members.length > 0 ? copy.members : [name]
+    const isEarlier = copy.volumeId !== '' && (retirementMs(copy.id) ?? createdMs) < createdMs
+    return isEarlier && volumes.some((volume) => index.dataCopies(volume).length === 0)
+  })
+}

@@ -52,6 +52,8 @@ export class VolumeAgent implements NodeVolumes {
   readonly #standbys: Standbys
   /** The standby copies of volumes that an operator has removed. */
   readonly #removedStandbys = new Set<string>()
+  /** The ids of the volumes whose home on this node the managers have removed, as for `shoal.home=none`. */
+  readonly #releasedVolumes = new Set<string>()
   /** By the id of a group: the members that its copy has had. */
   readonly #createdMembers = new Map<string, ReadonlySet<string>>()
   /** The former members that are being retired, as GROUP/NAME, and whether a pass has asked for that again meanwhile. */
@@ -124,6 +126,7 @@ export class VolumeAgent implements NodeVolumes {
     for (const { volume } of assignments.upserts) if (volume) this.#errors.delete(nameOf(volume))
     for (const id of assignments.removedVolumes) {
       this.#createdMembers.delete(id)
+      if (this.#state.volumes.get(id)?.home === this.modules.nodeId()) this.#releasedVolumes.add(id)
       const standby = this.#state.volumes.get(id)?.standby
       if (standby?.nodeId === this.modules.nodeId()) this.#removedStandbys.add(standby.copyId)
     }
@@ -172,12 +175,11 @@ export class VolumeAgent implements NodeVolumes {
     return !isSynced || volumes.has(record.cluster.volumeId)
   }
 
-  /** Also true for a copy from a swarm that this host has left, since that swarm may still wait for it. */
+  /** Whether a prune keeps the volume: it has a home, or had one that these managers have not taken away. */
   isProtected(name: string): boolean {
-    const { copies, nodeId } = this.modules
-    return nodeId() === ''
-      ? (copies.get(name) ?? copies.groups.member(name))?.cluster !== undefined
-      : this.hasHome(name)
+    const { copies } = this.modules
+    const identity = (copies.get(name) ?? copies.groups.member(name))?.cluster
+    return this.hasHome(name) || (identity !== undefined && !this.#releasedVolumes.has(identity.volumeId))
   }
 
   /** The retired copies, and the staged ones that no volume waits for. */

@@ -1,5 +1,5 @@
 // The managers lose their state, and the disks keep theirs (docs/reference/volumes.md, "Data that the managers do not know").
-import type { Volume } from '#proto'
+import { CopyState, type Volume, VolumeCopy } from '#proto'
 import { untilAvailable } from '../../simulation/cluster/commands.js'
 import { ALONE, GROUP, NONE, on, PLAIN, type Shop, STANDBY, scripted, startOn } from './shop.js'
 
@@ -162,4 +162,25 @@ scripted('in a new swarm without the home, tasks wait for the choice about its s
   for (const name of ['files', 'db']) await shop.put(name, STANDBY)
   await shop.adoptAsIn(taskErrors(shop))
   t.deepEqual([await dataOf(shop, 'db'), await dataOf(shop, 'files')], [[1], []])
+})
+
+scripted('a prune keeps data from an earlier swarm, but not a volume whose home was taken away', async (t, shop) => {
+  await shop.start('db', ALONE, on('w3'))
+  await forget(shop)
+  await shop.start('files', ALONE, on('w3'))
+  await shop.put('files', { 'shoal.home': 'none' }, on('w3'))
+  t.deepEqual(
+    ['shop_db', 'shop_files'].map((name) => shop.host('w3').daemon!.volumes.isProtected(name)),
+    [true, false],
+  )
+  const retired = (name: string, id: string) =>
+    VolumeCopy.create({ name, id, volumeId: 'v', state: CopyState.COPY_RETIRED })
+  await shop.describe('w1', {
+    volumes: [retired('earlier', '1-a'), retired('shop_db', '1-b'), retired('removed', `${Math.ceil(shop.now())}-c`)],
+  })
+  const kept = (await shop.features.volumes.list()).filter(({ unusable }) => unusable !== '')
+  t.deepEqual(
+    kept.map(({ name }) => name),
+    ['earlier'],
+  )
 })
