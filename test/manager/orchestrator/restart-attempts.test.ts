@@ -84,6 +84,10 @@ test('after a reboot, a replacement waits only for a delay that the service asks
 
 test('with restart: "no" in a Compose project, a task that loses its node is replaced, and one that fails is not', async (t) => {
   const c = await startCluster(2)
+  await c.store.update((tx) => {
+    for (const node of tx.list('node'))
+      tx.update('node', { ...node, description: { ...node.description!, features: ['compose-options'] } })
+  })
   const restart = RestartPolicy.create({ condition: RestartCondition.RESTART_ON_FAILURE, delay: 0 })
   const placement = Placement.create({ constraints: ['node.labels.closed!=yes'] })
   const host = HostOptions.create({ compose: ComposeOptions.create({ exitIsFinal: true }) })
