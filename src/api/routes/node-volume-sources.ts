@@ -97,7 +97,9 @@ async function withVersion(
   const owner = { volumeId: text(query as Query, 'volumeId'), generation: Number(text(query as Query, 'generation')) }
   await write({ name, id, owner }, volume).catch((caught: unknown) => {
     if (!isOutOfSpace(caught)) throw caught
-    const remedy = volume.labels?.[SIZE_LABEL] ? `raise its ${SIZE_LABEL}` : 'free some space on that host'
+    const remedy = volume.labels?.[SIZE_LABEL]
+      ? `first deploy a larger ${SIZE_LABEL} without this copy`
+      : 'free some space on that host'
     throw conflict('noSpace', `no space is left for volume ${name}: ${remedy}`)
   })
 }

@@ -24,7 +24,7 @@ export async function uploadSource(deploy: DeployContext, plan: SourcePlan): Pro
   if (!isEmpty && local.diskBytes > Contents.FreeBytes)
     throw new Exit(
       1,
-      `${source.displayPath} has ${humanSize(local.diskBytes, 3)}, but volume ${volume} on ${Hostname} has space for ${humanSize(Contents.FreeBytes, 3)}: free some space or raise its shoal.size, and run the command again`,
+      `${source.displayPath} has ${humanSize(local.diskBytes, 3)}, but volume ${volume} on ${Hostname} has space for ${humanSize(Contents.FreeBytes, 3)}: free some space, or first deploy a larger shoal.size without this copy. Then run the command again`,
     )
   for (const warning of isEmpty ? [] : local.warnings) deploy.progress.warn(warning)
   const copy = { name: source.displayPath, hostname: Hostname, totalBytes: local.sizeBytes }
