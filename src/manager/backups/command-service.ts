@@ -2,7 +2,7 @@ import type { Service } from '#proto'
 import { printable } from '../../common/printable.js'
 import { desiredReplicas, isJob } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { listOf } from '../volumes/homes.js'
+import { listOf } from '../volumes/list-of.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { VolumeIndex } from '../volumes/volume-index.js'
 

@@ -21,7 +21,6 @@ import { requireSpaceToAdopt } from './free-space.js'
 import { asGroup, asMember, requireGroupNode } from './groups.js'
 import {
   labelsOf,
-  listOf,
   newVolume,
   requireHomeAllowed,
   requireNoMove,
@@ -29,6 +28,7 @@ import {
   saveVolume,
   withNewCopy,
 } from './homes.js'
+import { listOf } from './list-of.js'
 import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
 import { adoptCommand, adoptEffects, haveAllMembersLeft } from './remedies.js'
 import { isCurrentCopy, nodesWithLaterCopy } from './reported-copies.js'

@@ -30,7 +30,6 @@ import { lackOfSpace } from './free-space.js'
 import { requireGroupNode } from './groups.js'
 import {
   labelsOf,
-  listOf,
   newVolume,
   requireNoExternalVolume,
   requireNoMove,
@@ -39,6 +38,7 @@ import {
   volumeWithHome,
   withNewCopy,
 } from './homes.js'
+import { listOf } from './list-of.js'
 import { findVolume, volumeName } from './lookup.js'
 import { HomePolicy } from './policy.js'
 import { tasksOf } from './required-tasks.js'

@@ -9,7 +9,6 @@ import { VOLUME_HOMES } from './contract.js'
 import { formerHome } from './former-copies.js'
 import {
   labelsOf,
-  listOf,
   newVolume,
   noSuchVolume,
   requireHomeAllowed,
@@ -18,6 +17,7 @@ import {
   saveVolume,
   withNewCopy,
 } from './homes.js'
+import { listOf } from './list-of.js'
 import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
 import { withMoveEnded } from './move-plan.js'
 import { endQueuedMove } from './queued-moves.js'

@@ -24,6 +24,7 @@ import { isHomeWorking } from './availability.js'
 import { HOME_LABEL, type StagedCopyReference, VOLUME_HOMES } from './contract.js'
 import { type Replacement, withFormerCopy } from './former-copies.js'
 import { agreedLabels, asGroup } from './groups.js'
+import { listOf } from './list-of.js'
 import { findVolume, volumeName, volumeObject } from './lookup.js'
 import { adoptRemedy } from './remedies.js'
 import { laterCopies } from './reported-copies.js'
@@ -218,10 +219,4 @@ export function switchToStagedCopy(tx: Transaction, staged: StagedCopyReference,
       ...volumeObject(tx, member)!,
       move: { ...move, copyId: newId(), ...moveFields({ type: 'keep', group: name, needsHome }) },
     })
-}
-
-/** "a", "a and b", "a, b and c". Long lists are cut. */
-export function listOf(names: readonly string[]): string {
-  const shown = names.length > 10 ? [...names.slice(0, 9), `${names.length - 9} more`] : names
-  return shown.length < 2 ? shown.join('') : `${shown.slice(0, -1).join(', ')} and ${shown.at(-1)}`
 }

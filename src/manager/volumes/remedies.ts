@@ -2,7 +2,7 @@
 import { CopyState, type Node, type VolumeCopy } from '#proto'
 import { groupOf, isGroup } from '../../common/volume-kind.js'
 import { hostnameOf } from '../objects/index.js'
-import { listOf } from './homes.js'
+import { listOf } from './list-of.js'
 import { memberNames, volumeObject } from './lookup.js'
 import type { NodeCopy, VolumeIndex } from './volume-index.js'
 
