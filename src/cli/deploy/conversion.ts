@@ -1,8 +1,9 @@
 // The step of `shoal deploy` that gives existing data the group and the size in its labels. It compares the labels with
 // what the nodes report, and stores nothing, so the next deploy continues an interrupted one.
 import { asksForConversion } from '../../common/conversion-remedy.js'
+import { LABELS } from '../../common/label-table.js'
 import { binarySize, humanSize } from '../../common/size.js'
-import { labelledGroup } from '../../common/volume-group.js'
+import { isSharedLabel, labelledGroup } from '../../common/volume-group.js'
 import { labelledSizeBytes, requireSizeForData } from '../../common/volume-size.js'
 import { secondsText } from '../../common/volume-standby.js'
 import type { Project } from '../../compose/index.js'
@@ -73,10 +74,12 @@ export function neededConversions(stack: string, all: readonly ProjectVolume[]):
 const fetchConversions = async (api: Pick<Api, 'get'>, project: Project): Promise<Conversion[]> =>
   neededConversions(project.name, await fetchProjectVolumes(api, project))
 
-/** Returns the plan's lines for the conversions. @throws conflict `sizeBelowData` */
+/** Returns the plan's lines for the conversions, and for the restart that new labels cause. @throws conflict `sizeBelowData` */
 export async function planConversions({ api }: DeployContext, project: Project): Promise<string[]> {
-  const lines: string[] = []
-  for (const conversion of await fetchConversions(api, project)) {
+  const existing = await fetchProjectVolumes(api, project)
+  const conversions = neededConversions(project.name, existing)
+  const lines = restartLines(existing, conversions.length > 0)
+  for (const conversion of conversions) {
     const { name, volumes, sizeBytes } = conversion
     const dataBytes = await measureVolumes(api, volumes)
     // The size of a volume that leaves a group is not known by itself.
@@ -90,6 +93,21 @@ export async function planConversions({ api }: DeployContext, project: Project):
     )
   }
   return lines
+}
+
+/** Names the services whose tasks are replaced because the protection of their volumes changes. */
+function restartLines(volumes: readonly ProjectVolume[], isConverted: boolean): string[] {
+  const changedKeys = ({ current, labels }: ProjectVolume): string[] =>
+    Object.keys({ ...current.Labels, ...labels }).filter(
+      (key) => isSharedLabel(key) && !LABELS[key]?.appliesLive && current.Labels[key] !== labels[key],
+    )
+  const changed = volumes.filter((volume) => volume.current.Group && changedKeys(volume).length > 0)
+  const services = [...new Set(changed.flatMap(({ current }) => current.Services))]
+  if (services.length === 0) return []
+  return [
+    `Restart ${nameList(services)} to apply ${nameList([...new Set(changed.flatMap(changedKeys))])}`,
+    `  Each stops as in any update, and jobs run again${isConverted ? '. The conversion then stops the services a second time' : ''}`,
+  ]
 }
 
 function describe({ name, regrouped, sizeBytes, node }: Conversion): string {

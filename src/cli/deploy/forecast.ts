@@ -1,11 +1,11 @@
 // The end of `shoal deploy` for a protected project: what the failure of each host would do to its stack.
-import { type FailureForecast, type Forecast, impactText, survives } from '../../common/forecast.js'
+import { type FailureForecast, type Forecast, impactText, type Reason, survives } from '../../common/forecast.js'
 import { failoverMaxLossMs, standbyIntervalMs } from '../../common/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import { followOperation, type OperationStatus } from '../operation-wait.js'
 import { nameList, type Poller, Stopwatch } from '../polling.js'
 import { fetchProjectVolumes, type ProjectVolume } from './project-volumes.js'
-import { BACKUP_LABEL, isProjectData, protectionLabels } from './protection.js'
+import { BACKUP_LABEL, dataGroupName, isProjectData, protectionLabels } from './protection.js'
 
 /** How long the command waits for a standby that is not copying, in ms. Arming takes about 10 s. */
 const STANDBY_TIMEOUT_MS = 45_000
@@ -18,13 +18,18 @@ export async function printForecast(poller: Poller, project: Project, print: (li
   if (volumes.some(({ labels, current }) => labels[BACKUP_LABEL] && current.LastBackup === null))
     print(`There is no backup yet. To make the first one now: shoal backup run --stack ${project.name}`)
   const forecast = await poller.get<Forecast>('/shoal/forecast')
-  const lines = forecastLines(forecast, project.name)
+  const lacksStandby = volumes.some(isProjectData) && !standbyIntervalMs(protectionLabels(project))
+  // The managers advise labels on a volume, which would take it out of the project's group.
+  const remedyOf = ({ Kind, Cause, Remedy }: Reason): string =>
+    lacksStandby && Kind === 'volume' && Cause.includes(dataGroupName(project))
+      ? 'run `shoal protect --standby`, and deploy again'
+      : Remedy
+  const lines = forecastLines(forecast, project.name, remedyOf)
   // On a single host, all reasons have the same remedy.
   const isSingleHost = forecast.Failures.length === 1
   for (const line of isSingleHost ? lines.slice(0, 1) : lines) print(line)
   if (isSingleHost) print('To survive that, add two hosts: shoal swarm join-token manager')
-  if (volumes.some(isProjectData) && !standbyIntervalMs(protectionLabels(project)))
-    print('To keep a copy of the data on a second host: shoal protect --standby')
+  if (isSingleHost && lacksStandby) print('To keep a copy of the data on a second host: shoal protect --standby')
 }
 
 function waitForStandbys(poller: Poller, project: Project, print: (line: string) => void): Promise<ProjectVolume[]> {
@@ -51,10 +56,14 @@ function lacksProtection({ labels, current }: ProjectVolume): boolean {
 }
 
 /** Formats one stack's forecast. Hosts whose failures have the same result share their lines. Pure. */
-export function forecastLines({ Failures }: Forecast, stack: string): string[] {
+export function forecastLines(
+  { Failures }: Forecast,
+  stack: string,
+  remedyOf = (reason: Reason): string => reason.Remedy,
+): string[] {
   const byResult = new Map<string, { readonly lines: readonly string[]; readonly hosts: string[] }>()
   for (const failure of Failures) {
-    const lines = resultLines(failure, stack)
+    const lines = resultLines(failure, stack, remedyOf)
     const result = byResult.get(lines.join('\n')) ?? { lines, hosts: [] }
     result.hosts.push(...failure.Nodes.map(({ Hostname }) => Hostname))
     if (lines.length > 0) byResult.set(lines.join('\n'), result)
@@ -66,7 +75,7 @@ export function forecastLines({ Failures }: Forecast, stack: string): string[] {
 }
 
 /** The impact on the stack, followed by each reason for which it would need an operator. */
-function resultLines(failure: FailureForecast, name: string): string[] {
+function resultLines(failure: FailureForecast, name: string, remedyOf: (reason: Reason) => string): string[] {
   const stack = failure.Stacks.find(({ Name, Type }) => Type === 'stack' && Name === name)
   if (!stack) return []
   const ofServices = stack.Services.filter(({ Outcome }) => !survives(Outcome)).flatMap(({ Name, Reasons }) =>
@@ -75,7 +84,7 @@ function resultLines(failure: FailureForecast, name: string): string[] {
   const reasons = [...failure.Reasons.map((reason) => ({ ...reason, subject: 'swarm' })), ...ofServices]
   const lines = [...new Set(reasons.map(({ Cause }) => Cause))].flatMap((cause) => {
     const same = reasons.filter(({ Cause }) => Cause === cause)
-    return [`  ${nameList(same.map(({ subject }) => subject))}: ${cause}`, `    remedy: ${same[0]!.Remedy}`]
+    return [`  ${nameList(same.map(({ subject }) => subject))}: ${cause}`, `    remedy: ${remedyOf(same[0]!)}`]
   })
   return [impactText(stack), ...lines]
 }

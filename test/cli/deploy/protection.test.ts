@@ -115,3 +115,14 @@ test('the forecast has only this stack, and names each result and cause once', (
     'If one of m2, m3 fails: stack p keeps serving',
   ])
 })
+
+test('the plan names the restart that new labels cause before a conversion', async (t) => {
+  const deploy = deployOn(3, volume({ Services: ['p_app'] }))
+  const plan = async (labels: string) =>
+    (await planConversions(deploy, await withProtection(deploy, projectWith(labels)))).join()
+  t.regex(await plan('shoal.size: 2G'), /^Convert/)
+  t.regex(
+    await plan('shoal.size: 2G, shoal.standby: 10s, shoal.failover.max-loss: 2m'),
+    /^Restart p_app to apply shoal.failover.max-loss,.*a second time,Convert/,
+  )
+})
