@@ -7,7 +7,6 @@ import type { Project } from '../../compose/index.js'
 import { withLiteralText } from '../../compose/translate/index.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
-import { pollerFor } from '../polling.js'
 import {
   applyChanges,
   checkStack,
@@ -59,15 +58,13 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
 
 /** Converts the data that its labels ask for. A project with compose.shoal.yaml then gets its forecast. */
 async function finishProtection(deploy: DeployContext, project: Project): Promise<void> {
-  const { api, context, flags, progress } = deploy
+  const { context, flags, progress } = deploy
   const print = (line: string): void => printLines(deploy, [line])
   progress.close()
   await convertData(deploy, project, print)
   if (flags.detach || !project.files.includes(shoalFilePath(context))) return
   // The deploy has succeeded, with or without a forecast.
-  await printForecast(pollerFor(api, context.cli), project, print).catch((error: Error) =>
-    progress.warn(`no forecast: ${error.message}`),
-  )
+  await printForecast(deploy, project, print).catch((error: Error) => progress.warn(`no forecast: ${error.message}`))
 }
 
 /** Sends a step's files and data, and runs the deployment. */

@@ -3,7 +3,9 @@ import { type FailureForecast, type Forecast, impactText, type Reason, survives 
 import { failoverMaxLossMs, standbyIntervalMs } from '../../common/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import { followOperation, type OperationStatus } from '../operation-wait.js'
-import { nameList, type Poller, Stopwatch } from '../polling.js'
+import { nameList, type Poller, pollerFor, Stopwatch } from '../polling.js'
+import type { DeployContext } from './contract.js'
+import { distributeImages, servicesLackingImages } from './failover-images.js'
 import { fetchProjectVolumes, type ProjectVolume } from './project-volumes.js'
 import { BACKUP_LABEL, dataGroupName, isProjectData, protectionLabels } from './protection.js'
 
@@ -12,12 +14,23 @@ const STANDBY_TIMEOUT_MS = 45_000
 /** The same if the leader reports an obstacle, which may be from before the deploy. */
 const OBSTACLE_TIMEOUT_MS = 15_000
 
-/** Waits for the stack's new standbys, and prints its forecast. */
-export async function printForecast(poller: Poller, project: Project, print: (line: string) => void): Promise<void> {
+/** Waits for the stack's new standbys, copies the images that a failover would lack, and prints its forecast. */
+export async function printForecast(
+  deploy: DeployContext,
+  project: Project,
+  print: (line: string) => void,
+): Promise<void> {
+  const poller = pollerFor(deploy.api, deploy.context.cli)
   const volumes = await waitForStandbys(poller, project, print)
   if (volumes.some(({ labels, current }) => labels[BACKUP_LABEL] && current.LastBackup === null))
     print(`There is no backup yet. To make the first one now: shoal backup run --stack ${project.name}`)
-  const forecast = await poller.get<Forecast>('/shoal/forecast')
+  let forecast = await poller.get<Forecast>('/shoal/forecast')
+  const services = servicesLackingImages(forecast, project.name)
+  const standbyIds = volumes.flatMap(({ current }) => current.Standby?.NodeID ?? [])
+  if (services.length > 0 && standbyIds.length > 0) {
+    await distributeImages(deploy, { services, standbyIds }, print)
+    forecast = await poller.get<Forecast>('/shoal/forecast')
+  }
   const lacksStandby = volumes.some(isProjectData) && !standbyIntervalMs(protectionLabels(project))
   // The managers advise labels on a volume, which would take it out of the project's group.
   const remedyOf = ({ Kind, Cause, Remedy }: Reason): string =>
