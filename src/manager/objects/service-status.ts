@@ -5,7 +5,6 @@ import { completedSlots } from './completed-slots.js'
 import { desiredReplicas } from './replicas.js'
 import { activeRun } from './schedule.js'
 import { type ConditionScope, serviceCondition } from './service-condition.js'
-import { isJob } from './task.js'
 import { TaskCounts } from './task-counts.js'
 import { isRunning } from './task-health.js'
 
@@ -24,10 +23,8 @@ export function* serviceStatuses(
       if (isRunning(task)) runningByNode.set(task.nodeId, (runningByNode.get(task.nodeId) ?? 0) + 1)
       yield
     }
-    const status = serviceStatus(counts, service, unreachableTasks(view, runningByNode))
     statuses.push({
-      ...status,
-      completedTasks: isJob(service) ? status.completedTasks : completedSlots(view, service),
+      ...serviceStatus(view, counts, service, unreachableTasks(view, runningByNode)),
       condition: scope && (yield* serviceCondition(view, service, scope)),
     })
     yield
@@ -44,7 +41,7 @@ export function unreachableTasks(view: ReadView, runningByNode: ReadonlyMap<stri
 }
 
 /** The counts that `service ls` shows. For a job, only the present iteration counts. */
-export function serviceStatus(counts: TaskCounts, service: Service, unreachable = 0): ServiceStatus {
+export function serviceStatus(view: ReadView, counts: TaskCounts, service: Service, unreachable = 0): ServiceStatus {
   const mode = service.spec?.mode
   const job = mode?.replicatedJob != null || mode?.globalJob != null
   const iteration = service.jobStatus?.jobIteration ?? 0
@@ -78,6 +75,6 @@ export function serviceStatus(counts: TaskCounts, service: Service, unreachable 
     serviceId: service.id,
     runningTasks: running,
     desiredTasks: desired,
-    completedTasks: completed,
+    completedTasks: job ? completed : completedSlots(view, service),
   })
 }

@@ -119,7 +119,7 @@ export class ServiceCache {
           .map((slot) => slot.filter((task) => !isOfEarlierRun(task, service)))
           .filter((slot) => slot.length > 0)
       : tasks.slots()
-    const status = serviceStatus(tasks.counts, service, unreachableTasks(view, tasks.runningByNode))
+    const status = serviceStatus(view, tasks.counts, service, unreachableTasks(view, tasks.runningByNode))
     const tasksByState = new Map<TaskState, number>()
     for (const { task, count } of tasks.counts)
       if (isWanted(task)) tasksByState.set(stateOf(task), (tasksByState.get(stateOf(task)) ?? 0) + count)
