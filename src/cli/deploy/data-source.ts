@@ -77,8 +77,9 @@ export async function scanLocal({ signal }: DeployContext, project: Project, sou
   return {
     ...scanned,
     isFile: source.fileName !== null,
+    // Missing mount points are left out, since a new mount is no local change.
     // If the tree changes right now, a copy fails with the path.
-    fingerprint: (await summarizeTree({ ...source, path, fileName }).catch(() => null))?.fingerprint ?? 'changing',
+    fingerprint: (await summarizeTree({ path, fileName }).catch(() => null))?.fingerprint ?? 'changing',
     origin: createHash('sha256').update(`${hostname()} ${ino} ${birthtimeMs}`).digest('hex'),
     has: (name) => (source.fileName === null ? exists(join(path, name)) : name === source.fileName),
   }

@@ -43,13 +43,14 @@ export async function deployProject(context: Context, flags: ProjectDeployFlags,
   const mounts = await planMounts(deploy, project, run.images)
 
   const planned = await checkAndPlan(run, await withFreeNetworkNames(run.api, mounts.project))
+  // This comes first, since it explains why the managers find the project's ports and domains in use.
+  if (planned.existing.services.length === 0)
+    for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
   await validateChanges(run, planned)
   printLines(deploy, [...mounts.lines, ...translation.lines, ...(await planConversions(deploy, planned.project))])
   const orphans = flags.prune ? [] : planned.plan.orphans.map(({ Spec }) => Spec.Name)
   if (orphans.length > 0)
     run.warn(`the project no longer has ${orphans.join(', ')}: add --prune to remove such services`)
-  if (planned.existing.services.length === 0)
-    for (const warning of await renamedProjectWarnings(run.api, planned.project)) run.warn(warning)
   if (flags.dryRun) return context.cli.out(dryRunText({ ...planned, project }, flags))
 
   await applyStep(run, mounts, interrupt)

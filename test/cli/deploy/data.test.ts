@@ -2,7 +2,9 @@
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import type { DeployContext } from '../../../src/cli/deploy/contract.js'
 import { decide, type LocalFacts } from '../../../src/cli/deploy/data-decision.js'
+import { scanLocal } from '../../../src/cli/deploy/data-source.js'
 import { startOrder } from '../../../src/cli/deploy/takeover.js'
 import { matchMounts } from '../../../src/cli/deploy/takeover-mounts.js'
 import type { ComposeContainer, ComposeHost, ComposeMount } from '../../../src/common/compose-host.js'
@@ -128,4 +130,16 @@ test("a project is found in dockerd's data root", async (t) => {
   })
   t.is(await findDockerdProject('blog', root), null)
   t.is(await findDockerdProject('shop', join(root, 'none')), null)
+})
+
+test('mounting a missing subdirectory is no local change of a source', async (t) => {
+  const directory = temporaryDirectory(t)
+  const source = { path: join(directory, 'data'), displayPath: './data', volumeKey: 'data', fileName: null }
+  mkdirSync(source.path)
+  const fingerprint = async (subdirectories: string[]) =>
+    (await scanLocal({} as DeployContext, { ...PROJECT, directory }, { ...source, subdirectories })).fingerprint
+  const sent = await fingerprint([])
+  t.is(await fingerprint(['cache']), sent)
+  writeFileSync(join(source.path, 'file'), 'new')
+  t.not(await fingerprint(['cache']), sent)
 })
