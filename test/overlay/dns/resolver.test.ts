@@ -118,8 +118,12 @@ root('where all servers refuse, the first refusal is handed on; a silent one is 
   t.is(count(await cut.ask(query, 'tcp')), 1)
   const r = await running(t, ['127.0.0.5', '127.0.0.6'], port)
   asked.length = 0
-  for (let i = 0; i < 2; i++) t.is(rcode(await r.ask(query)), 0)
-  t.deepEqual(asked, ['127.0.0.5', '127.0.0.6', '127.0.0.6'])
+  t.is(rcode(await r.ask(query)), 0)
+  // A slow answer causes a retransmission to the silent server, which reads it during this local query.
+  await r.ask(addressQuery('web'))
+  t.deepEqual([...new Set(asked.splice(0))], ['127.0.0.5', '127.0.0.6'])
+  t.is(rcode(await r.ask(query)), 0)
+  t.is(asked[0], '127.0.0.6')
   t.is(rcode(await (await running(t, ['127.0.0.5'], port)).ask(query)), 2)
 })
 
