@@ -61,6 +61,7 @@ for (const [title, local, contents, expected, data] of DECISIONS)
   })
 
 const PROJECT = {
+  name: 'shop',
   directory: '/home/me/shop',
   services: { app: { volumes: ['up', 'db', 'cache'].map((key) => ({ source: key, target: `/${key}` })) } },
   volumes: Object.fromEntries(
