@@ -23,6 +23,7 @@ export const ALWAYS_RUN: readonly string[] = [
   'manager/problems/monitor',
   'manager/stacks/deployments',
   'manager/volumes/groups',
+  'manager/volumes/unknown-copies',
   'raft/log/durable-log',
   'simulation/cluster/protection',
   'simulation/cluster/standby',
