@@ -7,7 +7,7 @@ import { STACK_IMAGE_DOMAIN, stackOfImage } from '../common/stack-image.js'
 import type { OnProgress } from '../runtime/index.js'
 import type { Scope } from './access/index.js'
 import { limitArchive, type ManagerDisk } from './archive-limit.js'
-import { setAuditedObject } from './audit/subject.js'
+import { reportObjects } from './audit/report.js'
 import type { ApiModules } from './contract.js'
 import { copyImage } from './copy-image.js'
 import { type Query, text } from './query.js'
@@ -28,10 +28,11 @@ export async function loadStackImages(
 ): Promise<void> {
   if (text(request.query as Query, 'platform') !== '')
     throw invalid('badParameter', 'a deployer cannot choose the platform of a load: give --platform to "docker save"')
-  const seen: string[] = []
   const authorize = (names: readonly string[]): void => {
-    seen.push(...names)
-    setAuditedObject(request, { name: seen.join(','), stack: stackOfImage(seen[0] ?? '') ?? '' })
+    reportObjects(
+      request,
+      names.map((name) => ({ name, stack: stackOfImage(name) ?? '' })),
+    )
     requireOwnNames(scope, names)
   }
   const archive = Readable.from(limitArchive(bodyOf(request), await managerDisks(m)), { objectMode: false })

@@ -8,6 +8,8 @@ const HTTP_CONFLICT = 409
 export interface PruneRetiredModules {
   readonly list: () => Promise<readonly ClusterVolume[]>
   readonly hostname: (nodeId: string) => string
+  /** Called when a node is asked to remove a copy of the volume. */
+  readonly onRemoval?: (name: string) => void
   /** Has a node remove a copy. Calls `onSent` once the node may have got the request. */
   readonly remove: (nodeId: string, copyId: string, onSent: () => void) => Promise<{ readonly Size: number }>
 }
@@ -15,7 +17,7 @@ export interface PruneRetiredModules {
 /** `volume prune --retired`. Without `names`, it keeps the copies of each volume whose current data may be unusable. */
 export async function pruneRetiredCopies(
   names: readonly string[],
-  { list, hostname, remove }: PruneRetiredModules,
+  { list, hostname, onRemoval, remove }: PruneRetiredModules,
 ): Promise<{ Deleted: object[]; SpaceReclaimed: number; Warnings: string[] }> {
   const deleted: object[] = []
   const warnings = new Set<string>()
@@ -42,6 +44,7 @@ export async function pruneRetiredCopies(
         }
         const { Size } = await remove(node.id, copy.id, () => {
           isSent = true
+          onRemoval?.(name)
         })
         deleted.push({ Name: name, NodeID: node.id, Hostname: hostname(node.id), Size })
         bytes += Size

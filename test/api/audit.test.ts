@@ -1,4 +1,5 @@
 import test from 'ava'
+import { entryObjects, REQUEST_ENTRIES_MAX } from '../../src/api/audit/entry-objects.js'
 import { until } from '../support/until.js'
 import { inStack, type Json, serviceBody, Team } from './team.js'
 
@@ -124,6 +125,53 @@ test.serial('upgrades and reboots are named as their commands, and dry runs are 
       'swarm reboot cancel',
     ],
   )
+})
+
+test.serial('an entry names the volumes of one stack, and the flags that destroy data', async (t) => {
+  for (const stack of ['shop', 'blog']) {
+    const Mounts = ['a', 'b'].map((name) => ({
+      Type: 'volume',
+      Source: `${stack}_${name}`,
+      Target: `/${name}`,
+      VolumeOptions: { Labels: inStack(stack) },
+    }))
+    await team.must('local', 'POST', '/services/create', serviceBody(`${stack}_db`, { container: { Mounts } }))
+  }
+  const before = (await stored()).length
+  for (const path of [
+    'backups/run?volume=shop_a&volume=blog_a&volume=shop_b&force=0',
+    'backups/restore?volume=shop_a&as=blog_b&replace=1&force=true',
+    'backups/restore?volume=shop_a&as=shop_new',
+    'backups/repair?volume=shop_a&removeDamaged=1',
+    'volumes/prune-retired?name=blog_a',
+  ])
+    await team.ask('local', 'POST', `/shoal/${path}`)
+  await team.ask('local', 'POST', '/shoal/gateway/enable', { DNSCredentials: 'dns', ACMEEABHMACKey: VALUE, Invalid: 1 })
+  const entries = (await team.must<Json[]>('admin', 'GET', '/shoal/audit')).slice(before)
+  t.deepEqual(
+    entries.map((e) => [e.Action, e.Object, e.Stack, e.Details]),
+    [
+      ['backup run', 'shop_a,shop_b', 'shop', ''],
+      ['backup run', 'blog_a', 'blog', ''],
+      ['backup restore', 'blog_b', 'blog', '--force --into blog_b shop_a'],
+      ['backup restore', 'shop_new', 'shop', '--as shop_new shop_a'],
+      ['backup repair', 'shop_a', 'shop', '--remove-damaged'],
+      ['volume prune-retired', 'blog_a', 'blog', ''],
+      ['gateway enable', '', '', '--dns-credentials dns'],
+    ],
+  )
+})
+
+test('names that do not fit into one entry continue in the next, up to a limit', (t) => {
+  const objects = Array.from({ length: 5000 }, (_, i) => ({ name: `shop_volume${i}`, stack: 'shop' }))
+  const some = objects.slice(0, 100)
+  t.deepEqual(
+    entryObjects([...some, ...some]).flatMap(({ object }) => object.split(',')),
+    some.map(({ name }) => name),
+  )
+  const entries = entryObjects(objects)
+  t.is(entries.length, REQUEST_ENTRIES_MAX)
+  t.regex(entries.at(-1)!.object, /^and \d+ more$/)
 })
 
 test.serial("without a quorum the local socket works, and a user's request does not run", async (t) => {

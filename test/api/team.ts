@@ -161,6 +161,7 @@ export class Team {
       authorizers: () => [],
       engine,
       cluster,
+      backups: {},
       facts: { version: '1.2.3', experimental: false, web: { origins: [], names: [] } },
       clock: systemClock,
       rng: systemRng,

@@ -1,31 +1,61 @@
-// Which rights a request gives or takes. Roles and grants are names, and no other record keeps them once they are revoked.
+// The details of audit entries: the options of a request that destroy data or change rights, as flags of its command.
 
 import type { FastifyRequest } from 'fastify'
 import { QUOTA_RESOURCES } from '../../common/quota.js'
+import { bool, type Query, text } from '../query.js'
 import { bodyField } from './body-field.js'
 
 const DAY_SECONDS = 86_400
 
-/** As flags of the command; empty for other requests. The body has not been validated yet. */
-export function detailsOf({ body }: FastifyRequest, action: string): string {
-  return (FLAGS.get(action)?.(body) ?? []).join(' ')
-}
+/** Returns the flags of a request, which has not been validated yet. */
+export type Flags = (request: Pick<FastifyRequest, 'body' | 'query'>) => string[]
 
-const FLAGS: ReadonlyMap<string, (body: unknown) => string[]> = new Map([
-  ['user create', userFlags],
-  ['user update', userFlags],
-  ['stack quota set', quotaFlags],
-  ['stack allow', allowFlags],
-  ['stack revoke', (body) => grantFlags(body, 'Remove')],
-  [
-    'access enable',
-    (body) => [
-      ...flags('name', bodyField(body, 'Names')),
-      ...flags('port', bodyField(body, 'Port')),
-      ...flags('ssh-only', bodyField(body, 'SSHOnly')),
-    ],
-  ],
-])
+/** Records these fields of the body: `WithData` as `--with-data`. */
+export const bodyFlags =
+  (...fields: string[]): Flags =>
+  ({ body }) =>
+    fields.flatMap((field) => flags(flagName(field), bodyField(body, field) || false))
+
+/** Records these query parameters: `removeDamaged=1` as `--remove-damaged`, and `node=w1` as `--node w1`. */
+export const queryFlags =
+  (...parameters: string[]): Flags =>
+  ({ query }) =>
+    parameters
+      .filter((name) => bool(query as Query, name))
+      .flatMap((name) => {
+        const value = text(query as Query, name)
+        return flags(flagName(name), /^(1|true)$/i.test(value) || value)
+      })
+
+const flagName = (field: string): string =>
+  field.replace(/(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])/g, '-').toLowerCase()
+
+export const accessFlags: Flags = (request) => [
+  ...flags('name', bodyField(request.body, 'Names')),
+  ...bodyFlags('Port', 'SSHOnly')(request),
+]
+
+/** The flags of `gateway enable`. `DNSCredentials` is the name of a secret. */
+export const gatewayFlags: Flags = (request) => [
+  ...flags('constraint', bodyField(request.body, 'Constraints')),
+  ...bodyFlags('DNSProvider', 'DNSCredentials')(request),
+  ...flags('dns-domain', bodyField(request.body, 'DNSDomains')),
+  ...flags('trusted-proxy', bodyField(request.body, 'TrustedProxies')),
+]
+
+export const containerRemovalFlags: Flags = (request) => [
+  ...queryFlags('force')(request),
+  ...flags('volumes', bool(request.query as Query, 'v')),
+]
+
+/** The flags of `volume restore`. With another destination they end in the source, as the command does. */
+export const restoreFlags: Flags = (request) => {
+  const query = request.query as Query
+  const destination = text(query, 'as')
+  const options = queryFlags('force', 'at', 'snapshot', 'target', 'node')(request)
+  if (destination === '') return options
+  return [...options, ...flags(bool(query, 'replace') ? 'into' : 'as', destination), text(query, 'volume')]
+}
 
 /** One flag for each value. */
 const flags = (name: string, values: unknown): string[] =>
@@ -34,7 +64,7 @@ const flags = (name: string, values: unknown): string[] =>
     return value === true ? `--${name}` : []
   })
 
-function userFlags(body: unknown): string[] {
+export const userFlags: Flags = ({ body }) => {
   const seconds = bodyField(body, 'ExpiresInSeconds')
   return [
     ...flags('role', bodyField(body, 'Role')),
@@ -52,7 +82,7 @@ function lifetimeText(seconds: number): string {
   return seconds % DAY_SECONDS === 0 ? `${seconds / DAY_SECONDS}d` : `${seconds}s`
 }
 
-function quotaFlags(body: unknown): string[] {
+export const quotaFlags: Flags = ({ body }) => {
   const [constraints, isShared] = [bodyField(body, 'Constraints'), bodyField(body, 'Shared')]
   return [
     ...QUOTA_RESOURCES.flatMap(({ field, name, format }) => {
@@ -64,12 +94,17 @@ function quotaFlags(body: unknown): string[] {
   ]
 }
 
-function allowFlags(body: unknown): string[] {
+/** Whether a change of grants only removes some. */
+export const isRevocation = (body: unknown): boolean =>
+  grantFlags(body, 'Remove').length > 0 && grantFlags(body, 'Add').length === 0
+
+export const allowFlags: Flags = ({ body }) => {
   const revoked = grantFlags(body, 'Remove')
+  if (isRevocation(body)) return revoked
   return [...grantFlags(body, 'Add'), ...(revoked.length > 0 ? ['and revoke', ...revoked] : [])]
 }
 
-export const grantFlags = (body: unknown, field: 'Add' | 'Remove'): string[] =>
+const grantFlags = (body: unknown, field: 'Add' | 'Remove'): string[] =>
   [bodyField(body, field)].flat().flatMap((grant) => {
     const kind = bodyField(grant, 'Kind')
     return typeof kind === 'string' ? flags(kind, bodyField(grant, 'Value')) : []

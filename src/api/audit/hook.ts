@@ -4,14 +4,15 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { AuditEvent } from '#proto'
 import { newObjectId, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { type FeatureApis, logAuditEntry, requireStack } from '../../manager/index.js'
+import { type AuditedObject, type FeatureApis, logAuditEntry, requireStack } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { hasFailedInStream } from '../progress.js'
-import { type Action, actionOf, auditedAction, isPolledRead, SECRET_COMPARE } from './actions.js'
-import { detailsOf } from './details.js'
-import { clientOf, isUnchanged, lateObjectOf, objectOf } from './subject.js'
+import { type Action, actionOf, auditedAction, isPolledRead } from './actions.js'
+import { entryObjects } from './entry-objects.js'
+import { beginReport, reportedObjects } from './report.js'
+import { SECRET_COMPARE } from './route-table.js'
+import { clientOf, describeAll, isUnchanged, objectsOf } from './subject.js'
 
-const NAME_LENGTH_MAX = 255
 const DETAILS_LENGTH_MAX = 8192
 /** The errors for what the grants or the quota of the user's own stack do not allow. */
 const STACK_DENIALS: ReadonlySet<string> = new Set(['forbiddenSetting', 'quotaExceeded'])
@@ -33,7 +34,10 @@ type AuditLog = FeatureApis['audit']
 
 /** An audited request that has begun. */
 interface Pending {
+  /** Its first entry. Those for objects of other stacks are written with the result. */
   readonly entry: AuditEvent
+  /** The objects that the request names. */
+  readonly objects: readonly AuditedObject[]
   readonly action: Action
   /** Null if the entry is only for the daemon's log. */
   readonly store: AuditLog | null
@@ -62,22 +66,22 @@ export function registerAudit(
 
   const begin = (request: FastifyRequest, action: Action): Pending => {
     const log = auditLogOf(m)
-    const { name, stack, isOfSwarm } = objectOf(m, log, request, action)
+    const { objects, isOfSwarm } = objectsOf(m, log, request, action)
     const entry = AuditEvent.create({
       id: newObjectId(),
       timeMs: Math.floor(m.clock.now()),
       ...clientOf(request, isTunnel(request)),
       nodeId: log ? m.cluster.state().nodeId : '',
       action: action.name,
-      object: printable(name, NAME_LENGTH_MAX),
-      stack: printable(stack, NAME_LENGTH_MAX),
-      details: printable(detailsOf(request, action.name), DETAILS_LENGTH_MAX),
+      ...entryObjects(objects)[0],
+      details: printable(action.flags?.(request).join(' ') ?? '', DETAILS_LENGTH_MAX),
       result: action.isStream ? 'started' : 'unknown',
     })
     // The manager at the other end of a tunnel has stored the request.
     const isStored = request.caller !== null || (isOfSwarm && !isTunnel(request))
     return {
       entry,
+      objects,
       action,
       store: isStored ? log : null,
       isComparison: log !== null && isUnchanged(log, request, action),
@@ -86,20 +90,27 @@ export function registerAudit(
 
   const write = (entry: AuditEvent): void => logAuditEntry(m.logger, entry)
 
-  const end = (request: FastifyRequest, { entry, action, store, isComparison }: Pending, status: number): void => {
+  const end = (
+    request: FastifyRequest,
+    { entry, objects, action, store, isComparison }: Pending,
+    status: number,
+  ): void => {
     requests.set(request, null)
     if (action.isStream && status < 400) return
     const result = status === 403 && failed.has(request) ? 'failed' : resultOf(request, action, status)
-    const late = lateObjectOf(request)
-    const ended = {
-      ...entry,
-      ...(late && { object: printable(late.name, NAME_LENGTH_MAX), stack: printable(late.stack, NAME_LENGTH_MAX) }),
-      ...(isComparison && result === 'ok' && { action: `${action.noun} compare` }),
-      status,
-      result,
+    const reported = reportedObjects(request)
+    for (const [index, object] of entryObjects(reported.length > 0 ? reported : objects).entries()) {
+      const ended = {
+        ...entry,
+        ...object,
+        ...(index > 0 && { id: newObjectId() }),
+        ...(isComparison && result === 'ok' && { action: `${action.noun} compare` }),
+        status,
+        result,
+      }
+      write(ended)
+      store?.enqueue(ended)
     }
-    write(ended)
-    store?.enqueue(ended)
   }
 
   const recordPolledRead = (request: FastifyRequest, status: number): void => {
@@ -125,6 +136,7 @@ export function registerAudit(
     if (request.scope && request.routeOptions.url?.endsWith('/create') && entry.stack !== '')
       requireStack(request.caller, entry.stack)
     requests.set(request, pending)
+    beginReport(request, (objects) => describeAll(auditLogOf(m), objects))
     // Without a response the request may still have had its effect.
     reply.raw.once('close', () => {
       if (requests.get(request)) end(request, pending, reply.raw.writableFinished ? reply.raw.statusCode : 0)

@@ -7,6 +7,7 @@ import { findContainer } from '../container-entry.js'
 import type { ApiModules } from '../contract.js'
 import type { Action } from './actions.js'
 import { bodyField } from './body-field.js'
+import type { NamedObjects } from './report.js'
 
 const STORED_KINDS: readonly AuditedKind[] = ['service', 'task', 'network', 'secret', 'config', 'node', 'volume']
 
@@ -22,12 +23,35 @@ export function clientOf(request: FastifyRequest, isTunnel: boolean): { user: st
     : { user: '@tcp', address: address.replace(/^::ffff:/, '') }
 }
 
-/** The object of a request. `isOfSwarm`: whether it concerns more than this host. */
-export function objectOf(
+type Lookup = Pick<FeatureApis['audit'], 'describe'> | null
+
+/** The objects that a request names. `isOfSwarm`: whether it concerns more than this host. */
+export function objectsOf(
   m: ApiModules,
-  log: Pick<FeatureApis['audit'], 'describe'> | null,
+  log: Lookup,
   request: FastifyRequest,
-  { name: action, noun, reference }: Action,
+  action: Action,
+): { readonly objects: readonly AuditedObject[]; readonly isOfSwarm: boolean } {
+  if (action.objects) return { objects: describeAll(log, action.objects(request)), isOfSwarm: true }
+  const { isOfSwarm, ...object } = objectOf(m, log, request, action)
+  return { objects: [object], isOfSwarm }
+}
+
+/** Looks up the names and stacks of objects. One that the store lacks keeps the given name. */
+export function describeAll(log: Lookup, { kind, names, source }: NamedObjects): AuditedObject[] {
+  const sourceStack = (source && log?.describe(kind, source)?.stack) || ''
+  return names.map((name) => {
+    const stored = log?.describe(kind, name)
+    return { name: stored?.name ?? name, stack: stored?.stack || sourceStack }
+  })
+}
+
+/** The object in the path, or else in the body. */
+function objectOf(
+  m: ApiModules,
+  log: Lookup,
+  request: FastifyRequest,
+  { noun, reference }: Action,
 ): AuditedObject & { readonly isOfSwarm: boolean } {
   if (noun === 'container' || noun === 'exec') {
     const isExecId = request.routeOptions.url?.startsWith('/exec/') ?? false
@@ -41,24 +65,14 @@ export function objectOf(
     }
   }
   if (noun === 'stack') return { name: reference, stack: reference, isOfSwarm: true }
-  if (action === 'swarm reboot') return { name: nodesOfReboot(request), stack: '', isOfSwarm: true }
   const isOfSwarm = isSwarmRequest(request, noun)
-  const volume = noun === 'backup' ? volumeOfBackup(request) : ''
-  const kind = volume === '' ? STORED_KINDS.find((k) => k === noun) : 'volume'
-  const stored = kind && (volume || reference) ? log?.describe(kind, volume || reference) : null
+  const kind = STORED_KINDS.find((k) => k === noun)
+  const stored = kind && reference ? log?.describe(kind, reference) : null
   if (stored) return { ...stored, isOfSwarm: isOfSwarm || kind !== 'volume' }
-  if (volume || reference) return { name: volume || reference, stack: '', isOfSwarm }
+  if (reference) return { name: reference, stack: '', isOfSwarm }
   const labels = bodyField(request.body, 'Labels') as Record<string, unknown> | undefined
   return { name: textOf(bodyField(request.body, 'Name')), stack: textOf(labels?.[STACK_LABEL]), isOfSwarm }
 }
-
-const lateObjects = new WeakMap<FastifyRequest, AuditedObject>()
-
-/** For a route that learns its object from a stream, after the entry was written. */
-export const setAuditedObject = (request: FastifyRequest, object: AuditedObject): void =>
-  void lateObjects.set(request, object)
-
-export const lateObjectOf = (request: FastifyRequest): AuditedObject | undefined => lateObjects.get(request)
 
 /** `docker stack deploy` sends an update for each secret and config, also if it is the same. */
 export function isUnchanged(
@@ -77,13 +91,5 @@ function isSwarmRequest(request: FastifyRequest, noun: string): boolean {
   if (noun === 'volume' || noun === 'image') return request.routeOptions.url?.startsWith('/shoal/') ?? false
   return noun !== 'plugin' && noun !== 'build'
 }
-
-/** These routes have their object in the query. Nothing else of a query is recorded. */
-const volumeOfBackup = (request: FastifyRequest): string =>
-  [(request.query as { volume?: string | string[] }).volume ?? []].flat().join(',')
-
-/** Empty for a reboot of all nodes. */
-const nodesOfReboot = (request: FastifyRequest): string =>
-  [bodyField(request.body, 'Nodes') ?? []].flat().map(textOf).join(',')
 
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '')

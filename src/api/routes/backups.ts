@@ -1,4 +1,4 @@
-import type { FastifyInstance } from 'fastify'
+import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type BackupSnapshot, BackupTarget, type RepositoryFinding, StartRestoreRequest } from '#proto'
 import { conflict, invalid, isMilliseconds, newObjectId, notFound, timeText, unavailable } from '../../common/index.js'
 import {
@@ -16,6 +16,7 @@ import {
   stateRepository,
   volumeOfJob,
 } from '../../manager/index.js'
+import { reportChanged } from '../audit/report.js'
 import { followRuns, requireNoFailure } from '../backup-progress.js'
 import { followRepairs } from '../backup-repair.js'
 import { object, type ShapeOf } from '../body.js'
@@ -160,6 +161,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       force: bool(q, 'force'),
       includesAllImages: bool(q, 'allImages'),
     })
+    reportRuns(request, runs)
     if (bool(q, 'detach')) {
       requireNoFailure(runs)
       return reply.code(202).send()
@@ -181,6 +183,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       atMs: atMs(text(q, 'at')),
       snapshot: text(q, 'snapshot'),
     })
+    reportRuns(request, runs)
     if (bool(q, 'detach')) return reply.code(202).send()
     return progress(request, reply, (onProgress, signal) => followRuns({ backups, clock, onProgress, signal }, runs))
   })
@@ -195,6 +198,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       target: text(q, 'target'),
       repair: { readsData: true, removesDamaged: false },
     })
+    reportRuns(request, runs)
     return progress(request, reply, (onProgress, signal) =>
       followRepairs({ backups, clock, onProgress, signal }, runs, { removesDamaged, backsUp: !bool(q, 'noBackup') }),
     )
@@ -300,4 +304,10 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       if (images.errors.length > 0) throw unavailable('imagesNotRestored', images.errors.join('\n'))
     })
   })
+}
+
+/** Names the volumes of the runs in the request's audit entry. */
+function reportRuns(request: FastifyRequest, runs: readonly { readonly jobId: string }[]): void {
+  const volumes = runs.flatMap(({ jobId }) => volumeOfJob(jobId) ?? [])
+  reportChanged(request, 'volume', volumes)
 }

@@ -20,6 +20,7 @@ import {
   protectionContext,
   protectionOf,
 } from '../../manager/index.js'
+import { reportChanged } from '../audit/report.js'
 import type { ApiModules } from '../contract.js'
 import { sizeJson } from '../convert/volume.js'
 import { formerCopyJson, protectionJson } from '../convert/volume-protection.js'
@@ -119,6 +120,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     const moved = await volumes().move(
       MoveVolumeRequest.create({ name: request.params.name, nodeId: text(q, 'node'), force: bool(q, 'force'), dryRun }),
     )
+    reportChanged(request, 'volume', moved.names)
     const target = dryRun
       ? await ask<NodeCopiesJson>(moved.targetId, 'GET', '', MEASURE_TIMEOUT_MS).catch((caught: unknown) => {
           // The move would wait for a node that is away for its reboot or upgrade.
@@ -230,6 +232,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     pruneRetiredCopies(list(request.query as Query, 'name'), {
       list: () => volumes().list(),
       hostname,
+      onRemoval: (name) => reportChanged(request, 'volume', [name]),
       remove: (nodeId, id, onSent) =>
         ask(nodeId, 'POST', `/remove?id=${encodeURIComponent(id)}`, REMOVE_TIMEOUT_MS, onSent),
     }),

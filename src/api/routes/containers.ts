@@ -1,7 +1,9 @@
 import type { FastifyInstance } from 'fastify'
+import { STACK_LABEL } from '../../common/index.js'
 import type { ContainerConfig, CreateContainerBody } from '../../engine/index.js'
 import { linkNames } from '../../engine/index.js'
 import { nameWithTag } from '../../runtime/index.js'
+import { reportObjects } from '../audit/report.js'
 import { NotJson, object } from '../body.js'
 import { CONTAINER_FILTERS, checkContainerFilters, matchesContainer } from '../container-filters.js'
 import { summariesWithSize, summary } from '../container-summaries.js'
@@ -116,6 +118,7 @@ export function registerContainers(app: FastifyInstance, m: ApiModules): void {
         }),
       )
       if (rw === null) continue
+      reportObjects(request, [{ name: c.name, stack: c.config.Labels?.[STACK_LABEL] ?? '' }])
       reclaimed += rw
     }
     m.engine.events.publish(pruneEvent('container', reclaimed))

@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { AnySpec, type Caller, type ListFilter, NetworkSpec, ObjectKind } from '#proto'
-import { conflict, forbidden, invalid, isKind } from '../../common/index.js'
+import { conflict, forbidden, invalid, isKind, STACK_LABEL } from '../../common/index.js'
 import { ignoredLabels, labelWarning } from '../../common/known-labels.js'
 import type { EndpointSettings } from '../../engine/index.js'
 import { requireAdmin } from '../../manager/index.js'
@@ -14,6 +14,7 @@ import {
   validateMtu,
   validatePools,
 } from '../../overlay/index.js'
+import { reportObjects } from '../audit/report.js'
 import { object, type ShapeOf } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { ENDPOINT } from '../convert/container-shape.js'
@@ -256,6 +257,7 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
       try {
         await remove(n, request.caller)
         deleted.push(n.name)
+        reportObjects(request, [{ name: n.name, stack: n.labels[STACK_LABEL] ?? '' }])
       } catch (e) {
         // A prune leaves networks alone that are in use.
         if (!(isKind(e, 'forbidden') || isKind(e, 'conflict') || isKind(e, 'invalid') || isKind(e, 'notFound'))) throw e

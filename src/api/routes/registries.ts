@@ -3,6 +3,7 @@ import { RegistryLogin } from '#proto'
 import { invalid } from '../../common/index.js'
 import type { FeatureApis } from '../../manager/index.js'
 import type { RegistryAuth } from '../../runtime/index.js'
+import { reportObjects } from '../audit/report.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { type Query, text } from '../query.js'
@@ -58,11 +59,14 @@ export function registerRegistries(app: FastifyInstance, m: ApiModules): void {
       if (token !== '') Object.assign(login, { identityToken: token, password: '' })
     }
     await logins.login(login)
+    reportObjects(request, [{ name: registry, stack: '' }])
     return reply.code(204).send()
   })
 
   app.delete('/shoal/registries', async (request, reply) => {
-    await registries().logout(hostOf(text(request.query as Query, 'registry')))
+    const registry = hostOf(text(request.query as Query, 'registry'))
+    await registries().logout(registry)
+    reportObjects(request, [{ name: registry, stack: '' }])
     return reply.code(204).send()
   })
 }

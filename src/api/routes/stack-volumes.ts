@@ -1,5 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { STACK_LABEL } from '../../common/index.js'
+import { reportObjects } from '../audit/report.js'
 import type { ApiModules } from '../contract.js'
 import { type Query, text } from '../query.js'
 import { listStackVolumes, removeStackVolumes } from '../stack-volumes.js'
@@ -38,5 +39,13 @@ export function registerStackVolumes(app: FastifyInstance, m: ApiModules): void 
 
   app.get<P>('/shoal/stacks/:name/volumes', (request) => listStackVolumes(m, request.params.name))
 
-  app.delete<P>('/shoal/stacks/:name/volumes', (request) => removeStackVolumes(m, request.params.name, request.caller))
+  app.delete<P>('/shoal/stacks/:name/volumes', async (request) => {
+    const stack = request.params.name
+    const result = await removeStackVolumes(m, stack, request.caller)
+    reportObjects(
+      request,
+      result.Removed.map((name) => ({ name, stack })),
+    )
+    return result
+  })
 }

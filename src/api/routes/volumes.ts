@@ -10,6 +10,7 @@ import {
 } from '../../common/index.js'
 import { labelsToValidate } from '../../common/known-labels.js'
 import type { VolumeRecord } from '../../runtime/index.js'
+import { reportChanged } from '../audit/report.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { sizeJson, takesSpace, volumeJson } from '../convert/volume.js'
@@ -104,6 +105,7 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
         return bytes
       })
       if (size === null) continue
+      reportChanged(request, 'volume', [v.name])
       events.publish(volumeEvent('destroy', v))
       reclaimed += size
     }

@@ -6,6 +6,7 @@ import { LeaderCalls } from '../leader/index.js'
 import { managersSupport, requireManagers } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
 import { type AuditedKind, type AuditedObject, describeObject, hasLabels, type LabelUpdate } from './describe.js'
+import { expiredEntries } from './retention.js'
 
 /** How many entries the store keeps. */
 export const ENTRIES_MAX = 10_000
@@ -142,5 +143,5 @@ export function appendEntries(tx: Transaction, entries: readonly AuditEvent[]): 
     else tx.create('auditEvent', entry)
     hasGrown ||= stored === null
   }
-  if (hasGrown) for (const { id } of tx.list('auditEvent').slice(0, -ENTRIES_MAX)) tx.remove('auditEvent', id)
+  if (hasGrown) for (const id of expiredEntries(tx.list('auditEvent'), ENTRIES_MAX)) tx.remove('auditEvent', id)
 }

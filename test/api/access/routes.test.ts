@@ -3,6 +3,7 @@ import test from 'ava'
 import { UserRole } from '#proto'
 import { DISCOVERY_ROUTES } from '../../../src/api/access/discovery.js'
 import { ROUTE_TABLE } from '../../../src/api/access/route-table.js'
+import { AUDITED, NOT_AUDITED } from '../../../src/api/audit/route-table.js'
 import { ManagerLab } from '../../manager/lab.js'
 import { RouteProbe } from '../../support/route-probe.js'
 import { type Client, ManagerApi } from './kit.js'
@@ -82,6 +83,12 @@ test('every registered route is in the table', (t) => {
     [],
     'add them to src/api/access/route-table.ts',
   )
+})
+
+test('every registered route declares its audit entry, or that it has none', (t) => {
+  const declared = new Set([...Object.keys(AUDITED), ...NOT_AUDITED].map((route) => route.replace(/\*\/\w+$/, '*')))
+  t.deepEqual([...declared].sort(), [...new Set(routes)].sort(), 'see src/api/audit/route-table.ts')
+  t.false(Object.keys(AUDITED).some((route) => NOT_AUDITED.has(route)))
 })
 
 test('every route in the table is registered', (t) => {

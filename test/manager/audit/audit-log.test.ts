@@ -1,7 +1,14 @@
 import test from 'ava'
 import { AuditEvent, NodeRole } from '#proto'
 import { nullLogger, unavailable } from '../../../src/common/index.js'
-import { AuditLog, BATCH_MS, ENTRIES_MAX, QUEUED_MAX, RETRY_MS } from '../../../src/manager/audit/audit-log.js'
+import {
+  AuditLog,
+  appendEntries,
+  BATCH_MS,
+  ENTRIES_MAX,
+  QUEUED_MAX,
+  RETRY_MS,
+} from '../../../src/manager/audit/audit-log.js'
 import { StackPolicyControl } from '../../../src/manager/stack-policy/policy-control.js'
 import { until } from '../../support/until.js'
 import { ControlLab } from '../control/lab.js'
@@ -37,6 +44,25 @@ test('the store keeps the latest entries, and a result replaces its entry', asyn
   await until('the result is stored', () => stored().at(-1)!.result === 'ok')
   t.is(stored().length, ENTRIES_MAX)
   t.like([stored()[0], stored().at(-1)], [{ id: 'e1' }, { id: `e${ENTRIES_MAX}`, result: 'ok' }])
+})
+
+test("large deploys displace their stack's earlier deploys, and not the other entries", async (t) => {
+  const { lab, stored } = await start()
+  const others = [
+    { ...entry(-1), action: 'exec create', stack: 'shop' },
+    { ...entry(-2), action: 'service update', stack: 'blog' },
+  ]
+  await lab.store.update((tx) => appendEntries(tx, others))
+  for (let from = 0; from < 12_000; from += 2000) {
+    const deploy = Array.from({ length: 2000 }, (_, i) => ({
+      ...entry(from + i),
+      action: 'service update',
+      stack: 'shop',
+    }))
+    await lab.store.update((tx) => appendEntries(tx, deploy))
+  }
+  t.is(stored().length, ENTRIES_MAX)
+  t.like(stored().slice(0, 3), [{ id: 'e-1' }, { id: 'e-2' }, { id: 'e2002' }])
 })
 
 test('without a leader the latest entries wait, and are stored when there is one', async (t) => {
