@@ -80,6 +80,7 @@ const SINCE_0_5_0 = [
   'volume-sources',
   'restorable-backups',
   'image-tags',
+  'release-errors',
   'image-mounts',
   'compose-options',
 ] as const

@@ -185,6 +185,15 @@ export const LABEL_GATES: readonly LabelGate[] = [
     isAppliedByNode: true,
     isEssential: true,
   },
+  {
+    feature: 'release-errors',
+    usesIn: onService(
+      'the label shoal.domain.max-error-rate',
+      ({ service, container }) => 'shoal.domain.max-error-rate' in { ...container, ...service },
+    ),
+    // Any node may become a gateway.
+    nodes: 'all',
+  },
   { feature: 'autoscale', usesIn: onService('autoscaling', ({ service }) => AUTOSCALE_LABEL in service) },
   {
     feature: 'extended-units',

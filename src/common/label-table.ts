@@ -189,6 +189,13 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'A path that each gateway requests every 10 s. Three failures in a row are a problem',
     usage: { default: 'no check', example: '/health' },
   },
+  'shoal.domain.max-error-rate': {
+    places: ['service', 'container'],
+    role: 'deployer',
+    meaning:
+      'An update waits for the responses of its new tasks, and is [rolled back](release-errors.md#roll-back-automatically) if a higher share of them are errors',
+    usage: { default: '`none`', example: '5%' },
+  },
   'shoal.failover.after': {
     places: ['volume'],
     role: 'deployer',

@@ -276,6 +276,13 @@ const DEFINITIONS = {
     meaning: 'An update or a rollback has failed',
     remedy: 'Correct the service, or run `shoal service rollback --stable SERVICE`',
   },
+  release_failing: {
+    subjects: ['service'],
+    severity: 'critical',
+    meaning:
+      'Its current version [fails clearly more requests](release-errors.md) than earlier ones, or than its `shoal.domain.max-error-rate` allows',
+    remedy: 'Run the rollback that `shoal status` names. See `shoal service logs SERVICE`',
+  },
   update_blocked: {
     subjects: ['service'],
     severity: 'warning',

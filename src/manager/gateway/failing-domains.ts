@@ -2,7 +2,7 @@ import { type DomainRoute, type FailingRoute, type Node, NodeState, type Service
 import { printable } from '../../common/printable.js'
 import { desiredReplicas, isRunning } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
-import { dependencyOutage, nodeFailure, serviceOutage } from '../problems/problem-key.js'
+import { dependencyOutage, nodeFailure, problemKey, serviceOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/index.js'
 import { nodeName, selectedNodes } from './gateway-nodes.js'
 import { serviceIdOf } from './routing-table.js'
@@ -49,7 +49,11 @@ function problemOf(view: ReadView, { route: failure, gateways }: Failure): Probl
     cause: `${errors}: ${cause}`,
     remedy: lostTasksRemedy(view, service, name) ?? remedy,
     ...(otherGateways.length === 0 && { reportedBy: onlyGateway!.id }),
-    causedBy: [serviceOutage(name), ...nodeIds.flatMap(nodeFailure)],
+    causedBy: [
+      serviceOutage(name),
+      ...nodeIds.flatMap(nodeFailure),
+      problemKey({ kind: 'release_failing', subject: { type: 'service', name } }),
+    ],
     likelyCausedBy: dependencyOutage(service),
   }
 }

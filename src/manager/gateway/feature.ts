@@ -4,6 +4,7 @@ import { proxySettingsOf } from '../../common/index.js'
 import { OutboundAgent } from '../../common/outbound.js'
 import { type Feature, forComponent, type LoopModules } from '../feature/index.js'
 import type { DnsSolver } from '../objects/index.js'
+import { admitErrorLimit, releaseProblems } from '../releases/index.js'
 import { DnsChecks, LegoMonitor } from './dns-checks.js'
 import { failingDomainProblems } from './failing-domains.js'
 import { GatewayControl } from './gateway-control.js'
@@ -24,7 +25,10 @@ import {
 /** The HTTPS gateway, with its domains and their certificates. */
 export const gateway: Feature<GatewayControl> = {
   admission: {
-    validateService: (tx, { next, nowMs }) => admitDomains(tx, { id: next.id, spec: next.spec! }, nowMs),
+    validateService(tx, { next, nowMs }) {
+      admitErrorLimit(next)
+      admitDomains(tx, { id: next.id, spec: next.spec! }, nowMs)
+    },
     serviceWarnings: (view, service) => domainWarnings(view, service.id),
     validatePayload(view, kind, object, nowMs) {
       if (kind === 'secret') checkSecretForDomains(view, object as Secret, nowMs)
@@ -35,7 +39,7 @@ export const gateway: Feature<GatewayControl> = {
       checkFileRemoval(view, kind, name)
     },
   },
-  problems: [gatewayProblems, failingDomainProblems],
+  problems: [gatewayProblems, failingDomainProblems, releaseProblems],
   api: {
     service: Gateway,
     create: (modules) => new GatewayControl(modules, new DnsChecks({ ...modules, solver: solverOf(modules) })),

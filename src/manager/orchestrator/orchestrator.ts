@@ -1,5 +1,5 @@
 import type { Node, Task } from '#proto'
-import { TaskState } from '#proto'
+import { ErrorLimitCheck, TaskState } from '#proto'
 import type { Clock, Rng, Steps, Timer } from '../../common/index.js'
 import { isKind, mapInSteps, runAtOnce, runInSlices } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -185,6 +185,9 @@ export class Orchestrator {
         // It may have been the last manager that would drop stable specifications.
         if (event.old && isManager(event.old) && !hasFeature(event.old, 'stable-releases'))
           for (const service of this.#modules.store.view().list('service')) this.#dirtyServices.add(service.id)
+        break
+      case 'serviceRelease':
+        if (event.object.limitCheck !== ErrorLimitCheck.LIMIT_PENDING) this.#dirtyServices.add(event.object.id)
         break
       case 'volume':
         // A drain and an update treat the tasks at a volume's home differently.

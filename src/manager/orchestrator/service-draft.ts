@@ -43,6 +43,7 @@ import {
   type UpdateRules,
 } from '../objects/index.js'
 import { matchesConstraints } from '../placement/index.js'
+import { type ErrorLimitResult, errorLimitResult } from '../releases/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { hasBindData } from '../volumes/bind-data.js'
 import { fenceConflict } from '../volumes/fence-checks.js'
@@ -237,6 +238,11 @@ export class ServiceDraft {
 
   managersSupport(feature: FeatureName): boolean {
     return managersSupport(this.view, feature)
+  }
+
+  /** What the responses of the new tasks mean for the update in progress. */
+  errorLimit(): ErrorLimitResult {
+    return errorLimitResult(this.view, this.service)
   }
 
   /** The task that keeps running while this one is prepared; undefined once it is being stopped. */

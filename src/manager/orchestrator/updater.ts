@@ -91,7 +91,7 @@ interface SlotView {
  * another leader continues where this one stopped.
  *
  *   (no status) ─ dirty slot ─> UPDATING ── all done, monitored ──> COMPLETED
- *                                  │ failures above the ratio
+ *                                  │ failures above the ratio, or errors above shoal.domain.max-error-rate
  *                                  ├─ pause ────> PAUSED            (until a new spec comes)
  *                                  └─ rollback ─> ROLLBACK_STARTED ─> ROLLBACK_COMPLETED | ROLLBACK_PAUSED
  */
@@ -119,10 +119,16 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
   yield* forEachInSteps(mixed, ({ key }) => memory.updated.add(key))
   const failure = isActive ? yield* recordFailures(draft, slots, memory) : null
   const total = memory.updated.size + (yield* filterInSteps(dirty, (s) => !memory.updated.has(s.key))).length
+  const { cause } = draft.errorLimit()
+  if (cause) {
+    yield* forEachInSteps(mixed, ({ key }) => cancelPreparation(draft, key))
+    applyFailureAction(draft, UpdateFailureAction.FAILURE_ROLLBACK, isRollback, cause)
+    return
+  }
   if (failure !== null && rules.onFailure !== UpdateFailureAction.FAILURE_CONTINUE)
     if (memory.failed.size / Math.max(1, total) > rules.maxFailureRatio) {
       yield* forEachInSteps(mixed, ({ key }) => cancelPreparation(draft, key))
-      applyFailureAction(draft, rules.onFailure, isRollback, failure)
+      applyFailureAction(draft, rules.onFailure, isRollback, failureCause(failure.taskId, failure.error))
       return
     }
 
@@ -166,7 +172,12 @@ export function* planUpdate(draft: ServiceDraft, keys: readonly string[], memory
   }
   if (!isActive) return
   if (remaining.length + mixed.length + busy === 0 && failure !== null && dirty.length > 0) {
-    applyFailureAction(draft, UpdateFailureAction.FAILURE_PAUSE, isRollback, failure)
+    applyFailureAction(
+      draft,
+      UpdateFailureAction.FAILURE_PAUSE,
+      isRollback,
+      failureCause(failure.taskId, failure.error),
+    )
     return
   }
   // A task that is stopping may be about to free what a pending one needs.
@@ -347,9 +358,8 @@ function applyFailureAction(
   draft: ServiceDraft,
   action: UpdateFailureAction,
   isRollback: boolean,
-  failure: Failure,
+  cause: string,
 ): void {
-  const cause = failureCause(failure.taskId, failure.error)
   const target = action === UpdateFailureAction.FAILURE_ROLLBACK ? automaticRollbackTarget(draft.service) : null
   const rolledBack = (service: Service): Service => ({
     ...service,
@@ -479,6 +489,11 @@ function* complete(
       endMs = Math.max(endMs, statusMs(created[0]!) + rules.delayMs + 1_000)
   }
   if (endMs > draft.nowMs) return draft.wakeAt(endMs)
+  if (
+    draft.errorLimit().isPending &&
+    (yield* someInSteps(slots, ({ created, clean }) => [...created, ...clean].some(isStable)))
+  )
+    return
   yield* recordStableSpec(
     draft,
     slots.map((slot) => slot.key),

@@ -16,6 +16,7 @@ import type {
   RevisionSpec,
   Secret,
   Service,
+  ServiceRelease,
   StackAllowlist,
   StackQuota,
   StackRevision,
@@ -33,6 +34,7 @@ export interface Tables {
   readonly cluster: Cluster
   readonly alertState: AlertState
   readonly imageTag: ImageTag
+  readonly serviceRelease: ServiceRelease
   readonly incident: Incident
   readonly stackRevision: StackRevision
   readonly revisionSpec: RevisionSpec

@@ -18,6 +18,7 @@ import {
   RevisionSpec,
   Secret,
   Service,
+  ServiceRelease,
   type ServiceSpec,
   StackAllowlist,
   StackQuota,
@@ -65,6 +66,7 @@ export const KINDS: readonly Kind[] = [
   'backupTarget',
   'backupJob',
   'imageTag',
+  'serviceRelease',
 ]
 
 /** Makes the secondary keys. */
@@ -143,6 +145,7 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   alertState: { codec: AlertState, uniqueName: () => null, keys: () => [] },
   incident: { codec: Incident, uniqueName: () => null, keys: () => [] },
   stackRevision: { codec: StackRevision, uniqueName: () => null, keys: () => [] },
+  serviceRelease: { codec: ServiceRelease, uniqueName: () => null, keys: () => [] },
   imageTag: { codec: ImageTag, uniqueName: () => null, keys: () => [] },
   revisionSpec: { codec: RevisionSpec, uniqueName: () => null, keys: () => [] },
   deployment: { codec: Deployment, uniqueName: () => null, keys: () => [] },

@@ -1,7 +1,7 @@
 import type { UsageBatch, UsageReport } from '#proto'
 import { type Clock, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { USAGE_REPORT_DOMAINS_MAX, USAGE_REPORT_TASKS_MAX } from '../../common/usage.js'
+import { USAGE_REPORT_DOMAINS_MAX, USAGE_REPORT_RESPONSES_MAX, USAGE_REPORT_TASKS_MAX } from '../../common/usage.js'
 import { BATCH_ENTRIES_MAX, DOMAIN_LENGTH_MAX, FORWARD_MS, TASK_ID_MAX } from './options.js'
 
 export interface ForwarderModules {
@@ -29,6 +29,11 @@ export class UsageForwarder {
     if (
       report.domains.length > USAGE_REPORT_DOMAINS_MAX ||
       report.domains.some((d) => d.domain.length > DOMAIN_LENGTH_MAX)
+    )
+      return
+    if (
+      report.responses.length > USAGE_REPORT_RESPONSES_MAX ||
+      report.responses.some((r) => r.taskId.length > TASK_ID_MAX)
     )
       return
     this.#pending.set(nodeId, { ...report, nodeId })
@@ -62,7 +67,7 @@ function batchesOf(reports: Iterable<UsageReport>): UsageBatch[] {
   const batches: UsageBatch[] = []
   let room = 0
   for (const report of reports) {
-    const entries = 1 + report.tasks.length + report.domains.length
+    const entries = 1 + report.tasks.length + report.domains.length + report.responses.length
     if (entries > room) {
       batches.push({ reports: [] })
       room = BATCH_ENTRIES_MAX

@@ -11,9 +11,11 @@ import { type Clock, invalid, notFound, unavailable } from '../../common/index.j
 import type { Logger } from '../../common/log.js'
 import { Autoscaler } from '../autoscale/index.js'
 import type { Loop } from '../feature/index.js'
+import { isGatewayNode } from '../gateway/index.js'
 import { SampleStore, type SegmentStore } from '../history/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { lookUp } from '../objects/index.js'
+import { ReleaseMonitor } from '../releases/index.js'
 import type { Store } from '../store/index.js'
 import { UsageCollector } from './collector.js'
 import { UsageForwarder } from './forwarder.js'
@@ -37,6 +39,7 @@ export interface UsageQuery extends UsageHistoryRequest {
 interface LeaderComponents {
   readonly collector: UsageCollector
   readonly autoscaler: Autoscaler
+  readonly releases: ReleaseMonitor
 }
 
 /** Forwards the nodes' usage reports on every manager. On the leader it also runs the collector and the autoscaler. */
@@ -51,6 +54,7 @@ export class UsageService {
     this.#calls = new LeaderCalls(modules, Usage, {
       Report: async (batch) => {
         this.#onLeader().collector.accept(batch)
+        this.#onLeader().releases.accept(batch)
         return Empty.create()
       },
       History: (request) => this.#history({ ...request, domain: '', sinceMs: null }),
@@ -79,16 +83,18 @@ export class UsageService {
     return this.#calls.handlers()
   }
 
-  /** Starts the collector and the autoscaler, on the leader. */
+  /** Starts the collector, the autoscaler and the release monitor, on the leader. */
   startAutoscaler(): Loop {
     const collector = new UsageCollector({ ...this.modules, onSample: (sums) => void this.#samples.append(sums) })
     const autoscaler = new Autoscaler({ ...this.modules, cpuOf: (task) => collector.cpuOf(task) })
-    this.#components = { collector, autoscaler }
+    const releases = new ReleaseMonitor({ ...this.modules, isGateway: isGatewayNode })
+    this.#components = { collector, autoscaler, releases }
     return {
       stop: () => {
         collector.stop()
         autoscaler.stop()
         this.#components = null
+        return releases.stop()
       },
     }
   }

@@ -122,7 +122,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       // A proxy that does not answer is reported in the gateway's status.
       const routes = (await m.gateway?.stats().catch(() => null)) ?? []
       const domains = traffic.measure(routes, m.clock.monotonic())
-      return report && { ...report, domains }
+      return report && { ...report, domains, responses: (await m.gateway?.takeResponses()) ?? [] }
     },
     controller(task: Task, dependencies: Dependencies): TaskController {
       return new ContainerController(task, {

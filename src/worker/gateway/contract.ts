@@ -1,4 +1,4 @@
-import type { GatewayStatus } from '#proto'
+import type { GatewayStatus, TaskResponses } from '#proto'
 import type { BackendStats } from './haproxy-socket.js'
 import type { DesiredState, Server } from './proxy-state.js'
 
@@ -36,6 +36,10 @@ export interface GatewayProxy {
   readonly isRunning: boolean
   waitForExit(signal: AbortSignal): Promise<void>
   stats(): Promise<RouteStats[]>
+  /** Reads how many requests each task has answered since the last call. Never rejects. */
+  countResponses?(): Promise<void>
+  /** Returns those readings, each only once. */
+  takeResponses?(): TaskResponses[]
   /** Never rejects. After a failure, the next call tries again. */
   setHealth?(health: GatewayHealth): Promise<void>
   /** Requests the route's check path from one of its tasks. Resolves with the status; null if the proxy cannot be asked. */

@@ -4,6 +4,7 @@ import { GATEWAY_HEALTH_PATH } from '../../common/gateway.js'
 import { ACCESS_RULES, accessSections, clientAddressRules } from './haproxy-access.js'
 import { APR1_FILE, APR1_SCRIPT } from './haproxy-apr1.js'
 import { backendName, CLOSED_BACKEND, mapsOf, routeField } from './haproxy-maps.js'
+import { RESPONSE_RULES, RESPONSE_SECTIONS } from './haproxy-responses.js'
 import { BUFFER_BYTES, BUFFER_RESERVE_BYTES, HEADERS_MAX } from './options.js'
 import type { Host, ProxyState, Route } from './proxy-state.js'
 
@@ -63,6 +64,7 @@ export function renderFiles(state: ProxyState, { ipv6 }: { readonly ipv6: boolea
         ...frontend(state.settings, ipv6),
         CHECK_FRONTEND,
         ...accessSections(state),
+        ...RESPONSE_SECTIONS,
         ...backendSections(state),
       ]),
     ],
@@ -172,6 +174,7 @@ function frontend(settings: ProxyState['settings'], ipv6: boolean): string[] {
       ['x-forwarded-proto', '%[ssl_fc,iif(https,http)]'],
       ['x-forwarded-host', '%[req.hdr(host)]'],
     ].map(([name, value]) => `http-request add-header ${name} ${value} unless { req.hdr(${name}) -m found }`),
+    ...RESPONSE_RULES,
     `use_backend %[${routeField('backend')}]`,
   ]
   return ['frontend gateway from base', ...rules.map((rule) => `  ${rule}`), '']

@@ -1,5 +1,5 @@
-import { GatewayAssignment, type ServedDomain } from '#proto'
-import { type Clock, ShoalError, unavailable } from '../../common/index.js'
+import { GatewayAssignment, type ServedDomain, type TaskResponses } from '#proto'
+import { type Clock, Mutex, ShoalError, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { printable } from '../../common/printable.js'
 import type { GatewayHealth, GatewayProxy, ProxyStatus, RouteStats } from './contract.js'
@@ -8,6 +8,7 @@ import { closeCommand, healthCommand, runtimeCommands } from './haproxy-commands
 import { ADMIN_SOCKET, certificateFile, MASTER_SOCKET, renderFiles } from './haproxy-config.js'
 import { backendName } from './haproxy-maps.js'
 import { checkConfig, findProgram, type Program } from './haproxy-program.js'
+import { parseResponses } from './haproxy-responses.js'
 import { parseStats, sendCommand } from './haproxy-socket.js'
 import { LOAD_POLL_MS, LOAD_TIMEOUT_MS } from './options.js'
 import { hasIpv6, type ProxyContainer } from './proxy-container.js'
@@ -21,6 +22,7 @@ import {
   type ProxyState,
 } from './proxy-state.js'
 import { RejectedCertificates } from './rejected-certificates.js'
+import { ResponseMeter, tasksByServer } from './response-meter.js'
 
 const RECORD_VERSION = 1
 /** The version of a record with access rules. An older daemon must not read it: it would serve the routes without them. */
@@ -60,6 +62,8 @@ export class Haproxy implements GatewayProxy {
   #health: GatewayHealth | null = null
   #loaded: Promise<void> | null = null
   readonly #rejected: RejectedCertificates
+  readonly #responses = new ResponseMeter()
+  readonly #reading = new Mutex()
 
   constructor(private readonly modules: HaproxyModules) {
     this.#rejected = new RejectedCertificates(modules)
@@ -87,7 +91,10 @@ export class Haproxy implements GatewayProxy {
     this.#needsReload = true
     let state = isCurrent ? await this.#update(record.state, desired) : null
     if (record && !state && container.isRunning) await this.#closeOldRules(record.state, desired)
-    if (!state || (record && needsReload(record.state, state))) state = await this.#load(given, program, signal)
+    if (!state || (record && needsReload(record.state, state))) {
+      if (isCurrent) await this.#readResponses(state ?? record.state)
+      state = await this.#load(given, program, signal)
+    }
     await files.retainCertificates(state.hosts.flatMap((h) => (h.certificate ? h.name : [])))
     this.#record = {
       version: state.backends.some((b) => b.allow || b.usersId) ? RESTRICTED_RECORD_VERSION : RECORD_VERSION,
@@ -128,6 +135,30 @@ export class Haproxy implements GatewayProxy {
         return { ...server, errors: s ? (s.responses['5xx'] ?? 0) + s.connectErrors + s.responseErrors : 0 }
       })
       return own ? [{ domain, path, ...(checkPath && { checkPath }), ...own, servers }] : []
+    })
+  }
+
+  async countResponses(): Promise<void> {
+    if (this.#record && !this.#needsReload) await this.#readResponses(this.#record.state)
+  }
+
+  takeResponses(): TaskResponses[] {
+    return this.#responses.take(this.modules.clock.monotonic())
+  }
+
+  /** Reads the counters of the process, which has this state. Never rejects. */
+  #readResponses(state: ProxyState): Promise<void> {
+    return this.#reading.run(async () => {
+      if (!this.isRunning || state.backends.length === 0) return
+      try {
+        const table = await this.#send(ADMIN_SOCKET, { line: 'show table responses' })
+        const stats = parseStats(await this.#send(ADMIN_SOCKET, { line: 'show stat -1 4 -1' }))
+        // The process of an older daemon has no such table.
+        if (table.startsWith('# table'))
+          this.#responses.add(parseResponses(table, stats), state, this.modules.clock.monotonic())
+      } catch (caught) {
+        this.modules.logger.debug('failed to read the counters of responses', { error: String(caught) })
+      }
     })
   }
 
@@ -173,6 +204,10 @@ export class Haproxy implements GatewayProxy {
   async #update(current: ProxyState, desired: DesiredState): Promise<ProxyState | null> {
     const next = nextState(current, desired)
     if (!next) return null
+    // A slot keeps its counters when it loses its task.
+    const nextTasks = tasksByServer(next)
+    if ([...tasksByServer(current)].some(([server, taskId]) => nextTasks.get(server) !== taskId))
+      await this.#readResponses(current)
     const pems = new Map(desired.domains.map((d) => [d.name, d.pem]))
     try {
       for (const command of runtimeCommands(current, next, (name) => pems.get(name)!)) {
@@ -253,6 +288,8 @@ export class Haproxy implements GatewayProxy {
 
   async #waitForWorker(oldPid: string | null, signal: AbortSignal): Promise<void> {
     await this.#waitUntil(async () => ![null, oldPid].includes(await this.#workerPid()), signal)
+    await this.#reading.idle()
+    this.#responses.reset()
     if (this.#health) await this.setHealth(this.#health)
   }
 

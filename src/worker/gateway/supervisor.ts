@@ -7,6 +7,7 @@ import {
   type NetworkEndpoint,
   type NetworkUpdate,
   type ServedDomain,
+  type TaskResponses,
 } from '#proto'
 import { type Clock, Mutex, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
@@ -65,7 +66,10 @@ export class GatewaySupervisor {
       stats: () => proxy.stats(),
       check: (route, signal) => proxy.check(route, signal),
       ping: modules.ping,
-      onPolled: (counts) => this.#updateHealth(counts),
+      onPolled: (counts) => {
+        this.#updateHealth(counts)
+        void proxy.countResponses?.()
+      },
       onChange: () => this.#report(),
     })
   }
@@ -112,6 +116,12 @@ export class GatewaySupervisor {
 
   stats(): Promise<RouteStats[]> {
     return this.proxy.stats()
+  }
+
+  /** Returns the responses of tasks since the last call, for the leader. */
+  async takeResponses(): Promise<TaskResponses[]> {
+    await this.proxy.countResponses?.()
+    return this.proxy.takeResponses?.() ?? []
   }
 
   /** `report`: sends the node's description to the manager that the update is from. */

@@ -106,6 +106,7 @@ export function createExecutor(host: Host, process: Process): Executor {
     sampleUsage: async () =>
       UsageReport.create({
         intervalMs: USAGE_INTERVAL_MS,
+        responses: host.takeResponses(),
         tasks: host
           .running()
           .map((c) => TaskUsage.create({ taskId: c.task.id, cpus: sim.images.get(c.image)?.cpus ?? 0 })),

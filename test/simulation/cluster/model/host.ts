@@ -1,4 +1,4 @@
-import type { NodeDescription, Task } from '#proto'
+import type { NodeDescription, Task, TaskResponses } from '#proto'
 import { intBetween, parseWithChecksum, unavailable } from '../../../../src/common/index.js'
 import type { NodeAddresses } from '../../../../src/node/addresses.js'
 import type { ClusterNode } from '../../../../src/node/index.js'
@@ -30,6 +30,8 @@ export class Host implements MaintenanceHost {
   portUsers = 0
   /** Replaces fields of what the node reports. Set it with `describe`. */
   description: Partial<NodeDescription> = {}
+  /** What its gateway reports of the responses of tasks. */
+  takeResponses: () => TaskResponses[] = () => []
   readonly raftDisk: RaftDisk = { raftId: 0, saved: null, full: 0, stalled: 0 }
   readonly disk: SimulatedDisk
   readonly leases: Leases = new Leases(this)

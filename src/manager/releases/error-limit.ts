@@ -1,0 +1,62 @@
+// The label that makes an update wait for the responses of its tasks, and roll back if too many are errors.
+import { ErrorLimitCheck, type Service, type ServiceSpec, UpdateState } from '#proto'
+import { badLabel, quoted } from '../../common/domain-route.js'
+import { clusterMs, managersSupport, usesGateway } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import { type Counts, rateOf, totalOf } from './statistics.js'
+
+const LABEL = 'shoal.domain.max-error-rate'
+
+const labelValue = (spec: ServiceSpec | null): string | undefined =>
+  spec?.annotations?.labels[LABEL] ?? spec?.task?.container?.labels[LABEL]
+
+/** Returns the limit, from 0 to 1; null if the service has no valid one. */
+export function errorLimitOf(spec: ServiceSpec | null): number | null {
+  const percent = Number(/^(\d*\.?\d+) ?%$/.exec(labelValue(spec)?.trim().slice(0, 32) ?? '')?.[1])
+  return percent > 0 && percent < 100 ? percent / 100 : null
+}
+
+/** Checks the label of a service. @throws invalid `badLabel` */
+export function admitErrorLimit({ spec }: Service): void {
+  const value = labelValue(spec)
+  if (value === undefined || value.trim().toLowerCase() === 'none') return
+  if (errorLimitOf(spec) === null)
+    throw badLabel(LABEL, `${quoted(value)} is not a percentage above 0% and below 100%: give one such as 5%, or none`)
+  if (!usesGateway({ spec }))
+    throw badLabel(LABEL, 'only the responses of a domain are counted: add the label shoal.domain, or remove this one')
+}
+
+/** For messages: "12 of 60 requests (20 %)". */
+export const errorsText = (counts: Counts): string =>
+  `${counts.errors} of ${totalOf(counts)} requests (${Number((100 * rateOf(counts)).toPrecision(2))} %)`
+
+/** For messages: "shoal.domain.max-error-rate=5%". */
+export const limitText = (spec: ServiceSpec | null): string => `${LABEL}=${labelValue(spec)?.trim()}`
+
+/** Whether the service has an update in progress that the limit applies to. It does not apply to a rollback. */
+export const hasLimitedUpdate = (service: Service): boolean =>
+  service.updateStatus?.state === UpdateState.UPDATE_UPDATING &&
+  errorLimitOf(service.spec) !== null &&
+  usesGateway(service)
+
+/** What the limit means for an update. */
+export interface ErrorLimitResult {
+  /** Whether the update must not complete yet. */
+  readonly isPending: boolean
+  /** Set if the update has to be rolled back. It continues "update rolled back". */
+  readonly cause?: string
+}
+
+/** Reads the stored result for the service's update in progress. */
+export function errorLimitResult(view: Pick<ReadView, 'get' | 'list' | 'cluster'>, service: Service): ErrorLimitResult {
+  if (!hasLimitedUpdate(service) || !managersSupport(view, 'release-errors')) return { isPending: false }
+  const release = view.get('serviceRelease', service.id)
+  if (!release || clusterMs(release.startedAt) !== clusterMs(service.updateStatus?.startedAt))
+    return { isPending: true }
+  if (release.limitCheck !== ErrorLimitCheck.LIMIT_EXCEEDED)
+    return { isPending: release.limitCheck === ErrorLimitCheck.LIMIT_PENDING }
+  return {
+    isPending: false,
+    cause: `due to errors: the new tasks failed ${errorsText(release.responses!)}, above ${limitText(service.spec)}`,
+  }
+}

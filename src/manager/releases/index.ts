@@ -1,0 +1,3 @@
+export { admitErrorLimit, type ErrorLimitResult, errorLimitResult } from './error-limit.js'
+export { ReleaseMonitor } from './monitor.js'
+export { releaseProblems } from './problems.js'

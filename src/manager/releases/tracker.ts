@@ -1,0 +1,133 @@
+import { ErrorLimitCheck, ReleaseState, type ResponseCounts, type Service, ServiceRelease, type Task } from '#proto'
+import { clusterMs, isDirty, isReady, isStable, isUpdating, isWanted } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import {
+  type Criteria,
+  hasRecovered,
+  hasWorkedAtFirst,
+  isFailing,
+  type Sample,
+  withRepeatedErrors,
+} from './analysis.js'
+import { errorLimitOf, hasLimitedUpdate } from './error-limit.js'
+import { rateOf, sinceLastChange, sumOf } from './statistics.js'
+
+/** The interval of a sample, in ms. Gateways read their counters this often. */
+export const SAMPLE_MS = 5000
+/** How many samples are kept. A release passes when it has this many: after 20 minutes with requests. */
+const SAMPLES_MAX = 240
+/** A release with few requests passes after this long, in ms. */
+const MONITORING_MAX_MS = 24 * 3_600_000
+/** How long an update with a limit waits after its last old task, in ms; the maximum applies while the rate is above the limit. */
+const LIMIT_WAIT_MS = 60_000
+const LIMIT_WAIT_MAX_MS = 180_000
+
+/**
+ * The responses and the state of one service's release. A new leader continues from the stored counts.
+ *
+ *   update or rollback ─> MONITORING ── enough responses ────────────────> PASSED
+ *                             └─ too many errors ─> FAILING ─ recovered ─> MONITORING
+ */
+export class ReleaseTracker {
+  #release: ServiceRelease
+  #samples: Sample[]
+  #baseline: Sample[]
+  /** Since when the update has had no old task and no dependency that is down, in cluster time. */
+  #waitingSinceMs: number | null = null
+
+  constructor(service: Service, stored: ServiceRelease | null) {
+    this.#release = stored ?? ServiceRelease.create({ id: service.id, startedAt: service.meta?.createdAt ?? null })
+    this.#samples = stored?.responses ? [{ ...stored.responses, timeMs: 0 }] : []
+    this.#baseline = stored?.baseline ? [{ ...stored.baseline, timeMs: 0 }] : []
+  }
+
+  /** Begins a new release if the service has begun an update or a rollback. Scaling and new labels begin none. */
+  follow({ id, updateStatus: status }: Service): void {
+    const old = this.#release
+    if (!status?.startedAt || clusterMs(status.startedAt) === clusterMs(old.startedAt)) return
+    const hasFailed = old.state === ReleaseState.RELEASE_FAILING
+    if (!hasFailed) for (const sample of this.#samples) addSample(this.#baseline, sample)
+    this.#samples = []
+    this.#waitingSinceMs = null
+    this.#release = ServiceRelease.create({
+      id,
+      startedAt: status.startedAt,
+      baselineEndedAt: hasFailed ? old.baselineEndedAt : status.startedAt,
+      failingPredecessor: hasFailed ? old.responses : null,
+    })
+  }
+
+  /** Adds responses of a task of this release. */
+  add(sample: Sample): void {
+    addSample(this.#samples, sample)
+  }
+
+  /** Adds responses of a task that the update has not replaced yet. */
+  addOfOldTask(sample: Sample): void {
+    if (!this.#release.failingPredecessor) addSample(this.#baseline, sample)
+  }
+
+  /** Makes the update wait again, since errors were explained by an outage. */
+  restartWait(): void {
+    this.#waitingSinceMs = null
+  }
+
+  /** Returns the release with its present counts and state. */
+  evaluate(view: ReadView, service: Service, nowMs: number): ServiceRelease {
+    const isLimited = hasLimitedUpdate(service)
+    // The orchestrator is about to roll back, and quotes these counts.
+    if (isLimited && this.#release.limitCheck === ErrorLimitCheck.LIMIT_EXCEEDED) return this.#release
+    const baseline = sumOf(sinceLastChange(this.#baseline))
+    const criteria = { baseline, limit: errorLimitOf(service.spec) }
+    const samples = withRepeatedErrors(this.#samples, baseline)
+    const responses = sumOf(sinceLastChange(samples))
+    let state = this.#nextState(service, { samples, criteria, nowMs })
+    let { limitCheck } = this.#release
+    // A partial fix of a failing release is not rolled back to that release.
+    if (isLimited && isFailing(samples, { ...criteria, baseline: this.#release.failingPredecessor ?? baseline })) {
+      state = ReleaseState.RELEASE_FAILING
+      limitCheck = ErrorLimitCheck.LIMIT_EXCEEDED
+    } else if (isLimited && this.#hasWaited(view, service, { responses, nowMs })) limitCheck = ErrorLimitCheck.LIMIT_MET
+    this.#release = { ...this.#release, state, limitCheck, responses, baseline }
+    return this.#release
+  }
+
+  #nextState(
+    service: Service,
+    { samples, criteria, nowMs }: { samples: readonly Sample[]; criteria: Criteria; nowMs: number },
+  ): ReleaseState {
+    const { state, startedAt } = this.#release
+    if (state === ReleaseState.RELEASE_PASSED) return state
+    if (state === ReleaseState.RELEASE_FAILING)
+      return hasRecovered(samples, criteria) ? ReleaseState.RELEASE_MONITORING : state
+    const isOver = samples.length === SAMPLES_MAX || nowMs - clusterMs(startedAt) > MONITORING_MAX_MS
+    if (isOver && !isUpdating(service)) return ReleaseState.RELEASE_PASSED
+    return isFailing(samples, criteria) && !hasWorkedAtFirst(samples, criteria) ? ReleaseState.RELEASE_FAILING : state
+  }
+
+  #hasWaited(
+    view: ReadView,
+    service: Service,
+    { responses, nowMs }: { responses: ResponseCounts; nowMs: number },
+  ): boolean {
+    if (this.#waitingSinceMs === null) {
+      const tasks = view.tasksOfService(service.id)
+      const isOld = (task: Task): boolean => isDirty(task, service, view.get('node', task.nodeId))
+      if (tasks.some((task) => isWanted(task) && isOld(task))) return false
+      if (!tasks.some((task) => (isReady(task) || isStable(task)) && !isOld(task))) return false
+      this.#waitingSinceMs = nowMs
+    }
+    const isAboveLimit = rateOf(responses) > errorLimitOf(service.spec)!
+    return nowMs - this.#waitingSinceMs >= (isAboveLimit ? LIMIT_WAIT_MAX_MS : LIMIT_WAIT_MS)
+  }
+}
+
+/** Adds the counts to the sample of their interval. The series stays sorted by time. */
+function addSample(series: Sample[], sample: Sample): void {
+  const timeMs = sample.timeMs - (sample.timeMs % SAMPLE_MS)
+  const index = series.findLastIndex((other) => other.timeMs <= timeMs)
+  const known = series[index]
+  if (known?.timeMs === timeMs) series[index] = { ...sumOf([known, sample]), timeMs }
+  else series.splice(index + 1, 0, { ...sample, timeMs })
+  if (series.length > SAMPLES_MAX) series.shift()
+}
