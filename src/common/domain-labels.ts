@@ -20,6 +20,12 @@ export const CHECK_LABEL = `${DOMAIN_LABEL}.check`
 /** All labels of the gateway. */
 export const DOMAIN_LABELS: readonly string[] = labelGroup(DOMAIN_LABEL)
 
+/** Whether the labels ask for a wildcard, h2c, access rules or an error page: the feature `gateway-route-options`. */
+export const hasRouteOptions = (labels: Readonly<Record<string, string>>): boolean =>
+  /^\s*h2c/i.test(labels[PROTOCOL_LABEL] ?? '') ||
+  [ALLOW_LABEL, AUTH_LABEL, ERROR_PAGE_LABEL].some((key) => labels[key]) ||
+  [DOMAIN_LABEL, REDIRECT_LABEL].some((key) => labelEntries(labels[key] ?? '').some((entry) => entry.startsWith('*')))
+
 /** The secret or config that a label names; null for other labels and values. */
 export function labelReference(key: string, value: string): { kind: 'secret' | 'config'; name: string } | null {
   const kind = key === ERROR_PAGE_LABEL ? 'config' : key === AUTH_LABEL || key === TLS_LABEL ? 'secret' : null

@@ -2,6 +2,7 @@
 // new manager and the command's refusal all read this table (docs/internals/checklists.md, "A new label").
 
 import { AUTOSCALE_LABEL } from './autoscale.js'
+import { CHECK_LABEL, DOMAIN_LABEL, DOMAIN_LABELS, hasRouteOptions } from './domain-labels.js'
 import { extendedUnitLabels } from './extended-units.js'
 import type { FeatureName } from './features.js'
 import { mustSurviveHost, SURVIVE_LABEL } from './forecast.js'
@@ -41,6 +42,8 @@ export interface LabelUse {
   readonly what: string
   /** The volume that has the label. Absent for a label of the service or its containers. */
   readonly volume?: string
+  /** If set, another value counts as a new use. */
+  readonly value?: string
 }
 
 /** A label that all managers must know, and possibly other nodes. */
@@ -61,6 +64,8 @@ export interface LabelGate {
   readonly acceptsStored?: true
   /** The tasks cannot work without the label. So the command refuses dockerd too, and the leader also checks a rollback. */
   readonly isEssential?: true
+  /** The leader checks a rollback too, although the command accepts dockerd. */
+  readonly checksRollback?: true
 }
 
 type Finder = LabelGate['usesIn']
@@ -77,6 +82,15 @@ const onVolumes =
     volumes
       .filter(({ labels }) => read(labels))
       .map(({ name }) => ({ what: `the volume label ${label}`, volume: name }))
+
+/** Finds a use of the gateway's labels, which may be on the service or on its containers. */
+const onDomains =
+  (what: string, isUsed: (labels: Labels) => boolean): Finder =>
+  ({ service, container }) => {
+    const labels = { ...container, ...service }
+    if (!labels[DOMAIN_LABEL]?.trim() || !isUsed(labels)) return []
+    return [{ what, value: JSON.stringify(DOMAIN_LABELS.map((key) => labels[key])) }]
+  }
 
 /** Whether the label's value has a meaning. Earlier versions have left its other values to users. */
 function hasValidValue(key: string, labels: Labels): boolean {
@@ -186,6 +200,24 @@ export const LABEL_GATES: readonly LabelGate[] = [
     isEssential: true,
   },
   {
+    feature: 'gateway',
+    usesIn: onDomains(`label ${DOMAIN_LABEL}`, () => true),
+    acceptsStored: true,
+    checksRollback: true,
+  },
+  {
+    feature: 'gateway-route-options',
+    usesIn: onDomains('a domain with a wildcard, h2c, access rules or an error page', hasRouteOptions),
+    acceptsStored: true,
+    checksRollback: true,
+  },
+  {
+    feature: 'domain-checks',
+    usesIn: onDomains(`label ${CHECK_LABEL}`, (labels) => Boolean(labels[CHECK_LABEL]?.trim())),
+    acceptsStored: true,
+    checksRollback: true,
+  },
+  {
     feature: 'release-errors',
     usesIn: onService(
       'the label shoal.domain.max-error-rate',
@@ -214,5 +246,8 @@ export function addedUses(gate: LabelGate, next: ServiceLabels, stored: ServiceL
   const known = stored ? gate.usesIn(stored) : []
   return gate
     .usesIn(next)
-    .filter((use) => !known.some(({ what, volume }) => what === use.what && volume === use.volume))
+    .filter(
+      (use) =>
+        !known.some(({ what, volume, value }) => what === use.what && value === use.value && volume === use.volume),
+    )
 }

@@ -86,14 +86,6 @@ export function parseDomainLabels(spec: ServiceSpec): DomainLabels | null {
   return parsed
 }
 
-/** Whether the labels need the feature `gateway-route-options`. */
-export const hasRouteOptions = (labels: DomainLabels): boolean =>
-  labels.isH2c ||
-  labels.allow.length > 0 ||
-  labels.authSecret !== '' ||
-  labels.errorPageConfig !== '' ||
-  [...labels.routes.map((r) => r.name), ...labels.redirects].some(isWildcard)
-
 const cache = new WeakMap<ServiceSpec, DomainLabels | ShoalError | null>()
 
 /** The same for a stored spec, which an older version may have accepted unchecked. The error is returned. */

@@ -1,7 +1,14 @@
 // What the control API checks of services and secrets for the gateway's sake.
 
 import { type PortConfig, PortProtocol, PublishMode, type Secret, type Service, type ServiceSpec } from '#proto'
-import { ALLOW_LABEL, AUTH_LABEL, CHECK_LABEL, DOMAIN_LABEL, TLS_LABEL } from '../../common/domain-labels.js'
+import {
+  ALLOW_LABEL,
+  AUTH_LABEL,
+  CHECK_LABEL,
+  DOMAIN_LABEL,
+  hasRouteOptions,
+  TLS_LABEL,
+} from '../../common/domain-labels.js'
 import { versionNeededFor } from '../../common/features.js'
 import { invalid, ShoalError } from '../../common/index.js'
 import {
@@ -12,16 +19,14 @@ import {
   networksOf,
   payloadReferences,
   refused,
-  requireManagers,
   usesGateway,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { certificateOfSecret, hasIntermediate, secretLacksIssuer } from './certificate.js'
 import { dnsProviderOf, sharedWildcards } from './dns-settings.js'
-import { CHECKS_FEATURE, GATEWAY_FEATURE, nodeName, ROUTE_OPTIONS_FEATURE, selectedNodes } from './gateway-nodes.js'
+import { CHECKS_FEATURE, nodeName, ROUTE_OPTIONS_FEATURE, selectedNodes } from './gateway-nodes.js'
 import {
   type DomainLabels,
-  hasRouteOptions,
   hasSuffix,
   internalSuffixes,
   parseDomainLabels,
@@ -39,7 +44,7 @@ export const isGatewayPort = (port: PortConfig): boolean =>
 /**
  * Checks a service's domains against the cluster, and creates the network that its tasks need for them.
  *
- * @throws invalid; conflict if a manager is too old
+ * @throws invalid
  */
 export function admitDomains(tx: Transaction, { id, spec }: { id: string; spec: ServiceSpec }, nowMs: number): void {
   const gateway = tx.cluster()?.gateway
@@ -50,7 +55,6 @@ export function admitDomains(tx: Transaction, { id, spec }: { id: string; spec: 
     )
   const labels = parseDomainLabels(spec)
   if (!labels) return
-  requireManagers(tx, GATEWAY_FEATURE, `label ${DOMAIN_LABEL}`)
   if (spec.mode?.replicatedJob || spec.mode?.globalJob)
     throw badSpec(`label ${DOMAIN_LABEL}: a job cannot have a domain`)
   const mode = networksOf(spec).find((n) => n.target === 'host' || n.target === 'none')?.target
@@ -60,9 +64,6 @@ export function admitDomains(tx: Transaction, { id, spec }: { id: string; spec: 
   const stored = tx.get('service', id)?.spec
   const files = (own: ServiceSpec): unknown[] => [payloadReferences(own, 'secret'), payloadReferences(own, 'config')]
   if (stored && equal(storedDomainLabels(stored), labels) && equal(files(stored), files(spec))) return
-  if (hasRouteOptions(labels))
-    requireManagers(tx, ROUTE_OPTIONS_FEATURE, 'a domain with a wildcard, h2c, access rules or an error page')
-  if (hasCheck(labels)) requireManagers(tx, CHECKS_FEATURE, `label ${CHECK_LABEL}`)
   for (const kind of ['secret', 'config'] as const) checkFile(tx, spec, labels, kind)
   const table = new RoutingTable(tx, id)
   const conflict = table.add({ id, spec }, labels)
@@ -158,7 +159,8 @@ function checkWarnings(view: ReadView, { spec }: Service): string[] {
 
 function routeOptionWarnings(view: ReadView, { spec }: Service): string[] {
   const labels = spec && storedDomainLabels(spec)
-  if (!labels || labels instanceof ShoalError || !hasRouteOptions(labels)) return []
+  if (!labels || labels instanceof ShoalError) return []
+  if (!hasRouteOptions({ ...spec.task?.container?.labels, ...spec.annotations?.labels })) return []
   const warnings: string[] = []
   const old = selectedNodes(view).filter((node) => node.description && !hasFeature(node, ROUTE_OPTIONS_FEATURE))
   if (old.length > 0)

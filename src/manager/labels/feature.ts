@@ -12,7 +12,7 @@ export const labels: Feature = {
         requireManagersForLabels(view, service, view.byName('service', service.annotations?.name ?? '')?.spec ?? null)
     },
     validateService(tx, { old, next, isRollback }) {
-      if (isRollback) return requireManagersForRollback(tx, next.spec)
+      if (isRollback) return requireManagersForRollback(tx, next.spec, old?.spec ?? null)
       requireManagersForLabels(tx, next.spec!, old?.spec ?? null)
       requireNodesForLabels(tx, next, old?.spec ?? null)
     },

@@ -31,10 +31,11 @@ export function requireManagersForLabels(view: ReadView, spec: ServiceSpec, stor
   }
 }
 
-/** Refuses a rollback to a label that tasks need, if an older leader could place them on a node that ignores it. */
-export function requireManagersForRollback(view: ReadView, spec: ServiceSpec | null): void {
+/** Refuses a rollback to a label that tasks or domains need, if an older leader would ignore it. */
+export function requireManagersForRollback(view: ReadView, spec: ServiceSpec | null, stored: ServiceSpec | null): void {
   for (const gate of LABEL_GATES) {
-    const [use] = gate.isEssential ? gate.usesIn(serviceLabelsOf(spec)) : []
+    if (!gate.isEssential && !gate.checksRollback) continue
+    const [use] = addedUses(gate, serviceLabelsOf(spec), gate.acceptsStored ? serviceLabelsOf(stored) : null)
     if (use) requireManagers(view, gate.feature, use.what)
   }
 }
