@@ -1,7 +1,8 @@
 import type * as grpc from '@grpc/grpc-js'
 import { type DialGrpc, dialGrpc, type GrpcServer, listenGrpc } from '../common/grpc/index.js'
 import { createRaftNode, type Disk, nodeDisk } from '../raft/index.js'
-import { httpTransport, type Transport } from './alerts/webhook.js'
+import { systemTransport } from './alerts/sender.js'
+import type { Transport } from './alerts/webhook.js'
 import type { LoopModules } from './feature/index.js'
 
 export type ServiceRegistry = Pick<grpc.Server, 'addService'>
@@ -23,6 +24,6 @@ export const SYSTEM_IO: ManagerIo = {
   listen: listenGrpc,
   dial: dialGrpc,
   createRaftNode,
-  webhook: httpTransport,
+  webhook: systemTransport,
   disk: nodeDisk,
 }

@@ -1,5 +1,6 @@
 import type { FastifyInstance } from 'fastify'
-import { AlertFormat, AlertReceiver, type AlertSilence, AlertSilenceRequest } from '#proto'
+import { AlertFormat, AlertReceiver, type AlertSilence, AlertSilenceRequest, type EmailSettings } from '#proto'
+import type { AlertReceiverJson, EmailSettingsJson } from '../../common/alert-receivers.js'
 import { invalid, rfc3339 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { AlertApi } from '../../manager/index.js'
@@ -16,6 +17,15 @@ interface ReceiverBody {
   readonly Format?: string
   readonly Heartbeat?: string
   readonly Severity?: string
+  readonly Email?: EmailSettingsJson
+}
+const EMAIL_BODY: ShapeOf<EmailSettingsJson> = {
+  Server: 'string',
+  From: 'string',
+  To: 'string[]',
+  Username: 'string',
+  Password: 'string',
+  CA: 'string',
 }
 const RECEIVER_BODY: ShapeOf<ReceiverBody> = {
   Name: 'string',
@@ -23,6 +33,19 @@ const RECEIVER_BODY: ShapeOf<ReceiverBody> = {
   Format: 'string',
   Heartbeat: 'string',
   Severity: 'string',
+  Email: EMAIL_BODY,
+}
+
+function emailSettingsOf(json: unknown): EmailSettings {
+  const email = strictObject<EmailSettingsJson>(json, EMAIL_BODY, 'email settings')
+  return {
+    serverUrl: email.Server ?? '',
+    from: email.From ?? '',
+    to: email.To ?? [],
+    username: email.Username ?? '',
+    password: email.Password ?? '',
+    caCertificates: email.CA ?? '',
+  }
 }
 
 interface SilenceBody {
@@ -59,17 +82,18 @@ const formats = enumNames<AlertFormat>('format', {
   discord: AlertFormat.ALERT_DISCORD,
 })
 
-/** The receivers of alerts, and silences (docs/api.md). No response contains a URL. */
+/** The receivers of alerts, and silences (docs/api.md). No response contains a URL or a password. */
 export function registerAlerts(app: FastifyInstance, m: ApiModules): void {
   const alerts = (): AlertApi => monitoringOf(m).alerts
 
-  app.get('/shoal/alerts', async () =>
+  app.get('/shoal/alerts', async (): Promise<AlertReceiverJson[]> =>
     (await alerts().list()).map((r) => ({
       Name: r.name,
-      Format: r.webhookHost ? formats.to(r.format) : '',
-      Severity: r.webhookHost && (r.isCriticalOnly ? 'critical' : 'warning'),
+      Format: r.webhookHost ? formats.to(r.format) : r.smtpHost && 'email',
+      Severity: (r.webhookHost || r.smtpHost) && (r.isCriticalOnly ? 'critical' : 'warning'),
       WebhookHost: r.webhookHost,
       HeartbeatHost: r.heartbeatHost,
+      ...(r.smtpHost && { Email: { ServerHost: r.smtpHost, To: r.emailTo } }),
       Pending: r.pending,
       Error: r.error,
     })),
@@ -80,14 +104,15 @@ export function registerAlerts(app: FastifyInstance, m: ApiModules): void {
     if (body.Format && !body.Webhook) throw invalid('noUrl', 'a format needs a webhook URL')
     if (body.Severity !== undefined && !['warning', 'critical'].includes(body.Severity))
       throw invalid('badSeverity', `invalid severity "${printable(body.Severity, 80)}": use warning or critical`)
-    if (body.Severity && !body.Webhook) throw invalid('noUrl', 'a severity needs a webhook URL')
+    if (body.Severity && !body.Webhook && !body.Email) throw invalid('noUrl', 'a severity needs a webhook URL or an email address')
     await alerts().add(
       AlertReceiver.create({
         name: body.Name ?? '',
         webhookUrl: body.Webhook ?? '',
         heartbeatUrl: body.Heartbeat ?? '',
         isCriticalOnly: body.Severity === 'critical',
-        format: formats.from(body.Format, AlertFormat.ALERT_JSON),
+        email: body.Email ? emailSettingsOf(body.Email) : null,
+        format: body.Email ? AlertFormat.ALERT_EMAIL : formats.from(body.Format, AlertFormat.ALERT_JSON),
       }),
     )
     return reply.code(204).send()

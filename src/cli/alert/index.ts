@@ -1,6 +1,8 @@
 import { buffer } from 'node:stream/consumers'
+import type { AlertReceiverJson } from '../../common/alert-receivers.js'
 import { fileText } from '../../common/file-text.js'
 import { type Cli, type Command, Exit, forEach, type ListFlags, printList } from '../command.js'
+import { type EmailFlags, emailFlags, readEmailSettings } from './email.js'
 import { registerSilences } from './silences.js'
 import { supported } from './supported.js'
 
@@ -10,21 +12,12 @@ const COLUMNS = {
   Format: 'FORMAT',
   Severity: 'SEVERITY',
   Webhook: 'WEBHOOK',
+  Email: 'EMAIL',
   Heartbeat: 'HEARTBEAT',
   Status: 'STATUS',
 }
 
-interface Receiver {
-  readonly Name: string
-  readonly Format: string
-  readonly Severity?: string
-  readonly WebhookHost: string
-  readonly HeartbeatHost: string
-  readonly Pending: number
-  readonly Error: string
-}
-
-interface AddFlags {
+interface AddFlags extends EmailFlags {
   readonly webhook?: string
   readonly format?: string
   readonly heartbeat?: string
@@ -35,9 +28,8 @@ const pathOf = (name: string): string => `/shoal/alerts/${encodeURIComponent(nam
 
 /** `alert` manages the receivers that the cluster notifies of its problems. */
 export function registerAlert(parent: Command, cli: Cli): void {
-  const list = async (): Promise<Receiver[]> => supported((await cli.api()).get<Receiver[]>('/shoal/alerts'))
-  parent
-    .command('add')
+  const list = async (): Promise<AlertReceiverJson[]> => supported((await cli.api()).get<AlertReceiverJson[]>('/shoal/alerts'))
+  emailFlags(parent.command('add'))
     .description('Add a receiver that is notified when a problem has lasted 30 seconds, and when it ends')
     .argument('<name>')
     .option('--format <format>', 'format of the messages: "json" (default), "slack", "discord" or "ntfy"')
@@ -48,12 +40,13 @@ export function registerAlert(parent: Command, cli: Cli): void {
       checkFlags(f)
       const body = {
         Name: name,
+        Email: await readEmailSettings(f),
         Webhook: await urlOf(f.webhook),
         Format: f.format,
         Severity: f.severity,
         Heartbeat: await urlOf(f.heartbeat),
       }
-      await supported((await cli.api()).post('/shoal/alerts', { body }))
+      await supported((await cli.api()).post('/shoal/alerts', { body }), body.Email ? 'alerts by email' : 'alerts')
       cli.out(`${name}\n`)
     })
   parent
@@ -63,16 +56,19 @@ export function registerAlert(parent: Command, cli: Cli): void {
     .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
     .option('-q, --quiet', 'only display names')
     .action(async (f: ListFlags) => {
-      const rows = (await list()).map((r) => ({
+      const receivers = await list()
+      const hasEmail = receivers.some((r) => r.Email)
+      const rows = receivers.map((r) => ({
         Name: r.Name,
         Format: r.Format,
         Severity: r.Severity ?? '',
         Webhook: r.WebhookHost,
+        ...(hasEmail && { Email: r.Email ? `${r.Email.To.join(', ')} via ${r.Email.ServerHost}` : '' }),
         Heartbeat: r.HeartbeatHost,
         Status: [r.Pending > 0 ? `${r.Pending} pending` : '', r.Error].filter(Boolean).join('; ') || 'ok',
       }))
       const shown = Object.keys(COLUMNS).filter(
-        (key) => key !== 'Severity' || rows.some((r) => r.Severity === 'critical'),
+        (key) => (key !== 'Severity' || rows.some((r) => r.Severity === 'critical')) && (key !== 'Email' || hasEmail),
       )
       printList(cli, rows, { columns: COLUMNS, shown, id: 'Name' }, f)
     })
@@ -109,8 +105,10 @@ export function registerAlert(parent: Command, cli: Cli): void {
   registerSilences(parent, cli)
 }
 
-function checkFlags({ webhook, format, heartbeat }: AddFlags): void {
-  if (webhook === undefined && heartbeat === undefined) throw new Exit(1, 'give --webhook URL, --heartbeat URL or both')
+function checkFlags({ webhook, format, heartbeat, email, smtpPasswordStdin }: AddFlags): void {
+  if (webhook === undefined && heartbeat === undefined && !email) throw new Exit(1, 'give --webhook URL, --heartbeat URL or both; or --email ADDRESS')
+  if (email && webhook !== undefined) throw new Exit(1, '--email cannot be combined with --webhook: add a receiver for each')
+  if (smtpPasswordStdin && heartbeat === '-') throw new Exit(1, 'only the password or a URL can be read from stdin')
   if (webhook === '-' && heartbeat === '-') throw new Exit(1, 'only one URL can be read from stdin')
   if (format === undefined) return
   if (!FORMATS.includes(format))

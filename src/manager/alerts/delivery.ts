@@ -1,7 +1,7 @@
 import { Alert, AlertFormat, type AlertReceiver } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { problemKey } from '../problems/index.js'
-import { eventsInMessage, type Notification, shortened, webhookRequest } from './message.js'
+import { type AlertRequest, eventsInMessage, type Notification, shortened, requestFor } from './message.js'
 import { AMBIGUOUS_FAILURES_MAX } from './options.js'
 import type { Sender } from './sender.js'
 import { REFUSED_STATUSES } from './webhook.js'
@@ -26,6 +26,8 @@ export class Delivery {
   readonly #eventsMax = new Map<string, number>()
   /** By receiver id: how many attempts in a row have ended with an ambiguous status. */
   readonly #failures = new Map<string, number>()
+  /** By receiver id: why its last message has reached only some of its recipients. */
+  readonly #partialFailures = new Map<string, string>()
 
   constructor(private readonly sender: Pick<Sender, 'send'>) {}
 
@@ -34,7 +36,7 @@ export class Delivery {
     const failures = this.#failures.get(receiver.id) ?? 0
     this.#failures.delete(receiver.id)
     const isRefusal = (e: unknown): boolean =>
-      REFUSED_STATUSES.has(statusOf(e)) || (isAmbiguous(statusOf(e)) && failures >= AMBIGUOUS_FAILURES_MAX)
+      ShoalError.from(e).fields.isRefused === true || REFUSED_STATUSES.has(statusOf(e)) || (isAmbiguous(statusOf(e)) && failures >= AMBIGUOUS_FAILURES_MAX)
     try {
       return await this.#sendFirst(receiver, notification, isRefusal)
     } catch (e) {
@@ -43,12 +45,29 @@ export class Delivery {
     }
   }
 
+  /** Returns why the receiver's last message has reached only some of its recipients, or "" if it has reached all. */
+  partialFailure({ id }: AlertReceiver): string {
+    return this.#partialFailures.get(id) ?? ''
+  }
+
+  /** Sends one request. A partial failure is not retried, since the other recipients would get the message each time. */
+  async #send({ id }: AlertReceiver, request: AlertRequest): Promise<void> {
+    this.#partialFailures.delete(id)
+    try {
+      await this.sender.send(request)
+    } catch (e) {
+      const { fields, message } = ShoalError.from(e)
+      if (!fields.isPartial) throw e
+      this.#partialFailures.set(id, message)
+    }
+  }
+
   async #sendFirst(receiver: AlertReceiver, notification: Notification, isRefusal: RefusalTest): Promise<number> {
     const { events } = notification
     let count = Math.min(eventsInMessage(receiver, notification), this.#eventsMax.get(receiver.id) ?? events.length)
     for (;;) {
       try {
-        await this.sender.send(webhookRequest(receiver, { ...notification, events: events.slice(0, count) }))
+        await this.#send(receiver, requestFor(receiver, { ...notification, events: events.slice(0, count) }))
         break
       } catch (e) {
         const isRefused = isRefusal(e)
@@ -72,14 +91,14 @@ export class Delivery {
    */
   async #sendShortened(receiver: AlertReceiver, notification: Notification, isRefusal: RefusalTest): Promise<void> {
     const { events } = notification
-    const request = webhookRequest(receiver, { ...notification, events: [shortened(events[0]!)] })
+    const request = requestFor(receiver, { ...notification, events: [shortened(events[0]!)] })
     try {
-      await this.sender.send(request)
+      await this.#send(receiver, request)
     } catch (e) {
       if (!isRefusal(e)) throw e
       await this.#sendNotice(receiver, notification, isRefusal)
       // The receiver may have been out of order until just now. If it refuses again, the notice was right.
-      if (isAmbiguous(statusOf(e))) await this.sender.send(request).catch(() => {})
+      if (isAmbiguous(statusOf(e))) await this.#send(receiver, request).catch(() => {})
     }
   }
 
@@ -87,7 +106,7 @@ export class Delivery {
   async #sendNotice(receiver: AlertReceiver, notification: Notification, isRefusal: RefusalTest): Promise<void> {
     const notice = { ...notification, events: [], dropped: notification.dropped + 1 }
     try {
-      await this.sender.send(webhookRequest(receiver, notice))
+      await this.#send(receiver, requestFor(receiver, notice))
     } catch (e) {
       if (!isRefusal(e) || receiver.format !== AlertFormat.ALERT_JSON) throw e
       const { since, severity } = notification.events[0]!.alert!
@@ -95,7 +114,7 @@ export class Delivery {
       const key = problemKey({ kind, subject: { type: 'swarm', name: '', id: receiver.id } })
       const texts = { cause: 'this receiver has refused an alert', remedy: 'see shoal status' }
       const alert = Alert.create({ key, incidentKey: key, kind, subjectType: 'swarm', since, severity, ...texts })
-      await this.sender.send(webhookRequest(receiver, { ...notice, events: [{ alert, resolvedAt: since }] }))
+      await this.#send(receiver, requestFor(receiver, { ...notice, events: [{ alert, resolvedAt: since }] }))
     }
   }
 }

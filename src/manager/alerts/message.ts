@@ -1,4 +1,4 @@
-import { type AlertEvent, AlertFormat, type AlertReceiver } from '#proto'
+import { type AlertEvent, AlertFormat, type AlertReceiver, type EmailSettings } from '#proto'
 import { humanDuration, timeText } from '../../common/index.js'
 import { printable, truncated } from '../../common/printable.js'
 import { millis } from '../objects/index.js'
@@ -11,6 +11,8 @@ const CHAT_LENGTH_MAX = 2000
 const CHAT_RESERVE = 220
 /** How many characters of its cause an event keeps that a receiver has refused. */
 const SHORT_CAUSE_LENGTH = 80
+/** How many characters of a message's first line the subject of an email has. */
+const SUBJECT_SUMMARY_LENGTH = 100
 /** Discord's message flag against previews of links. */
 const SUPPRESS_EMBEDS = 1 << 2
 
@@ -31,6 +33,16 @@ export interface WebhookRequest {
   readonly headers?: Readonly<Record<string, string>>
   readonly body?: string
 }
+
+/** A message for the SMTP server at `url`. */
+export interface EmailRequest {
+  readonly url: string
+  readonly email: EmailSettings
+  readonly subject: string
+  readonly body: string
+}
+
+export type AlertRequest = WebhookRequest | EmailRequest
 
 type Event = Notification['events'][number]
 
@@ -74,21 +86,37 @@ export const shortened = ({ alert, resolvedAt }: Event): Event => ({
   resolvedAt,
 })
 
+/** Returns the request that delivers the notification to the receiver, by email or to its webhook. */
+export function requestFor(receiver: AlertReceiver, notification: Notification): AlertRequest {
+  const { email } = receiver
+  if (!email) return webhookRequest(receiver, notification)
+  const body = textOf(notification, PLAIN)
+  // A command that is cut off can be another valid command.
+  const summary = printable(body.split('\n')[0]!, SUBJECT_SUMMARY_LENGTH).replace(/`?\bshoal .*…$/, '…')
+  return { url: email.serverUrl, email, subject: `${titleOf(notification)}${urgencyOf(notification)}: ${summary}`, body }
+}
+
+const hasCriticalAlert = ({ events }: Notification): boolean =>
+  events.some((e) => !e.resolvedAt && e.alert?.severity === 'critical')
+
+/** The end of a title that people read, such as " - action needed (critical)". */
+function urgencyOf(notification: Notification): string {
+  const needsOperator = notification.events.some((e) => !e.resolvedAt && e.alert?.needsOperator)
+  return `${needsOperator ? ' - action needed' : ''}${hasCriticalAlert(notification) ? ' (critical)' : ''}`
+}
+
 /** The message in the receiver's format. Texts from the cluster are never markup. */
 export function webhookRequest(receiver: AlertReceiver, notification: Notification): WebhookRequest {
   const { webhookUrl: url, format } = receiver
   const { events } = notification
   const isFiring = events.length === 0 ? notification.dropped > 0 : events.some((e) => !e.resolvedAt)
-  const isCritical = events.some((e) => !e.resolvedAt && e.alert?.severity === 'critical')
-  const needsOperator = events.some((e) => !e.resolvedAt && e.alert?.needsOperator)
-  const urgency = `${needsOperator ? ' - action needed' : ''}${isCritical ? ' (critical)' : ''}`
-  const title = titleOf(notification) + (format === AlertFormat.ALERT_JSON ? '' : urgency)
+  const title = titleOf(notification) + (format === AlertFormat.ALERT_JSON ? '' : urgencyOf(notification))
   const text = textOf(notification, textFormatOf(receiver))
   if (format === AlertFormat.ALERT_NTFY) {
     const headers = {
       'content-type': 'text/plain; charset=utf-8',
       title,
-      priority: isCritical ? 'urgent' : isFiring ? 'high' : 'default',
+      priority: hasCriticalAlert(notification) ? 'urgent' : isFiring ? 'high' : 'default',
       tags: isFiring ? 'warning' : 'white_check_mark',
     }
     return { url, headers, body: text }

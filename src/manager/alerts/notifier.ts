@@ -21,6 +21,7 @@ import { withoutExpiredSilences } from './silences.js'
 import {
   alertState,
   changeState,
+  getsMessages,
   pendingEvents,
   type Transitions,
   withDeliveryError,
@@ -92,7 +93,7 @@ export class AlertNotifier {
   #dueTransitions(status: ClusterStatus, state: AlertState): Transitions | null {
     const { store, clock } = this.modules
     if (clock.monotonic() - this.#currentSinceMs! < RECOVERY_DELAY_MS) return null
-    if (state.silences.length === 0 && state.receivers.every((r) => r.webhookUrl === '')) return null
+    if (state.silences.length === 0 && !state.receivers.some(getsMessages)) return null
     // `QuorumAlert` announces that one, since it cannot be queued.
     const problems = [...(status.alertOnlyProblems ?? []), ...status.problems.filter((p) => p.kind !== COMMITS_FAILING)]
     return dueTransitions({ problems, incidents: status.incidents ?? [] }, state.firing, store.now())
@@ -104,7 +105,7 @@ export class AlertNotifier {
    */
   #isAlertDelayed({ problems }: ClusterStatus, { firing, receivers }: AlertState): boolean {
     const currentMs = this.modules.clock.monotonic() - this.#currentSinceMs!
-    if (currentMs >= FIRING_DELAY_MS + INCIDENT_WAIT_MAX_MS || receivers.every((r) => r.webhookUrl === '')) return false
+    if (currentMs >= FIRING_DELAY_MS + INCIDENT_WAIT_MAX_MS || !receivers.some(getsMessages)) return false
     return problems.some(
       (p) =>
         (isCritical(p) || p.kind === 'node_down') && !p.silencedUntilMs && !firing.some(({ key }) => key === p.key),
@@ -173,7 +174,10 @@ export class AlertNotifier {
     // The message must not be sent again, so only the acknowledgement is retried, also after a loss of leadership.
     for (;;) {
       try {
-        return await unlessAborted(acknowledge(ack), sender.signal)
+        await unlessAborted(acknowledge(ack), sender.signal)
+        const partialFailure = this.#delivery.partialFailure(receiver)
+        if (partialFailure) this.#recordError(receiverId, partialFailure)
+        return
       } catch (e) {
         logger.debug('failed to record alert delivery, retrying', { error: ShoalError.from(e).message })
         await clock.sleep(RETRY_MIN_MS, sender.signal)

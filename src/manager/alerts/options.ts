@@ -24,6 +24,11 @@ export const HEARTBEAT_INTERVAL_MS = 60_000
 // All state is one object, which has to fit into a Raft entry.
 export const RECEIVERS_MAX = 16
 export const URL_LENGTH_MAX = 2048
+export const RECIPIENTS_MAX = 10
+/** The size of an SMTP username, and of a password. */
+export const CREDENTIAL_BYTES_MAX = 512
+/** The size of a receiver's CA certificates as PEM. */
+export const CA_BYTES_MAX = 8192
 /** Further problems are announced when others have ended. */
 export const FIRING_MAX = 200
 /** Beyond this the oldest events are dropped. */

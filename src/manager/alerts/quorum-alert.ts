@@ -21,7 +21,7 @@ import type { Notification } from './message.js'
 import { FIRING_DELAY_MS, RETRY_MAX_MS } from './options.js'
 import { writePreallocated } from './preallocated-file.js'
 import type { Channel, Sender } from './sender.js'
-import { alertOf, alertState } from './state.js'
+import { alertOf, alertState, getsMessages } from './state.js'
 
 const FILE = 'quorum-alert.json'
 /** The file keeps this much space, since a full disk is a common cause of its alerts. */
@@ -201,7 +201,7 @@ export class QuorumAlert {
   }
 
   #receivers(): AlertReceiver[] {
-    return alertState(this.modules.store.view()).receivers.filter((r) => r.webhookUrl !== '')
+    return alertState(this.modules.store.view()).receivers.filter(getsMessages)
   }
 
   #announce(receiver: AlertReceiver, alert: Alert, resolvedMs: number | null): void {

@@ -20,7 +20,8 @@ import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { managersSupport, requireManagers } from '../objects/index.js'
 import { STORED_INCIDENTS, type StatusSource } from '../problems/index.js'
 import type { Store } from '../store/index.js'
-import { type Notification, webhookRequest } from './message.js'
+import { checkedEmailSettings } from './email-settings.js'
+import { type Notification, requestFor } from './message.js'
 import { ACKNOWLEDGED_MAX, RECEIVERS_MAX } from './options.js'
 import type { Sender } from './sender.js'
 import { newSilence, withoutExpiredSilences, withoutSilence, withSilence } from './silences.js'
@@ -36,7 +37,7 @@ export interface ReceiverModules extends LeaderCallModules {
   readonly origin: () => Pick<Notification, 'clusterId' | 'manager'>
 }
 
-/** The receivers of alerts, and the silences. URLs are encrypted on the managers' disks as secrets are, and never returned. */
+/** The receivers of alerts, and the silences. URLs and passwords are encrypted on the managers' disks as secrets are, and never returned. */
 export class AlertReceivers implements AlertApi {
   readonly #calls: LeaderCalls<typeof Alerts>
 
@@ -110,7 +111,10 @@ export class AlertReceivers implements AlertApi {
         // A URL in the place of the name is not repeated.
         `invalid alert receiver name${name.includes('://') ? '' : ` "${printable(name, 80)}"`}: use up to 64 letters, digits, "-", "_" and ".", beginning with a letter or digit`,
       )
-    if (!webhookUrl && !heartbeatUrl) throw invalid('noUrl', `alert receiver ${name} needs a webhook or heartbeat URL`)
+    const email = receiver.email && checkedEmailSettings(receiver.email)
+    if (email && webhookUrl)
+      throw invalid('badUrl', `alert receiver ${name} has both a webhook and email addresses: add a receiver for each`)
+    if (!webhookUrl && !heartbeatUrl && !email) throw invalid('noUrl', `alert receiver ${name} needs a webhook or heartbeat URL, or an email address`)
     if (webhookUrl) checkUrl('webhook', webhookUrl)
     if (heartbeatUrl) checkUrl('heartbeat', heartbeatUrl)
     this.#requireManagers(receiver)
@@ -119,7 +123,7 @@ export class AlertReceivers implements AlertApi {
         throw conflict('nameInUse', `alert receiver ${name} already exists; to replace it: shoal alert rm ${name}`)
       if (state.receivers.length >= RECEIVERS_MAX)
         throw invalid('tooManyReceivers', `a cluster has at most ${RECEIVERS_MAX} alert receivers: remove one first`)
-      return withReceiver(state, { ...receiver, id: newObjectId() })
+      return withReceiver(state, { ...receiver, email, id: newObjectId() })
     })
   }
 
@@ -147,9 +151,10 @@ export class AlertReceivers implements AlertApi {
     }))
   }
 
-  #requireManagers({ format, isCriticalOnly }: AlertReceiver): void {
+  #requireManagers({ format, isCriticalOnly, email }: AlertReceiver): void {
     const view = this.modules.store.view()
     requireManagers(view, 'alerts', 'an alert receiver')
+    if (email) requireManagers(view, 'email-alerts', 'a receiver of email')
     if (isCriticalOnly) requireManagers(view, 'incidents', 'a receiver of critical alerts')
     if (format === AlertFormat.ALERT_DISCORD) requireManagers(view, 'discord-alerts', 'the format discord')
   }
@@ -163,9 +168,14 @@ export class AlertReceivers implements AlertApi {
       isCriticalOnly: receiver.isCriticalOnly,
       webhookHost: hostOf(receiver.webhookUrl),
       heartbeatHost: hostOf(receiver.heartbeatUrl),
+      smtpHost: hostOf(receiver.email?.serverUrl ?? ''),
+      emailTo: receiver.email?.to ?? [],
       pending: pendingEvents(state, receiver).length,
-      error: (['webhook', 'heartbeat'] as const)
-        .flatMap((channel) => (sender.error(receiver, channel) ? `${channel}: ${sender.error(receiver, channel)}` : []))
+      error: Object.entries({
+        ...(receiver.email ? { email: receiver.error } : { webhook: sender.error(receiver, 'webhook') }),
+        heartbeat: sender.error(receiver, 'heartbeat'),
+      })
+        .flatMap(([what, error]) => (error ? `${what}: ${error}` : []))
         .join('; '),
     }))
     return AlertReceiverList.create({ receivers })
@@ -175,7 +185,7 @@ export class AlertReceivers implements AlertApi {
     const { store, sender, origin } = this.modules
     const receiver = find(alertState(store.view()), name)
     const requests = Object.entries({
-      webhook: webhookRequest(receiver, { ...origin(), events: [], dropped: 0 }),
+      [receiver.email ? 'SMTP server' : 'webhook']: requestFor(receiver, { ...origin(), events: [], dropped: 0 }),
       heartbeat: { url: receiver.heartbeatUrl },
     }).filter(([, request]) => request.url !== '')
     const failures = await Promise.all(

@@ -1,15 +1,20 @@
 import type { AlertReceiver } from '#proto'
 import { type Clock, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import type { WebhookRequest } from './message.js'
+import { sendEmail } from './email.js'
+import type { AlertRequest } from './message.js'
 import { REQUEST_TIMEOUT_MS, RETRY_MAX_MS, RETRY_MIN_MS } from './options.js'
-import { httpTransport, type Transport } from './webhook.js'
+import { sendWebhook, type Transport } from './webhook.js'
 
 /** How long a request in flight may delay the manager's shutdown, in ms. One that is cut off may be sent twice. */
 const STOP_GRACE_MS = 1000
 
 /** A receiver's independent kinds of requests. */
 export type Channel = 'webhook' | 'heartbeat' | 'quorum' | 'commits' | 'log'
+
+/** Sends a request over the network, by SMTP or HTTP. */
+export const systemTransport: Transport = (request, signal) =>
+  'email' in request ? sendEmail(request, signal) : sendWebhook(request, signal)
 
 interface Attempts {
   running: Promise<void> | null
@@ -35,8 +40,8 @@ export class Sender {
   }
 
   /** Sends one request now. */
-  async send(request: WebhookRequest): Promise<void> {
-    const { clock, transport = httpTransport } = this.modules
+  async send(request: AlertRequest): Promise<void> {
+    const { clock, transport = systemTransport } = this.modules
     this.signal.throwIfAborted()
     const abort = new AbortController()
     const stop = (): void => abort.abort(this.signal.reason)

@@ -54,8 +54,13 @@ export const alertOf = (p: ActiveProblem): Alert =>
     needsOperator: p.needsOperator ?? false,
   })
 
+/** The URL of the receiver's webhook or SMTP server; "" if it only gets heartbeats. */
+export const destinationOf = ({ email, webhookUrl }: AlertReceiver): string => email?.serverUrl ?? webhookUrl
+
+export const getsMessages = (receiver: AlertReceiver): boolean => destinationOf(receiver) !== ''
+
 const awaits = (receiver: AlertReceiver, event: AlertEvent): boolean =>
-  receiver.webhookUrl !== '' &&
+  getsMessages(receiver) &&
   event.sequence > receiver.delivered &&
   ['', receiver.id].includes(event.receiverId) &&
   event.audience !==
@@ -78,8 +83,8 @@ export function withReceiver(state: AlertState, receiver: AlertReceiver): AlertS
 
 export function withoutReceiver(state: AlertState, name: string): AlertState {
   const receivers = state.receivers.filter((r) => r.name !== name)
-  const hasWebhook = receivers.some((r) => r.webhookUrl !== '')
-  return trimmed({ ...state, receivers, ...(!hasWebhook && { firing: [], rootCauses: [] }) })
+  const isAnnouncing = receivers.some(getsMessages)
+  return trimmed({ ...state, receivers, ...(!isAnnouncing && { firing: [], rootCauses: [] }) })
 }
 
 /**
@@ -91,7 +96,7 @@ export function withTransitions(
   { begun, ended, changed = [], incidents = [] }: Transitions,
   storesIncidents = true,
 ): AlertState {
-  if (!state.receivers.some((r) => r.webhookUrl !== '')) return state
+  if (!state.receivers.some(getsMessages)) return state
   const alerts = new Map(state.firing.map((alert) => [alert.key, alert]))
   const times = new Map(ended.map(({ key, atMs }) => [key, atMs]))
   for (const { key } of ended) alerts.delete(key)

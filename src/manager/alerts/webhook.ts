@@ -1,7 +1,7 @@
 import { request } from 'undici'
 import { connectionFailure, invalid, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import type { WebhookRequest } from './message.js'
+import type { AlertRequest, WebhookRequest } from './message.js'
 import { URL_LENGTH_MAX } from './options.js'
 
 /** The statuses with which servers refuse a message for its length or content. */
@@ -11,7 +11,7 @@ export const REFUSED_STATUSES: ReadonlySet<number> = new Set([400, 413, 422])
  * Sends one request. @throws unavailable with a message that does not contain the URL's path or credentials, and with
  * the field `status` if there was a response
  */
-export type Transport = (request: WebhookRequest, signal: AbortSignal) => Promise<void>
+export type Transport = (request: AlertRequest, signal: AbortSignal) => Promise<void>
 
 /** @throws invalid unless `url` is an HTTP or HTTPS URL. The message does not repeat it, since it is a secret. */
 export function checkUrl(what: string, url: string): void {
@@ -26,7 +26,7 @@ export function checkUrl(what: string, url: string): void {
 export const hostOf = (url: string): string => (url === '' ? '' : new URL(url).host)
 
 /** Uses the daemon's proxy settings and the system's CAs. Redirects are not followed. */
-export const httpTransport: Transport = async ({ url, headers, body }, signal) => {
+export async function sendWebhook({ url, headers, body }: WebhookRequest, signal: AbortSignal): Promise<void> {
   const { origin, pathname, search, username, password } = new URL(url)
   const login = Buffer.from(`${decoded(username)}:${decoded(password)}`).toString('base64')
   const response = await request(`${origin}${pathname}${search}`, {

@@ -125,6 +125,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
         .some((state) => state.silences.length > 0 || state.receivers.some((r) => r.isCriticalOnly)),
   },
   {
+    feature: 'email-alerts',
+    what: 'the receivers of alerts by email',
+    isInUse: (view) => view.list('alertState').some((state) => state.receivers.some((r) => r.email)),
+  },
+  {
     feature: 'domain-checks',
     what: 'the domains of services with the label shoal.domain.check',
     isInUse: (view) => view.list('domain').some((domain) => domain.routes.some((route) => route.checkPath !== '')),
