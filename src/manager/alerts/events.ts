@@ -7,6 +7,8 @@ import { type AnnouncedIncident, actionText, beginningText, indented, recoveryTe
 import { eventText } from './message.js'
 import { EVENT_BYTES_MAX, ROOT_CAUSE_LENGTH_MAX } from './options.js'
 
+const REMINDER_PREFIX = 'Still down: '
+
 type Announced = Pick<AlertState, 'firing' | 'rootCauses'>
 /** By an alert's key: when it ended or changed. */
 type Times = (key: string) => Timestamp
@@ -157,12 +159,18 @@ function withReminder(events: readonly AlertEvent[], incidents: readonly Announc
   const waiting = incidents.find(({ actions, problems }) => actions.length > 0 && problems.some(isOutage))
   if (!waiting || events.some((e) => !e.resolvedAt && e.alert!.incidentKey === waiting.key)) return [...events]
   const down = listText([...new Set(waiting.problems.filter(isOutage).map(subjectText))])
-  const reminder = `Still down: ${down}. Action needed: ${actionText(waiting.actions[0]!)}`
+  const reminder = `${REMINDER_PREFIX}${down}. Action needed: ${actionText(waiting.actions[0]!)}`
   const endings = events.filter((e) => e.resolvedAt || isPast(e.alert!))
   // The last one that each kind of receiver gets.
   const last = [endings.findLast((e) => isCritical(e.alert)), endings.findLast((e) => !e.isDowngrade)]
   return events.map((event) => (last.includes(event) ? withLines(event, [reminder]) : event))
 }
+
+/** Removes the line that `withReminder` has added. */
+export const withoutReminder = (event: AlertEvent): AlertEvent => ({
+  ...event,
+  text: event.text.split(`\n${REMINDER_PREFIX}`)[0]!,
+})
 
 const byKey = <T extends { readonly key: string }>(all: readonly T[]): Map<string, T> =>
   new Map(all.map((item) => [item.key, item]))

@@ -21,8 +21,7 @@ export interface Notification {
   readonly clusterId: string
   /** The host name of the manager that sends it. */
   readonly manager: string
-  readonly events: readonly (Pick<AlertEvent, 'alert' | 'resolvedAt'> &
-    Partial<Pick<AlertEvent, 'text' | 'isDowngrade'>>)[]
+  readonly events: readonly NotifiedEvent[]
   /** How many earlier events the receiver has missed. */
   readonly dropped: number
 }
@@ -44,7 +43,11 @@ export interface EmailRequest {
 
 export type AlertRequest = WebhookRequest | EmailRequest
 
-type Event = Notification['events'][number]
+/** The beginning or the end of an alert in a message. */
+export interface NotifiedEvent extends Pick<AlertEvent, 'alert' | 'resolvedAt'>, Partial<Pick<AlertEvent, 'text' | 'isDowngrade'>> {
+  /** Set for a beginning that is sent after the alert's end. */
+  readonly hasEnded?: boolean
+}
 
 const JSON_TYPE = { 'content-type': 'application/json' }
 const SLACK_ESCAPES: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;' }
@@ -55,7 +58,7 @@ const COMMAND = /`(shoal [^`]*)`/g
  */
 const MARKDOWN = /[@*~`$]|\][(:[]|:\/\/|www\.|\b_|\B#\w|\B:[\w+-]+:/i
 
-const statusOf = ({ resolvedAt }: Event): string => (resolvedAt ? 'resolved' : 'firing')
+const statusOf = ({ resolvedAt }: NotifiedEvent): string => (resolvedAt ? 'resolved' : 'firing')
 
 /** How a format escapes text, and how much of it fits into a message. */
 interface TextFormat {
@@ -81,7 +84,7 @@ export const eventsInMessage = (receiver: AlertReceiver, { events }: Notificatio
   receiver.format === AlertFormat.ALERT_JSON ? events.length : eventLines(events, textFormatOf(receiver)).length
 
 /** The event with as little text as still names the problem. */
-export const shortened = ({ alert, resolvedAt }: Event): Event => ({
+export const shortened = ({ alert, resolvedAt }: NotifiedEvent): NotifiedEvent => ({
   alert: alert && { ...alert, cause: truncated(alert.cause, SHORT_CAUSE_LENGTH), remedy: 'see shoal status' },
   resolvedAt,
 })
@@ -97,7 +100,7 @@ export function requestFor(receiver: AlertReceiver, notification: Notification):
 }
 
 const hasCriticalAlert = ({ events }: Notification): boolean =>
-  events.some((e) => !e.resolvedAt && e.alert?.severity === 'critical')
+  events.some((e) => !e.resolvedAt && !e.hasEnded && e.alert?.severity === 'critical')
 
 /** The end of a title that people read, such as " - action needed (critical)". */
 function urgencyOf(notification: Notification): string {
@@ -153,7 +156,7 @@ function withConfirmation(url: string): string {
   return parsed.href
 }
 
-function eventJson(event: Event): object {
+function eventJson(event: NotifiedEvent): object {
   const { key, kind, subjectType, subjectName, cause, remedy, since, severity, incidentKey } = event.alert!
   return {
     id: `${printable(key)}@${Math.floor(millis(since))}`,
@@ -187,7 +190,7 @@ function textOf({ events, dropped, manager }: Notification, format: TextFormat):
 }
 
 /** The escaped texts of the events that fit into a message. The first one always does, if need be in part. */
-function eventLines(events: readonly Event[], format: TextFormat): string[] {
+function eventLines(events: readonly NotifiedEvent[], format: TextFormat): string[] {
   const lines: string[] = []
   let size = 0
   for (const event of events) {
@@ -202,7 +205,7 @@ function eventLines(events: readonly Event[], format: TextFormat): string[] {
   return lines
 }
 
-export function eventText({ alert, resolvedAt, text, isDowngrade }: Event): string {
+export function eventText({ alert, resolvedAt, text, isDowngrade }: NotifiedEvent): string {
   if (text) return text
   const { subjectType, subjectName, cause, remedy, since } = alert!
   const problem = `${subjectType}${subjectName ? ` ${subjectName}` : ''}: ${cause}`

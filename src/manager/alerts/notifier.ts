@@ -1,7 +1,7 @@
-import { AlertAcknowledgement, type AlertReceiver, type AlertState } from '#proto'
+import { AlertAcknowledgement, type AlertReceiver, type AlertState, type Incident } from '#proto'
 import { type Clock, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { managersSupport } from '../objects/index.js'
+import { clusterMs, managersSupport } from '../objects/index.js'
 import { type ClusterStatus, COMMITS_FAILING } from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { Delivery } from './delivery.js'
@@ -16,6 +16,7 @@ import {
   RECOVERY_DELAY_MS,
   RETRY_MIN_MS,
 } from './options.js'
+import { endingAlerts, updatedEvent } from './outdated.js'
 import type { Sender } from './sender.js'
 import { withoutExpiredSilences } from './silences.js'
 import {
@@ -55,6 +56,8 @@ export class AlertNotifier {
   /** By receiver id: the last event that an earlier leader may still be sending, and until when, by the same clock. */
   #inherited = new Map<string, { readonly sequence: number; readonly untilMs: number }>()
   #isWriting = false
+  /** The incidents of the last evaluation. */
+  #incidents: readonly Incident[] = []
 
   constructor(private readonly modules: NotifierModules) {
     this.#delivery = new Delivery(modules.sender)
@@ -69,6 +72,7 @@ export class AlertNotifier {
     const wasLeading = this.#isLeading
     this.#isLeading = isLeader() && status.isCurrent
     if (!this.#isLeading) return
+    this.#incidents = status.incidents ?? []
     if (!wasLeading) this.#inheritQueue(state)
     if (!this.#isAlertDelayed(status, state))
       for (const receiver of state.receivers.filter((r) => r.heartbeatUrl !== ''))
@@ -82,9 +86,14 @@ export class AlertNotifier {
     const { store, sender, clock, isLeader } = this.modules
     if (!this.#isLeading || !isLeader()) return
     const state = alertState(store.view())
+    if (state.queue.length === 0) return
+    const ending = endingAlerts(state.firing, this.#incidents, clusterMs(store.now()))
     for (const receiver of state.receivers) {
+      const events = pendingEvents(state, receiver)
+      // A request for action waits until it is known whether its problem has ended.
+      if (events.some(({ alert, resolvedAt }) => !resolvedAt && alert!.needsOperator && ending.has(alert!.key))) continue
       const mayBeInFlight = clock.monotonic() < (this.#inherited.get(receiver.id)?.untilMs ?? 0)
-      if (!mayBeInFlight && pendingEvents(state, receiver).length > 0)
+      if (!mayBeInFlight && events.length > 0)
         sender.attempt(receiver, 'webhook', () => this.#deliver(state, receiver), MESSAGE_INTERVAL_MS)
     }
   }
@@ -166,7 +175,8 @@ export class AlertNotifier {
     const { sender, origin, acknowledge, clock, logger } = this.modules
     const events = pendingEvents(state, receiver)
     const { id: receiverId, dropped } = receiver
-    const count = await this.#delivery.send(receiver, { ...origin(), events, dropped }).catch((e: unknown) => {
+    const notification = { ...origin(), events: events.map((event) => updatedEvent(event, state.firing)), dropped }
+    const count = await this.#delivery.send(receiver, notification).catch((e: unknown) => {
       if (!sender.signal.aborted) this.#recordError(receiverId, ShoalError.from(e).message)
       throw e
     })

@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Alert, type AlertReceiver } from '#proto'
-import { type Clock, isOutOfSpace, Mutex } from '../../common/index.js'
+import { Alert, AlertFormat, type AlertReceiver } from '#proto'
+import { type Clock, isOutOfSpace, Mutex, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { severityOf } from '../../common/problem-kinds.js'
 import { readIfPresent } from '../../common/state-files.js'
@@ -17,8 +17,9 @@ import {
 } from '../problems/index.js'
 import type { Store } from '../store/index.js'
 import { Delivery } from './delivery.js'
-import type { Notification } from './message.js'
+import type { Notification, NotifiedEvent } from './message.js'
 import { FIRING_DELAY_MS, RETRY_MAX_MS } from './options.js'
+import { endedEvent } from './outdated.js'
 import { writePreallocated } from './preallocated-file.js'
 import type { Channel, Sender } from './sender.js'
 import { alertOf, alertState, getsMessages } from './state.js'
@@ -31,6 +32,9 @@ const MANAGER_STOPPED = 'manager_stopped'
 const FINAL_ATTEMPTS_MAX = 60
 /** How long an alert waits until it is in the file, in ms. A disk that hangs may be its cause. */
 const SAVE_TIMEOUT_MS = 250
+/** How long a manager may need to find the leader once its network is back, in ms. */
+const RECONNECT_MS = 20_000
+const RECONNECTING = `No action needed yet: this manager could not send alerts either, so its network may just have come back. Another message follows in ${RECONNECT_MS / 1000} s.`
 
 /** The kinds of problems that are announced here, with their channels. */
 const CHANNELS: Readonly<Record<string, Channel>> = {
@@ -72,11 +76,16 @@ export class QuorumAlert {
   /** By kind: since when there is a leader and no such problem, by both clocks. */
   readonly #recovered = new Map<string, { readonly wallMs: number; readonly monotonicMs: number }>()
   readonly #delivery: Delivery
+  /** Delivers the beginning of a lost quorum. A request that still waits for its connection is aborted with `#quorumLoss`. */
+  readonly #quorumDelivery: Delivery
+  /** Aborted while this manager has a leader. */
+  #quorumLoss = new AbortController()
   readonly #writes = new Mutex()
 
   constructor(private readonly modules: QuorumAlertModules) {
     this.#announced = modules.announcedAlerts ?? new Map()
     this.#delivery = new Delivery(modules.sender)
+    this.#quorumDelivery = new Delivery({ send: (request) => modules.sender.send(request, this.#quorumLoss.signal) })
   }
 
   /** Reads the file. Nothing is sent before. */
@@ -96,6 +105,9 @@ export class QuorumAlert {
     const { clock } = this.modules
     const nowMs = clock.monotonic()
     this.#preallocate(this.#receivers().length)
+    const hadLeader = this.#quorumLoss.signal.aborted
+    if (status.hasLeader && !hadLeader) this.#quorumLoss.abort(unavailable('alertEnded', 'the quorum is back'))
+    if (!status.hasLeader && hadLeader) this.#quorumLoss = new AbortController()
     for (const kind of Object.keys(CHANNELS)) {
       const problem = status.problems.find((p) => p.kind === kind)
       if (problem || !status.hasLeader || !status.isCurrent) this.#recovered.delete(kind)
@@ -182,21 +194,28 @@ export class QuorumAlert {
   }
 
   #fire(problem: ActiveProblem): void {
-    for (const receiver of this.#receivers())
-      if (!this.#announced.has(entryKey(receiver, problem.kind)))
-        this.#announce(
-          receiver,
-          this.#announced.get(unacknowledgedKey(receiver, problem.kind)) ?? alertOf(problem),
-          null,
-        )
+    for (const receiver of this.#receivers()) {
+      const announced = this.#announced.get(entryKey(receiver, problem.kind))
+      if (announced && !(problem.kind === QUORUM_LOST && announced.needsOperator === false)) continue
+      const earlier = announced ?? this.#announced.get(unacknowledgedKey(receiver, problem.kind))
+      // The time is part of the alert's id.
+      const alert = { ...alertOf(problem), ...(earlier && { since: earlier.since }) }
+      // After a partition, a retry can reach the receiver before this manager has found the leader.
+      if (problem.kind === QUORUM_LOST && !announced && this.modules.sender.error(receiver, 'quorum')) {
+        const provisional = { ...alert, needsOperator: false, remedy: RECONNECTING }
+        this.#announce(receiver, { alert: provisional, resolvedAt: null }, RECONNECT_MS)
+      } else this.#announce(receiver, { alert, resolvedAt: null })
+    }
   }
 
   #resolve(kind: string, resolvedMs: number): void {
     for (const receiver of this.#receivers()) {
-      const alert = this.#announced.get(entryKey(receiver, kind))
-      const unacknowledged = this.#announced.get(unacknowledgedKey(receiver, kind))
-      if (alert) this.#announce(receiver, alert, resolvedMs)
-      else if (unacknowledged) this.#announce(receiver, unacknowledged, null)
+      const announced = this.#announced.get(entryKey(receiver, kind))
+      const alert = announced ?? this.#announced.get(unacknowledgedKey(receiver, kind))
+      if (!alert) continue
+      // A program expects a beginning before each end.
+      const needsBeginning = !announced && receiver.format === AlertFormat.ALERT_JSON
+      this.#announce(receiver, needsBeginning ? endedEvent(alert) : { alert, resolvedAt: timestamp(resolvedMs) })
     }
   }
 
@@ -204,21 +223,25 @@ export class QuorumAlert {
     return alertState(this.modules.store.view()).receivers.filter(getsMessages)
   }
 
-  #announce(receiver: AlertReceiver, alert: Alert, resolvedMs: number | null): void {
+  /** Sends the event, and records that. The next one of its kind waits for `pauseMs`. */
+  #announce(receiver: AlertReceiver, event: NotifiedEvent, pauseMs = 0): void {
     const { sender, origin, clock } = this.modules
-    sender.attempt(receiver, CHANNELS[alert.kind] ?? 'quorum', async () => {
+    const alert = event.alert!
+    const isQuorumLost = alert.kind === QUORUM_LOST && !event.resolvedAt && !event.hasEnded
+    const delivery = isQuorumLost ? this.#quorumDelivery : this.#delivery
+    const deliver = async (): Promise<void> => {
       const key = unacknowledgedKey(receiver, alert.kind)
-      if (resolvedMs === null && !this.#announced.has(key)) {
+      if (!event.resolvedAt && !this.#announced.has(key)) {
         this.#announced.set(key, alert)
         await Promise.race([this.#writes.run(() => this.#save()), clock.sleep(SAVE_TIMEOUT_MS)])
       }
-      const events = [{ alert, resolvedAt: resolvedMs === null ? null : timestamp(resolvedMs) }]
-      await this.#delivery.send(receiver, { ...origin(), events, dropped: 0 })
+      await delivery.send(receiver, { ...origin(), events: [event], dropped: 0 })
       this.#announced.delete(key)
-      if (resolvedMs === null) this.#announced.set(entryKey(receiver, alert.kind), alert)
+      if (!event.resolvedAt) this.#announced.set(entryKey(receiver, alert.kind), alert)
       else this.#announced.delete(entryKey(receiver, alert.kind))
       await this.#writes.run(() => this.#save())
-    })
+    }
+    sender.attempt(receiver, CHANNELS[alert.kind] ?? 'quorum', deliver, pauseMs)
   }
 
   async #save(): Promise<void> {

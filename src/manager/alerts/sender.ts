@@ -39,22 +39,25 @@ export class Sender {
     return this.#stopped.signal
   }
 
-  /** Sends one request now. */
-  async send(request: AlertRequest): Promise<void> {
+  /** Sends one request now. `cancelled` aborts it. */
+  async send(request: AlertRequest, cancelled?: AbortSignal): Promise<void> {
     const { clock, transport = systemTransport } = this.modules
     this.signal.throwIfAborted()
+    cancelled?.throwIfAborted()
     const abort = new AbortController()
-    const stop = (): void => abort.abort(this.signal.reason)
+    const stop = (): void => abort.abort(this.signal.reason ?? cancelled?.reason)
     const timer = clock.after(REQUEST_TIMEOUT_MS, () =>
       abort.abort(unavailable('webhookFailed', `no response within ${REQUEST_TIMEOUT_MS / 1000} s`)),
     )
     this.signal.addEventListener('abort', stop)
+    cancelled?.addEventListener('abort', stop)
     try {
       // A connection attempt does not end with the signal.
       await unlessAborted(transport(request, abort.signal), abort.signal)
     } finally {
       timer.cancel()
       this.signal.removeEventListener('abort', stop)
+      cancelled?.removeEventListener('abort', stop)
     }
   }
 

@@ -29,7 +29,7 @@ export class Alerting {
   /** By URL: for each message, its alerts as "firing node_down n2". A heartbeat has none. */
   readonly received: Record<string, string[][]> = {}
   /** By URL: how it responds if not with success. */
-  readonly faults = new Map<string, 'fail' | 'hang' | 'slow'>()
+  readonly faults = new Map<string, 'fail' | 'hang' | 'slow' | 'connecting'>()
   /** By URL: the text of each message. */
   readonly texts: Record<string, string[]> = {}
   /** Reported besides those of nodes and services. */
@@ -97,6 +97,7 @@ export class Alerting {
     const fault = this.faults.get(url)
     if (fault === 'fail') throw new Error('HTTP status 500')
     if (fault === 'hang') await this.c.clock.sleep(1e9, signal)
+    if (fault === 'connecting') await this.c.clock.sleep(7000, signal)
     const { alerts = [], text = '' } = JSON.parse(body ?? '{}') as {
       text?: string
       alerts?: { status: string; kind: string; subject: { name: string } }[]
