@@ -9,14 +9,14 @@ import type { EntryWriter } from './entry-writer.js'
 import { summaryOccurrence } from './incident-summaries.js'
 import { type Change, namedNode, nodeSubject, type Occurrence } from './occurrence.js'
 import { FOLLOWER_BUFFER_MS, PENDING_MAX } from './options.js'
-import { ProblemTracker } from './problem-tracker.js'
+import { ProblemEntries } from './problem-entries.js'
 import { readEntries } from './query.js'
 
 type Modules = Pick<ApiModules, 'store' | 'history' | 'clock' | 'logger' | 'selfId'>
 
 /** One term of this manager as the leader. */
 interface Term {
-  readonly problems: ProblemTracker
+  readonly problems: ProblemEntries
   /** Whether it knows what other leaders have recorded. Until then it records nothing. */
   isLoaded: boolean
   isLoadQueued: boolean
@@ -30,7 +30,7 @@ interface Term {
  */
 export class Recorder {
   /** Each manager records the loss of the quorum itself. Its entries have no key, so no leader adopts them. */
-  readonly #quorum: ProblemTracker
+  readonly #quorum: ProblemEntries
   readonly #loads = new Mutex()
   #unrecorded: Occurrence[] = []
   #term: Term | null = null
@@ -42,7 +42,7 @@ export class Recorder {
     private readonly writer: Pick<EntryWriter, 'add' | 'flush'>,
   ) {
     this.#sequence = Math.floor(modules.clock.now())
-    this.#quorum = new ProblemTracker({
+    this.#quorum = new ProblemEntries({
       ...modules,
       record: (change, timeMs) => {
         const nodes = [namedNode(modules.store.view(), modules.selfId())]
@@ -73,8 +73,7 @@ export class Recorder {
     this.#quorum.observe(problems.filter(({ kind }) => kind === QUORUM_LOST))
     const term = this.#term
     if (!isCurrent || !term?.isLoaded) return
-    const unknown = incidents.flatMap(({ members }) => members.flatMap(({ key, isUnknown }) => (isUnknown ? key : [])))
-    term.problems.observe(problems, new Set(unknown))
+    term.problems.observe(problems, incidents)
     const summaries = incidents.flatMap((incident) => summaryOccurrence(incident, this.modules.clock.now()) ?? [])
     for (const summary of summaries) if (!term.summaries.has(JSON.stringify(summary))) this.writer.add(summary)
     term.summaries = new Set(summaries.map((summary) => JSON.stringify(summary)))
@@ -82,7 +81,7 @@ export class Recorder {
 
   startTerm(): void {
     const { store, clock, selfId } = this.modules
-    const problems = new ProblemTracker({ store, clock, record: (change, timeMs) => this.#record(change, timeMs) })
+    const problems = new ProblemEntries({ store, clock, record: (change, timeMs) => this.#record(change, timeMs) })
     this.#term = { problems, isLoaded: false, isLoadQueued: false, summaries: new Set() }
     const view = store.view()
     const previous = view.list('node').find((node) => node.managerStatus?.leader && node.id !== selfId())

@@ -169,6 +169,18 @@ test('a new leader records what it has not received, ends open problems, and rep
     ])
 })
 
+test('a problem that has ended just before an election ends at the time that its incident has', async (t) => {
+  const { c, m } = await start()
+  await c.lose('n4')
+  await c.clock.advance(20_000)
+  await c.comeBack('n4')
+  await c.clock.advance(5000)
+  await m.stop('n1')
+  m.elect('n2')
+  await c.clock.advance(20_000)
+  t.deepEqual(await m.lines({ kinds: ['problem'] }, 'n2'), ['n4 is down', 'n4 resolved after 20s (is down)'])
+})
+
 test('a leader without a copy gets the entries from a follower, and ends their problems', async (t) => {
   const { c, m } = await start()
   await m.stop('n3')

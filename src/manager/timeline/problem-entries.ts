@@ -1,95 +1,64 @@
-import { NodeState, type TimelineEntry, TimelineProblem } from '#proto'
+import { type Incident, type IncidentMember, NodeState, type TimelineEntry, TimelineProblem } from '#proto'
 import type { Clock } from '../../common/index.js'
 import { truncated } from '../../common/printable.js'
 import type { TimelineSeverity } from '../../common/timeline.js'
-import { clusterMs, stackOf } from '../objects/index.js'
+import { clusterMs, millis, stackOf } from '../objects/index.js'
 import { type ActiveProblem, RESOLVE_DELAY_MS } from '../problems/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { type Change, durationText, namedNode, nodeSubject, type Subject, serviceSubject } from './occurrence.js'
 import { MESSAGE_LENGTH_MAX, PROBLEM_DELAY_MS, PROGRESS_DELAY_MS, REPEAT_MS } from './options.js'
 import { volumeSubject } from './volume-changes.js'
 
-export interface ProblemTrackerModules {
+export interface ProblemEntriesModules {
   readonly store: Pick<Store, 'now' | 'view'>
   readonly clock: Clock
   readonly record: (change: Change, timeMs: number) => void
 }
 
-interface Tracked {
-  readonly sinceMs: number
-  /** In ms of the monotonic clock. */
-  readonly observedMs: number
-  /** Null until it has lasted long enough. */
-  recorded: Change | null
-  /** The problem as this manager has last seen it. */
-  seen?: ActiveProblem
-  absentSince: { readonly wallMs: number; readonly monotonicMs: number; readonly isSuperseded: boolean } | null
-}
+/** The members of incidents, by the keys that entries have. */
+type Members = ReadonlyMap<string, IncidentMember>
 
-/** Records when problems begin, become worse, and end. */
-export class ProblemTracker {
-  readonly #tracked = new Map<string, Tracked>()
+/** Writes the entries for the beginning, worsening and end of problems. The incidents say when those have happened. */
+export class ProblemEntries {
+  /** By problem key: its last entry, unless that is its end. */
+  readonly #open = new Map<string, Change>()
+  /** The members at the last call. An incident drops a member as soon as its end is certain. */
+  #lastMembers: Members = new Map()
   #lastRecordedMs = 0
 
-  constructor(private readonly modules: ProblemTrackerModules) {}
+  constructor(private readonly modules: ProblemEntriesModules) {}
 
   /** Continues from the last entry of a problem, which another leader may have recorded. */
   adopt({ subjectType, subjectName, stack, serviceId, nodes, message, severity, problem }: TimelineEntry): void {
     const subject = { subjectType, subjectName, stack, serviceId, nodes }
     const recorded: Change = { ...subject, kind: 'problem', message, severity: severity as TimelineSeverity, problem }
-    const { key, sinceMs, isResolved, recordedClusterMs } = problem!
+    const { key, isResolved, recordedClusterMs } = problem!
     this.#lastRecordedMs = Math.max(this.#lastRecordedMs, recordedClusterMs)
-    const tracked = this.#tracked.get(key)
-    if (!isResolved && !tracked?.recorded)
-      this.#tracked.set(key, { sinceMs, observedMs: 0, recorded, absentSince: null })
-    else if (isResolved && tracked?.recorded && recordedClusterMs > tracked.recorded.problem!.recordedClusterMs)
-      this.#restart(key, tracked)
+    const open = this.#open.get(key)
+    if (!isResolved && !open) this.#open.set(key, recorded)
+    else if (isResolved && open && recordedClusterMs > open.problem!.recordedClusterMs) this.#open.delete(key)
   }
 
-  /** An earlier leader had recorded the end, which this one lacked. So what it has seen since is another occurrence. */
-  #restart(key: string, { seen, absentSince }: Tracked): void {
-    this.#tracked.delete(key)
-    if (!seen) return
-    const tracked = { ...this.#unrecorded(seen), seen, absentSince }
-    this.#tracked.set(key, tracked)
-    this.#begin(key, seen, tracked)
-  }
-
-  #unrecorded({ sinceMs, observedMs }: ActiveProblem): Tracked {
-    return {
-      sinceMs: Math.round(Math.min(sinceMs, this.modules.clock.now())),
-      observedMs,
-      recorded: null,
-      absentSince: null,
-    }
-  }
-
-  /** @param unknown the keys of problems that have not ended, but whose host is down */
-  observe(problems: readonly ActiveProblem[], unknown: ReadonlySet<string> = new Set()): void {
-    const { clock } = this.modules
-    const now = { wallMs: clock.now(), monotonicMs: clock.monotonic() }
-    const present = new Map(problems.map((problem) => [truncated(problem.key, MESSAGE_LENGTH_MAX), problem]))
-    // It is no recovery if one problem replaces another, as when a service that lacks a task enters a crash loop.
-    const withNewProblem = new Set<string>()
+  /** Records what the timeline lacks of an evaluation. A problem that is in no incident ends as soon as it is absent. */
+  observe(problems: readonly ActiveProblem[], incidents: readonly Incident[] = []): void {
+    const nowMs = clusterMs(this.modules.store.now())
+    const present = byEntryKey(problems)
+    const members = byEntryKey(incidents.flatMap((incident) => incident.members))
     for (const [key, problem] of present) {
-      if (!this.#tracked.has(key)) withNewProblem.add(subjectIn(key))
-      const tracked = this.#tracked.get(key) ?? this.#unrecorded(problem)
-      this.#tracked.set(key, tracked)
-      tracked.seen = problem
-      tracked.absentSince = null
-      const isDue = tracked.recorded ? isWorse(problem, tracked.recorded) : this.#hasLasted(problem, tracked)
-      if (isDue) this.#begin(key, problem, tracked)
+      const open = this.#open.get(key)
+      if (open ? isWorse(problem, open) : this.#hasLasted(problem, members.get(key))) this.#begin(key, problem)
     }
-    for (const [key, tracked] of this.#tracked) {
-      if (present.has(key) || unknown.has(key)) continue
-      tracked.absentSince ??= { ...now, isSuperseded: withNewProblem.has(subjectIn(key)) }
-      if (now.monotonicMs - tracked.absentSince.monotonicMs < RESOLVE_DELAY_MS) continue
-      this.#tracked.delete(key)
-      if (tracked.recorded) this.#end(tracked.recorded, tracked.absentSince)
+    for (const [key, beginning] of this.#open) {
+      const member = members.get(key)
+      const mayLast = member && (!member.ended || nowMs - clusterMs(member.ended) < RESOLVE_DELAY_MS)
+      if (present.has(key) || mayLast) continue
+      this.#open.delete(key)
+      this.#end(beginning, member ?? this.#lastMembers.get(key))
     }
+    this.#lastMembers = members
   }
 
-  #hasLasted(problem: ActiveProblem, tracked: Tracked): boolean {
+  #hasLasted(problem: ActiveProblem, member: IncidentMember | undefined): boolean {
     const { store, clock } = this.modules
     const { kind, subject, progressMs, severity, shortage } = problem
     // The heartbeat timeout has been its delay.
@@ -103,15 +72,17 @@ export class ProblemTracker {
       clusterMs(store.now()) - progressMs < PROGRESS_DELAY_MS
     )
       return false
-    return clock.monotonic() - (shortage === 'starting' ? problem : tracked).observedMs >= PROBLEM_DELAY_MS
+    const shortageMs = shortage === 'restarting' && member ? clusterMs(store.now()) - member.shortageSinceMs : 0
+    return Math.max(clock.monotonic() - problem.observedMs, shortageMs) >= PROBLEM_DELAY_MS
   }
 
-  #begin(key: string, active: ActiveProblem, tracked: Tracked): void {
+  #begin(key: string, active: ActiveProblem): void {
     const { store, clock, record } = this.modules
     const { kind, severity, cause, incidentKey } = active
-    const { sinceMs } = tracked
+    const open = this.#open.get(key)
+    const sinceMs = open?.problem!.sinceMs ?? Math.round(Math.min(active.sinceMs, clock.now()))
     const view = store.view()
-    const timeMs = tracked.recorded || clock.now() - sinceMs > REPEAT_MS ? clock.now() : sinceMs
+    const timeMs = open || clock.now() - sinceMs > REPEAT_MS ? clock.now() : sinceMs
     const incident = truncated(incidentKey, MESSAGE_LENGTH_MAX)
     const [, type, name = ''] = incident.split('/')
     const causedBy = incident === key ? '' : `${type} ${type === 'node' ? namedNode(view, name).name : name}`.trim()
@@ -124,7 +95,7 @@ export class ProblemTracker {
       isUndecided: kind === 'node_down' && active.isUndecided === true,
       recordedClusterMs: this.#nextRecordedMs(),
     })
-    tracked.recorded = {
+    const entry: Change = {
       ...subjectOf(view, active),
       kind: 'problem',
       severity,
@@ -132,10 +103,13 @@ export class ProblemTracker {
       problem,
       repeatKey: `${key} ${severity} ${incident} ${problem.isUndecided}`,
     }
-    record(tracked.recorded, timeMs)
+    this.#open.set(key, entry)
+    record(entry, timeMs)
   }
 
-  #end(beginning: Change, { wallMs: timeMs, isSuperseded }: NonNullable<Tracked['absentSince']>): void {
+  #end(beginning: Change, member: IncidentMember | undefined): void {
+    const timeMs = member?.ended ? millis(member.ended) : this.modules.clock.now()
+    const isSuperseded = member !== undefined && hasSuccessor(member, this.#lastMembers)
     const problem = { ...beginning.problem!, isResolved: true, recordedClusterMs: this.#nextRecordedMs() }
     const message = `${isSuperseded ? 'superseded by another problem' : 'resolved'} after ${durationText(timeMs - problem.sinceMs)} (${truncated(beginning.message, 100)})`
     this.modules.record(
@@ -159,6 +133,13 @@ export class ProblemTracker {
 
 const isWorse = ({ severity, isUndecided }: ActiveProblem, recorded: Change): boolean =>
   (severity === 'critical' && recorded.severity !== 'critical') || (recorded.problem!.isUndecided && !isUndecided)
+
+const byEntryKey = <T extends { readonly key: string }>(all: readonly T[]): Map<string, T> =>
+  new Map(all.map((item) => [truncated(item.key, MESSAGE_LENGTH_MAX), item]))
+
+/** Whether another problem of the subject began when this one ended, as when a service enters a crash loop. */
+const hasSuccessor = ({ key, ended }: IncidentMember, members: Members): boolean =>
+  [...members.values()].some((other) => other.observedMs === clusterMs(ended) && other.key !== key && subjectIn(other.key) === subjectIn(key))
 
 const subjectIn = (key: string): string => key.slice(key.indexOf('/'))
 

@@ -2,14 +2,14 @@ import test from 'ava'
 import { TimelineEntry, TimelineProblem } from '#proto'
 import type { ActiveProblem } from '../../../src/manager/problems/index.js'
 import { EntryFolder } from '../../../src/manager/timeline/fold.js'
-import { ProblemTracker } from '../../../src/manager/timeline/problem-tracker.js'
+import { ProblemEntries } from '../../../src/manager/timeline/problem-entries.js'
 import { leadingStore } from '../support/cluster.js'
 import { FakeClock } from '../support/fake-clock.js'
 
 test('a leader that learns late of the end of a problem records its next occurrence, once', (t) => {
   const clock = new FakeClock()
   const messages: string[] = []
-  const tracker = new ProblemTracker({
+  const timeline = new ProblemEntries({
     store: leadingStore(clock).store,
     clock,
     record: ({ message }) => messages.push(message),
@@ -17,19 +17,24 @@ test('a leader that learns late of the end of a problem records its next occurre
   const key = 'node_down/node/w1'
   const entry = (recordedClusterMs: number, isResolved: boolean) =>
     TimelineEntry.create({ problem: TimelineProblem.create({ key, recordedClusterMs, isResolved }) })
-  tracker.adopt(entry(1, false))
+  timeline.adopt(entry(1, false))
   const subject = { type: 'node', name: 'w1' }
-  tracker.observe([{ key, incidentKey: key, subject, cause: 'is down again', sinceMs: clock.now() } as ActiveProblem])
+  const since = { sinceMs: clock.now(), observedMs: clock.monotonic() - 5000 }
+  const problems = [{ ...since, key, incidentKey: key, subject, cause: 'is down again' } as ActiveProblem]
+  timeline.observe(problems)
   t.deepEqual(messages, [])
-  for (let i = 0; i < 2; i++) tracker.adopt(entry(2, true))
+  for (let i = 0; i < 2; i++) {
+    timeline.adopt(entry(2, true))
+    timeline.observe(problems)
+  }
   t.deepEqual(messages, ['is down again'])
 })
 
 test('a node that was recorded as unknown is recorded again when it is down, also by the next leader', async (t) => {
   const clock = new FakeClock()
   const entries: TimelineEntry[] = []
-  const newTracker = () =>
-    new ProblemTracker({
+  const newLeader = () =>
+    new ProblemEntries({
       store: leadingStore(clock).store,
       clock,
       record: (change) => entries.push(TimelineEntry.create(change)),
@@ -38,8 +43,8 @@ test('a node that was recorded as unknown is recorded again when it is down, als
   const since = { sinceMs: clock.now(), observedMs: clock.monotonic() }
   const problem = { ...since, key, incidentKey: key, kind: 'node_down', subject: { type: 'node', name: 'w1' } }
   await clock.advance(5000)
-  newTracker().observe([{ ...problem, cause: 'is unknown', isUndecided: true } as ActiveProblem])
-  const next = newTracker()
+  newLeader().observe([{ ...problem, cause: 'is unknown', isUndecided: true } as ActiveProblem])
+  const next = newLeader()
   next.adopt(entries[0]!)
   for (const cause of ['is unknown', 'is down', 'is down'])
     next.observe([{ ...problem, cause, isUndecided: cause === 'is unknown' } as ActiveProblem])
@@ -52,7 +57,7 @@ test('a node that was recorded as unknown is recorded again when it is down, als
 test('outages of a service are not folded if they have different causes', async (t) => {
   const clock = new FakeClock()
   const folder = new EntryFolder([])
-  const tracker = new ProblemTracker({
+  const timeline = new ProblemEntries({
     store: leadingStore(clock).store,
     clock,
     record: (change, timeMs) => folder.add({ ...change, timeMs, id: '' }),
@@ -64,7 +69,7 @@ test('outages of a service are not folded if they have different causes', async 
     } as ActiveProblem
     for (const problems of [[problem], [], []]) {
       await clock.advance(10_000)
-      tracker.observe(problems)
+      timeline.observe(problems)
     }
   }
   const entries = folder.changedRecords().map(({ data }) => TimelineEntry.decode(data))
