@@ -1,3 +1,4 @@
+import { isExpectedToRecover } from '../common/incidents.js'
 import { isOutOfSpace, rfc3339, STACK_LABEL, unavailable } from '../common/index.js'
 import { severityOf } from '../common/problem-kinds.js'
 import type { ContainerView } from '../engine/index.js'
@@ -6,6 +7,7 @@ import {
   type ClusterStatus,
   diskProblems,
   fileSystemProblems,
+  incidentsOf,
   listProtection,
   missingAddressProblem,
   type Problem,
@@ -34,13 +36,14 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
   const own = status.isCurrent
     ? []
     : [...hostAddressProblems(m), ...hostDiskProblems(m, () => problems[0]?.sinceMs ?? m.clock.now())]
+  const recovering = new Set<Problem>(incidentsOf(status.problems).filter(isExpectedToRecover).flatMap((incident) => incident.problems))
   const RunningTasks: Record<string, number> = {}
   for (const { tasksByNode } of services)
     for (const [nodeId, count] of tasksByNode) RunningTasks[nodeId] = (RunningTasks[nodeId] ?? 0) + count
   return {
     Name: m.facts.name,
     Swarm: status.isCurrent ? 'active' : 'unavailable',
-    Problems: [...problems, ...own].map(problemJson),
+    Problems: [...problems, ...own].map((p) => ({ ...problemJson(p), ...(recovering.has(p) && { Recovering: true }) })),
     Nodes: status.nodes.map(nodeJson),
     Services: services.map((s) => serviceJson(s.service, s.status)),
     RunningTasks,

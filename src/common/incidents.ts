@@ -74,6 +74,34 @@ function actionsOf<T extends IncidentMember>(problems: readonly T[]): T[] {
   return [...bySubject.values()].sort((a, b) => Number(isOutage(a)) - Number(isOutage(b)))
 }
 
+/** The advice for an incident that `isExpectedToRecover`. */
+export const NO_ACTION_NEEDED = 'No action needed yet: this should end by itself.'
+
+/**
+ * Whether something is down for a known cause, and should come back without an operator. This needs all problems of
+ * the incident. A client may see only some, so it gets the result from the manager.
+ */
+export const isExpectedToRecover = ({ problems, actions }: IncidentOf<IncidentMember>): boolean =>
+  actions.length === 0 && problems.length > 1 && problems.some(isOutage)
+
+/**
+ * Returns the problems in the order in which their remedies apply, and each reason once. The first is what an operator
+ * has to act on, or what a recovery waits for. The root cause is then last, since removing a node ends no outage.
+ */
+export function problemsByAdvice<T extends IncidentMember>(incident: IncidentOf<T>, isRecovering: boolean): T[] {
+  const { root, problems, actions } = incident
+  const effects = problems.filter((p) => p !== root)
+  const awaited = isRecovering ? problems.filter((p) => p.kind === 'volume_unavailable') : actions
+  const ordered = isRecovering || actions.length > 0 ? [...awaited, ...effects, root] : [root, ...effects]
+  const byReason = new Map<string, T>()
+  for (const problem of ordered) if (!byReason.has(reasonKey(problem))) byReason.set(reasonKey(problem), problem)
+  return [...byReason.values()]
+}
+
+/** Identifies what a problem tells an operator. A lost protection repeats the reason of another problem of its volume. */
+const reasonKey = ({ key, subject, cause }: IncidentMember): string =>
+  subject.type === 'volume' && cause.includes(': ') ? subject.name + cause.slice(cause.indexOf(': ')) : key
+
 /** Whether the problem reports something that is over. */
 export const isPast = ({ kind }: Pick<IncidentMember, 'kind'>): boolean => DEFINITIONS[kind]?.isPast === true
 

@@ -167,6 +167,8 @@ export interface ProblemView {
   /** The id of its root cause. */
   readonly incidentKey?: string
   readonly needsOperator?: boolean
+  /** Whether the outage of its incident should end without an operator. */
+  readonly isRecovering?: boolean
   readonly isSilenced?: boolean
   /** The task whose log may show the cause; "" if there is none. */
   readonly taskId: string

@@ -33,6 +33,8 @@ export interface ReportedProblem {
   readonly Severity?: Severity
   readonly Incident?: string
   readonly NeedsOperator?: boolean
+  /** Whether the outage of its incident should end without an operator. */
+  readonly Recovering?: boolean
   readonly SilencedUntil?: string
   readonly TaskID?: string
   readonly Log?: readonly string[]

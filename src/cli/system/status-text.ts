@@ -1,5 +1,5 @@
 import { humanDuration } from '../../common/duration.js'
-import { groupIntoIncidents, type IncidentMember, type IncidentOf, subjectText } from '../../common/incidents.js'
+import { groupIntoIncidents, type IncidentMember, type IncidentOf, NO_ACTION_NEEDED, problemsByAdvice, subjectText } from '../../common/incidents.js'
 import { printable } from '../../common/printable.js'
 import { formatList } from '../format/table.js'
 import { localTime } from '../service/runs.js'
@@ -107,20 +107,19 @@ function actionsText(incidents: readonly IncidentOf<Member>[], showAll: boolean)
   return lines.length > 0 ? `${cut(lines, showAll).join('\n')}${more(lines, showAll)}\n` : ''
 }
 
-/** The summary with the root cause's remedy, and below it the problems that follow from that. */
-function incidentText(
-  { summary, severity, root, problems }: IncidentOf<Member>,
-  nowMs: number,
-  showAll: boolean,
-): string {
-  const effects = problems.filter((p) => p !== root)
-  const lines = cut(effects, showAll).flatMap((p) => [
+/** The summary with the advice for the incident, and below it the other problems. */
+function incidentText(incident: IncidentOf<Member>, nowMs: number, showAll: boolean): string {
+  const { summary, severity, root, problems, actions } = incident
+  const isRecovering = problems.some((p) => p.Recovering)
+  const advice = isRecovering ? NO_ACTION_NEEDED : (actions[0] ?? root).Remedy
+  // The root cause needs an entry of its own only for a remedy that the summary lacks.
+  const listed = problemsByAdvice(incident, isRecovering).filter((p) => p !== root || p.Remedy !== advice)
+  const lines = cut(listed, showAll).flatMap((p) => [
     `    - ${printable(`${subjectText(p)}: ${p.cause}`)}`,
-    ...details(p, nowMs).map((line) => `    ${line}`),
+    ...details(p === root ? { ...p, Log: [] } : p, nowMs).map((line) => `    ${line}`),
   ])
-  return (
-    [`  ${printable(summary)}`, ...details({ ...root, severity }, nowMs), ...lines].join('\n') + more(effects, showAll)
-  )
+  const head = [`  ${printable(summary)}`, ...details({ ...root, severity, Remedy: advice }, nowMs)]
+  return [...head, ...lines].join('\n') + more(listed, showAll)
 }
 
 function details({ Since, Remedy, Log, SilencedUntil, severity, kind, subject }: Member, nowMs: number): string[] {

@@ -111,6 +111,8 @@ export interface ProblemJson {
   readonly Severity?: 'warning' | 'critical'
   readonly Incident?: string
   readonly NeedsOperator?: boolean
+  /** Whether the outage of its incident should end without an operator. */
+  readonly Recovering?: boolean
   readonly SilencedUntil?: string
   readonly TaskID?: string
 }

@@ -123,6 +123,7 @@ export const problemView = (p: ProblemJson): ProblemView => ({
   sinceMs: timeMs(p.Since),
   ...(p.Severity && { severity: p.Severity, incidentKey: p.Incident }),
   ...(p.NeedsOperator && { needsOperator: true }),
+  ...(p.Recovering && { isRecovering: true }),
   ...(p.SilencedUntil && { isSilenced: true }),
   taskId: p.TaskID ?? '',
 })

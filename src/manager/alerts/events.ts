@@ -1,6 +1,6 @@
 // The events that follow from a change of the firing alerts: one for each problem in JSON, one for each incident in chat. Pure.
 import { type Alert, AlertAudience, AlertEvent, type AlertState, type Incident, type Timestamp } from '#proto'
-import { groupIntoIncidents, isOutage, isPast, listText, subjectText } from '../../common/incidents.js'
+import { groupIntoIncidents, isOutage, isPast, listText, problemsByAdvice, subjectText } from '../../common/incidents.js'
 import { truncated, truncatedToBytes } from '../../common/printable.js'
 import { isDown, summaryLines } from '../problems/index.js'
 import { type AnnouncedIncident, actionText, beginningText, indented, recoveryText } from './incident-text.js'
@@ -148,7 +148,8 @@ function recovery(incident: AnnouncedIncident, stored: Incident | undefined, res
   const { root, problems, severity } = incident
   if (!stored || isDown(stored) || problems.some(isOutage)) return null
   const lasting = byKey(stored.members.filter(({ ended }) => !ended))
-  const open = [...new Set([root, ...problems])].filter((p) => lasting.has(p.key) && !isPast(p))
+  const isOpen = (p: AnnouncedIncident['root']): boolean => lasting.has(p.key) && !isPast(p)
+  const open = problemsByAdvice({ ...incident, problems: problems.filter(isOpen) }, false).filter(isOpen)
   const summary = summaryLines(stored)
   if (open.length === 0 || summary.length === 0) return null
   return textEvent({ alert: { ...root.alert, severity }, resolvedAt }, recoveryText(summary, open))

@@ -1,6 +1,6 @@
 // What a chat message says about an incident. Pure.
 import type { Alert } from '#proto'
-import { type IncidentMember, type IncidentOf, isOutage, subjectText } from '../../common/incidents.js'
+import { type IncidentMember, type IncidentOf, isExpectedToRecover, isOutage, NO_ACTION_NEEDED, problemsByAdvice, subjectText } from '../../common/incidents.js'
 import { truncated } from '../../common/printable.js'
 import { RECOVERY_MAX_MS } from '../problems/index.js'
 import { INCIDENT_BYTES_MAX } from './options.js'
@@ -21,7 +21,7 @@ export const actionText = (p: Announced): string => `${p.alert.remedy} (${subjec
  */
 export function beginningText(incident: AnnouncedIncident, past: readonly string[], isOutageKnown: boolean): string {
   const { root, problems, summary, actions } = incident
-  const effects = problems.filter((p) => p !== root)
+  const listed = problemsByAdvice(incident, isExpectedToRecover(incident))
   const [action] = actions
   if (!problems.some(isOutage)) {
     const advice =
@@ -32,17 +32,17 @@ export function beginningText(incident: AnnouncedIncident, past: readonly string
     const lines = [advice ?? [], root.alert.remedy, earlier].flat()
     return withProblems(
       [summary, ...indented(lines)],
-      effects.filter((p) => p !== action),
+      listed.filter((p) => p !== action && p !== root),
     )
   }
   if (action) {
     const lead = `Action needed: ${action === root ? root.alert.remedy : actionText(action)}`
     const [first, second] = isOutageKnown ? [lead, summary] : [summary, lead]
-    const listed = new Set([...actions, ...effects, root].filter((p) => p !== action || (isOutage(p) && p !== root)))
-    return withProblems([first, `  ${second}`], [...listed])
+    const others = listed.filter((p) => p !== action || (isOutage(p) && p !== root))
+    return withProblems([first, `  ${second}`], others)
   }
-  const outlook = `No action needed yet: this should end by itself. A message follows when it has, or if it has not after ${RECOVERY_MAX_MS / 60_000} minutes.`
-  return withProblems([summary, `  ${outlook}`], [...effects, root])
+  const outlook = `${NO_ACTION_NEEDED} A message follows when it has, or if it has not after ${RECOVERY_MAX_MS / 60_000} minutes.`
+  return withProblems([summary, `  ${outlook}`], listed)
 }
 
 export const recoveryText = (summary: readonly string[], open: readonly Announced[]): string =>

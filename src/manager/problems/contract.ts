@@ -20,6 +20,8 @@ export interface Problem {
   readonly cause: string
   /** What to do, with the command if there is one. */
   readonly remedy: string
+  /** Set if it only states the effect of another problem of its subject. It then gets the remedy of that cause. */
+  readonly inheritsRemedy?: boolean
   /** Whether the `criticalIf` of its kind holds. */
   readonly isCritical?: boolean
   /** The keys of problems that would explain this one. It belongs to the incident of the first that exists. */

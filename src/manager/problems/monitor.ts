@@ -235,9 +235,10 @@ export class StatusMonitor implements StatusSource {
     this.#incidents = incidents
     const offsetMs = this.modules.clock.monotonic() - clusterMs(now)
     return problems.concat(present.get(POWER_FAILURE_KEY)?.problem ?? []).map((problem) => {
-      const { member, incidentKey } = present.get(problemKey(problem))!
+      const { member, incidentKey, cause } = present.get(problemKey(problem))!
       return {
         ...problem,
+        ...(problem.inheritsRemedy && cause?.subject.type === problem.subject.type && { remedy: cause.remedy }),
         key: member.key,
         severity: severityOf(problem),
         incidentKey,

@@ -30,6 +30,7 @@ export const protectionProblems: ProblemRule = (view, nowMs, clusterNowMs = nowM
           subject,
           cause: `is not protected${CONSEQUENCES[state] ?? ''}: ${reason}`,
           remedy: `correct that; \`shoal volume ls --cluster\` shows when it is protected again`,
+          inheritsRemedy: true,
           causedBy: [...details.map((kind) => problemKey({ kind, subject })), ...nodes.flatMap(nodeFailure)],
           sinceMs: millis(lostSince),
         },

@@ -1,6 +1,8 @@
-import { groupIntoIncidents, type IncidentMember, type IncidentOf } from '../../../common/incidents.js'
+import { groupIntoIncidents, type IncidentMember, type IncidentOf, NO_ACTION_NEEDED, outageText, problemsByAdvice } from '../../../common/incidents.js'
 import type { TimelineEntryJson } from '../../../common/timeline.js'
 import type { ProblemView } from '../../protocol.js'
+
+const SHOWN_ACTIONS_MAX = 4
 
 export type IncidentView = IncidentOf<ProblemView & IncidentMember>
 
@@ -9,6 +11,28 @@ export const incidentsOf = (problems: readonly ProblemView[]): IncidentView[] =>
   groupIntoIncidents(
     problems.map((p) => ({ ...p, key: p.id, incidentKey: p.incidentKey ?? p.id, severity: p.severity ?? 'warning' })),
   )
+
+/** What the page says about an incident, from top to bottom. Texts may be empty. */
+export interface IncidentContent {
+  readonly headline: string
+  readonly advice: string
+  readonly shown: readonly ProblemView[]
+  readonly collapsed: readonly ProblemView[]
+}
+
+export function incidentContent(incident: IncidentView): IncidentContent {
+  const { root, problems, actions, summary } = incident
+  const isRecovering = problems.some((p) => p.isRecovering)
+  const listed = problemsByAdvice(incident, isRecovering)
+  const leading = isRecovering ? listed.slice(0, 1) : [...actions.slice(0, SHOWN_ACTIONS_MAX), root]
+  const outage = [actions.length > 0 && 'action needed', outageText(incident)].filter(Boolean).join(': ')
+  return {
+    headline: leading.includes(root) ? outage : summary,
+    advice: isRecovering ? NO_ACTION_NEEDED : '',
+    shown: listed.filter((p) => leading.includes(p)),
+    collapsed: listed.filter((p) => !leading.includes(p)),
+  }
+}
 
 export interface EntryGroup {
   readonly entry: TimelineEntryJson

@@ -17,7 +17,7 @@ export const hasFailed = (task: TaskView): boolean => FAILED_STATES.has(task.sta
 export const hasEnded = (task: TaskView): boolean => ENDED_STATES.has(task.state)
 /** Whether the task runs or is on its way there. */
 export const isActive = (task: TaskView): boolean => WANTED_STATES.has(task.desiredState) && !hasEnded(task)
-export const isRunning = (task: TaskView): boolean => task.state === 'running' && isActive(task)
+export const isRunning = (task: MarkedTask): boolean => task.state === 'running' && isActive(task) && !task.isNodeDown
 
 /** What a task and its replacements have in common. */
 export const slotOf = (task: TaskView): string => `${task.serviceId}.${task.slot || task.nodeId}`
@@ -51,14 +51,14 @@ export function currentTasks({ tasks, nodes }: Cluster): TaskView[] {
   const isStopping = (t: TaskView): boolean => t.state === 'running' && nodes.get(t.nodeId)?.state === 'ready'
   return [...groupBy(tasks.values(), slotOf).values()].flatMap((slot) => {
     const present = slot.filter((t) => isActive(t) || isStopping(t))
-    if (present.some(isRunning)) return present
+    if (present.some((t) => t.state === 'running' && isActive(t))) return present
     const last = slot.filter(hasEnded).sort((a, b) => b.sinceMs - a.sinceMs)[0]
     return last && hasFailed(last) ? [last, ...present.filter((t) => t.desiredState !== 'ready')] : present
   })
 }
 
 /** A task after `withProblemsApplied`. */
-type MarkedTask = TaskView & { readonly isInCrashLoop?: true }
+type MarkedTask = TaskView & { readonly isInCrashLoop?: true; readonly isNodeDown?: true }
 /** A node after `withProblemsApplied`. */
 type MarkedNode = NodeView & { readonly problemLabel?: string }
 
@@ -81,16 +81,18 @@ function markedNodes(cluster: Cluster): Map<string, MarkedNode> {
 
 /**
  * The cluster without what its problems contradict: a leader while there is no quorum, healthy nodes that cannot work, and
- * healthy tasks in a crash loop.
+ * healthy tasks in a crash loop or on a node that is down.
  */
 export function withProblemsApplied(cluster: Cluster): Cluster {
   const nodes = markedNodes(cluster)
   const looping = new Set(cluster.problems.flatMap(({ kind, subject }) => (kind === 'crash_loop' ? subject.name : [])))
-  if (looping.size === 0) return { ...cluster, nodes }
+  const down = new Set([...nodes.values()].flatMap(({ id, state }) => (state === 'down' ? id : [])))
+  if (looping.size + down.size === 0) return { ...cluster, nodes }
   const own = [...cluster.tasks.values()].filter((t) => looping.has(cluster.services.get(t.serviceId)?.name ?? ''))
   const slots = new Set(own.filter((t) => hasFailed(t) || t.state === 'complete').map(slotOf))
   const tasks = new Map<string, MarkedTask>(cluster.tasks)
   for (const task of own) if (slots.has(slotOf(task))) tasks.set(task.id, { ...task, isInCrashLoop: true })
+  for (const task of tasks.values()) if (down.has(task.nodeId)) tasks.set(task.id, { ...task, isNodeDown: true })
   return { ...cluster, nodes, tasks }
 }
 
@@ -98,6 +100,7 @@ export function taskStatus(task: MarkedTask): Status {
   if (hasFailed(task)) return { tone: 'error', label: task.state }
   if (hasEnded(task)) return { tone: 'neutral', label: task.state }
   if (!isActive(task)) return { tone: 'neutral', label: 'stopping' }
+  if (task.isNodeDown) return { tone: 'error', label: 'node down' }
   if (task.isInCrashLoop) return { tone: 'error', label: 'crash loop' }
   if (task.state === 'running') return { tone: 'ok', label: 'running' }
   return { tone: task.error ? 'warning' : 'progress', label: task.state }

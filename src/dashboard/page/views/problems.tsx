@@ -1,6 +1,5 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { outageText } from '../../../common/incidents.js'
 import { PROBLEMS, type ProblemDefinition } from '../../../common/problem-kinds.js'
 import type { ProblemView } from '../../protocol.js'
 import { Icon } from '../components/icon.js'
@@ -8,7 +7,7 @@ import { Section } from '../components/layout.js'
 import { ShowMore } from '../components/table.js'
 import { Statement, Time } from '../components/values.js'
 import { capitalized, counted } from '../format.js'
-import { type IncidentView, incidentsOf } from '../state/incidents.js'
+import { type IncidentView, incidentContent, incidentsOf } from '../state/incidents.js'
 import { href } from '../state/route.js'
 
 const FIRST_PROBLEMS = 4
@@ -43,10 +42,8 @@ export function Problems({ problems }: { problems: readonly ProblemView[] }): VN
 }
 
 function Incident({ incident }: { incident: IncidentView }): VNode {
-  const { root, problems, severity, actions } = incident
-  const shown = [...new Set([...actions.slice(0, FIRST_PROBLEMS), root])]
-  const effects = problems.filter((problem) => !shown.includes(problem))
-  const headline = [actions.length > 0 && 'action needed', outageText(incident)].filter(Boolean).join(': ')
+  const { root, problems, severity } = incident
+  const { headline, advice, shown, collapsed } = incidentContent(incident)
   const taskId = root.taskId || problems.find((problem) => problem.taskId)?.taskId
   return (
     <li data-problem-kind={root.kind} class={severity === 'critical' ? 'error' : 'warning'}>
@@ -57,13 +54,14 @@ function Incident({ incident }: { incident: IncidentView }): VNode {
             <strong>{capitalized(headline)}</strong>
           </p>
         )}
+        {advice && <p>{advice}</p>}
         {shown.map((problem) => (
           <Problem key={problem.id} problem={problem} />
         ))}
-        {effects.length > 0 && (
+        {collapsed.length > 0 && (
           <details>
-            <summary class="muted">{counted(effects.length, 'related problem')}</summary>
-            {effects.map((problem) => (
+            <summary class="muted">{counted(collapsed.length, 'related problem')}</summary>
+            {collapsed.map((problem) => (
               <Problem key={problem.id} problem={problem} />
             ))}
           </details>
