@@ -95,3 +95,23 @@ export function impactText({ Outcome, DowntimeSeconds, MaxLossSeconds }: Impact)
 /** "w1 fails", "w1, w2 fail together" */
 export const failureText = ({ Nodes }: Pick<FailureForecast, 'Nodes'>): string =>
   `${Nodes.map((node) => node.Hostname).join(', ')} ${Nodes.length === 1 ? 'fails' : 'fail together'}`
+
+/** A remedy with the causes that it removes. */
+export interface RemedyGroup {
+  readonly remedy: string
+  /** By cause: the names of the services that have it. */
+  readonly causes: ReadonlyMap<string, readonly string[]>
+}
+
+/** Groups the reasons of services so that each remedy, and each of its causes, appears once. */
+export function groupByRemedy(services: readonly Pick<ServiceForecast, 'Name' | 'Reasons'>[]): RemedyGroup[] {
+  const groups = new Map<string, Map<string, string[]>>()
+  for (const { Name, Reasons } of services)
+    for (const { Cause, Remedy } of Reasons) {
+      const causes = groups.get(Remedy) ?? new Map<string, string[]>()
+      const names = causes.get(Cause) ?? []
+      names.push(Name)
+      groups.set(Remedy, causes.set(Cause, names))
+    }
+  return [...groups].map(([remedy, causes]) => ({ remedy, causes }))
+}

@@ -1,5 +1,5 @@
 // The end of `shoal deploy` for a protected project: what the failure of each host would do to its stack.
-import { type FailureForecast, type Forecast, impactText, type Reason, survives } from '../../common/forecast.js'
+import { type FailureForecast, type Forecast, groupByRemedy, impactText, type Reason, survives } from '../../common/forecast.js'
 import { failoverMaxLossMs, standbyIntervalMs } from '../../common/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import { followOperation, type OperationStatus } from '../operation-wait.js'
@@ -91,13 +91,13 @@ export function forecastLines(
 function resultLines(failure: FailureForecast, name: string, remedyOf: (reason: Reason) => string): string[] {
   const stack = failure.Stacks.find(({ Name, Type }) => Type === 'stack' && Name === name)
   if (!stack) return []
-  const ofServices = stack.Services.filter(({ Outcome }) => !survives(Outcome)).flatMap(({ Name, Reasons }) =>
-    Reasons.filter(({ Kind }) => Kind !== 'quorum').map((reason) => ({ ...reason, subject: Name })),
-  )
-  const reasons = [...failure.Reasons.map((reason) => ({ ...reason, subject: 'swarm' })), ...ofServices]
-  const lines = [...new Set(reasons.map(({ Cause }) => Cause))].flatMap((cause) => {
-    const same = reasons.filter(({ Cause }) => Cause === cause)
-    return [`  ${nameList(same.map(({ subject }) => subject))}: ${cause}`, `    remedy: ${remedyOf(same[0]!)}`]
-  })
+  const services = stack.Services.filter(({ Outcome }) => !survives(Outcome)).map(({ Name, Reasons }) => ({
+    Name,
+    Reasons: Reasons.filter(({ Kind }) => Kind !== 'quorum').map((reason) => ({ ...reason, Remedy: remedyOf(reason) })),
+  }))
+  const lines = groupByRemedy([{ Name: 'swarm', Reasons: failure.Reasons }, ...services]).flatMap(({ remedy, causes }) => [
+    ...[...causes].map(([cause, names]) => `  ${nameList(names)}: ${cause}`),
+    `    remedy: ${remedy}`,
+  ])
   return [impactText(stack), ...lines]
 }

@@ -4,9 +4,9 @@ import {
   type FailureForecast,
   type Forecast,
   failureText,
+  groupByRemedy,
   impactText,
   NO_FORECAST,
-  type Reason,
 } from '../../common/forecast.js'
 import { printable } from '../../common/printable.js'
 import { ApiError } from '../api.js'
@@ -29,26 +29,43 @@ export function registerWhatIf(parent: Command, cli: Cli): void {
       const forecast = await api.get<Forecast>('/shoal/forecast', { node }).catch((e: unknown) => {
         throw e instanceof ApiError && e.status === 404 && !(e instanceof ShoalOnlyError) ? new Exit(1, NO_FORECAST) : e
       })
-      cli.out(f.json ? `${stringifyJson(forecast)}\n` : forecast.Failures.map(sectionText).join('\n'))
+      cli.out(f.json ? `${stringifyJson(forecast)}\n` : forecastText(forecast))
       if (!forecast.Survives) throw new Exit(1)
     })
 }
 
-function sectionText(failure: FailureForecast): string {
+/** A line of the output, or a remedy for the lines above it. */
+type Line = string | { readonly remedy: string }
+
+/** Formats the forecast. A remedy that applies in several places is printed once, at the end, and has a number. */
+export function forecastText({ Failures }: Forecast): string {
+  const lines = Failures.flatMap((failure) => ['', ...sectionLines(failure)]).slice(1)
+  const counts = new Map<string, number>()
+  for (const line of lines) if (typeof line !== 'string') counts.set(line.remedy, (counts.get(line.remedy) ?? 0) + 1)
+  const numbers = new Map([...counts].filter(([, count]) => count > 1).map(([remedy], i) => [remedy, `[${i + 1}]`]))
+  const texts = lines.map((line) =>
+    typeof line === 'string' ? line : `      remedy: ${numbers.get(line.remedy) ?? line.remedy}`,
+  )
+  if (numbers.size > 0) texts.push('', 'Remedies:')
+  for (const [remedy, number] of numbers) texts.push(`  ${number} ${remedy}`)
+  return texts.map((text) => `${printable(text)}\n`).join('')
+}
+
+function sectionLines(failure: FailureForecast): Line[] {
   const { Stacks, Reasons, KeepsQuorum } = failure
   const unaffected = Stacks.filter((stack) => stack.Services.length === 0).map((stack) => stack.Name)
-  const lines = [`If ${failureText(failure)}:`]
-  if (Reasons.length > 0)
-    lines.push(`  swarm: ${KeepsQuorum ? 'keeps its quorum' : 'needs an operator'}`, ...reasonLines('', Reasons))
+  const lines: Line[] = [`If ${failureText(failure)}:`]
+  if (Reasons.length > 0) lines.push(`  swarm: ${KeepsQuorum ? 'keeps its quorum' : 'needs an operator'}`)
+  for (const { Cause, Remedy } of Reasons) lines.push(`    ${Cause}`, { remedy: Remedy })
   for (const stack of Stacks) {
     if (stack.Services.length > 0) lines.push(`  ${stack.Type} ${stack.Name}: ${impactText(stack)}`)
-    for (const service of stack.Services)
-      lines.push(...reasonLines(stack.Type === 'stack' ? `${service.Name}: ` : '', service.Reasons))
+    for (const { remedy, causes } of groupByRemedy(stack.Services)) {
+      for (const [cause, names] of causes)
+        lines.push(`    ${stack.Type === 'stack' ? `${names.join(', ')}: ` : ''}${cause}`)
+      lines.push({ remedy })
+    }
   }
   if (unaffected.length > 0) lines.push(`  keeps serving: ${nameList(unaffected)}`)
   if (Stacks.length === 0) lines.push('  no service is affected')
-  return lines.map((line) => `${printable(line)}\n`).join('')
+  return lines
 }
-
-const reasonLines = (prefix: string, reasons: readonly Reason[]): string[] =>
-  reasons.flatMap(({ Cause, Remedy }) => [`    ${prefix}${Cause}`, `      remedy: ${Remedy}`])

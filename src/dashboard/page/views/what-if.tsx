@@ -4,9 +4,9 @@ import {
   type FailureForecast,
   type Forecast,
   failureText,
+  groupByRemedy,
   impactText,
   type Outcome,
-  type Reason,
   type StackForecast,
 } from '../../../common/forecast.js'
 import { Button } from '../components/controls.js'
@@ -64,7 +64,8 @@ function Failure({ failure }: { failure: FailureForecast }): VNode {
     <Section title={title}>
       {failure.Reasons.map((reason) => (
         <Notice key={reason.Cause} tone="warning">
-          {reasonText({ ...reason, Cause: capitalized(reason.Cause) })}
+          {capitalized(reason.Cause)}
+          {remedyText(reason.Remedy)}
         </Notice>
       ))}
       {affected.length > 0 && (
@@ -94,21 +95,27 @@ const outcomeCell = (stack: StackForecast): VNode => (
 )
 
 const reasonsCell = ({ Services }: StackForecast): VNode[] =>
-  Services.flatMap(({ Name, Reasons }) =>
-    Reasons.map((reason) => (
-      <p key={Name + reason.Cause}>
-        <Link to={['services', Name]}>{Name}</Link>: {reasonText(reason)}
-      </p>
-    )),
-  )
+  groupByRemedy(Services).map(({ remedy, causes }) => (
+    <div key={remedy}>
+      {[...causes].map(([cause, names]) => (
+        <p key={cause}>
+          {names.map((name, i) => (
+            <span key={name}>
+              {i > 0 && ', '}
+              <Link to={['services', name]}>{name}</Link>
+            </span>
+          ))}
+          : {cause}
+        </p>
+      ))}
+      {remedyText(remedy)}
+    </div>
+  ))
 
-const reasonText = ({ Cause, Remedy }: Reason): VNode => (
-  <>
-    {Cause}
-    <span class="detail muted">
-      {capitalized(Remedy)
-        .split('`')
-        .map((part, i) => (i % 2 ? <code key={part}>{part}</code> : part))}
-    </span>
-  </>
+const remedyText = (remedy: string): VNode => (
+  <span class="detail muted">
+    {capitalized(remedy)
+      .split('`')
+      .map((part, i) => (i % 2 ? <code key={part}>{part}</code> : part))}
+  </span>
 )
