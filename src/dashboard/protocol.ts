@@ -6,6 +6,7 @@
 //   GET       /api/session                 Session
 //   WebSocket /api/changes                 ChangeMessage, as text
 //   WebSocket /api/logs?service=ID|task=ID LogMessage, as text: the last 200 lines of each task, then new ones
+//   WebSocket /api/log-search?source=...   one LogSearchResult, as text. Closing the socket cancels the search
 //   WebSocket /api/terminal?task=ID        binary both ways; TerminalResize as text from the page
 //   POST      /api/actions                 Action, answered by ActionResult
 //   GET       /api/engine/PATH             the engine's own JSON, for the paths of ENGINE_PATHS
@@ -238,6 +239,27 @@ export interface LogLine {
 }
 
 export type LogMessage = { readonly lines: readonly LogLine[] } | { readonly error: string }
+
+/** The `source` of a log search for the gateways. The others are "service/NAME" and "stack/NAME". */
+export const GATEWAY_LOG_SOURCE = 'gateways'
+/** How many sources one search can have. */
+export const LOG_SOURCES_MAX = 50
+
+/** A line that a search has found, or a note that lines are missing at this place. */
+export interface FoundLine extends LogLine {
+  /** Such as "shop_web.1@w1", or "gap" for such a note. */
+  readonly source: string
+}
+
+/** The result of a search with the parameters `source` (repeatable), `grep`, `since`, `until` and `around`. */
+export interface LogSearchResult {
+  /** Oldest first: the last matches, or those nearest to the time `around`. */
+  readonly lines: readonly FoundLine[]
+  readonly isTruncated: boolean
+  /** They name the nodes that were not searched. */
+  readonly warnings: readonly string[]
+  readonly errors: readonly string[]
+}
 
 /** The terminal's socket closes with the reason as its text. */
 export interface TerminalResize {

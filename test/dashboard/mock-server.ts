@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net'
 import { basename, extname, join } from 'node:path'
 import { json } from 'node:stream/consumers'
 import { type WebSocket, WebSocketServer } from 'ws'
-import type { Action, ActionResult, ChangeMessage, LogLine } from '../../src/dashboard/protocol.js'
+import type { Action, ActionResult, ChangeMessage, LogLine, LogSearchResult } from '../../src/dashboard/protocol.js'
 import { SECURITY_HEADERS } from '../../src/dashboard/server/access.js'
 import { PARAMETERS } from '../../src/dashboard/server/engine-reads.js'
 import { NO_USER } from '../../src/dashboard/server/user.js'
@@ -25,6 +25,7 @@ export interface Script {
   /** Answers by path of the Engine API. Other paths fail. */
   engine?: Record<string, unknown>
   log?: readonly LogLine[]
+  onLogSearch?: (query: URLSearchParams) => LogSearchResult
   isReadOnly?: boolean
   /** An error that it throws becomes a refusal. */
   onAction?: (action: Action) => ActionResult
@@ -95,6 +96,8 @@ export class MockServer {
     socket.on('close', () => this.#sockets.delete(socket))
     if (url === '/api/changes') socket.send(JSON.stringify({ reset: true, user: NO_USER, ...this.script.state }))
     else if (url.startsWith('/api/logs')) socket.send(JSON.stringify({ lines: this.script.log ?? [] }))
+    else if (url.startsWith('/api/log-search'))
+      socket.send(JSON.stringify(this.script.onLogSearch!(new URL(url, this.origin).searchParams)))
     else {
       socket.send(Buffer.from('/ # '))
       socket.on('message', (data, isBinary) => isBinary && socket.send(data))

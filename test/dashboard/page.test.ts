@@ -575,3 +575,55 @@ pageTest(
     await check('dialog')
   },
 )
+
+pageTest(
+  'a failover asks for no action, and links to the log lines around its start',
+  shop,
+  async (t, { server, tab, page }) => {
+    const sinceMs = Date.parse('2027-01-01T03:00:00Z')
+    const problems = (
+      [
+        ['node_down', 'node', 'w1', 'is down: heartbeat failure', 'if it is gone for good: shoal node rm w1'],
+        ['tasks_missing', 'service', 'shop_db', '0 of 1 tasks run', 'see shoal service explain shop_db'],
+        ['volume_unavailable', 'volume', 'data', 'is on w1, which is down; it fails over to m2', 'wait for that'],
+      ] as const
+    ).map(([kind, type, name, cause, remedy]) => ({
+      ...{ id: kind, kind, subject: { type, name }, cause, remedy, sinceMs, taskId: '' },
+      ...{ severity: 'critical' as const, incidentKey: 'node_down', isRecovering: true },
+    }))
+    server.sendChange({ problems, nodes: { upserts: [node('w1', { state: 'down' })], removed: [] } })
+    await page.getByText('No action needed yet').waitFor()
+    t.regex(await page.locator('.problems').innerText(), /shop_db is down; node w1.*No action needed.*fails over/s)
+    t.notRegex(await page.locator('.problems').innerText(), /node rm/)
+    t.deepEqual(await page.locator('[data-node="w1"] .task.error span').allTextContents(), Array(3).fill('node down'))
+
+    const queries: Record<string, string>[] = []
+    const texts = ['\x1b[32mready\x1b[0m', '<b>bold</b> \x1b[2J\0\u202e', 'x'.repeat(30_000)]
+    const lines = texts.map((text, i) => ({
+      ...logLine(text),
+      timeMs: sinceMs + 1000 * (i - 1),
+      source: 'shop_db.1@w1',
+    }))
+    server.script.onLogSearch = (query) => {
+      queries.push(Object.fromEntries(query))
+      return query.get('grep')
+        ? { lines: [], isTruncated: false, warnings: [], errors: ['invalid pattern'] }
+        : { lines, isTruncated: false, warnings: ['node <i>w2</i> was not searched'], errors: [] }
+    }
+    await page.getByRole('link', { name: 'Logs around start' }).click()
+    t.is(await page.locator('.incident-start + .line .text').innerText(), '<b>bold</b> \\x1b[2J\\x00\\u202e')
+    t.is((await page.locator('.line .text').last().innerText()).length, 4001)
+    await page.getByText('Node <i>w2</i> was not searched').waitFor()
+    t.deepEqual(await tab.accessibilityViolations(), [])
+    await page.getByLabel('Pattern').fill('a/b&(%')
+    await page.keyboard.press('Enter')
+    await page.getByText('Invalid pattern').waitFor()
+    const linked = {
+      source: 'service/shop_db',
+      since: '2027-01-01T02:55:00Z',
+      until: '2027-01-01T03:05:00Z',
+      around: '2027-01-01T03:00:00Z',
+    }
+    t.deepEqual(queries, [linked, { ...linked, grep: 'a/b&(%' }])
+  },
+)

@@ -11,7 +11,7 @@ import { text } from 'node:stream/consumers'
 import test, { type ExecutionContext } from 'ava'
 import { frame } from '../../src/api/streams.js'
 import { Api } from '../../src/cli/api.js'
-import type { LogLine } from '../../src/dashboard/protocol.js'
+import type { LogLine, LogSearchResult } from '../../src/dashboard/protocol.js'
 import { startDashboard } from '../../src/dashboard/server/index.js'
 import { LIMITS } from '../../src/dashboard/server/options.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
@@ -84,7 +84,7 @@ async function serve(
 
 const RESTART = JSON.stringify({ type: 'restart', serviceId: 'id-web' })
 const CONNECT_CALLS = ['GET /shoal/changes', 'GET /shoal/whoami']
-const SOCKETS = ['/api/changes', '/api/logs?task=t1', '/api/terminal?task=t1']
+const SOCKETS = ['/api/changes', '/api/logs?task=t1', '/api/log-search?source=gateways', '/api/terminal?task=t1']
 
 test('the page needs no token, and may neither be framed nor load anything from elsewhere', async (t) => {
   const { client } = await serve(t)
@@ -375,4 +375,38 @@ test('the page reads the domains again when a node changes, since nodes report t
   const staleLists = (): string[] => page.messages.flatMap((m) => m.stale ?? [])
   await until('the volumes are stale', () => staleLists().includes('volumes'))
   t.true(staleLists().includes('domains'))
+})
+
+test('a log search merges its sources, keeps the lines nearest to an incident, and names what has failed', async (t) => {
+  const { engine, client } = await serve(t)
+  const search = async (query: string): Promise<LogSearchResult> => {
+    const { messages, closed } = await client.open(`/api/log-search?${query}`)
+    await closed
+    return JSON.parse(messages[0]!)
+  }
+  t.regex((await search('source=stack/shop')).errors.join(), /cannot search logs: upgrade/)
+  t.regex((await search('source=shop')).errors.join(), /invalid source "shop"/)
+  engine.routes['GET /shoal/logs'] = (response, url, body) => {
+    const { service, since = '1970', until = '1971', tail = 0 } = Object.fromEntries(url.searchParams)
+    if (service === 'other') return refuse(403, 'not your stack')(response, url, body)
+    const lines = Array.from({ length: 2000 }, (_, i) => 2 * i + Number(service === 'odd'))
+      .filter((ms) => ms >= Date.parse(since) && ms <= Date.parse(until))
+      .slice(-Number(tail))
+      .map((ms) => ({ Type: 'line', Time: new Date(ms).toISOString(), Text: String(ms) }))
+    const items = [{ Type: 'warning', Message: 'w2 is down' }, ...lines]
+    return void response.end(items.map((item) => `${JSON.stringify(item)}\n`).join(''))
+  }
+  for (const [around, first] of [
+    ['', 3000],
+    ['1970-01-01T00:00:02Z', 1500],
+  ] as const) {
+    const { lines, ...rest } = await search(
+      `source=service/odd&source=service/other&source=service/even&around=${around}`,
+    )
+    t.deepEqual(
+      lines.map(({ text }) => Number(text)),
+      Array.from({ length: 1000 }, (_, i) => first + i),
+    )
+    t.deepEqual(rest, { isTruncated: true, warnings: ['w2 is down'], errors: ['not your stack'] })
+  }
 })

@@ -18,6 +18,7 @@ import { BackupsPage } from './views/backups.js'
 import { DomainPage, DomainsPage } from './views/domains.js'
 import { EventsPage } from './views/events.js'
 import { LabPage } from './views/lab.js'
+import { LogSearchPage } from './views/log-search.js'
 import { NodePage, NodesPage } from './views/nodes.js'
 import { OverviewPage } from './views/overview.js'
 import { ServicePage } from './views/service.js'
@@ -100,6 +101,9 @@ function View({ cluster, route }: { cluster: Cluster; route: readonly string[] }
       return <DomainPage cluster={cluster} name={name!} />
     case 'timeline':
       return <TimelinePage cluster={cluster} />
+    case 'logs':
+    case 'logs/NAME':
+      return <LogSearchPage cluster={cluster} query={tab} />
     case 'volumes':
       return <VolumesPage cluster={cluster} />
     case 'backups':

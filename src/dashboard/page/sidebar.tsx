@@ -22,6 +22,7 @@ const SECTIONS: readonly (readonly [path: string, icon: IconName])[] = [
   ['domains', 'domain'],
   ['volumes', 'volume'],
   ['backups', 'backup'],
+  ['logs', 'search'],
   ['events', 'events'],
   ['audit', 'logs'],
   ['lab', 'lab'],

@@ -15,6 +15,8 @@ export const LIMITS = {
   /** Past log lines of one task, and of all tasks of a service. */
   taskLogLines: 200,
   serviceLogLines: 5000,
+  /** The lines in the result of a log search. */
+  searchLines: 1000,
   /** Longer log lines are cut, in characters. */
   logLineLength: 32 * 1024,
   /** How long the engine may take to answer a call, in ms. A list of backups reads their repositories. */

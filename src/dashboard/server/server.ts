@@ -13,6 +13,7 @@ import { ChangeFeed } from './change-feed.js'
 import type { Dashboard, DashboardModules, DashboardOptions } from './contract.js'
 import { HttpError, messageOf, statusOf, withDeadline } from './engine-calls.js'
 import { readEngine } from './engine-reads.js'
+import { sendLogSearch } from './log-search.js'
 import { type LogSource, sendLog } from './logs.js'
 import { LIMITS } from './options.js'
 import { PAGE_DIR, type PageFile, readPageFiles } from './page-files.js'
@@ -189,6 +190,7 @@ class DashboardServer {
       const source = this.#logSource(searchParams)
       return (socket) => void sendLog(socket, source, modules)
     }
+    if (pathname === '/api/log-search') return (socket) => void sendLogSearch(socket, searchParams, modules.engine)
     if (pathname !== '/api/terminal') throw new HttpError(404, `${pathname} not found`)
     this.#requireWritable()
     const taskId = idParameter(searchParams, 'task')

@@ -1,4 +1,11 @@
-import { groupIntoIncidents, type IncidentMember, type IncidentOf, NO_ACTION_NEEDED, outageText, problemsByAdvice } from '../../../common/incidents.js'
+import {
+  groupIntoIncidents,
+  type IncidentMember,
+  type IncidentOf,
+  NO_ACTION_NEEDED,
+  outageText,
+  problemsByAdvice,
+} from '../../../common/incidents.js'
 import type { TimelineEntryJson } from '../../../common/timeline.js'
 import type { ProblemView } from '../../protocol.js'
 

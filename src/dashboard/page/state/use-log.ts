@@ -64,7 +64,7 @@ export function useLog(query: string, attempt: number): Log {
 }
 
 /** Control characters become escapes, except colours, tabs and the carriage return that a terminal adds to each line. */
-function displayed(line: string): Pick<NumberedLine, 'text' | 'spans'> {
+export function displayed(line: string): Pick<NumberedLine, 'text' | 'spans'> {
   const spans: Span[] = []
   let text = ''
   for (const span of parseAnsi(line.replace(/\r$/, ''))) {

@@ -6,6 +6,7 @@ import { Badge } from '../components/values.js'
 import { capitalized, clockTime, counted } from '../format.js'
 import { readSetting, writeSetting } from '../state/api.js'
 import type { Cluster } from '../state/cluster.js'
+import { logSearchHref } from '../state/log-search.js'
 import { taskName } from '../state/status.js'
 import { type NumberedLine, useLog } from '../state/use-log.js'
 
@@ -64,6 +65,7 @@ export function LogViewer({ cluster, of, id }: { cluster: Cluster; of: 'service'
     )
   }
 
+  const service = cluster.services.get(id)
   const state = paused && log.state === 'following' ? 'paused' : log.state
   return (
     <div class="section">
@@ -82,6 +84,11 @@ export function LogViewer({ cluster, of, id }: { cluster: Cluster; of: 'service'
           <Button icon="download" disabled={matching.length === 0} onClick={download}>
             Download
           </Button>
+          {service && (
+            <a class="button" href={logSearchHref([`service/${service.name}`])}>
+              Search earlier lines
+            </a>
+          )}
           {paused && (
             <Button icon="down" onClick={() => setPaused(null)}>
               Go to end
@@ -129,7 +136,7 @@ interface LineProps {
 }
 
 /** A class, so that only new lines are rendered. */
-class Line extends Component<LineProps> {
+export class Line extends Component<LineProps> {
   override shouldComponentUpdate({ line, source, needle }: LineProps): boolean {
     return line !== this.props.line || source !== this.props.source || needle !== this.props.needle
   }

@@ -8,6 +8,7 @@ import { ShowMore } from '../components/table.js'
 import { Statement, Time } from '../components/values.js'
 import { capitalized, counted } from '../format.js'
 import { type IncidentView, incidentContent, incidentsOf } from '../state/incidents.js'
+import { incidentLogsHref } from '../state/log-search.js'
 import { href } from '../state/route.js'
 
 const FIRST_PROBLEMS = 4
@@ -44,6 +45,8 @@ export function Problems({ problems }: { problems: readonly ProblemView[] }): VN
 function Incident({ incident }: { incident: IncidentView }): VNode {
   const { root, problems, severity } = incident
   const { headline, advice, shown, collapsed } = incidentContent(incident)
+  const services = problems.flatMap(({ subject }) => (subject.type === 'service' ? subject.name : []))
+  const startMs = problems.reduce((earliest, { sinceMs }) => Math.min(earliest, sinceMs), root.sinceMs)
   const taskId = root.taskId || problems.find((problem) => problem.taskId)?.taskId
   return (
     <li data-problem-kind={root.kind} class={severity === 'critical' ? 'error' : 'warning'}>
@@ -72,6 +75,12 @@ function Incident({ incident }: { incident: IncidentView }): VNode {
           {capitalized(severity)}
           {problems.every((problem) => problem.isSilenced) && ', silenced'} · <Time at={root.sinceMs} />
         </span>
+        {(services.length > 0 || severity === 'critical') && (
+          <a class="button" href={incidentLogsHref(services, startMs)}>
+            <Icon name="search" />
+            Logs around start
+          </a>
+        )}
         {taskId && (
           <a class="button" href={href('tasks', taskId)}>
             <Icon name="logs" />

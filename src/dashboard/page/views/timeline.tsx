@@ -15,6 +15,7 @@ import { Statement } from '../components/values.js'
 import { clockTime, counted, dayText } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import { groupEntries } from '../state/incidents.js'
+import { incidentLogsHref } from '../state/log-search.js'
 import { groupBy } from '../state/status.js'
 import { SINCE, TIME_RANGES, type TimeRange } from '../state/time-range.js'
 import { useEngine } from '../state/use-engine.js'
@@ -104,6 +105,11 @@ function Entry({ entry, related = [] }: { entry: TimelineEntryJson; related?: re
           <Statement subject={{ type: Subject.Type, name: Subject.Name }} text={Message} />
           {details && <bdi class="detail muted">{details}</bdi>}
         </p>
+        {entry.Incident && (
+          <a class="small" href={incidentLogsHref(entry.Incident.Services, Date.parse(Time))}>
+            Logs around start
+          </a>
+        )}
         {related.length > 0 && (
           <details>
             <summary class="small">{counted(related.length, 'related event')}</summary>
