@@ -36,7 +36,11 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
   const own = status.isCurrent
     ? []
     : [...hostAddressProblems(m), ...hostDiskProblems(m, () => problems[0]?.sinceMs ?? m.clock.now())]
-  const recovering = new Set<Problem>(incidentsOf(status.problems).filter(isExpectedToRecover).flatMap((incident) => incident.problems))
+  const recovering = new Set<Problem>(
+    incidentsOf(status.problems)
+      .filter(isExpectedToRecover)
+      .flatMap((incident) => incident.problems),
+  )
   const RunningTasks: Record<string, number> = {}
   for (const { tasksByNode } of services)
     for (const [nodeId, count] of tasksByNode) RunningTasks[nodeId] = (RunningTasks[nodeId] ?? 0) + count

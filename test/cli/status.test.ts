@@ -170,3 +170,8 @@ test('the command that an incident waits for comes before the tables', (t) => {
     `Action needed for volume db - ${Remedy} (${Problems[1]!.Cause})`,
   )
 })
+
+test('the tasks of a node that is down do not count as running', (t) => {
+  const status = report({ Nodes: [node('w1'), node('w2', 'down')], RunningTasks: { 'w1-id': 2, 'w2-id': 4 } })
+  t.regex(statusText(status), /, 2 running tasks\n/)
+})

@@ -1,5 +1,12 @@
 // The end of `shoal deploy` for a protected project: what the failure of each host would do to its stack.
-import { type FailureForecast, type Forecast, groupByRemedy, impactText, type Reason, survives } from '../../common/forecast.js'
+import {
+  type FailureForecast,
+  type Forecast,
+  groupByRemedy,
+  impactText,
+  type Reason,
+  survives,
+} from '../../common/forecast.js'
 import { failoverMaxLossMs, standbyIntervalMs } from '../../common/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import { followOperation, type OperationStatus } from '../operation-wait.js'
@@ -95,9 +102,11 @@ function resultLines(failure: FailureForecast, name: string, remedyOf: (reason: 
     Name,
     Reasons: Reasons.filter(({ Kind }) => Kind !== 'quorum').map((reason) => ({ ...reason, Remedy: remedyOf(reason) })),
   }))
-  const lines = groupByRemedy([{ Name: 'swarm', Reasons: failure.Reasons }, ...services]).flatMap(({ remedy, causes }) => [
-    ...[...causes].map(([cause, names]) => `  ${nameList(names)}: ${cause}`),
-    `    remedy: ${remedy}`,
-  ])
+  const lines = groupByRemedy([{ Name: 'swarm', Reasons: failure.Reasons }, ...services]).flatMap(
+    ({ remedy, causes }) => [
+      ...[...causes].map(([cause, names]) => `  ${nameList(names)}: ${cause}`),
+      `    remedy: ${remedy}`,
+    ],
+  )
   return [impactText(stack), ...lines]
 }

@@ -1,5 +1,12 @@
 import { humanDuration } from '../../common/duration.js'
-import { groupIntoIncidents, type IncidentMember, type IncidentOf, NO_ACTION_NEEDED, problemsByAdvice, subjectText } from '../../common/incidents.js'
+import {
+  groupIntoIncidents,
+  type IncidentMember,
+  type IncidentOf,
+  NO_ACTION_NEEDED,
+  problemsByAdvice,
+  subjectText,
+} from '../../common/incidents.js'
 import { printable } from '../../common/printable.js'
 import { formatList } from '../format/table.js'
 import { localTime } from '../service/runs.js'
@@ -73,9 +80,11 @@ function summary({ Name, Swarm, Containers, Nodes, Services, RunningTasks }: Sta
   if (Containers)
     return `${printable(Name)} is not part of a swarm; ${Containers.Running} of ${Containers.Total} containers running`
   if (Swarm !== 'active') return `${printable(Name)} cannot reach the swarm`
-  const tasks = Object.values(RunningTasks).reduce((a, b) => a + b, 0)
+  const down = new Set(Nodes.flatMap((n) => (n.Status.State === 'down' ? n.ID : [])))
+  const taskCounts = Object.entries(RunningTasks).flatMap(([nodeId, running]) => (down.has(nodeId) ? [] : running))
+  const tasks = taskCounts.reduce((a, b) => a + b, 0)
   const services = `${count(Services.length, 'service')}, ${count(tasks, 'running task')}`
-  if (stack) return `stack ${printable(stack)}: ${services} on ${count(Object.keys(RunningTasks).length, 'node')}`
+  if (stack) return `stack ${printable(stack)}: ${services} on ${count(taskCounts.length, 'node')}`
   const managers = Nodes.filter((n) => n.ManagerStatus)
   const leader = managers.find((n) => n.ManagerStatus!.Leader)
   return `${count(Nodes.length, 'node')}, ${count(managers.length, 'manager')}${leader ? ` (leader: ${nodeName(leader)})` : ''}, ${services}`

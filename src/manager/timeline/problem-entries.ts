@@ -80,7 +80,7 @@ export class ProblemEntries {
     const { store, clock, record } = this.modules
     const { kind, severity, cause, incidentKey } = active
     const open = this.#open.get(key)
-    const sinceMs = open?.problem!.sinceMs ?? Math.round(Math.min(active.sinceMs, clock.now()))
+    const sinceMs = open?.problem?.sinceMs ?? Math.round(Math.min(active.sinceMs, clock.now()))
     const view = store.view()
     const timeMs = open || clock.now() - sinceMs > REPEAT_MS ? clock.now() : sinceMs
     const incident = truncated(incidentKey, MESSAGE_LENGTH_MAX)
@@ -139,7 +139,9 @@ const byEntryKey = <T extends { readonly key: string }>(all: readonly T[]): Map<
 
 /** Whether another problem of the subject began when this one ended, as when a service enters a crash loop. */
 const hasSuccessor = ({ key, ended }: IncidentMember, members: Members): boolean =>
-  [...members.values()].some((other) => other.observedMs === clusterMs(ended) && other.key !== key && subjectIn(other.key) === subjectIn(key))
+  [...members.values()].some(
+    (other) => other.observedMs === clusterMs(ended) && other.key !== key && subjectIn(other.key) === subjectIn(key),
+  )
 
 const subjectIn = (key: string): string => key.slice(key.indexOf('/'))
 

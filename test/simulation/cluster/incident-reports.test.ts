@@ -1,7 +1,13 @@
 // What the chat and the timeline say about a night's failures, against what has really happened.
 import test, { type ExecutionContext } from 'ava'
 import { AlertFormat, AlertReceiver, Placement } from '#proto'
+import type { ApiModules } from '../../../src/api/contract.js'
+import { clusterReport } from '../../../src/api/status-report.js'
+import type { StatusReport } from '../../../src/cli/system/status-report.js'
+import { statusText } from '../../../src/cli/system/status-text.js'
 import { FEATURES } from '../../../src/common/features.js'
+import { incidentContent, incidentsOf as incidentViews } from '../../../src/dashboard/page/state/incidents.js'
+import { problemView } from '../../../src/dashboard/server/views.js'
 import { incidentsOf } from '../../../src/manager/index.js'
 import { createService } from './commands.js'
 import { Snapshots } from './model/snapshots.js'
@@ -48,6 +54,43 @@ function assertOutage(t: ExecutionContext, text: string, [fromMs, untilMs]: [num
   t.true(startError >= -earlyMs && startError <= 5000, `the start is off by ${startError} ms: ${text}`)
   t.true(Math.abs(endError) <= 3000, `the end is off by ${endError} ms: ${text}`)
 }
+
+/** What `shoal status`, the dashboard and the last chat message say now. */
+async function reports(sim: Simulation): Promise<Record<'status' | 'dashboard' | 'chat', string>> {
+  const status = await sim.call(({ monitoring }) => monitoring.status.read())
+  const Time = new Date(sim.clock.now()).toISOString()
+  const report = { Time, ...clusterReport({ facts: { name: 'm1' } } as ApiModules, status, '') } as StatusReport
+  const dashboard = incidentViews(report.Problems.map(problemView))
+    .map(incidentContent)
+    .flatMap(({ headline, advice, shown, collapsed }) => [
+      headline,
+      advice,
+      ...[...shown, ...collapsed].flatMap(({ cause, remedy }) => [cause, remedy]),
+    ])
+  return { status: statusText(report), dashboard: dashboard.join('\n'), chat: chatMessages(sim).at(-1)! }
+}
+
+scenario(
+  'in a failover, status, dashboard and chat give the same advice, and afterwards each reason once',
+  async (t, sim) => {
+    void pairOf(sim).home.powerOff(60 * MINUTE)
+    await sim.until('the chat has a message', () => chatMessages(sim).length > 0)
+    for (const text of Object.values(await reports(sim)))
+      t.deepEqual(
+        text.match(/(?:No a|A)ction needed|it fails over|shoal service \w+|shoal node rm/gi),
+        ['No action needed', 'it fails over', 'shoal service explain', 'shoal node rm'],
+        text,
+      )
+    await whenServing(sim)
+    await sim.clock.sleep(5 * MINUTE)
+    const { status, dashboard } = await reports(sim)
+    t.is(sim.problems().filter(({ cause }) => cause.includes('would lose their quorum')).length, 2)
+    for (const text of [status, dashboard]) {
+      t.is(text.match(/would lose their quorum/g)?.length, 1, text)
+      t.notRegex(text, /No action needed|correct that/)
+    }
+  },
+)
 
 for (const hosts of [['m1'], MANAGERS])
   test.serial(`a leader of ${hosts.length} that restarts every 20 s announces a lost host exactly once`, (t) =>
@@ -104,6 +147,10 @@ for (const isStored of [true, false])
           /action needed \(critical\)\nAction needed: .*`shoal volume failover carts`.*does not fail over/,
         )
       t.notRegex(chatMessages(sim).join(), /`shoal[^`\n]*…/)
+      for (const text of Object.values(await reports(sim))) {
+        t.is(/shoal \w+ \w+/.exec(text)?.[0], 'shoal volume failover', text)
+        t.notRegex(text, /No action needed/)
+      }
       t.notRegex(received(sim).join(), /resolved/)
       t.like(incidentsOf(sim.problems())[0]!.actions, [{ kind: 'failover_refused' }])
       t.is(sim.view().list('incident').length > 0, isStored)
