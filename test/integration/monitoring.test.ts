@@ -2,6 +2,8 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import { netnsPath } from '../../src/lab/kernel.js'
+import { SMTP_LOGIN, startSmtpServer } from '../support/smtp-server.js'
 import { ComposeFolder } from './compose-kit.js'
 import { background, getInLab, METRICS_FLAGS, METRICS_PORT, startWebhook } from './monitoring.js'
 import { docker, type LabHost, lab, ok, swarm, until, webImage } from './support.js'
@@ -109,6 +111,19 @@ test.serial('a stack is watched, read and rolled back as a whole; alerts and met
   t.regex(await folder.shoal('alert', 'ls'), /\nops +ntfy +10\.93\.40\.254:8080 +(ok|\d pending)$/)
   await folder.shoal('alert', 'add', 'phone', '--severity', 'critical', '--webhook', `${webhook.url}/phone`)
   t.regex(await folder.shoal('alert', 'ls'), /\nphone +json +critical /)
+  const smtp = await startSmtpServer(t, { prefix: ['nsenter', `--net=${netnsPath(m1.netns)}`] })
+  for (const [scheme, port] of Object.entries({ smtp: smtp.ports.starttls, smtps: smtp.ports.implicitTls })) {
+    const server = ['--smtp', `${scheme}://127.0.0.1:${port}`, '--smtp-ca', smtp.ca.certFile]
+    const login = ['--smtp-username', SMTP_LOGIN.username, '--smtp-password-stdin']
+    const { stderr } = await docker(m1, ['alert', 'add', scheme, '--email', 'ops@example.test', ...server, ...login], {
+      docker: SHOAL,
+      input: `\ufeff${SMTP_LOGIN.password}\r\n`,
+    })
+    t.is(stderr, '')
+  }
+  await folder.shoal('alert', 'test', 'smtp', 'smtps')
+  t.like(await smtp.received('This is a test message from m1'), { isEncrypted: true, to: ['ops@example.test'] })
+  t.regex(await folder.shoal('alert', 'ls'), /\nsmtps +email +warning +ops@example\.test via 127\.0\.0\.1:\d+ /)
   const silence = await folder.shoal(
     'alert',
     'silence',
@@ -122,7 +137,7 @@ test.serial('a stack is watched, read and rolled back as a whole; alerts and met
   t.regex(await folder.shoal('alert', 'silences'), /\n\w+ +service big +\S+ +new hosts$/)
   await sees('the silence is shown', watched, /, critical, silenced \(/)
   await folder.shoal('alert', 'unsilence', silence)
-  await folder.shoal('alert', 'rm', 'ops', 'phone')
+  await folder.shoal('alert', 'rm', 'ops', 'phone', 'smtp', 'smtps')
   t.notRegex(readFileSync(m1.log, 'utf8'), /hunter2/)
 
   const metrics = await getInLab(l, `http://${m1.address}:${METRICS_PORT}/metrics`)

@@ -36,8 +36,7 @@ const RECEIVER_BODY: ShapeOf<ReceiverBody> = {
   Email: EMAIL_BODY,
 }
 
-function emailSettingsOf(json: unknown): EmailSettings {
-  const email = strictObject<EmailSettingsJson>(json, EMAIL_BODY, 'email settings')
+function emailSettingsOf(email: EmailSettingsJson): EmailSettings {
   return {
     serverUrl: email.Server ?? '',
     from: email.From ?? '',
@@ -86,17 +85,19 @@ const formats = enumNames<AlertFormat>('format', {
 export function registerAlerts(app: FastifyInstance, m: ApiModules): void {
   const alerts = (): AlertApi => monitoringOf(m).alerts
 
-  app.get('/shoal/alerts', async (): Promise<AlertReceiverJson[]> =>
-    (await alerts().list()).map((r) => ({
-      Name: r.name,
-      Format: r.webhookHost ? formats.to(r.format) : r.smtpHost && 'email',
-      Severity: (r.webhookHost || r.smtpHost) && (r.isCriticalOnly ? 'critical' : 'warning'),
-      WebhookHost: r.webhookHost,
-      HeartbeatHost: r.heartbeatHost,
-      ...(r.smtpHost && { Email: { ServerHost: r.smtpHost, To: r.emailTo } }),
-      Pending: r.pending,
-      Error: r.error,
-    })),
+  app.get(
+    '/shoal/alerts',
+    async (): Promise<AlertReceiverJson[]> =>
+      (await alerts().list()).map((r) => ({
+        Name: r.name,
+        Format: r.webhookHost ? formats.to(r.format) : r.smtpHost && 'email',
+        Severity: (r.webhookHost || r.smtpHost) && (r.isCriticalOnly ? 'critical' : 'warning'),
+        WebhookHost: r.webhookHost,
+        HeartbeatHost: r.heartbeatHost,
+        ...(r.smtpHost && { Email: { ServerHost: r.smtpHost, To: r.emailTo } }),
+        Pending: r.pending,
+        Error: r.error,
+      })),
   )
 
   app.post('/shoal/alerts', async (request, reply) => {
@@ -104,7 +105,8 @@ export function registerAlerts(app: FastifyInstance, m: ApiModules): void {
     if (body.Format && !body.Webhook) throw invalid('noUrl', 'a format needs a webhook URL')
     if (body.Severity !== undefined && !['warning', 'critical'].includes(body.Severity))
       throw invalid('badSeverity', `invalid severity "${printable(body.Severity, 80)}": use warning or critical`)
-    if (body.Severity && !body.Webhook && !body.Email) throw invalid('noUrl', 'a severity needs a webhook URL or an email address')
+    if (body.Severity && !body.Webhook && !body.Email)
+      throw invalid('noUrl', 'a severity needs a webhook URL or an email address')
     await alerts().add(
       AlertReceiver.create({
         name: body.Name ?? '',

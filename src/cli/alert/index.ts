@@ -28,7 +28,8 @@ const pathOf = (name: string): string => `/shoal/alerts/${encodeURIComponent(nam
 
 /** `alert` manages the receivers that the cluster notifies of its problems. */
 export function registerAlert(parent: Command, cli: Cli): void {
-  const list = async (): Promise<AlertReceiverJson[]> => supported((await cli.api()).get<AlertReceiverJson[]>('/shoal/alerts'))
+  const list = async (): Promise<AlertReceiverJson[]> =>
+    supported((await cli.api()).get<AlertReceiverJson[]>('/shoal/alerts'))
   emailFlags(parent.command('add'))
     .description('Add a receiver that is notified when a problem has lasted 30 seconds, and when it ends')
     .argument('<name>')
@@ -106,8 +107,10 @@ export function registerAlert(parent: Command, cli: Cli): void {
 }
 
 function checkFlags({ webhook, format, heartbeat, email, smtpPasswordStdin }: AddFlags): void {
-  if (webhook === undefined && heartbeat === undefined && !email) throw new Exit(1, 'give --webhook URL, --heartbeat URL or both; or --email ADDRESS')
-  if (email && webhook !== undefined) throw new Exit(1, '--email cannot be combined with --webhook: add a receiver for each')
+  if (webhook === undefined && heartbeat === undefined && !email)
+    throw new Exit(1, 'give --webhook URL, --heartbeat URL or both; or --email ADDRESS')
+  if (email && webhook !== undefined)
+    throw new Exit(1, '--email cannot be combined with --webhook: add a receiver for each')
   if (smtpPasswordStdin && heartbeat === '-') throw new Exit(1, 'only the password or a URL can be read from stdin')
   if (webhook === '-' && heartbeat === '-') throw new Exit(1, 'only one URL can be read from stdin')
   if (format === undefined) return

@@ -2,12 +2,17 @@ import { isUnknownRoute } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
 import { Exit } from '../command.js'
 
-const FEATURES = { alerts: 'alerts', 'alerts by email': 'email-alerts', silences: 'incidents', acknowledgements: 'stored-incidents' } as const
+const FEATURES = {
+  alerts: 'alerts',
+  'alerts by email': 'email-alerts',
+  silences: 'incidents',
+  acknowledgements: 'stored-incidents',
+} as const
 
 /** Explains the failure of a call that the daemon does not know. */
 export const supported = <T>(call: Promise<T>, what: keyof typeof FEATURES = 'alerts'): Promise<T> =>
   call.catch((e: unknown) => {
-    const isUnknownField = what === 'alerts by email' && /unknown field "?Email\b/.test(String(e))
+    const isUnknownField = what === 'alerts by email' && String(e).includes('unknown field Email:')
     if (!isUnknownRoute(e) && !isUnknownField) throw e
     throw new Exit(
       1,

@@ -1,7 +1,7 @@
 import { Alert, AlertFormat, type AlertReceiver } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { problemKey } from '../problems/index.js'
-import { type AlertRequest, eventsInMessage, type Notification, shortened, requestFor } from './message.js'
+import { type AlertRequest, eventsInMessage, type Notification, requestFor, shortened } from './message.js'
 import { AMBIGUOUS_FAILURES_MAX } from './options.js'
 import type { Sender } from './sender.js'
 import { REFUSED_STATUSES } from './webhook.js'
@@ -36,7 +36,9 @@ export class Delivery {
     const failures = this.#failures.get(receiver.id) ?? 0
     this.#failures.delete(receiver.id)
     const isRefusal = (e: unknown): boolean =>
-      ShoalError.from(e).fields.isRefused === true || REFUSED_STATUSES.has(statusOf(e)) || (isAmbiguous(statusOf(e)) && failures >= AMBIGUOUS_FAILURES_MAX)
+      ShoalError.from(e).fields.isRefused === true ||
+      REFUSED_STATUSES.has(statusOf(e)) ||
+      (isAmbiguous(statusOf(e)) && failures >= AMBIGUOUS_FAILURES_MAX)
     try {
       return await this.#sendFirst(receiver, notification, isRefusal)
     } catch (e) {

@@ -1,6 +1,14 @@
 // What a chat message says about an incident. Pure.
 import type { Alert } from '#proto'
-import { type IncidentMember, type IncidentOf, isExpectedToRecover, isOutage, NO_ACTION_NEEDED, problemsByAdvice, subjectText } from '../../common/incidents.js'
+import {
+  type IncidentMember,
+  type IncidentOf,
+  isExpectedToRecover,
+  isOutage,
+  NO_ACTION_NEEDED,
+  problemsByAdvice,
+  subjectText,
+} from '../../common/incidents.js'
 import { truncated } from '../../common/printable.js'
 import { RECOVERY_MAX_MS } from '../problems/index.js'
 import { INCIDENT_BYTES_MAX } from './options.js'

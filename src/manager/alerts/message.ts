@@ -44,7 +44,9 @@ export interface EmailRequest {
 export type AlertRequest = WebhookRequest | EmailRequest
 
 /** The beginning or the end of an alert in a message. */
-export interface NotifiedEvent extends Pick<AlertEvent, 'alert' | 'resolvedAt'>, Partial<Pick<AlertEvent, 'text' | 'isDowngrade'>> {
+export interface NotifiedEvent
+  extends Pick<AlertEvent, 'alert' | 'resolvedAt'>,
+    Partial<Pick<AlertEvent, 'text' | 'isDowngrade'>> {
   /** Set for a beginning that is sent after the alert's end. */
   readonly hasEnded?: boolean
 }
@@ -96,7 +98,12 @@ export function requestFor(receiver: AlertReceiver, notification: Notification):
   const body = textOf(notification, PLAIN)
   // A command that is cut off can be another valid command.
   const summary = printable(body.split('\n')[0]!, SUBJECT_SUMMARY_LENGTH).replace(/`?\bshoal .*…$/, '…')
-  return { url: email.serverUrl, email, subject: `${titleOf(notification)}${urgencyOf(notification)}: ${summary}`, body }
+  return {
+    url: email.serverUrl,
+    email,
+    subject: `${titleOf(notification)}${urgencyOf(notification)}: ${summary}`,
+    body,
+  }
 }
 
 const hasCriticalAlert = ({ events }: Notification): boolean =>

@@ -91,7 +91,8 @@ export class AlertNotifier {
     for (const receiver of state.receivers) {
       const events = pendingEvents(state, receiver)
       // A request for action waits until it is known whether its problem has ended.
-      if (events.some(({ alert, resolvedAt }) => !resolvedAt && alert!.needsOperator && ending.has(alert!.key))) continue
+      if (events.some(({ alert, resolvedAt }) => !resolvedAt && alert!.needsOperator && ending.has(alert!.key)))
+        continue
       const mayBeInFlight = clock.monotonic() < (this.#inherited.get(receiver.id)?.untilMs ?? 0)
       if (!mayBeInFlight && events.length > 0)
         sender.attempt(receiver, 'webhook', () => this.#deliver(state, receiver), MESSAGE_INTERVAL_MS)

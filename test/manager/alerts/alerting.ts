@@ -92,13 +92,14 @@ export class Alerting {
     this.managers[raftId - 1] = { raft, monitor, sender, quorum, stop }
   }
 
-  readonly transport: Transport = async ({ url, body }, signal) => {
+  readonly transport: Transport = async (request, signal) => {
+    const { url, body } = request
     this.attempts++
     const fault = this.faults.get(url)
     if (fault === 'fail') throw new Error('HTTP status 500')
     if (fault === 'hang') await this.c.clock.sleep(1e9, signal)
     if (fault === 'connecting') await this.c.clock.sleep(7000, signal)
-    const { alerts = [], text = '' } = JSON.parse(body ?? '{}') as {
+    const { alerts = [], text = '' } = ('email' in request ? { text: body } : JSON.parse(body ?? '{}')) as {
       text?: string
       alerts?: { status: string; kind: string; subject: { name: string } }[]
     }
