@@ -1,5 +1,5 @@
 import { type Caller, type Deployment, DeploymentState, DeploymentStep, type DeployRequest, StepState } from '#proto'
-import { isKind, Mutex, runInSlices, ShoalError, type Timer } from '../../common/index.js'
+import { isKind, KeyedMutex, Mutex, matchesStack, runInSlices, ShoalError, type Timer } from '../../common/index.js'
 import { truncated } from '../../common/printable.js'
 import { callerNamed } from '../access/index.js'
 import { clusterMs, isDeploying, WorkLoop } from '../objects/index.js'
@@ -22,6 +22,8 @@ import { changesClaims } from './transfers.js'
 const REACTION_MS = 50
 /** How often timeouts and the outcomes of revisions are checked, in ms. */
 const CHECK_INTERVAL_MS = 1000
+/** How long a pass applies the steps of one deployment, in ms. Other stacks wait for that long. */
+const PASS_MAX_MS = 2000
 /** One transaction applies at most this many steps, or bytes of steps. It writes several times these bytes. */
 const BATCH_STEPS = 20
 const BATCH_BYTES = 128 * 1024
@@ -33,7 +35,12 @@ const MESSAGE_LENGTH_MAX = 2000
 /** Runs the deployments of all stacks, and stores the outcomes of revisions. Only on the leader. */
 export class DeploymentRunner {
   readonly #loop: WorkLoop
+  /** Held during a pass. */
   readonly #mutex = new Mutex()
+  readonly #stackMutex = new KeyedMutex()
+  readonly #sharedQuotaMutex = new Mutex()
+  /** The stacks whose request is being validated and stored. Passes skip them. */
+  readonly #accepting = new Set<string>()
   readonly #timers = new Map<number, Timer>()
   /** By step. A new leader starts these periods again, since nodes need time to reconnect. */
   readonly #blocked = new Map<string, { readonly running: number; readonly sinceMs: number }>()
@@ -54,17 +61,27 @@ export class DeploymentRunner {
     this.#loop.kick()
   }
 
-  /** Returns warnings. */
+  /** Returns warnings. Other stacks are accepted and deployed meanwhile, unless both have a shared quota. */
   accept(request: DeployRequest): Promise<string[]> {
-    return this.#mutex.run(() => {
-      this.#needsCleanUp = true
-      return acceptDeployment(this.modules, request)
-    })
+    const { stack } = request
+    const quotas = this.modules.store.view().list('stackQuota')
+    const sharesQuota = quotas.some(({ id, isShared }) => isShared && matchesStack(id, stack))
+    const accept = async (): Promise<string[]> => {
+      await this.#mutex.run(async () => this.#accepting.add(stack))
+      try {
+        return await acceptDeployment(this.modules, request)
+      } finally {
+        this.#accepting.delete(stack)
+        this.#needsCleanUp = true
+        this.#loop.kick()
+      }
+    }
+    return this.#stackMutex.run(stack, () => (sharesQuota ? this.#sharedQuotaMutex.run(accept) : accept()))
   }
 
   async stop(): Promise<void> {
     await this.#loop.stop()
-    await this.#mutex.idle()
+    await this.#stackMutex.idle()
     for (const timer of this.#timers.values()) timer.cancel()
   }
 
@@ -82,14 +99,16 @@ export class DeploymentRunner {
     const running = store.view().list('deployment').filter(isDeploying)
     if (running.length > 0) this.#kickAfter(CHECK_INTERVAL_MS)
     else this.#blocked.clear()
-    const results = await Promise.allSettled(running.map((deployment) => this.#advance(deployment)))
+    const ready = running.filter(({ stack }) => !this.#accepting.has(stack))
+    const results = await Promise.allSettled(ready.map((deployment) => this.#advance(deployment)))
     for (const result of results) if (result.status === 'rejected') throw result.reason
     const decided = await runInSlices(decidedRevisions(store.view()), { clock })
     await writeEach(store, [...decided, ...revisionsWithLateFailures(store.view())], (tx, revision) => {
       if (tx.get('stackRevision', revision.id)?.meta === revision.meta)
         tx.update('stackRevision', storedRevision(revision))
     })
-    if (this.#needsCleanUp) await this.#cleanUp()
+    // A request stores its steps and specifications before its deployment, so they look unused until then.
+    if (this.#needsCleanUp && this.#accepting.size === 0) await this.#cleanUp()
   }
 
   async #advance(deployment: Deployment): Promise<void> {
@@ -104,7 +123,9 @@ export class DeploymentRunner {
     const blockedMs = this.#timeBlocked(watched, conditions)
     const { ended, ready } = planDeployment({ view, deployment, steps, conditions, elapsedMs, blockedMs })
     await this.#storeEnded(deployment, ended)
+    const deadlineMs = clock.monotonic() + PASS_MAX_MS
     for (const batch of batchesOf(ready)) {
+      if (clock.monotonic() > deadlineMs) return this.#loop.kick()
       await this.#apply(deployment, batch)
       // A client's change can end the deployment at any time, and its transaction has no room for a large revision.
       await this.#update(deployment, () => {})
