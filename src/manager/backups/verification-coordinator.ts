@@ -183,15 +183,16 @@ function volumeVerification(view: ReadView, volume: string, snapshot: BackupSnap
   return VerifyOperation.create({ snapshot, memberCommands, ...own })
 }
 
-/** The verify command runs in the image of the service that has its label. A volume without a service has no image. */
+/** The verify command runs with the image and the limits of the service that has its label. A volume without a service has no image. */
 function verifyCommandOf(
   catalog: VolumeCatalog,
   volume: string,
   nowMs: number,
-): Pick<VerifyOperation, 'command' | 'image' | 'user'> | null {
+): Pick<VerifyOperation, 'command' | 'image' | 'user' | 'resources'> | null {
   const { verifyCommand } = catalog.policy(volume, nowMs)
   const uses = catalog.index.services(volume)
-  const container = (uses.find(({ use }) => VERIFY_COMMAND_LABEL in use.labels) ?? uses[0])?.task.spec?.container
+  const { container, resources = null } =
+    (uses.find(({ use }) => VERIFY_COMMAND_LABEL in use.labels) ?? uses[0])?.task.spec ?? {}
   if (verifyCommand.length === 0 || !container) return null
-  return { command: [...verifyCommand], image: container.image, user: container.user }
+  return { command: [...verifyCommand], image: container.image, user: container.user, resources }
 }

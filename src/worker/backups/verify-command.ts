@@ -3,6 +3,7 @@ import { digestIn } from '../../common/backup-images.js'
 import { type Clock, goDuration, newObjectId, ShoalError, unavailable } from '../../common/index.js'
 import type { ContainerService } from '../../engine/index.js'
 import { lastLine } from '../last-line.js'
+import { resourceLimits } from '../resource-limits.js'
 import type { ImageArchives } from './image-archives.js'
 import { VERIFY_COMMAND_TIMEOUT_MS } from './options.js'
 import { enablePipefail } from './pipefail.js'
@@ -49,7 +50,7 @@ export async function removeVerifyContainers(containers: ContainerService): Prom
 
 async function runContainer(
   { containers, clock, signal }: VerifyCommandContext,
-  { image, user, command }: Pick<VerifyOperation, 'image' | 'user' | 'command'>,
+  { image, user, command, resources }: Pick<VerifyOperation, 'image' | 'user' | 'command' | 'resources'>,
   path: string,
 ): Promise<void> {
   const { id } = await containers.create(
@@ -61,6 +62,7 @@ async function runContainer(
       Labels: { [CONTAINER_LABEL]: '' },
       Healthcheck: { Test: ['NONE'] },
       HostConfig: {
+        ...resourceLimits(resources),
         NetworkMode: 'none',
         Mounts: [{ Type: 'bind', Source: path, Target: MOUNT_PATH }],
         LogConfig: { Type: 'local', Config: {} },
@@ -83,6 +85,8 @@ async function runContainer(
       const { exitCode } = await containers.wait(id, 'not-running', both)
       if (exitCode === 0) return
       const last = await output
+      if (containers.get(id).state.oomKilled)
+        throw unavailable('commandFailed', "the verify command ran out of memory: raise its service's memory limit")
       throw unavailable('commandFailed', `the verify command exited with status ${exitCode}${last && `: ${last}`}`)
     } finally {
       attachment.close()

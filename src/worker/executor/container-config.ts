@@ -9,9 +9,10 @@ import {
   PublishMode,
   type Task,
 } from '#proto'
-import { addInt64, type Int64, withoutInvalidSize, withSizeLabel } from '../../common/index.js'
+import { type Int64, withoutInvalidSize, withSizeLabel } from '../../common/index.js'
 import type { CreateContainerBody, EndpointSettings, HostConfig, MountSpec, PortBinding } from '../../engine/index.js'
 import { taskName } from '../dependencies/index.js'
+import { resourceLimits } from '../resource-limits.js'
 import { TASK_LABEL } from '../task-label.js'
 import { healthCheckHosts } from './health-check-hosts.js'
 
@@ -89,7 +90,6 @@ function hostConfig(
   hostPorts: readonly PortConfig[],
   files: readonly FileMount[],
 ): HostConfig {
-  const limits = task.spec?.resources?.limits
   const softLimit = softMemoryLimit(task)
   const bindings: Record<string, PortBinding[]> = {}
   for (const p of hostPorts) {
@@ -101,8 +101,6 @@ function hostConfig(
   }
   const logDriver = task.logDriver ?? task.spec?.logDriver
   const first = task.networks[0]?.network
-  const swap = task.spec?.resources?.swapBytes ?? null
-  const swappiness = task.spec?.resources?.memorySwappiness ?? null
   return {
     Mounts: [
       ...spec.mounts.map(mountSpec),
@@ -129,15 +127,7 @@ function hostConfig(
     ...(logDriver ? { LogConfig: { Type: logDriver.name, Config: logDriver.options } } : {}),
     SecurityOpt: [...securityOptions(spec), ...(spec.host?.securityOptions ?? [])],
     ...hostOptions(spec.host),
-    ...(limits?.memoryBytes
-      ? {
-          Memory: limits.memoryBytes,
-          ...(swap !== null ? { MemorySwap: swap < 0 ? -1 : addInt64(limits.memoryBytes, swap) } : {}),
-        }
-      : {}),
-    ...(swappiness !== null ? { MemorySwappiness: swappiness } : {}),
-    ...(limits?.nanoCpus ? { NanoCpus: limits.nanoCpus } : {}),
-    ...(limits?.pids ? { PidsLimit: limits.pids } : {}),
+    ...resourceLimits(task.spec?.resources),
     ...(softLimit ? { MemoryReservation: softLimit } : {}),
   }
 }

@@ -65,7 +65,8 @@ export async function removeInitContainer(containers: ContainerService, containe
 
 /** An init container inherits what it does with `compose up`, and also the task's limits, which quotas rely on. */
 function initContainerBody(task: CreateContainerBody, hook: LifecycleHook, containerId: string): CreateContainerBody {
-  const { NetworkMode, Dns, DnsSearch, DnsOptions, ExtraHosts, Memory, NanoCpus, PidsLimit } = task.HostConfig ?? {}
+  const { NetworkMode, Dns, DnsSearch, DnsOptions, ExtraHosts, Memory, MemorySwap, NanoCpus, PidsLimit } =
+    task.HostConfig ?? {}
   const variables = new Map([...(task.Env ?? []), ...hook.env].map((entry) => [entry.split('=')[0], entry]))
   const stack = task.Labels?.[STACK_LABEL]
   return {
@@ -83,6 +84,7 @@ function initContainerBody(task: CreateContainerBody, hook: LifecycleHook, conta
       DnsOptions,
       ExtraHosts,
       Memory: Memory ?? 0,
+      ...(MemorySwap ? { MemorySwap } : {}),
       NanoCpus: NanoCpus ?? 0,
       ...(PidsLimit ? { PidsLimit } : {}),
       Privileged: hook.privileged,
