@@ -5,6 +5,7 @@ import { type Clock, Emitter, ShoalError, type Timer } from '../../common/index.
 import type { Logger } from '../../common/log.js'
 import { groupOf, isGroup } from '../../common/volume-kind.js'
 import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
+import { AllocationReporter } from './allocation-reporter.js'
 import type { NodeVolumes, StagedCopy } from './contract.js'
 import { dataExists, existingData, isAbandoned } from './existing-data.js'
 import { formerMemberIdentity } from './former-members.js'
@@ -63,6 +64,7 @@ export class VolumeAgent implements NodeVolumes {
   readonly #reportChanged = new Emitter<void>()
   readonly #unsubscribe: () => void
   readonly #sizeReporter = new SizeReporter()
+  readonly #allocations: AllocationReporter
   readonly #measuring: Timer
   #reconciling: Promise<void> | null = null
   #isDirty = false
@@ -76,6 +78,7 @@ export class VolumeAgent implements NodeVolumes {
     const { copies, userOf } = modules
     const state = modules.state ?? new VolumeState(modules.nodeId)
     this.#state = state
+    this.#allocations = new AllocationReporter(copies)
     this.#standbys = new Standbys({ ...modules, state, onStatus: () => this.#reportNow() })
     this.#transfers = new Transfers({
       ...modules,
@@ -151,7 +154,7 @@ export class VolumeAgent implements NodeVolumes {
     const volumes = this.#sizeReporter.withSizes(reportCopies(this.modules.copies), sizes.statuses(), this.#errors)
     const volumeSizeObstacle = sizes.obstacle()
     return {
-      volumes,
+      volumes: this.#allocations.withAllocations(volumes),
       volumeSizeObstacle,
       volumeFreeBytes: volumeSizeObstacle ? null : this.#sizeReporter.freeBytes(sizes.hostFreeBytes(), volumes),
       volumeStandbys: this.#standbys.statuses(),
@@ -235,6 +238,12 @@ export class VolumeAgent implements NodeVolumes {
   async #measure(): Promise<void> {
     await this.modules.copies.sizes.refresh()
     this.#reportNow()
+    // A large directory takes minutes. The next report has the result.
+    this.#allocations
+      .refresh(this.report().volumes)
+      .catch((error: unknown) =>
+        this.modules.logger.warn('failed to measure copies of volumes', { error: String(error) }),
+      )
     await this.#standbys.poll()
   }
 
