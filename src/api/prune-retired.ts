@@ -1,4 +1,4 @@
-import { CopyState } from '#proto'
+import { CopyState, type VolumeCopy } from '#proto'
 import { ShoalError } from '../common/index.js'
 import type { ClusterVolume } from '../manager/index.js'
 
@@ -10,6 +10,8 @@ export interface PruneRetiredModules {
   readonly hostname: (nodeId: string) => string
   /** Called when a node is asked to remove a copy of the volume. */
   readonly onRemoval?: (name: string) => void
+  /** Selects a deployer's own copies. Absent for an admin. */
+  readonly isOwn?: ((copy: VolumeCopy) => boolean) | undefined
   /** Has a node remove a copy. Calls `onSent` once the node may have got the request. */
   readonly remove: (nodeId: string, copyId: string, onSent: () => void) => Promise<{ readonly Size: number }>
 }
@@ -17,7 +19,7 @@ export interface PruneRetiredModules {
 /** `volume prune --retired`. Without `names`, it keeps the copies of each volume whose current data may be unusable. */
 export async function pruneRetiredCopies(
   names: readonly string[],
-  { list, hostname, onRemoval, remove }: PruneRetiredModules,
+  { list, hostname, isOwn, onRemoval, remove }: PruneRetiredModules,
 ): Promise<{ Deleted: object[]; SpaceReclaimed: number; Warnings: string[] }> {
   const deleted: object[] = []
   const warnings = new Set<string>()
@@ -31,6 +33,7 @@ export async function pruneRetiredCopies(
       )
     for (const { node, copy } of copies) {
       if (copy.state === CopyState.COPY_ACTIVE || copy.state === CopyState.COPY_STANDBY) continue
+      if (isOwn && !isOwn(copy)) continue
       let isSent = false
       try {
         // A removal can take minutes, so each has its own check. A group's copy also has the members that have left.

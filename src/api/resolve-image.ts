@@ -1,6 +1,7 @@
 import { FindImageResponse } from '#proto'
-import { isKind, ShoalError, unlessAborted } from '../common/index.js'
+import { forbidden, isKind, ShoalError, unlessAborted } from '../common/index.js'
 import { printable } from '../common/printable.js'
+import { foreignImageMessage } from '../common/stack-image.js'
 import type { Descriptor, Image, RemoteImage } from '../runtime/index.js'
 import { parseReference, repositoryOf, withDefaultTag } from '../runtime/index.js'
 import type { ApiModules } from './contract.js'
@@ -19,6 +20,8 @@ export interface ResolvedImage extends RemoteImage {
   readonly isCached?: true
   /** It was built or loaded on a node, and is in no registry. */
   readonly isBuilt?: boolean
+  /** The stack that it was built for. */
+  readonly stack?: string
   /** Set if a node that does not answer may have a later build: its name, and when this image got the name. */
   readonly unconfirmed?: { readonly Node: string; readonly TaggedAt: string }
 }
@@ -26,12 +29,13 @@ export interface ResolvedImage extends RemoteImage {
 /**
  * Finds the digest that an image's name stands for. `docker service create` asks for it before it sends a service, so
  * that all tasks run the same image. On a manager, an image that was built on a node, and that no registry has, takes
- * precedence. If the registry fails, an image that nodes have is used.
+ * precedence. If the registry fails, an image that nodes have is used. A deployer gets no image of another stack.
  */
 export async function resolveImage(
   m: Pick<ApiModules, 'cluster' | 'engine' | 'logger' | 'clock'>,
   name: string,
   fromRegistry: (signal?: AbortSignal) => Promise<RemoteImage>,
+  ownerOf?: (reference: string) => Promise<{ readonly stack: string; readonly isAllowed: boolean } | null>,
 ): Promise<ResolvedImage> {
   const proxy = m.cluster.nodeProxy()
   if (!proxy || name.includes('@')) return fromRegistry()
@@ -40,7 +44,14 @@ export async function resolveImage(
     m.logger.debug('failed to look up image on nodes', { name, error: String(e) })
     return FindImageResponse.create()
   })
-  const image = await chooseImage(m, name, found, fromRegistry)
+  const isBuilt = found.digest !== '' && !found.isFromRegistry
+  const owner = isBuilt ? await ownerOf?.(`${name}@${found.digest}`) : null
+  if (owner && !owner.isAllowed) {
+    const refusal = forbidden('otherStack', foreignImageMessage(name))
+    return fromRegistry().catch(() => Promise.reject(refusal))
+  }
+  const chosen = await chooseImage(m, name, found, fromRegistry)
+  const image: ResolvedImage = owner && chosen.isBuilt ? { ...chosen, stack: owner.stack } : chosen
   if (found.workerBuildDigest === '' || found.workerBuildDigest === image.descriptor.digest) return image
   const worker = printable(found.workerBuildHostname)
   const unused = `worker ${worker} has a newer build of ${name}, which is not used: build it on a manager, or run "shoal node update --label-add shoal.images=trusted ${worker}"`

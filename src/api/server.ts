@@ -7,6 +7,7 @@ import Fastify, { type FastifyInstance, type FastifyReply, type FastifyRequest }
 import type { Caller } from '#proto'
 import { invalid, ShoalError, stringifyJson } from '../common/index.js'
 import { Connections, guardAccess, UserListener } from './access/index.js'
+import { withAdminNote } from './access/remedies.js'
 import { registerAudit } from './audit/hook.js'
 import { guardRoutes } from './authorization.js'
 import { NotJson } from './body.js'
@@ -209,8 +210,9 @@ export async function createApi(modules: ApiModules): Promise<Api> {
       reply.raw.destroy()
       return
     }
+    const { message } = errorBody(error)
     if (status === 304) reply.code(304).send()
-    else sendError(request, reply, status === 499 ? 500 : status, errorBody(error).message)
+    else sendError(request, reply, status === 499 ? 500 : status, request.scope ? withAdminNote(message) : message)
   })
   app.setNotFoundHandler((request, reply) => sendError(request, reply, 404, unknownPath(pathOf(request))))
   registerSystem(app, modules)

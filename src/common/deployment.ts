@@ -13,6 +13,15 @@ export interface DeploymentSize {
 
 /** docs/reference/sizes.md, "Limits". */
 export const DEPLOYMENT_LIMITS = { services: 10_000, resources: 10_000, bytes: 128 * 1024 * 1024 } as const
+/** How many objects one deploy of a deployer may create or change. Each is compared with all services. */
+const DEPLOYER_OBJECTS_MAX = 2000
+
+/** @throws invalid `tooManyObjects` if a deployer's deploy creates or changes too many objects */
+export function checkDeployerObjects(count: number): void {
+  if (count > DEPLOYER_OBJECTS_MAX)
+    throw invalid('tooManyObjects', `a deployer's stack can have at most ${DEPLOYER_OBJECTS_MAX} objects: split it`)
+}
+
 /** A deployment above these needs the feature "large-stacks". */
 export const LIMITS_OF_0_3_0 = { services: 1000, resources: 5000, bytes: 8 * 1024 * 1024 } as const
 

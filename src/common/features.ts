@@ -82,6 +82,8 @@ const SINCE_0_5_0 = [
   'restorable-backups',
   'image-tags',
   'release-errors',
+  'image-owners',
+  'volume-owners',
   'image-mounts',
   'compose-options',
 ] as const

@@ -59,3 +59,8 @@ function bindReason(value: string): string {
 }
 
 const isWithin = (path: string, dir: string): boolean => `${path}/`.startsWith(`${dir}/`)
+
+/** The response of `POST /shoal/stacks/NAME/grants?warnings=1`. */
+export interface GrantWarningsJson {
+  readonly Warnings: readonly string[]
+}

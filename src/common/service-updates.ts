@@ -16,6 +16,8 @@ export interface ImageDigest {
   readonly isCached: boolean
   /** It was built or loaded on a node, and is in no registry. */
   readonly isBuilt?: true
+  /** The stack that it was built for. */
+  readonly stack?: string
   /** Set if a node that does not answer may have a later build: its name, and when this image got the name. */
   readonly unconfirmed?: { readonly Node: string; readonly TaggedAt: string }
 }
@@ -32,6 +34,7 @@ export async function imageDigest(
     Warning?: string
     Cached?: boolean
     Built?: boolean
+    Stack?: string
     Unconfirmed?: ImageDigest['unconfirmed']
   }>(`/distribution/${name}/json`, undefined, headers)
   return {
@@ -40,6 +43,7 @@ export async function imageDigest(
     warning: d.Warning,
     isCached: d.Cached ?? false,
     ...(d.Built && { isBuilt: true }),
+    ...(d.Stack && { stack: d.Stack }),
     ...(d.Unconfirmed && { unconfirmed: d.Unconfirmed }),
   }
 }

@@ -15,3 +15,6 @@ export function stackOfImage(reference: string): string | null {
   if (domain !== STACK_IMAGE_DOMAIN || !name) return null
   return stack.startsWith(HEX_PREFIX) ? Buffer.from(stack.slice(HEX_PREFIX.length), 'hex').toString() : stack
 }
+
+/** The error of a deployer's lookup of an image that was built for another stack. The command recognizes it. */
+export const foreignImageMessage = (name: string): string => `image ${name} belongs to another stack`

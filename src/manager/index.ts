@@ -42,12 +42,18 @@ export { quotaConstraintsOf } from './quotas/nodes.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
 export { checkPlannedTasks } from './scheduler/index.js'
 export {
+  authorizeAdoption,
   authorizeBackup,
+  authorizeConversion,
+  authorizeCopyRead,
+  authorizeMoveCancellation,
   authorizeVolumeRemoval,
   authorizeVolumeWrite,
   type BackupAccess,
   isGrantedTo,
   isRestricted,
+  ownCopyFilter,
+  ownerOf,
   ownVolumeFilter,
   type PlannedStack,
   requireAdmin,

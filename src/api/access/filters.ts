@@ -174,7 +174,7 @@ export function problems(list: readonly ProblemJson[], scope: Scope): ProblemJso
       case 'user':
         return Name === scope.caller.user
       case 'domain':
-        return scope.seesDomain(Name)
+        return scope.seesDomain(Name) || (Kind.startsWith('certificate_') && scope.sharesCertificate(Name))
       case 'volume':
         isVisibleVolume ??= scope.volumeFilter()
         return isVisibleVolume(Name)

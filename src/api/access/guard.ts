@@ -9,6 +9,7 @@ import type { ApiModules } from '../contract.js'
 import { unknownPath } from '../unknown-path.js'
 import type { Connections } from './connections.js'
 import { DISCOVERY_ROUTES } from './discovery.js'
+import { withAdminNotes } from './remedies.js'
 import { ROLE_NAMES } from './roles.js'
 import { ADMIN_RULE, ROUTE_TABLE, type RouteRule } from './route-table.js'
 import { Scope } from './scope.js'
@@ -65,7 +66,7 @@ export function guardAccess(app: FastifyInstance, modules: ApiModules, connectio
   })
 
   app.addHook('preSerialization', async (request, reply, payload) => {
-    if (reply.statusCode >= 300 || !readsResponse(request)) return payload
+    if (reply.statusCode >= 300 || !(request.scope || request.isDiscovery)) return payload
     return filterResponse(request, payload)
   })
 }
@@ -79,7 +80,9 @@ export function readsResponse(request: FastifyRequest): boolean {
 export function filterResponse<T>(request: FastifyRequest, json: T): T {
   if (request.isDiscovery) return DISCOVERY_ROUTES.get(routeOf(request))!(json) as T
   const filter = request.scope && ruleOf(request).filter
-  return filter ? (filter(json as never, request.scope!) as T) : json
+  const visible = filter ? (filter(json as never, request.scope!) as T) : json
+  // Docker's routes have no remedies.
+  return request.scope && request.routeOptions.url?.startsWith('/shoal/') ? withAdminNotes(visible) : visible
 }
 
 function admitDiscovery(request: FastifyRequest): void {

@@ -4,11 +4,17 @@ import type { Filter } from './filters.js'
 import * as filters from './filters.js'
 import { redact } from './redact.js'
 import {
+  adoptedCopyInQuery,
+  adoptingVolumeInPath,
   backupInQuery,
   containerInPath,
+  convertedVolumeInPath,
   imageInPath,
+  movingVolumeInPath,
   objectInPath,
   ownVolumeInPath,
+  prunedVolumesInQuery,
+  readVolumeInPath,
   serviceInQuery,
   sharedInPath,
   stackInPath,
@@ -25,6 +31,8 @@ export interface RouteRule {
   readonly target?: Target
   /** Applied to a JSON response, or by the handler to each line of a stream. */
   readonly filter?: Filter
+  /** For a route with neither: `cluster` if it concerns no stack, or else the component that checks the stack. */
+  readonly owner?: 'cluster' | 'handler' | 'manager'
 }
 
 type Rules = Readonly<Record<string, Omit<RouteRule, 'role'>>>
@@ -33,20 +41,20 @@ const service = objectInPath('service')
 
 const FOR_VIEWERS: Rules = {
   // The same for all stacks.
-  'GET /_ping': {},
-  'HEAD /_ping': {},
-  'GET /version': {},
+  'GET /_ping': { owner: 'cluster' },
+  'HEAD /_ping': { owner: 'cluster' },
+  'GET /version': { owner: 'cluster' },
   // It has the options of the swarm's default log driver and external CAs.
   'GET /info': { filter: redact },
-  'GET /nodes': {},
-  'GET /nodes/:id': {},
-  'GET /shoal/whoami': {},
+  'GET /nodes': { owner: 'cluster' },
+  'GET /nodes/:id': { owner: 'cluster' },
+  'GET /shoal/whoami': { owner: 'cluster' },
   'GET /shoal/gateway': { filter: filters.gateway },
 
   // Their handlers filter by `request.scope`, before the objects are converted.
-  'GET /events': {},
-  'GET /tasks': {},
-  'GET /shoal/timeline': {},
+  'GET /events': { owner: 'handler' },
+  'GET /tasks': { owner: 'handler' },
+  'GET /shoal/timeline': { owner: 'handler' },
 
   'GET /services': { filter: filters.specObjects },
   'GET /services/:id': { target: service, filter: filters.specObject },
@@ -83,8 +91,8 @@ const FOR_VIEWERS: Rules = {
   'GET /shoal/stacks/:name/deployments': { target: stackInPath },
   'GET /shoal/stacks/:name/deployments/:id': { target: stackInPath },
   // The manager lists only the caller's stacks.
-  'GET /shoal/quotas': {},
-  'GET /shoal/forecast': {},
+  'GET /shoal/quotas': { owner: 'manager' },
+  'GET /shoal/forecast': { owner: 'manager' },
   'GET /shoal/stacks/:name/grants': { target: stackInPath },
   'GET /shoal/status': { filter: filters.status },
   'GET /shoal/changes': { filter: filters.changes },
@@ -94,14 +102,24 @@ const FOR_VIEWERS: Rules = {
 
 /** The leader checks the stack and the fields of each specification, in the transaction that stores it. */
 const FOR_DEPLOYERS: Rules = {
-  'POST /auth': {},
+  'POST /auth': { owner: 'cluster' },
   'GET /distribution/*': { target: imageInPath },
   // load-stack-images.ts checks the names in the archive.
-  'POST /images/load': {},
+  'POST /images/load': { owner: 'handler' },
   'GET /shoal/backups/archive': { target: backupInQuery('read the backups of') },
   'POST /shoal/backups/run': { target: backupInQuery('back up') },
   'POST /shoal/backups/restore': { target: backupInQuery('restore') },
   'POST /shoal/backups/cancel': { target: backupInQuery('cancel the backup or restore of') },
+  'POST /shoal/backups/verify': { target: backupInQuery('verify the backups of') },
+  'GET /shoal/volumes/:name/archive': { target: readVolumeInPath },
+  'HEAD /shoal/volumes/:name/archive': { target: readVolumeInPath },
+  'GET /shoal/volumes/:name/files': { target: readVolumeInPath },
+  'GET /shoal/volumes/:name/retired-copies': { target: ownVolumeInPath },
+  'POST /shoal/volumes/:name/adopt': { target: adoptingVolumeInPath },
+  'POST /shoal/volumes/:name/adopt-copy': { target: adoptedCopyInQuery },
+  'POST /shoal/volumes/:name/move': { target: convertedVolumeInPath },
+  'POST /shoal/volumes/:name/cancel-move': { target: movingVolumeInPath },
+  'POST /shoal/volumes/prune-retired': { target: prunedVolumesInQuery },
   'DELETE /shoal/volumes/:name': { target: ownVolumeInPath },
   'GET /shoal/volumes/:name/source': { target: ownVolumeInPath },
   'PUT /shoal/volumes/:name/source/:id': { target: writtenVolumeInPath },
@@ -114,20 +132,20 @@ const FOR_DEPLOYERS: Rules = {
   'GET /shoal/stacks/:name/nodes': { target: stackInPath },
   'GET /shoal/stacks/:name/files': { target: stackInPath },
   'POST /shoal/stacks/:name/files': { target: stackInPath },
-  'POST /services/create': {},
+  'POST /services/create': { owner: 'manager' },
   'POST /services/:id/update': { target: service },
   'DELETE /services/:id': { target: service },
   'POST /shoal/services/:id/restart': { target: service },
   'POST /shoal/services/:id/stop': { target: service },
   'POST /shoal/services/:id/start': { target: service },
-  'POST /networks/create': {},
+  'POST /networks/create': { owner: 'manager' },
   'DELETE /networks/:id': { target: objectInPath('network') },
-  'POST /secrets/create': {},
+  'POST /secrets/create': { owner: 'manager' },
   'POST /secrets/:id/update': { target: objectInPath('secret') },
   'DELETE /secrets/:id': { target: objectInPath('secret') },
   'POST /shoal/secrets/:id/update': { target: objectInPath('secret'), filter: filters.payloadUsers },
   'POST /shoal/secrets/:id/rollback': { target: objectInPath('secret'), filter: filters.payloadUsers },
-  'POST /configs/create': {},
+  'POST /configs/create': { owner: 'manager' },
   'POST /configs/:id/update': { target: objectInPath('config') },
   'DELETE /configs/:id': { target: objectInPath('config') },
   'POST /shoal/configs/:id/update': { target: objectInPath('config'), filter: filters.payloadUsers },
@@ -141,9 +159,9 @@ const FOR_DEPLOYERS: Rules = {
   'POST /shoal/stacks/:name/check': { target: stackInPath },
   'POST /containers/:id/exec': { target: containerInPath },
   // container-entry.ts admits only the user who has created the exec.
-  'POST /exec/:id/start': {},
-  'POST /exec/:id/resize': {},
-  'GET /exec/:id/json': {},
+  'POST /exec/:id/start': { owner: 'handler' },
+  'POST /exec/:id/resize': { owner: 'handler' },
+  'GET /exec/:id/json': { owner: 'handler' },
 }
 
 const FOR_ADMINS: readonly string[] = [
@@ -226,7 +244,6 @@ const FOR_ADMINS: readonly string[] = [
   'DELETE /shoal/backups/targets/:name',
   'POST /shoal/backups/targets/:name/update',
   'POST /shoal/backups/unpin',
-  'POST /shoal/backups/verify',
   'GET /shoal/compose/:project/state',
   'POST /shoal/containers/check',
   'POST /shoal/containers/create',
@@ -288,18 +305,9 @@ const FOR_ADMINS: readonly string[] = [
   'POST /shoal/users/:name/update',
   'POST /shoal/volumes/:name/unfence',
   'POST /shoal/volumes/:name/abandon',
-  'POST /shoal/volumes/:name/adopt',
-  'POST /shoal/volumes/:name/adopt-copy',
-  'GET /shoal/volumes/:name/archive',
-  'HEAD /shoal/volumes/:name/archive',
-  'POST /shoal/volumes/:name/cancel-move',
-  'GET /shoal/volumes/:name/files',
-  'GET /shoal/volumes/:name/retired-copies',
   'POST /shoal/volumes/:name/failover',
-  'POST /shoal/volumes/:name/move',
   'POST /shoal/volumes/:name/source/:id/import',
   'POST /shoal/volumes/create',
-  'POST /shoal/volumes/prune-retired',
   'GET /swarm',
   'GET /swarm/backup',
   'POST /swarm/init',

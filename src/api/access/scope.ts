@@ -1,7 +1,7 @@
 import { type Annotations, type Caller, type Service, type Task, UserRole } from '#proto'
 import { DOMAIN_LABEL, labelEntries, REDIRECT_LABEL } from '../../common/domain-labels.js'
 import { forbidden, matchesAnyStack, STACK_LABEL } from '../../common/index.js'
-import { isGrantedTo, listVolumes, ownVolumeFilter, type ReadView, stackOf } from '../../manager/index.js'
+import { isGrantedTo, listVolumes, ownerOf, ownVolumeFilter, type ReadView, stackOf } from '../../manager/index.js'
 
 /** A service, network, secret or config. */
 interface Labelled {
@@ -56,7 +56,7 @@ export class Scope {
 
   /** A task follows its service into another stack. */
   stackOfTask(task: Task): string {
-    return this.stackOfService(task.serviceId) ?? task.serviceAnnotations?.labels[STACK_LABEL] ?? ''
+    return ownerOf(this.view(), 'task', task)
   }
 
   /** The task of a container of this host. Any image can set the label, so the task has to name the container too. */
@@ -89,6 +89,13 @@ export class Scope {
     return this.view()
       .list('service')
       .some((service) => this.sees(stackOf(service.spec)) && domainNames(service).includes(name))
+  }
+
+  /** Whether one of the user's domains is served with the certificate of this wildcard. */
+  sharesCertificate(wildcard: string): boolean {
+    return this.view()
+      .list('domain')
+      .some((domain) => domain.wildcard === wildcard && this.seesDomain(domain.id))
   }
 
   /**

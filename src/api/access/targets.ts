@@ -7,7 +7,11 @@ import { forbidden, isKind, notFound } from '../../common/index.js'
 import { stackOfImage } from '../../common/stack-image.js'
 import type { ContainerView } from '../../engine/index.js'
 import {
+  authorizeAdoption,
   authorizeBackup,
+  authorizeConversion,
+  authorizeCopyRead,
+  authorizeMoveCancellation,
   authorizeVolumeRemoval,
   authorizeVolumeWrite,
   type BackupAccess,
@@ -16,7 +20,7 @@ import {
   stackOf,
 } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
-import { list, type Query, text } from '../query.js'
+import { bool, list, type Query, text } from '../query.js'
 import type { Scope, SharedKind } from './scope.js'
 
 export interface TargetContext {
@@ -83,6 +87,44 @@ export const ownVolumeInPath: Target = ({ request, scope }) =>
 export const writtenVolumeInPath: Target = ({ request, scope }) =>
   authorizeVolumeWrite(scope.view(), scope.caller, paramsOf(request).name)
 
+/** The volume whose files are read, and the copy in the parameter `copy`. */
+export const readVolumeInPath: Target = ({ request, scope }) =>
+  authorizeCopyRead(scope.view(), scope.caller, {
+    name: paramsOf(request).name,
+    copyId: text(request.query as Query, 'copy'),
+  })
+
+/** The volume that adopts the retired copy in the parameter `copy`. */
+export const adoptedCopyInQuery: Target = ({ request, scope }) => {
+  const q = request.query as Query
+  authorizeAdoption(scope.view(), scope.caller, {
+    name: paramsOf(request).name,
+    node: text(q, 'node'),
+    copyId: text(q, 'copy'),
+  })
+}
+
+/** The volume that adopts a node's last retired copy. Any worker can claim to have an active one. */
+export const adoptingVolumeInPath: Target = ({ request, scope }) => {
+  const q = request.query as Query
+  if (!bool(q, 'retired')) requireAdmin(scope.caller, 'adopt a copy that is not retired')
+  authorizeAdoption(scope.view(), scope.caller, { name: paramsOf(request).name, node: text(q, 'node'), copyId: '' })
+}
+
+export const convertedVolumeInPath: Target = ({ request, scope }) => {
+  const q = request.query as Query
+  if (bool(q, 'force')) requireAdmin(scope.caller, 'use --force')
+  authorizeConversion(scope.view(), scope.caller, { name: paramsOf(request).name, node: text(q, 'node') })
+}
+
+export const movingVolumeInPath: Target = ({ request, scope }) =>
+  authorizeMoveCancellation(scope.view(), scope.caller, paramsOf(request).name)
+
+/** The volumes in the parameter `name`. The handler removes only the user's copies. */
+export const prunedVolumesInQuery: Target = ({ request, scope }) => {
+  for (const name of list(request.query as Query, 'name')) authorizeVolumeRemoval(scope.view(), scope.caller, name)
+}
+
 /** The parameters of backup routes that deployers may give. Others concern nodes or the whole target. */
 const BACKUP_PARAMETERS = [
   'as',
@@ -112,7 +154,7 @@ export const backupInQuery =
     if (volumes.length === 0)
       throw forbidden(
         'adminRequired',
-        `user ${scope.caller.user} may not ${verb} all volumes: name them, or their stack with --stack`,
+        `user ${scope.caller.user} may not ${verb} all volumes: name them${verb === 'back up' ? ', or their stack with --stack' : ''}`,
       )
     const destination = text(q, 'as')
     for (const volume of volumes)

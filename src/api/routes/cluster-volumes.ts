@@ -17,6 +17,7 @@ import {
   type FeatureApis,
   listVolumes,
   type NodeProxy,
+  ownCopyFilter,
   protectionContext,
   protectionOf,
 } from '../../manager/index.js'
@@ -231,6 +232,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
   app.post('/shoal/volumes/prune-retired', (request) =>
     pruneRetiredCopies(list(request.query as Query, 'name'), {
       list: () => volumes().list(),
+      isOwn: request.scope ? ownCopyFilter(request.scope.view(), request.scope.caller) : undefined,
       hostname,
       onRemoval: (name) => reportChanged(request, 'volume', [name]),
       remove: (nodeId, id, onSent) =>

@@ -17,14 +17,19 @@ export function registerDistribution(app: FastifyInstance, m: ApiModules): void 
     const { name } = split(request.params['*'], ['json'])
     const auth = await chooseLogin(m, name, registryAuth(request))
     const gone = clientGone(request)
-    const image = await resolveImage(m, name, (signal) =>
-      m.engine.images.resolveRemote(name, { auth, signal: signal ? AbortSignal.any([signal, gone]) : gone }),
+    const image = await resolveImage(
+      m,
+      name,
+      (signal) =>
+        m.engine.images.resolveRemote(name, { auth, signal: signal ? AbortSignal.any([signal, gone]) : gone }),
+      (reference) => m.cluster.features().stackPolicy.imageOwner(reference, request.caller),
     )
     return {
       Descriptor: image.descriptor,
       Platforms: image.platforms,
       Warning: image.warning,
       Built: image.isBuilt,
+      Stack: image.stack,
       Cached: image.isCached,
       Unconfirmed: image.unconfirmed,
     }

@@ -1,7 +1,8 @@
 import type { FastifyInstance } from 'fastify'
 import { AnySpec, type Caller, CreateRequest, type StackGrant } from '#proto'
-import { DEPLOYMENT_LIMITS } from '../../common/deployment.js'
+import { checkDeployerObjects, DEPLOYMENT_LIMITS } from '../../common/deployment.js'
 import { invalid, ShoalError } from '../../common/index.js'
+import type { GrantWarningsJson } from '../../common/root-grants.js'
 import { isRestricted, type PlannedStack } from '../../manager/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
@@ -10,6 +11,7 @@ import type { ServiceSpecJson } from '../convert/service-json.js'
 import { withLabelSettings } from '../convert/service-labels.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
 import { configSpecFrom, DATA_SPEC_BODY, secretSpecFrom } from '../convert/swarm.js'
+import { bool, type Query } from '../query.js'
 import { CREATE, type CreateBody, swarmSpec } from './networks.js'
 
 type P = { Params: { name: string } }
@@ -35,8 +37,6 @@ const CHECK = {
 } as const
 const NO_DRY_RUN: ReadonlySet<string> = new Set(['managersTooOld', 'upgradeNotFinalized'])
 const GRANT = { Kind: 'string', Value: 'string' } as const
-/** Each object is compared with all services, without a pause. */
-const CHECKED_OBJECTS_MAX = 2000
 
 /** The grants of a stack, and the check of a deploy before its first change (docs/api.md). */
 export function registerStackPolicy(app: FastifyInstance, m: ApiModules): void {
@@ -60,8 +60,12 @@ export function registerStackPolicy(app: FastifyInstance, m: ApiModules): void {
     )
     const [add, remove] = [grantsFrom(body.Add), grantsFrom(body.Remove)]
     if (add.length + remove.length === 0) throw invalid('noChange', 'grants: give at least one grant in Add or Remove')
-    await policy().updateGrants({ stack: request.params.name, add, remove }, request.caller)
-    return reply.code(204).send()
+    const stack = request.params.name
+    const response: GrantWarningsJson | null = bool(request.query as Query, 'warnings')
+      ? { Warnings: await policy().grantWarnings(stack, add) }
+      : null
+    await policy().updateGrants({ stack, add, remove }, request.caller)
+    return response ?? reply.code(204).send()
   })
 
   app.post<P>('/shoal/stacks/:name/check', { bodyLimit: DEPLOYMENT_LIMITS.bytes }, async (request, reply) => {
@@ -109,7 +113,6 @@ function plannedObjects(body: CheckBody): PlannedStack['objects'] {
     ...all(body.Configs).map((c) => ({ kind: 'config' as const, spec: configSpecFrom(c) })),
     ...all(body.Services).map((s) => ({ kind: 'service' as const, spec: serviceSpecFrom(s, '') })),
   ]
-  if (objects.length > CHECKED_OBJECTS_MAX)
-    throw invalid('tooManyObjects', `a deployer's stack can have at most ${CHECKED_OBJECTS_MAX} objects: split it`)
+  checkDeployerObjects(objects.length)
   return objects
 }

@@ -4,9 +4,9 @@ import { findImage } from '../../compose/executor/engine.js'
 import { imageOf, type Project } from '../../compose/index.js'
 import { type Existing, STACK } from '../../compose/stack/index.js'
 import { swarmServiceName } from '../../compose/translate/index.js'
-import { ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import { buildService, inBuildOrder } from '../compose/images.js'
+import { findPreviousBuild } from '../stack/build.js'
 import type { StackDeploy } from '../stack/deploy.js'
 
 /** Builds the project's own images, and looks up the others. A dry run builds none. Returns the lines for the plan. */
@@ -38,11 +38,7 @@ async function needsBuild({ images, flags }: StackDeploy, p: Project, name: stri
 
 async function build({ context, api, images, progress }: StackDeploy, p: Project, name: string): Promise<void> {
   const image = imageOf(p, name)
-  const previous = await findImage(api, image).catch((error: unknown) => {
-    if (!(error instanceof ApiError) || error.status !== 403) throw error
-    const why = `only an admin may build on the cluster: build the image elsewhere, push it or "shoal load" it as stack.shoal/${p.name}/${name}, and set image: to that name`
-    throw new Exit(1, p.withLocation(['services', name, 'build'], why))
-  })
+  const previous = await findPreviousBuild(images, p, name)
   await buildService(context.cli, p, name, previous, { progress })
   await images.resolveDigest(image)
   const built = await findImage(api, image)

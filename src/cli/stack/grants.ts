@@ -1,5 +1,6 @@
 import { isUnknownRoute } from '../../common/engine-client.js'
-import { rootGrantWarning } from '../../common/root-grants.js'
+import { printable } from '../../common/printable.js'
+import { type GrantWarningsJson, rootGrantWarning } from '../../common/root-grants.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, type ListFlags, printList } from '../command.js'
 import { stackNotFound, stackPath } from './history.js'
@@ -27,6 +28,7 @@ const KINDS = [
   { kind: 'volume', value: 'name', text: 'volume outside the stack' },
   { kind: 'secret', value: 'name', text: 'secret outside the stack' },
   { kind: 'config', value: 'name', text: 'config outside the stack' },
+  { kind: 'image', value: 'name', text: 'image that was built for another stack' },
   { kind: 'sysctl', value: 'name', text: 'namespaced sysctl; net.ipv4.* covers all names below it' },
   { kind: 'cap-add', value: 'name', text: 'Linux capability' },
   { kind: 'log-driver', value: 'name', text: 'log driver, with its options' },
@@ -44,7 +46,12 @@ export function registerGrants(parent: Command, cli: Cli, named: (stack: string)
     for (const { kind, value, text } of KINDS) command.option(`--${kind} <${value}>`, text, collect)
     command.action(async (stack: string, f: GrantFlags) => {
       const body = { [field]: grantsOf(f) }
-      await withGrants(await cli.api(), named(stack), (api, path) => api.post(path, { body }))
+      const query = { warnings: verb === 'allow' }
+      // A daemon before 0.5.0 sends no body.
+      const response = await withGrants(await cli.api(), named(stack), (api, path) =>
+        api.post<GrantWarningsJson | undefined>(path, { body, query }),
+      )
+      for (const warning of response?.Warnings ?? []) cli.err(`WARNING: ${printable(warning)}\n`)
       if (verb === 'allow') warnOfRoot(cli, grantsOf(f))
       cli.out(`${stack}\n`)
     })

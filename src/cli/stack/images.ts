@@ -1,8 +1,9 @@
 import { type ImageDigest, imageDigest } from '../../common/service-updates.js'
 import { serviceImageName as plain } from '../../common/spec-normal-form.js'
+import { foreignImageMessage } from '../../common/stack-image.js'
 import { LABEL, type Project } from '../../compose/index.js'
 import { isJob, type Service, type ServiceSpec, STACK } from '../../compose/stack/index.js'
-import type { Api } from '../api.js'
+import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import { credentials, registryAuthHeader, registryOf } from '../registry-auth.js'
 
@@ -17,6 +18,8 @@ export class ImageResolver {
   readonly #digests = new Map<string, ImageDigest | null>()
   /** Why names could not be resolved. */
   readonly #errors = new Map<string, string>()
+  /** The names of the images that belong to another stack. A registry's refusal has the same status. */
+  readonly refused = new Set<string>()
   readonly #kept = new Set<string>()
   /** Ids of the images that were built here, by name. */
   readonly built = new Map<string, string>()
@@ -54,6 +57,8 @@ export class ImageResolver {
       const headers = this.sendsLogin ? registryAuthHeader(image) : {}
       this.#digests.set(image, await imageDigest(this.api, plain(image), headers))
     } catch (e) {
+      if (e instanceof ApiError && e.status === 403 && e.message === foreignImageMessage(plain(image)))
+        this.refused.add(image)
       this.#errors.set(image, (e as Error).message)
     }
   }

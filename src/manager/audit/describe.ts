@@ -1,9 +1,8 @@
 import { isDeepStrictEqual } from 'node:util'
 import { isKind, STACK_LABEL } from '../../common/index.js'
 import { hostnameOf, lookUp, taskName } from '../objects/index.js'
+import { VolumeOwners } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume } from '../volumes/lookup.js'
-import { VolumeIndex } from '../volumes/volume-index.js'
 
 /** The kinds of objects that requests name. */
 export type AuditedKind = 'service' | 'task' | 'network' | 'secret' | 'config' | 'node' | 'volume'
@@ -47,14 +46,13 @@ export interface LabelUpdate {
   readonly labels: object | undefined
 }
 
-/** Returns the stack of a volume or group: that of its labels, or else of a service that mounts it. */
+/** Returns the stack of a volume or group: its owner, or else that of a service that mounts it. */
 function stackOfVolume(view: ReadView, name: string): string {
-  const index = new VolumeIndex(view)
+  const owners = new VolumeOwners(view)
   const mounting = view.list('service').find((s) => s.spec?.task?.container?.mounts.some((m) => m.source === name))
   const stacks = [
-    findVolume(view, name)?.spec?.annotations?.labels[STACK_LABEL],
-    ...index.copies(name).map(({ copy }) => copy.stack),
-    ...index.services(name).map(({ service }) => service.spec?.annotations?.labels[STACK_LABEL]),
+    owners.ownerOf(name),
+    ...owners.index.services(name).map(({ service }) => service.spec?.annotations?.labels[STACK_LABEL]),
     mounting?.spec?.annotations?.labels[STACK_LABEL],
   ]
   return stacks.find(Boolean) ?? ''

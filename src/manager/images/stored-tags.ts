@@ -10,6 +10,8 @@ import { hasLabel, isTrusted, namedMs, platformsOf, present, resolveTag } from '
 /** The name in `common/features.ts`. */
 export const IMAGE_TAGS = 'image-tags'
 
+const PROJECT_LENGTH_MAX = 255
+
 /** The name in a reference, in full and without a digest. */
 export function fullTag(reference: string): string {
   const { repository, tag } = splitTag(reference.split('@')[0]!)
@@ -57,6 +59,7 @@ export function wantedTag(view: ReadView, reference: string, answers: readonly N
     namedMs: namedMs(owner.answer!),
     nodeId: owner.nodeId,
     isTrusted: !resolved.isFallback,
+    project: managersSupport(view, 'image-owners') ? owner.answer!.project.slice(0, PROJECT_LENGTH_MAX) : '',
   })
   return equal(wanted, stored) ? stored : wanted
 }

@@ -105,6 +105,12 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     what: 'support for the type of the root CA key',
     isInUse: (view) => usesRootKeyTypes(view.cluster()?.rootCa),
   },
+  {
+    feature: 'volume-owners',
+    what: 'the owners of volumes',
+    // Without users, nothing depends on an owner that the leader cannot determine again.
+    isInUse: (view) => Boolean(view.cluster()?.access) && view.list('volumeOwner').length > 0,
+  },
   { feature: 'quotas', what: 'the quotas of stacks', isInUse: (view) => view.list('stackQuota').length > 0 },
   {
     feature: 'deployments',

@@ -75,8 +75,13 @@ function excessOf(
     const before = usageOf(view, stacks, specs.before, resource)
     const after = usageOf(view, stacks, specs.after, resource)
     const state = `${name}: the limit is ${format(limit)}${origin}, the usage is ${format(before.amount)}`
+    const retired = after.retiredBytes
+      ? `; \`shoal volume prune --retired\` frees up to ${format(after.retiredBytes)}`
+      : ''
     return [
-      ...(after.amount > Math.max(limit, before.amount) ? [`${state} and would be ${format(after.amount)}`] : []),
+      ...(after.amount > Math.max(limit, before.amount)
+        ? [`${state} and would be ${format(after.amount)}${retired}`]
+        : []),
       ...[...after.unlimited].flatMap(([text, count]) =>
         count > (before.unlimited.get(text) ?? 0) ? `${state}, and ${text}` : [],
       ),

@@ -1,11 +1,13 @@
-// What services count against a quota: the most that their specifications let them use (docs/reference/quotas.md).
-import { CopyState, type Mount, type ServiceSpec } from '#proto'
+// What services count against a quota: the most that their specifications let them use, and the volumes that nodes
+// report (docs/reference/quotas.md).
+import { CopyState, type Mount, type ServiceSpec, type VolumeCopy } from '#proto'
+import { conversionRemedy } from '../../common/conversion-remedy.js'
 import { isKind, STACK_LABEL } from '../../common/index.js'
 import type { QuotaResource } from '../../common/quota.js'
 import { isStackPattern, matchesStack } from '../../common/stack-pattern.js'
 import { SIZE_LABEL, volumeSizeBytes } from '../../common/volume-size.js'
-import { requestedTasks, stackOf } from '../objects/index.js'
-import { StackScope } from '../stack-policy/index.js'
+import { hostnameOf, requestedTasks, stackOf } from '../objects/index.js'
+import { VolumeOwners } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import type { VolumeUse } from '../volumes/contract.js'
 import { isLocalVolume, sampleTask, wantedHomeUses } from '../volumes/uses.js'
@@ -16,6 +18,8 @@ const NAMED_SLOTS_MAX = 1000
 
 export interface Usage {
   readonly amount: number
+  /** The part of a volume quota's `amount` that retired copies take. */
+  readonly retiredBytes?: number
   /** What has no limit of its own, as a message with the remedy, and how many tasks or copies it has. */
   readonly unlimited: ReadonlyMap<string, number>
 }
@@ -62,55 +66,87 @@ function tasksOf(view: ReadView, spec: ServiceSpec): number {
 }
 
 function volumeUsage(view: ReadView, stacks: string, specs: readonly ServiceSpec[]): Usage {
-  const amounts = existingVolumes(view, stacks)
+  const owners = new VolumeOwners(view)
+  const { sizes: amounts, retiredBytes } = existingVolumes(view, owners, stacks)
   const volumes = specs.flatMap((spec) =>
-    (spec.task?.container?.mounts ?? []).filter(isLocalVolume).flatMap((mount) => volumesOf(view, spec, mount)),
+    (spec.task?.container?.mounts ?? []).filter(isLocalVolume).flatMap((mount) => volumesOf(view, owners, spec, mount)),
   )
   for (const { name, bytes, copies } of volumes) raise(amounts, name, bytes * copies)
   const unlimited = new Map<string, number>()
-  for (const { name, bytes, copies, hasLabel } of volumes)
-    if (bytes === 0 && (hasLabel || !amounts.has(name)))
+  for (const { name, member = name, bytes, copies, hasLabel, hasTasks } of volumes) {
+    // A label does not limit existing data until that is converted, which needs a service with the label.
+    const directory = owners.index.dataCopies(member).find(({ copy }) => limitOf(copy) === 0)
+    if (directory && (hasTasks || bytes === 0)) {
+      const remedy = conversionRemedy(member, hostnameOf(directory.node))
+      raise(
+        unlimited,
+        `volume ${member} has no size: deploy its service with the label ${SIZE_LABEL} and 0 replicas, and ${remedy}`,
+        copies,
+      )
+    } else if (bytes === 0 && (hasLabel || !amounts.has(name)))
       raise(unlimited, `volume ${name} has no size: use a named volume with the label ${SIZE_LABEL}`, copies)
-  return { amount: sum(amounts), unlimited }
+  }
+  return { amount: sum(amounts) + retiredBytes, retiredBytes, unlimited }
 }
 
-/** The sizes of the volumes that nodes have, by name. They outlive their services. */
-function existingVolumes(view: ReadView, stacks: string): Map<string, number> {
-  const scope = new StackScope(view, stacks)
-  const isOwn = (name: string): boolean =>
-    isStackPattern(stacks) ? name.includes('_') && matchesStack(stacks, name) : scope.checkName(name).length === 0
+/** The sizes of the volumes that nodes have, by name, and the space of their retired copies. Both outlive the services. */
+function existingVolumes(
+  view: ReadView,
+  owners: VolumeOwners,
+  stacks: string,
+): { readonly sizes: Map<string, number>; readonly retiredBytes: number } {
+  const isOwn = (name: string): boolean => {
+    if (!isStackPattern(stacks)) return owners.belongsTo(name, stacks)
+    const owner = owners.ownerOf(name)
+    return owner === null ? name.includes('_') && matchesStack(stacks, name) : matchesStack(stacks, owner)
+  }
   const sizes = new Map<string, number>()
-  for (const node of view.list('node'))
-    for (const { name, state, labels } of node.description?.volumes ?? [])
-      if (state === CopyState.COPY_ACTIVE && sizeOf(labels) > 0 && isOwn(name))
-        sizes.set(name, (sizes.get(name) ?? 0) + sizeOf(labels))
-  // A volume may have grown since its copy was created.
+  // By id, since a host that has joined again is listed twice.
+  const retired = new Map<string, number>()
+  for (const [name, copies] of owners.index.allCopies)
+    for (const { copy } of isOwn(name) ? copies : []) {
+      if (copy.state === CopyState.COPY_RETIRED) raise(retired, copy.id, copy.allocatedBytes ?? sizeOf(copy.labels))
+      else if (copy.state === CopyState.COPY_ACTIVE)
+        raise(sizes, name, (sizes.get(name) ?? 0) + (limitOf(copy) || (copy.allocatedBytes ?? 0)))
+    }
+  // A volume may be about to grow.
   for (const { name, labels } of view.list('volume').flatMap(({ spec }) => spec?.annotations ?? []))
     if (isOwn(name)) raise(sizes, name, sizeOf(labels))
-  return sizes
+  return { sizes, retiredBytes: sum(retired) }
+}
+
+/** The size of an active copy's file system; 0 for a directory. One that never had a home still has the labels of its creation. */
+function limitOf({ id, size, labels }: VolumeCopy): number {
+  return size?.sizeBytes || (size || id === '' ? sizeOf(labels) : 0)
 }
 
 interface MountedVolume {
   readonly name: string
+  /** The mounted volume, if `name` is that of its group. */
+  readonly member?: string | undefined
+  readonly hasTasks: boolean
   readonly bytes: number
   readonly hasLabel: boolean
   readonly copies: number
 }
 
 /** The stack's own volumes that a mount stands for. */
-function volumesOf(view: ReadView, spec: ServiceSpec, mount: Mount): MountedVolume[] {
+function volumesOf(view: ReadView, owners: VolumeOwners, spec: ServiceSpec, mount: Mount): MountedVolume[] {
   const alone = { ...spec, task: { ...spec.task!, container: { ...spec.task!.container!, mounts: [mount] } } }
   const useIn = (slot: number): VolumeUse | undefined =>
     wantedHomeUses(view, sampleTask({ id: nameOf(spec), spec: alone }, slot))[0]
   const use = useIn(1)
   const labels = use?.labels ?? mount.volumeLabels
-  const size = { bytes: sizeOf(labels), hasLabel: SIZE_LABEL in labels }
   const tasks = requestedTasks(spec) || tasksOf(view, spec)
+  const size = { bytes: sizeOf(labels), hasLabel: SIZE_LABEL in labels, hasTasks: tasks > 0 }
   const unnamed = `at ${mount.target} of service ${nameOf(spec)}`
   if (!use) return [{ ...size, name: unnamed, copies: tasks }]
-  if (!use.name.startsWith(`${stackOf(spec)}_`) && labels[STACK_LABEL] !== stackOf(spec)) return []
+  const stack = stackOf(spec)
+  const owner = owners.ownerOf(use.name)
+  const isOwn = owner === null ? use.name.startsWith(`${stack}_`) : owner === stack
+  if (!isOwn && labels[STACK_LABEL] !== stack) return []
   // A volume with a size has a home, and so one copy.
-  if (!use.isPerSlot) return [{ ...size, name: use.name, copies: 1 }]
+  if (!use.isPerSlot) return [{ ...size, name: use.name, member: use.members?.[0], copies: 1 }]
   const named = Array.from({ length: Math.min(tasks, NAMED_SLOTS_MAX) }, (_, i) => ({
     ...size,
     name: useIn(i + 1)?.name ?? unnamed,

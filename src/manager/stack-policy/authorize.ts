@@ -31,7 +31,8 @@ export function authorizeSpec(
   const stack = stored ? stackOf(stored) : stackOf(object.spec)
   if (stackOf(object.spec) === '') throw missingLabel(caller, what, stack)
   requireStack(caller, stack)
-  refuse(caller, stack, what, specViolations(new StackScope(view, stack), object, stored === null))
+  const scope = new StackScope(view, stack)
+  refuse(caller, scope, what, specViolations(scope, object, stored === null))
 }
 
 /**
@@ -56,7 +57,7 @@ export function authorizeObject(
   if (!next) return
   if (stackOf(next) === '') throw missingLabel(caller, `update ${object}`, stack)
   const violations = violationsOf(next.annotations!, ANNOTATIONS, scope).map((v) => ({ ...v, object }))
-  refuse(caller, stack, `update ${object}`, violations)
+  refuse(caller, scope, `update ${object}`, violations)
 }
 
 /**
@@ -68,9 +69,9 @@ export function authorizeObject(
 export function authorizeService(view: ReadView, caller: Caller | null, spec: ServiceSpec, verb: string): void {
   if (!isRestricted(caller)) return
   authorizeObject(view, caller, { kind: 'service', spec })
-  const stack = stackOf(spec)
+  const scope = new StackScope(view, stackOf(spec))
   const what = `${verb} ${objectText('service', spec.annotations)}`
-  refuse(caller, stack, what, storedViolations(new StackScope(view, stack), spec))
+  refuse(caller, scope, what, storedViolations(scope, spec))
 }
 
 /** Checks a new value of a stored secret or config. */
@@ -84,7 +85,7 @@ export function authorizePayloadUpdate(
   const spec = view.get(kind, id)?.spec ?? null
   authorizeObject(view, caller, { kind, spec })
   const what = `update ${objectText(kind, spec?.annotations)}`
-  refuse(caller, stackOf(spec), what, payloadUserViolations(view, caller, kind, id))
+  refuse(caller, new StackScope(view, stackOf(spec)), what, payloadUserViolations(view, caller, kind, id))
 }
 
 function missingLabel({ user, stacks }: Caller, what: string, stack: string): Error {

@@ -10,10 +10,13 @@ import {
   type UpdateGrantsRequest,
 } from '#proto'
 import { CAPABILITIES, shortCapability } from '../../common/capabilities.js'
+import { isImageReference } from '../../common/image-reference.js'
 import { invalid, isStackPattern, matchesStack, notFound, stacksOverlap } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { STACK_IMAGE_DOMAIN, stackOfImage } from '../../common/stack-image.js'
 import { LOCAL_MOUNT_TYPES, withoutLatest } from '../../common/volume-driver.js'
 import { isDomainName, normalName } from '../gateway/labels.js'
+import { fullTag } from '../images/stored-tags.js'
 import { isNodeLocalNetwork, requireManagers } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 
@@ -28,6 +31,7 @@ export const GRANT_KINDS = [
   'volume',
   'secret',
   'config',
+  'image',
   ...CONTAINER_KINDS,
 ] as const
 export type GrantKind = (typeof GRANT_KINDS)[number]
@@ -85,6 +89,13 @@ export function coversPort(value: string, { publishedPort, protocol }: PortConfi
   return name === PROTOCOLS[protocol] && publishedPort >= Number(first) && publishedPort <= Number(last)
 }
 
+/** Whether two grants of ports have a port in common. */
+export function portsOverlap(a: string, b: string): boolean {
+  const [, firstA, lastA = firstA, protocolA] = PORTS.exec(a) ?? []
+  const [, firstB, lastB = firstB, protocolB] = PORTS.exec(b) ?? []
+  return protocolA === protocolB && Number(firstA) <= Number(lastB) && Number(firstB) <= Number(lastA)
+}
+
 /** `net.ipv4.*` covers all names below it. */
 export const coversSysctl = (value: string, name: string): boolean =>
   NAMESPACED_SYSCTL.test(name) && (value.endsWith('*') ? name.startsWith(value.slice(0, -1)) : name === value)
@@ -99,6 +110,7 @@ export function updateGrants(tx: Transaction, { stack, add, remove }: UpdateGran
   if (isStackPattern(stack)) requireManagers(tx, 'stack-patterns', 'a pattern of stacks')
   for (const kind of CONTAINER_KINDS)
     if (add.some((grant) => grant.kind === kind)) requireManagers(tx, 'container-grants', `--${kind}`)
+  if (add.some(({ kind }) => kind === 'image')) requireManagers(tx, 'image-owners', '--image')
   const stored = tx.get('stackAllowlist', stack)
   const byFlag = new Map(stored?.grants.map((grant) => [grantFlag(grant), grant]))
   for (const flag of new Set(remove.map(parseGrant).map(grantFlag)))
@@ -140,6 +152,10 @@ export const isGrantable = (kind: GrantKind, value: string): boolean => PARSERS[
 export const allowCommand = (stack: string, grants: readonly StackGrant[]): string =>
   `shoal stack allow ${shellWord(stack)} ${[...new Set(grants.map(grantFlag))].join(' ')}`
 
+/** The command that revokes a grant, quoted for a shell. */
+export const revokeCommand = (stack: string, grant: StackGrant): string =>
+  `shoal stack revoke ${shellWord(stack)} ${grantFlag(grant)}`
+
 const grantFlag = ({ kind, value }: StackGrant): string => `--${kind} ${shellWord(value)}`
 
 const shellWord = (text: string): string => (/^[\w./:@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`)
@@ -171,6 +187,11 @@ const PARSERS: Readonly<Record<GrantKind, { parse(text: string): string | null; 
   volume: { parse: parseName, remedy: 'give the name of a volume, without a template' },
   secret: { parse: parseName, remedy: 'give the name of a secret' },
   config: { parse: parseName, remedy: 'give the name of a config' },
+  image: {
+    parse: (text) =>
+      isImageReference(text) && !text.includes('@') && stackOfImage(text) === null ? fullTag(text) : null,
+    remedy: `give the name and tag of an image outside ${STACK_IMAGE_DOMAIN}, without a digest`,
+  },
   sysctl: {
     parse: (text) => (NAMESPACED_SYSCTL.test(text) ? text : null),
     remedy:

@@ -2,8 +2,17 @@ export { authorizeObject, authorizePayloadUpdate, authorizeService, authorizeSpe
 export { isRestricted, requireAdmin, requireStack } from './caller.js'
 export { stackPolicy } from './feature.js'
 export { isGrantedTo } from './grants.js'
+export { ownerOf } from './owners.js'
 export type { PlannedStack } from './preflight.js'
 export { StackScope } from './scope.js'
+export {
+  authorizeAdoption,
+  authorizeConversion,
+  authorizeCopyRead,
+  authorizeMoveCancellation,
+  ownCopyFilter,
+} from './volume-copies.js'
+export { VolumeOwners } from './volume-owners.js'
 export {
   authorizeBackup,
   authorizeVolumeRemoval,

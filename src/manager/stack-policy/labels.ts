@@ -17,6 +17,7 @@ import { normalName, storedDomainLabels } from '../gateway/labels.js'
 import { scopedName } from '../gateway/route-files.js'
 import { stackOf } from '../objects/index.js'
 import { AVOID_LABEL, WITH_LABEL } from '../placement/placement-labels.js'
+import type { ReadView } from '../store/index.js'
 import type { ServiceContext } from './context.js'
 import { grantedValues } from './grants.js'
 import { ADMIN_ONLY, type Finding, keyPart } from './rules.js'
@@ -83,17 +84,23 @@ export function checkDomain(name: string, scope: StackScope, path = ''): Denial[
 }
 
 /** The names and wildcards that other stacks serve or were granted. */
-function domainsOfOthers(scope: StackScope): string[] {
-  const grants = scope.view
-    .list('stackAllowlist')
-    .flatMap(({ id, grants }) => (matchesStack(id, scope.stack) ? [] : grants))
-  const served = scope.otherServices().flatMap(({ spec, pendingDelete }) => {
+const domainsOfOthers = ({ view, stack }: StackScope): string[] =>
+  domainClaims(view).flatMap((claim) => (matchesStack(claim.stack, stack) ? [] : claim.domain))
+
+/** The names and wildcards that are served or granted, each with its stack or pattern. */
+export function domainClaims(view: ReadView): { readonly domain: string; readonly stack: string }[] {
+  const served = view.list('service').flatMap(({ spec, pendingDelete }) => {
     const labels = spec && !pendingDelete ? storedDomainLabels(spec) : null
-    return !labels || labels instanceof ShoalError
-      ? []
-      : [...labels.routes.map((route) => route.name), ...labels.redirects]
+    if (!labels || labels instanceof ShoalError) return []
+    const domains = [...labels.routes.map((route) => route.name), ...labels.redirects]
+    return domains.map((domain) => ({ domain, stack: stackOf(spec) }))
   })
-  return [...grants.flatMap(({ kind, value }) => (kind === 'domain' ? value : [])), ...served]
+  const granted = view
+    .list('stackAllowlist')
+    .flatMap(({ id, grants }) =>
+      grants.flatMap(({ kind, value }) => (kind === 'domain' ? { domain: value, stack: id } : [])),
+    )
+  return [...served, ...granted]
 }
 
 /** The gateway tries the name with the stack's prefix first. */

@@ -4,7 +4,7 @@ import { shoalLabels } from '../../common/known-labels.js'
 import { volumeDriverKind } from '../../common/volume-driver.js'
 import { GROUP_LABEL, labelledGroup } from '../../common/volume-group.js'
 import { findTarget } from '../backups/targets.js'
-import { stackOf } from '../objects/index.js'
+import { equal, stackOf } from '../objects/index.js'
 import { backupLabels } from '../volumes/contract.js'
 import type { ServiceContext } from './context.js'
 import { DEFAULT_TARGET, grantedValues, isNameGranted, READ_ONLY, withoutTrailingSlash } from './grants.js'
@@ -17,6 +17,8 @@ export const TARGET_LABEL = 'shoal.backup.target'
 const TYPES: readonly MountType[] = [MountType.BIND, MountType.VOLUME, MountType.TMPFS, MountType.IMAGE]
 const COMMAND_LABELS = ['shoal.backup.command', 'shoal.backup.restore-command']
 const STABLE_TEMPLATE = /\{\{\s*\.(Service\.Name|Task\.Slot|Node\.ID|Node\.Hostname)\s*\}\}/g
+const SLOT_TEMPLATE = /\{\{\s*\.Task\.Slot\s*\}\}/
+const LABEL_TEMPLATE = /\{\{\s*\.Service\.Labels\.(\w+)\s*\}\}/g
 const TMPFS_OPTION = /^(exec|noexec|nosuid|nodev|(no|rel|strict)atime|(size|mode|uid|gid|nr_inodes)=[\w%]+)$/
 
 /** The mounts that a deployer may use. */
@@ -82,7 +84,7 @@ export function checkHostPath(
   return needsGrant('bind', needed, `${what} ${shown(source)} ${state}`)
 }
 
-/** A volume is the stack's own if its name is, and no service outside the stack had it first. */
+/** A volume is the stack's own if the stack is its owner. One without an owner needs a name that no other stack has or uses. */
 function checkOwnVolume(source: string, context: ServiceContext): Denial[] {
   const { scope } = context
   const { text, isPartial } = fixedPrefix(source, context.name)
@@ -91,9 +93,34 @@ function checkOwnVolume(source: string, context: ServiceContext): Denial[] {
   if (hasForbiddenDriver(source, context))
     return denied(`volume ${shown(source)} exists with a plugin or driver options`)
   if (isMountedAlready(source, context)) return []
+  const names = isPartial ? scope.volumes.names().filter(nameMatcher(source, context.name)) : [text]
+  const owners = names.flatMap((name) => scope.volumes.ownerOf(name) ?? [])
+  if (owners.some((owner) => owner !== scope.stack)) return denied(`volume ${shown(source)} belongs to another stack`)
+  if (owners.length > 0 && !isPartial) return []
   const isTaken = scope.otherServices().some(({ spec }) => mountsOf(spec, source, context).length > 0)
   if (isTaken) return denied(`a service outside the stack uses volume ${shown(source)}`)
-  return scope.checkName(text, isPartial)
+  return owners.length > 0 && isStable(source) ? [] : scope.checkName(text, isPartial)
+}
+
+function checkGroup(group: string, scope: StackScope): Denial[] {
+  const owner = scope.volumes.ownerOf(group)
+  if (owner === scope.stack) return []
+  if (owner === null) return scope.checkName(group)
+  return asConflicts(`group ${group}`, denied(`group ${shown(group)} belongs to another stack: choose another name`))
+}
+
+/** Whether the source means the same volumes after any update of its service. */
+const isStable = (source: string): boolean => !source.replace(STABLE_TEMPLATE, '').includes('{{')
+
+/** Returns the test of whether a mount's source can expand to a name. */
+function nameMatcher(source: string, serviceName: string): (name: string) => boolean {
+  const { text, isPartial } = fixedPrefix(source, serviceName)
+  if (!isPartial) return (name) => name === text
+  const ofSlot = (slot: string) => fixedPrefix(source.replace(SLOT_TEMPLATE, slot), serviceName)
+  if (ofSlot('1').isPartial) return (name) => name.startsWith(text)
+  const suffix = ofSlot('').text.slice(text.length)
+  return (name) =>
+    name.startsWith(text) && name.endsWith(suffix) && /^\d+$/.test(name.slice(text.length, name.length - suffix.length))
 }
 
 const isLocal = (driver: string): boolean => driver === '' || driver === 'local'
@@ -121,14 +148,12 @@ function checkDriver(driver: Mount['volumeDriver'], scope: StackScope): Denial[]
 /** A node uses the volume that it has, whatever the mount says, and its options may name any path of the host. */
 function hasForbiddenDriver(source: string, context: ServiceContext): boolean {
   const { view } = context.scope
-  const { text, isPartial } = fixedPrefix(source, context.name)
+  const matches = nameMatcher(source, context.name)
   // The driver that the mount itself specifies is checked in its own field.
   const specified = mountsOf(context.spec, source, context).map((mount) => kindOf(mount.volumeDriver))
   const isForbidden = (kind: string): boolean => !specified.includes(kind) && !isDriverGranted(kind, context.scope)
   const isReported = (copy: VolumeCopy): boolean =>
-    copy.isExternal &&
-    isForbidden(copy.driverKind || 'local') &&
-    (isPartial ? copy.name.startsWith(text) : copy.name === text)
+    copy.isExternal && isForbidden(copy.driverKind || 'local') && matches(copy.name)
   return (
     view.list('node').some((node) => node.description?.volumes.some(isReported)) ||
     view
@@ -139,17 +164,23 @@ function hasForbiddenDriver(source: string, context: ServiceContext): boolean {
 
 /**
  * Whether the stack has this volume now as its own: the mount of a granted one cannot have the stack's label. Other
- * templates, such as labels, can mean another volume after an update.
+ * templates, such as labels, can mean another volume once the service's labels change.
  */
-function isMountedAlready(source: string, { scope, name }: ServiceContext): boolean {
+function isMountedAlready(source: string, { scope, name, spec }: ServiceContext): boolean {
   const hasIt = (service: Service | null): boolean =>
     service !== null &&
     stackOf(service.spec) === scope.stack &&
     (service.ownVolumes.includes(source) ||
       volumesOf(service.spec).some((mount) => mount.source === source && STACK_LABEL in mount.volumeLabels))
   if (!source.includes('{{')) return scope.view.list('service').some(hasIt)
-  const isStable = !source.replace(STABLE_TEMPLATE, '').includes('{{')
-  return isStable && hasIt(scope.view.byName('service', name))
+  const stored = scope.view.byName('service', name)
+  if (!hasIt(stored)) return false
+  const before = stored?.spec?.annotations?.labels ?? {}
+  const after = spec.annotations?.labels ?? {}
+  const changing = source.replace(LABEL_TEMPLATE, (template, key: string) =>
+    before[key] === after[key] ? '' : template,
+  )
+  return isStable(changing) || equal(before, after)
 }
 
 /** The volumes that are the stack's own now, and whose mounts have no label that says so. */
@@ -166,12 +197,14 @@ const volumesOf = (spec: ServiceSpec | null): Mount[] =>
 /** The mounts of another service that may be of the same volume as `source`. */
 function mountsOf(other: ServiceSpec | null, source: string, { name }: ServiceContext): Mount[] {
   const own = fixedPrefix(source, name)
+  const matches = nameMatcher(source, name)
   return volumesOf(other).filter((mount) => {
     const theirs = fixedPrefix(mount.source, other?.annotations?.name ?? '')
     // An admin's name that begins with a template would match every volume.
     if (theirs.text === '') return false
-    if (own.isPartial && theirs.text.startsWith(own.text)) return true
-    return theirs.isPartial ? own.text.startsWith(theirs.text) : own.text === theirs.text
+    if (!theirs.isPartial) return matches(theirs.text)
+    if (!own.isPartial) return nameMatcher(mount.source, other?.annotations?.name ?? '')(own.text)
+    return theirs.text.startsWith(own.text) || own.text.startsWith(theirs.text)
   })
 }
 
@@ -184,7 +217,7 @@ function checkVolumeLabels(labels: Record<string, string>, context: ServiceConte
     return [...findings, ...keys.flatMap((key) => at(key, denial))]
   }
   const group = labelledGroup(labels, scope.stack)
-  if (group) findings.push(...at(GROUP_LABEL, scope.checkName(group)))
+  if (group) findings.push(...at(GROUP_LABEL, checkGroup(group, scope)))
   const [backupKey] = Object.keys(backupLabels(labels))
   if (backupKey === undefined) return findings
   return [

@@ -1,12 +1,15 @@
 // Records who had a DNS name or a volume first, since the specifications alone do not say.
 import { type ScopedName, type Service, UserRole } from '#proto'
+import { STACK_LABEL } from '../../common/index.js'
 import type { AdmittedService, ServiceChange } from '../feature/index.js'
 import { clusterMs, isUpdating, managersSupport, networksOf, scopedNamesOn, stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
+import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { isRestricted } from './caller.js'
 import { namesOn, publicNames, shortName } from './dns-names.js'
 import { unlabelledOwnVolumes } from './mounts.js'
 import { StackScope, shown } from './scope.js'
+import { VolumeOwners } from './volume-owners.js'
 
 /** Sets `scopedNames` and `ownVolumes` of a service. */
 export function recordOwnership(view: ReadView, change: ServiceChange): AdmittedService {
@@ -25,6 +28,17 @@ export function recordOwnership(view: ReadView, change: ServiceChange): Admitted
   )
   const ownVolumes = unlabelledOwnVolumes(new StackScope(view, stack), next.spec!)
   return { service: { ...next, scopedNames: [...kept, ...added], ownVolumes }, warnings }
+}
+
+/** Warns of the volumes that a service declares as its stack's, and that another stack owns. Only an admin can do that. */
+export function foreignVolumeWarnings(view: ReadView, service: Service): string[] {
+  const stack = stackOf(service.spec)
+  const owners = new VolumeOwners(view)
+  return volumeUses(sampleTask(service)).flatMap(({ name, labels }) => {
+    const owner = labels[STACK_LABEL] === stack ? owners.ownerOf(name) : null
+    if (owner === null || owner === stack || !name.startsWith(`${stack}_`)) return []
+    return `volume ${name} belongs to stack ${shown(owner)}, and this service uses its data: rename the volume, or declare it as external`
+  })
 }
 
 /** The service's names on a network that belong to another stack, and are not scoped yet. */

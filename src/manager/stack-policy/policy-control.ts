@@ -1,13 +1,25 @@
 import type * as grpc from '@grpc/grpc-js'
-import { type Caller, Empty, ServiceSpec, type StackAllowlist, StackPolicy, type UpdateGrantsRequest } from '#proto'
+import {
+  type Caller,
+  Empty,
+  ServiceSpec,
+  type StackAllowlist,
+  type StackGrant,
+  StackPolicy,
+  type UpdateGrantsRequest,
+} from '#proto'
 import { forbidden } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
+import { fullTag } from '../images/stored-tags.js'
 import { LeaderCalls } from '../leader/index.js'
 import { requireManagers } from '../objects/index.js'
 import { authorizeService } from './authorize.js'
-import { isRestricted, requireAdmin } from './caller.js'
-import { allowlistsOf, updateGrants } from './grants.js'
+import { isRestricted, mayDeploy, requireAdmin } from './caller.js'
+import { allowlistsOf, isGrantedTo, parseGrant, revokeCommand, updateGrants } from './grants.js'
+import { imageOwner } from './images.js'
+import { otherOwners } from './owners.js'
 import { checkPlannedStack, type PlannedStack } from './preflight.js'
+import { collisionWarnings } from './stack-names.js'
 
 type Modules = Pick<ApiModules, 'store' | 'link' | 'authorise' | 'readBarrier'>
 
@@ -37,6 +49,29 @@ export class StackPolicyControl {
   async updateGrants(request: UpdateGrantsRequest, caller: Caller | null): Promise<void> {
     requireAdmin(caller, 'change the grants of a stack')
     await this.#calls.call('UpdateGrants', request)
+  }
+
+  /** Returns warnings about grants that a stack is about to get: what other stacks own, and stacks with overlapping names. */
+  async grantWarnings(stack: string, grants: readonly StackGrant[]): Promise<string[]> {
+    await this.#catchUp()
+    const view = this.modules.store.view()
+    const shared = grants.map(parseGrant).flatMap((grant) => {
+      const owners = otherOwners(view, stack, grant)
+      if (owners.length === 0) return []
+      return `${grant.kind} ${grant.value} belongs to stack ${owners.join(', ')}, and ${stack} may now use it too. To undo that: ${revokeCommand(stack, grant)}`
+    })
+    return [...shared, ...(view.get('stackAllowlist', stack) ? [] : collisionWarnings(view, stack))]
+  }
+
+  /** Returns the stack that owns an image, and whether one of the caller's stacks may use it; null if it has no owner. */
+  async imageOwner(reference: string, caller: Caller | null): Promise<{ stack: string; isAllowed: boolean } | null> {
+    if (isRestricted(caller)) await this.#catchUp()
+    const view = this.modules.store.view()
+    const stack = imageOwner(view, reference)
+    if (stack === null) return null
+    const isAllowed =
+      !isRestricted(caller) || mayDeploy(caller, stack) || isGrantedTo(view, caller, 'image', fullTag(reference))
+    return { stack, isAllowed }
   }
 
   /** Changes nothing. @throws forbidden, with every setting that the leader would refuse */

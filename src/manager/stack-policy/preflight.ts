@@ -25,7 +25,7 @@ export function checkPlannedStack(view: ReadView, caller: Caller, { stack, objec
   const planned = new Set(objects.map(({ kind, spec }) => `${kind} ${spec.annotations?.name}`))
   const scope = new StackScope(view, stack, planned)
   const violations = objects.flatMap((object) => plannedViolations(scope, caller, object))
-  refuse(caller, stack, `deploy stack ${shown(stack)}`, violations)
+  refuse(caller, scope, `deploy stack ${shown(stack)}`, violations)
 }
 
 function plannedViolations(scope: StackScope, caller: Caller, object: StackSpec): ObjectViolation[] {

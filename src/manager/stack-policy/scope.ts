@@ -1,9 +1,10 @@
 import type { Service, StackGrant } from '#proto'
-import { isStackPattern } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { isDnsCredentials, stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type GrantKind, isGrantable, isNameGranted } from './grants.js'
+import { listStacks, reservingStack } from './stack-names.js'
+import { VolumeOwners } from './volume-owners.js'
 
 /** The kinds of objects that belong to stacks. */
 export type StackKind = 'service' | 'network' | 'secret' | 'config'
@@ -36,14 +37,17 @@ export const needsGrant = (kind: GrantKind, value: string, reason: string): Deni
 
 /** A stack, and the state of the cluster that its specifications are checked against. */
 export class StackScope {
-  #otherStacks: readonly string[] | null = null
+  readonly volumes: VolumeOwners
+  #stacks: readonly string[] | null = null
 
   constructor(
     readonly view: ReadView,
     readonly stack: string,
     /** What a deploy is about to create, each as "secret shop_token". */
     private readonly planned: ReadonlySet<string> = new Set(),
-  ) {}
+  ) {
+    this.volumes = new VolumeOwners(view)
+  }
 
   get prefix(): string {
     return `${this.stack}_`
@@ -58,17 +62,10 @@ export class StackScope {
     return this.view.list('service').filter((s) => stackOf(s.spec) !== this.stack)
   }
 
-  /**
-   * The other stack that a name belongs to; null if there is none. The longest prefix decides: `shop_eu_db` belongs to
-   * `shop_eu` if that exists, and not to `shop`.
-   *
-   * @param isPartial whether a template follows the name, so that any text may
-   */
+  /** The other stack that a new name is reserved for, or null. `isPartial`: a template follows the name. */
   otherStackOf(name: string, isPartial = false): string | null {
-    const lower = name.toLowerCase()
-    const ownLength = lower.startsWith(this.prefix.toLowerCase()) ? this.stack.length : 0
-    const matches = (prefix: string): boolean => lower.startsWith(prefix) || (isPartial && prefix.startsWith(lower))
-    return this.#others().find((other) => other.length > ownLength && matches(`${other.toLowerCase()}_`)) ?? null
+    this.#stacks ??= listStacks(this.view)
+    return reservingStack(this.#stacks, { stack: this.stack, name, isPartial })
   }
 
   /** Checks the name of a new object. */
@@ -76,7 +73,8 @@ export class StackScope {
     if (!name.startsWith(this.prefix)) return denied(`the name "${shown(name)}" does not begin with ${this.prefix}`)
     const other = this.otherStackOf(name, isPartial)
     if (other === null) return []
-    return denied(`names that begin with ${shown(other)}_ belong to stack ${shown(other)}: choose another name`)
+    const reason = `names that begin with ${shown(other)}_ belong to stack ${shown(other)}: choose another name`
+    return [{ reason, conflict: `prefix ${name}` }]
   }
 
   /** Checks a reference to a network, secret or config: it is the stack's own, or granted. */
@@ -86,9 +84,13 @@ export class StackScope {
     // No grant allows it, since it gives certificates for every name in the zone.
     if (kind === 'secret' && isDnsCredentials(this.view, name))
       return denied(`secret ${shown(name)} has the credentials of the DNS provider`)
-    if (isNameGranted(this.view, this.stack, kind, name)) return []
-    if (kind === 'secret' && this.isBackupCredentials(name))
-      return denied(`secret ${shown(name)} has the credentials of a backup target`)
+    const isGranted = isNameGranted(this.view, this.stack, kind, name)
+    if (kind === 'secret' && this.isBackupCredentials(name)) {
+      const denials = denied(`secret ${shown(name)} has the credentials of a backup target`)
+      // A service that has it by a grant keeps it.
+      return isGranted ? asConflicts(`secret ${name}`, denials) : denials
+    }
+    if (isGranted) return []
     if (object ? stackOf(object.spec) === this.stack : this.isPlanned(kind, name)) return []
     return needsGrant(kind, name, `stack ${this.stack} has no ${kind} ${shown(name)}`)
   }
@@ -101,19 +103,6 @@ export class StackScope {
   credentialsUser(secret: string): string | null {
     if (isDnsCredentials(this.view, secret)) return 'the DNS provider'
     return this.isBackupCredentials(secret) ? 'a backup target' : null
-  }
-
-  #others(): readonly string[] {
-    const { view } = this
-    this.#otherStacks ??= [
-      ...new Set([
-        ...(['service', 'network', 'secret', 'config'] as const).flatMap((k) =>
-          view.list(k).map((o) => stackOf(o.spec)),
-        ),
-        ...view.list('stackAllowlist').map((grants) => grants.id),
-      ]),
-    ].filter((stack) => stack !== '' && stack !== this.stack && !isStackPattern(stack))
-    return this.#otherStacks
   }
 }
 

@@ -9,6 +9,7 @@ import type { ReadView } from '../store/index.js'
 import { mayDeploy } from './caller.js'
 import { allowCommand } from './grants.js'
 import { CONFIG, NETWORK, SECRET } from './object-fields.js'
+import { otherOwners } from './owners.js'
 import { type Violation, violationsOf } from './rules.js'
 import { type StackKind, StackScope, shown } from './scope.js'
 import { serviceViolations } from './service-fields.js'
@@ -90,7 +91,12 @@ export function payloadUserViolations(
  * @param what for the message: "update service shop_web"
  * @throws forbidden `forbiddenSetting` if there is a violation, with each field and the command that allows them
  */
-export function refuse(caller: Caller, stack: string, what: string, violations: readonly ObjectViolation[]): void {
+export function refuse(
+  caller: Caller,
+  { view, stack }: StackScope,
+  what: string,
+  violations: readonly ObjectViolation[],
+): void {
   if (violations.length === 0) return
   const lines = [...new Set(violations.map((v) => `  ${v.object}: ${printable(v.field)}: ${v.reason}`))]
   const more = lines.length > LISTED_MAX ? [`  and ${lines.length - LISTED_MAX} more`] : []
@@ -101,6 +107,15 @@ export function refuse(caller: Caller, stack: string, what: string, violations: 
       : []),
     ...new Set(
       grants.flatMap(({ kind, value }) => rootGrantWarning(kind, value) || []).map((text) => `WARNING: ${text}`),
+    ),
+    ...new Set(
+      grants
+        .slice(0, LISTED_MAX)
+        .filter((grant) => otherOwners(view, stack, grant).length > 0)
+        .map(
+          ({ kind, value }) =>
+            `WARNING: ${kind} ${value} belongs to another stack: use your own, unless both stacks are meant to share it`,
+        ),
     ),
     ...(grants.length > 0
       ? [

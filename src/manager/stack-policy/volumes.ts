@@ -1,6 +1,6 @@
 // Which volumes a deployer may back up, restore and remove.
 import type { Caller, ServiceSpec } from '#proto'
-import { forbidden, STACK_LABEL } from '../../common/index.js'
+import { forbidden } from '../../common/index.js'
 import { backedUpMembers } from '../backups/group-backups.js'
 import { sourceTarget } from '../backups/requests.js'
 import { VolumeCatalog } from '../backups/volume-catalog.js'
@@ -10,15 +10,20 @@ import { findVolume, homeName } from '../volumes/lookup.js'
 import { VolumeIndex } from '../volumes/volume-index.js'
 import { authorizeService } from './authorize.js'
 import { isRestricted, mayDeploy } from './caller.js'
-import { isNameGranted } from './grants.js'
 import { checkBackupTarget, TARGET_LABEL } from './mounts.js'
 import { StackScope, shown } from './scope.js'
 import { refuse } from './violations.js'
+import { VolumeOwners } from './volume-owners.js'
 
 const STACK_LENGTH_MAX = 63
 
 export interface BackupAccess {
-  readonly verb: 'back up' | 'restore' | 'read the backups of' | 'cancel the backup or restore of'
+  readonly verb:
+    | 'back up'
+    | 'restore'
+    | 'read the backups of'
+    | 'verify the backups of'
+    | 'cancel the backup or restore of'
   readonly volume: string
   /** Empty if the request names none. */
   readonly target: string
@@ -33,22 +38,26 @@ export function authorizeBackup(view: ReadView, caller: Caller, access: BackupAc
   const { index } = catalog
   const target = access.target || defaultTarget(view, catalog, access)
   // A group may have, or have had, a volume that its stack was only granted.
-  const readsData = verb === 'restore' || verb === 'read the backups of'
+  const readsData = verb === 'restore' || verb === 'read the backups of' || verb === 'verify the backups of'
   const members = readsData ? [...catalog.members(volume), ...backedUpMembers(view, volume)] : []
   for (const name of new Set([volume, destination || volume, ...members])) {
-    const stack = requireOwnVolume(view, caller, name)
+    const scope = new StackScope(view, requireOwnVolume(view, caller, name))
     const object = `volume ${shown(name)}`
-    const denials = checkBackupTarget(target, new StackScope(view, stack))
+    const denials = checkBackupTarget(target, scope)
     refuse(
       caller,
-      stack,
+      scope,
       `${verb} ${object}`,
       denials.map((denial) => ({ ...denial, object, field: 'Target' })),
     )
   }
   // A backup gives the target's credentials to the volume's node, which any worker can claim to be.
-  if (verb === 'back up' && catalog.exists(volume) && usersOf(index, volume).length === 0 && !findVolume(view, volume))
-    throw forbidden('adminRequired', `no service mounts volume ${shown(volume)}: only an admin may back it up`)
+  const usesNode = verb === 'back up' || verb === 'verify the backups of'
+  if (usesNode && catalog.exists(volume) && usersOf(index, volume).length === 0 && !findVolume(view, volume))
+    throw forbidden(
+      'adminRequired',
+      `no service mounts volume ${shown(volume)}: only an admin may back it up or verify its backups`,
+    )
   if (verb !== 'restore') return
   // A restore stops the tasks of these services, and may run a command in one.
   authorizeUsers(view, caller, { name: homeName(view, destination || volume), verb: 'restore' })
@@ -61,7 +70,7 @@ export function authorizeVolumeWrite(view: ReadView, caller: Caller, name: strin
 }
 
 /** Checks that the caller may change every service that mounts the volume. */
-function authorizeUsers(
+export function authorizeUsers(
   view: ReadView,
   caller: Caller,
   { name, verb }: { readonly name: string; readonly verb: string },
@@ -90,34 +99,29 @@ export function authorizeVolumeRemoval(view: ReadView, caller: Caller | null, na
 const usersOf = (index: VolumeIndex, volume: string): ServiceSpec[] =>
   index.services(volume).flatMap(({ service }) => service.spec ?? [])
 
-/** Returns the stack that the volume is named after, unless its labels or its services show that it is another's. It need not exist. */
-function ownStackOf(view: ReadView, index: VolumeIndex, caller: Caller, name: string): string | undefined {
-  const labelled = [
-    findVolume(view, name)?.spec?.annotations?.labels[STACK_LABEL],
-    ...index.services(name).map(({ use }) => use.labels[STACK_LABEL]),
-    ...index.copies(name).map(({ copy }) => copy.stack),
-  ].filter(Boolean)
-  const isOwner = (stack: string): boolean => {
-    if (labelled.length > 0) return labelled.every((label) => label === stack)
-    const isShared =
-      isNameGranted(view, stack, 'volume', name) || usersOf(index, name).some((spec) => stackOf(spec) !== stack)
-    return !isShared && new StackScope(view, stack).checkName(name).length === 0
-  }
+/** Returns the caller's stack that owns the volume and that it is named after. The volume need not exist. */
+function ownStackOf(owners: VolumeOwners, caller: Caller, name: string): string | undefined {
   const prefixes = [...name.slice(0, STACK_LENGTH_MAX + 1).matchAll(/_/g)].map((match) => name.slice(0, match.index))
-  return prefixes.find((prefix) => mayDeploy(caller, prefix) && isOwner(prefix))
+  const stack = prefixes.find((prefix) => mayDeploy(caller, prefix) && owners.belongsTo(name, prefix))
+  // An admin, or an older version, may have let two stacks create copies under one name.
+  return owners.index.copies(name).every(({ copy }) => copy.stack === '' || copy.stack === stack) ? stack : undefined
 }
 
 /** Returns the test of whether a volume is one of the deployer's own. */
 export function ownVolumeFilter(view: ReadView, caller: Caller): (name: string) => boolean {
-  const index = new VolumeIndex(view)
-  return (name) => ownStackOf(view, index, caller, name) !== undefined
+  const owners = new VolumeOwners(view)
+  return (name) => ownStackOf(owners, caller, name) !== undefined
 }
 
-function requireOwnVolume(view: ReadView, caller: Caller, name: string): string {
-  const stack = ownStackOf(view, new VolumeIndex(view), caller, name)
+/** Returns the volume's stack. @throws forbidden unless that is one of the caller's */
+export function requireOwnVolume(view: ReadView, caller: Caller, name: string): string {
+  const stack = ownStackOf(new VolumeOwners(view), caller, name)
   if (stack !== undefined) return stack
+  const owner = new VolumeOwners(view).ownerOf(name)
+  const reason =
+    owner && !mayDeploy(caller, owner) ? 'it belongs to another stack' : 'their own volumes are named STACK_NAME'
   throw forbidden(
     'otherStack',
-    `volume ${shown(name)} does not belong to the stacks of user ${caller.user} (${caller.stacks.join(', ')}): their own volumes are named STACK_NAME`,
+    `volume ${shown(name)} does not belong to the stacks of user ${caller.user} (${caller.stacks.join(', ')}): ${reason}`,
   )
 }

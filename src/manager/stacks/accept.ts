@@ -8,12 +8,12 @@ import {
   type DeployRequest,
   StepAction,
 } from '#proto'
-import { checkStackSize } from '../../common/deployment.js'
+import { checkDeployerObjects, checkStackSize } from '../../common/deployment.js'
 import { type Clock, conflict, invalid, ShoalError, SLICE_MS, STACK_LABEL, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { equal, requireManagers, stackOf, withPayloadIds } from '../objects/index.js'
 import { checkQuotas } from '../quotas/index.js'
-import { requireStack } from '../stack-policy/index.js'
+import { isRestricted, requireStack } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { ServiceBatch } from './apply.js'
 import { auditedUpdate } from './audit.js'
@@ -28,8 +28,8 @@ import { haveSameDefinitions, storedSpec } from './stored-spec.js'
 const CONDITIONS = ['service_started', 'service_healthy', 'service_completed_successfully']
 
 /**
- * Returns warnings. A request with the id of a stored deployment changes nothing. No deployment may make progress
- * meanwhile. @throws unavailable if the request should be repeated
+ * Returns warnings. A request with the id of a stored deployment changes nothing. No deployment of the stack may
+ * make progress meanwhile. @throws unavailable if the request should be repeated
  */
 export async function acceptDeployment(modules: DeploymentModules, request: DeployRequest): Promise<string[]> {
   const { store, writer } = modules
@@ -96,7 +96,9 @@ export function checkId(id: string): void {
     refuse(`invalid deployment ID "${id}": use up to 64 random letters, digits, _ and -`)
 }
 
-function checkRequest({ stack, services, networks, secrets, configs }: DeployRequest): void {
+function checkRequest({ stack, services, networks, secrets, configs, caller }: DeployRequest): void {
+  const changed = services.filter((service) => !service.unchangedAt)
+  if (isRestricted(caller)) checkDeployerObjects(changed.length + networks.length + secrets.length + configs.length)
   checkStackSize(stack, { services: services.length, resources: networks.length + secrets.length + configs.length })
   for (const spec of [...services.map((s) => s.spec), ...networks, ...secrets, ...configs])
     if (stack === '' || stackOf(spec) !== stack) refuse(`${nameOf(spec)} needs the label ${STACK_LABEL}=${stack}`)

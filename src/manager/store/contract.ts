@@ -25,6 +25,7 @@ import type {
   Timestamp,
   Version,
   Volume,
+  VolumeOwner,
 } from '#proto'
 import type { DiskPressure, ProposalOptions, ProposalOutcome } from '../../raft/index.js'
 import type { Specified } from './read-versions.js'
@@ -35,6 +36,7 @@ export interface Tables {
   readonly alertState: AlertState
   readonly imageTag: ImageTag
   readonly serviceRelease: ServiceRelease
+  readonly volumeOwner: VolumeOwner
   readonly incident: Incident
   readonly stackRevision: StackRevision
   readonly revisionSpec: RevisionSpec

@@ -28,6 +28,7 @@ import {
   Task,
   type TaskSpec,
   Volume,
+  VolumeOwner,
 } from '#proto'
 import { keepsAddresses } from '../objects/task.js'
 import type { Kind, Tables } from './contract.js'
@@ -67,6 +68,7 @@ export const KINDS: readonly Kind[] = [
   'backupJob',
   'imageTag',
   'serviceRelease',
+  'volumeOwner',
 ]
 
 /** Makes the secondary keys. */
@@ -147,6 +149,7 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   stackRevision: { codec: StackRevision, uniqueName: () => null, keys: () => [] },
   serviceRelease: { codec: ServiceRelease, uniqueName: () => null, keys: () => [] },
   imageTag: { codec: ImageTag, uniqueName: () => null, keys: () => [] },
+  volumeOwner: { codec: VolumeOwner, uniqueName: () => null, keys: () => [] },
   revisionSpec: { codec: RevisionSpec, uniqueName: () => null, keys: () => [] },
   deployment: { codec: Deployment, uniqueName: () => null, keys: () => [] },
   deploymentStep: { codec: DeploymentStep, uniqueName: () => null, keys: () => [] },

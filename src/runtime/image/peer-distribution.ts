@@ -1,5 +1,6 @@
 import { type FSWatcher, watch } from 'node:fs'
 import { type FileHandle, open, rm } from 'node:fs/promises'
+import { COMPOSE_PROJECT_LABEL } from '../../common/compose-host.js'
 import { type Clock, internal, notFound } from '../../common/index.js'
 import type { ImageRecord } from '../content/database.js'
 import type { Digest, ImagePlatform } from '../contract.js'
@@ -20,6 +21,8 @@ export interface SharedImage {
   readonly isPulled?: boolean
   readonly taggedMs?: number
   readonly arrivedMs?: number
+  /** The stack or Compose project that it was built for. */
+  readonly project?: string
   /** The platforms of the image, or of all images in its index. */
   readonly platforms?: readonly ImagePlatform[]
 }
@@ -46,6 +49,7 @@ export class ImageShare {
     if (!found?.record) return null
     const { record } = found
     const { config } = await this.store.config(record.id)
+    const project = config.config?.Labels?.[COMPOSE_PROJECT_LABEL]
     const created = Date.parse(config.created ?? '')
     const own = found.reference?.manifest?.digest ?? record.manifest.digest
     return {
@@ -56,6 +60,7 @@ export class ImageShare {
       isPulled: Boolean(found.reference?.manifest) && !found.reference?.parts && !record.isMadeHere,
       taggedMs: found.reference?.taggedMs ?? record.lastTaggedMs,
       arrivedMs: record.arrivedMs ?? 0,
+      ...(project && { project }),
       platforms: (await this.#platformsOfIndex(wanted || own)) ?? [config],
     }
   }

@@ -290,6 +290,7 @@ export class ImageDistribution {
       createdMs: here?.createdMs ?? 0,
       isCopy: here?.isPulled === true && !here.isPublished,
       taggedMs: Math.floor(here?.taggedMs ?? 0),
+      project: here?.project ?? '',
       arrivedMs: Math.floor(here?.arrivedMs ?? 0),
       platforms: (here?.platforms ?? []).map(({ os, architecture, variant = '' }) => ({ os, architecture, variant })),
       port: callerIds.length > 0 ? await this.#server.listen(swarm) : 0,

@@ -43,6 +43,16 @@ const FOR_DEPLOYERS = [
   ...withMethod('GET', '/shoal/stacks/:name/compose /shoal/volumes/:name/source'),
   ...withMethod('POST', '/shoal/stacks/:name/volumes /shoal/volumes/:name/source/:id/commit'),
   'PUT /shoal/volumes/:name/source/:id',
+  'POST /shoal/backups/verify',
+  'GET /shoal/volumes/:name/archive',
+  'HEAD /shoal/volumes/:name/archive',
+  'GET /shoal/volumes/:name/files',
+  'GET /shoal/volumes/:name/retired-copies',
+  'POST /shoal/volumes/:name/adopt',
+  'POST /shoal/volumes/:name/adopt-copy',
+  'POST /shoal/volumes/:name/move',
+  'POST /shoal/volumes/:name/cancel-move',
+  'POST /shoal/volumes/prune-retired',
   ...withMethod(
     'DELETE',
     '/services/:id /networks/:id /secrets/:id /configs/:id /shoal/volumes/:name /shoal/stacks/:name/volumes',
@@ -105,12 +115,19 @@ test('a route for viewers or deployers that names an object checks or filters it
   t.deepEqual(unchecked, ['GET /nodes/:id', 'POST /exec/:id/start', 'POST /exec/:id/resize', 'GET /exec/:id/json'])
 })
 
+test('every route for viewers or deployers says how the owner of its objects is checked', (t) => {
+  const missing = [...ROUTE_TABLE]
+    .filter(([, { role, target, filter, owner }]) => role !== UserRole.ADMIN && !target && !filter && !owner)
+    .map(([route]) => route)
+  t.deepEqual(missing, [], 'give them a target, a filter or an owner in src/api/access/route-table.ts')
+})
+
 /** The routes that the client's role is not refused on. */
 async function admitted(client: Client, refusal: RegExp): Promise<string[]> {
   const found: string[] = []
   for (const route of routes) {
     const [method, pattern] = route.split(' ') as [string, string]
-    const response = await client.open(method, pattern.replace(/:\w+|\*/g, 'x'))
+    const response = await client.open(method, pattern.replace(/:\w+|\*/g, method === 'HEAD' ? 'x_data' : 'x'))
     let body = ''
     if (response.statusCode === 403) for await (const part of response) body += part
     response.destroy()

@@ -1,5 +1,5 @@
 import test, { type ExecutionContext } from 'ava'
-import { NodeRole, QuotaLimits, UpdateQuotaRequest, UpdateRequest, VolumeCopy } from '#proto'
+import { CopyState, NodeRole, QuotaLimits, UpdateQuotaRequest, UpdateRequest, VolumeCopy, VolumeSize } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { checkQuotas, quotas } from '../../../src/manager/quotas/index.js'
 import { removeQuota, updateQuota } from '../../../src/manager/quotas/update.js'
@@ -115,6 +115,29 @@ test('volumes count once for each name, and also without a service', async (t) =
   await check({ ...volume('shop_a', '1G'), replicas: 9 })
   for (const parts of [volume('shop_a'), volume(''), volume('shop_old', 'none')])
     await refused(t, check(parts), /has no size/)
+})
+
+test('volumes count as their nodes report them, with retired copies and for their owner', async (t) => {
+  const c = await setUp(t)
+  const labels = { 'shoal.size': '1G' }
+  const retired = { name: 'shop_db', state: CopyState.COPY_RETIRED, labels }
+  const volumes = [
+    { id: 'grown', name: 'shop_db', labels, size: VolumeSize.create({ sizeBytes: 2 * GIB }) },
+    { id: 'measured', ...retired, allocatedBytes: GIB / 2 },
+    { id: 'from an older node', ...retired },
+    { id: 'directory', name: 'shop_old', labels, allocatedBytes: GIB / 4 },
+    { id: 'foreign', ...retired, name: 'shop_eu_db', stack: 'shop_eu' },
+  ].map((copy) => VolumeCopy.create(copy))
+  await c.addNode('w3', { features: [...FEATURES], volumes })
+  const check = async (from: Parts | null, to: Parts) =>
+    checkQuotas(c.store.view(), [{ from: from && specOf('shop_db', from), to: specOf('shop_db', to) }])
+  await set(c, 'shop', { volumeBytes: 2 * GIB })
+  await refused(t, check(null, volume('shop_new', '1G')), /usage is 3.75GiB .*prune --retired` frees up to 1.5GiB/)
+  for (const name of ['shop_db', 'shop_old']) await check(volume(name, '1G'), volume(name, '1G'))
+  await set(c, 'shop', { volumeBytes: 9 * GIB })
+  await refused(t, check(null, volume('shop_old', '1G')), /shop_old has no size.*shoal volume move shop_old w3/)
+  await check(null, { ...volume('shop_old', '1G'), replicas: 0 })
+  await check(volume('shop_old'), volume('shop_old', '1G'))
 })
 
 test("a pattern's quota is for each of its stacks, or shared by them", async (t) => {
