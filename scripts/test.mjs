@@ -176,6 +176,8 @@ async function runUnitTests() {
       files: groupByProcess(unitFiles),
       root,
       node,
+      // The processes load the same chunks. Node.js 20 has no such cache, and ignores the variable.
+      env: { NODE_COMPILE_CACHE: resolve(root, 'compile-cache') },
       concurrency: systemFiles.length > 0 ? CORES : 2 * CORES,
     })
   } finally {

@@ -8,8 +8,8 @@ import { simulate } from './world.js'
 
 /** From 1 on. */
 const FIXED_SEEDS = 10
-/** From a first one that follows from `testSeed`. */
-const NEW_SEEDS = 40
+/** From a first one that follows from `testSeed`. `npm run soak -- sim` runs more. */
+const NEW_SEEDS = 10
 const STEPS = 10_000
 const DETERMINISM_SEEDS = 5
 /** Seeds that once found a bug, in the member or in the simulated world. */
