@@ -1,8 +1,10 @@
-// npm run soak -- mutation [COUNT | MUTANT…] [--seed N] [--budget SECONDS] [--incremental]
+// npm run soak -- mutation [COUNT | MUTANT…] [--seed N] [--budget SECONDS] [--incremental] [--short]
 // Lists the mutants that no test notices (docs/internals/mutation-tests.md).
+
 import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { parseArgs } from 'node:util'
+import { isInShortRun } from '../runner/sizes.js'
 import { soakSeed } from '../support/seed.js'
 import { type Bundle, buildBundles } from './bundles.js'
 import { type Mutant, sample } from './mutants.js'
@@ -12,14 +14,20 @@ const DIR = 'build/mutation'
 const TARGET_SCORE = 0.9
 
 const { values, positionals } = parseArgs({
-  options: { seed: { type: 'string' }, budget: { type: 'string', default: '20' }, incremental: { type: 'boolean' } },
+  options: {
+    seed: { type: 'string' },
+    budget: { type: 'string', default: '20' },
+    incremental: { type: 'boolean' },
+    short: { type: 'boolean' },
+  },
   allowPositionals: true,
 })
 const budgetMs = Number(values.budget) * 1000
 if (!(budgetMs > 0)) fail(`invalid budget "${values.budget}": give the seconds of CPU time for each mutant`)
 const isSample = /^([1-9]\d*)?$/.test(positionals.join(' '))
 
-const { mutants, bundles } = await buildBundles(DIR)
+const { mutants, bundles: allBundles } = await buildBundles(DIR)
+const bundles = allBundles.filter(({ name }) => !values.short || isInShortRun(`build/test/${name}.test.js`))
 const chosen = isSample
   ? sample(mutants, soakSeed(values.seed), Number(positionals[0] ?? 100))
   : positionals.flatMap(mutantsNamed)
