@@ -84,6 +84,7 @@ const SINCE_0_5_0 = [
   'release-errors',
   'image-owners',
   'volume-owners',
+  'raft-format-2',
   'image-mounts',
   'compose-options',
 ] as const

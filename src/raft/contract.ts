@@ -28,6 +28,8 @@ export interface StateMachine {
   objectCount?(): number
   /** No applied entry after this one has a `TaskChange`. */
   lastTaskChangeIndex?(): number
+  /** The format that this member's directory needs for what may be written from now on. By default 1. */
+  requiredFormat?(raftId: number): number
 }
 
 /** One proposal of a committed entry. */

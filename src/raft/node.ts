@@ -33,6 +33,7 @@ import { forceNewCluster, initialLog } from './node-bootstrap.js'
 import { MembershipChanges } from './node-changes.js'
 import { DiskSpaceMonitor } from './node-disk-space.js'
 import { ElectionRetry, type RoleState } from './node-election-retry.js'
+import { FormatUpdater } from './node-format.js'
 import { Leadership } from './node-leadership.js'
 import { LeadershipTransfer } from './node-leadership-transfer.js'
 import { LostEntriesRecovery } from './node-lost-entries.js'
@@ -98,6 +99,7 @@ export class Member implements RaftNode {
   #diskSpace!: DiskSpaceMonitor
   #lostEntries!: LostEntriesRecovery
   #olderMembers!: OlderMembers
+  #format!: FormatUpdater
 
   #inbox: PeerMessage[] = []
   #inboxBytes = 0
@@ -211,6 +213,7 @@ export class Member implements RaftNode {
       logger: coreLogger(this.#logger, log.raftId),
     })
     this.#lostEntries = new LostEntriesRecovery(this.#core, this.#logger)
+    this.#format = new FormatUpdater({ stateMachine, log, clock, logger: this.#logger })
     this.#olderMembers = new OlderMembers({
       stateMachine,
       clock,
@@ -279,6 +282,7 @@ export class Member implements RaftNode {
       },
       installed: (index) => {
         this.#applied = index
+        this.#format.update()
         this.#reads.retry() // as after a membership change
         this.#membersChanged()
       },
@@ -529,6 +533,7 @@ export class Member implements RaftNode {
       this.#applied = e.index
       this.#leadership.applied(e)
     }
+    this.#format.update()
     this.#dispatch(m.responses)
     this.#campaignAlone()
   }

@@ -9,6 +9,7 @@ import { ClusterClock, withOrderKept } from './cluster-clock.js'
 import type { Commit, Kind, Proposer, ReadView, Store, StoreEvent, Transaction } from './contract.js'
 import { diskFull, isAdmitted } from './disk-pressure.js'
 import { STORE_DEFAULTS, type StoreOptions } from './options.js'
+import { requiredRaftFormat } from './raft-format.js'
 import { ReadVersions } from './read-versions.js'
 import { decodeState, encodeState } from './snapshot.js'
 import { State } from './state.js'
@@ -405,6 +406,10 @@ class RaftStore implements ReplicatedStore {
 
   objectCount(): number {
     return this.#applied.objectCount
+  }
+
+  requiredFormat(raftId: number): number {
+    return requiredRaftFormat(this.#applied, raftId)
   }
 
   lastTaskChangeIndex(): number {

@@ -80,7 +80,7 @@ const COPY_BATCH = 1000
 
 /** The paths and open handles that belong to one data key. */
 interface Epoch {
-  readonly key: DataKey
+  key: DataKey
   readonly sealer: Sealer
   readonly store: KeyValueStore
   readonly storePath: string
@@ -506,6 +506,24 @@ export class DurableLog implements StorageReader {
     })
   }
 
+  /** The format of the directory. A version that does not know it refuses to open the log. */
+  get format(): number {
+    return this.epoch.key.format ?? 1
+  }
+
+  /** Stores a later format. Unlike with other writes, the log stays usable after a failure: the file is replaced atomically. */
+  async raiseFormat(format: number): Promise<void> {
+    if (this.#closed) return
+    await this.#writes.run(async () => {
+      // After a failed rotation, the file may have another key than this object.
+      if (this.#failure !== null || format <= this.format) return
+      const { dir, disk, randomBytes } = this.options
+      const key = { ...this.epoch.key, format }
+      await saveDataKey(disk, `${dir}/keys.json`, key, this.kek, randomBytes)
+      this.epoch.key = key
+    })
+  }
+
   derivedKey(purpose: string): Uint8Array {
     return derivedKey(this.epoch.key.dek, purpose)
   }
@@ -514,7 +532,7 @@ export class DurableLog implements StorageReader {
     const { dir, disk, randomBytes } = this.options
     await this.#discarding
     const old = this.epoch
-    const key: DataKey = { epoch: old.key.epoch + 1, dek: randomBytes(32) }
+    const key: DataKey = { epoch: old.key.epoch + 1, dek: randomBytes(32), format: this.format }
     await disk.remove(`${dir}/e${key.epoch}`)
     const next = await openEpoch(this.options, key)
     const tags: Uint8Array[] = []

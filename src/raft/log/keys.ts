@@ -8,9 +8,12 @@ export interface DataKey {
   /** Rises by one with each new key. The directory of the files that it encrypts is named after it. */
   readonly epoch: number
   readonly dek: Uint8Array
+  /** The format of the member's directory, which is stored with the key. By default 1. */
+  readonly format?: number
 }
 
-const FORMAT = 1
+/** The latest format that this version reads. The formats differ only in what entries and snapshots may contain. */
+export const FORMAT_MAX = 2
 
 interface KeysFile {
   readonly format: number
@@ -46,7 +49,14 @@ export async function saveDataKey(
   kek: Uint8Array | null,
   random: Random,
 ): Promise<void> {
-  let file: KeysFile = { format: FORMAT, epoch: key.epoch, dek: hex(key.dek), salt: null, nonce: null, tag: null }
+  let file: KeysFile = {
+    format: key.format ?? 1,
+    epoch: key.epoch,
+    dek: hex(key.dek),
+    salt: null,
+    nonce: null,
+    tag: null,
+  }
   if (kek !== null) {
     const salt = random(16)
     const nonce = random(12)
@@ -74,9 +84,10 @@ export async function loadDataKey(disk: Disk, path: string, kek: Uint8Array | nu
   const text = Buffer.from(bytes).toString('latin1')
   if (!isKeysFileValid(text)) throw damaged(path, 'the data key', 'does not match its checksum')
   const file = JSON.parse(bodyOf(text)) as KeysFile
-  if (file.format > FORMAT) throw newerFormat(`raft state ${path}`, { found: file.format, known: FORMAT })
+  if (file.format > FORMAT_MAX) throw newerFormat(`raft state ${path}`, { found: file.format, known: FORMAT_MAX })
   const dek = Buffer.from(file.dek, 'hex')
-  if (file.nonce === null || file.tag === null || file.salt === null) return { epoch: file.epoch, dek }
+  if (file.nonce === null || file.tag === null || file.salt === null)
+    return { epoch: file.epoch, dek, format: file.format }
   const wrong = (why: string) =>
     unauthorized('wrongUnlockKey', `raft state ${path} cannot be opened: ${why}; unlock with the current unlock key`)
   if (kek === null) throw wrong('it is locked and no unlock key was given')
@@ -93,5 +104,5 @@ export async function loadDataKey(disk: Disk, path: string, kek: Uint8Array | nu
   } catch {
     throw wrong('the unlock key is wrong')
   }
-  return { epoch: file.epoch, dek: plain }
+  return { epoch: file.epoch, dek: plain, format: file.format }
 }

@@ -438,10 +438,10 @@ test('keys and records of a later format are refused with the version to use, no
   await (await open(dir, FRESH)).close()
   const path = join(dir, 'keys.json')
   const before = readFileSync(path, 'utf8')
-  const body = JSON.stringify({ ...JSON.parse(before.slice(65)), format: 2 })
+  const body = JSON.stringify({ ...JSON.parse(before.slice(65)), format: 3 })
   writeFileSync(path, `${createHash('sha256').update(body).digest('hex')} ${body}\n`)
   await t.throwsAsync(open(dir), {
-    message: `raft state ${path} has format 2, this shoald reads format 1: use the version of Shoal that wrote it, or a later one`,
+    message: `raft state ${path} has format 3, this shoald reads format 2: use the version of Shoal that wrote it, or a later one`,
   })
   writeFileSync(path, before)
   const log = await open(dir)
@@ -467,4 +467,23 @@ test('the given number of old snapshots is retained, also after a restart', asyn
   await (await open(dir, null, { keepOldSnapshots: () => 1 })).close()
   t.deepEqual(snapshots(), ['4', '5'])
   rmSync(dir, { recursive: true })
+})
+
+test('a log keeps format 1 until that is raised, and then keeps format 2 with new keys', async (t) => {
+  const dir = await scratch()
+  const stored = (): number => JSON.parse(readFileSync(join(dir, 'keys.json'), 'utf8').slice(65)).format
+  await (await open(dir, FRESH)).close()
+  let log = await open(dir)
+  await log.rotateKek(null)
+  t.is(stored(), 1)
+  void log.raiseFormat(2)
+  await log.append([entry(1)], hard(1, 1))
+  t.is(stored(), 2)
+  for (const kek of [Buffer.alloc(32, 7), Buffer.alloc(32, 8), null]) {
+    await log.rotateKek(kek)
+    await log.close()
+    log = await open(dir, null, { kek })
+    t.deepEqual([stored(), log.format, log.lastIndex()], [2, 2, 1])
+  }
+  await log.close()
 })

@@ -19,3 +19,15 @@ for (const isOlder of [true, false])
     const { log } = (member.node as unknown as { inspect(): { log: { firstIndex(): number } } }).inspect()
     t.is(log.firstIndex() > index, isOlder)
   })
+
+test('a leader and a follower raise their format when their state requires it', async (t) => {
+  const lab = await Lab.create()
+  t.teardown(() => lab.close())
+  const members = await lab.cluster(2)
+  const formats = (): number[] =>
+    members.map(({ node }) => (node as unknown as { inspect(): { log: { format: number } } }).inspect().log.format)
+  t.deepEqual(formats(), [1, 1])
+  for (const { machine } of members) Object.assign(machine, { requiredFormat: () => 2 })
+  await write(members[0]!, 'change')
+  await until('both have format 2', () => formats().every((format) => format === 2))
+})
