@@ -27,13 +27,11 @@ export class FormatUpdater {
     const format = stateMachine.requiredFormat?.(log.raftId) ?? log.format
     if (format <= log.format) return
     this.#attemptedMs = clock.monotonic()
-    log
-      .raiseFormat(format)
-      .catch((caught: unknown) =>
-        logger.warn('failed to raise the format of the raft state, retrying', {
-          format,
-          error: ShoalError.from(caught).message,
-        }),
-      )
+    log.raiseFormat(format).catch((caught: unknown) =>
+      logger.warn('failed to raise the format of the raft state, retrying', {
+        format,
+        error: ShoalError.from(caught).message,
+      }),
+    )
   }
 }

@@ -115,6 +115,7 @@ const FILTERS: { readonly [K in Kind]: Readonly<Record<string, Test<Tables[K]>>>
   stackRevision: {},
   revisionSpec: {},
   imageTag: {},
+  serviceRelease: {},
   volumeOwner: {},
   deployment: {},
   deploymentStep: {},

@@ -116,6 +116,7 @@ class Scenario {
     const reports = ['n1', 'n2'].map((nodeId) => ({
       nodeId,
       domains: [],
+      responses: [],
       diskUsedPercent: null,
       intervalMs: 15_000,
       tasks: running.flatMap((task) => {
