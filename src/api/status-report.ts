@@ -1,3 +1,10 @@
+import type {
+  ProblemFields,
+  StatusFields,
+  VolumeFields,
+  VolumeListFields,
+  WithOtherFields,
+} from '../common/filtered-json.js'
 import { isExpectedToRecover } from '../common/incidents.js'
 import { isOutOfSpace, rfc3339, STACK_LABEL, unavailable } from '../common/index.js'
 import { severityOf } from '../common/problem-kinds.js'
@@ -23,7 +30,7 @@ import { protectionJson } from './convert/volume-protection.js'
 const EMPTY = { Nodes: [], Services: [], RunningTasks: {} } as const
 
 /** The response of `GET /shoal/status` on a manager (docs/api.md). With `stack`, only what belongs to that stack. */
-export function clusterReport(m: ApiModules, status: ClusterStatus, stack: string): object {
+export function clusterReport(m: ApiModules, status: ClusterStatus, stack: string): WithOtherFields<StatusFields> {
   const services = status.services.filter((s) => !stack || s.service.spec?.annotations?.labels[STACK_LABEL] === stack)
   const names = new Set(services.map((s) => s.service.spec?.annotations?.name))
   const volumes = (stack && status.store ? listProtection(status.store) : []).filter((v) =>
@@ -51,9 +58,16 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
     Nodes: status.nodes.map(nodeJson),
     Services: services.map((s) => serviceJson(s.service, s.status)),
     RunningTasks,
-    ...(stack && {
-      Volumes: volumes.map((v) => ({ Name: v.name, Members: v.members, Protection: protectionJson(v.protection) })),
-    }),
+    ...(stack &&
+      ({
+        Volumes: volumes.map(
+          (v): WithOtherFields<Pick<VolumeFields, 'Name' | 'Members'>> => ({
+            Name: v.name,
+            Members: v.members,
+            Protection: protectionJson(v.protection),
+          }),
+        ),
+      } satisfies VolumeListFields)),
   }
 }
 
@@ -61,7 +75,7 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
  * The response on a host without a running manager. `since` gives the start of a problem that has none of its own.
  * @throws unavailable `notManager` on a healthy worker, which has no cluster state
  */
-export function hostReport(m: ApiModules, since: (cause: string) => number): object {
+export function hostReport(m: ApiModules, since: (cause: string) => number): WithOtherFields<StatusFields> {
   const { localNodeState, error, remoteManagers, isDisconnected } = m.cluster.state()
   const Name = m.facts.name
   if (localNodeState === 'inactive') {
@@ -148,7 +162,7 @@ function concerns({ subject: { type, name } }: Problem, services: readonly Servi
   })
 }
 
-export function problemJson(problem: Problem & Partial<ActiveProblem>): object {
+export function problemJson(problem: Problem & Partial<ActiveProblem>): WithOtherFields<Required<ProblemFields>> {
   const { kind, subject, sinceMs = 0, cause, remedy, taskId, incidentKey, silencedUntilMs } = problem
   return {
     Kind: kind,

@@ -1,4 +1,25 @@
 // What a viewer or deployer gets of each response. A filter takes the JSON that an admin would get.
+
+import type {
+  AnyVolumeFields,
+  BackupFields,
+  BackupListFields,
+  ChangedObjects,
+  ChangesFields,
+  ContainerFields,
+  DomainFields,
+  GatewayFields,
+  GatewaySpecFields,
+  NetworkFields,
+  PayloadUpdateFields,
+  PayloadVersionFields,
+  ProblemFields,
+  SpecObjectFields,
+  StatsFields,
+  StatusFields,
+  VerboseNetworkFields,
+  VolumeListFields,
+} from '../../common/filtered-json.js'
 import { STACK_LABEL } from '../../common/index.js'
 import { PROBLEM_KINDS, PROBLEMS } from '../../common/problem-kinds.js'
 import type { EngineEvent } from '../../engine/index.js'
@@ -11,24 +32,19 @@ export type Filter = (json: never, scope: Scope) => unknown
 
 type Labels = Readonly<Record<string, string>> | null | undefined
 
-/** A service, secret or config. */
-interface SpecJson {
-  readonly ID: string
-  readonly Spec: { readonly Labels?: Labels }
-}
-
 const stackIn = (labels: Labels): string | undefined => labels?.[STACK_LABEL]
 const forRole = <T>(json: T, scope: Scope, stack: string | undefined): T => (scope.deploys(stack) ? json : redact(json))
 
-export const specObject = (json: SpecJson, scope: Scope): SpecJson => forRole(json, scope, stackIn(json.Spec.Labels))
+export const specObject = (json: SpecObjectFields, scope: Scope): SpecObjectFields =>
+  forRole(json, scope, stackIn(json.Spec.Labels))
 
-export const specObjects = (list: readonly SpecJson[], scope: Scope): SpecJson[] =>
+export const specObjects = (list: readonly SpecObjectFields[], scope: Scope): SpecObjectFields[] =>
   list.filter((json) => scope.sees(stackIn(json.Spec.Labels))).map((json) => specObject(json, scope))
 
 /** Secrets or configs. The data of a shared config is not shown. */
 export const payloads =
   (kind: 'secret' | 'config') =>
-  (list: readonly SpecJson[], scope: Scope): SpecJson[] =>
+  (list: readonly SpecObjectFields[], scope: Scope): SpecObjectFields[] =>
     list
       .filter((json) => {
         const stored = scope.view().get(kind, json.ID)
@@ -43,59 +59,50 @@ export const byRole = (json: unknown, scope: Scope): unknown =>
 
 /** The names of the services that use a secret or config. */
 export function payloadUsers(json: unknown, scope: Scope): unknown {
-  const one = (entry: { readonly Services: readonly string[] }): object => ({
+  const one = (entry: PayloadVersionFields & Partial<PayloadUpdateFields>): object => ({
     ...entry,
     Services: entry.Services.filter((name) => scope.seesServiceNamed(name)),
+    ...(entry.PausedServices && {
+      PausedServices: entry.PausedServices.filter((name) => scope.seesServiceNamed(name)),
+    }),
   })
   return Array.isArray(json) ? json.map(one) : one(json as never)
 }
 
-export const containers = (list: readonly { readonly Id: string; readonly Labels: Labels }[], scope: Scope): object[] =>
+export const containers = (list: readonly ContainerFields[], scope: Scope): object[] =>
   list.flatMap((json) => {
     const task = scope.taskOfContainer(json.Id, json.Labels)
     const stack = task && scope.stackOfTask(task)
     return stack !== null && scope.sees(stack) ? [forRole(json, scope, stack)] : []
   })
 
-interface NetworkJson {
-  readonly Id: string
-  readonly Labels: Labels
-  readonly Containers?: Readonly<Record<string, { readonly Name: string }>>
-  readonly Services?: Readonly<Record<string, unknown>>
-}
-
 const where = <T>(map: Readonly<Record<string, T>>, keep: (key: string, value: T) => boolean): Record<string, T> =>
   Object.fromEntries(Object.entries(map).filter(([key, value]) => keep(key, value)))
 
 /** A shared network does not show who else uses it. */
-export function network(json: NetworkJson, scope: Scope): object {
-  const isOwnContainer = (_: string, { Name }: { readonly Name: string }): boolean => {
+export function network(json: NetworkFields & Partial<VerboseNetworkFields>, scope: Scope): object {
+  const isOwnContainer = (_: string, { Name = '' }: NetworkFields['Containers'][string]): boolean => {
     const task = scope.view().get('task', Name.slice(Name.lastIndexOf('.') + 1))
     return task !== null && scope.sees(scope.stackOfTask(task))
   }
   return {
     ...forRole(json, scope, stackIn(json.Labels)),
     Containers: where(json.Containers ?? {}, isOwnContainer),
-    ...(json.Services && { Services: where(json.Services, (name) => scope.seesServiceNamed(name)) }),
+    ...(json.Services && {
+      Services: where(json.Services as Record<string, unknown>, (name) => scope.seesServiceNamed(name)),
+    }),
   }
 }
 
-export const networks = (list: readonly NetworkJson[], scope: Scope): object[] =>
+export const networks = (list: readonly NetworkFields[], scope: Scope): object[] =>
   list.flatMap((json) => {
     const stored = scope.view().get('network', json.Id)
     const isVisible = stored ? scope.seesShared('network', stored) : scope.sees(stackIn(json.Labels))
     return isVisible ? [network(json, scope)] : []
   })
 
-interface VolumeJson {
-  readonly Name: string
-  readonly Labels?: Labels
-  readonly Services?: readonly string[]
-  readonly Members?: readonly string[]
-}
-
 /** The volumes of this host, or those of the cluster. */
-export function volumes(json: { readonly Volumes: readonly VolumeJson[] }, scope: Scope): { Volumes: object[] } {
+export function volumes(json: VolumeListFields, scope: Scope): { Volumes: object[] } {
   const isVisible = scope.volumeFilter()
   const Volumes = json.Volumes.filter((v) => isVisible(v.Name) || scope.sees(stackIn(v.Labels))).map((v) => ({
     ...forRole(v, scope, stackIn(v.Labels)),
@@ -105,63 +112,49 @@ export function volumes(json: { readonly Volumes: readonly VolumeJson[] }, scope
   return { ...json, Volumes }
 }
 
-export function volume(json: VolumeJson, scope: Scope): object {
+export function volume(json: AnyVolumeFields, scope: Scope): object {
   const [visible] = volumes({ Volumes: [json] }, scope).Volumes
   if (!visible) throw scope.refusal(`volume ${json.Name}`)
   return visible
 }
 
 /** Backups, or their runs. Those of the swarm's state have no volume. */
-export function ofVolumes(list: readonly { readonly Volume: string }[], scope: Scope): object[] {
+export function ofVolumes(list: readonly BackupFields[], scope: Scope): object[] {
   const isVisible = scope.backupFilter()
   const visible = new Set([...new Set(list.map((entry) => entry.Volume))].filter(isVisible))
   return list.filter((entry) => visible.has(entry.Volume))
 }
 
 /** The errors name targets' locations and other stacks' volumes. */
-export const backups = (
-  json: { readonly Backups: readonly { readonly Volume: string }[]; readonly Errors: readonly string[] },
-  scope: Scope,
-): object => ({
+export const backups = (json: BackupListFields, scope: Scope): object => ({
   Backups: ofVolumes(json.Backups, scope),
   Errors: json.Errors.length > 0 ? ['some backups could not be listed: an admin sees the cause'] : [],
 })
 
-interface DomainJson {
-  readonly Name: string
-  readonly Services: readonly string[]
-  readonly Routes: readonly { readonly Service: string }[]
-}
-
-export const domains = (list: readonly DomainJson[], scope: Scope): object[] =>
+export const domains = (list: readonly DomainFields[], scope: Scope): object[] =>
   list.flatMap((json) => {
     const Services = json.Services.filter((name) => scope.seesServiceNamed(name))
     const Routes = json.Routes.filter((route) => Services.includes(route.Service))
     return Services.length > 0 ? [{ ...json, Services, Routes }] : []
   })
 
-export function domain(json: DomainJson, scope: Scope): object {
+export function domain(json: DomainFields, scope: Scope): object {
   const [visible] = domains([json], scope)
   if (!visible) throw scope.refusal(`domain ${json.Name}`)
   return visible
 }
 
-/** Without the account at the ACME server, and the DNS provider's secret and domains. */
-export const gateway = (json: { readonly Spec: object }): object => ({
-  ...json,
-  Spec: { ...json.Spec, Email: '', ACMEEABKeyID: '', DNSCredentials: '', DNSDomains: [] },
-})
+const HIDDEN_GATEWAY_SETTINGS: GatewaySpecFields = { Email: '', ACMEEABKeyID: '', DNSCredentials: '', DNSDomains: [] }
 
-interface ProblemJson {
-  readonly Cause?: string
-  readonly Remedy?: string
-  readonly Kind: string
-  readonly Subject: { readonly Type: string; readonly Name: string }
-}
+/** Without the account at the ACME server, and the DNS provider's secret and domains. */
+export const gateway = (json: GatewayFields): object => ({
+  ...json,
+  Spec: { ...json.Spec, ...HIDDEN_GATEWAY_SETTINGS },
+})
 
 const PUBLIC_PROBLEMS = new Set<string>(PROBLEM_KINDS.filter((kind) => PROBLEMS[kind].isPublic))
 
-export function problems(list: readonly ProblemJson[], scope: Scope): ProblemJson[] {
+export function problems(list: readonly ProblemFields[], scope: Scope): ProblemFields[] {
   let isVisibleVolume: ((name: string) => boolean) | undefined
   const visible = list.filter(({ Kind, Subject: { Type, Name } }) => {
     switch (Type) {
@@ -189,19 +182,12 @@ export function problems(list: readonly ProblemJson[], scope: Scope): ProblemJso
   return scope.sees(undefined) ? visible : visible.map(withoutOtherStacks)
 }
 
-function withoutOtherStacks(problem: ProblemJson): ProblemJson {
+function withoutOtherStacks(problem: ProblemFields): ProblemFields {
   const Cause = problem.Cause && problem.Subject.Type === 'node' ? withoutDiskConsumers(problem.Cause) : problem.Cause
   return Cause === problem.Cause ? problem : { ...problem, Cause, Remedy: 'ask an administrator to free space' }
 }
 
-export const status = (
-  json: {
-    readonly Problems: readonly ProblemJson[]
-    readonly Services: readonly SpecJson[]
-    readonly Volumes?: readonly VolumeJson[]
-  },
-  scope: Scope,
-): object => ({
+export const status = (json: StatusFields, scope: Scope): object => ({
   ...json,
   Problems: problems(json.Problems, scope),
   Services: specObjects(json.Services, scope),
@@ -209,29 +195,19 @@ export const status = (
 })
 
 /** A line of `GET /shoal/stats`. */
-export const stats = (json: { readonly Tasks?: readonly { readonly ServiceID: string }[] }, scope: Scope): object => ({
+export const stats = (json: StatsFields, scope: Scope): object => ({
   ...json,
   Tasks: json.Tasks?.filter((task) => scope.sees(scope.stackOfService(task.ServiceID))),
 })
 
-interface ChangesJson<T> {
-  readonly Updated: readonly T[]
-  readonly Removed: readonly string[]
-}
-
 /** A line of `GET /shoal/changes`. An object that leaves the user's stacks is reported as removed. */
-export function changes(
-  json: {
-    readonly Reset?: boolean
-    readonly Services?: ChangesJson<SpecJson>
-    readonly Tasks?: ChangesJson<{ readonly ID: string; readonly ServiceID: string }>
-    readonly Problems?: readonly ProblemJson[]
-  },
-  scope: Scope,
-): object {
+export function changes(json: ChangesFields, scope: Scope): object {
   const { sentIds } = scope
   if (json.Reset) sentIds.clear()
-  const only = <T extends { readonly ID: string }>(all: ChangesJson<T>, Updated: readonly T[]): object | undefined => {
+  const only = <T extends { readonly ID: string }>(
+    all: ChangedObjects<T>,
+    Updated: readonly T[],
+  ): object | undefined => {
     const visible = new Set(Updated.map(({ ID }) => ID))
     const hidden = all.Updated.map(({ ID }) => ID).filter((id) => !visible.has(id))
     const Removed = [...all.Removed, ...hidden].filter((id) => sentIds.delete(id))

@@ -8,6 +8,7 @@ import {
   type Timestamp,
 } from '#proto'
 import { repositoryName } from '../../common/backup-members.js'
+import type { BackupFields, WithOtherFields } from '../../common/filtered-json.js'
 import { millisOf, rfc3339 } from '../../common/index.js'
 import {
   backupId,
@@ -33,7 +34,10 @@ export const targetJson = (target: BackupTarget, isFirst: boolean): object => ({
   Default: isFirst,
 })
 
-export function snapshotsJson({ volume, target, snapshots }: BackupListing, jobs: readonly BackupJob[]): object[] {
+export function snapshotsJson(
+  { volume, target, snapshots }: BackupListing,
+  jobs: readonly BackupJob[],
+): WithOtherFields<BackupFields>[] {
   return snapshots.map((s) => {
     const name = repositoryName(s, volume)
     const job = jobs.find(({ id }) => id === (name === '' ? stateJobId(target) : volumeJobId(name))) ?? null
@@ -59,7 +63,7 @@ export function snapshotsJson({ volume, target, snapshots }: BackupListing, jobs
   })
 }
 
-export const jobJson = (job: BackupJob): object => ({
+export const jobJson = (job: BackupJob): WithOtherFields<BackupFields> => ({
   Volume: volumeOfJob(job.id) ?? '',
   Schedule: job.schedule ? { Cron: job.schedule.cron, TimeZone: job.schedule.timeZone } : undefined,
   Next: time(job.next),

@@ -1,3 +1,4 @@
+import type { ContainerFields, WithOtherFields } from '../../common/filtered-json.js'
 import { clampInteger, humanDuration, rfc3339, ZERO_TIME } from '../../common/index.js'
 import type { ContainerView } from '../../engine/index.js'
 import type { PortPublication } from '../../overlay/index.js'
@@ -101,8 +102,7 @@ const mountsJson = (c: ContainerView): object[] =>
   }))
 
 /** A container in the list of containers. */
-export interface Summary extends Record<string, unknown> {
-  readonly Id: string
+export interface Summary extends WithOtherFields<ContainerFields> {
   readonly Names: readonly string[]
 }
 

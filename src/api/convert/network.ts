@@ -1,4 +1,5 @@
 import type { Network } from '#proto'
+import type { NetworkFields, WithOtherFields } from '../../common/filtered-json.js'
 import { rfc3339, ZERO_TIME } from '../../common/index.js'
 import type { ContainerView } from '../../engine/index.js'
 import type { NetworkRecord, NetworkService } from '../../overlay/index.js'
@@ -10,7 +11,7 @@ export function networkJson(
   networks: NetworkService,
   containers: readonly ContainerView[],
   detailed: boolean,
-): Record<string, unknown> {
+): WithOtherFields<NetworkFields> {
   const names = new Map(containers.map((c) => [c.id, c.name]))
   return {
     Name: n.name,

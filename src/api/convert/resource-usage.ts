@@ -1,10 +1,15 @@
 import { cpus, freemem, totalmem } from 'node:os'
+import type { TaskFields, WithOtherFields } from '../../common/filtered-json.js'
 import { type ContainerView, memoryUsed, type StatsSample } from '../../engine/index.js'
 
 const round = (n: number): number => Math.round(n * 100) / 100
 
 /** What a task has used between two samples of its container. As in docker stats, 100 percent is one CPU. */
-export function taskUsage(c: ContainerView, now: StatsSample, before: StatsSample): object {
+export function taskUsage(
+  c: ContainerView,
+  now: StatsSample,
+  before: StatsSample,
+): WithOtherFields<Pick<TaskFields, 'ServiceID'>> {
   const labels = c.config.Labels ?? {}
   const system = now.systemCpuNs - before.systemCpuNs
   const used = now.cpuTotalNs - before.cpuTotalNs
@@ -12,7 +17,7 @@ export function taskUsage(c: ContainerView, now: StatsSample, before: StatsSampl
   const io = (op: string): number => sum(now.blkio.filter((b) => b.op.toLowerCase() === op).map((b) => b.bytes))
   return {
     TaskID: labels['com.docker.swarm.task.id'],
-    ServiceID: labels['com.docker.swarm.service.id'],
+    ServiceID: labels['com.docker.swarm.service.id']!,
     Name: c.name,
     CPUPercent: system > 0 && used > 0 ? round((used / system) * now.onlineCpus * 100) : 0,
     MemoryUsage: memoryUsed(now),

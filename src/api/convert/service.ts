@@ -11,6 +11,7 @@ import {
   UpdateOrder,
   UpdateState,
 } from '#proto'
+import type { SpecObjectFields, WithOtherFields } from '../../common/filtered-json.js'
 import { invalid } from '../../common/index.js'
 import { conditionJson } from '../../common/service-condition.js'
 import { enumNames } from './enum-names.js'
@@ -175,7 +176,7 @@ export function healthJson(s: Service, condition: Condition | null | undefined):
 export function serviceJson(
   s: Service,
   status?: ServiceStatus,
-): { readonly Spec: ServiceSpecJson; readonly [field: string]: unknown } {
+): WithOtherFields<Pick<SpecObjectFields, 'ID'> & { readonly Spec: ServiceSpecJson }> {
   const e = s.endpoint
   const u = s.updateStatus
   const spec = s.spec ? serviceSpecJson(s.spec) : {}

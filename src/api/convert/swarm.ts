@@ -18,6 +18,7 @@ import {
   type SecretSpec,
   UpdateOrder,
 } from '#proto'
+import type { SpecObjectFields, WithOtherFields } from '../../common/filtered-json.js'
 import { type Int64, invalid } from '../../common/index.js'
 import type { ShapeOf } from '../body.js'
 import type { ApiModules } from '../contract.js'
@@ -384,7 +385,7 @@ export const configSpecFrom = (s: DataSpecJson): ConfigSpec => ({
 })
 
 /** A secret as docker writes it, always without its data. */
-export const secretJson = (s: Secret): object => ({
+export const secretJson = (s: Secret): WithOtherFields<SpecObjectFields> => ({
   ID: s.id,
   ...metaJson(s.meta),
   Spec: {
@@ -395,7 +396,9 @@ export const secretJson = (s: Secret): object => ({
 })
 
 /** A config as docker writes it. */
-export const configJson = (c: Config): object => ({
+export const configJson = (
+  c: Config,
+): WithOtherFields<SpecObjectFields & { readonly Spec: { readonly Data: string } }> => ({
   ID: c.id,
   ...metaJson(c.meta),
   Spec: {

@@ -1,4 +1,5 @@
 import { type NetworkAttachment, type Task, TaskEndReason, TaskReadiness, TaskState } from '#proto'
+import type { TaskFields, WithOtherFields } from '../../common/filtered-json.js'
 import { annotationsJson, driverJson, metaJson, timeJson, versionJson } from './proto.js'
 import { ipamConfigJson, networkSpecJson } from './swarm.js'
 import { genericJson, portJson, taskSpecJson } from './task-spec.js'
@@ -80,7 +81,7 @@ export function taskJson(t: Task): object {
 }
 
 /** A task in `GET /shoal/changes`: without its specification and networks, which are most of its size. */
-export const taskSummaryJson = (t: Task, isUpToDate: boolean): object => ({
+export const taskSummaryJson = (t: Task, isUpToDate: boolean): WithOtherFields<TaskFields> => ({
   ID: t.id,
   ServiceID: t.serviceId,
   ...(t.slot ? { Slot: t.slot } : {}),

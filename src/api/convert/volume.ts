@@ -1,8 +1,9 @@
+import type { VolumeFields, WithOtherFields } from '../../common/filtered-json.js'
 import { rfc3339 } from '../../common/index.js'
 import type { SizeStatus, VolumeRecord } from '../../runtime/index.js'
 
 /** A volume as docker writes it. */
-export const volumeJson = (v: VolumeRecord): Record<string, unknown> => ({
+export const volumeJson = (v: VolumeRecord): WithOtherFields<Pick<VolumeFields, 'Name' | 'Labels'>> => ({
   ...(v.createdMs > 0 ? { CreatedAt: rfc3339(v.createdMs).replace(/\.\d+Z$/, 'Z') } : {}),
   Driver: v.driver,
   Labels: v.labels,

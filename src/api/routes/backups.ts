@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type BackupSnapshot, BackupTarget, type RepositoryFinding, StartRestoreRequest } from '#proto'
+import type { BackupListFields } from '../../common/filtered-json.js'
 import { conflict, invalid, isMilliseconds, newObjectId, notFound, timeText, unavailable } from '../../common/index.js'
 import {
   type BackupApi,
@@ -110,7 +111,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
     return reply.code(204).send()
   })
 
-  app.get('/shoal/backups', async (request) => {
+  app.get('/shoal/backups', async (request): Promise<BackupListFields> => {
     const q = request.query as Query
     const { listings } = await manager().list({ volume: text(q, 'volume'), target: text(q, 'target') })
     const { jobs } = await manager().status()

@@ -1,6 +1,7 @@
 import type { Writable } from 'node:stream'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
+import type { ChangedObjects, ChangesFields, WithOtherFields } from '../../common/filtered-json.js'
 import { runInSlices, stringifyJson } from '../../common/index.js'
 import type { ServiceCondition } from '../../common/service-condition.js'
 import type { ChangeBatch, Changes, Kind, Monitoring, Problem } from '../../manager/index.js'
@@ -90,7 +91,7 @@ async function sendChanges(
       }
       const line = {
         ...batchJson(tracker.take(BATCH_MAX), tracker.conditions),
-        ...(hasNewProblems && { Problems: problems }),
+        ...(hasNewProblems && ({ Problems: problems } satisfies ChangesFields)),
       }
       hasNewProblems = isKeepAliveDue = false
       out.write(`${stringifyJson(filterResponse(request, line))}\n`)
@@ -103,10 +104,13 @@ async function sendChanges(
   }
 }
 
-function batchJson(batch: ChangeBatch, conditions: ReadonlyMap<string, ServiceCondition>): object {
+function batchJson(
+  batch: ChangeBatch,
+  conditions: ReadonlyMap<string, ServiceCondition>,
+): WithOtherFields<{ readonly [K in 'Services' | 'Tasks']: ChangesFields[K] }> {
   const stale = new Set(batch.otherKinds.flatMap((kind) => LISTS[kind] ?? []))
   return {
-    ...(batch.beginsList && { Reset: true }),
+    ...(batch.beginsList && ({ Reset: true } satisfies ChangesFields)),
     Nodes: changesJson(batch.node, nodeJson),
     Services: changesJson(batch.service, (service) => ({
       ...serviceJson(service),
@@ -118,5 +122,5 @@ function batchJson(batch: ChangeBatch, conditions: ReadonlyMap<string, ServiceCo
   }
 }
 
-const changesJson = <T>({ updated, removed }: Changes<T>, json: (object: T) => object): object | undefined =>
+const changesJson = <T, J>({ updated, removed }: Changes<T>, json: (object: T) => J): ChangedObjects<J> | undefined =>
   updated.length + removed.length > 0 ? { Updated: updated.map(json), Removed: removed } : undefined

@@ -1,5 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { ObjectKind } from '#proto'
+import type { StatsFields, WithOtherFields } from '../../common/filtered-json.js'
 import { isKind, notFound, ShoalError } from '../../common/index.js'
 import type { StatsSample } from '../../engine/index.js'
 import { filterResponse } from '../access/index.js'
@@ -89,7 +90,7 @@ export function registerClusterStats(app: FastifyInstance, m: ApiModules): void 
           const connection = await proxy.connect(nodeId)
           for await (const line of requestJsonLines(connection, 'GET', `/shoal/node/stats?stream=${isStream}`, gone)) {
             const tasks = (line.Tasks as { ServiceID: string }[]).filter((t) => !service || t.ServiceID === service)
-            if (!(await send({ ...line, Tasks: tasks }))) return
+            if (!(await send({ ...line, Tasks: tasks } satisfies WithOtherFields<Required<StatsFields>>))) return
           }
         } catch (e) {
           if (!gone.aborted) await send({ Error: ShoalError.from(e).message })

@@ -1,5 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import type { DnsSpec, GatewaySpec } from '#proto'
+import type { DomainFields, GatewayFields, WithOtherFields } from '../../common/filtered-json.js'
 import { GATEWAY_NAME } from '../../common/gateway.js'
 import { invalid, notFound, rfc3339 } from '../../common/index.js'
 import type { DomainSummary, GatewayApi, GatewaySummary } from '../../manager/index.js'
@@ -150,7 +151,7 @@ function changedDns(old: DnsSpec | null, body: GatewayBody): DnsSpec | null {
   return dns.provider || dns.credentialsSecret || dns.domains.length > 0 || dns.propagationWaitMs ? dns : null
 }
 
-const gatewayJson = ({ enabled, spec, internalCa, nodes }: GatewaySummary): object => ({
+const gatewayJson = ({ enabled, spec, internalCa, nodes }: GatewaySummary): WithOtherFields<GatewayFields> => ({
   Enabled: enabled,
   Spec: {
     Constraints: spec.constraints,
@@ -179,7 +180,7 @@ const gatewayJson = ({ enabled, spec, internalCa, nodes }: GatewaySummary): obje
   })),
 })
 
-const domainJson = (d: DomainSummary, nowMs: number): object => ({
+const domainJson = (d: DomainSummary, nowMs: number): WithOtherFields<DomainFields> => ({
   Name: d.name,
   TLS: d.tls,
   Challenge: d.challenge,

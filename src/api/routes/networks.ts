@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { AnySpec, type Caller, type ListFilter, NetworkSpec, ObjectKind } from '#proto'
+import type { VerboseNetworkFields } from '../../common/filtered-json.js'
 import { conflict, forbidden, invalid, isKind, STACK_LABEL } from '../../common/index.js'
 import { ignoredLabels, labelWarning } from '../../common/known-labels.js'
 import type { EndpointSettings } from '../../engine/index.js'
@@ -156,7 +157,9 @@ export function registerNetworks(app: FastifyInstance, m: ApiModules): void {
     return {
       ...networkJson(n, networks, containers.list(), true),
       ...(atLeast(request.apiVersion, '1.52') ? await networkStatus(m, n) : {}),
-      ...(bool(q, 'verbose') && n.scope === 'swarm' && isManager() ? { Services: await networkServices(m, n.id) } : {}),
+      ...(bool(q, 'verbose') && n.scope === 'swarm' && isManager()
+        ? ({ Services: await networkServices(m, n.id) } satisfies VerboseNetworkFields)
+        : {}),
     }
   })
 

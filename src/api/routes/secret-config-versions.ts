@@ -10,6 +10,7 @@ import {
   type Service,
   UpdateState,
 } from '#proto'
+import type { PayloadUpdateFields, PayloadVersionFields, WithOtherFields } from '../../common/filtered-json.js'
 import { object } from '../body.js'
 import { idOf, update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
@@ -30,7 +31,7 @@ export function registerSecretConfigVersions(app: FastifyInstance, m: ApiModules
       data: Uint8Array,
       rollback: boolean,
       toNumber: number,
-    ): Promise<object> => {
+    ): Promise<WithOtherFields<PayloadUpdateFields>> => {
       const p = await present(request.params.id)
       // The id alone does not show whether NAME.vN or NAME@N was asked for.
       const fields = { data, annotations: { name: request.params.id, labels: {} } }
@@ -59,15 +60,17 @@ export function registerSecretConfigVersions(app: FastifyInstance, m: ApiModules
       const { objects } = await m.cluster.control().list({ kind: wire, filters })
       const all = objects.map((o) => payloadOf(kind, o)).sort((a, b) => (a.number || 1) - (b.number || 1))
       return Promise.all(
-        all.map(async (v) => ({
-          ID: v.id,
-          Version: v.number || 1,
-          Name: v.spec?.annotations?.name ?? '',
-          CreatedAt: timeJson(v.meta?.createdAt ?? null),
-          Current: v.replaced === '',
-          Deployed: v.isDeployed,
-          Services: (await users(m, kind, v.id)).map(nameOf),
-        })),
+        all.map(
+          async (v): Promise<WithOtherFields<PayloadVersionFields>> => ({
+            ID: v.id,
+            Version: v.number || 1,
+            Name: v.spec?.annotations?.name ?? '',
+            CreatedAt: timeJson(v.meta?.createdAt ?? null),
+            Current: v.replaced === '',
+            Deployed: v.isDeployed,
+            Services: (await users(m, kind, v.id)).map(nameOf),
+          }),
+        ),
       )
     })
     app.post<P>(`/shoal/${kind}s/:id/update`, async (request) => {
