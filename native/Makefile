@@ -8,6 +8,7 @@
 #   shoal-compress              musl, zlib: what a log's rotation left
 #   shoal-lease                 nettle: leases and fences of volumes with automatic failover
 #   shoal-layer                 libarchive
+#   shoal-logs                  zstd, PCRE2, zlib: compresses and searches kept logs
 #   shoal-tls                   openssl: to a log server that speaks TLS
 #   shoal-seccomp               libseccomp
 #   shoal.node                  the addon: Node-API, libseccomp, netlink
@@ -56,7 +57,7 @@ SYSTEMD_C := runtime/dbus.c runtime/systemd.c runtime/delegate.c runtime/userns.
 TABLES    := $(OUT)/gen/syscall-tables.c
 SCMP_H    := $(shell pkg-config --variable=includedir libseccomp 2>/dev/null || echo /usr/include)/seccomp-syscalls.h
 
-PRODUCTS  := $(addprefix $(OUT)/,shoal-shim shoal-runtime shoal-init shoal-httpd shoal-lab-enter shoal-relay shoal-resolver shoal-compress shoal-lease shoal-layer shoal-tls shoal-seccomp shoal.node)
+PRODUCTS  := $(addprefix $(OUT)/,shoal-shim shoal-runtime shoal-init shoal-httpd shoal-lab-enter shoal-relay shoal-resolver shoal-compress shoal-lease shoal-layer shoal-logs shoal-tls shoal-seccomp shoal.node)
 TOOLS     := $(addprefix $(OUT)/,kill-at old-kernel cgroup-values)
 all: $(PRODUCTS) $(if $(SYSROOT),,$(TOOLS))
 
@@ -112,6 +113,9 @@ $(OUT)/shoal-layer: $(LAYER_C) $(HEADERS) $(READY)
 $(OUT)/shoal-lease: $(wildcard lease/*) relay/poll.c relay/relay.h $(READY)
 	@mkdir -p $(OUT)
 	$(STATIC) -o $@ $(filter %.c,$^) -lnettle
+$(OUT)/shoal-logs: $(wildcard logs/*) runtime/base.c runtime/errors.c $(HEADERS) $(READY)
+	@mkdir -p $(OUT)
+	$(STATIC) -o $@ $(filter %.c,$^) -lpcre2-8 -lzstd -lz
 $(OUT)/shoal-tls: tls/main.c tls/libc-stubs.c runtime/base.c runtime/errors.c $(HEADERS) $(READY)
 	@mkdir -p $(OUT)
 	$(STATIC) -Wl,--wrap=dlopen,--wrap=getaddrinfo,--wrap=gethostbyname -o $@ $(filter %.c,$^) -lssl -lcrypto -lz -lzstd

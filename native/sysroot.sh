@@ -3,7 +3,7 @@
 # architecture. They are only unpacked: nothing is installed, no other package manager's state is touched.
 set -eu
 arch=$1 to=$2 new=$2.new
-packages='libarchive-dev libssl-dev zlib1g-dev libbz2-dev liblzma-dev libzstd-dev nettle-dev libseccomp-dev musl-dev'
+packages='libarchive-dev libssl-dev zlib1g-dev libbz2-dev liblzma-dev libzstd-dev nettle-dev libpcre2-dev libseccomp-dev musl-dev'
 
 rm -rf "$new"
 mkdir -p "$new/apt/lists/partial" "$new/apt/cache/archives/partial" "$new/debs"

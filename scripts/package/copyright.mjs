@@ -14,6 +14,7 @@ export const LINKED_LICENSES = {
   'libbz2-dev': 'bzip2-1.0.6',
   'liblzma-dev': 'Public domain; 0BSD from version 5.6',
   'libzstd-dev': 'BSD-3-Clause OR GPL-2.0-only',
+  'libpcre2-dev': 'BSD-3-Clause',
   'nettle-dev': 'LGPL-3.0-or-later OR GPL-2.0-or-later',
   'libseccomp-dev': 'LGPL-2.1-only',
   'musl-dev': 'MIT',

@@ -29,6 +29,7 @@ const NATIVE = [
   'shoal-lab-enter',
   'shoal-layer',
   'shoal-lease',
+  'shoal-logs',
   'shoal-relay',
   'shoal-resolver',
   'shoal-runtime',

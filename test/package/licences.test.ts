@@ -22,7 +22,7 @@ test('every npm package of the product has a permissive licence', (t) => {
 
 test('native programs link only libraries whose licences were checked', (t) => {
   // The LGPL is among them: nettle and seccomp. packaging/README.md says what that asks of a publisher.
-  const checked = ['archive', 'bz2', 'crypto', 'lzma', 'm', 'nettle', 'seccomp', 'ssl', 'z', 'zstd']
+  const checked = ['archive', 'bz2', 'crypto', 'lzma', 'm', 'nettle', 'pcre2', 'seccomp', 'ssl', 'z', 'zstd']
   const linked = [...readFileSync('native/Makefile', 'utf8').matchAll(/ -l(?::lib)?(\w+)/g)].map((m) => m[1])
   t.deepEqual([...new Set(linked)].sort(), checked)
 })
