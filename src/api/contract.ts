@@ -209,6 +209,10 @@ export interface SystemInfo {
 
 /** The other parts of the daemon that the API calls. */
 export interface ApiModules {
+  /** The default of `swarm init --log-retention`; 0 for none. */
+  readonly defaultLogRetentionSeconds?: number
+  /** Compiles the pattern of a search in logs. @throws invalid `badPattern` */
+  readonly checkLogPattern?: (pattern: string) => Promise<void>
   /** The plugins that every request needs the permission of, in this order. */
   readonly authorizers: () => readonly Authorizer[]
   readonly engine: Engine

@@ -39,6 +39,7 @@ import { registerForecast } from './routes/forecast.js'
 import { registerGateway } from './routes/gateway.js'
 import { registerImagePreload } from './routes/image-preload.js'
 import { registerImages } from './routes/images.js'
+import { registerLogSearch } from './routes/log-search.js'
 import { registerMaintenance } from './routes/maintenance.js'
 import { registerMigrate } from './routes/migrate.js'
 import { registerNetworks } from './routes/networks.js'
@@ -246,6 +247,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerChanges(app, modules)
   registerUsage(app, modules)
   registerTimeline(app, modules)
+  registerLogSearch(app, modules)
   registerAlerts(app, modules)
   registerUsers(app, modules, connections)
   registerStacks(app, modules)

@@ -101,6 +101,8 @@ const SERVICE: readonly Option[] = [
 const SWARM_SPEC: readonly Option[] = [
   ['AutoRebalance', SHOAL, '--auto-rebalance'],
   ['HeartbeatScaling', SHOAL, '--heartbeat-scaling'],
+  ['LogRetentionBytes', SHOAL, '--log-retention-size'],
+  ['LogRetentionSeconds', SHOAL, '--log-retention'],
   ['RebootSchedule', SHOAL, '--reboot-schedule'],
   ['VolumeHomes', SHOAL, '--volume-homes'],
 ]

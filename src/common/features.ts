@@ -81,6 +81,7 @@ const SINCE_0_5_0 = [
   'volume-sources',
   'restorable-backups',
   'image-tags',
+  'log-retention',
   'release-errors',
   'image-owners',
   'volume-owners',

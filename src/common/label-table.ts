@@ -262,6 +262,13 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     usage: { default: 'no limit', example: '30m' },
     syntax: durationSyntax('30m'),
   },
+  'shoal.logs.keep': {
+    places: ['service'],
+    role: 'deployer',
+    meaning: '`false` excludes the service from log retention',
+    usage: { default: '`true`', example: 'false' },
+    syntax: { matches: (value) => value === 'true' || value === 'false', remedy: 'use the value true or false' },
+  },
   'shoal.max-concurrent': {
     places: ['service', 'container'],
     role: 'deployer',

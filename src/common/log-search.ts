@@ -13,7 +13,8 @@ export const LOG_PATTERN_LENGTH_MAX = 4_096
 /** The parameters of a search. `LOG_SEARCH_PATH` needs either `service` or `stack`. */
 export type LogSearchQuery = {
   /** The name or id of a service, or the id of a task. It may have been removed. */
-  readonly service?: string | undefined
+  readonly service?: string | readonly string[] | undefined
+  /** A name or a pattern. "*" stands for all services that the user may see. */
   readonly stack?: string | undefined
   /** A Perl-compatible regular expression. */
   readonly grep?: string | undefined

@@ -51,6 +51,7 @@ import {
   type MaintenanceAgent,
   managerSecretFetcher,
   NodeBackups,
+  NodeLogs,
   nodeResources,
   readFileSystems,
   removeVolumeHome,
@@ -294,6 +295,11 @@ export class Daemon {
       { ...modules('backups'), engine, volumes: volumeAgent, images, distribution: nodeImages },
     )
     await backups.start()
+    const logs = new NodeLogs(
+      { program: join(nativeDir, 'shoal-logs'), dir: join(o.dataRoot, 'kept-logs') },
+      { ...modules('logs'), containers: engine.containers, events: engine.events },
+    )
+    await logs.start()
     const diskOptions = { warningThreshold: o.diskWarningThreshold }
     const disk = new DiskMonitor({
       ...modules('disk'),
@@ -329,7 +335,9 @@ export class Daemon {
         ...modules('cluster'),
         networks,
         disconnect: () =>
-          Promise.all([gateway.leave(), maintenance.leave()]).then(() => disconnectFromSwarm(engine, logger)),
+          Promise.all([gateway.leave(), maintenance.leave(), logs.leave()]).then(() =>
+            disconnectFromSwarm(engine, logger),
+          ),
         executor: withFailover(
           withVolumes(
             withMaintenance(
@@ -361,12 +369,12 @@ export class Daemon {
         ),
         images: nodeImages,
         endpoints: {
-          accept: (endpoint, connection, callerId) =>
-            endpoint === TunnelEndpoint.ENDPOINT_IMAGES
-              ? nodeImages.accept(connection, callerId)
-              : endpoint === TunnelEndpoint.ENDPOINT_BACKUPS
-                ? backups.accept(connection)
-                : api.serveTunnel(connection),
+          accept: (endpoint, connection, callerId) => {
+            if (endpoint === TunnelEndpoint.ENDPOINT_IMAGES) return nodeImages.accept(connection, callerId)
+            if (endpoint === TunnelEndpoint.ENDPOINT_BACKUPS) return backups.accept(connection)
+            if (endpoint === TunnelEndpoint.ENDPOINT_LOGS) return logs.accept(connection)
+            return api.serveTunnel(connection)
+          },
           image: (query) => nodeImages.handleQuery(query),
         },
         publish: (event) => engine.events.publish(event),
@@ -389,6 +397,8 @@ export class Daemon {
       serviceImages: protectedImages,
       isStoppedForBackup: (id) => backups.suspensions.isStopped(id),
       findDockerdProject,
+      defaultLogRetentionSeconds: o.logRetentionSeconds,
+      checkLogPattern: (pattern) => logs.checkPattern(pattern),
       volumeHomes: {
         isDefault: o.volumeHomes,
         hasHome: (name) => volumeAgent.hasHome(name),
@@ -422,7 +432,8 @@ export class Daemon {
     await cluster.start()
     isNodeStarted = true
     gateway.start()
-    if (cluster.state().localNodeState === 'inactive') await volumeAgent.leave().then(() => failover.leave())
+    if (cluster.state().localNodeState === 'inactive')
+      await volumeAgent.leave().then(() => Promise.all([failover.leave(), logs.leave()]))
     const metrics =
       o.metricsAddr === ''
         ? null
@@ -448,6 +459,7 @@ export class Daemon {
     const running: RunningState = {
       o,
       backups,
+      logs,
       metrics,
       imageGc,
       projectFiles: new ProjectFilesReplicator({ ...modules('image'), cluster }),
@@ -539,6 +551,7 @@ export class Daemon {
       failover: running.failover,
       engine,
       leases: () => (engineOptions.liveRestore ? undefined : running.failover.stopRenewing()),
+      logs: running.logs,
       plugins,
       volumeMonitor: running.volumeMonitor,
       images,
@@ -561,6 +574,7 @@ type Mutable<T> = { -readonly [K in keyof T]: T[K] }
 interface RunningState {
   readonly gateway: GatewaySupervisor
   readonly backups: NodeBackups
+  readonly logs: NodeLogs
   readonly nodeImages: ImageDistribution
   readonly volumeAgent: VolumeAgent
   readonly volumeMonitor: { stop(): Promise<void> }

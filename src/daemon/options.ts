@@ -1,6 +1,7 @@
 import { Command, Option } from 'commander'
 import { invalid, type ProxySettings, stringifyJson } from '../common/index.js'
 import type { LogLevel } from '../common/log.js'
+import { parseLogRetention } from '../common/log-retention.js'
 import { type BuildCacheLimits, systemdRoot } from '../runtime/index.js'
 import { type BuilderSetting, buildCacheLimits } from './build-cache.js'
 import { type CgroupPlan, planCgroups } from './cgroups.js'
@@ -46,6 +47,8 @@ export interface DaemonOptions {
   imageGcThreshold: number
   /** From which usage the disk is reported as nearly full, in percent; 0: only when it is full. */
   diskWarningThreshold: number
+  /** The default of `swarm init --log-retention`; 0 for none. */
+  logRetentionSeconds: number
   /** The default of `swarm init --volume-homes`. */
   volumeHomes: boolean
   buildCache: BuildCacheLimits
@@ -294,6 +297,7 @@ function resolve(values: ReadonlyMap<string, unknown>, warnings: string[], tlsVe
     maxDownloadAttempts: number('max-download-attempts'),
     imageGcThreshold: number('image-gc-threshold'),
     diskWarningThreshold: number('disk-warning-threshold'),
+    logRetentionSeconds: parseLogRetention(text('log-retention') || 'off'),
     volumeHomes: is('volume-homes'),
     buildCache: buildCacheLimits(),
     features: {},

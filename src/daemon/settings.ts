@@ -249,6 +249,7 @@ export const SETTINGS: readonly Setting[] = [
     integer('percent', 85),
     'report the disk as nearly full from this percentage of its space or inodes; 0: only when it is full',
   ),
+  setting('log-retention', string('duration'), 'how long to keep logs in a swarm that is initialized on this host'),
   setting('volume-homes', boolean(), 'turn on volume homes in a swarm that is initialized on this host'),
   setting('storage-driver', string('name', 'overlay2'), 'storage driver (overlay2)', { short: 's' }),
 

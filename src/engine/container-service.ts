@@ -18,6 +18,7 @@ import type {
   ExecAttach,
   ExecConfig,
   ExecView,
+  LocalLog,
   LogEntry,
   LogQuery,
   PathStat,
@@ -37,7 +38,7 @@ import { stopOptions } from './lifecycle/stop.js'
 import { updateContainer } from './lifecycle/update.js'
 import { checkName } from './lifecycle/validate.js'
 import { waitFor } from './lifecycle/wait.js'
-import { hasReadableLog, maxLogFiles } from './logs/drivers.js'
+import { hasReadableLog, localLogOf, maxLogFiles } from './logs/drivers.js'
 import { readLog } from './logs/reader.js'
 import { connect, disconnect } from './network/endpoints.js'
 import { refreshLinks, renameInLinks } from './network/links.js'
@@ -215,6 +216,10 @@ export class Containers implements ContainerService {
     yield* container.record.pluginReadsLogs
       ? this.ctx.logPlugins.read(container, query, signal, readFiles)
       : readFiles()
+  }
+
+  localLog(reference: string): LocalLog | null {
+    return localLogOf(this.#find(reference))
   }
 
   async *#readLogFiles(container: Container, query: LogQuery, signal: AbortSignal): AsyncGenerator<LogEntry> {

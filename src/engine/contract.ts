@@ -269,6 +269,8 @@ export interface ContainerService {
   userOfImage(id: Digest): { readonly container: string; readonly running: boolean } | null
   size(reference: string): Promise<{ readonly rw: number; readonly rootFs: number }>
   logs(reference: string, query: LogQuery, signal: AbortSignal): AsyncIterable<LogEntry>
+  /** The files of a container's log; null if its log driver leaves none on this host. */
+  localLog(reference: string): LocalLog | null
   attach(reference: string, options: AttachOptions): Promise<Attachment>
   resize(reference: string, width: number, height: number): Promise<void>
   /** The output of ps for the container's processes, as the host sees them. */
@@ -337,8 +339,18 @@ export interface EventService {
     readonly untilMs: number | null
     readonly signal: AbortSignal
   }): AsyncIterable<EngineEvent>
+  /** Calls a component of the daemon with each new event, until the returned function is called. It must not throw. */
+  listen(listener: (event: EngineEvent) => void): () => void
   /** How many subscribers wait for new events. */
   readonly readers: number
+}
+
+/** A container's json-file log. */
+export interface LocalLog {
+  readonly path: string
+  readonly maxFiles: number
+  /** What the log options add to each line. */
+  readonly attributes: Record<string, string>
 }
 
 /** Settings for containers that do not choose their own. They are read at each create and start. */

@@ -12,6 +12,8 @@ export class EventHub implements EventService {
   readonly #buffer: EngineEvent[] = []
   readonly #healthCheckBuffer: EngineEvent[] = []
   readonly #emitter = new Emitter<EngineEvent>()
+  /** The daemon's own listeners, which do not count as readers. */
+  readonly #listeners = new Emitter<EngineEvent>()
   #lastMs = 0
   /** The wall-clock time at monotonic zero. The monotonic clock supplies sub-millisecond precision. */
   readonly #originMs: number
@@ -34,6 +36,11 @@ export class EventHub implements EventService {
     const buffer = event.isHealthCheck ? this.#healthCheckBuffer : this.#buffer
     if (buffer.push(stamped) > MAX_BUFFERED_EVENTS) buffer.shift()
     this.#emitter.emit(stamped)
+    this.#listeners.emit(stamped)
+  }
+
+  listen(listener: (event: EngineEvent) => void): () => void {
+    return this.#listeners.on(listener)
   }
 
   async *subscribe(options: {

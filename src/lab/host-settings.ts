@@ -10,10 +10,10 @@ const FIRST_DEFAULTS = {
   'log-opts': { 'max-size': '20m', 'max-file': '5' },
 }
 /**
- * Settings that change how a new swarm schedules. A lab that leaves `swarm init` to its user leaves these out, so that
+ * Settings that change how a new swarm behaves. A lab that leaves `swarm init` to its user leaves these out, so that
  * the swarm behaves as Docker's does.
  */
-const SWARM_DEFAULTS = ['volume-homes']
+const SWARM_DEFAULTS = ['log-retention', 'volume-homes']
 /** Settings that a lab leaves out. Its hosts share the machine's disk, whose usage says nothing about their images. */
 const DISK_DEFAULTS = ['image-gc-threshold']
 

@@ -10,6 +10,7 @@ import { gateway } from './gateway/index.js'
 import { TagRecorder } from './images/index.js'
 import { jobs } from './jobs/index.js'
 import { labels } from './labels/index.js'
+import { logRetention } from './log-retention/index.js'
 import { maintenance } from './maintenance/index.js'
 import { nodeReports } from './node-reports/index.js'
 import { operations } from './operations/index.js'
@@ -43,6 +44,7 @@ const BY_NAME = {
   operations,
   usage,
   timeline,
+  logRetention,
   stacks: stacks(({ store, clock }) => stackWriter(store, clock, ADMISSIONS)),
   stackPolicy,
   quotas,

@@ -16,6 +16,7 @@ import {
   History,
   Images,
   IssueNodeCertificateRequest,
+  LogRetention,
   Maintenance,
   type Method,
   ObjectKind,
@@ -67,6 +68,7 @@ const SERVICES: Readonly<Record<string, object>> = {
   Rebalance,
   Forecasts,
   Registries,
+  LogRetention,
   Secrets,
   VolumeHomes,
 }

@@ -3,7 +3,7 @@
 
 import type { FastifyRequest } from 'fastify'
 import type { UserRole } from '#proto'
-import { forbidden, isKind, notFound } from '../../common/index.js'
+import { forbidden, isKind, isStackPattern, notFound } from '../../common/index.js'
 import { stackOfImage } from '../../common/stack-image.js'
 import type { ContainerView } from '../../engine/index.js'
 import {
@@ -15,6 +15,7 @@ import {
   authorizeVolumeRemoval,
   authorizeVolumeWrite,
   type BackupAccess,
+  findLogSource,
   lookUp,
   requireAdmin,
   stackOf,
@@ -168,6 +169,16 @@ export const serviceInQuery: Target = ({ request, scope, role }) => {
   const service = lookUp(scope.view(), 'service', reference)
   scope.require(role, stackOf(service.spec), `service ${reference}`)
   request.query = { ...(request.query as Query), service: service.id }
+}
+
+/** The services and the stack of a search in logs. Nodes check the stack of each file, which covers removed services. */
+export const logsInQuery: Target = ({ request, scope, role }) => {
+  const stack = text(request.query as Query, 'stack')
+  if (stack !== '' && !isStackPattern(stack)) scope.require(role, stack, `stack ${stack}`)
+  for (const reference of list(request.query as Query, 'service')) {
+    const { service } = findLogSource(scope.view(), reference)
+    if (service) scope.require(role, stackOf(service.spec), `service ${reference}`)
+  }
 }
 
 /** The usage of a node is the sum over all stacks. */

@@ -68,6 +68,10 @@ export interface ClusterSpecJson {
   RebootSchedule?: string | null
   /** The same. */
   AutoRebalance?: boolean | null
+  /** The same. 0 turns it off. */
+  LogRetentionSeconds?: number | null
+  /** The same. For each node; 0 is the default. */
+  LogRetentionBytes?: Int64 | null
   /** The same. */
   HeartbeatScaling?: boolean | null
 }
@@ -97,6 +101,8 @@ export const CLUSTER_SPEC_BODY: ShapeOf<ClusterSpecJson> = {
   VolumeHomes: 'boolean',
   RebootSchedule: 'string',
   AutoRebalance: 'boolean',
+  LogRetentionSeconds: 'uint32',
+  LogRetentionBytes: 'uint64',
   HeartbeatScaling: 'boolean',
 }
 
@@ -137,6 +143,8 @@ export function clusterSpecFrom(s: ClusterSpecJson): ClusterSpec {
     volumeHomes: s.VolumeHomes ?? null,
     rebootSchedule: s.RebootSchedule ?? null,
     autoRebalance: s.AutoRebalance ?? null,
+    logRetentionSeconds: s.LogRetentionSeconds ?? null,
+    logRetentionBytes: (s.LogRetentionBytes ?? null) === null ? null : Number(s.LogRetentionBytes),
     heartbeatScaling: s.HeartbeatScaling ?? null,
   }
 }
@@ -174,6 +182,8 @@ export function clusterSpecJson(s: ClusterSpec): ClusterSpecJson {
     ...(s.volumeHomes ? { VolumeHomes: true } : {}),
     ...(s.rebootSchedule ? { RebootSchedule: s.rebootSchedule } : {}),
     ...(s.autoRebalance ? { AutoRebalance: true } : {}),
+    ...(s.logRetentionSeconds ? { LogRetentionSeconds: s.logRetentionSeconds } : {}),
+    ...(s.logRetentionBytes ? { LogRetentionBytes: s.logRetentionBytes } : {}),
     ...(s.heartbeatScaling ? { HeartbeatScaling: true } : {}),
   }
 }

@@ -11,6 +11,8 @@ const NULLABLE = [
   'VolumeHomes',
   'RebootSchedule',
   'AutoRebalance',
+  'LogRetentionSeconds',
+  'LogRetentionBytes',
   'HeartbeatScaling',
 ]
 

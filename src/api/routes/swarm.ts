@@ -100,6 +100,7 @@ export function registerSwarm(app: FastifyInstance, m: ApiModules): void {
       availability,
       spec: {
         ...spec,
+        logRetentionSeconds: (spec.logRetentionSeconds ?? m.defaultLogRetentionSeconds) || null,
         volumeHomes: spec.volumeHomes ?? (m.volumeHomes?.isDefault || null),
         autoLockManagers: spec.autoLockManagers || (b.AutoLockManagers ?? false),
       },

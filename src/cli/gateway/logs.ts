@@ -1,27 +1,29 @@
 import { logLines } from '../../common/log-lines.js'
+import { GATEWAY_LOG_SEARCH_PATH } from '../../common/log-search.js'
 import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit } from '../command.js'
+import { isSearch, prefixAligner, printSearch, type SearchFlags, withSearchFlags } from '../container/log-search.js'
 import { timestamp } from '../container/session.js'
 import { getGateway } from './summary.js'
 
-interface LogFlags {
-  readonly follow?: boolean
-  readonly since?: string
-  readonly tail: string
-  readonly timestamps?: boolean
-}
-
 /** `gateway logs` prints the access logs of the gateways, and HAProxy's messages on standard error. */
 export function registerGatewayLogs(parent: Command, cli: Cli): void {
-  parent
-    .command('logs')
+  withSearchFlags(parent.command('logs'))
     .description('Fetch the access logs of all gateways, or of the given nodes')
     .argument('[node...]')
     .option('-f, --follow', 'follow log output')
     .option('--since <time>', 'show logs since a timestamp or relative time (e.g. "42m")')
     .option('-n, --tail <lines>', "number of lines to show from the end of each gateway's log", 'all')
     .option('-t, --timestamps', 'show timestamps')
-    .action(async (named: string[], f: LogFlags) => {
+    .action(async (named: string[], f: SearchFlags) => {
+      if (isSearch(f)) {
+        const align = prefixAligner()
+        return printSearch(cli, f, {
+          path: GATEWAY_LOG_SEARCH_PATH,
+          query: { node: named },
+          format: ({ Hostname, Text }) => `${align(Hostname)} | ${printable(Text)}\n`,
+        })
+      }
       const api = await cli.api()
       const { Enabled, Nodes } = await getGateway(api)
       if (!Enabled) throw new Exit(1, 'the gateway is not enabled: shoal gateway enable --email ADDRESS')

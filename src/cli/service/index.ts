@@ -31,6 +31,7 @@ import { registerServiceLifecycle } from './lifecycle.js'
 import { registerServiceLogs } from './logs.js'
 import { newerImageWarning } from './newer-image.js'
 import { prettyService } from './pretty.js'
+import { registerPurgeLogs } from './purge-logs.js'
 import { resolveReferences, resolveRemoved } from './references.js'
 import { type RunJson, registerRuns } from './runs.js'
 
@@ -309,6 +310,7 @@ export function registerService(parent: Command, cli: Cli): void {
       await forEach(cli, names, (n) => api.delete(`/services/${encodeURIComponent(n)}`))
     })
   registerServiceLogs(parent, cli)
+  registerPurgeLogs(parent, cli)
   registerExplain(parent, cli)
   registerServiceLifecycle(parent, cli)
   registerRuns(parent, cli)

@@ -15,6 +15,7 @@ import { style } from '../compose/bring-up.js'
 import { Context } from '../compose/context.js'
 import { Progress } from '../compose/progress.js'
 import { runSubcommand } from '../compose/run-subcommand.js'
+import { withSearchFlags } from '../container/log-search.js'
 import { type StatusFlags, showStatus, statusFlags } from '../system/status.js'
 import { printCurrentTasks, type TaskJson } from '../task-rows.js'
 import { cancelStack } from './cancel.js'
@@ -127,8 +128,7 @@ function registerOperations(parent: Command, cli: Cli): void {
   )
     .argument('<stack>')
     .action((stack: string, f: StatusFlags) => showStatus(cli, f, named(stack)))
-  parent
-    .command('logs')
+  withSearchFlags(parent.command('logs'))
     .description('Fetch the logs of all services of a stack, merged by time')
     .argument('<stack>')
     .option('-f, --follow', 'follow log output')

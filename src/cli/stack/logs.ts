@@ -1,9 +1,11 @@
 import { logLines } from '../../common/log-lines.js'
+import { LOG_SEARCH_PATH } from '../../common/log-search.js'
 import { printable } from '../../common/printable.js'
 import { NODE_NAME_ATTRIBUTE, TASK_NAME_ATTRIBUTE } from '../../common/timeline.js'
 import type { Service, Task } from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
+import { isSearch, prefixAligner, printSearch, type SearchFlags } from '../container/log-search.js'
 import { timestamp } from '../container/session.js'
 import { stackNotFound, stackPath } from './history.js'
 import { stackFilter } from './queries.js'
@@ -12,16 +14,20 @@ import { stackFilter } from './queries.js'
 const PREFIXES_MAX = 10_000
 
 /** The flags of `stack logs`. */
-export interface LogFlags {
-  readonly follow?: boolean
-  readonly since?: string
-  readonly tail: string
-  readonly timestamps?: boolean
-}
+export type LogFlags = SearchFlags
 
 /** Prints the lines of all tasks of a stack in the order of their times, each with its task and node. */
 export async function printStackLogs(cli: Cli, stack: string, f: LogFlags): Promise<void> {
   if (!/^(\d+|all)$/.test(f.tail)) throw new Exit(1, `invalid --tail ${JSON.stringify(f.tail)}: use a number or "all"`)
+  if (isSearch(f)) {
+    const align = prefixAligner()
+    return printSearch(cli, f, {
+      path: LOG_SEARCH_PATH,
+      query: { stack },
+      format: ({ TaskName, NodeID, Hostname, Text }) =>
+        `${align(`${TaskName.replace(`.${NodeID}`, '')}@${Hostname}`)} | ${Text.replace(/\r$/, '')}\n`,
+    })
+  }
   const api = await cli.api()
   const query = { stdout: true, stderr: true, details: true, timestamps: true, follow: f.follow, tail: f.tail }
   const services = await api.get<Service[]>('/services', { filters: stackFilter(stack) })

@@ -3,6 +3,8 @@ import { versionNeededFor } from '../../common/features.js'
 import { HEARTBEAT_PERIODS } from '../../common/heartbeat.js'
 import { joinHostPort } from '../../common/host-port.js'
 import type { Int64 } from '../../common/int64.js'
+import { LOG_RETENTION, parseLogRetention } from '../../common/log-retention.js'
+import { parseSize } from '../../common/size.js'
 import { type Cli, type Command, collect, collectList, Exit, unsigned } from '../command.js'
 import { helpText } from '../flags.js'
 import { duration64, int64, uint64 } from '../int64-flags.js'
@@ -44,6 +46,8 @@ function specFlags(c: Command): Command {
     .option('--dispatcher-heartbeat <duration>', 'heartbeat period', duration64)
     .option('--external-ca <spec>', 'protocol=cfssl,url=... (repeatable)', collect)
     .option('--heartbeat-scaling', 'above 200 nodes, send fewer heartbeats and notice a failed host later')
+    .option('--log-retention <duration>', 'how long to keep the logs of services and gateways, such as 7d, or "off"')
+    .option('--log-retention-size <bytes>', 'disk space for kept logs on each node (default 1GiB)')
     .option('--max-snapshots <n>', 'number of additional Raft snapshots to retain', uint64)
     .option('--reboot-schedule <cron>', 'when to reboot the nodes that require it, such as "0 4 * * 0", or "off"')
     .option('--snapshot-interval <n>', 'log entries between Raft snapshots', uint64)
@@ -58,6 +62,8 @@ interface SpecFlags {
   dispatcherHeartbeat?: Int64
   externalCa?: string[]
   heartbeatScaling?: boolean
+  logRetention?: string
+  logRetentionSize?: string
   maxSnapshots?: Int64
   rebootSchedule?: string
   snapshotInterval?: Int64
@@ -91,9 +97,30 @@ function mergeSpec(spec: SwarmJson['Spec'], f: SpecFlags): object {
     ...(f.autolock !== undefined ? { EncryptionConfig: { AutoLockManagers: f.autolock } } : {}),
     ...(f.autoRebalance !== undefined ? { AutoRebalance: f.autoRebalance } : {}),
     ...(f.heartbeatScaling !== undefined ? { HeartbeatScaling: f.heartbeatScaling } : {}),
+    ...logRetentionSpec(f),
     ...(f.rebootSchedule !== undefined ? { RebootSchedule: f.rebootSchedule === 'off' ? '' : f.rebootSchedule } : {}),
     ...(f.volumeHomes !== undefined ? { VolumeHomes: f.volumeHomes } : {}),
   }
+}
+
+/** The fields that the flags of log retention set. */
+function logRetentionSpec({ logRetention, logRetentionSize }: SpecFlags): Record<string, number> {
+  const bytes = logRetentionSize === undefined ? undefined : parseSize(logRetentionSize)
+  if (bytes === null || bytes === 0)
+    throw new Exit(1, `invalid log retention size ${JSON.stringify(logRetentionSize)}: use 16MiB to 256GiB`)
+  return {
+    ...(logRetention !== undefined && { LogRetentionSeconds: parseLogRetention(logRetention) }),
+    ...(bytes !== undefined && { LogRetentionBytes: bytes }),
+  }
+}
+
+/** Fails if an older daemon has ignored those fields. */
+async function checkLogRetention(cli: Cli, f: SpecFlags): Promise<void> {
+  const fields = Object.entries(logRetentionSpec(f)).filter(([, value]) => value > 0)
+  if (fields.length === 0) return
+  const { Spec } = await (await cli.api()).get<SwarmJson>('/swarm')
+  if (fields.some(([name]) => !Spec[name]))
+    throw new Exit(1, `--log-retention needs ${versionNeededFor(LOG_RETENTION)} on all managers: upgrade them`)
 }
 
 async function showKey(cli: Cli): Promise<void> {
@@ -163,6 +190,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
       cli.out(await joinCommand(cli, 'worker', JoinTokens.Worker))
       cli.out("To add a manager to this swarm, run 'shoal swarm join-token manager' and follow the instructions.\n\n")
       if (f.autolock === true) await showKey(cli)
+      await checkLogRetention(cli, f)
       if (f.heartbeatScaling && !Spec.HeartbeatScaling) throw scalingUnsupported()
     })
 
@@ -250,6 +278,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     if (f.heartbeatScaling && !(await api.get<SwarmJson>('/swarm')).Spec.HeartbeatScaling) throw scalingUnsupported()
     if (f.rebootSchedule && f.rebootSchedule !== 'off' && !(await api.get<SwarmJson>('/swarm')).Spec.RebootSchedule)
       throw new Exit(1, `--reboot-schedule needs ${versionNeededFor('maintenance')} on all managers: upgrade them`)
+    await checkLogRetention(cli, f)
     cli.out('Swarm updated.\n')
     if (f.autolock === true) await showKey(cli)
   })

@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import { LOG_DRIVERS } from '../../common/log-drivers.js'
 import type { ShimLog } from '../../runtime/index.js'
 import type { Container } from '../container/container.js'
+import type { LocalLog } from '../contract.js'
 import { fluentd } from './fluentd.js'
 import { gelf } from './gelf.js'
 import { journald } from './journald.js'
@@ -116,6 +117,15 @@ function isCompressed(driver: string, { maxFiles, compress }: Files): boolean {
       `failed to initialize logging driver: ${prefix}compress cannot be true when ${prefix}max-file is less than 2 or ${prefix}max-size is not set`,
     )
   return compress ?? (driver !== 'json-file' && maxFiles > 1)
+}
+
+/** The files that the shim writes for a container; null if there are none. */
+export function localLogOf(container: Container): LocalLog | null {
+  const { Type: driver = 'json-file', Config } = container.record.hostConfig.LogConfig ?? {}
+  const options = Config ?? {}
+  if (driver === 'none' || !hasLocalLog(driver, options)) return null
+  const attributes = isForwarded(driver) ? null : extraAttributes(container, options)
+  return { path: container.logPath, maxFiles: maxLogFiles(container), attributes: attributes ?? {} }
 }
 
 /** How many files the log of a container can have. */

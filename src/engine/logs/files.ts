@@ -1,9 +1,15 @@
+import { createHash } from 'node:crypto'
+import { readlinkSync } from 'node:fs'
 import { type FileHandle, open, stat } from 'node:fs/promises'
 import { Readable } from 'node:stream'
 import { createGunzip } from 'node:zlib'
+import { parseEntry, parseTime } from './entry.js'
 import { type LinePredicate, LineSplitter, type TailStart, tailBackwards, tailForwards } from './lines.js'
 
 const BLOCK_BYTES = 64 * 1024
+/** How much is read at a time to find one line, in bytes. */
+const PEEK_BYTES = 4096
+const NEWLINE = 10
 /** How inexact the times of files are, in ms: they are those of the kernel's last tick. */
 const CLOCK_TICK_MS = 1000
 
@@ -62,6 +68,42 @@ export abstract class LogFile {
     return identity !== null && Number(identity.mtimeNs / 1_000_000n) + CLOCK_TICK_MS < ms
   }
 
+  /** A path by which a child process can open the file, for as long as it is open here. */
+  get procPath(): string {
+    return `/proc/${readlinkSync('/proc/self')}/fd/${this.handle.fd}`
+  }
+
+  /**
+   * A hash of the first line, and its time in whole ms. The line has nanoseconds, so the hash identifies the file through
+   * rotation, compression and reboots. Null while there is no complete line.
+   */
+  async firstLine(): Promise<{ readonly fileId: number; readonly timeMs: number } | null> {
+    const splitter = new LineSplitter()
+    // A power failure may have left megabytes of zeros, which are not worth buffering.
+    for await (const block of this.blocks())
+      for (const line of splitter.push(block.subarray(block.lastIndexOf(0, block.indexOf(NEWLINE)) + 1))) {
+        const entry = parseEntry(line)
+        if (!entry) continue
+        const fileId = createHash('sha256').update(line).digest().readUIntBE(0, 6)
+        return { fileId, timeMs: Math.floor(parseTime(entry.time)) || 0 }
+      }
+    return null
+  }
+
+  /** Whether `next` existed when this file was deleted. In a log of one file, no other came between them then. */
+  async wasReplacedBy(next: LogFile): Promise<boolean> {
+    return (await next.handle.stat()).birthtimeMs <= (await this.handle.stat()).ctimeMs
+  }
+
+  /** The offset after the last complete line. */
+  abstract endOfLines(): Promise<number>
+
+  /** Whether a line starts at an offset where one did before. That is false if the file was truncated. */
+  abstract isLineStart(offset: number): Promise<boolean>
+
+  /** The uncompressed content from the start. */
+  protected abstract blocks(): AsyncGenerator<Buffer>
+
   /** Reads from where the last call stopped to the present end, line by line. */
   abstract readToEnd(): AsyncGenerator<Buffer>
 
@@ -94,6 +136,33 @@ class PlainFile extends LogFile {
       this.at += bytesRead
       yield* this.#splitter.push(buffer.subarray(0, bytesRead))
     }
+  }
+
+  async endOfLines(): Promise<number> {
+    for (let end = (await this.handle.stat()).size; end > 0; end -= PEEK_BYTES) {
+      const start = Math.max(0, end - PEEK_BYTES)
+      const index = (await this.#read(start, end - start)).lastIndexOf(NEWLINE)
+      if (index >= 0) return start + index + 1
+    }
+    return 0
+  }
+
+  async isLineStart(offset: number): Promise<boolean> {
+    return offset === 0 || (await this.#read(offset - 1, 1))[0] === NEWLINE
+  }
+
+  protected async *blocks(): AsyncGenerator<Buffer> {
+    for (let at = 0; ; ) {
+      const block = await this.#read(at, PEEK_BYTES)
+      if (block.length === 0) return
+      at += block.length
+      yield block
+    }
+  }
+
+  async #read(from: number, length: number): Promise<Buffer> {
+    const { buffer, bytesRead } = await this.handle.read(Buffer.allocUnsafe(length), 0, length, from)
+    return buffer.subarray(0, bytesRead)
   }
 
   /** Reads backwards, so that the last lines of a large log cost only its last blocks. */
@@ -144,7 +213,7 @@ class CompressedFile extends LogFile {
     if (this.#isExhausted) return
     const splitter = new LineSplitter()
     let before = this.at
-    for await (const block of this.#blocks()) {
+    for await (const block of this.blocks()) {
       const skipped = Math.min(before, block.length)
       before -= skipped
       yield* splitter.push(block.subarray(skipped))
@@ -153,7 +222,7 @@ class CompressedFile extends LogFile {
   }
 
   tail(count: number, matches: LinePredicate): Promise<TailStart> {
-    return tailForwards(this.#blocks(), count, matches)
+    return tailForwards(this.blocks(), count, matches)
   }
 
   isAt(): Promise<boolean> {
@@ -164,7 +233,15 @@ class CompressedFile extends LogFile {
     return Promise.resolve(this.source)
   }
 
-  async *#blocks(): AsyncGenerator<Buffer> {
+  endOfLines(): Promise<number> {
+    return Promise.resolve(Number(this.source?.size ?? Number.MAX_SAFE_INTEGER))
+  }
+
+  isLineStart(): Promise<boolean> {
+    return Promise.resolve(true)
+  }
+
+  protected async *blocks(): AsyncGenerator<Buffer> {
     const packed = Readable.from(this.#compressedBlocks())
     const unpacked = createGunzip()
     packed.on('error', (e) => unpacked.destroy(e))

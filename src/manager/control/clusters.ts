@@ -1,6 +1,7 @@
 import { CAConfig, Cluster, type ClusterSpec, RaftConfig, RootCA, type UpdateRequest } from '#proto'
 import { HEARTBEAT_PERIODS } from '../../common/heartbeat.js'
 import type { Clock } from '../../common/index.js'
+import { isValidLogRetention, LOG_BUDGET_BYTES_MAX, LOG_BUDGET_BYTES_MIN } from '../../common/log-retention.js'
 import { type ExternalCaClient, newJoinToken, prepareRootUpdate, rootDigest } from '../ca/index.js'
 import type { ClusterInit } from '../contract.js'
 import type { Admission } from '../feature/index.js'
@@ -69,6 +70,11 @@ export function checkClusterSpec(spec: ClusterSpec): void {
     if (e.protocol !== 'cfssl' || !/^https:\/\//.test(e.url))
       throw badSpec(`external CA ${e.url}: only the protocol cfssl at an https:// address is supported`)
   if (spec.rebootSchedule) checkSchedule(parseScheduleText(spec.rebootSchedule), 0)
+  if (!isValidLogRetention(spec.logRetentionSeconds ?? 0))
+    throw badSpec(`invalid log retention of ${spec.logRetentionSeconds} seconds: use one minute to 365 days, or 0`)
+  const logBytes = spec.logRetentionBytes
+  if (logBytes && (logBytes < LOG_BUDGET_BYTES_MIN || logBytes > LOG_BUDGET_BYTES_MAX))
+    throw badSpec(`invalid log retention size of ${logBytes} bytes: use 16MiB to 256GiB`)
   const raft = spec.raft
   if (raft && raft.electionTick <= raft.heartbeatTick)
     throw badSpec(`election tick ${raft.electionTick} must be greater than heartbeat tick ${raft.heartbeatTick}`)
@@ -142,6 +148,8 @@ export class ClusterControl {
       const volumeHomes = spec.volumeHomes ?? cluster.spec?.volumeHomes ?? null
       const rebootSchedule = spec.rebootSchedule ?? cluster.spec?.rebootSchedule ?? null
       const autoRebalance = spec.autoRebalance ?? cluster.spec?.autoRebalance ?? null
+      const logRetentionSeconds = spec.logRetentionSeconds ?? cluster.spec?.logRetentionSeconds ?? null
+      const logRetentionBytes = spec.logRetentionBytes ?? cluster.spec?.logRetentionBytes ?? null
       const heartbeatScaling = spec.heartbeatScaling ?? cluster.spec?.heartbeatScaling ?? null
       if (heartbeatScaling && !cluster.spec?.heartbeatScaling)
         requireManagers(tx, HEARTBEAT_PERIODS, '--heartbeat-scaling')
@@ -151,7 +159,15 @@ export class ClusterControl {
       const token = (): string => newJoinToken(root.cert)
       const next: Cluster = {
         ...cluster,
-        spec: { ...withoutRoot(spec), volumeHomes, rebootSchedule, autoRebalance, heartbeatScaling },
+        spec: {
+          ...withoutRoot(spec),
+          volumeHomes,
+          rebootSchedule,
+          autoRebalance,
+          logRetentionSeconds,
+          logRetentionBytes,
+          heartbeatScaling,
+        },
         rootCa: {
           ...root,
           workerToken: request.rotateWorkerToken ? token() : root.workerToken,

@@ -111,6 +111,14 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     // Without users, nothing depends on an owner that the leader cannot determine again.
     isInUse: (view) => Boolean(view.cluster()?.access) && view.list('volumeOwner').length > 0,
   },
+  {
+    feature: 'log-retention',
+    what: 'the settings of log retention',
+    isInUse(view) {
+      const { spec, logDeletions = [] } = view.cluster() ?? {}
+      return Boolean(spec?.logRetentionSeconds || spec?.logRetentionBytes) || logDeletions.length > 0
+    },
+  },
   { feature: 'quotas', what: 'the quotas of stacks', isInUse: (view) => view.list('stackQuota').length > 0 },
   {
     feature: 'deployments',

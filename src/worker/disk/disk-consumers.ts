@@ -24,6 +24,7 @@ const STATE_DIRECTORIES = [
   'quarantine',
   'backup-cache',
   'backup-scratch',
+  'kept-logs',
 ]
 
 export interface ConsumerSources {

@@ -1,0 +1,2 @@
+export { logRetention } from './feature.js'
+export { findLogSource, type LogTarget } from './selector.js'

@@ -1,0 +1,37 @@
+// What managers tell nodes about logs, from the cluster's state. Pure.
+import { type LogDeletions, type LogPolicy, type LogService, type Node, NodeState } from '#proto'
+import { isExcludedFromRetention, LOG_BUDGET_BYTES, LOG_RETENTION } from '../../common/log-retention.js'
+import { stackOf } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+
+export function policyFor(view: ReadView, nodeId: string): LogPolicy {
+  const spec = view.cluster()?.spec
+  const services = new Map<string, LogService>()
+  for (const { serviceId: id, serviceAnnotations } of view.tasksOfNode(nodeId)) {
+    const annotations = view.get('service', id)?.spec?.annotations ?? serviceAnnotations
+    if (id === '' || !annotations || services.has(id)) continue
+    const isExcluded = isExcludedFromRetention(annotations.labels)
+    services.set(id, { id, name: annotations.name, stack: stackOf({ annotations }), isExcluded })
+  }
+  return {
+    retentionMs: (spec?.logRetentionSeconds ?? 0) * 1000,
+    budgetBytes: spec?.logRetentionBytes || LOG_BUDGET_BYTES,
+    services: [...services.keys()].sort().map((id) => services.get(id)!),
+    nodeId,
+    hostname: view.get('node', nodeId)?.description?.hostname || nodeId,
+  }
+}
+
+export const deletionsOf = (view: ReadView, nowMs: number): LogDeletions => ({
+  deletions: view.cluster()?.logDeletions ?? [],
+  nowMs,
+})
+
+/** Whether retention is on or has been. Only then can a node have kept lines. */
+export const hasUsedRetention = (view: ReadView): boolean =>
+  (view.cluster()?.spec?.logRetentionSeconds ?? null) !== null
+
+export const supportsLogs = (node: Node): boolean => node.description?.features.includes(LOG_RETENTION) ?? false
+
+export const isResponsive = (node: Node | null): boolean =>
+  node?.status?.state === NodeState.NODE_READY && !node.status.unresponsive

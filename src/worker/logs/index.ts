@@ -1,0 +1,1 @@
+export { NodeLogs } from './node-logs.js'
