@@ -41,7 +41,10 @@ export function clientGone(request: FastifyRequest): AbortSignal {
 export async function writeChunk(to: Writable, data: Uint8Array | string): Promise<boolean> {
   if (to.destroyed || to.writableEnded) return false
   if (to.write(data)) return true
-  await Promise.race([once(to, 'drain'), once(to, 'close')]).catch(() => {})
+  // The abort removes the other event's listeners, which would pile up in a long stream.
+  const waiting = new AbortController()
+  await Promise.race(['drain', 'close'].map((event) => once(to, event, { signal: waiting.signal }))).catch(() => {})
+  waiting.abort()
   return !to.destroyed
 }
 
