@@ -9,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { parseArgs } from 'node:util'
 import { type LabHost, SHOAL } from '../../src/lab/index.js'
 import { run } from '../support/run.js'
-import { lab, nodes, swarm, until, webImage } from './support.js'
+import { lab, nodes, SHOALD, swarm, until, webImage } from './support.js'
 
 const { values: options } = parseArgs({
   options: { name: { type: 'string', default: 'keptlogs' }, subnet: { type: 'string', default: '10.93.214' } },
@@ -23,7 +23,8 @@ const LONG_LINE_BYTES = 10_000_000
 const ODD = `echo before; head -c 100000 /dev/urandom; echo; head -c ${LONG_LINE_BYTES} /dev/zero | tr '\\0' x; echo; sleep 1; echo after >&2`
 
 const referenceDir = mkdtempSync(join(tmpdir(), 'shoal-log-reference-'))
-const cluster = await lab(options.name, options.subnet, 3, 1)
+// With disks of their own, the hosts lose unflushed writes in a power failure.
+const cluster = await lab(options.name, options.subnet, 3, 1, [], SHOALD, 2 ** 30)
 const { hosts } = cluster.plan
 const w1 = cluster.host('w1')
 let manager = cluster.host('m2')

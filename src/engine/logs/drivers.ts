@@ -123,7 +123,7 @@ function isCompressed(driver: string, { maxFiles, compress }: Files): boolean {
 export function localLogOf(container: Container): LocalLog | null {
   const { Type: driver = 'json-file', Config } = container.record.hostConfig.LogConfig ?? {}
   const options = Config ?? {}
-  if (driver === 'none' || !hasLocalLog(driver, options)) return null
+  if (!hasLocalLog(driver, options)) return null
   const attributes = isForwarded(driver) ? null : extraAttributes(container, options)
   return { path: container.logPath, maxFiles: maxLogFiles(container), attributes: attributes ?? {} }
 }
