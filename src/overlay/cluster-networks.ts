@@ -1,6 +1,6 @@
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { ClusterMembers, DataPath, Network, NetworkUpdate } from '#proto'
+import type { ClusterMembers, DataPath, Network, NetworkPolicy, NetworkUpdate } from '#proto'
 import { conflict, forbidden, invalid, notFound, type Timer } from '../common/index.js'
 import { RemovedAddresses } from './balancer/removed-addresses.js'
 import { changedList, type ServiceList, serviceList } from './balancer/service-list.js'
@@ -14,7 +14,7 @@ import type { Attachment, NetworkDriver } from './drivers/driver.js'
 import { removeAddresses } from './drivers/interface-setup.js'
 import { Tunnels } from './encryption/wireguard-tunnels.js'
 import type { IngressMesh } from './ingress/mesh.js'
-import { ingressPlan, meshPorts } from './ingress/mesh-rules.js'
+import { ingressPlan, meshPorts, targetPortsAt } from './ingress/mesh-rules.js'
 import { addReturnPath, removeReturnPath } from './ingress/return-path.js'
 import { isV6 } from './ip.js'
 import type { CreateNetworkOptions } from './local-networks.js'
@@ -23,7 +23,6 @@ import { PREDEFINED } from './network-validation.js'
 import type { ClusterView } from './probes/data-path-probes.js'
 import { SandboxProvisioner } from './sandbox-provisioner.js'
 import { type ForwardingPlan, forwardingPlan, keysFor } from './swarm/forwarding-plan.js'
-import { addGatewayIsolation, removeGatewayIsolation } from './swarm/gateway-isolation.js'
 import { Membership, type Self } from './swarm/membership.js'
 import { type Entry, ownAddresses, type SavedNetwork, savedAs, vnisOf } from './swarm/network-entry.js'
 import {
@@ -220,6 +219,15 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     return e.balanced
   }
 
+  targetPorts(networkId: string, address: string): readonly string[] | null {
+    const e = this.#entries.get(networkId)
+    return e ? targetPortsAt(e.state, address) : null
+  }
+
+  get policy(): NetworkPolicy | null {
+    return this.#membership.policy
+  }
+
   egress(): Promise<NetworkRecord> {
     const name = EGRESS_NETWORK
     const existing = this.local.byName(name)
@@ -315,6 +323,11 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     // Also without a network, so that the keepalives of a node behind NAT never stop.
     if (this.#membership.usesWireGuard) await this.#provisioner.syncEncryption()
     await this.#reconcileAll()
+  }
+
+  async setPolicy(policy: NetworkPolicy): Promise<void> {
+    this.#membership.requireCluster('network policy')
+    await this.#membership.setPolicy(policy)
   }
 
   async applyNetworkUpdate(u: NetworkUpdate): Promise<void> {
@@ -626,7 +639,6 @@ export class ClusterNetworks implements ClusterNetworkProvider {
           )
         if (a.record.ipv6Address !== '')
           checkIpv6Mtu(n.name, e.sandbox.layout.packetMtu, this.#membership.encapsulationOf(e.state.network))
-        if (n.isGateway) await addGatewayIsolation(this.ctx, a.record, segment.subnet, netns)
         await e.sandbox.attach(segment, a, netns)
         if (n.ingress) await addReturnPath(this.ctx, a, segment, netns)
       } catch (error) {
@@ -642,7 +654,6 @@ export class ClusterNetworks implements ClusterNetworkProvider {
       if (!e) return
       await this.#provisioner.sandboxOf(e).detach(a)
       if (n.ingress) await removeReturnPath(this.ctx, a, netns)
-      if (n.isGateway) await removeGatewayIsolation(this.ctx, netns)
       e.locals.delete(a.record.endpointId)
       // The address may already belong to a container on another node. Now the managers decide about it again.
       await this.#syncForwarding(e, noop, new Set(ownAddresses(a)))

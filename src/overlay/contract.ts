@@ -1,4 +1,4 @@
-import type { ClusterMembers, DataPath, Network, NetworkUpdate } from '#proto'
+import type { ClusterMembers, DataPath, Network, NetworkPolicy, NetworkUpdate } from '#proto'
 
 /** A block of a network's IPv4 or IPv6 addresses. There may be several of each family; those of IPv4 come first. */
 export interface IpamPool {
@@ -145,6 +145,13 @@ export interface SandboxSpec {
   readonly filesDir: string
 }
 
+/** The service that a container runs for. It comes from the task, since an image can set a container's labels. */
+export interface SandboxOwner {
+  readonly serviceId: string
+  /** "" for a service outside any stack. */
+  readonly stack: string
+}
+
 /** A container's networking as it is. */
 export interface Sandbox {
   readonly id: string
@@ -250,6 +257,10 @@ export interface NetworkService {
   /** `users`: the path of the user namespace that a new network namespace belongs to; by default the daemon's. */
   createSandbox(spec: SandboxSpec, users?: string): Promise<Sandbox>
   sandbox(id: string): Sandbox | null
+  /** Applies the cluster's network policy to a container: to its present sandbox, and to those of later starts. */
+  setSandboxOwner(id: string, owner: SandboxOwner): Promise<void>
+  /** Frees what `setSandboxOwner` keeps for later starts. Call it when the container is removed. */
+  forgetSandboxOwner(id: string): void
   join(sandboxId: string, networkId: string, request: JoinRequest): Promise<EndpointRecord>
   leave(sandboxId: string, networkId: string): Promise<void>
   /** Replaces the container's published ports: all of them or none. Resolves with the numbers that they got. */
@@ -272,6 +283,8 @@ export interface NetworkService {
   /** This node has left its cluster. All networks of the cluster are removed with their state. */
   clusterLeft(): Promise<void>
   applyMembers(members: ClusterMembers): Promise<void>
+  /** Replaces the cluster's network policy. Resolves when the kernel enforces it for running containers. */
+  applyNetworkPolicy(policy: NetworkPolicy): Promise<void>
   /** How many members the last list had, also if that was before a restart. */
   memberCount(): number
   /**

@@ -1,3 +1,4 @@
+import { DEFAULT_ADDRESS_POOLS, DOCKER_SUBNET } from '../common/address-pools.js'
 import { invalid } from '../common/index.js'
 import type { BridgeConflicts } from './bridge-conflicts.js'
 import { BRIDGE_OPTION, bridgeName, DOCKERS_BRIDGES, defaultBridge } from './bridge-options.js'
@@ -8,10 +9,6 @@ import { programPath } from './find-program.js'
 import { formatCidr, isIpv4, overlaps, parseCidr } from './ip.js'
 import { GATEWAY_OF_ENDPOINTS } from './ipam/address-allocator.js'
 import { completePool, poolsOf, type SubnetAllocator } from './ipam/subnet-allocator.js'
-import { DEFAULT_ADDRESS_POOLS } from './options.js'
-
-/** The subnet of dockerd's default bridge. Many Compose files reach the host at 172.17.0.1. */
-const DOCKER_SUBNET = '172.17.0.0/16'
 
 /** The network `bridge`, as the settings want it. */
 export class DefaultNetwork {

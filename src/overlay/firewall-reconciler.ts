@@ -6,6 +6,7 @@ import type { AllowedTraffic } from './firewall/foreign/firewalld.js'
 import type { ForeignFirewalls } from './firewall/foreign/firewalls.js'
 import type { HostFirewall } from './firewall/host-firewall.js'
 import type { TableWriter } from './firewall/table-writer.js'
+import { policyTableIds } from './policy/host-filters.js'
 
 /**
  * Other programs change their rules in several steps. Ours are added once there was no change for this long, in
@@ -68,7 +69,8 @@ export class FirewallReconciler {
   async start(): Promise<void> {
     const { instance, packetRules } = this.ctx.options
     try {
-      const own = [`inet ${instance}`, `inet ${instance}-cluster`, `bridge ${instance}`]
+      const policyTables = policyTableIds(instance).map(({ family, name }) => `${family} ${name}`)
+      const own = [`inet ${instance}`, `inet ${instance}-cluster`, `bridge ${instance}`, ...policyTables]
       this.#unwatch = this.ctx.native.netNftWatch(own, (tables, by) => this.#changed(tables, by))
     } catch (e) {
       this.ctx.log.warn('failed to watch nftables, polling once a minute', { error: String(e) })

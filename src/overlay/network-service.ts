@@ -73,7 +73,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
 
   const reconciler = new FirewallReconciler(ctx, {
     firewall,
-    tables: [firewall.writer, firewall.isolation.writer, mesh.host],
+    tables: [firewall.writer, firewall.isolation.writer, mesh.host, ...sandboxes.hostFilters.writers],
     foreign: new ForeignFirewalls(ctx),
     passes: () => ({ bridges: firewall.bridges, relayed: firewall.relayed, ...mesh.senders }),
     checkSubnetConflicts: () => local.checkSubnetConflicts(),
@@ -181,6 +181,8 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     endpoints: (id) => sandboxes.endpoints(id),
     createSandbox: (spec, users) => sandboxes.create(spec, users),
     sandbox: (id) => sandboxes.find(id),
+    setSandboxOwner: (id, owner) => sandboxes.setOwner(id, owner),
+    forgetSandboxOwner: (id) => sandboxes.forgetOwner(id),
     async join(id, network, request) {
       const endpoint = await sandboxes.join(id, network, request)
       await reconciler.sync() // the first container on a cluster network also creates the gateway bridge
@@ -200,6 +202,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
     clusterJoined: (self) => cluster.clusterJoined(self),
     async clusterLeft() {
       await cluster.clusterLeft()
+      await sandboxes.hostFilters.apply()
       await probes.sync()
       await reconciler.sync()
       discovery.set(new Map())
@@ -211,6 +214,8 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       const { self, members: reachable } = cluster.membership
       discovery.set(new Map(reachable.map((m) => [m.dataPathAddress, m.dataPathAddress === self?.dataPathAddress])))
     },
+    // The policy is enforced even if a full disk keeps it from being saved.
+    applyNetworkPolicy: (policy) => cluster.setPolicy(policy).finally(() => sandboxes.hostFilters.apply()),
     memberCount: () => cluster.memberCount,
     async applyNetworkUpdate(update) {
       await setup.applyUpdate(update)

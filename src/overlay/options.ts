@@ -1,3 +1,4 @@
+import { DEFAULT_ADDRESS_POOLS } from '../common/address-pools.js'
 import { invalid } from '../common/index.js'
 import { parseCidr } from './ip.js'
 import { nativeProgram } from './native.js'
@@ -64,16 +65,6 @@ export interface OverlayOptions {
   /** If this program is installed, Docker's device names are left to it. Tests name another one. */
   readonly dockerProgram: string
 }
-
-/**
- * These differ from dockerd's default pools (172.17.0.0 to 172.31.255.255, 192.168.0.0/16), so that neither engine
- * takes a subnet of the other one while that is not running. A /22 has as many addresses as a Linux bridge can have
- * ports.
- */
-export const DEFAULT_ADDRESS_POOLS = [
-  { base: '10.112.0.0/12', size: 22 },
-  { base: '172.16.0.0/16', size: 22 },
-]
 
 const DEFAULTS = {
   instance: 'shoal',

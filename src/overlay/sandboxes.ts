@@ -2,6 +2,7 @@ import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setImmediate as turn } from 'node:timers/promises'
 import { conflict, forbidden, invalid, notFound, unavailable } from '../common/index.js'
+import { bridgeName, isDefaultBridge } from './bridge-options.js'
 import { changeScope } from './change-scope.js'
 import type { ClusterNetworkProvider, NetworkChange } from './cluster-network-provider.js'
 import type { OverlayContext } from './context.js'
@@ -13,6 +14,7 @@ import type {
   PortPublication,
   Sandbox,
   SandboxLink,
+  SandboxOwner,
   SandboxSpec,
 } from './contract.js'
 import type { LocalContainer } from './doctor/expected-state.js'
@@ -22,10 +24,13 @@ import type { PortReservations } from './firewall/port-reservations.js'
 import type { LocalNetworks } from './local-networks.js'
 import { hasErrno, isNativeError, type LinkOperation } from './native.js'
 import type { PendingReleases } from './plugins/pending-releases.js'
+import type { BridgeEndpoint } from './policy/bridge-endpoint.js'
+import { HostFilters } from './policy/host-filters.js'
 import { RecordStore } from './record-store.js'
 import { chooseGateway, chooseIpv6Gateway, dnsNamesOf } from './sandbox/default-gateway.js'
 import { Endpoints } from './sandbox/endpoints.js'
 import { SandboxFiles } from './sandbox/etc-files.js'
+import { InboundFilters } from './sandbox/inbound-filters.js'
 import { hasPortRules, PublishedPorts } from './sandbox/published-ports.js'
 import { ownsNetns, type SandboxRecord, type SandboxState } from './sandbox/sandbox-state.js'
 import { Discovery, hasNames } from './sandbox/service-discovery.js'
@@ -46,6 +51,10 @@ export class Sandboxes {
   readonly #netnsDir: string
   readonly #endpoints: Endpoints
   readonly #ports: PublishedPorts
+  readonly #inboundFilters: InboundFilters
+  readonly hostFilters: HostFilters
+  /** The owners for new sandboxes, by container id. */
+  readonly #owners = new Map<string, SandboxOwner>()
 
   constructor(
     private readonly ctx: OverlayContext,
@@ -72,6 +81,8 @@ export class Sandboxes {
         this.#discovery.invalidate(networkId, changeScope(dnsNames, [ipv4Address, ipv6Address])),
     })
     this.#ports = new PublishedPorts(ctx, { firewall, reservations, networkOf: (id) => this.#networkOrNull(id) })
+    this.#inboundFilters = new InboundFilters(ctx, cluster)
+    this.hostFilters = new HostFilters(ctx, { policy: () => cluster.policy, endpoints: () => this.#bridgeEndpoints() })
     this.#netnsDir = join(ctx.options.runDir, 'netns')
   }
 
@@ -102,6 +113,7 @@ export class Sandboxes {
     await Promise.all([...this.#live.values()].map((s) => this.#resume(s)))
     await this.#discovery.ready()
     await this.firewall.apply()
+    await this.hostFilters.start().catch(this.#logFilterError)
   }
 
   /** Closes this process's sockets. Namespaces, links, tables and names stay. */
@@ -132,6 +144,7 @@ export class Sandboxes {
       const own = spec.mode === 'private' || spec.mode === 'none' ? join(this.#netnsDir, spec.id) : null
       const live: SandboxState = {
         spec,
+        owner: this.#owners.get(spec.id),
         netns: shared ? shared.netns : own,
         attachments: [],
         ports: [],
@@ -169,6 +182,21 @@ export class Sandboxes {
     return s ? this.#view(s) : null
   }
 
+  setOwner(id: string, owner: SandboxOwner): Promise<void> {
+    this.#owners.set(id, owner)
+    return this.#locked(id, async () => {
+      const s = this.#live.get(id)
+      if (!s || (s.owner?.serviceId === owner.serviceId && s.owner.stack === owner.stack)) return
+      s.owner = owner
+      await this.hostFilters.apply()
+      await this.#save(s)
+    })
+  }
+
+  forgetOwner(id: string): void {
+    this.#owners.delete(id)
+  }
+
   join(id: string, networkId: string, request: JoinRequest): Promise<EndpointRecord> {
     return this.#locked(id, async () => {
       const s = this.#get(id)
@@ -177,6 +205,7 @@ export class Sandboxes {
       const { record } = await this.#endpoints.attach(s, network, request, false)
       try {
         await this.#reconcile(s)
+        await this.hostFilters.apply()
         // Other containers cannot reach the address on the gateway network, so the host name must not resolve to it.
         if (hostsAddresses(record).length > 0 && !network.isGateway)
           await this.#files.editHosts(s.spec, [], hostsAddresses(record))
@@ -201,6 +230,7 @@ export class Sandboxes {
       await this.#endpoints.detach(s, attachment)
       await this.cluster.left(networkId)
       await this.#reconcile(s)
+      await this.hostFilters.apply()
       const shown = hostsAddresses(attachment.record)
       if (shown.length > 0) await this.#files.editHosts(s.spec, shown, [])
     })
@@ -253,6 +283,7 @@ export class Sandboxes {
       const left = s.attachments
       for (const a of left) await this.#endpoints.detachInBackground(s, a)
       s.attachments = []
+      await this.hostFilters.apply().catch(this.#logFilterError)
       await this.#discovery.flush()
       for (const a of left) await this.cluster.left(a.record.networkId)
       if (ownsNetns(s)) await this.ctx.native.netnsDelete(s.netns!)
@@ -334,10 +365,10 @@ export class Sandboxes {
         })
   }
 
-  /** Rewrites the service discovery tables of all containers on the network. */
+  /** Rewrites the service discovery tables and inbound filters of all containers on the network. */
   async repair(networkId: string): Promise<void> {
     const on = [...this.#live.values()].filter((s) => s.attachments.some((a) => a.record.networkId === networkId))
-    await Promise.all(on.map((s) => this.#discovery.repair(s)))
+    await Promise.all(on.flatMap((s) => [this.#discovery.repair(s), this.#inboundFilters.repair(s)]))
   }
 
   /**
@@ -349,11 +380,13 @@ export class Sandboxes {
     const on = [...this.#live.values()].filter((s) => s.attachments.some((a) => a.record.networkId === networkId))
     if (on.length === 0) return
     for (const s of on) this.#discovery.updateAliases(s)
+    const isIngress = this.cluster.get(networkId)?.ingress
     // One broken container must not block the update of the others.
     const balanced = Promise.allSettled(
       on.map(async (s) => {
         try {
           await this.#discovery.balance(s, died, revived)
+          if (isIngress) await this.#inboundFilters.reconcile(s)
         } catch (e) {
           // The container's namespace is gone, with everything that could use the table.
           if (hasErrno(e, 'ENOENT', 'EINVAL') && !(await this.#isBound(s.netns!))) return
@@ -414,7 +447,8 @@ export class Sandboxes {
   // ------------------------------------------------------------ what follows from a sandbox's attachments
 
   /**
-   * Reconciles default route, gateway bridge, DNS, virtual IPs and published ports with the container's attachments.
+   * Reconciles default route, gateway bridge, DNS, virtual IPs, inbound filter and published ports with the container's
+   * attachments.
    */
   async #reconcile(s: SandboxState): Promise<void> {
     if (s.spec.mode !== 'private') return
@@ -435,7 +469,11 @@ export class Sandboxes {
         : { op: 'routeDel', to: 'default', tolerate: ['ESRCH'] },
       ...(gateway6 ? [defaultIpv6Route(gateway6)] : []),
     ]
-    const steps = await Promise.allSettled([this.ctx.native.netLink(s.netns, routes), this.#discovery.reconcile(s)])
+    const steps = await Promise.allSettled([
+      this.ctx.native.netLink(s.netns, routes),
+      this.#discovery.reconcile(s),
+      this.#inboundFilters.reconcile(s),
+    ])
     for (const step of steps) if (step.status === 'rejected') throw step.reason
     await this.#program(s)
     if (hasPortRules(s)) await this.#ports.updateEndpoint(s, () => this.#save(s))
@@ -504,6 +542,28 @@ export class Sandboxes {
     return n
   }
 
+  #bridgeEndpoints(): BridgeEndpoint[] {
+    return [...this.#live.values()].flatMap(({ attachments, owner = null }) =>
+      attachments.flatMap(({ driver, hostLink: link, record }) => {
+        const network = driver === 'bridge' ? this.local.get(record.networkId) : null
+        if (!network) return []
+        const macAddress = record.macAddress.replaceAll('-', ':')
+        return {
+          ...record,
+          macAddress,
+          link,
+          owner,
+          bridge: bridgeName(network),
+          isDefaultBridge: isDefaultBridge(network),
+        }
+      }),
+    )
+  }
+
+  /** Logs a failure that must stop neither the daemon's start nor a removal. No container starts while it lasts. */
+  readonly #logFilterError = (error: unknown): void =>
+    this.ctx.log.error('failed to apply the network policy', { error: String(error) })
+
   #hostGateway(): string {
     return this.ctx.options.hostGateway ?? this.local.byName('bridge')?.ipam.pools[0]?.gateway ?? ''
   }
@@ -522,8 +582,8 @@ export class Sandboxes {
   }
 
   async #save(s: SandboxState): Promise<void> {
-    const { spec, netns, attachments, ports, published } = s
-    await this.#store.put(spec.id, { spec, netns, attachments, ports, published })
+    const { spec, owner, netns, attachments, ports, published } = s
+    await this.#store.put(spec.id, { spec, owner, netns, attachments, ports, published })
   }
 
   #view(s: SandboxState): Sandbox {

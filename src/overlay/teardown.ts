@@ -7,6 +7,7 @@ import { DELETE_BLACKHOLE } from './encryption/wireguard-tunnels.js'
 import { ForeignFirewalls } from './firewall/foreign/firewalls.js'
 import { loadNetNative } from './native.js'
 import { type OverlayOptionsInput, overlayOptions } from './options.js'
+import { removePolicyTables } from './policy/host-filters.js'
 
 /**
  * Removes everything from the kernel that a daemon has left: namespaces, links, tables, and the rules in tables of
@@ -24,6 +25,7 @@ export async function removeNetworks(input: OverlayOptionsInput, logger: Logger)
   const kernelIpv6 = existsSync('/proc/sys/net/ipv6')
   const ctx = { options, native, clock: systemClock, rng: systemRng, log: logger, locks: new KeyedMutex(), kernelIpv6 }
   if (options.packetRules) await new ForeignFirewalls(ctx).removeRules()
+  await removePolicyTables(ctx)
   for (const table of [options.instance, `${options.instance}-cluster`])
     await native.netNft(null, `add table inet ${table}\ndelete table inet ${table}\n`)
 }

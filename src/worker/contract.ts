@@ -11,6 +11,7 @@ import type {
   LogRequest,
   Network,
   NetworkExamination,
+  NetworkPolicy,
   NetworkUpdate,
   Node,
   NodeDescription,
@@ -104,6 +105,8 @@ export interface Executor {
    */
   configureNode(node: Node, onDescriptionChange: () => void): Promise<void>
   applyMembers(members: ClusterMembers): Promise<void>
+  /** Enforces the cluster's network policy. Missing in executors without networking. */
+  applyNetworkPolicy?(policy: NetworkPolicy): Promise<void>
   applyNetworkUpdate(update: NetworkUpdate): Promise<void>
   /** Passes settings and domains to this node's gateway. `onDescriptionChange` is called when its status changes. */
   applyGatewayUpdate?(update: GatewayUpdate, onDescriptionChange: () => void): void

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import test from 'ava'
 import { foreignBridges } from '../../src/overlay/bridge-conflicts.js'
 import { inodesOf } from '../../src/overlay/firewall/port-owner.js'
+import { DEFAULT_ADDRESS_POOLS } from '../../src/overlay/index.js'
 import { overlaps, parseCidr } from '../../src/overlay/ip.js'
 import type { LinkState } from '../../src/overlay/native.js'
-import { DEFAULT_ADDRESS_POOLS } from '../../src/overlay/options.js'
 import { type Host, Lab, labFor, whyNoLab } from './support/lab.js'
 
 const reason = await whyNoLab()

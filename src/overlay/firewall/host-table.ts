@@ -2,7 +2,7 @@ import { meshLink } from '../interface-name.js'
 import { isV6 } from '../ip.js'
 import { PASS_CHAINS, PASS_PRIORITY } from './pass-mark.js'
 import { formatPortRange, type HostPortRange, portsOf } from './port-ranges.js'
-import type { SetModel, TableModel } from './table-model.js'
+import { mapOf, type SetModel, setOf, type TableModel } from './table-model.js'
 
 /** How the containers of a bridge are reached from outside, for one address family. */
 export const GATEWAY_MODES = ['nat', 'nat-unprotected', 'routed', 'isolated'] as const
@@ -76,17 +76,6 @@ export interface HostState {
   /** If false, IPv6 passes as if there were no table. */
   readonly withIpv6: boolean
 }
-
-const setOf = (spec: string, keys: Iterable<string>): SetModel => ({
-  kind: 'set',
-  spec,
-  elements: new Map([...keys].map((k) => [k, ''])),
-})
-const mapOf = (spec: string, pairs: Iterable<readonly [string, string]>): SetModel => ({
-  kind: 'map',
-  spec,
-  elements: new Map(pairs),
-})
 
 const PROTOCOLS = ['tcp', 'udp', 'sctp'] as const
 const RELAYED_PROTOCOLS = ['tcp', 'udp'] as const

@@ -24,6 +24,20 @@ export interface SetModel {
   readonly elements: ReadonlyMap<string, string>
 }
 
+/** Returns a set with these elements. */
+export const setOf = (spec: string, keys: Iterable<string>): SetModel => ({
+  kind: 'set',
+  spec,
+  elements: new Map([...keys].map((k) => [k, ''])),
+})
+
+/** Returns a map with these keys and values. */
+export const mapOf = (spec: string, pairs: Iterable<readonly [string, string]>): SetModel => ({
+  kind: 'map',
+  spec,
+  elements: new Map(pairs),
+})
+
 /** The definitions of a table's sets, by their names. */
 export type SetSpecs = Readonly<Record<string, Pick<SetModel, 'spec'>>>
 

@@ -7,7 +7,7 @@ import { PASS_CHAINS, PASS_FROM_NODE, PASS_PRIORITY } from '../firewall/pass-mar
 import { renderReplace, type TableModel } from '../firewall/table-model.js'
 import { addressAt, macOf, parseCidr } from '../ip.js'
 import { type ForwardingPlan, type PlanEntry, planOf } from '../swarm/forwarding-plan.js'
-import { type NetworkState, readyIn } from '../swarm/network-state.js'
+import { endpointsAt, type NetworkState, readyIn } from '../swarm/network-state.js'
 import { mappedAddress } from './host-route.js'
 
 /**
@@ -233,6 +233,21 @@ export function meshPorts(s: NetworkState, nodeId = ''): MeshPort[] {
         ...backendPortsOf(v, p),
         ...(v.affinity ? { affinity: true } : {}),
       })),
+  )
+}
+
+/**
+ * Returns the ports that the mesh forwards to at this ingress address, as set elements such as "tcp . 80". Null if the
+ * state has no task of a service there.
+ */
+export function targetPortsAt(s: NetworkState, address: string): string[] | null {
+  const endpoints = endpointsAt(s, new Set([address])).filter(({ serviceId }) => s.services[serviceId])
+  if (endpoints.length === 0) return null
+  return endpoints.flatMap(({ serviceId, targetPorts = {} }) =>
+    s.services[serviceId]!.ports.map((port) => {
+      const protocol = PROTOCOLS[port.protocol]
+      return `${protocol} . ${targetPorts[`${protocol}/${port.publishedPort}`] ?? port.targetPort}`
+    }),
   )
 }
 

@@ -1,4 +1,4 @@
-import type { PortPublication, SandboxSpec } from '../contract.js'
+import type { PortPublication, SandboxOwner, SandboxSpec } from '../contract.js'
 import type { Attachment } from '../drivers/driver.js'
 import type { TableWriter } from '../firewall/table-writer.js'
 import type { ServersInFile } from './etc-files.js'
@@ -6,6 +6,8 @@ import type { ServersInFile } from './etc-files.js'
 /** The part of a container's networking that is on disk. */
 export interface SandboxRecord {
   spec: SandboxSpec
+  /** Absent if the container runs for no service, and in the records of older versions. */
+  owner?: SandboxOwner | undefined
   readonly netns: string | null
   attachments: readonly Attachment[]
   ports: readonly PortPublication[]

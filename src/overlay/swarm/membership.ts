@@ -1,5 +1,12 @@
 import { join } from 'node:path'
-import { type ClusterMember, type ClusterMembers, type DataPath, DataPathMode, type Network } from '#proto'
+import {
+  type ClusterMember,
+  type ClusterMembers,
+  type DataPath,
+  DataPathMode,
+  type Network,
+  type NetworkPolicy,
+} from '#proto'
 import { conflict } from '../../common/index.js'
 import type { OverlayContext } from '../context.js'
 import { canonicalIp, isV6, parseIp } from '../ip.js'
@@ -43,6 +50,9 @@ export class Membership {
   readonly #members: MemberStore
   #self: Self | null = null
   #cluster = NO_MEMBERS
+  #policy: NetworkPolicy | null = null
+  /** The policy that is on disk. It is another one after a failed write. */
+  #savedPolicy: NetworkPolicy | null = null
   #sameFamily: ClusterMember[] = []
   #otherFamily: ClusterMember[] = []
 
@@ -56,6 +66,8 @@ export class Membership {
     const records = await this.#store.load()
     this.#self = (records.get('self') as Self | undefined) ?? null
     this.#cluster = this.#members.restore(records)
+    this.#savedPolicy = (records.get('policy') as NetworkPolicy | undefined) ?? null
+    this.#policy = this.#savedPolicy
     this.#groupByFamily()
   }
 
@@ -81,9 +93,24 @@ export class Membership {
     await this.#members.save(this.#cluster)
   }
 
+  /** The cluster's network policy; null if it restricts nothing. */
+  get policy(): NetworkPolicy | null {
+    return this.#policy
+  }
+
+  async setPolicy(given: NetworkPolicy): Promise<void> {
+    const restrictions = [given.deniedEgress, given.isolatedStacks, given.restrictedServiceIds]
+    const policy = restrictions.some((list) => list.length > 0) ? given : null
+    this.#policy = policy
+    if (JSON.stringify(policy) === JSON.stringify(this.#savedPolicy)) return
+    await (policy ? this.#store.put('policy', policy) : this.#store.delete('policy'))
+    this.#savedPolicy = policy
+  }
+
   /** What is on disk is the caller's to remove. */
   leave(): void {
     this.#self = null
+    this.#policy = null
     this.#cluster = NO_MEMBERS
     this.#groupByFamily()
   }

@@ -257,7 +257,9 @@ export class Session {
       if (!memory.awaitsAssignments) this.#startReporting()
     }
     onInfo(info)
-    const node = info.node
+    const { node, networkPolicy } = info
+    if (networkPolicy)
+      await this.#applyState('network policy', async () => executor.applyNetworkPolicy?.(networkPolicy))
     if (node !== null && node.meta?.version?.index !== memory.node?.meta?.version?.index) {
       memory.node = node
       await this.#applyState('node object', () => executor.configureNode(node, () => void this.#register(false)))

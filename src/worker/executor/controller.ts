@@ -316,11 +316,23 @@ export class ContainerController implements TaskController {
   async #startContainer({ id, state }: ContainerView, signal: AbortSignal): Promise<void> {
     const { containers } = this.engine
     const hooks = this.#composeOptions?.preStart ?? []
+    await this.#applyNetworkPolicy(id)
     if (hooks.length > 0 && state.status === 'created') {
-      await runInitContainers({ containers, containerId: id, signal }, hooks, await this.#containerRequest())
+      const start = async (initId: string): Promise<void> => {
+        await this.#applyNetworkPolicy(initId)
+        await containers.start(initId).finally(() => this.engine.networks.forgetSandboxOwner(initId))
+      }
+      await runInitContainers({ containers, containerId: id, signal, start }, hooks, await this.#containerRequest())
       await this.#ensureNetworks()
     }
     await containers.start(id)
+  }
+
+  /** Applies the network policy of the task's service and stack to a container. */
+  #applyNetworkPolicy(containerId: string): Promise<void> {
+    const { serviceId, serviceAnnotations } = this.#task
+    const stack = serviceAnnotations?.labels[STACK_LABEL] ?? ''
+    return this.engine.networks.setSandboxOwner(containerId, { serviceId, stack })
   }
 
   /** Spares the engine a start while the other writer still runs. One that a backup has stopped keeps its volume too. */
@@ -344,6 +356,10 @@ export class ContainerController implements TaskController {
 
   async wait(signal: AbortSignal, onReadiness?: ReadinessListener): Promise<TaskExit> {
     const c = this.#requireContainer()
+    // An older version may have started the container.
+    void this.#applyNetworkPolicy(c.id).catch((error: unknown) =>
+      this.logger.error('failed to apply the network policy', { taskId: this.#task.id, error: String(error) }),
+    )
     const both = new AbortController()
     const stop = (): void => both.abort(signal.reason)
     signal.addEventListener('abort', stop, { once: true })
@@ -435,6 +451,7 @@ export class ContainerController implements TaskController {
   async remove(): Promise<void> {
     const c = this.#container()
     if (c) await this.#removeContainer(c.id)
+    this.engine.networks.forgetSandboxOwner(this.#containerId)
     await this.modules.files.remove(this.#task.id)
   }
 

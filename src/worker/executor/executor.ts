@@ -159,6 +159,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
     },
     configureNode: async (node, describeAgain) => cleaner.handleNodeUpdate(node, describeAgain),
     applyMembers: (members: ClusterMembers) => m.engine.networks.applyMembers(members),
+    applyNetworkPolicy: (policy) => m.engine.networks.applyNetworkPolicy(policy),
     applyNetworkUpdate: (update: NetworkUpdate) =>
       m.engine.networks.applyNetworkUpdate(update).finally(() => m.gateway?.handleNetworkUpdate(update)),
     applyGatewayUpdate: (update, describeAgain) => m.gateway?.handleUpdate(update, describeAgain),

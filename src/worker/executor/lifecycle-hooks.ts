@@ -32,7 +32,7 @@ const initContainerName = (containerId: string): string => INIT_CONTAINER_PREFIX
  * @throws unavailable `hookFailed`
  */
 export async function runInitContainers(
-  { containers, containerId, signal }: HookTarget,
+  { containers, containerId, signal, start }: HookTarget & { start(initContainerId: string): Promise<void> },
   hooks: readonly LifecycleHook[],
   { body, options }: ContainerRequest,
 ): Promise<void> {
@@ -44,7 +44,7 @@ export async function runInitContainers(
     const attachment = await containers.attach(id, streams)
     try {
       const output = lastLine(attachment.output)
-      await containers.start(id)
+      await start(id)
       const { exitCode } = await containers.wait(id, 'not-running', signal)
       if (exitCode !== 0) throw hookFailed(`pre_start[${index}]`, exitCode, await output)
     } finally {

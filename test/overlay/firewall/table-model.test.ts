@@ -26,7 +26,7 @@ import {
 import { unmappingTable } from '../../../src/overlay/ingress/host-route.js'
 import { clusterTable, gateways, sandboxTables, udpReplyTable } from '../../../src/overlay/ingress/mesh-rules.js'
 import { loadNetNative } from '../../../src/overlay/native.js'
-import { gatewayIsolationTable } from '../../../src/overlay/swarm/gateway-isolation.js'
+import { inboundTable } from '../../../src/overlay/policy/inbound-table.js'
 import { whyNoLab } from '../support/lab.js'
 
 const reason = await whyNoLab()
@@ -404,7 +404,13 @@ run('other rules, and intervals at the ends of their range, are the same by netl
   const sets = { ports: { kind: 'set', spec: 'type inet_service; flags interval;', elements } } as const
   const m: TableModel = { family: 'inet', name: 'x', sets, chains: { c: RULES } }
   const isolation = Object.entries({ gateway: '10.0.32.2', task: '10.0.48.2' }).map(([name, ipv4Address]) =>
-    renderReplace(gatewayIsolationTable(name, { interfaceName: 'eth2', ipv4Address }, '10.0.32.0/19')),
+    renderReplace(
+      inboundTable(name, {
+        gateway: { interfaceName: 'eth2', ipv4Address, ipv4PrefixLength: 19 },
+        ingress: { interfaceName: 'eth1', ipv4Address: '10.0.0.5', ipv4PrefixLength: 24 },
+        targetPorts: ['tcp . 80'],
+      }),
+    ),
   )
   const answers = udpReplyTable('shoal', 'eth1', '10.0.0.5') + isolation.join('')
   await native.netNftSend(ours.netns, tableBatch(renderReplace(m) + answers)!)

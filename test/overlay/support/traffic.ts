@@ -9,6 +9,8 @@
 //   hold ADDRESS PORT             TCP: connects, prints the answer, then echoes lines from stdin through it
 //   chat ADDRESS PORT             UDP: each line from stdin is sent from one socket; prints what comes back
 //   hear PORT                     UDP: prints each datagram
+//   record PORT...                TCP and UDP, both families: prints all that it receives
+//   scan NAME PORTS ADDRESS...    sends "NAME ADDRESS PORT/PROTOCOL" to each of the comma-separated ports, by TCP and UDP
 //   frame ADDRESS PORT VNI FROM TO TEXT [USER] [SOURCE]   a VXLAN frame made by hand: a datagram with TEXT from FROM to port 7 of TO
 //   nameserver ADDRESS ANSWER     answers every A question with ANSWER
 import { createSocket, type Socket as DatagramSocket } from 'node:dgram'
@@ -21,6 +23,8 @@ import { vxlanFrame } from './vxlan-frame.js'
 const [mode, ...args] = process.argv.slice(2)
 /** For an answer that must come, on a busy machine too. */
 const TIMEOUT_MS = 30_000
+/** How long a scan waits: by then a SYN has been sent twice. */
+const SCAN_MS = 1500
 
 // The test holds the other end of stdin: its end, however it came, ends this program.
 process.stdin.on('end', () => process.exit(0))
@@ -182,6 +186,23 @@ if (mode === 'serve') {
   const udp = createSocket('udp4')
   udp.on('message', (m) => process.stdout.write(`${m}\n`))
   udp.bind(Number(args[0]), () => console.log('ready'))
+} else if (mode === 'record') {
+  const print = (data: Buffer): void => console.log(`${data}`)
+  for (const port of args.map(Number)) {
+    const server = createServer((s) => s.on('data', print).on('error', () => s.destroy()))
+    await new Promise<void>((resolve) => server.listen(port, '::', resolve))
+    await new Promise<void>((resolve) => createSocket('udp6', print).bind(port, resolve))
+  }
+  console.log('ready')
+} else if (mode === 'scan') {
+  const [name, ports, ...addresses] = args
+  const ignore = (): void => {} // the receiver tells what has arrived
+  for (const host of addresses)
+    for (const port of ports!.split(',').map(Number)) {
+      connect({ host, port }).on('error', ignore).end(`${name} ${host} ${port}/tcp`)
+      udpFor(host).send(`${name} ${host} ${port}/udp`, port, host, ignore)
+    }
+  setTimeout(() => console.log('scanned'), SCAN_MS)
 } else if (mode === 'frame') {
   const [address, port, vni, from, to, text, user, source] = args
   if (user) process.setuid!(Number(user))

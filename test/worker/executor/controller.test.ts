@@ -1,10 +1,21 @@
 import { EventEmitter, once } from 'node:events'
 import { setImmediate } from 'node:timers/promises'
 import test from 'ava'
-import { ContainerSpec, Mount, MountType, Node, Task, TaskSpec } from '#proto'
-import { notFound, nullLogger, SingleFlight, unauthorized } from '../../../src/common/index.js'
+import {
+  ComposeOptions,
+  ContainerSpec,
+  HostOptions,
+  LifecycleHook,
+  Mount,
+  MountType,
+  Node,
+  Task,
+  TaskSpec,
+} from '#proto'
+import { notFound, nullLogger, SingleFlight, STACK_LABEL, unauthorized } from '../../../src/common/index.js'
 import { DependencyStore } from '../../../src/worker/dependencies/index.js'
 import { ContainerController, type ControllerModules } from '../../../src/worker/executor/controller.js'
+import { TASK_LABEL } from '../../../src/worker/task-label.js'
 
 interface Engine {
   readonly preferLocalImages?: boolean
@@ -179,4 +190,43 @@ test('a container that ended with its host is told from one that exited by itsel
   t.true(await isInterrupted({ status: 'exited', isInterrupted: true }))
   t.true(await isInterrupted({ status: 'created' }))
   t.false(await isInterrupted({ status: 'exited' }))
+})
+
+test("containers get the network policy of the task's stack before they start, and when they are taken over", async (t) => {
+  const calls: string[] = []
+  const Labels = { [TASK_LABEL]: 't1', [STACK_LABEL]: 'from-image' }
+  const container = { id: 'main', config: { Labels }, state: { status: 'created' } }
+  async function* nothing(): AsyncGenerator<never> {}
+  const modules = {
+    engine: {
+      containers: {
+        list: () => [container],
+        get: () => container,
+        create: async () => ({ id: 'init' }),
+        attach: async () => ({ output: nothing(), close() {} }),
+        start: async (id: string) => calls.push(`start ${id}`),
+        wait: async () => ({ exitCode: 0 }),
+      },
+      events: { subscribe: nothing },
+      networks: {
+        setSandboxOwner: async (id: string, { stack }: { stack: string }) => calls.push(`${id} in ${stack}`),
+        forgetSandboxOwner() {},
+      },
+    },
+    logger: nullLogger,
+    dependencies: new DependencyStore(),
+    files: { write: async () => [], remove: async () => {} },
+    node: async () => Node.create({ id: 'n1' }),
+  } as unknown as ControllerModules
+  const host = HostOptions.create({ compose: ComposeOptions.create({ preStart: [LifecycleHook.create()] }) })
+  const task = Task.create({
+    id: 't1',
+    serviceAnnotations: { name: 'shop_web', labels: { [STACK_LABEL]: 'shop' } },
+    spec: TaskSpec.create({ container: ContainerSpec.create({ image: 'web:1', host }) }),
+  })
+  const { signal } = new AbortController()
+  await new ContainerController(task, modules).start(signal, async () => {})
+  t.deepEqual(calls.splice(0), ['main in shop', 'init in shop', 'start init', 'start main'])
+  await new ContainerController(task, modules).wait(signal)
+  t.deepEqual(calls, ['main in shop'])
 })

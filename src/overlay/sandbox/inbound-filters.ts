@@ -1,0 +1,40 @@
+import type { ClusterNetworkProvider } from '../cluster-network-provider.js'
+import type { OverlayContext } from '../context.js'
+import { TableWriter } from '../firewall/table-writer.js'
+import { inboundTable } from '../policy/inbound-table.js'
+import type { SandboxState } from './sandbox-state.js'
+
+interface Filter {
+  readonly writer: TableWriter
+  targetPorts: readonly string[]
+}
+
+/** Maintains the table that filters what a container receives from the ingress and gateway networks. */
+export class InboundFilters {
+  readonly #filters = new WeakMap<SandboxState, Filter>()
+
+  constructor(
+    private readonly ctx: OverlayContext,
+    private readonly cluster: Pick<ClusterNetworkProvider, 'get' | 'targetPorts'>,
+  ) {}
+
+  /** Resolves when the container's table matches its endpoints and its service's ports. */
+  async reconcile(s: SandboxState): Promise<void> {
+    const endpoints = s.attachments.map(({ record }) => record)
+    const ingress = endpoints.find((e) => this.cluster.get(e.networkId)?.ingress && e.ipv4Address !== '') ?? null
+    const gateway = endpoints.find((e) => this.cluster.get(e.networkId)?.isGateway) ?? null
+    if (!ingress && !gateway) return this.#filters.get(s)?.writer.remove()
+    const { native, log, options } = this.ctx
+    const filter = this.#filters.get(s) ?? { writer: new TableWriter(native, s.netns, log), targetPorts: [] }
+    this.#filters.set(s, filter)
+    // A task that is stopping keeps its ports after the managers have removed its endpoint or service.
+    if (ingress)
+      filter.targetPorts = this.cluster.targetPorts(ingress.networkId, ingress.ipv4Address) ?? filter.targetPorts
+    await filter.writer.write(inboundTable(options.instance, { ingress, gateway, targetPorts: filter.targetPorts }))
+  }
+
+  /** Rewrites the container's table, which somebody may have changed. */
+  async repair(s: SandboxState): Promise<void> {
+    await this.#filters.get(s)?.writer.restore()
+  }
+}
