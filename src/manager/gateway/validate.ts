@@ -22,6 +22,7 @@ import {
   usesGateway,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
+import { allowListWarnings } from './allow-warnings.js'
 import { certificateOfSecret, hasIntermediate, secretLacksIssuer } from './certificate.js'
 import { dnsProviderOf, sharedWildcards } from './dns-settings.js'
 import { CHECKS_FEATURE, nodeName, ROUTE_OPTIONS_FEATURE, selectedNodes } from './gateway-nodes.js'
@@ -117,6 +118,7 @@ export function domainWarnings(view: ReadView, serviceId: string): string[] {
     return ['the gateway is not enabled, so the domains are not served: shoal gateway enable --email ADDRESS']
   const warnings = [
     ...routeOptionWarnings(view, service),
+    ...allowListWarnings(view, service),
     ...checkWarnings(view, service),
     ...chainWarnings(view, service),
   ]
