@@ -100,6 +100,7 @@ const SERVICE: readonly Option[] = [
 ]
 const SWARM_SPEC: readonly Option[] = [
   ['AutoRebalance', SHOAL, '--auto-rebalance'],
+  ['DenyEgress', SHOAL, '--deny-egress'],
   ['HeartbeatScaling', SHOAL, '--heartbeat-scaling'],
   ['LogRetentionBytes', SHOAL, '--log-retention-size'],
   ['LogRetentionSeconds', SHOAL, '--log-retention'],

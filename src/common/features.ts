@@ -78,6 +78,7 @@ const SINCE_0_4_0 = [
 const SINCE_0_5_0 = [
   'adopt-copy',
   'email-alerts',
+  'deny-egress',
   'volume-sources',
   'restorable-backups',
   'image-tags',

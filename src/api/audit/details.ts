@@ -43,6 +43,15 @@ export const gatewayFlags: Flags = (request) => [
   ...flags('trusted-proxy', bodyField(request.body, 'TrustedProxies')),
 ]
 
+/** The flags of `swarm update`. */
+export const swarmUpdateFlags: Flags = (request) => {
+  const ranges = bodyField(request.body, 'DenyEgress')
+  return [
+    ...queryFlags('rotateWorkerToken', 'rotateManagerToken', 'rotateManagerUnlockKey')(request),
+    ...flags('deny-egress', Array.isArray(ranges) && ranges.length === 0 ? 'off' : ranges),
+  ]
+}
+
 export const containerRemovalFlags: Flags = (request) => [
   ...queryFlags('force')(request),
   ...flags('volumes', bool(request.query as Query, 'v')),

@@ -13,6 +13,7 @@ import {
   queryFlags,
   quotaFlags,
   restoreFlags,
+  swarmUpdateFlags,
   userFlags,
 } from './details.js'
 import type { NamedObjects } from './report.js'
@@ -250,7 +251,7 @@ export const AUDITED: Readonly<Record<string, AuditRule>> = {
   'GET /swarm/unlockkey': { action: 'swarm unlock-key' },
   'POST /swarm/update': {
     action: 'swarm update',
-    flags: queryFlags('rotateWorkerToken', 'rotateManagerToken', 'rotateManagerUnlockKey'),
+    flags: swarmUpdateFlags,
   },
   'DELETE /volumes/:name': { action: 'volume remove', flags: queryFlags('force') },
   'PUT /volumes/:name': { action: 'volume update' },

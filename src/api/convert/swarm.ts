@@ -72,6 +72,8 @@ export interface ClusterSpecJson {
   LogRetentionSeconds?: number | null
   /** The same. For each node; 0 is the default. */
   LogRetentionBytes?: Int64 | null
+  /** The address ranges that tasks cannot connect to. Absent in an update: as before. */
+  DenyEgress?: readonly string[] | null
   /** The same. */
   HeartbeatScaling?: boolean | null
 }
@@ -103,6 +105,7 @@ export const CLUSTER_SPEC_BODY: ShapeOf<ClusterSpecJson> = {
   AutoRebalance: 'boolean',
   LogRetentionSeconds: 'uint32',
   LogRetentionBytes: 'uint64',
+  DenyEgress: 'string[]',
   HeartbeatScaling: 'boolean',
 }
 
@@ -142,6 +145,7 @@ export function clusterSpecFrom(s: ClusterSpecJson): ClusterSpec {
     autoLockManagers: s.EncryptionConfig?.AutoLockManagers ?? false,
     volumeHomes: s.VolumeHomes ?? null,
     rebootSchedule: s.RebootSchedule ?? null,
+    deniedEgress: s.DenyEgress ? { ranges: [...s.DenyEgress] } : null,
     autoRebalance: s.AutoRebalance ?? null,
     logRetentionSeconds: s.LogRetentionSeconds ?? null,
     logRetentionBytes: (s.LogRetentionBytes ?? null) === null ? null : Number(s.LogRetentionBytes),
@@ -181,6 +185,7 @@ export function clusterSpecJson(s: ClusterSpec): ClusterSpecJson {
     EncryptionConfig: { AutoLockManagers: s.autoLockManagers },
     ...(s.volumeHomes ? { VolumeHomes: true } : {}),
     ...(s.rebootSchedule ? { RebootSchedule: s.rebootSchedule } : {}),
+    ...(s.deniedEgress?.ranges.length ? { DenyEgress: s.deniedEgress.ranges } : {}),
     ...(s.autoRebalance ? { AutoRebalance: true } : {}),
     ...(s.logRetentionSeconds ? { LogRetentionSeconds: s.logRetentionSeconds } : {}),
     ...(s.logRetentionBytes ? { LogRetentionBytes: s.logRetentionBytes } : {}),

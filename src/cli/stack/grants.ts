@@ -33,6 +33,7 @@ const KINDS = [
   { kind: 'cap-add', value: 'name', text: 'Linux capability' },
   { kind: 'log-driver', value: 'name', text: 'log driver, with its options' },
   { kind: 'volume-driver', value: 'name', text: 'volume plugin, or a type of the local driver such as local:nfs' },
+  { kind: 'egress', value: 'range', text: 'address, subnet or "metadata" that tasks may reach despite --deny-egress' },
 ] as const
 
 /** `stack allow`, `stack revoke` and `stack grants`. `named` checks a stack's name. */

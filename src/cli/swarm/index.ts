@@ -43,6 +43,11 @@ function specFlags(c: Command): Command {
     .option('--auto-rebalance', 'rebalance tasks when the nodes have been stable for five minutes after a change')
     .option('--autolock', 'require an unlock key to start a stopped manager')
     .option('--cert-expiry <duration>', 'validity period for node certificates', duration64)
+    .option(
+      '--deny-egress <ranges>',
+      'addresses, subnets or "metadata" that tasks cannot connect to, or "off"; replaces the list',
+      collect,
+    )
     .option('--dispatcher-heartbeat <duration>', 'heartbeat period', duration64)
     .option('--external-ca <spec>', 'protocol=cfssl,url=... (repeatable)', collect)
     .option('--heartbeat-scaling', 'above 200 nodes, send fewer heartbeats and notice a failed host later')
@@ -59,6 +64,7 @@ interface SpecFlags {
   autoRebalance?: boolean
   autolock?: boolean
   certExpiry?: Int64
+  denyEgress?: string[]
   dispatcherHeartbeat?: Int64
   externalCa?: string[]
   heartbeatScaling?: boolean
@@ -70,6 +76,10 @@ interface SpecFlags {
   taskHistoryLimit?: Int64
   volumeHomes?: boolean
 }
+
+/** Returns the ranges that `--deny-egress` names. An empty value stays, so that the daemon refuses it. */
+const deniedRanges = ({ denyEgress = [] }: SpecFlags): string[] =>
+  denyEgress.join().toLowerCase() === 'off' ? [] : denyEgress.flatMap((list) => list.split(','))
 
 /** Applies the given flags to a specification. */
 function mergeSpec(spec: SwarmJson['Spec'], f: SpecFlags): object {
@@ -95,6 +105,7 @@ function mergeSpec(spec: SwarmJson['Spec'], f: SpecFlags): object {
       ...(ca.length > 0 ? { ExternalCAs: ca } : {}),
     },
     ...(f.autolock !== undefined ? { EncryptionConfig: { AutoLockManagers: f.autolock } } : {}),
+    ...(f.denyEgress !== undefined ? { DenyEgress: deniedRanges(f) } : {}),
     ...(f.autoRebalance !== undefined ? { AutoRebalance: f.autoRebalance } : {}),
     ...(f.heartbeatScaling !== undefined ? { HeartbeatScaling: f.heartbeatScaling } : {}),
     ...logRetentionSpec(f),
@@ -149,6 +160,12 @@ const scalingUnsupported = (): Exit =>
     `--heartbeat-scaling was not set: it needs ${versionNeededFor(HEARTBEAT_PERIODS)} on all managers. Upgrade them, and run shoal swarm update --heartbeat-scaling`,
   )
 
+const egressUnsupported = (): Exit =>
+  new Exit(
+    1,
+    `--deny-egress was not set: it needs ${versionNeededFor('deny-egress')} on all nodes. Upgrade them, and set it with shoal swarm update`,
+  )
+
 export function registerSwarm(parent: Command, cli: Cli): void {
   specFlags(parent.command('init').description('Initialize a swarm'))
     .option('--advertise-addr <address>', 'advertised address or interface', '')
@@ -191,6 +208,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
       cli.out("To add a manager to this swarm, run 'shoal swarm join-token manager' and follow the instructions.\n\n")
       if (f.autolock === true) await showKey(cli)
       await checkLogRetention(cli, f)
+      if (deniedRanges(f).length > 0 && !Spec.DenyEgress) throw egressUnsupported()
       if (f.heartbeatScaling && !Spec.HeartbeatScaling) throw scalingUnsupported()
     })
 
@@ -273,6 +291,7 @@ export function registerSwarm(parent: Command, cli: Cli): void {
     if (warning !== null) cli.err(`WARNING: ${warning}\n`)
     if (f.volumeHomes && !(await api.get<SwarmJson>('/swarm')).Spec.VolumeHomes)
       throw new Exit(1, `--volume-homes needs ${versionNeededFor('volume-homes')} on all managers: upgrade them`)
+    if (deniedRanges(f).length > 0 && !(await api.get<SwarmJson>('/swarm')).Spec.DenyEgress) throw egressUnsupported()
     if (f.autoRebalance && !(await api.get<SwarmJson>('/swarm')).Spec.AutoRebalance)
       throw new Exit(1, `--auto-rebalance needs ${versionNeededFor('placement')} on all managers: upgrade them`)
     if (f.heartbeatScaling && !(await api.get<SwarmJson>('/swarm')).Spec.HeartbeatScaling) throw scalingUnsupported()

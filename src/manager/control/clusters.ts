@@ -10,6 +10,7 @@ import {
   badSpec,
   checkSchedule,
   objectNotFound,
+  parseDeniedEgress,
   parseScheduleText,
   ROOT_KEY_TYPES,
   requireManagers,
@@ -55,6 +56,7 @@ export function withDefaults(spec: ClusterSpec): ClusterSpec {
       heartbeatTick: raft.heartbeatTick || d.raft.heartbeatTick,
       electionTick: raft.electionTick || d.raft.electionTick,
     },
+    deniedEgress: spec.deniedEgress && parseDeniedEgress(spec.deniedEgress),
     dispatcherHeartbeatPeriod: spec.dispatcherHeartbeatPeriod || d.dispatcherHeartbeatPeriod,
     ca: { ...ca, nodeCertExpiry: ca.nodeCertExpiry || d.nodeCertExpiry },
   }
@@ -147,6 +149,7 @@ export class ClusterControl {
       if (!cluster?.rootCa) throw objectNotFound('cluster', request.id)
       const volumeHomes = spec.volumeHomes ?? cluster.spec?.volumeHomes ?? null
       const rebootSchedule = spec.rebootSchedule ?? cluster.spec?.rebootSchedule ?? null
+      const deniedEgress = spec.deniedEgress ?? cluster.spec?.deniedEgress ?? null
       const autoRebalance = spec.autoRebalance ?? cluster.spec?.autoRebalance ?? null
       const logRetentionSeconds = spec.logRetentionSeconds ?? cluster.spec?.logRetentionSeconds ?? null
       const logRetentionBytes = spec.logRetentionBytes ?? cluster.spec?.logRetentionBytes ?? null
@@ -161,6 +164,7 @@ export class ClusterControl {
         ...cluster,
         spec: {
           ...withoutRoot(spec),
+          deniedEgress,
           volumeHomes,
           rebootSchedule,
           autoRebalance,

@@ -6,6 +6,7 @@ import {
   type LogChunk,
   LogRequest,
   ManagerMessage,
+  type NetworkPolicy,
   NetworkUpdate,
   type Node,
   NodeRole,
@@ -34,6 +35,7 @@ export interface AgentClusterInfo {
   readonly trust: Uint8Array
   /** Rises when every node is to renew its certificate. */
   readonly rootEpoch: number
+  readonly networkPolicy: NetworkPolicy
 }
 
 export interface SessionOptions {
@@ -171,6 +173,7 @@ export class Session {
           node,
           managers: [...info.managers],
           rootCa: this.roots.trust,
+          networkPolicy: info.networkPolicy,
           beatPeriod: HEARTBEAT_PERIOD_MIN_MS * 1e6,
           certificateEpoch: this.roots.rootEpoch * 1000 + this.#renewals,
         }),

@@ -10,11 +10,13 @@ import {
 } from '../../common/index.js'
 import { isMember } from '../../common/volume-kind.js'
 import { signer } from '../ca/index.js'
+import { equal } from '../objects/index.js'
 import type { Commit, Store, StoreEvent } from '../store/index.js'
 import { homedObject } from '../volumes/lookup.js'
 import { GatewayFeed } from './gateway-feed.js'
 import { MemberFeed } from './member-feed.js'
 import { managerPeers } from './members.js'
+import { affectsNetworkPolicy, networkPolicyOf } from './network-policy.js'
 import { NetworkState } from './network-state.js'
 import { FLUSH_MS, membersIntervalMs, RENEW_BATCH, RENEW_PAUSE_MS, RESET_SESSIONS_MAX } from './options.js'
 import type { AgentClusterInfo, Session } from './session.js'
@@ -36,6 +38,8 @@ export class StateFeed {
   #loading: { readonly steps: Steps; readonly backlog: Commit[] } | null = null
   #loaded: Promise<void> = Promise.resolve()
   #clusterInfo: AgentClusterInfo
+  /** Whether the network policy may have changed since the last flush. */
+  #isPolicyStale = false
   #nodeCount: number
   #flushTimer: Timer | null = null
   /** When changes were last sent to agents, in ms of the monotonic clock. */
@@ -116,7 +120,8 @@ export class StateFeed {
     let dirty = false
     for (const event of commit.events) dirty = this.#handleEvent(event) || dirty
     for (const event of commit.events) dirty = this.#gateways.handleEvent(event) || dirty
-    if (dirty || this.#changed.size > 0) this.#flushSoon()
+    this.#isPolicyStale ||= commit.events.some(affectsNetworkPolicy)
+    if (dirty || this.#isPolicyStale || this.#changed.size > 0) this.#flushSoon()
   }
 
   #reset(): void {
@@ -240,7 +245,7 @@ export class StateFeed {
     const same =
       before.managers.map((m) => m.nodeId + m.address).join() ===
       this.#clusterInfo.managers.map((m) => m.nodeId + m.address).join()
-    if (same) return
+    if (same && equal(before.networkPolicy, this.#clusterInfo.networkPolicy)) return
     const view = this.modules.store.view()
     for (const s of [...this.#sessions.values()]) {
       const node = view.get('node', s.nodeId)
@@ -277,6 +282,7 @@ export class StateFeed {
     const root = cluster?.rootCa
     return {
       managers: managerPeers(view),
+      networkPolicy: networkPolicyOf(view),
       trust: cluster && root ? Buffer.from(signer(cluster).trust) : new Uint8Array(),
       // A rotation raises this twice: first for certificates of the new root, then to stop trusting the old one.
       rootEpoch: root ? root.epoch * 2 + (root.rotation ? 1 : 0) : 0,
@@ -299,6 +305,9 @@ export class StateFeed {
     this.#flushTimer?.cancel()
     this.#flushTimer = null
     if (this.#loading) return
+    // A node gets the network policy before the tasks that it applies to.
+    if (this.#isPolicyStale) this.#clusterInfoChanged()
+    this.#isPolicyStale = false
     const { store, clock } = this.modules
     const view = store.view()
     /** The sessions to flush, each with the updates of its networks. */

@@ -32,6 +32,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     isInUse: (view) => Boolean(view.cluster()?.spec?.heartbeatScaling),
   },
   {
+    feature: 'deny-egress',
+    what: 'the setting --deny-egress',
+    isInUse: (view) => Boolean(view.cluster()?.spec?.deniedEgress?.ranges.length),
+  },
+  {
     feature: 'ssh-names',
     what: 'the revocations of SSH keys',
     isInUse(view) {

@@ -9,6 +9,7 @@ import {
   type StackGrant,
   type UpdateGrantsRequest,
 } from '#proto'
+import { parseAddressRange, RANGE_REMEDY } from '../../common/address-ranges.js'
 import { CAPABILITIES, shortCapability } from '../../common/capabilities.js'
 import { isImageReference } from '../../common/image-reference.js'
 import { invalid, isStackPattern, matchesStack, notFound, stacksOverlap } from '../../common/index.js'
@@ -33,6 +34,7 @@ export const GRANT_KINDS = [
   'config',
   'image',
   ...CONTAINER_KINDS,
+  'egress',
 ] as const
 export type GrantKind = (typeof GRANT_KINDS)[number]
 
@@ -111,6 +113,7 @@ export function updateGrants(tx: Transaction, { stack, add, remove }: UpdateGran
   for (const kind of CONTAINER_KINDS)
     if (add.some((grant) => grant.kind === kind)) requireManagers(tx, 'container-grants', `--${kind}`)
   if (add.some(({ kind }) => kind === 'image')) requireManagers(tx, 'image-owners', '--image')
+  if (add.some(({ kind }) => kind === 'egress')) requireManagers(tx, 'deny-egress', '--egress')
   const stored = tx.get('stackAllowlist', stack)
   const byFlag = new Map(stored?.grants.map((grant) => [grantFlag(grant), grant]))
   for (const flag of new Set(remove.map(parseGrant).map(grantFlag)))
@@ -201,6 +204,7 @@ const PARSERS: Readonly<Record<GrantKind, { parse(text: string): string | null; 
     parse: (text) => (CAPABILITIES.includes(`CAP_${shortCapability(text)}`) ? shortCapability(text) : null),
     remedy: 'give one Linux capability, such as IPC_LOCK; only admins may use ALL',
   },
+  egress: { parse: parseAddressRange, remedy: RANGE_REMEDY },
   'log-driver': { parse: parsePlugin, remedy: 'give the name of a log driver or plugin, such as journald' },
   'volume-driver': {
     parse: (text) => (text.startsWith('local:') && !LOCAL_DRIVERS.includes(text) ? null : parsePlugin(text)),

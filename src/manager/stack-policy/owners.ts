@@ -71,6 +71,7 @@ export const GRANT_OWNERS: Readonly<Record<GrantKind, GrantOwners>> = {
   bind: 'shared',
   'backup-target': 'shared',
   sysctl: 'shared',
+  egress: 'shared',
   'cap-add': 'shared',
   'log-driver': 'shared',
   'volume-driver': 'shared',
