@@ -107,6 +107,7 @@ test('start tells a container that became healthy from one that exited first', a
     }
     const emitter = new EventEmitter()
     const engine = {
+      networks: { setSandboxOwner: async () => {} },
       containers: { list: () => [container], get: () => container, start: async () => {} },
       events: {
         async *subscribe() {
@@ -180,6 +181,7 @@ test('a container that ended with its host is told from one that exited by itsel
   const isInterrupted = async (state: object): Promise<boolean> => {
     const container = { id: 'c1', config: { Labels: { 'com.docker.swarm.task.id': 't1' } }, state }
     const engine = {
+      networks: { setSandboxOwner: async () => {} },
       containers: { list: () => [container], get: () => container, wait: async () => ({ exitCode: 255, error: '' }) },
       events: { async *subscribe() {} },
     }
