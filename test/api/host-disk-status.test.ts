@@ -10,7 +10,7 @@ test('a host without a cluster reports a disk that is nearly full', (t) => {
     engine: { volumes: { copies: {} }, containers: { list: () => [] } },
     diskStatus: () => DiskStatus.create({ path: '/data', usedPercent: 100, isNearlyFull: true, isFull: true }),
   } as unknown as ApiModules
-  const { Problems } = hostReport(modules, () => 0) as { Problems: { Kind: string; Cause: string }[] }
+  const { Problems } = hostReport(modules, () => 0)
   t.deepEqual(
     Problems.map((p) => `${p.Kind}: ${p.Cause}`),
     ['disk_nearly_full: the disk of /data has 100 % of its space in use'],

@@ -59,7 +59,10 @@ function assertOutage(t: ExecutionContext, text: string, [fromMs, untilMs]: [num
 async function reports(sim: Simulation): Promise<Record<'status' | 'dashboard' | 'chat', string>> {
   const status = await sim.call(({ monitoring }) => monitoring.status.read())
   const Time = new Date(sim.clock.now()).toISOString()
-  const report = { Time, ...clusterReport({ facts: { name: 'm1' } } as ApiModules, status, '') } as StatusReport
+  const report = {
+    Time,
+    ...clusterReport({ facts: { name: 'm1' } } as ApiModules, status, ''),
+  } as unknown as StatusReport
   const dashboard = incidentViews(report.Problems.map(problemView))
     .map(incidentContent)
     .flatMap(({ headline, advice, shown, collapsed }) => [
