@@ -416,7 +416,8 @@ export class Member implements RaftNode {
 
   #extraElectionTicks(): number {
     const sized = Math.floor((this.modules.stateMachine.objectCount?.() ?? 0) / OBJECTS_PER_ELECTION_TICK)
-    return Math.max(0, Math.min(sized, SIZED_ELECTION_TICKS_MAX) - this.options.electionTick)
+    const starved = this.options.electionTick + this.#timerDelay.starvationTicks
+    return Math.max(0, Math.min(Math.max(sized, starved), SIZED_ELECTION_TICKS_MAX) - this.options.electionTick)
   }
 
   #iterate(): void {

@@ -25,7 +25,7 @@ export const PROPOSAL_DEADLINE_MS = 30_000
  * that grows with its state: with 20,000 tasks for up to 0.8 s of CPU time, which is several seconds on a busy host.
  */
 export const OBJECTS_PER_ELECTION_TICK = 500
-/** The state's size raises it to no more than this, so that a failover ends within the 10 s for which calls are retried. */
+/** Neither the state's size nor a lack of CPU time raises it above this, so that a failover ends within the 10 s for which calls are retried. */
 export const SIZED_ELECTION_TICKS_MAX = 40
 
 /** How many entries are written together. */

@@ -26,3 +26,19 @@ test('a late timer shows for at least a minute, and is logged if it could cause 
   fire(100, 600)
   t.is(delay.longestMs, 0)
 })
+
+test('timers that keep being late lengthen the election timeout for 30 s, and one long pause does not', (t) => {
+  const delay = new TimerDelay({ tickMs: 100, electionTick: 10 }, nullLogger)
+  let nowMs = 0
+  const ticksAfter = (count: number, intervalMs: number): number => {
+    for (let i = 0; i < count; i++) {
+      nowMs += intervalMs
+      delay.fired(nowMs)
+    }
+    return delay.starvationTicks
+  }
+  t.is(ticksAfter(100, 150), 0)
+  t.is(ticksAfter(1, 9000), 0)
+  t.is(ticksAfter(7, 300), 15)
+  t.is(ticksAfter(301, 100), 0)
+})
