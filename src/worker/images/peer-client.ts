@@ -7,6 +7,7 @@ import { parseHostPort } from '../../common/host-port.js'
 import { type Clock, notFound, unavailable } from '../../common/index.js'
 import { openImageTunnel, type SwarmContext } from './manager-client.js'
 import { DIRECT_CONNECT_TIMEOUT_MS, FETCHERS_PER_SOURCE, PEER_IDLE_TIMEOUT_MS, TUNNEL_FALLBACK_MS } from './options.js'
+import { throttled } from './transfer-throttle.js'
 
 /** Addresses that accepted no connection, with the time until which they are not tried again (monotonic ms). */
 export type Unreachable = Map<string, number>
@@ -92,7 +93,7 @@ export class HttpPeerClient implements PeerClient {
     const response = await this.#get(digest, { from, to }, signal)
     const chunks: Buffer[] = []
     let left = to - from
-    for await (const chunk of response as AsyncIterable<Buffer>) {
+    for await (const chunk of throttled<Buffer>(response, this.deps.clock)) {
       left -= chunk.length
       chunks.push(chunk)
       onBytes()

@@ -9,6 +9,7 @@ import type { Logger } from '../../common/log.js'
 import type { ImageShare } from '../../runtime/index.js'
 import type { SwarmContext } from './manager-client.js'
 import { GRANT_TTL_MS, PEER_PORT } from './options.js'
+import { throttled } from './transfer-throttle.js'
 
 const DIGEST = '(sha256:[0-9a-f]{64})'
 const PATH = new RegExp(`^/${DIGEST}/${DIGEST}$`)
@@ -140,7 +141,7 @@ export class PeerServer {
       const first = await bytes.next()
       response.writeHead(206, { 'content-length': range.to - range.from })
       if (!first.done) response.write(first.value)
-      await pipeline(Readable.from(bytes, { objectMode: false }), response)
+      await pipeline(Readable.from(throttled(bytes, this.deps.clock), { objectMode: false }), response)
     } catch (e) {
       if (response.headersSent) response.destroy()
       else refuse(isKind(e, 'notFound') ? 404 : 500)

@@ -1,0 +1,35 @@
+import test from 'ava'
+import type { Clock } from '../../../src/common/index.js'
+import { throttled } from '../../../src/worker/images/transfer-throttle.js'
+
+/** The pauses in a transfer whose chunks block the event loop for these times, in ms. With `isIdle`, timers fire between them. */
+async function pausesOf(durations: readonly number[], { isIdle = false } = {}): Promise<number[]> {
+  const pauses: number[] = []
+  let nowMs = 0
+  let fire = (): void => {}
+  const clock: Partial<Clock> = {
+    monotonic: () => nowMs,
+    every(_, callback) {
+      fire = callback
+      return { cancel() {} }
+    },
+    async sleep(ms) {
+      pauses.push(ms)
+      nowMs += ms
+    },
+  }
+  async function* chunks(): AsyncGenerator<number> {
+    yield* durations
+  }
+  for await (const ms of throttled(chunks(), clock as Clock)) {
+    nowMs += ms
+    if (isIdle) fire()
+  }
+  return pauses
+}
+
+test('a transfer pauses only after timers were late, and for at most a second', async (t) => {
+  t.deepEqual(await pausesOf([50, 50, 50, 50], { isIdle: true }), [])
+  t.deepEqual(await pausesOf([50, 50, 50, 50]), [130])
+  t.deepEqual(await pausesOf([5000, 1, 1], { isIdle: true }), [1000])
+})
