@@ -186,6 +186,31 @@ const DEFINITIONS = {
     meaning: "It routes packets for its own containers to another interface, as with a VPN's exit node",
     remedy: 'Turn off the exit node, or add the `ip rule` that the message gives',
   },
+  memory_pressure: {
+    subjects: ['node'],
+    severity: 'warning',
+    meaning:
+      'It has run out of memory, or its tasks have [stalled](pressure.md#problems) for lack of it. The problem names the service that grew',
+    remedy: 'Limit that service with `shoal service update --limit-memory`, or add memory or a node',
+  },
+  cpu_pressure: {
+    subjects: ['node'],
+    severity: 'warning',
+    meaning: 'For five minutes, its tasks have waited for a CPU at least half of the time',
+    remedy: 'Limit the named service with `shoal service update --limit-cpu`, or add CPUs or a node',
+  },
+  io_pressure: {
+    subjects: ['node'],
+    severity: 'warning',
+    meaning: 'For five minutes, all its busy tasks have waited for the disk at least half of the time',
+    remedy: 'Move the named service to another node, or use a faster disk',
+  },
+  pid_pressure: {
+    subjects: ['node'],
+    severity: 'warning',
+    meaning: 'Its containers have nine tenths of the processes and threads that they can have',
+    remedy: 'Limit the named service with `shoal service update --limit-pids`',
+  },
   disk_nearly_full: {
     subjects: ['node'],
     severity: 'warning',
@@ -263,6 +288,31 @@ const DEFINITIONS = {
     severity: 'warning',
     meaning: 'It has the label `shoal.survive=host`, and would need an operator if a certain host failed now',
     remedy: '`shoal node what-if` shows each reason with its remedy',
+  },
+  process_oom_killed: {
+    subjects: ['service', 'container'],
+    severity: 'warning',
+    meaning: 'Within the last hour, the kernel has killed a process of a running container for lack of memory',
+    remedy: 'Look for a memory leak, or raise the limit with `shoal service update --limit-memory`',
+  },
+  memory_growing: {
+    subjects: ['service', 'container'],
+    severity: 'warning',
+    meaning:
+      "A container's memory [grows steadily](pressure.md#problems), and will reach its limit or use up the node's",
+    remedy: 'Look for a memory leak, or raise the limit with `shoal service update --limit-memory`',
+  },
+  memory_limit_reached: {
+    subjects: ['service', 'container'],
+    severity: 'warning',
+    meaning: 'A container has stalled at its memory limit for 30 s',
+    remedy: 'Look for a memory leak, or raise the limit with `shoal service update --limit-memory`',
+  },
+  pids_limit_reached: {
+    subjects: ['service', 'container'],
+    severity: 'warning',
+    meaning: 'Within the last 15 minutes, a container has failed to start a process or thread at its limit',
+    remedy: 'Look for a fork loop or a thread leak, or raise the limit with `shoal service update --limit-pids`',
   },
   task_paused: {
     subjects: ['service'],

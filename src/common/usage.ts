@@ -12,3 +12,6 @@ export const USAGE_REPORT_RESPONSES_MAX = 10_000
 
 /** How long a gateway keeps counts of responses that it could not report, in ms. */
 export const RESPONSES_AGE_MAX_MS = 60_000
+
+/** The most shortages in a node's description. */
+export const PRESSURE_REPORTS_MAX = 40

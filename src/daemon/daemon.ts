@@ -52,7 +52,9 @@ import {
   managerSecretFetcher,
   NodeBackups,
   NodeLogs,
+  nodePids,
   nodeResources,
+  PressureMonitor,
   readFileSystems,
   removeVolumeHome,
   type VolumeAgent,
@@ -61,11 +63,14 @@ import {
   withFailingContainers,
   withFailover,
   withMaintenance,
+  withPressure,
   withVolumes,
 } from '../worker/index.js'
 import { Authorizers } from './authorizers.js'
+import { deprioritizeBackgroundPrograms } from './background-programs.js'
 import { startBuilders } from './builders.js'
 import { claimCgroups } from './cgroup-parent.js'
+import { backgroundGroup, reserveForSystem } from './cgroup-reservation.js'
 import { type CgroupPaths, containersGroup, isHostShuttingDown, moveShimsOutOfUnit, openCgroups } from './cgroups.js'
 import { checkThisHost } from './check-host.js'
 import {
@@ -144,6 +149,13 @@ export class Daemon {
     const execRoot = await stateDirOf(o.execRoot, { path: o.dataRoot, id: facts.id }, logger)
     const cgroups = await claimCgroups(openCgroups(o, nativeDir, logger), { ...o, stateDir: execRoot }, clock)
     facts.resources = await nodeResources(cgroups.parent)
+    const cpus = facts.resources.nanoCpus / 1e9
+    const capacity = { memoryBytes: facts.resources.memoryBytes, pids: await nodePids(cgroups.parent) }
+    const allocatable = await reserveForSystem(
+      { ...o, cgroupParent: cgroups.parent, stateDir: execRoot, capacity, cpus },
+      logger,
+    )
+    if (allocatable) await deprioritizeBackgroundPrograms(backgroundGroup(cgroups.parent), clock, logger)
 
     const images = createImageService(
       {
@@ -200,6 +212,8 @@ export class Daemon {
       containersGroup(cgroups.parent),
       users,
     )
+    if (allocatable)
+      engineOptions.reservation = { systemCgroupParent: cgroups.parent, pidsLimit: allocatable.pidsPerContainer }
     const engine: Engine = createEngine(engineOptions, {
       ...modules('engine'),
       images,
@@ -318,6 +332,14 @@ export class Daemon {
       containers: engine.containers,
       isPausedForBackup: (id) => backups.suspensions.isPaused(id),
     })
+    const pressure = new PressureMonitor(
+      {
+        cgroupParent: engineOptions.cgroupParent,
+        limits: { ...(allocatable ?? capacity), cpus },
+        reservedMemoryBytes: capacity.memoryBytes - (allocatable ?? capacity).memoryBytes,
+      },
+      { ...modules('pressure'), containers: engine.containers },
+    )
     const maintenance = createMaintenanceAgent(
       { top, version: facts.version, dataRoot: o.dataRoot, execRoot: o.execRoot, stateDir: execRoot },
       { ...modules('maintenance'), gateway, cluster: () => cluster },
@@ -343,20 +365,23 @@ export class Daemon {
             withMaintenance(
               withFailingContainers(
                 withDiskStatus(
-                  createExecutor(executorOptions, {
-                    engine,
-                    gateway,
-                    mounts: native(),
-                    clock,
-                    logger: logger.child({ component: 'executor' }),
-                    cleanUp: (wanted) => systemPrune(api, wanted),
-                    cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
-                    images: nodeImages,
-                    fetchSecret: managerSecretFetcher(() => cluster.place()),
-                    stoppedForBackup: backups.suspensions,
-                    membership: () => cluster.membership(),
-                    networkStatus: () => cluster.networkStatus(),
-                  }),
+                  withPressure(
+                    createExecutor(executorOptions, {
+                      engine,
+                      gateway,
+                      mounts: native(),
+                      clock,
+                      logger: logger.child({ component: 'executor' }),
+                      cleanUp: (wanted) => systemPrune(api, wanted),
+                      cleanUpFile: join(o.dataRoot, 'swarm', 'prune.json'),
+                      images: nodeImages,
+                      fetchSecret: managerSecretFetcher(() => cluster.place()),
+                      stoppedForBackup: backups.suspensions,
+                      membership: () => cluster.membership(),
+                      networkStatus: () => cluster.networkStatus(),
+                    }),
+                    pressure,
+                  ),
                   disk,
                 ),
                 containerMonitor,
@@ -563,7 +588,7 @@ export class Daemon {
       ms[name] = Math.round(performance.now() - begun)
     }
     if (engineOptions.liveRestore || running.gateway.isRunning) moveShimsOutOfUnit(cgroups)
-    else await removeEmptyCgroup(cgroups.parent)
+    else for (const group of [backgroundGroup(cgroups.parent), cgroups.parent]) await removeEmptyCgroup(group)
     logger.info('stopped', { ms })
   }
 }

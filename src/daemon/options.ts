@@ -49,6 +49,8 @@ export interface DaemonOptions {
   diskWarningThreshold: number
   /** The default of `swarm init --log-retention`; 0 for none. */
   logRetentionSeconds: number
+  /** "on", "off", "auto" or a size (system-reserved.ts). */
+  systemReserved: string
   /** The default of `swarm init --volume-homes`. */
   volumeHomes: boolean
   buildCache: BuildCacheLimits
@@ -298,6 +300,7 @@ function resolve(values: ReadonlyMap<string, unknown>, warnings: string[], tlsVe
     imageGcThreshold: number('image-gc-threshold'),
     diskWarningThreshold: number('disk-warning-threshold'),
     logRetentionSeconds: parseLogRetention(text('log-retention') || 'off'),
+    systemReserved: text('system-reserved'),
     volumeHomes: is('volume-homes'),
     buildCache: buildCacheLimits(),
     features: {},

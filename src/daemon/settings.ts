@@ -258,6 +258,11 @@ export const SETTINGS: readonly Setting[] = [
   }),
   setting('add-runtime', runtimes, 'another OCI runtime (repeatable)', { key: 'runtimes' }),
   setting('default-runtime', string('name', 'shoal'), 'default OCI runtime for containers'),
+  setting(
+    'system-reserved',
+    string('mode', 'off'),
+    'keep memory, process IDs and CPU time from containers for the system: on, off, a size of memory, or auto (on for a new data root)',
+  ),
   setting('cgroup-parent', string('path'), 'parent cgroup of all containers: PATH, or X.slice of systemd'),
   setting('exec-opt', list('option'), 'native.cgroupdriver=cgroupfs or =systemd: the cgroup driver', {
     key: 'exec-opts',

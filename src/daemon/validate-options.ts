@@ -1,5 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { isIP } from 'node:net'
+import { totalmem } from 'node:os'
 import { createSecureContext } from 'node:tls'
 import { readPemFile } from '../common/file-text.js'
 import { parseHostPort } from '../common/host-port.js'
@@ -10,6 +11,7 @@ import { type HostPort, splitHostPort } from '../node/index.js'
 import { validateInterfaceName } from '../overlay/index.js'
 import { parseMirror } from '../runtime/index.js'
 import type { DaemonOptions } from './options.js'
+import { systemReservedError } from './system-reserved.js'
 
 /** One value of `--host`, parsed. */
 export type ListenAddress =
@@ -72,6 +74,8 @@ export function validateOptions(o: DaemonOptions): string[] {
   for (const label of o.labels) if (!/^[^=\s]+=.*$/s.test(label)) mistakes.push(`label "${label}": use KEY=VALUE`)
   for (const [name, count] of countBy(o.labels.filter((l) => l.includes('=')).map((l) => l.split('=')[0]!)))
     if (count > 1) mistakes.push(`label "${name}" is given ${count} times: conflict labels for ${name}`)
+  const reservedError = systemReservedError(o.systemReserved, o.cgroupParent, totalmem())
+  if (reservedError) mistakes.push(reservedError)
   if (o.diskWarningThreshold < 0 || o.diskWarningThreshold > 100)
     mistakes.push(`disk-warning-threshold ${o.diskWarningThreshold}: use a percentage from 0 to 100`)
   for (const mirror of o.registryMirrors)

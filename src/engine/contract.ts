@@ -376,6 +376,13 @@ export interface EngineOptions {
   readonly nativeDir: string
   /** The parent of every container's cgroup: "/shoal", or a slice of systemd's. */
   readonly cgroupParent: string
+  /** Set if that cgroup has limits, which reserve resources for the system. */
+  readonly reservation?: {
+    /** The cgroup parent of the gateway, outside of the limits. */
+    readonly systemCgroupParent: string
+    /** For containers without a limit of their own. */
+    readonly pidsLimit: number
+  }
   /** The directories with CDI spec files; later ones take precedence. Without any, CDI is disabled. */
   readonly cdiSpecDirs?: readonly string[]
   readonly defaultRuntime: string

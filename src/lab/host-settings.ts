@@ -16,6 +16,8 @@ const FIRST_DEFAULTS = {
 const SWARM_DEFAULTS = ['log-retention', 'volume-homes']
 /** Settings that a lab leaves out. Its hosts share the machine's disk, whose usage says nothing about their images. */
 const DISK_DEFAULTS = ['image-gc-threshold']
+/** Settings that only a host with a CPU or memory limit gets. The others have no resources of their own. */
+const LIMIT_DEFAULTS = ['system-reserved']
 
 /** The daemon.json that an engine's own package installs. An engine refuses keys of later versions. */
 function packageDefaults(engine: string): Record<string, unknown> {
@@ -40,7 +42,10 @@ export async function writeSettings(plan: LabPlan, host: LabHost, engine: string
     return
   }
   const defaults = Object.entries(packageDefaults(engine)).filter(
-    ([key]) => !DISK_DEFAULTS.includes(key) && (plan.swarm || !SWARM_DEFAULTS.includes(key)),
+    ([key]) =>
+      !DISK_DEFAULTS.includes(key) &&
+      (host.memoryBytes || host.cpus || !LIMIT_DEFAULTS.includes(key)) &&
+      (plan.swarm || !SWARM_DEFAULTS.includes(key)),
   )
   const wanted = {
     settings: JSON.stringify(host.settings ?? {}),

@@ -85,7 +85,7 @@ export function clusterEvent({ action, object, old }: WatchEvent): ClusterEvent 
   return null
 }
 
-/** Whether only the node's list of volumes has changed. Docker has no such list, so it has no event for that. */
+/** Whether only the node's volumes or shortages have changed. Docker reports neither, so it has no event for that. */
 function isVolumeReport(a: Node, b: Node): boolean {
   const rest = (n: Node): object => ({
     ...n,
@@ -97,6 +97,7 @@ function isVolumeReport(a: Node, b: Node): boolean {
       volumeStandbys: [],
       volumeFences: [],
       volumeGrants: [],
+      pressure: [],
       volumeFreeBytes: null,
     },
   })

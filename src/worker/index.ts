@@ -11,5 +11,6 @@ export { createGateway, type GatewaySupervisor, type RouteStats } from './gatewa
 export { ImageDistribution, listServiceImages, type SwarmContext } from './images/index.js'
 export { NodeLogs } from './logs/index.js'
 export { MaintenanceAgent, SystemdHost, withMaintenance } from './maintenance/index.js'
+export { PressureMonitor, withPressure } from './pressure/index.js'
 export { type ContainerSource, type Counters, TaskCounters, ZERO_COUNTERS } from './usage/index.js'
 export * from './volumes/index.js'

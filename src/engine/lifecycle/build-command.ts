@@ -162,6 +162,7 @@ async function startAs(
     config: { Env: ['HOSTNAME', ...command.env], WorkingDir: command.workingDir },
     host: {
       ...(command.shmBytes ? { ShmSize: command.shmBytes } : {}),
+      PidsLimit: options.reservation?.pidsLimit ?? null,
       Ulimits: command.ulimits.map((u) => ({ Name: u.name, Soft: u.soft, Hard: u.hard })),
     },
     path: path!,

@@ -1,5 +1,6 @@
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { isGatewayContainer } from '../../common/gateway.js'
 import { isCdiName } from '../../common/index.js'
 import { dropsRawSockets } from '../../common/volume-failover.js'
 import { cgroupBelow, defaultSeccompProfile, type LiveContainer } from '../../runtime/index.js'
@@ -88,7 +89,7 @@ export async function launch(ctx: EngineContext, container: Container): Promise<
     const spec = generateSpec({
       id: container.id,
       config: { ...config, Env: [...(config.Env ?? []), ...secretEnv] },
-      host: hostConfig,
+      host: { ...hostConfig, PidsLimit: hostConfig.PidsLimit ?? ctx.options.reservation?.pidsLimit ?? null },
       path: record.path,
       args: record.args,
       hostname: hostnameOf(container.id, config),
@@ -217,7 +218,9 @@ function namespaceOf(ctx: EngineContext, mode: string | undefined, type: 'pid' |
 
 /** The container's group in each hierarchy, as a path that starts with a slash. */
 export function cgroupPath(ctx: EngineContext, container: Container): string {
-  return cgroupBelow(container.record.hostConfig.CgroupParent || ctx.options.cgroupParent, container.id)
+  const { reservation, cgroupParent } = ctx.options
+  const parent = reservation && isGatewayContainer(container.record) ? reservation.systemCgroupParent : cgroupParent
+  return cgroupBelow(container.record.hostConfig.CgroupParent || parent, container.id)
 }
 
 /** Creates the directory on which every container's root is mounted, each in its own mount namespace. */

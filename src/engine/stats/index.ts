@@ -47,6 +47,12 @@ export function memoryUsed({ memoryUsageBytes, memoryStats }: StatsSample): numb
   return cache < memoryUsageBytes ? memoryUsageBytes - cache : memoryUsageBytes
 }
 
+/** The memory that the kernel cannot free without swap, from the memory.stat of either cgroup version. */
+export function memoryUnreclaimable(stats: StatsSample['memoryStats']): number {
+  const keys = 'total_rss' in stats ? ['total_rss', 'total_shmem'] : ['anon', 'shmem', 'kernel_stack', 'pagetables']
+  return keys.reduce((sum, key) => sum + (stats[key] ?? 0), 0)
+}
+
 const ZERO_STATS: CgroupStats = {
   cpuTotalNs: 0,
   cpuUserNs: 0,

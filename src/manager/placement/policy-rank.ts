@@ -48,7 +48,8 @@ export function policyRank(
 function reservedShare(task: Task, { node, available }: NodeInfo, count: number): number {
   const wants = reservationsOf(task)
   const share = (resource: 'nanoCpus' | 'memoryBytes'): number => {
-    const capacity = Number(node.description?.resources?.[resource] ?? 0)
+    const reserved = resource === 'memoryBytes' ? (node.description?.reservedMemoryBytes ?? 0) : 0
+    const capacity = Number(node.description?.resources?.[resource] ?? 0) - reserved
     return capacity > 0 ? Math.min(1, (capacity - available[resource] + count * wants[resource]) / capacity) : 0
   }
   return (share('nanoCpus') + share('memoryBytes')) / 2

@@ -29,12 +29,12 @@ const NOTHING: Reservation = { nanoCpus: 0, memoryBytes: 0, generic: [] }
 export const isEmptyReservation = (r: Reservation): boolean =>
   r.nanoCpus === 0 && r.memoryBytes === 0 && r.generic.length === 0
 
-/** All resources that the node has described. */
+/** The resources that the node has for tasks: those that it has described, without its reservation for the system. */
 export function totalsOf(node: Node): ResourcePool {
   const resources: Resources | null = node.description?.resources ?? null
   const pool: ResourcePool = {
     nanoCpus: Number(resources?.nanoCpus ?? 0),
-    memoryBytes: Number(resources?.memoryBytes ?? 0),
+    memoryBytes: Math.max(0, Number(resources?.memoryBytes ?? 0) - (node.description?.reservedMemoryBytes ?? 0)),
     generic: new Map(),
   }
   for (const r of resources?.generic ?? []) addGeneric(pool, r)

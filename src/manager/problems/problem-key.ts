@@ -19,6 +19,9 @@ export const serviceFailure = (name: string): string[] =>
 /** An alias: no task of the service gets requests. */
 export const serviceOutage = (name: string): string => `outage/service/${name}`
 
+/** An alias: the service has used up the memory of a node. */
+export const resourceShortage = (serviceName: string): string => `shortage/service/${serviceName}`
+
 /** An alias: tasks of the service wait for a volume. */
 export const volumeOutage = (serviceName: string): string => `outage/volume/${serviceName}`
 

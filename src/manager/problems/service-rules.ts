@@ -26,7 +26,14 @@ import {
   TIMED_OUT_MESSAGE,
 } from '../objects/index.js'
 import type { Problem } from './contract.js'
-import { dependencyOutage, nodeFailure, serviceFailure, serviceOutage, volumeOutage } from './problem-key.js'
+import {
+  dependencyOutage,
+  nodeFailure,
+  resourceShortage,
+  serviceFailure,
+  serviceOutage,
+  volumeOutage,
+} from './problem-key.js'
 import { type Cause, type HistoryContext, TaskHistory } from './task-history.js'
 
 /** The only kind of a service's problems that can end without a change of the store. */
@@ -77,7 +84,7 @@ export function serviceProblems(state: ServiceState, context: HistoryContext): P
         ]),
   ]
   const subject = { type: 'service', name: nameOf(service) } as const
-  const causedBy = [...lostNodeIds.flatMap(nodeFailure), volumeOutage(subject.name)]
+  const causedBy = [...lostNodeIds.flatMap(nodeFailure), volumeOutage(subject.name), resourceShortage(subject.name)]
   // Its own update is a more likely cause than another service's outage.
   const likelyCausedBy = isUpdating(service) || isPaused(service) ? [] : dependencyOutage(service)
   const aliases = [serviceOutage(subject.name), ...(lostNodeIds.length > 0 ? dependencyOutage(service) : [])]

@@ -20,6 +20,11 @@ export function cgroupMounts(): Promise<readonly CgroupMount[]> {
   return known
 }
 
+/** The hierarchy of a controller: its own in version 1, where `io` is called `blkio`, or else the unified one. */
+export const controllerMount = (mounts: readonly CgroupMount[], controller: string): CgroupMount | undefined =>
+  mounts.find(({ controllers }) => controllers.includes(controller === 'io' ? 'blkio' : controller)) ??
+  mounts.find(({ version }) => version === 2)
+
 /** From /proc/self/mountinfo (proc(5)). */
 async function readCgroupMounts(): Promise<readonly CgroupMount[]> {
   const mounts: CgroupMount[] = []

@@ -21,6 +21,7 @@ export {
   type CgroupMount,
   cgroupBelow,
   cgroupMounts,
+  controllerMount,
   destroyCgroup,
   isSlice,
   slicePath,

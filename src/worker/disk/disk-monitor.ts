@@ -141,5 +141,10 @@ export const withDiskStatus = (executor: Executor, disk: DiskMonitor): Executor 
     const percentages = disk.fileSystems.map(percentOf)
     return report && percentages.length > 0 ? { ...report, diskUsedPercent: Math.max(...percentages) } : report
   },
-  onDescriptionChange: (listener) => disk.onChange(listener),
+  onDescriptionChange(listener) {
+    const stops = [executor.onDescriptionChange?.(listener), disk.onChange(listener)]
+    return () => {
+      for (const stop of stops) stop?.()
+    }
+  },
 })

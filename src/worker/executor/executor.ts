@@ -112,6 +112,8 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       volumeGrants: [],
       disk: null,
       failingContainers: [],
+      pressure: [],
+      reservedMemoryBytes: 0,
       networkStatus: m.networkStatus?.() ?? null,
     }
   }

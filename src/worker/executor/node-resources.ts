@@ -34,6 +34,17 @@ export async function nodeResources(
   return { nanoCpus, memoryBytes }
 }
 
+/** How many processes and threads the node can have, by the limits of the kernel and of the cgroups above its containers. */
+export async function nodePids(cgroupParent: string): Promise<number> {
+  const files = ['/proc/sys/kernel/pid_max', '/proc/sys/kernel/threads-max']
+  for (const { path } of await cgroupMounts())
+    for (let group = cgroupBelow(cgroupParent, 'container'); group !== '/'; ) {
+      group = dirname(group)
+      files.push(join(path, group, 'pids.max'))
+    }
+  return Math.min(...files.flatMap(numbersIn).filter((limit) => limit > 0))
+}
+
 function numbersIn(file: string): number[] {
   try {
     return readFileSync(file, 'utf8').trim().split(' ').map(Number)

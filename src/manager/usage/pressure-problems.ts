@@ -1,0 +1,141 @@
+import { PressureKind as Kind, type Node, NodeState, type ResourcePressure } from '#proto'
+import { humanDuration } from '../../common/duration.js'
+import { printable } from '../../common/printable.js'
+import { binarySize } from '../../common/size.js'
+import { PRESSURE_REPORTS_MAX } from '../../common/usage.js'
+import { hostnameOf } from '../objects/index.js'
+import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
+import { problemKey, resourceShortage } from '../problems/problem-key.js'
+import type { ReadView } from '../store/index.js'
+
+const NAME_LENGTH_MAX = 200
+/** The flags that set a limit, of `service update` and of `update`. */
+const LIMIT_FLAGS = {
+  memory: ['--limit-memory SIZE', '--memory SIZE'],
+  cpu: ['--limit-cpu N', '--cpus N'],
+  pids: ['--limit-pids N', '--pids-limit N'],
+} as const
+
+/** The shortages that nodes report. Those that one service causes form one incident, whose root is the earliest. */
+export const pressureProblems: ProblemRule = (view) => {
+  const problems = new Map<string, Problem>()
+  /** By the name of a consumer: the key of its first problem. */
+  const firstKeys = new Map<string, string>()
+  for (const node of view.list('node')) {
+    if (node.status?.state === NodeState.NODE_DOWN) continue
+    const nodeMemory = problemKey({ kind: 'memory_pressure', subject: nodeSubject(node) })
+    for (const pressure of node.description?.pressure.slice(0, PRESSURE_REPORTS_MAX) ?? []) {
+      const consumer = consumerOf(view, node, pressure)
+      const problem = consumer && (ofNode(node, consumer, pressure) ?? ofConsumer(node, consumer, pressure))
+      if (!consumer || !problem || problems.has(problemKey(problem))) continue
+      const first = firstKeys.get(consumer.id ?? consumer.name)
+      if (!first) firstKeys.set(consumer.id ?? consumer.name, problemKey(problem))
+      const isKilledByNode = pressure.kind === Kind.PRESSURE_OOM_KILL && !pressure.limit
+      problems.set(problemKey(problem), {
+        ...problem,
+        reportedBy: node.id,
+        causedBy: [...(isKilledByNode ? [nodeMemory] : []), ...(first ? [first] : [])],
+        aliases: problem.kind === 'memory_pressure' && pressure.service ? [resourceShortage(consumer.name)] : [],
+      })
+    }
+  }
+  return [...problems.values()]
+}
+
+const nodeSubject = (node: Node): Subject => ({ type: 'node', name: hostnameOf(node), id: node.id })
+
+/** Null for a service that has no task on the node. */
+function consumerOf(view: ReadView, node: Node, { service, container }: ResourcePressure): Subject | null {
+  const name = printable(container, NAME_LENGTH_MAX)
+  if (!service) return { type: 'container', name, id: `${node.id}/${name}` }
+  const stored = view.byName('service', service)
+  if (!stored || !view.tasksOfNode(node.id).some((task) => task.serviceId === stored.id)) return null
+  return { type: 'service', name: stored.spec?.annotations?.name ?? service }
+}
+
+function limitCommand(node: Node, { type, name }: Subject, resource: keyof typeof LIMIT_FLAGS): string {
+  const [ofService, ofContainer] = LIMIT_FLAGS[resource]
+  if (type === 'service') return `shoal service update ${ofService} ${name}`
+  return `on ${hostnameOf(node)}, shoal update ${ofContainer} ${name}`
+}
+
+const durationText = (seconds: number): string => humanDuration(Math.max(60, seconds) * 1000).toLowerCase()
+const cpusText = (cpus: number): string => String(Number(cpus.toFixed(2)))
+
+function ofNode(node: Node, consumer: Subject, pressure: ResourcePressure): Problem | null {
+  const { kind, used, limit, growth, seconds } = pressure
+  const subject = nodeSubject(node)
+  const who = `${consumer.type} ${consumer.name}`
+  switch (kind) {
+    case Kind.PRESSURE_NODE_OOM:
+    case Kind.PRESSURE_NODE_MEMORY: {
+      const state =
+        kind === Kind.PRESSURE_NODE_OOM
+          ? 'ran out of memory, and processes were killed'
+          : 'tasks stall for lack of memory'
+      const usage = growth > 0 ? `grew by ${binarySize(growth)} within ${durationText(seconds)}, to` : 'uses the most,'
+      return {
+        kind: 'memory_pressure',
+        subject,
+        cause: `${state}: ${who} ${usage} ${binarySize(used)} of ${binarySize(limit)}`,
+        remedy: `add memory or a node, or set a limit: ${limitCommand(node, consumer, 'memory')}`,
+      }
+    }
+    case Kind.PRESSURE_NODE_PIDS:
+      return {
+        kind: 'pid_pressure',
+        subject,
+        cause: `is running out of process IDs: ${who} has ${used} of ${limit}`,
+        remedy: `set a limit: ${limitCommand(node, consumer, 'pids')}`,
+      }
+    case Kind.PRESSURE_NODE_CPU:
+      return {
+        kind: 'cpu_pressure',
+        subject,
+        cause: `tasks keep waiting for a CPU: ${who} uses the most, ${cpusText(used)} of ${cpusText(limit)} CPUs`,
+        remedy: `add CPUs or a node, or set a limit: ${limitCommand(node, consumer, 'cpu')}`,
+      }
+    case Kind.PRESSURE_NODE_IO:
+      return {
+        kind: 'io_pressure',
+        subject,
+        cause: `tasks keep waiting for the disk: ${who} reads and writes the most, ${binarySize(used)} a second`,
+        remedy: `move ${consumer.name} to another node, or use a faster disk`,
+      }
+    default:
+      return null
+  }
+}
+
+function ofConsumer(node: Node, subject: Subject, { kind, used, limit, seconds }: ResourcePressure): Problem | null {
+  const host = hostnameOf(node)
+  const ownLimit = `its memory limit of ${binarySize(limit)}`
+  const remedy = `look for a memory leak, or ${limit ? 'raise the' : 'set a'} limit: ${limitCommand(node, subject, 'memory')}`
+  switch (kind) {
+    case Kind.PRESSURE_OOM_KILL:
+      return {
+        kind: 'process_oom_killed',
+        subject,
+        cause: `a child process was killed on ${host} ${limit ? `by ${ownLimit}` : 'because the node was out of memory'} (OOMKilled)`,
+        remedy: limit ? remedy : `add memory to ${host}, or limit the memory of the services there`,
+      }
+    case Kind.PRESSURE_MEMORY_LIMIT:
+      return { kind: 'memory_limit_reached', subject, cause: `stalls on ${host} at ${ownLimit}`, remedy }
+    case Kind.PRESSURE_MEMORY_GROWTH:
+      return {
+        kind: 'memory_growing',
+        subject,
+        cause: `has grown steadily to ${binarySize(used)} on ${host}; at that rate it ${limit ? `reaches ${ownLimit}` : "uses up the node's memory"} in ${durationText(seconds)}`,
+        remedy,
+      }
+    case Kind.PRESSURE_PIDS_LIMIT:
+      return {
+        kind: 'pids_limit_reached',
+        subject,
+        cause: `failed to start processes on ${host} at its limit of ${limit} processes and threads`,
+        remedy: `look for a fork loop or a thread leak, or raise the limit: ${limitCommand(node, subject, 'pids')}`,
+      }
+    default:
+      return null
+  }
+}

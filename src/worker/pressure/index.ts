@@ -1,0 +1,1 @@
+export { PressureMonitor, withPressure } from './pressure-monitor.js'
