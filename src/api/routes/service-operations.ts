@@ -22,7 +22,8 @@ export function registerServiceOperations(app: FastifyInstance, m: ApiModules): 
     const task = text(request.query as Query, 'task')
     const verdict = await m.cluster.control().explain(request.params.id, task === '' ? null : task)
     const evaluation = verdict.isAutoscaled ? [await lastEvaluation(m, verdict.serviceId)] : []
-    return verdictJson({ ...verdict, remarks: [...verdict.remarks, ...evaluation] })
+    const proposal = task === '' ? await m.cluster.features().usage.reservationProposal(verdict.serviceId) : null
+    return verdictJson({ ...verdict, remarks: [...verdict.remarks, ...evaluation, ...(proposal ? [proposal] : [])] })
   })
 
   for (const [verb, action] of Object.entries(ACTIONS))

@@ -12,6 +12,7 @@ import {
   replicaCount,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
+import type { MeasuredMemory } from '../usage/index.js'
 import { findVolume, VolumeIndex } from '../volumes/index.js'
 import { mustRun } from '../volumes/required-tasks.js'
 import { homeUses, sampleTask } from '../volumes/uses.js'
@@ -21,6 +22,7 @@ export interface Baseline {
   readonly view: ReadView
   readonly now: Timestamp
   readonly index: VolumeIndex
+  readonly measuredMemory: MeasuredMemory
   /** Those that were asked for, without stopped services and finished jobs. */
   readonly services: readonly ServiceState[]
 }
@@ -41,6 +43,7 @@ export function* readBaseline(
   view: ReadView,
   now: Timestamp,
   includes?: (service: Service) => boolean,
+  measuredMemory: MeasuredMemory = new Map(),
 ): Steps<Baseline> {
   const index = new VolumeIndex(view)
   yield* index.load()
@@ -61,7 +64,7 @@ export function* readBaseline(
     const replicas = replicaCount(view, service)
     services.push({ service, tasks, ready, needed: minAvailable(service, replicas) || 1, volumes: [...volumes] })
   }
-  return { view, now, index, services }
+  return { view, now, index, measuredMemory, services }
 }
 
 /** Whether the node is down, or may be down in a moment. No forecast relies on it. */

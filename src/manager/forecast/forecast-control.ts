@@ -12,10 +12,12 @@ import { versionNeededFor } from '../../common/features.js'
 import { FORECAST, type Forecast } from '../../common/forecast.js'
 import { matchesAnyStack, runInSlices } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
+import { SampleStore } from '../history/index.js'
 import { BUSY_NODE_TIMEOUT_MS } from '../images/options.js'
 import { digestIn } from '../images/source-selector.js'
 import { LeaderCalls } from '../leader/index.js'
 import { lookUp, stackOf } from '../objects/index.js'
+import { type MeasuredMemory, readMeasuredMemory } from '../usage/index.js'
 import { isSilent, readBaseline } from './baseline.js'
 import { forecastFailures } from './forecast.js'
 import { type ImageLocations, imageRequests } from './image-reasons.js'
@@ -49,11 +51,12 @@ export class ForecastControl {
   async get({ nodes, caller, signal }: ForecastRequest): Promise<Forecast> {
     const { store, clock, link, readBarrier } = this.modules
     await link.read(readBarrier, () => readBarrier())
+    const memory = await this.measuredMemory()
     const view = store.view()
     const failing = [...new Set(nodes.map((reference) => lookUp(view, 'node', reference)))]
     const isAdmin = !caller || caller.role === UserRole.ADMIN
     const includes = ({ spec }: Service): boolean => isAdmin || matchesAnyStack(caller.stacks, stackOf(spec))
-    const baseline = await runInSlices(readBaseline(view, store.now(), includes), { clock, signal })
+    const baseline = await runInSlices(readBaseline(view, store.now(), includes, memory), { clock, signal })
     const images = await this.locateImages(imageRequests(baseline), signal)
     const forecast = await runInSlices(forecastFailures(baseline, images, failing), { clock, signal })
     if (isAdmin) return forecast
@@ -63,6 +66,11 @@ export class ForecastControl {
       Reasons: f.Reasons.filter(({ Kind }) => Kind === 'quorum'),
     }))
     return { ...forecast, Failures }
+  }
+
+  measuredMemory(): Promise<MeasuredMemory> {
+    const { history, clock } = this.modules
+    return readMeasuredMemory(new SampleStore(history, clock), clock.now())
   }
 
   async locateImages(requests: readonly LocateImageRequest[], signal?: AbortSignal): Promise<ImageLocations> {

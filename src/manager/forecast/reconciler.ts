@@ -6,6 +6,7 @@ import type { LoopModules } from '../feature/index.js'
 import { equal, isUpdating, managersSupport } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
 import type { Commit, Kind } from '../store/index.js'
+import type { MeasuredMemory } from '../usage/index.js'
 import { listOf } from '../volumes/list-of.js'
 import { readBaseline } from './baseline.js'
 import { forecastFailures } from './forecast.js'
@@ -23,12 +24,14 @@ const CONFIRM_MS = 20_000
 const CONFIRM_IN_UPDATE_MS = 10 * 60_000
 /** No commit shows that a node has got or removed an image. In ms. */
 const IMAGE_POLL_MS = 60_000
+/** Nor does a commit show how much memory tasks use. In ms. */
+const MEMORY_POLL_MS = 5 * 60_000
 const TEXT_CHARS_MAX = 1000
 const KINDS: readonly Kind[] = ['node', 'service', 'task', 'volume', 'network', 'cluster']
 
 type Risk = Pick<SurvivalRisk, 'cause' | 'remedy'>
 
-/** Stores on the leader whether each service with shoal.survive=host would. It has no timer while nothing changes. */
+/** Stores on the leader whether each service with shoal.survive=host would. It makes no forecast while nothing changes. */
 export class SurvivalReconciler {
   readonly #abort = new AbortController()
   #unsubscribe = (): void => {}
@@ -43,10 +46,11 @@ export class SurvivalReconciler {
   /** Set from when a pass is scheduled until it has ended. */
   #timer: Timer | null = null
   #imageTimer: Timer | null = null
+  #memoryTimer: Timer | null = null
 
   constructor(
     private readonly modules: LoopModules,
-    private readonly control: Pick<ForecastControl, 'locateImages'>,
+    private readonly control: Pick<ForecastControl, 'locateImages' | 'measuredMemory'>,
   ) {}
 
   start(): void {
@@ -59,6 +63,7 @@ export class SurvivalReconciler {
     this.#abort.abort()
     this.#unsubscribe()
     this.#timer?.cancel()
+    this.#memoryTimer?.cancel()
     this.#imageTimer?.cancel()
   }
 
@@ -97,7 +102,9 @@ export class SurvivalReconciler {
     const { store, clock } = this.modules
     const { signal } = this.#abort
     this.#isOutdated = false
-    const baseline = await runInSlices(readBaseline(store.view(), store.now(), mustSurvive), { clock, signal })
+    const memory = await this.control.measuredMemory()
+    this.#pollMemory(memory)
+    const baseline = await runInSlices(readBaseline(store.view(), store.now(), mustSurvive, memory), { clock, signal })
     const requests = imageRequests(baseline)
     const images = await this.control.locateImages(requests, signal)
     const beganMs = clock.monotonic()
@@ -106,6 +113,16 @@ export class SurvivalReconciler {
     const dependsOnNodes = ({ reference, nodeIds }: LocateImageRequest): boolean =>
       nodeIds.length === 0 || !images.get(reference)!.some(({ answer }) => answer?.isPublished)
     this.#pollImages(requests.filter(dependsOnNodes), images)
+  }
+
+  #pollMemory(known: MeasuredMemory): void {
+    this.#memoryTimer?.cancel()
+    if (this.#watched.size === 0 || this.#abort.signal.aborted) return
+    this.#memoryTimer = this.modules.clock.after(MEMORY_POLL_MS, async () => {
+      const memory = await this.control.measuredMemory().catch(() => null)
+      if (memory && equal([...memory], [...known])) this.#pollMemory(known)
+      else this.#invalidate()
+    })
   }
 
   #pollImages(requests: readonly LocateImageRequest[], known: ImageLocations): void {

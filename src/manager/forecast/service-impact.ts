@@ -29,6 +29,7 @@ import type { DryRun } from './dry-run.js'
 import { type Failure, startMs } from './failure.js'
 import { fileServerReasons } from './file-servers.js'
 import { type ImageLocations, imageReasons, registryReasons } from './image-reasons.js'
+import { memoryReasons } from './memory-reasons.js'
 import { addressReasons, placementReason } from './placement-reasons.js'
 import { quorumReason } from './swarm-reasons.js'
 
@@ -237,6 +238,7 @@ function obstaclesTo(
   const isProven = isJob(service) || [task, ...ready].some(({ spec }) => equal(spec?.container, next.spec?.container))
   return [
     ...(holdsNode(next) ? missingSources(context, run, next) : [placementReason(run, next, next.status!.err)]),
+    ...(holdsNode(next) ? memoryReasons(context.measuredMemory, run, next) : []),
     ...dataLeftBehind(context, task),
     ...(isProven ? imageReasons(context, context.images, next) : [unproven]),
   ]

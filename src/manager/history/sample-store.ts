@@ -60,6 +60,21 @@ export class SampleStore {
     return { intervalMs: table.intervalMs, samples }
   }
 
+  /** The highest values of each series whose key has the prefix, by the rest of its key. It reads the finest table only. */
+  async maxima(prefix: string, sinceMs: number): Promise<Map<string, number[]>> {
+    const maxima = new Map<string, number[]>()
+    for (const name of await this.history.names(FINEST, sinceMs, this.clock.now()))
+      for (const record of (await this.history.read(name)).filter(({ key }) => key.startsWith(prefix))) {
+        const id = record.key.slice(prefix.length)
+        for (const { values } of samplesOf(FINEST, name, record).filter(({ timeMs }) => timeMs >= sinceMs))
+          maxima.set(
+            id,
+            values.map((value, i) => Math.max(value ?? 0, maxima.get(id)?.[i] ?? 0)),
+          )
+      }
+    return maxima
+  }
+
   async #read(table: SampleTable, key: string, sinceMs: number): Promise<Sample[]> {
     const samples: Sample[] = []
     for (const name of await this.history.names(table, sinceMs, this.clock.now())) {

@@ -110,6 +110,7 @@ export class UsageCollector {
     }
     const sums = new Sums()
     const services = new Map<string, Figures>()
+    const largestTasks = new Map<string, Figures>()
     for (const [nodeId, report] of this.#reports) {
       if (!this.#isCurrent(report)) {
         this.#reports.delete(nodeId)
@@ -120,11 +121,17 @@ export class UsageCollector {
         if (!services.has(serviceId)) services.set(serviceId, noFigures())
         addFigures(services.get(serviceId)!, usage)
         addFigures(node, usage)
+        if (!usage.unreclaimableBytes) continue
+        const largest = largestTasks.get(serviceId) ?? noFigures()
+        largest.cpus = Math.max(largest.cpus, usage.cpus)
+        largest.memoryBytes = Math.max(largest.memoryBytes, usage.unreclaimableBytes)
+        largestTasks.set(serviceId, largest)
       }
       sums.add('node', nodeId, { ...node, diskUsedPercent: report.diskUsedPercent })
       for (const usage of report.domains) sums.add('domain', usage.domain, usage)
     }
     for (const [serviceId, figures] of services) sums.add('service', serviceId, figures)
+    for (const [serviceId, figures] of largestTasks) sums.add('largestTask', serviceId, figures)
     this.modules.onSample?.(sums)
     const view = this.modules.store.view()
     for (const nodeId of this.#invalid) if (!view.get('node', nodeId)) this.#invalid.delete(nodeId)
@@ -135,9 +142,10 @@ export class UsageCollector {
 function validate(node: Node, { intervalMs, tasks, domains, diskUsedPercent }: UsageReport): string | null {
   const { nanoCpus = 0, memoryBytes = 0 } = node.description?.resources ?? {}
   const cpus = Number(nanoCpus) / 1e9
-  const limits: readonly (readonly [keyof Figures, number])[] = [
+  const limits: readonly (readonly [Exclude<keyof TaskUsage, 'taskId'>, number])[] = [
     ['cpus', cpus * CPU_MARGIN],
     ['memoryBytes', Math.fround(Number(memoryBytes))],
+    ['unreclaimableBytes', Math.fround(Number(memoryBytes))],
     ['receivedBytesPerSecond', TRAFFIC_MAX],
     ['sentBytesPerSecond', TRAFFIC_MAX],
   ]

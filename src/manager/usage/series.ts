@@ -4,7 +4,7 @@ import type { Series } from '../history/index.js'
 import { timestamp } from '../objects/index.js'
 
 /** What a task uses, or several together. */
-export type Figures = Omit<TaskUsage, 'taskId' | 'runMs'>
+export type Figures = Omit<TaskUsage, 'taskId' | 'runMs' | 'unreclaimableBytes'>
 
 export const noFigures = (): Figures => ({ cpus: 0, memoryBytes: 0, receivedBytesPerSecond: 0, sentBytesPerSecond: 0 })
 
@@ -21,6 +21,8 @@ const OF_TASKS = ['cpus', 'memoryBytes', 'receivedBytesPerSecond', 'sentBytesPer
 /** A domain's latency is stored multiplied by its requests, so that sums and averages are weighted by them. */
 const FIELDS = {
   service: OF_TASKS,
+  /** By service: the highest values among its tasks. The memory is without the page cache. */
+  largestTask: ['cpus', 'memoryBytes'],
   node: [...OF_TASKS, 'diskUsedPercent'],
   domain: ['requestsPerSecond', 'errorsPerSecond', 'latencyMs'],
 } as const

@@ -19,6 +19,7 @@ import { ReleaseMonitor } from '../releases/index.js'
 import type { Store } from '../store/index.js'
 import { UsageCollector } from './collector.js'
 import { UsageForwarder } from './forwarder.js'
+import { PROPOSAL_PERIOD_MS, reservationProposal } from './measured-usage.js'
 import { DEFAULT_HISTORY_MS } from './options.js'
 import { seriesKey, usageHistory } from './series.js'
 
@@ -77,6 +78,14 @@ export class UsageService {
   /** The autoscaler's latest evaluation of the service; null if there is none yet. */
   async lastEvaluation(serviceId: string): Promise<AutoscaleDecision | null> {
     return (await this.#calls.read('LastEvaluation', { serviceId })).decision
+  }
+
+  /** A remark that proposes a reservation for the service, from this manager's samples; null if there is nothing to propose. */
+  async reservationProposal(serviceId: string): Promise<string | null> {
+    const sinceMs = this.modules.clock.now() - PROPOSAL_PERIOD_MS
+    const series = await this.#samples.read(seriesKey('largestTask', serviceId), sinceMs)
+    const service = this.modules.store.view().get('service', serviceId)
+    return service && reservationProposal(service, series)
   }
 
   handlers(): grpc.UntypedServiceImplementation {

@@ -34,7 +34,8 @@ export class UsageSampler {
     })
     if (intervalMs > INTERVAL_MAX_MS) return null
     const seconds = intervalMs / 1000
-    const tasks = containers.flatMap(({ labels, startedAtMs, isSampled, increase, memoryBytes }): TaskUsage | [] => {
+    const tasks = containers.flatMap((container): TaskUsage | [] => {
+      const { labels, startedAtMs, isSampled, increase, memoryBytes, unreclaimableBytes } = container
       const taskId = labels[TASK_LABEL]
       if (!taskId || !isSampled || !increase) return []
       const runMs = startedAtMs ? Math.max(1, Math.round(this.clock.now() - startedAtMs)) : intervalMs
@@ -43,6 +44,7 @@ export class UsageSampler {
         runMs: runMs < intervalMs ? runMs : 0,
         cpus: increase.cpuSeconds / seconds,
         memoryBytes,
+        unreclaimableBytes,
         receivedBytesPerSecond: increase.receivedBytes / seconds,
         sentBytesPerSecond: increase.sentBytes / seconds,
       }

@@ -1,5 +1,11 @@
 import { Limiter, Mutex } from '../../common/index.js'
-import { type ContainerView, memoryUsed, type StatsSample, type StatsScope } from '../../engine/index.js'
+import {
+  type ContainerView,
+  memoryUnreclaimable,
+  memoryUsed,
+  type StatsSample,
+  type StatsScope,
+} from '../../engine/index.js'
 import { SERVICE_LABEL } from '../task-label.js'
 
 /** How many containers are sampled at a time. */
@@ -30,6 +36,7 @@ export interface ContainerUsage {
   /** Null in the first sample of a container that ran before this daemon. */
   readonly increase: Counters | null
   readonly memoryBytes: number
+  readonly unreclaimableBytes: number
 }
 
 /** Reads the counters of this node's tasks, and returns their increase. */
@@ -62,6 +69,7 @@ export class TaskCounters {
           isSampled: Boolean(sample),
           increase: before && now && increaseOf(before, now),
           memoryBytes: sample ? memoryUsed(sample) : 0,
+          unreclaimableBytes: sample ? memoryUnreclaimable(sample.memoryStats) : 0,
         }
       })
     })

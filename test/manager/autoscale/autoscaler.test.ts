@@ -122,7 +122,7 @@ class Scenario {
       tasks: running.flatMap((task) => {
         const cpus = task.nodeId === nodeId ? this.override(task, share) : null
         const runMs = Math.min(15_000, this.c.clock.now() - statusMs(task))
-        const rest = { memoryBytes: 1e6, receivedBytesPerSecond: 0, sentBytesPerSecond: 0 }
+        const rest = { memoryBytes: 1e6, unreclaimableBytes: 0, receivedBytesPerSecond: 0, sentBytesPerSecond: 0 }
         return cpus === null
           ? []
           : { taskId: task.id, cpus: this.isExact ? (cpus * runMs) / 15_000 : cpus, runMs: runMs % 15_000, ...rest }

@@ -75,7 +75,11 @@ for (const image of LOCAL_IMAGES) IMAGES.set(image, [on('w1', true)])
 const failing =
   (ids: string[], stack?: string): Change =>
   (tx) => {
-    const baseline = runAtOnce(readBaseline(tx, tx.now, ({ spec }) => !stack || stackOf(spec) === stack))
+    // A task of a service with the name "uses3" was measured at 3 GiB.
+    const measured = new Map(
+      tx.list('service').map(({ id, spec }) => [id, Number(/^uses(\d)/.exec(spec!.annotations!.name)?.[1] ?? 0) * GIB]),
+    )
+    const baseline = runAtOnce(readBaseline(tx, tx.now, ({ spec }) => !stack || stackOf(spec) === stack, measured))
     const [failure] = runAtOnce(
       forecastFailures(
         baseline,
@@ -132,6 +136,27 @@ testTable('the tasks of a failed host are replaced as the orchestrator and the s
   ],
   'no node is left': [/needs an operator.*bring one back/, onW1('web'), onlyW2, drained('w2')],
   'room for both': [/^a returns.*\nb returns/, room('w2', 6), onW1('a', [], reserves(3)), onW1('b', [], reserves(3))],
+  'room for the measured usage': [/^uses3 returns/, onlyW2, room('w2', 3), onW1('uses3')],
+  'no room for the measured usage': [
+    /^uses3 needs .*w2, whose 4GiB .* as measured/m,
+    onlyW2,
+    room('w2', 4),
+    onW1('uses3'),
+    service('uses2'),
+    task('uses2.1', 'w2'),
+  ],
+  'a reservation replaces the measured usage': [
+    /^uses3 returns/,
+    onlyW2,
+    room('w2', 2),
+    onW1('uses3', [], reserves(1)),
+  ],
+  'no room beside the reservation for the system': [
+    /^a needs .*would stay pending/,
+    room('w2', 3),
+    reports('w2', { reservedMemoryBytes: GIB }),
+    onW1('a', [], reserves(3)),
+  ],
   'room for either': [
     /^a needs .*if other tasks are placed first.*\nb needs .*lower the reservations/,
     room('w2', 5),

@@ -1,10 +1,15 @@
 import test from 'ava'
-import { Domain, DomainUsage, TaskUsage, UsageBatch, UsageReport } from '#proto'
+import { Domain, DomainUsage, ResourceRequirements, Resources, TaskUsage, UsageBatch, UsageReport } from '#proto'
 import { nullLogger, unavailable } from '../../../src/common/index.js'
 import type { StatsSample } from '../../../src/engine/index.js'
 import { SampleStore } from '../../../src/manager/history/index.js'
 import { UsageCollector } from '../../../src/manager/usage/collector.js'
 import { UsageForwarder } from '../../../src/manager/usage/forwarder.js'
+import {
+  PROPOSAL_PERIOD_MS,
+  readMeasuredMemory,
+  reservationProposal,
+} from '../../../src/manager/usage/measured-usage.js'
 import { type SeriesKind, Sums, seriesKey, usageHistory } from '../../../src/manager/usage/series.js'
 import { TrafficMeter } from '../../../src/worker/gateway/traffic.js'
 import { type ContainerSource, UsageSampler } from '../../../src/worker/usage/index.js'
@@ -44,7 +49,7 @@ async function start() {
       nodeId,
       tasksOn(nodeId).map((task) => usage(task.id, figures)),
     )
-  return { c, service, collector, lastHour, tasksOn, reportOf }
+  return { c, service, collector, stored, lastHour, tasksOn, reportOf }
 }
 
 test('a node reports rates since its previous sample, and none after a long pause', async (t) => {
@@ -58,7 +63,7 @@ test('a node reports rates since its previous sample, and none after a long paus
       ({
         cpuTotalNs: seconds.get(id)! * 1e9,
         memoryUsageBytes: 100,
-        memoryStats: { inactive_file: 30 },
+        memoryStats: { inactive_file: 30, anon: 40, shmem: 5 },
         networks: [{ rxBytes: seconds.get(id)! * 100, txBytes: 0 }],
       }) as unknown as StatsSample,
   } as unknown as ContainerSource
@@ -69,8 +74,24 @@ test('a node reports rates since its previous sample, and none after a long paus
   t.is(await sampler.sample(), null)
   await clock.advance(14_000)
   t.deepEqual((await sampler.sample())?.tasks, [
-    { taskId: 'old', runMs: 0, cpus: 2, memoryBytes: 70, receivedBytesPerSecond: 200, sentBytesPerSecond: 0 },
-    { taskId: 'new', runMs: 6000, cpus: 0.2, memoryBytes: 70, receivedBytesPerSecond: 20, sentBytesPerSecond: 0 },
+    {
+      taskId: 'old',
+      runMs: 0,
+      cpus: 2,
+      memoryBytes: 70,
+      unreclaimableBytes: 45,
+      receivedBytesPerSecond: 200,
+      sentBytesPerSecond: 0,
+    },
+    {
+      taskId: 'new',
+      runMs: 6000,
+      cpus: 0.2,
+      memoryBytes: 70,
+      unreclaimableBytes: 45,
+      receivedBytesPerSecond: 20,
+      sentBytesPerSecond: 0,
+    },
   ])
   await clock.advance(600_000)
   t.is(await sampler.sample(), null)
@@ -184,4 +205,35 @@ test("a domain's rates continue after a reload, and its latency is weighted by r
   for (const usage of [first!, reloaded!]) sums.add('domain', 'a', usage)
   const { samples } = usageHistory('domain', { intervalMs: 1, samples: [{ timeMs: 0, values: sums.get('domain/a')! }] })
   t.like(samples, [{ requestsPerSecond: 5, errorsPerSecond: 1, latencyMs: 30 }])
+})
+
+test('after an hour, a reservation is proposed from the largest task, without its page cache', async (t) => {
+  const MIB = 2 ** 20
+  const { c, service, collector, stored, reportOf } = await start()
+  const run = async (minutes: number, mib: number): Promise<void> => {
+    for (let i = 0; i < minutes * 4; i++) {
+      const large = reportOf('n1', { memoryBytes: 900 * MIB, unreclaimableBytes: mib * MIB })
+      collector.accept({ reports: [large, reportOf('n2', { unreclaimableBytes: MIB })] })
+      await c.clock.advance(15_000)
+    }
+  }
+  const proposal = async (reservedMib: number, limitMib = 0): Promise<string | null> => {
+    const changed = structuredClone(c.store.view().get('service', service)!)
+    changed.spec!.task!.resources = ResourceRequirements.create({
+      reservations: Resources.create({ memoryBytes: reservedMib * MIB }),
+      limits: Resources.create({ memoryBytes: limitMib * MIB }),
+    })
+    return reservationProposal(
+      changed,
+      await stored.read(seriesKey('largestTask', service), c.clock.now() - PROPOSAL_PERIOD_MS),
+    )
+  }
+  await run(15, 200)
+  t.is(await proposal(0), null)
+  await run(61, 100)
+  t.deepEqual([...(await readMeasuredMemory(stored, c.clock.now()))], [[service, 100 * MIB]])
+  t.regex((await proposal(0))!, /^reserves no memory.* 200MiB .*--reserve-memory 240M --reserve-cpu 0.5 web$/)
+  t.regex((await proposal(64, 210))!, /^reserves 64MiB.*--reserve-memory 210M/)
+  t.regex((await proposal(1024))!, /--reserve-memory 240M/)
+  t.is(await proposal(256), null)
 })
