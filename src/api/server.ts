@@ -53,6 +53,7 @@ import { registerQuotas } from './routes/quotas.js'
 import { registerRaftStatus } from './routes/raft-status.js'
 import { registerRebalance } from './routes/rebalance.js'
 import { registerRegistries } from './routes/registries.js'
+import { registerRestorePoints } from './routes/restore-points.js'
 import { registerSecretConfigVersions } from './routes/secret-config-versions.js'
 import { registerSecrets } from './routes/secrets.js'
 import { registerServiceOperations } from './routes/service-operations.js'
@@ -262,6 +263,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerClusterVolumes(app, modules)
   registerVolumeCopies(app, modules)
   registerVolumeFiles(app, modules)
+  registerRestorePoints(app, modules)
   registerComposeTakeover(app, modules)
   registerNodeVolumeSources(app, modules)
   registerVolumeSources(app, modules)

@@ -51,6 +51,10 @@ export interface DeploymentJson {
   readonly State: (typeof DEPLOYMENT_STATES)[number]
   readonly Error: string
   readonly RollbackError: string
+  /** Of a rollback with data. `ID` is also that of the restore point with the replaced data. */
+  readonly DataRestore?: { readonly ID: string; readonly Volumes: readonly string[]; readonly Complete: boolean }
+  /** Once it has ended: the revision to which a rollback with data would undo it, if there is one. Not in a list. */
+  readonly DataRevision?: number
   /** Not in a list. */
   readonly Services?: readonly StepJson[]
 }

@@ -77,6 +77,7 @@ const SINCE_0_4_0 = [
 
 const SINCE_0_5_0 = [
   'adopt-copy',
+  'restore-points',
   'email-alerts',
   'deny-egress',
   'volume-sources',

@@ -9,6 +9,7 @@ import { mustSurviveHost, SURVIVE_LABEL } from './forecast.js'
 import { LABELS, labelGroup } from './label-table.js'
 import { printable } from './printable.js'
 import { HEALTH_LABEL, usesReadiness } from './readiness.js'
+import { pointRetentionMs, RESTORE_POINTS_LABEL } from './restore-points.js'
 import { SECRET_ENV_LABEL, usesSecretEnv } from './secret-env.js'
 import { labelledVersion, SOURCE_LABEL } from './source-label.js'
 import { GROUP_LABEL, labelledGroup } from './volume-group.js'
@@ -140,6 +141,12 @@ export const LABEL_GATES: readonly LabelGate[] = [
     feature: 'volume-sources',
     usesIn: onVolumes(SOURCE_LABEL, labelledVersion),
     isAppliedByNode: true,
+  },
+  {
+    feature: 'restore-points',
+    usesIn: onVolumes(RESTORE_POINTS_LABEL, pointRetentionMs),
+    nodes: 'eligible',
+    alternative: 'add a constraint',
   },
   { feature: 'volume-groups', usesIn: onVolumes(GROUP_LABEL, labelledGroup) },
   { feature: 'volume-failover', usesIn: onVolumes(MAX_LOSS_LABEL, failoverMaxLossMs) },

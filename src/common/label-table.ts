@@ -369,6 +369,16 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     role: 'deployer',
     meaning: "Set by `shoal deploy`: the version of a [project's path](project-data.md) that the volume follows",
   },
+  'shoal.restore-points': {
+    places: ['volume'],
+    role: 'deployer',
+    appliesLive: true,
+    isRemovable: true,
+    meaning:
+      'For how long it keeps snapshots from before each deploy, and periodic ones: `1m` to `30d`, or `none`. It needs `shoal.size`',
+    usage: { default: '`none`', example: '1d' },
+    syntax: durationSyntax('1d'),
+  },
   'shoal.standby': {
     places: ['volume'],
     role: 'deployer',

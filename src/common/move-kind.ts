@@ -1,5 +1,5 @@
 // The kinds of volume moves. All are stored as one message, and only this file reads the fields that distinguish them.
-import type { VolumeMove } from '#proto'
+import type { Volume, VolumeMove } from '#proto'
 
 /** What a move does with one volume. Volumes that move together can have different kinds. */
 export type MoveKind =
@@ -15,11 +15,14 @@ export type MoveKind =
   | { readonly type: 'restore'; readonly needsHome: boolean }
   /** The named group is restored, but this member keeps its data: its files are sent into the staged copy. */
   | { readonly type: 'keep'; readonly group: string; readonly needsHome: boolean }
+  /** The home replaces the data with one of the volume's restore points, within the present copy. */
+  | { readonly type: 'point' }
 
-type StoredKind = Pick<VolumeMove, 'isStaged' | 'needsHome' | 'isToStandby' | 'group' | 'isDissolving'>
+type StoredKind = Pick<VolumeMove, 'isStaged' | 'needsHome' | 'isToStandby' | 'group' | 'isDissolving' | 'isInPlace'>
 
 /** Decodes the kind of a move. */
-export function moveKind({ isStaged, needsHome, isToStandby, group, isDissolving }: StoredKind): MoveKind {
+export function moveKind({ isStaged, needsHome, isToStandby, group, isDissolving, isInPlace }: StoredKind): MoveKind {
+  if (isInPlace) return { type: 'point' }
   if (isStaged) return group === '' ? { type: 'restore', needsHome } : { type: 'keep', group, needsHome }
   if (isDissolving) return { type: 'dissolve' }
   if (isToStandby) return { type: 'toStandby' }
@@ -28,10 +31,19 @@ export function moveKind({ isStaged, needsHome, isToStandby, group, isDissolving
 
 /** Encodes a kind as the fields of a VolumeMove. */
 export function moveFields(kind: MoveKind): StoredKind {
-  const unset: StoredKind = { isStaged: false, needsHome: false, isToStandby: false, group: '', isDissolving: false }
+  const unset: StoredKind = {
+    isStaged: false,
+    needsHome: false,
+    isToStandby: false,
+    group: '',
+    isDissolving: false,
+    isInPlace: false,
+  }
   switch (kind.type) {
     case 'copy':
       return unset
+    case 'point':
+      return { ...unset, isInPlace: true }
     case 'toStandby':
       return { ...unset, isToStandby: true }
     case 'join':
@@ -54,6 +66,7 @@ export function isRestore(move: StoredKind | null | undefined): boolean {
   switch (moveType(move)) {
     case 'restore':
     case 'keep':
+    case 'point':
       return true
     case 'copy':
     case 'toStandby':
@@ -74,6 +87,7 @@ export function readsSource(kind: MoveKind): boolean {
       return true
     case 'restore':
     case 'dissolve':
+    case 'point':
       return false
   }
 }
@@ -88,6 +102,7 @@ export function needsNewCopy(kind: MoveKind): boolean {
     case 'join':
     case 'keep':
     case 'dissolve':
+    case 'point':
       return false
   }
 }
@@ -101,7 +116,16 @@ export function targetGroup(kind: MoveKind): string | null {
     case 'copy':
     case 'toStandby':
     case 'restore':
+    case 'point':
     case 'dissolve':
       return null
   }
 }
+
+/** Whether there is a move, and it gives the volume other data: that of a backup, or of any volume's restore point. */
+export const replacesData = (move: VolumeMove | null | undefined): boolean =>
+  isRestore(move) || move?.isFromPoint === true
+
+/** Whether the leader has committed a restore from a point, and the home has not confirmed it yet. */
+export const isRestorePending = ({ pointRestore }: Volume): boolean =>
+  pointRestore?.isApplied === false && pointRestore.error === ''

@@ -48,6 +48,7 @@ export {
   authorizeConversion,
   authorizeCopyRead,
   authorizeMoveCancellation,
+  authorizePointRestore,
   authorizeVolumeRemoval,
   authorizeVolumeWrite,
   type BackupAccess,

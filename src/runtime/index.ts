@@ -63,6 +63,7 @@ export { type ApplyOptions, LayerProcess, LayerTool, type Owner } from './snapsh
 export { createMountView, joinMountView, type MountView, type ViewMount } from './snapshot/mount-view.js'
 export type { CopyIdentity, InactiveCopy, VolumeCopies } from './volume/copies.js'
 export type { MemberLabels, VolumeGroups } from './volume/groups.js'
+export type { NewPoint, PointRecord, PointSpace, PointState, VolumePoints } from './volume/points-contract.js'
 export { startProgram } from './volume/programs.js'
 export type { SizeStatus, VolumeSizes } from './volume/sizes.js'
 export type { VersionReference, VolumeSources } from './volume/sources.js'

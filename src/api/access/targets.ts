@@ -12,6 +12,7 @@ import {
   authorizeConversion,
   authorizeCopyRead,
   authorizeMoveCancellation,
+  authorizePointRestore,
   authorizeVolumeRemoval,
   authorizeVolumeWrite,
   type BackupAccess,
@@ -161,6 +162,14 @@ export const backupInQuery =
     for (const volume of volumes)
       authorizeBackup(scope.view(), scope.caller, { verb, volume, target: text(q, 'target'), destination })
   }
+
+/** The volumes that a restore from a point reads and replaces. A new volume would be outside the stack's quota. */
+export const pointRestoreInQuery: Target = ({ request, scope }) => {
+  const q = request.query as Query
+  if (text(q, 'node') !== '') requireAdmin(scope.caller, 'use --node')
+  if (text(q, 'as') !== '' && !bool(q, 'replace')) requireAdmin(scope.caller, 'use --as with --point')
+  authorizePointRestore(scope.view(), scope.caller, { volume: text(q, 'volume'), destination: text(q, 'as') })
+}
 
 /** The parameter `service`, if the request has it. */
 export const serviceInQuery: Target = ({ request, scope, role }) => {

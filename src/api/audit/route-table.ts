@@ -131,6 +131,12 @@ export const AUDITED: Readonly<Record<string, AuditRule>> = {
     objects: volumesInQuery,
     flags: queryFlags('removeDamaged', 'noBackup', 'state', 'target'),
   },
+  'POST /shoal/restore-points/restore': {
+    action: 'volume restore',
+    objects: restoredVolume,
+    flags: restoreFlags,
+    isDryRun: hasDryRunParameter,
+  },
   'POST /shoal/backups/restore': {
     action: 'backup restore',
     objects: restoredVolume,
@@ -189,7 +195,10 @@ export const AUDITED: Readonly<Record<string, AuditRule>> = {
   'POST /shoal/stacks/:name/deployments': {
     action: 'stack deploy',
     variant: ({ body }) => Boolean(bodyField(body, 'RollbackTo')) && 'stack rollback',
-    flags: bodyFlags('Prune'),
+    flags: (request) => [
+      ...bodyFlags('Prune')(request),
+      ...(bodyField(request.body, 'RestorePoint') ? ['--with-data'] : []),
+    ],
   },
   'POST /shoal/stacks/:name/deployments/:id/cancel': { action: 'stack deploy cancel' },
   'POST /shoal/stacks/:name/deployments/cancel': { action: 'stack deploy cancel' },
@@ -359,6 +368,7 @@ export const NOT_AUDITED: ReadonlySet<string> = new Set([
   'GET /shoal/stacks/:name/revisions',
   'POST /shoal/stacks/:name/revisions/begin',
   'POST /shoal/stacks/:name/revisions/end',
+  'GET /shoal/stacks/:name/restore-point',
   'GET /shoal/stacks/:name/volumes',
   'GET /shoal/stats',
   'GET /shoal/status',
@@ -369,6 +379,8 @@ export const NOT_AUDITED: ReadonlySet<string> = new Set([
   'GET /shoal/volumes',
   'GET /shoal/volumes/:name',
   'HEAD /shoal/volumes/:name/archive',
+  'GET /shoal/volumes/:name/restore-points',
+  'GET /shoal/volumes/:name/restores/:id',
   'GET /shoal/volumes/:name/retired-copies',
   'GET /shoal/volumes/:name/source',
   'GET /shoal/whoami',

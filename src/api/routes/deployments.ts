@@ -52,6 +52,7 @@ type Body = Optional<{
   Retain: string[]
   RollbackOnFailure: boolean
   RollbackTo: number
+  RestorePoint: string
   TimeoutSeconds: number
 }>
 
@@ -68,6 +69,7 @@ const BODY = {
   Retain: 'string[]',
   RollbackOnFailure: 'boolean',
   RollbackTo: 'number',
+  RestorePoint: 'string',
   TimeoutSeconds: 'number',
 } as const
 
@@ -92,7 +94,7 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
       Message: message,
       Condition: conditions.has(name) ? conditionJson(conditions.get(name)!) : undefined,
     }))
-    return { ...deploymentJson(deployment), Services }
+    return { ...deploymentJson(deployment), DataRevision: stacks().dataRevision(deployment), Services }
   })
 
   app.post<P>('/shoal/stacks/:name/deployments', large, async (http, reply) => {
@@ -118,13 +120,24 @@ export function registerDeployments(app: FastifyInstance, m: ApiModules): void {
   })
 }
 
-const deploymentJson = ({ id, meta, author, state, error, rollbackError }: Deployment): DeploymentJson => ({
+const deploymentJson = ({
+  id,
+  meta,
+  author,
+  state,
+  error,
+  rollbackError,
+  dataRestore,
+}: Deployment): DeploymentJson => ({
   ID: id,
   CreatedAt: meta ? timeJson(meta.createdAt) : undefined,
   Author: author,
   State: DEPLOYMENT_STATES[state],
   Error: error,
   RollbackError: rollbackError,
+  ...(dataRestore && {
+    DataRestore: { ID: dataRestore.id, Volumes: dataRestore.volumes, Complete: dataRestore.isComplete },
+  }),
 })
 
 /** `found` are warnings. */
@@ -181,6 +194,7 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
     networks: await Promise.all((Networks ?? []).map((network) => networkFrom(m, network))),
     secrets: (Secrets ?? []).map((secret) => secretSpecFrom(secret)),
     configs: (Configs ?? []).map((config) => configSpecFrom(config)),
+    restorePoint: body.RestorePoint ?? '',
     prune: body.Prune ?? false,
     retained: body.Retain ?? [],
   })

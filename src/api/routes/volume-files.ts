@@ -1,7 +1,8 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CopyState, type Node, NodeState } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
-import { conflict, newHexId, notFound, rfc3339, unavailable } from '../../common/index.js'
+import { conflict, invalid, newHexId, notFound, rfc3339, unavailable } from '../../common/index.js'
+import { shortPointId } from '../../common/restore-points.js'
 import { retirementMs } from '../../common/retired-copy.js'
 import { archiveInTree, listInTree, statInTree, type Tree } from '../../engine/index.js'
 import type { ClusterVolume } from '../../manager/index.js'
@@ -37,13 +38,16 @@ export function registerVolumeFiles(app: FastifyInstance, m: ApiModules): void {
   const toNode = (call: string) => async (request: FastifyRequest<P>, reply: FastifyReply) => {
     const [q, { name }] = [request.query as Query, request.params]
     const path = archivePath(q)
+    const reference = text(q, 'point')
+    if (reference && text(q, 'copy')) throw invalid('conflictingOptions', 'give either a restore point or a copy')
+    const point = reference && (await m.cluster.features().volumes.resolvePoint({ name, reference }))
     const all = await volumes()
     const copy = text(q, 'copy') || onlyCopyWithoutHome(all, name)
     const node = holderOf(all, name, copy)
     const proxy = m.cluster.nodeProxy()
     if (proxy === null) throw unavailable('starting', 'this manager is starting; try again')
     const connection = await proxy.connect(node.id, clientGone(request))
-    const url = `/shoal/node/volume-files/${encodeURIComponent(name)}/${call}?${new URLSearchParams({ path, copy })}`
+    const url = `/shoal/node/volume-files/${encodeURIComponent(name)}/${call}?${new URLSearchParams({ path, copy, point })}`
     await forward(m, request, reply, connection, { path: url, isStream: false }).catch((caught: unknown) => {
       connection.destroy()
       throw caught
@@ -55,7 +59,7 @@ export function registerVolumeFiles(app: FastifyInstance, m: ApiModules): void {
   app.get<P>('/shoal/volumes/:name/files', toNode('files'))
 
   const fileOf = ({ params, query }: FastifyRequest<P>): [Tree, string] => [
-    treeOf(m, params.name, text(query as Query, 'copy')),
+    pointTree(m, params.name, text(query as Query, 'point')) ?? treeOf(m, params.name, text(query as Query, 'copy')),
     archivePath(query as Query),
   ]
   app.head<P>('/shoal/node/volume-files/:name/archive', async (request, reply) => {
@@ -137,6 +141,17 @@ function homeOf(volumes: readonly ClusterVolume[], name: string): Node {
     'volumeWithoutHome',
     `volume ${name} has no home: use --retired for a retired copy, or \`shoal cp\` with a container that mounts it`,
   )
+}
+
+/** Returns the files of a volume in one of its restore points; null without an id. */
+function pointTree({ engine }: ApiModules, name: string, id: string): Tree | null {
+  if (id === '') return null
+  const { copies } = engine.volumes
+  const group = copies.get(name) ? undefined : copies.groups.member(name)?.group
+  return {
+    description: `restore point ${shortPointId(id)} of volume ${name}`,
+    hold: (read) => copies.points.read({ name: group ?? name, id, member: group ? name : '' }, read),
+  }
 }
 
 function treeOf({ engine: { volumes }, volumeHomes }: ApiModules, name: string, id: string): Tree {

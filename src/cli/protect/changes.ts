@@ -2,6 +2,7 @@
 import { parseCron } from '../../common/cron.js'
 import { DOMAIN_LABEL, labelEntries } from '../../common/domain-labels.js'
 import { parseRoute, quoted } from '../../common/domain-route.js'
+import { checkRestorePointsLabel, pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/restore-points.js'
 import { labelledSizeBytes, SIZE_LABEL, volumeSizeBytes } from '../../common/volume-size.js'
 import { FAILOVER_AFTER_LABEL, MAX_LOSS_LABEL, STANDBY_LABEL, standbyIntervalMs } from '../../common/volume-standby.js'
 import type { Project, Service } from '../../compose/index.js'
@@ -14,6 +15,7 @@ export interface ProtectFlags {
   readonly backup?: string
   readonly standby?: boolean
   readonly size?: string
+  readonly restorePoints?: string
   readonly dryRun?: boolean
 }
 
@@ -28,6 +30,8 @@ const SCHEDULES = new Map([
 /** The retention of a new schedule. `last` keeps a day of hourly backups. */
 const KEEP = 'last=24,daily=7,weekly=4,monthly=6'
 const STANDBY: Labels = { [STANDBY_LABEL]: '10s', [MAX_LOSS_LABEL]: '2m' }
+/** The retention of restore points, which data gets together with its size. */
+const POINT_RETENTION = '1d'
 const HTTP_PORT = 80
 
 const isNone = (text: string): boolean => text.trim().toLowerCase() === 'none'
@@ -49,15 +53,25 @@ export function changedVolumeLabels(current: Labels, flags: ProtectFlags): Label
     delete labels[MAX_LOSS_LABEL]
     delete labels[FAILOVER_AFTER_LABEL]
   }
+  if (flags.restorePoints !== undefined) {
+    labels[RESTORE_POINTS_LABEL] = flags.restorePoints.trim()
+    if (pointRetentionMs(labels) === null)
+      checkFlag('--restore-points', flags.restorePoints, () => checkRestorePointsLabel(labels))
+  }
   if (flags.size !== undefined) {
     labels[SIZE_LABEL] = flags.size.trim()
     checkFlag('--size', flags.size, () => volumeSizeBytes(labels))
-    if (lacksSize(labels)) throw new Exit(1, 'a standby needs a size: give one such as 10G, or add --no-standby')
+    if (!labelledSizeBytes(labels) && flags.restorePoints === undefined) delete labels[RESTORE_POINTS_LABEL]
+    if (lacksSize(labels) && standbyIntervalMs(labels))
+      throw new Exit(1, 'a standby needs a size: give one such as 10G, or add --no-standby')
+    if (lacksSize(labels)) throw new Exit(1, 'restore points need a size: give one such as 10G')
+    if (labelledSizeBytes(labels) && !labelledSizeBytes(current)) labels[RESTORE_POINTS_LABEL] ??= POINT_RETENTION
   }
   return labels
 }
 
-export const lacksSize = (labels: Labels): boolean => standbyIntervalMs(labels) > 0 && !labelledSizeBytes(labels)
+export const lacksSize = (labels: Labels): boolean =>
+  Boolean(standbyIntervalMs(labels) || pointRetentionMs(labels)) && !labelledSizeBytes(labels)
 
 function parseBackupFlag(text: string): string {
   const cron = SCHEDULES.get(text.trim().toLowerCase()) ?? text.trim()

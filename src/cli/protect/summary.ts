@@ -1,5 +1,6 @@
 // What `shoal protect` says about a project's protection. Pure.
 import { parseRoute } from '../../common/domain-route.js'
+import { pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/restore-points.js'
 import { binarySize } from '../../common/size.js'
 import { fenceObstacle } from '../../common/volume-failover.js'
 import { labelledSizeBytes } from '../../common/volume-size.js'
@@ -47,6 +48,9 @@ export function summaryLines({ project, mounts }: Classification, { labels, rout
     `Backups:  ${labels[BACKUP_LABEL] ? backups : 'none'}`,
     ...(sizeBytes
       ? [`Size:     ${binarySize(sizeBytes)} for all data; \`shoal protect --size\` raises it without a restart`]
+      : []),
+    ...(pointRetentionMs(labels)
+      ? [`Rollback: restore points for ${labels[RESTORE_POINTS_LABEL]}, for \`shoal stack rollback --with-data\``]
       : []),
     `Standby:  ${standbyIntervalMs(labels) ? `a snapshot every ${labels[STANDBY_LABEL]}; ${failover}` : 'none'}`,
   ]

@@ -170,6 +170,8 @@ function registerOperations(parent: Command, cli: Cli): void {
     .description('Roll back all services of a stack to the last revision that worked, or to the given one')
     .argument('<stack>')
     .argument('[revision]')
+    .option('--with-data', "also return the volumes to that revision's restore point, which discards later writes")
+    .option('-f, --force', 'with --with-data: do not prompt for confirmation')
     .option('-d, --detach', 'exit immediately instead of waiting for the services to converge')
     .option('--dry-run', 'validate and show the planned changes without applying them')
     .option('--progress <type>', 'set type of progress output (auto, tty, plain, quiet)', 'auto')

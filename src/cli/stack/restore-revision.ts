@@ -12,6 +12,7 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Progress } from '../compose/progress.js'
 import { Poller } from '../polling.js'
+import { confirmPointRestore } from '../volume/points.js'
 import { cancelDeployment } from './cancel.js'
 import { canSubmitDeployment, type DeploymentBody, sizeWarning } from './capabilities.js'
 import { dryRunDeployment, requestedServices, startDeployment, UNVALIDATED_WARNING } from './deployment.js'
@@ -21,6 +22,7 @@ import { authHeader } from './images.js'
 import { changedSpecs, checkPermissions } from './permissions.js'
 import { checkReplacements } from './preflight.js'
 import { stackFilter } from './queries.js'
+import { fetchDataRollback, printDataRollback, undoText } from './rollback-data.js'
 import { imagesOfSpec } from './spec-mounts.js'
 import { followDeployment } from './wait.js'
 
@@ -31,6 +33,8 @@ const PREDEFINED_NETWORKS = ['host', 'bridge', 'none']
 export interface RollbackFlags {
   readonly detach?: boolean
   readonly dryRun?: boolean
+  readonly force?: boolean
+  readonly withData?: boolean
   readonly waitTimeout?: number
   readonly withRegistryAuth?: boolean
 }
@@ -42,24 +46,31 @@ export async function restoreRevision(
   f: RollbackFlags,
   progress: Progress,
 ): Promise<void> {
+  if (f.force && !f.withData)
+    throw new Exit(1, '--force needs --with-data: a rollback of the services alone does not ask')
   const api = await context.api()
   const revisions = await fetchRevisions(api, stack)
-  const revision = chooseRevision(stack, revisions, number)
+  const named = number === undefined ? undefined : chooseRevision(stack, revisions, number)
+  const data = f.withData ? await fetchDataRollback(api, stack, named?.Revision) : null
+  const revision = named ?? chooseRevision(stack, revisions, data ? String(data.Revision) : undefined)
   if (number === undefined && revision !== revisions.at(-2))
     context.warn(`returning to revision ${revision.Revision}, the last that worked: see shoal stack history ${stack}`)
   const hasDeployments = await canSubmitDeployment(api, stack, context.warn)
   const services = await api.get<Service[]>('/services', { filters: stackFilter(stack) })
-  const plan = planRollback(services, revision.Services)
+  const planned = planRollback(services, revision.Services)
+  const plan = data ? withoutLaterJobs(planned, services) : planned
   await checkPermissions(api, stack, { Services: changedSpecs(plan.services) })
   await checkReferences(api, plan, revision)
-  const request = rollbackRequest(plan, services, revision, f)
+  const request = { ...rollbackRequest(plan, services, revision, f), ...(data && { RestorePoint: data.RestorePoint }) }
   const tooLarge = hasDeployments ? await sizeWarning(api, stack, request) : ''
   if (tooLarge) context.warn(tooLarge)
   const isRunByLeader = hasDeployments && !tooLarge
+  if (data && !isRunByLeader) throw new Exit(1, '--with-data needs a rollback that the managers run: upgrade them')
   if (!isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
   await checkImages(api, stack, plan, f)
-  const isEmpty = plan.services.length + plan.orphans.length === 0
+  const isEmpty = !data && plan.services.length + plan.orphans.length === 0
   if (isEmpty) context.warn(`nothing to roll back: the services of ${stack} are those of revision ${revision.Revision}`)
+  if (data) printDataRollback(context, data)
   if (f.dryRun) {
     if (!isEmpty && !(isRunByLeader && (await dryRunDeployment(api, stack, request, context.warn)))) {
       if (isRunByLeader) await checkReplacements(api, stack, plan.services, plan.orphans)
@@ -68,13 +79,29 @@ export async function restoreRevision(
     return context.cli.out(planText(plan))
   }
 
+  if (data && !f.force)
+    await confirmPointRestore(
+      context.cli,
+      `This restarts ${stack} with the services and data of revision ${revision.Revision}. The present data is kept as a restore point.`,
+    )
   for (const name of plan.skipped) progress.report(`Service ${name}`, 'Skipped: jobs are not run again')
   if (hasDeployments && (isEmpty || tooLarge)) await cancelDeployment(api, stack)
   if (isEmpty) return
   if (!isRunByLeader)
     return rollBackFromClient({ api, progress, flags: f, warn: context.warn }, { stack, plan, revision, services })
   const id = await startDeployment(api, stack, request, context.warn)
-  await followDeployment(new Poller(api, context.warn), { stack, id, detach: f.detach }, progress)
+  const poller = new Poller(api, context.warn)
+  await followDeployment(poller, { stack, id, detach: f.detach }, progress)
+  if (!data) return
+  progress.close()
+  context.cli.out(`${undoText(stack, await poller.get(`${stackPath(stack)}/deployments/${id}`))}\n`)
+}
+
+/** Adds the removal of the jobs that differ from the revision. A migration must not run again on the restored data. */
+function withoutLaterJobs(plan: RollbackPlan, services: readonly Service[]): RollbackPlan {
+  const jobs = services.filter(({ Spec }) => plan.skipped.includes(Spec.Name))
+  const skipped = plan.skipped.filter((name) => !jobs.some(({ Spec }) => Spec.Name === name))
+  return { ...plan, orphans: [...plan.orphans, ...jobs], skipped }
 }
 
 function rollbackRequest(
@@ -85,13 +112,14 @@ function rollbackRequest(
 ): DeploymentBody & Record<string, unknown> {
   // A deployment that is still in progress may update these before it is superseded.
   const changed = new Set([...plan.services.map((s) => s.old), ...plan.orphans])
+  const removed = new Set(plan.orphans.map(({ Spec }) => Spec.Name))
   const kept = services
     .filter((s) => !changed.has(s) && !isJob(s.Spec.Mode))
     .map((old): ServiceStep => ({ service: old.Spec.Name, do: 'keep', spec: old.Spec, old, changes: [] }))
   return {
     Services: requestedServices([...plan.services, ...kept], { services: {} }, f.withRegistryAuth),
     Prune: true,
-    Retain: revision.Services.map((spec) => spec.Name),
+    Retain: revision.Services.map((spec) => spec.Name).filter((name) => !removed.has(name)),
     RollbackTo: revision.Revision,
     TimeoutSeconds: f.waitTimeout,
   }

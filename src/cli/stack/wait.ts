@@ -53,10 +53,16 @@ export async function followDeployment(
   const deadlineMs = clock.monotonic() + timeoutSeconds * 1000
   const rows = new Map<string, ServiceRow>()
   let shownPhase = ''
+  let shownRestore = ''
   const read = (): Promise<DeploymentJson> => poller.get(`${stackPath(stack)}/deployments/${id}`)
   const statusOf = (deployment: DeploymentJson, nowMs: number): OperationStatus => {
     const { ID, State, Services = [] } = deployment
     if (State === 'superseded' || State === 'cancelled') return failed(failureText(stack, deployment))
+    const { DataRestore } = deployment
+    const restoreText = DataRestore?.Complete ? 'Restored' : 'Restoring'
+    if (restoreText !== shownRestore)
+      for (const name of DataRestore?.Volumes ?? []) progress.report(`Volume ${name}`, restoreText)
+    shownRestore = restoreText
     const isRollback = State === 'rolling_back' || State === 'rolled_back' || State === 'rollback_failed'
     if (shownPhase !== `${ID} ${isRollback}`) {
       if (isRollback) progress.warn(`${printableLines(deployment.Error)}\nRolling back the stack.`)
@@ -73,7 +79,7 @@ export async function followDeployment(
       rows.get(step.Name)!.show(step, nowMs)
     }
     if (State === 'succeeded' || (detach && !isRollback && Services.every(isWritten))) return { state: 'completed' }
-    if (!isInProgress(deployment)) return failed(failureText(stack, deployment))
+    if (!isInProgress(deployment)) return failed(failureText(stack, deployment) + dataRemedy(stack, deployment))
     const open = Services.filter((step) => step.State === 'applied')
     // The leader times only the deployments that it runs.
     const blocked = ID === '' ? open.filter((step) => rows.get(step.Name)!.blockedMs > BLOCKED_TIMEOUT_MS) : []
@@ -99,6 +105,12 @@ const printableLines = (text: string): string =>
     .map((line) => printable(line))
     .join('\n')
 const waitText = ({ Name, Condition: c }: StepJson): string => printable(`service ${Name}: ${c?.Message || c?.Reason}`)
+
+/** Returns a line that names the rollback with data, if a failed deployment has a restore point. */
+const dataRemedy = (stack: string, { DataRevision, DataRestore }: DeploymentJson): string =>
+  DataRevision && !DataRestore
+    ? `\nIf the deploy has damaged data, this returns to the data from before it: shoal stack rollback --with-data ${stack} ${DataRevision}`
+    : ''
 
 function failureText(stack: string, { State, Error: cause, RollbackError }: DeploymentJson): string {
   const error = printableLines(cause)

@@ -4,11 +4,13 @@ import { type Cli, type Command, Exit, type ListFlags, printList } from '../comm
 import { ago, humanSize } from '../format/units.js'
 import { getNode } from '../node-reference.js'
 import { type ClusterVolumeJson, type NodeName, volumePath } from './cluster.js'
+import { fetchPoints } from './points.js'
 
 interface SourceFlags {
   readonly retired?: boolean
   readonly node?: string
   readonly copy?: string
+  readonly point?: string
 }
 
 interface RetiredCopyJson extends NodeName {
@@ -31,13 +33,16 @@ const TYPES = { d: 31, l: 27, c: 21, b: 26, p: 25, s: 24 }
 
 const sourceFlags = (command: Command): Command =>
   command
+    .option('--point <id>', 'read the restore point with this ID, or "latest"')
     .option('--retired', 'read the newest retired copy instead of the current one')
     .option('--node <node>', 'with --retired: only consider the copies on this node')
     .option('--copy <id>', 'read the copy with this ID; a retired one needs --retired')
 
 /** `volume cp` and `volume files`. */
 export function registerFiles(parent: Command, cli: Cli): void {
-  sourceFlags(parent.command('cp').description('Copy a file or directory out of a volume or a retired copy'))
+  sourceFlags(
+    parent.command('cp').description('Copy a file or directory out of a volume, a restore point or a retired copy'),
+  )
     .argument('<source>', "VOLUME:PATH, from the volume's root")
     .argument('<destination>', 'a local path, or "-" for a tar archive on standard output')
     .option('-a, --archive', 'keep the owners of the files')
@@ -45,7 +50,7 @@ export function registerFiles(parent: Command, cli: Cli): void {
     .action((from: string, to: string, f: SourceFlags & { archive?: boolean; followLink?: boolean }) =>
       copyFromVolume(cli, from, to, f),
     )
-  sourceFlags(parent.command('files').description('List a directory of a volume or a retired copy'))
+  sourceFlags(parent.command('files').description('List a directory of a volume, a restore point or a retired copy'))
     .argument('<source>', 'VOLUME or VOLUME:PATH')
     .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
     .option('-q, --quiet', 'only display names')
@@ -68,12 +73,12 @@ async function copyFromVolume(
     )
   const { container: name, path } = source
   const api = await cli.api()
-  const archive = { url: `${volumePath(name)}/archive`, query: { copy: await chooseCopy(cli, api, name, flags) } }
+  const archive = { url: `${volumePath(name)}/archive`, query: await sourceQuery(cli, api, name, flags) }
   await copyOut(api, { archive, path }, to, flags).catch((caught: NodeJS.ErrnoException) => {
     if (caught.code !== 'ECONNRESET') throw caught
     throw new Exit(
       1,
-      `not all files were copied: the copy of ${name} was ${flags.retired ? 'adopted or removed' : 'moved or replaced'}, or its node has failed`,
+      `not all files were copied: the copy of ${name} was ${flags.retired ? 'adopted or removed' : 'moved or replaced'}, ${flags.point ? 'the restore point was deleted, ' : ''}or its node has failed`,
     )
   })
 }
@@ -82,8 +87,8 @@ async function listFiles(cli: Cli, source: string, flags: SourceFlags & ListFlag
   const [name = '', path = ''] = source.split(/:(.*)/s)
   if (name === '') throw new Exit(1, `invalid source "${printable(source)}": give VOLUME or VOLUME:PATH`)
   const api = await cli.api()
-  const copy = await chooseCopy(cli, api, name, flags)
-  const files = await api.get<FileJson[]>(`${volumePath(name)}/files`, { path: path || '/', copy })
+  const query = await sourceQuery(cli, api, name, flags)
+  const files = await api.get<FileJson[]>(`${volumePath(name)}/files`, { path: path || '/', ...query })
   const rows = files.map((file) => ({
     Mode: modeText(file.mode),
     Size: humanSize(file.size),
@@ -98,6 +103,17 @@ async function listFiles(cli: Cli, source: string, flags: SourceFlags & ListFlag
 function modeText(mode: number): string {
   const [type = '-'] = Object.entries(TYPES).find(([, bit]) => (mode >>> bit) & 1) ?? []
   return type + [...'rwxrwxrwx'].map((letter, i) => (mode & (0o400 >> i) ? letter : '-')).join('')
+}
+
+/** Returns the parameters that name the copy or the restore point to read. */
+async function sourceQuery(cli: Cli, api: Api, name: string, flags: SourceFlags): Promise<Record<string, string>> {
+  if (flags.point === undefined) return { copy: await chooseCopy(cli, api, name, flags) }
+  if (flags.retired || flags.copy !== undefined || flags.node !== undefined)
+    throw new Exit(1, '--point reads the current copy: omit --retired, --copy and --node')
+  if (flags.point === '') throw new Exit(1, `--point needs an ID: see \`shoal volume points ${printable(name)}\``)
+  // An older daemon would ignore the parameter, and read the present files.
+  await fetchPoints(api, name)
+  return { point: flags.point }
 }
 
 /** The id of the retired copy that the flags mean; "" for the current copy. Others that they fit are named. */

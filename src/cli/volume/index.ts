@@ -21,6 +21,7 @@ import { abandonVolume, adoptVolume, listClusterVolumes, pruneRetired, volumePat
 import { type FailoverFlags, failOverVolume } from './failover.js'
 import { registerFiles } from './files.js'
 import { type MoveFlags, moveVolume } from './move.js'
+import { registerPoints } from './points.js'
 import { registerRestore } from './restore.js'
 import { unfenceVolume } from './unfence.js'
 import { type FileSystemJson, usageColumn, usageText } from './usage.js'
@@ -118,6 +119,7 @@ export function registerVolume(parent: Command, cli: Cli): void {
     })
   registerRestore(parent, cli)
   registerFiles(parent, cli)
+  registerPoints(parent, cli)
   parent
     .command('rm')
     .alias('remove')

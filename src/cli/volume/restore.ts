@@ -6,10 +6,12 @@ import { rfc3339 } from '../format/units.js'
 import { pollerFor } from '../polling.js'
 import { showProgress } from '../progress.js'
 import { type ClusterVolumeJson, volumePath } from './cluster.js'
+import { restoreFromPoint } from './points.js'
 import { runningReplicas, waitForReplicas } from './stopped-tasks.js'
 
 interface RestoreFlags {
   readonly at?: string
+  readonly point?: string
   readonly snapshot?: string
   readonly node?: string
   readonly as?: string
@@ -36,20 +38,27 @@ const PATH = '/shoal/backups/restore'
 export function registerRestore(parent: Command, cli: Cli): void {
   parent
     .command('restore')
-    .description('Restore a volume or a group from a backup; its present data is kept as a retired copy')
+    .description('Restore a volume or a group from a backup or a restore point; its present data is kept')
     .argument('<volume>')
-    .option('--as <name>', 'restore into a new volume of this name')
+    .option('--as <name>', 'restore into a new volume or group of this name')
     .option('--at <time>', AT_HELP)
     .option('-d, --detach', 'do not wait for the restore')
     .option('-f, --force', "do not prompt for confirmation, even if the volume's node is down")
-    .option('--into <volume>', 'replace the data of this other volume, such as that of a staging service')
+    .option('--into <volume>', 'replace the data of this other volume or group, such as that of a staging stack')
     .option('--node <node>', "node to restore on (default: the volume's own)")
+    .option('--point <id>', 'use the restore point with this ID, or "latest", instead of a backup')
     .option('--snapshot <id>', 'use the backup with this ID')
     .option('--target <name>', "backup target (default: that of the volume's last backup)")
-    .action(async (source: string, { into, ...f }: RestoreFlags) => {
+    .action(async (source: string, { into, point, ...f }: RestoreFlags) => {
       if (into === '') throw new Exit(1, '--into needs the name of a volume')
       if (into && f.as !== undefined)
         throw new Exit(1, 'give either --as for a new volume, or --into for one that exists')
+      if (point !== undefined) {
+        const other = (['at', 'snapshot', 'target'] as const).find((flag) => f[flag] !== undefined)
+        if (other) throw new Exit(1, `--${other} chooses a backup: give either that or --point`)
+        if (f.as === '') throw new Exit(1, '--as needs the name of a volume')
+        return restoreFromPoint(cli, source, { ...f, into, point })
+      }
       const volume = into ?? source
       const api = await cli.api()
       // An older daemon would ignore a parameter `into`, and replace the source's data.

@@ -1,12 +1,19 @@
 // Which members of a group a restore replaces, and what becomes of the others.
-import { type BackupRun, type BackupSnapshot, type BackupTarget, RestoredMember } from '#proto'
+import {
+  type BackupRun,
+  type BackupSnapshot,
+  type BackupTarget,
+  RestoredMember,
+  type StartRestoreRequest,
+} from '#proto'
 import { conflict, notFound, timeText } from '../../common/index.js'
 import { groupOf, isGroup } from '../../common/volume-kind.js'
-import { afterMaintenance, lastBackupOf, restorableBackupOf, volumeJobId } from '../objects/index.js'
+import { afterMaintenance, lastBackupOf, restorableBackupOf, stackOf, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { hasGroupData } from '../volumes/availability.js'
 import { listOf } from '../volumes/list-of.js'
 import { memberNames, volumeObject } from '../volumes/lookup.js'
+import { groupInOtherStack, kindMismatch, type MemberMapping, mapMembers } from '../volumes/member-mapping.js'
 import { RESTORE_COMMAND_LABEL } from './command-service.js'
 import { isPartlyLoaded } from './failed-restores.js'
 import type { BackupLister } from './group-backups.js'
@@ -137,3 +144,27 @@ export const memberWarnings = (group: string, member: string, { kept }: OtherMem
     : [
         `only ${member} is restored, and the present data of ${listOf(kept)} is kept; all tasks of the group restart. To restore all members to one instant: shoal volume restore ${group}`,
       ]
+
+/** Returns the stack of the group that `--as` or a restore without its object creates from a group's backup. Pure. */
+export const stackOfNewGroup = (snapshot: BackupSnapshot, name: string): string =>
+  groupInOtherStack({ ...snapshot, name: snapshot.group }, name)?.stack ?? snapshot.stack
+
+/** Pairs the members of a group's backup with those of the group for `--into` or `--as`; null for other restores. Pure. */
+export function mapToOtherGroup(
+  view: ReadView,
+  { volume, newName, mayReplace }: StartRestoreRequest,
+  snapshot: BackupSnapshot,
+): MemberMapping | null {
+  const known = volumeObject(view, newName)
+  const isOfGroup = snapshot.group === volume
+  if (mayReplace && isOfGroup !== isGroup(known)) throw kindMismatch(volume, newName)
+  if (!isOfGroup || newName === '') return null
+  const source = { ...snapshot, name: volume }
+  if (known && isGroup(known))
+    return mapMembers(source, { name: newName, stack: stackOf(known.spec), members: memberNames(view, known) })
+  const created = groupInOtherStack(source, newName)
+  const catalog = new VolumeCatalog(view)
+  const existing = created?.members.find((name) => catalog.exists(name))
+  if (existing) throw conflict('volumeExists', `volume ${existing} exists already: choose another name for --as`)
+  return created && mapMembers(source, created)
+}

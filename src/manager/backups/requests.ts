@@ -38,7 +38,14 @@ import { commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
 import { confirmLabels } from './confirmation.js'
 import { damageOf } from './damage.js'
 import { isPartlyLoaded, isShrunken, outstandingRestore, withRepairedCopy } from './failed-restores.js'
-import { groupWarnings, isDump, memberWarnings, otherMembers, requireOthersKept } from './group-restores.js'
+import {
+  groupWarnings,
+  isDump,
+  mapToOtherGroup,
+  memberWarnings,
+  otherMembers,
+  requireOthersKept,
+} from './group-restores.js'
 import {
   activeRun,
   backupId,
@@ -190,8 +197,6 @@ export function startRestore(
   // A member is restored in a new copy of its group.
   const name = homeName(tx, destination)
   const jobId = volumeJobId(name)
-  if (mayReplace && (snapshot.group === volume || isGroup(volumeObject(tx, destination))))
-    throw invalid('badVolumeName', '--into works on one volume, not on a group: name a member, and repeat it for each')
   if (mayReplace && !catalog.exists(name) && catalog.index.services(name).length === 0)
     throw notFound('volumeNotFound', `there is no volume ${name}: deploy its service first, or create it with --as`)
   if (newName !== '' && !mayReplace && catalog.exists(newName))
@@ -201,7 +206,11 @@ export function startRestore(
     )
   const target = sourceTarget(tx, volume, request.target).id
   const isMember = name !== destination
-  const members = isMember ? [RestoredMember.create({ name: destination, volume, target, snapshot })] : [...allMembers]
+  const mapping = mapToOtherGroup(tx, request, snapshot)
+  const pairs = isMember ? [{ from: volume, to: destination }] : mapping?.pairs
+  const members = pairs?.map(({ from, to }) => RestoredMember.create({ name: to, volume: from, target, snapshot })) ?? [
+    ...allMembers,
+  ]
   const hasGroup = members.length > 0 || snapshot.group !== ''
   if (hasGroup) requireManagers(tx, VOLUME_GROUPS, "restoring a group's backup")
   if (allMembers.length > 0 && catalog.exists(name) && !isGroup(volumeObject(tx, name)))
@@ -214,7 +223,7 @@ export function startRestore(
   if (known) requireNoMove(tx, known)
   else requireHomeAllowed(tx, catalog.index, name)
   const others = otherMembers(tx, name, members, request.force)
-  if (isMember) requireOthersKept(name, destination, others)
+  if (pairs) requireOthersKept(name, destination, others)
   const replaced = members.length > 0 ? members : newName === '' || mayReplace ? [{ name, volume, snapshot }] : []
   for (const loaded of replaced.filter(isDump)) {
     requireRestoreCommand(catalog, loaded.name, ctx.nowMs, loaded.volume)
@@ -243,7 +252,8 @@ export function startRestore(
   if (hasGroup) requireGroupNode(node)
   requireSizeSupport(node, catalog.sizeBytes(name))
   const warnings = [...checkRestorePlacement(tx, catalog, name, node), ...misdatedWarnings(snapshot, ctx.nowMs)]
-  if (members.length > 0)
+  if (mapping) warnings.push(...mapping.warnings)
+  else if (members.length > 0)
     warnings.push(...(isMember ? memberWarnings(name, destination, others) : groupWarnings(name, members, others)))
   else if (newName === '' && snapshot.group !== '' && !catalog.exists(snapshot.group) && !catalog.exists(name))
     warnings.push(

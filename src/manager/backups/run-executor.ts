@@ -36,7 +36,14 @@ import { COMMAND_LABEL, commandAmbiguity, RESTORE_COMMAND_LABEL, stoppedText } f
 import { requireSafeBackup } from './damage.js'
 import { outstandingRestore } from './failed-restores.js'
 import { groupsOf, stateMembers, volumeBackups } from './group-backups.js'
-import { chooseMembers, groupWarnings, isDump, otherMembers, requireOthersKept } from './group-restores.js'
+import {
+  chooseMembers,
+  groupWarnings,
+  isDump,
+  otherMembers,
+  requireOthersKept,
+  stackOfNewGroup,
+} from './group-restores.js'
 import {
   activeRun,
   backupId,
@@ -283,9 +290,10 @@ export class RunExecutor {
     const dumps = (members.length > 0 ? members : own)
       .filter(isDump)
       .map((dump) => ({ ...dump, command: requireRestoreCommand(catalog, dump.name, clock.now(), dump.volume) }))
+    const stack = stackOfNewGroup(snapshot, name)
     const labels = {
       // A deploy accepts only a group of its own stack.
-      ...(members.length > 0 && !catalog.exists(name) && snapshot.stack !== '' && { [STACK_LABEL]: snapshot.stack }),
+      ...(members.length > 0 && !catalog.exists(name) && stack !== '' && { [STACK_LABEL]: stack }),
       ...withSizeLabel(catalog.labels(name), catalog.sizeBytes(name)),
     }
 

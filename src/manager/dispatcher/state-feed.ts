@@ -192,7 +192,7 @@ export class StateFeed {
         const group = isMember(event.object) ? homedObject(this.modules.store.view(), event.object) : null
         for (const volume of group ? [event.object, group] : [event.object]) {
           const { id, home, move, standby } = volume
-          const named = [home, move?.target ?? '', standby?.nodeId ?? ''].flatMap(
+          const named = [home, move?.target ?? '', move?.point?.nodeId ?? '', standby?.nodeId ?? ''].flatMap(
             (nodeId) => this.#sessions.get(nodeId) ?? [],
           )
           for (const s of [...named, ...this.index.subscribersOf(subscriptionKey('volume', id))])

@@ -29,7 +29,7 @@ export class VolumeAssignments {
 
   /** Notes a volume that was created, changed or removed. Returns whether it concerns the node. */
   update({ id, home, move, standby }: Volume): boolean {
-    if ([home, move?.target, standby?.nodeId].includes(this.nodeId)) this.#add(id)
+    if ([home, move?.target, move?.point?.nodeId, standby?.nodeId].includes(this.nodeId)) this.#add(id)
     if (!this.#ids.has(id)) return false
     this.#changed.add(id)
     return true

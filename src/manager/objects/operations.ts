@@ -205,7 +205,7 @@ function* moves(view: View): Iterable<Operation> {
     }
     if (!move) continue
     const target = view.get('node', move.target)
-    const message = `volume ${subject} is being moved to ${target ? hostnameOf(target) : 'another node'}`
+    const message = `volume ${subject} is being ${move.point || move.isFromPoint ? 'restored on' : 'moved to'} ${target ? hostnameOf(target) : 'another node'}`
     yield {
       id: move.id,
       kind: 'move',

@@ -6,6 +6,7 @@ import { releaseOf, versionNeededFor } from '../../common/features.js'
 import { HEARTBEAT_PERIODS } from '../../common/heartbeat.js'
 import { conflict, FAILOVER_AFTER, failoverAfterMs, labelledSizeBytes } from '../../common/index.js'
 import { LABEL_GATES } from '../../common/label-gates.js'
+import { isRestorePending } from '../../common/move-kind.js'
 import { isGroup } from '../../common/volume-kind.js'
 import type { ReadView } from '../store/index.js'
 import { activeBackupRun } from './backup-jobs.js'
@@ -78,6 +79,12 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: 'volume-sources',
     what: "the versions of projects' paths in volumes",
     isInUse: (view) => view.list('volume').some((volume) => volume.source),
+  },
+  {
+    feature: 'restore-points',
+    what: 'the restore points of volumes',
+    isInUse: (view) =>
+      view.list('volume').some((v) => v.move?.point || v.pointRequests.length > 0 || isRestorePending(v)),
   },
   {
     feature: 'former-copies',

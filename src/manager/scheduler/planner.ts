@@ -138,6 +138,7 @@ export class Planner {
         this.#nodes.get(event.object.nodeId)?.recordFailure(event.object)
     } else if (event.kind === 'node') this.#noteNode(event.action, event.object)
     else if (event.kind === 'volume' || event.kind === 'cluster') this.#retryUnschedulable()
+    else if (event.kind === 'deployment' && event.object.dataRestore) this.#retryUnschedulable()
     else if (event.kind === 'service' && mountsNamedVolume(event.object.spec)) this.#retryUnschedulable()
   }
 

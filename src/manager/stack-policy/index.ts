@@ -15,6 +15,7 @@ export {
 export { VolumeOwners } from './volume-owners.js'
 export {
   authorizeBackup,
+  authorizePointRestore,
   authorizeVolumeRemoval,
   authorizeVolumeWrite,
   type BackupAccess,

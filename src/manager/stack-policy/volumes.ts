@@ -6,7 +6,8 @@ import { sourceTarget } from '../backups/requests.js'
 import { VolumeCatalog } from '../backups/volume-catalog.js'
 import { stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume, homeName } from '../volumes/lookup.js'
+import { findVolume, homeName, volumeObject } from '../volumes/lookup.js'
+import { pointsOf } from '../volumes/restore-points.js'
 import { VolumeIndex } from '../volumes/volume-index.js'
 import { authorizeService } from './authorize.js'
 import { isRestricted, mayDeploy } from './caller.js'
@@ -67,6 +68,22 @@ export function authorizeBackup(view: ReadView, caller: Caller, access: BackupAc
 export function authorizeVolumeWrite(view: ReadView, caller: Caller, name: string): void {
   requireOwnVolume(view, caller, name)
   authorizeUsers(view, caller, { name, verb: 'fill' })
+}
+
+/** Checks that the caller owns the volumes that a restore from a point reads and replaces. @throws forbidden */
+export function authorizePointRestore(
+  view: ReadView,
+  caller: Caller,
+  { volume, destination }: Pick<BackupAccess, 'volume' | 'destination'>,
+): void {
+  const catalog = new VolumeCatalog(view)
+  const replaced = destination || volume
+  const source = volumeObject(view, volume)
+  // A point may contain a volume that the stack was only granted.
+  const copied = source && destination ? pointsOf(view, source).flatMap(({ members }) => members) : []
+  for (const name of new Set([volume, replaced, ...catalog.members(replaced), ...copied]))
+    requireOwnVolume(view, caller, name)
+  authorizeUsers(view, caller, { name: homeName(view, replaced), verb: 'restore' })
 }
 
 /** Checks that the caller may change every service that mounts the volume. */

@@ -9,7 +9,16 @@ import {
   StepAction,
 } from '#proto'
 import { checkDeployerObjects, checkStackSize } from '../../common/deployment.js'
-import { type Clock, conflict, invalid, ShoalError, SLICE_MS, STACK_LABEL, unavailable } from '../../common/index.js'
+import {
+  type Clock,
+  conflict,
+  invalid,
+  newObjectId,
+  ShoalError,
+  SLICE_MS,
+  STACK_LABEL,
+  unavailable,
+} from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { equal, requireManagers, stackOf, withPayloadIds } from '../objects/index.js'
 import { checkQuotas } from '../quotas/index.js'
@@ -19,6 +28,7 @@ import { ServiceBatch } from './apply.js'
 import { auditedUpdate } from './audit.js'
 import type { DeploymentModules, Resource, StackWriter } from './contract.js'
 import { keepStep } from './convergence.js'
+import { beginDataRestore } from './data-rollback.js'
 import { interrupt } from './end.js'
 import { historyWarnings, updateWithSpecs } from './revision-specs.js'
 import { record, snapshotOf, specsOf, unrecordedAuthors } from './revisions.js'
@@ -73,7 +83,7 @@ export async function acceptDeployment(modules: DeploymentModules, request: Depl
     const by = options?.rollbackTo ? 'a rollback' : 'a newer deploy'
     const baseRevision =
       interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller) ?? recordPresent(tx, stack)
-    tx.create('deployment', { ...deployment, baseRevision })
+    tx.create('deployment', { ...deployment, baseRevision, dataRestore: beginDataRestore(tx, request, newObjectId()) })
   })
   return warnings
 }
@@ -121,8 +131,9 @@ function checkRequest({ stack, services, networks, secrets, configs, caller }: D
 }
 
 /** Refuses what an older manager would drop or ignore. A follower checks that too, since the leader may be the older one. */
-export function requireFeatures(view: ReadView, writer: StackWriter, { services }: DeployRequest): void {
+export function requireFeatures(view: ReadView, writer: StackWriter, { services, restorePoint }: DeployRequest): void {
   requireManagers(view, 'deployments', 'a deployment')
+  if (restorePoint) requireManagers(view, 'restore-points', '--with-data')
   for (const { spec, unchangedAt } of services) if (spec && !unchangedAt) writer.requireManagers(view, spec)
 }
 
@@ -136,6 +147,7 @@ export async function validateDeployment(
   checkRequest(request)
   const tx = store.dryRun()
   requireFeatures(tx, writer, request)
+  if (request.restorePoint) beginDataRestore(store.dryRun(), request, newObjectId())
   const check = checker(clock)
   const warnings: string[] = []
   const checkService = async ({ name }: DeploymentStep, run: () => readonly string[]): Promise<unknown> =>
@@ -185,7 +197,10 @@ const resourcesOf = (view: ReadView, { stack, networks, secrets, configs }: Depl
   ...configs.map((spec) => ({ kind: 'config' as const, spec })),
 ]
 
-function stepsFor(view: ReadView, { stack, services, prune, retained, options }: DeployRequest): DeploymentStep[] {
+function stepsFor(
+  view: ReadView,
+  { stack, services, prune, retained, options, restorePoint }: DeployRequest,
+): DeploymentStep[] {
   const names = new Set([...services.map((s) => nameOf(s.spec)), ...retained])
   const pruned = prune ? servicesOf(view, stack).filter((s) => !names.has(nameOf(s.spec))) : []
   const needed = new Set(services.flatMap((s) => s.dependencies.map((d) => d.name)))
@@ -203,8 +218,8 @@ function stepsFor(view: ReadView, { stack, services, prune, retained, options }:
       dependencies,
       spec: spec.task?.container?.pullOptions?.registryAuth ? spec : null,
     }
-    // A rollback answers only for what has changed.
-    return options?.rollbackTo && step.wasStable && !needed.has(step.name) ? [] : step
+    // A rollback answers only for what has changed, unless it restarts the others on restored data.
+    return options?.rollbackTo && !restorePoint && step.wasStable && !needed.has(step.name) ? [] : step
   })
   return [...pruned.map((service) => stepTo(service, null)), ...steps]
 }

@@ -13,6 +13,7 @@ import { notFound } from '../../common/index.js'
 import { isDeploying, isJob, stackOf, withMinAvailableOf } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
+import { requestPointsForUpdate } from './deploy-points.js'
 import { record, specsOf } from './revisions.js'
 import { currentDeployment, hasFailed, isApplied, nameOf, runningDeployment, serviceNamed, stepsOf } from './steps.js'
 import { isRevised } from './stored-spec.js'
@@ -43,7 +44,10 @@ export function recordDeployment(tx: Transaction, deployment: Deployment): numbe
   return record(tx, {
     stack,
     services,
-    description: (options?.rollbackTo ? `rollback to ${options.rollbackTo}` : 'deploy') + note,
+    description:
+      (options?.rollbackTo
+        ? `rollback to ${options.rollbackTo}${deployment.dataRestore ? ' with data' : ''}`
+        : 'deploy') + note,
     authors: author ? [author] : [],
     countsReplicas: true,
     after: baseRevision,
@@ -128,6 +132,7 @@ export function supersedeDeployment(
       tx.update('deployment', { ...running, updatedByOthers: [...new Set([...running.updatedByOthers, nameOf(from)])] })
     else interrupt(tx, stack, DeploymentState.DEPLOYMENT_SUPERSEDED, by, caller)
   }
+  requestPointsForUpdate(tx, { from, to })
 }
 
 /** The change may clear the service's update status, which is all that shows that it has undone the deployment's step. */

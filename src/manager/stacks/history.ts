@@ -13,13 +13,15 @@ import {
 import { type CapabilitiesJson, checkStackSize, exceededStackLimit, LIMITS_OF_0_3_0 } from '../../common/deployment.js'
 import { invalid, runInSlices, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import type { DataRollbackJson } from '../../common/restore-points.js'
 import type { Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
-import { clusterMs, managersSupport, requireManagers } from '../objects/index.js'
+import { clusterMs, isDeploying, managersSupport, requireManagers } from '../objects/index.js'
 import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { checkId, requireFeatures, validateDeployment } from './accept.js'
 import type { DeploymentModules } from './contract.js'
+import { describeDataRollback, latestPointOf } from './data-rollback.js'
 import { cancelDeployment } from './end.js'
 import { RevisionRecorder } from './recorder.js'
 import { deployInParts, partsHandler } from './request-parts.js'
@@ -139,6 +141,21 @@ export class StackHistory {
       requireManagers(view, 'deployment-cancel', 'cancelling a deployment by its ID')
     }
     await this.#calls.call('CancelDeployment', { stack, caller, id: id ?? '' })
+  }
+
+  /** Returns what a rollback with data would restore. `number`: 0 for the default revision. */
+  async dataRollback(stack: string, number: number): Promise<DataRollbackJson> {
+    return describeDataRollback(await this.#view(), { stack, number, nowMs: this.modules.clock.now() })
+  }
+
+  /** Returns the revision to which a rollback with data would undo a deployment that has ended, if it has a restore point. */
+  dataRevision(deployment: Deployment): number | undefined {
+    if (isDeploying(deployment)) return undefined
+    const { stack, baseRevision, dataRestore } = deployment
+    const view = this.modules.store.view()
+    const base = revisionsOf(view, stack).find(({ number }) => number === baseRevision)
+    const point = base && latestPointOf(view, base)
+    return point && (!dataRestore || dataRestore.id === point.id) ? baseRevision : undefined
   }
 
   async capabilities(): Promise<CapabilitiesJson> {

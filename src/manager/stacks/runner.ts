@@ -10,6 +10,8 @@ import { applySteps } from './apply.js'
 import { auditedUpdate } from './audit.js'
 import type { DeploymentModules } from './contract.js'
 import { type Conditions, conditionsOf } from './convergence.js'
+import { planDataRestore } from './data-restore-plan.js'
+import { requestPointsForSteps } from './deploy-points.js'
 import { endDeployment } from './end.js'
 import { planDeployment } from './plan.js'
 import { removeUnusedSpecs, storedRevision, updateWithSpecs } from './revision-specs.js'
@@ -112,6 +114,7 @@ export class DeploymentRunner {
   }
 
   async #advance(deployment: Deployment): Promise<void> {
+    if (deployment.dataRestore?.isComplete === false) return this.#restoreData(deployment)
     const { store, clock } = this.modules
     const view = store.view()
     const steps = stepsOf(view, deployment)
@@ -123,6 +126,19 @@ export class DeploymentRunner {
     const blockedMs = this.#timeBlocked(watched, conditions)
     const { ended, ready } = planDeployment({ view, deployment, steps, conditions, elapsedMs, blockedMs })
     await this.#storeEnded(deployment, ended)
+    await this.#applyInBatches(deployment, ready)
+  }
+
+  async #restoreData(deployment: Deployment): Promise<void> {
+    const { store } = this.modules
+    const plan = planDataRestore(store.view(), deployment, store.now())
+    if (plan.type === 'fail') return this.#finish(deployment, plan.error)
+    if (plan.type === 'apply') return this.#applyInBatches(deployment, plan.steps)
+    return writeEach(store, plan.writes, (tx, write) => write(tx))
+  }
+
+  async #applyInBatches(deployment: Deployment, ready: readonly DeploymentStep[]): Promise<void> {
+    const { clock } = this.modules
     const deadlineMs = clock.monotonic() + PASS_MAX_MS
     for (const batch of batchesOf(ready)) {
       if (clock.monotonic() > deadlineMs) return this.#loop.kick()
@@ -158,6 +174,7 @@ export class DeploymentRunner {
       await auditedUpdate(this.modules, deployment, (tx) => {
         if (!isUnchanged(tx, deployment)) return []
         const context = { writer, stack: deployment.stack, caller: this.#caller(tx, deployment) }
+        requestPointsForSteps(tx, deployment, ready)
         return applySteps(tx, context, { all: stepsOf(tx, deployment), ready })
       })
     } catch (caught) {

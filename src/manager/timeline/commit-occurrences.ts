@@ -2,6 +2,7 @@ import { millis } from '../objects/index.js'
 import type { Commit, ReadView, StoreEvent } from '../store/index.js'
 import { maintenanceChanges, nodeChange, nodeChanges } from './node-changes.js'
 import type { Change, Occurrence } from './occurrence.js'
+import { pointChanges, pointWarnings } from './point-changes.js'
 import { deploymentChanges, serviceChanges, taskChanges } from './service-changes.js'
 import { backupChanges, volumeChanges } from './volume-changes.js'
 
@@ -24,11 +25,13 @@ function changesOf(event: StoreEvent, view: ReadView): Iterable<Change> {
     case 'deployment':
       return deploymentChanges(event.old, event.object)
     case 'node':
-      return nodeChanges(view, event.old, event.object)
+      return [...nodeChanges(view, event.old, event.object), ...pointWarnings(view, event.old, event.object)]
     case 'cluster':
       return maintenanceChanges(event.old, event.object)
     case 'volume':
-      return event.old ? volumeChanges(view, event.old, event.object) : []
+      return event.old
+        ? [...volumeChanges(view, event.old, event.object), ...pointChanges(view, event.old, event.object)]
+        : []
     case 'backupJob':
       return backupChanges(view, event.old, event.object)
     default:

@@ -2,7 +2,7 @@
 
 import { type BackupJob, JobResult, type Volume, VolumeOrigin } from '#proto'
 import { timeText } from '../../common/clock.js'
-import { isRestore, moveType } from '../../common/move-kind.js'
+import { moveType, replacesData } from '../../common/move-kind.js'
 import { groupOf, isMember } from '../../common/volume-kind.js'
 import { equal, stackOf, VOLUME_JOB } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -26,9 +26,9 @@ export function* volumeChanges(view: ReadView, old: Volume, volume: Volume): Ite
     nodes: [from, to].filter(({ id }) => id),
   })
   // A staged copy comes from a restore, which has its own entries.
-  if (volume.move && !isRestore(volume.move) && volume.move.id !== old.move?.id)
+  if (volume.move && !replacesData(volume.move) && volume.move.id !== old.move?.id)
     yield moved(old.home ? `is being moved from ${from.name} to ${to.name}` : `is being converted on ${to.name}`)
-  if (old.move && !isRestore(old.move) && !volume.move && volume.lastMove?.error)
+  if (old.move && !replacesData(old.move) && !volume.move && volume.lastMove?.error)
     yield { ...moved(`was not moved to ${to.name}: ${volume.lastMove.error}`), severity: 'warning' }
   if (old.queuedMove && old.queuedMove.id === volume.lastMove?.id && volume.lastMove.error) {
     const target = namedNode(view, old.queuedMove.target)
@@ -53,7 +53,7 @@ export function* volumeChanges(view: ReadView, old: Volume, volume: Volume): Ite
       ...moved(`now has the data of the ${what} on ${to.name}, in place of what it had on ${from.name}`),
       severity: 'warning',
     }
-  } else if (isRestore(old.move) && old.home && old.home !== volume.home)
+  } else if (replacesData(old.move) && old.home && old.home !== volume.home)
     yield moved(`has its home on ${to.name} after a restore, and no longer on ${from.name}`)
   else if (old.home && old.home !== volume.home)
     yield moved(volume.home ? `was moved from ${from.name} to ${to.name}` : `was abandoned on ${from.name}`)

@@ -11,7 +11,7 @@ import {
   VolumeState,
 } from '#proto'
 import { timeText } from '../../common/index.js'
-import { isRestore } from '../../common/move-kind.js'
+import { replacesData } from '../../common/move-kind.js'
 import {
   hasFeature,
   hasMinAvailable,
@@ -48,7 +48,7 @@ export function unavailability(index: VolumeIndex, volume: Volume): Unavailabili
   const { move } = volume
   if (move?.phase === MovePhase.MOVE_SWITCHING) {
     const target = index.view.get('node', move.target)
-    const what = isRestore(move) ? 'restored on' : 'moved to'
+    const what = replacesData(move) ? 'restored on' : 'moved to'
     return { cause: `is being ${what} ${target ? hostnameOf(target) : 'another node'}`, remedy: '' }
   }
   const newer = newerCopyNode(index, volume)

@@ -8,7 +8,7 @@ import {
   VolumeOrigin,
 } from '#proto'
 import { conflict } from '../../common/index.js'
-import { isRestore, moveFields, moveKind, moveType, needsNewCopy, targetGroup } from '../../common/move-kind.js'
+import { moveFields, moveKind, moveType, needsNewCopy, replacesData, targetGroup } from '../../common/move-kind.js'
 import { isGroup } from '../../common/volume-kind.js'
 import {
   afterMaintenance,
@@ -152,7 +152,7 @@ const canQueue = (view: ReadView): boolean => managersSupport(view, 'operations'
 
 /** Not the switch to a restored copy. */
 const requestedMove = ({ move, queuedMove }: Volume): Pick<VolumeMove, 'id' | 'target'> | null =>
-  queuedMove ?? (isRestore(move) ? null : move)
+  queuedMove ?? (replacesData(move) ? null : move)
 
 function requireNoOtherMove(view: ReadView, volume: Volume, queuedId: string | undefined): void {
   const name = volumeName(volume)

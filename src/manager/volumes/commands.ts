@@ -26,14 +26,14 @@ import { isUnplaced, registerGroup } from './unknown-copies.js'
 import { isPerNode, VolumeIndex } from './volume-index.js'
 
 /** Ends the move of the volume and of those that move with it. The home stays. @throws conflict `notMoving` */
-export function cancelMove(tx: Transaction, name: string, nowMs: number): void {
+export function cancelMove(tx: Transaction, name: string, nowMs: number, error = 'cancelled'): void {
   const { move, queuedMove } = findVolume(tx, name) ?? {}
   const id = (queuedMove ?? move)?.id
   if (id === undefined)
     throw conflict('notMoving', `volume ${name} is not being moved: see \`shoal volume ls --cluster\``)
   for (const volume of tx.list('volume'))
-    if (volume.move?.id === id) saveVolume(tx, withMoveEnded(volume, 'cancelled', nowMs))
-  endQueuedMove(tx, id, 'cancelled', nowMs)
+    if (volume.move?.id === id) saveVolume(tx, withMoveEnded(volume, error, nowMs))
+  endQueuedMove(tx, id, error, nowMs)
 }
 
 /** Gives up data that cannot be reached: the next task starts on an empty volume. A copy that returns is retired. */

@@ -112,6 +112,8 @@ function describe(changes: readonly GroupChange[]): string {
 /** The object whose copy a moving volume is read from; null if it has no data, or none that is needed. */
 export function moveSource(view: Pick<ReadView, 'byName' | 'list'>, volume: Volume): Volume | null {
   if (volume.move && !readsSource(moveKind(volume.move))) return null
+  const point = volume.move?.point
+  if (point) return { ...volume, home: point.nodeId, homeHostname: point.hostname }
   const source = homedObject(view, volume)
   return isGroup(source) && source?.home === '' ? null : source
 }

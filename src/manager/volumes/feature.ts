@@ -5,6 +5,7 @@ import { requireHomesFeature, requireNoHomesOn } from './commands.js'
 import { checkGroups, groupProblems, groupWarnings } from './group-checks.js'
 import { volumeProblems } from './problems.js'
 import { VolumeReconciler } from './reconciler.js'
+import { checkRestorePointMounts } from './restore-points.js'
 import { checkVolumeMounts, homeConstraintWarnings, missingVolumeWarnings, volumeWarnings } from './service-checks.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from './size-checks.js'
 import { checkStandbyMounts, standbyWarnings } from './standby-checks.js'
@@ -26,6 +27,7 @@ export const volumes: Feature<VolumeControl> = {
       checkGroups(tx, change)
       checkSizeLabels(tx, next, old, change.otherServices)
       checkStandbyMounts(tx, next, old)
+      checkRestorePointMounts(next.spec!)
       checkWriters(tx, next, old)
     },
     serviceWarnings: (view, service) => [

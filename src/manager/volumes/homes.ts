@@ -57,6 +57,8 @@ export function withNewCopy(
     state: VolumeState.VOLUME_PENDING,
     move: null,
     isFromBackup: false,
+    // The former copy may have handled them, and then let the deploy's tasks start.
+    pointRequests: [],
   }
 }
 

@@ -11,7 +11,8 @@ import {
   VolumeStandby,
   type VolumeTransfer,
 } from '#proto'
-import { isRestore, moveKind, targetGroup } from '../../common/move-kind.js'
+import { internal } from '../../common/index.js'
+import { isRestore, moveKind, replacesData, targetGroup } from '../../common/move-kind.js'
 import { isGroup, isMember, withKind } from '../../common/volume-kind.js'
 import {
   blockedStop,
@@ -143,7 +144,7 @@ export function planMove(
 function beginSwitch(tx: Transaction, volumes: readonly Volume[]): void {
   const index = new VolumeIndex(tx)
   const users = volumes.flatMap((volume) => index.users(volume))
-  const refusal = isRestore(volumes[0]!.move) ? null : stopRefusal(tx, users)
+  const refusal = replacesData(volumes[0]!.move) ? null : stopRefusal(tx, users)
   for (const volume of volumes) {
     const move: VolumeMove = refusal
       ? { ...volume.move!, blockedStop: blockedStop('the move', refusal, volume.move!.blockedStop?.since ?? tx.now) }
@@ -168,7 +169,7 @@ function withMoveCompleted(
 ): Volume {
   const move = volume.move!
   const kind = moveKind(move)
-  const reason = isRestore(move) ? FormerCopyReason.FORMER_RESTORE : FormerCopyReason.FORMER_MOVE
+  const reason = replacesData(move) ? FormerCopyReason.FORMER_RESTORE : FormerCopyReason.FORMER_MOVE
   const replacement = { reason, time: timestamp(nowMs) }
   // The later generation has the former home retire its copy.
   const withoutHome = (): Volume => {
@@ -200,6 +201,8 @@ function withMoveCompleted(
       return asMember(withoutHome(), kind.group)
     case 'dissolve':
       return withoutHome()
+    case 'point':
+      throw internal('badMove', 'a restore in place makes no new copy')
   }
 }
 
@@ -217,6 +220,7 @@ function hasAllData(index: VolumeIndex, target: Node, volume: Volume, moving: re
     }
     case 'join':
     case 'keep':
+    case 'point':
     case 'dissolve':
       return true
   }
@@ -225,5 +229,6 @@ function hasAllData(index: VolumeIndex, target: Node, volume: Volume, moving: re
 const stagedCopy = (node: Node, { move }: Volume): VolumeCopy | undefined =>
   node.description?.volumes.find((c) => c.state === CopyState.COPY_STAGED && c.id === move?.copyId)
 
-const transferOf = (node: Node | null, { move }: Volume): VolumeTransfer | undefined =>
+/** Returns what a node reports about its part in the volume's move. */
+export const transferOf = (node: Node | null, { move }: Volume): VolumeTransfer | undefined =>
   node?.description?.volumeTransfers.find((t) => t.copyId === move?.copyId)

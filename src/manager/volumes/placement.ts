@@ -11,6 +11,7 @@ import { groupConstraints } from './group-checks.js'
 import { groupHomeObstacle, isChangingGroup } from './groups.js'
 import { ambiguousMessage, labelsOf, newVolume, saveVolume, withNewCopy } from './homes.js'
 import { findVolume, volumeName } from './lookup.js'
+import { pointWaits } from './point-waits.js'
 import { HomePolicy } from './policy.js'
 import { isChangingSource } from './sources.js'
 import { unknownCopyObstacle, unreportedNode } from './unknown-copies.js'
@@ -72,16 +73,21 @@ export class VolumePlacement {
   readonly #index: VolumeIndex
   readonly #policy: HomePolicy
   readonly #colocation: Colocation
+  readonly #pointWait: ReturnType<typeof pointWaits>
   /** The homes chosen in this pass, by volume name, and the object that each replaces. */
   readonly #chosen = new Map<string, { readonly volume: Volume; readonly stored: Volume | null }>()
 
   constructor(private readonly view: ReadView) {
     this.#index = new VolumeIndex(view)
+    this.#pointWait = pointWaits(view)
     this.#policy = new HomePolicy(view, this.#index)
     this.#colocation = new Colocation(view, this.#index, this.#policy)
   }
 
   constraintOf(task: Task): VolumeConstraint {
+    // Only stored tasks wait, and not those of a forecast or another check.
+    const reason = this.#pointWait(task)
+    if (reason && this.view.get('task', task.id)) return { kind: 'wait', reason }
     if (volumeUses(task).length === 0) return this.#bindPreference(task)
     const service = this.view.get('service', task.serviceId)
     const changing = volumeUses(task).find((use) => use.group !== null && isChangingGroup(this.#index, use.name))
@@ -187,6 +193,7 @@ export class VolumePlacement {
       const unavailable = unavailability(this.#index, volume) ?? this.#previousUser(task, use, volume)
       if (unavailable !== null) return wait(name, unavailable)
       if (volume.home !== '') return { kind: 'home', node: this.view.get('node', volume.home)!, name }
+      if (volume.move?.isFromPoint) return wait(name, { cause: 'is being restored', remedy: '' })
       if (isGroup(volume) && volume.move) return wait(name, { cause: 'is being converted', remedy: '' })
       if (volume.origin === VolumeOrigin.ORIGIN_EMPTY && volume.generation > 0) return newHome()
     }

@@ -1,4 +1,5 @@
 import { type Task, type Volume, VolumeOrigin, VolumeState } from '#proto'
+import { moveType } from '../../common/move-kind.js'
 import { isMember } from '../../common/volume-kind.js'
 import { equal, hostnameOf, isLostNode, isWanted } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
@@ -10,6 +11,7 @@ import { planGroups } from './groups.js'
 import { labelsOf, newVolume, orphanTask, replaceTask, withNewCopy } from './homes.js'
 import { findVolume, volumeName } from './lookup.js'
 import { planMove } from './move-plan.js'
+import { planPointRestore, reportedPointRestore } from './point-restore-plan.js'
 import { HomePolicy } from './policy.js'
 import { planQueuedMoves } from './queued-moves.js'
 import { rejoinedHome } from './reported-copies.js'
@@ -52,7 +54,11 @@ export function planVolumes(
   // A move's next step waits for the pass after these writes, which it would conflict with.
   for (const volumes of moves.values())
     if (volumes.every((volume) => withReportedState(index, volume) === volume))
-      writes.push(...planMove(view, index, volumes, nowMs, newId))
+      writes.push(
+        ...(moveType(volumes[0]!.move) === 'point'
+          ? planPointRestore(view, index, volumes, nowMs)
+          : planMove(view, index, volumes, nowMs, newId)),
+      )
   writes.push(...planQueuedMoves(view, nowMs, newId), ...planSources(index))
   return writes
 }
@@ -105,6 +111,7 @@ function withReportedState(index: VolumeIndex, volume: Volume): Volume {
     ...volume,
     spec: volume.spec && { ...volume.spec, annotations: { name, labels } },
     ...(home && { home: home.id, homeHostname: hostnameOf(home) }),
+    pointRestore: reportedPointRestore(index.view, volume),
     state: home && hasCurrentCopy(home, volume) ? VolumeState.VOLUME_CREATED : volume.state,
   }
   return equal(next, volume) ? volume : next

@@ -5,6 +5,7 @@ import { changesAvailability, holdsNode, isWanted, throwUnavailable, WorkLoop } 
 import type { Commit, Store, StoreEvent } from '../store/contract.js'
 import { volumeName } from './lookup.js'
 import { planVolumes } from './plan.js'
+import { planPointRequests } from './point-requests.js'
 import { planStandbys } from './standby-plan.js'
 import { wantsStandby } from './standby-state.js'
 import { mountsNamedVolume, volumeUses } from './uses.js'
@@ -19,6 +20,8 @@ export interface VolumeReconcilerModules {
 
 /** Standbys also depend on the time and on other services' tasks, so they are planned at least this often, in ms. */
 const STANDBY_POLL_MS = 15_000
+/** The same while a request for a restore point is open. */
+const POINT_POLL_MS = 1000
 
 /** Writes the plans for volumes on the leader. */
 export class VolumeReconciler {
@@ -64,11 +67,14 @@ export class VolumeReconciler {
     const index = new VolumeIndex(view)
     if (view.list('volume').length > 0) await runInSlices(index.load(), { clock })
     const writes = planVolumes(view, Math.floor(clock.now()), newId, index)
+    writes.push(...planPointRequests(index, store.now()))
     // Standbys wait for the pass after these writes, which they could conflict with. A blocked move always has one.
     const isSettled = writes.length === 0 || this.#hasMoves
     if (isSettled) writes.push(...planStandbys({ view, index, now: store.now(), newId }))
     this.#timer?.cancel()
-    if (view.list('volume').some(wantsStandby)) this.#timer = clock.after(STANDBY_POLL_MS, () => this.#loop.kick())
+    if (view.list('volume').some(({ pointRequests }) => pointRequests.length > 0))
+      this.#timer = clock.after(POINT_POLL_MS, () => this.#loop.kick())
+    else if (view.list('volume').some(wantsStandby)) this.#timer = clock.after(STANDBY_POLL_MS, () => this.#loop.kick())
     if (writes.length === 0) return
     const results = await store.batch(writes)
     throwUnavailable(results)
@@ -80,7 +86,12 @@ export class VolumeReconciler {
   }
 }
 
-const mayUnblockMove = (event: StoreEvent): boolean => event.kind === 'backupJob' || changesAvailability(event)
+const mayUnblockMove = (event: StoreEvent): boolean =>
+  event.kind === 'backupJob' || event.kind === 'deployment' || hasStopped(event) || changesAvailability(event)
+
+/** Whether a task has ended. A stack's rollback also waits for tasks without volumes. */
+const hasStopped = (event: StoreEvent): boolean =>
+  event.kind === 'task' && event.old !== null && holdsNode(event.old) && !holdsNode(event.object)
 
 function concernsVolumes(event: StoreEvent): boolean {
   switch (event.kind) {

@@ -5,6 +5,7 @@ import {
   type MoveVolumeRequest,
   type MoveVolumeResponse,
   type PrepareGroupsRequest,
+  type RestoreFromPointRequest,
   type Timestamp,
   VolumeHomes,
   type VolumeRequest,
@@ -12,17 +13,28 @@ import {
 import type { FeatureName } from '../../common/features.js'
 import { peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, forbidden, newObjectId } from '../../common/index.js'
+import {
+  type PointRestoreStatusJson,
+  RESTORE_POINTS,
+  type RestorePointJson,
+  type StartedPointRestoreJson,
+} from '../../common/restore-points.js'
 import { VOLUME_SOURCES } from '../../common/source-label.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { requireManagers } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 import { adoptVolume } from './adopt.js'
 import { beginMove } from './begin-move.js'
+import { beginPointRestore } from './begin-point-restore.js'
 import { abandonVolume, cancelMove, removeVolume } from './commands.js'
 import { ADOPT_COPY, VOLUME_HOMES, VOLUME_STANDBY } from './contract.js'
 import { type ClusterVolume, listVolumes } from './listing.js'
+import { findVolume } from './lookup.js'
+import { pointRestoreStatus } from './point-restore-plan.js'
 import { prepareGroups } from './prepare-groups.js'
 import { failOver } from './promote-standby.js'
+import { findPoint, listPoints, pointJson } from './restore-points.js'
+import { VolumeIndex } from './volume-index.js'
 
 export interface VolumeControlModules extends LeaderCallModules {
   readonly store: Store
@@ -47,6 +59,10 @@ export class VolumeControl {
       Abandon: ({ name }) => change((tx) => abandonVolume(tx, name, newObjectId)),
       Failover: (request) => change((tx) => failOver(tx, request)),
       PrepareGroups: (request) => change((tx) => prepareGroups(tx, request, newObjectId)),
+      RestoreFromPoint: async (request) => {
+        const begin = (tx: Transaction) => beginPointRestore(tx, request, newObjectId)
+        return request.dryRun ? begin(store.dryRun()) : store.update(begin)
+      },
       Remove: (request) => change((tx) => removeVolume(tx, request)),
     })
   }
@@ -72,6 +88,34 @@ export class VolumeControl {
   prepareGroups = async (request: PrepareGroupsRequest): Promise<Empty> =>
     this.#leader(VOLUME_SOURCES).call('PrepareGroups', request)
   remove = async (request: VolumeRequest): Promise<Empty> => this.#leader().call('Remove', request)
+
+  /** Lists the restore points that contain a volume, member or group, the oldest first. */
+  async points(name: string): Promise<RestorePointJson[]> {
+    const { view } = await this.read()
+    return listPoints(new VolumeIndex(view), name).map((point) => pointJson(view, point, this.modules.clock.now()))
+  }
+
+  /** Returns the whole ID of a restore point. */
+  async resolvePoint({ name, reference }: Record<'name' | 'reference', string>): Promise<string> {
+    return findPoint(new VolumeIndex((await this.read()).view), name, reference).id
+  }
+
+  async restoreFromPoint(request: RestoreFromPointRequest): Promise<StartedPointRestoreJson> {
+    const { store, clock } = this.modules
+    requireManagers(store.view(), RESTORE_POINTS, '--point')
+    const { id, point, warnings } = await this.#calls.call('RestoreFromPoint', request)
+    return {
+      ID: id,
+      Volume: request.destination || request.name,
+      Point: pointJson(store.view(), point!, clock.now()),
+      Warnings: warnings,
+    }
+  }
+
+  async pointRestoreStatus({ name, id }: Record<'name' | 'id', string>): Promise<PointRestoreStatusJson> {
+    const { view } = await this.read()
+    return pointRestoreStatus(view, findVolume(view, name), id)
+  }
 
   handlers(): grpc.UntypedServiceImplementation {
     return {

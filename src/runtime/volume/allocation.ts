@@ -1,5 +1,5 @@
 // How btrfs has divided a volume into block groups, and when to balance them (docs/internals/volumes.md, "Block groups").
-import { existsSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { readdir, readFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 
@@ -28,12 +28,21 @@ export interface Allocation {
   readonly metadata: BlockGroups
 }
 
+/** Returns the directory with the counters of a device's file system; null if it is not mounted. */
+export async function allocationDirectory(device: string): Promise<string | null> {
+  const uuid = (await readdir(SYSFS)).find((name) => existsSync(join(SYSFS, name, 'devices', basename(device))))
+  return uuid ? join(SYSFS, uuid, 'allocation') : null
+}
+
+/** Returns the space that is reserved for data in the page cache. `df` does not count it yet. */
+export const readUnwrittenBytes = (directory: string): number =>
+  Number(readFileSync(join(directory, 'data/bytes_may_use'), 'utf8'))
+
 /** Null if the device is not mounted. */
 export async function readAllocation(device: string, sizeBytes: number): Promise<Allocation | null> {
-  const uuid = (await readdir(SYSFS)).find((name) => existsSync(join(SYSFS, name, 'devices', basename(device))))
-  if (!uuid) return null
-  const read = async (path: string): Promise<number> =>
-    Number(await readFile(join(SYSFS, uuid, 'allocation', path), 'utf8'))
+  const directory = await allocationDirectory(device)
+  if (!directory) return null
+  const read = async (path: string): Promise<number> => Number(await readFile(join(directory, path), 'utf8'))
   const data = { totalBytes: await read('data/total_bytes'), usedBytes: await read('data/bytes_used') }
   const metadata = {
     totalBytes: await read('metadata/total_bytes'),

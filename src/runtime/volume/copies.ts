@@ -28,6 +28,8 @@ import { uncommittedBytes } from './host-space.js'
 import { ImageMonitor } from './image-monitor.js'
 import { ImageSnapshots } from './image-snapshots.js'
 import { convertToNocow } from './nocow-conversion.js'
+import { LocalVolumePoints } from './points.js'
+import type { VolumePoints } from './points-contract.js'
 import { LocalRetiredCopies } from './retired-copies.js'
 import { LocalVolumeSizes, type VolumeSizes } from './sizes.js'
 import { LocalVolumeSnapshots } from './snapshots.js'
@@ -54,6 +56,7 @@ export interface VolumeCopies {
   readonly sizes: VolumeSizes
   readonly snapshots: VolumeSnapshots
   readonly groups: VolumeGroups
+  readonly points: VolumePoints
   /** The volumes that containers can name, with groups in place of their members. No plugin is asked. */
   active(): Iterable<VolumeRecord>
   get(name: string): VolumeRecord | null
@@ -133,6 +136,7 @@ export class LocalVolumeCopies implements VolumeCopies {
   readonly sizes: LocalVolumeSizes
   readonly snapshots: LocalVolumeSnapshots
   readonly groups: LocalVolumeGroups
+  readonly points: LocalVolumePoints
   readonly retired: LocalRetiredCopies
   readonly operations: FileOperations
 
@@ -146,6 +150,7 @@ export class LocalVolumeCopies implements VolumeCopies {
     this.sizes = new LocalVolumeSizes({ ...table, monitor: this.monitor, onGrown })
     this.snapshots = new LocalVolumeSnapshots({ ...table, monitor: this.monitor, copies: this })
     this.groups = new LocalVolumeGroups({ ...table, save: (record) => this.#save(record) })
+    this.points = new LocalVolumePoints({ ...table, operations: this.operations })
     this.retired = new LocalRetiredCopies({ ...table, inactive: this.#inactive })
   }
 

@@ -1,9 +1,10 @@
 // The snapshots in one image that are sent to a standby, or were received (docs/internals/standby.md, "On disk").
 import { existsSync } from 'node:fs'
-import { lstat, mkdir, readdir, readFile, rm } from 'node:fs/promises'
+import { lstat, mkdir, readdir, readFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { conflict, invalid, isObjectId, replaceFile, ShoalError } from '../../common/index.js'
-import { run, startProgram } from './programs.js'
+import { ImagePoints } from './image-points.js'
+import { removeSubvolume, run, startProgram } from './programs.js'
 import type { VolumeImage, WithWriters } from './volume-image.js'
 
 /** Names the newest complete snapshot. A failed receive leaves a subvolume too, so nothing else counts. */
@@ -62,6 +63,8 @@ export class ImageSnapshots {
   async receive(mark: Mark, stream: AsyncIterable<Uint8Array>): Promise<void> {
     // A former home's would be promoted in place of this snapshot.
     await removeSubvolume(this.#live)
+    // Its restore points would take the space that the snapshots need.
+    await new ImagePoints(this.image).removeAll()
     await mkdir(this.#directory, { recursive: true })
     // After a move, this host has sent the parent. btrfs-progs before 6.10.1 clones only from snapshots that were received.
     const parent = await this.readMark()
@@ -145,11 +148,4 @@ async function requireData(subvolume: string): Promise<string> {
     if (!(await lstat(path).catch(() => null))?.isDirectory())
       throw conflict('receiveFailed', 'the snapshot has no directory _data')
   return data
-}
-
-async function removeSubvolume(path: string): Promise<void> {
-  const found = await lstat(path).catch(() => null)
-  // btrfs would follow a symbolic link.
-  if (found?.isDirectory()) await run('btrfs', 'subvolume', 'delete', path)
-  else if (found) await rm(path)
 }

@@ -135,8 +135,8 @@ export class LocalRetiredCopies implements RetiredCopies {
 
 const markerOf = (image: VolumeImage): string => join(dirname(image.file), TRIMMED)
 
-/** It becomes the root for links, so it must not be one itself. */
-async function memberDirectory(root: string, member: string): Promise<string> {
+/** Returns a member's directory. It becomes the root for links, so it must not be one itself. */
+export async function memberDirectory(root: string, member: string): Promise<string> {
   if (member === '') return root
   if (/^[^./][^/]*$/.test(member) && (await lstat(join(root, member)).catch(() => null))?.isDirectory())
     return join(root, member)

@@ -28,6 +28,7 @@ function gated(controller: TaskController, task: Task, volumes: VolumeAgent): Re
     async start(signal, runs, onReadiness) {
       const release = await gate.admit(task, signal)
       try {
+        await volumes.points.beforeStart(task)
         await volumes.installSources(task, signal)
         return await controller.start(signal, runs, onReadiness)
       } finally {

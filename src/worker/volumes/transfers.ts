@@ -1,12 +1,12 @@
 import { MovePhase, type Volume, VolumeTransfer } from '#proto'
 import { type Clock, conflict, isKind, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { moveKind, moveType, readsSource, targetGroup } from '../../common/move-kind.js'
+import { isRestorePending, moveKind, moveType, readsSource, targetGroup } from '../../common/move-kind.js'
 import { groupOf, isGroup, isMember } from '../../common/volume-kind.js'
 import type { VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import { LIVE_PASSES_MAX, SHORT_PASS_MS } from './options.js'
 import type { Standbys } from './standby/standbys.js'
-import type { ReceiveJob, TransferProgress, VolumeTransport } from './transport.js'
+import type { ReceiveJob, SendJob, TransferProgress, VolumeTransport } from './transport.js'
 import { identityOf, nameOf, type VolumeState, wantedSizeBytes } from './volume-state.js'
 
 export interface TransferModules {
@@ -36,6 +36,8 @@ interface Transfer {
   directory?: Promise<string>
   /** Of a volume that joins a group: all of its files are on the target. */
   isReceived?: boolean
+  /** It prepares a restore from the volume's own point. */
+  isInPlace?: boolean
 }
 
 /** This node's part in moves, as source or target. A transfer lasts as long as its attempt is in the Volume object. */
@@ -60,6 +62,11 @@ export class Transfers {
     return [...this.#receives.values()].flatMap(({ name, progress }) => (progress ? [{ name, ...progress }] : []))
   }
 
+  /** Whether the transfer with this id prepares a restore in place, and has not been stopped yet. */
+  isRestoring(copyId: string): boolean {
+    return this.#sends.get(copyId)?.isInPlace === true
+  }
+
   /** Ends the transfers that are not among these, and waits for them: none may seal a volume afterwards. */
   async retain(copyIds: ReadonlySet<string>): Promise<void> {
     const ended = [...this.#sends, ...this.#receives].filter(([id]) => !copyIds.has(id))
@@ -78,12 +85,20 @@ export class Transfers {
     const { move } = volume
     if (move === null) return
     const kind = moveKind(move)
-    if (kind.type === 'dissolve') return
+    // A committed restore is applied before the volume is read or sealed again.
+    if (kind.type === 'dissolve' || isRestorePending(this.#sourceOf(volume))) return
+    if (kind.type === 'point') {
+      if (volume.home === state.nodeId())
+        this.#start(this.#sends, volume, (transfer) => this.#prepareRestore(volume, transfer))
+      return
+    }
     const isComplete = this.#isComplete(state.byName(targetGroup(kind) ?? '') ?? volume)
     if (move.target === state.nodeId() && !isComplete && (!readsSource(kind) || move.sourcePort !== null))
       this.#start(this.#receives, volume, (transfer) => this.#receive(volume, transfer))
     if (this.#sourceOf(volume).home === state.nodeId() && readsSource(kind))
-      this.#start(this.#sends, volume, (transfer) => this.#send(volume, transfer))
+      this.#start(this.#sends, volume, (transfer) =>
+        move.point ? this.#sendPoint(volume, transfer) : this.#send(volume, transfer),
+      )
   }
 
   #stagedCopy({ move }: Volume): VolumeRecord | undefined {
@@ -112,8 +127,10 @@ export class Transfers {
     return [...this.modules.state.volumes.values()].filter(({ move }) => move !== null && move.id === volume.move?.id)
   }
 
-  /** The object that has the volume's present copy. */
+  /** Returns the object whose home has the files to send: the volume's present copy, or a restore point. */
   #sourceOf(volume: Volume): Volume {
+    const point = volume.move?.point
+    if (point) return { ...volume, home: point.nodeId, homeHostname: point.hostname }
     return this.modules.state.byName(groupOf(volume) ?? '') ?? volume
   }
 
@@ -144,7 +161,7 @@ export class Transfers {
   }
 
   async #send(volume: Volume, transfer: Transfer): Promise<void> {
-    const { copies, state, transport } = this.modules
+    const { copies, transport } = this.modules
     const { abort } = transfer
     const move = volume.move!
     // A member is sent from its group's copy, which is sealed as a whole.
@@ -158,22 +175,13 @@ export class Transfers {
     const size = copies.sizes.statuses().get(name)
     if (size?.mountError && size.usedBytes === 0) throw conflict('mountFailed', `volume ${name}: ${size.mountError}`)
     this.#requireOnlyTasks(name)
-    const seal = async (): Promise<void> => {
-      await this.#switching(volume, abort.signal)
-      do
-        await state.until(() => {
-          this.#requireOnlyTasks(name)
-          return copies.mounts(name).length === 0
-        }, abort.signal)
-      while (!(await copies.seal(name, sealId)))
-    }
     const job = {
       volume,
       record,
       excludedMembers: this.#sentSeparately(volume),
       onListening: (port: number) => this.#setStatus(volume, transfer, { port }),
       seal: () => {
-        transfer.sealing = seal()
+        transfer.sealing = this.#seal(volume, { name, sealId }, abort.signal)
         return transfer.sealing
       },
     }
@@ -183,12 +191,65 @@ export class Transfers {
     await job.seal()
   }
 
+  /** Seals a copy once the volume's move is switching and the tasks have stopped. */
+  async #seal(volume: Volume, { name, sealId }: Record<'name' | 'sealId', string>, signal: AbortSignal): Promise<void> {
+    const { copies, state } = this.modules
+    await this.#switching(volume, signal)
+    do
+      await state.until(() => {
+        this.#requireOnlyTasks(name)
+        return copies.mounts(name).length === 0
+      }, signal)
+    while (!(await copies.seal(name, sealId)))
+  }
+
+  /** Sends a restore point as the files of another volume. A point does not change, so nothing is sealed. */
+  async #sendPoint(volume: Volume, transfer: Transfer): Promise<void> {
+    const { clock, copies, transport } = this.modules
+    const { volume: name, id, members } = volume.move!.point!
+    if (volume.move!.sourcePort !== null) throw restarted()
+    await copies.points.load(name)
+    await copies.points.read({ name, id, member: members[0] ?? '' }, (mountpoint, cancelled) => {
+      const signal = AbortSignal.any([cancelled, transfer.abort.signal])
+      const labels = volume.spec?.annotations?.labels ?? null
+      const job: SendJob = {
+        volume,
+        record: { ...copies.get(name)!, name: transfer.name, mountpoint, labels, createdMs: clock.now() },
+        excludedMembers: [],
+        onListening: (port) => this.#setStatus(volume, transfer, { port }),
+        seal: () => this.#switching(volume, signal),
+      }
+      return transport.send(job, signal)
+    })
+  }
+
+  /** Seals the volume, keeps its present data as a point, and prepares that of the restore. Each step can be repeated. */
+  async #prepareRestore(volume: Volume, transfer: Transfer): Promise<void> {
+    const { copies, onStatus } = this.modules
+    const { name, abort } = transfer
+    const { id, copyId } = volume.move!
+    const { id: pointId, members, revisionId } = volume.move!.point!
+    transfer.isInPlace = true
+    if (copies.get(name)?.cluster?.copyId !== volume.copyId)
+      throw conflict('volumeMissing', `volume ${name} is missing`)
+    await copies.points.load(name)
+    const point = copies.points.state(name)?.points.find((kept) => kept.id === pointId)
+    if (!point) throw conflict('noSuchPoint', `the restore point of volume ${name} has just been deleted`)
+    this.#requireOnlyTasks(name)
+    this.#setStatus(volume, transfer, { isCaughtUp: true })
+    await this.#seal(volume, { name, sealId: copyId }, abort.signal)
+    await copies.points.take(name, { id, reason: 'restore', revisionId, retentionMs: point.retentionMs })
+    await copies.points.prepareRestore(name, { id, pointId, members })
+    onStatus()
+  }
+
   async #receive(volume: Volume, transfer: Transfer): Promise<void> {
     const kind = moveKind(volume.move!)
     const staged = this.#stagedCopy(volume)
     if (kind.type === 'restore' && !staged)
       throw conflict('noSuchCopy', `the staged copy of volume ${transfer.name} was removed`)
     if (volume.move!.phase === MovePhase.MOVE_SWITCHING) throw restarted()
+    if (volume.move!.point) this.#requireOnlyTasks(transfer.name)
     switch (kind.type) {
       case 'copy':
         return this.#receiveCopy(volume, transfer)
@@ -200,8 +261,8 @@ export class Transfers {
       case 'restore':
         return this.#addKeptMembers(volume, transfer, staged!)
       default:
-        // A group that is dissolved gets no copy.
-        kind.type satisfies 'dissolve'
+        // These get no copy.
+        kind.type satisfies 'dissolve' | 'point'
     }
   }
 

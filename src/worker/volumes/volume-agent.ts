@@ -3,6 +3,7 @@ import type { Task } from '#proto'
 import { type Assignments, VolumeState as CreationState, type NodeDescription, type Volume, VolumeOrigin } from '#proto'
 import { type Clock, Emitter, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { isRestorePending } from '../../common/move-kind.js'
 import { groupOf, isGroup } from '../../common/volume-kind.js'
 import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import { AllocationReporter } from './allocation-reporter.js'
@@ -11,6 +12,7 @@ import { dataExists, existingData, isAbandoned } from './existing-data.js'
 import { formerMemberIdentity } from './former-members.js'
 import { MEASURE_INTERVAL_MS, REPORT_INTERVAL_MS, RETRY_MS } from './options.js'
 import { reportCopies } from './report.js'
+import { RestorePoints } from './restore-points.js'
 import { SizeReporter } from './size-reporter.js'
 import { installSources, type SourceGateModules } from './source-gate.js'
 import type { StandbyImageModules } from './standby/images.js'
@@ -48,6 +50,7 @@ export interface VolumeAgentModules extends StandbyImageModules {
 /** Makes this node's copies match the Volume objects that the managers send (contract.ts). */
 export class VolumeAgent implements NodeVolumes {
   readonly gate: TaskGate
+  readonly points: RestorePoints
   readonly #state: VolumeState
   readonly #transfers: Transfers
   readonly #standbys: Standbys
@@ -80,6 +83,7 @@ export class VolumeAgent implements NodeVolumes {
     this.#state = state
     this.#allocations = new AllocationReporter(copies)
     this.#standbys = new Standbys({ ...modules, state, onStatus: () => this.#reportNow() })
+    this.points = new RestorePoints({ ...modules, state, onStatus: () => this.#reportNow() })
     this.#transfers = new Transfers({
       ...modules,
       standbys: this.#standbys,
@@ -122,6 +126,7 @@ export class VolumeAgent implements NodeVolumes {
     await this.#reconciling
     await this.#transfers.retain(new Set())
     await this.#standbys.retain([])
+    await this.points.stop()
   }
 
   apply(assignments: Assignments): void {
@@ -148,7 +153,7 @@ export class VolumeAgent implements NodeVolumes {
 
   report(): Pick<
     NodeDescription,
-    'volumes' | 'volumeTransfers' | 'volumeSizeObstacle' | 'volumeFreeBytes' | 'volumeStandbys'
+    'volumes' | 'volumeTransfers' | 'volumeSizeObstacle' | 'volumeFreeBytes' | 'volumeStandbys' | 'restorePoints'
   > {
     const { sizes } = this.modules.copies
     const volumes = this.#sizeReporter.withSizes(reportCopies(this.modules.copies), sizes.statuses(), this.#errors)
@@ -158,6 +163,7 @@ export class VolumeAgent implements NodeVolumes {
       volumeSizeObstacle,
       volumeFreeBytes: volumeSizeObstacle ? null : this.#sizeReporter.freeBytes(sizes.hostFreeBytes(), volumes),
       volumeStandbys: this.#standbys.statuses(),
+      restorePoints: this.points.reports(),
       volumeTransfers: this.#transfers.statuses(),
     }
   }
@@ -237,6 +243,7 @@ export class VolumeAgent implements NodeVolumes {
 
   async #measure(): Promise<void> {
     await this.modules.copies.sizes.refresh()
+    this.points.poll()
     this.#reportNow()
     // A large directory takes minutes. The next report has the result.
     this.#allocations
@@ -263,6 +270,7 @@ export class VolumeAgent implements NodeVolumes {
   async #reconcile(): Promise<void> {
     const { copies } = this.modules
     const volumes = this.volumes()
+    this.points.poll()
     await this.#transfers.retain(new Set(volumes.flatMap((v) => v.move?.copyId ?? [])))
     await this.#standbys.retain(volumes)
     const resumable = volumes.filter((v) => v.move !== null).map(partialKey)
@@ -273,8 +281,8 @@ export class VolumeAgent implements NodeVolumes {
       if (sealedBy === undefined) continue
       const volume = this.#state.volumes.get(cluster?.volumeId ?? '')
       // After a move that succeeded, the copy stays sealed until it is retired.
-      const hasFailed = volume === undefined || (volume.copyId === cluster?.copyId && volume.move?.copyId !== sealedBy)
-      if (hasFailed) await this.#attempt(name, () => copies.unseal(name))
+      const hasEnded = volume === undefined || (volume.copyId === cluster?.copyId && volume.move?.copyId !== sealedBy)
+      if (hasEnded) await this.#attempt(name, () => this.#unseal(name, volume))
     }
     for (const { id, state, record } of [...copies.inactive()]) {
       // One that has lost its volume during this pass may still receive, until the next.
@@ -290,6 +298,18 @@ export class VolumeAgent implements NodeVolumes {
       this.#standbys.ensure(volume)
       this.#transfers.ensure(volume)
     }
+  }
+
+  /** Unseals a copy that stays the volume's data. A restore from a point is first applied if committed, or else discarded. */
+  async #unseal(name: string, volume: Volume | undefined): Promise<void> {
+    const { copies } = this.modules
+    // The move may have ended during this pass, and its transfer is stopped in the next.
+    if (this.#transfers.isRestoring(copies.get(name)?.sealedBy ?? '')) return
+    const committedId = volume && isRestorePending(volume) ? volume.pointRestore!.id : ''
+    if (committedId !== '' || copies.sizes.statuses().get(name)?.mountError === '')
+      await copies.points.endRestore(name, committedId)
+    await copies.unseal(name)
+    if (committedId !== '') this.#reportNow()
   }
 
   async #reconcileCopy(volume: Volume): Promise<void> {

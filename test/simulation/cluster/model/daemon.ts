@@ -29,6 +29,7 @@ import { FIRST_ROOT, firstIdentity } from './certificates.js'
 import { createExecutor } from './executor.js'
 import { memoryDisk, ROOT } from './files.js'
 import type { Host } from './host.js'
+import { pointsOf } from './points.js'
 import { Process } from './process.js'
 import { Member } from './raft.js'
 import { sizesOf, snapshotsOf, snapshotTransportOf } from './snapshots.js'
@@ -71,6 +72,7 @@ export class Daemon {
     const copies = {
       ...host.disk.open(() => clock.sleep(intBetween(sim.rng, 1, 40)), mounts),
       sizes: sizesOf(host),
+      points: pointsOf(host, clock),
       snapshots: snapshotsOf(host, clock),
     }
     const state = new VolumeState(() => nodeId)

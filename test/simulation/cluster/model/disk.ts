@@ -1,4 +1,5 @@
 import { Emitter, STANDBY_LABEL } from '../../../../src/common/index.js'
+import { RESTORE_POINTS_LABEL } from '../../../../src/common/restore-points.js'
 import { retiredCopyId } from '../../../../src/common/retired-copy.js'
 import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../../../src/runtime/index.js'
 
@@ -83,7 +84,7 @@ export class SimulatedDisk {
   open(
     io: () => Promise<void>,
     mounts: (name: string) => readonly string[],
-  ): Omit<VolumeCopies, 'sizes' | 'snapshots'> {
+  ): Omit<VolumeCopies, 'sizes' | 'snapshots' | 'points'> {
     const { active, inactive, partial } = this
     this.changed = new Emitter()
     const change = async <T>(fn: () => T): Promise<T> => {
@@ -130,13 +131,16 @@ export class SimulatedDisk {
       inactive: () => inactive.values(),
       mounts,
       onChange: (listener) => this.changed.on(listener),
-      // Only a volume that asks for a standby gets its labels, and so its size.
+      // Only a volume that asks for a standby or restore points gets its labels, and so its size.
       claim: (name, cluster, labels) =>
         change(
           () =>
             void active.set(name, {
               ...unsealed(
-                active.get(name) ?? { ...this.create(name), labels: STANDBY_LABEL in labels ? labels : null },
+                active.get(name) ?? {
+                  ...this.create(name),
+                  labels: STANDBY_LABEL in labels || RESTORE_POINTS_LABEL in labels ? labels : null,
+                },
               ),
               cluster,
             }),

@@ -8,7 +8,13 @@ import {
   ShoalError,
   unavailable,
 } from '../../../../src/common/index.js'
-import type { SizeStatus, StandbySnapshot, VolumeSizes, VolumeSnapshots } from '../../../../src/runtime/index.js'
+import type {
+  PointState,
+  SizeStatus,
+  StandbySnapshot,
+  VolumeSizes,
+  VolumeSnapshots,
+} from '../../../../src/runtime/index.js'
 import type { SnapshotSink, SnapshotTransport } from '../../../../src/worker/volumes/standby/transport.js'
 import type { Simulation } from '../simulation.js'
 import { readTree, type Tree, writeTree } from './disk.js'
@@ -18,6 +24,7 @@ import type { Process } from './process.js'
 /** What a copy has beside its contents. */
 interface FileSystem {
   readonly snapshots: Map<string, Tree>
+  points?: PointState
   /** Its `requestedMs` is in the simulation's time. */
   mark?: StandbySnapshot & { readonly boots: number }
 }
@@ -56,6 +63,13 @@ export function sizesOf({ sim, disk }: Host): VolumeSizes {
   }
 }
 
+/** Returns how many numbers a snapshot shares with its parent, and the others. A restore from a point removes some. */
+function difference(ids: readonly number[], parent: readonly number[]): [number, number[]] {
+  const first = parent.findIndex((id, i) => id !== ids[i])
+  const common = first < 0 ? parent.length : first
+  return [common, ids.slice(common)]
+}
+
 /** An incremental stream has only the numbers after those of its parent, so a wrong parent shows in the data. */
 export function snapshotsOf(host: Host, process: Process): VolumeSnapshots {
   const { sim, disk, boots } = host
@@ -75,7 +89,10 @@ export function snapshotsOf(host: Host, process: Process): VolumeSnapshots {
     send(name, { id, parentId }) {
       const { snapshots } = of(name)
       const parent = parentId ? snapshots.get(parentId)! : {}
-      const added = Object.entries(snapshots.get(id)!).map(([path, ids]) => [path, ids.slice(parent[path]?.length)])
+      const added = Object.entries(snapshots.get(id)!).map(([path, ids]) => [
+        path,
+        ...difference(ids, parent[path] ?? []),
+      ])
       return (async function* () {
         yield Buffer.from(JSON.stringify(added))
       })()
@@ -95,11 +112,12 @@ export function snapshotsOf(host: Host, process: Process): VolumeSnapshots {
       const parent = isIncremental ? readTree(sim.directories, record.mountpoint) : {}
       const tree: Record<string, number[]> = {}
       for await (const chunk of stream)
-        for (const [path, added] of JSON.parse(Buffer.from(chunk).toString()))
-          tree[path] = [...(parent[path] ?? []), ...added]
+        for (const [path, common, added] of JSON.parse(Buffer.from(chunk).toString()))
+          tree[path] = [...(parent[path] ?? []).slice(0, common), ...added]
       await io()
       const fs = state.at(record.mountpoint)
       fs.snapshots.clear()
+      fs.points = undefined
       fs.snapshots.set(snapshot.id, tree)
       fs.mark = { ...snapshot, boots, requestedMs: snapshot.requestedMs! + startedMs }
       writeTree(sim.directories, record.mountpoint, tree)

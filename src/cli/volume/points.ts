@@ -1,0 +1,129 @@
+// `shoal volume points`, and `shoal volume restore --point`.
+import { isUnknownRoute } from '../../common/engine-client.js'
+import { versionNeededFor } from '../../common/features.js'
+import { printable } from '../../common/printable.js'
+import {
+  type PointRestoreJson,
+  type PointRestoreStatusJson,
+  RESTORE_POINTS,
+  type RestorePointJson,
+  type StartedPointRestoreJson,
+  shortPointId,
+} from '../../common/restore-points.js'
+import type { Api } from '../api.js'
+import { type Cli, type Command, Exit, type ListFlags, printList, readLine } from '../command.js'
+import { ago, rfc3339 } from '../format/units.js'
+import { followOperation } from '../operation-wait.js'
+import { pollerFor } from '../polling.js'
+import { type ClusterVolumeJson, volumePath } from './cluster.js'
+import { runningReplicas, waitForReplicas } from './stopped-tasks.js'
+
+export interface PointRestoreFlags {
+  readonly point: string
+  readonly as?: string
+  readonly into?: string
+  readonly node?: string
+  readonly force?: boolean
+  readonly detach?: boolean
+}
+
+const COLUMNS = {
+  ID: 'ID',
+  CreatedAt: 'CREATED AT',
+  Created: 'CREATED',
+  Reason: 'REASON',
+  Revision: 'REVISION',
+  Members: 'MEMBERS',
+}
+const REASONS = { periodic: 'periodic', deploy: 'before deploy', restore: 'before restore' }
+const POLL_MS = 200
+
+export function registerPoints(parent: Command, cli: Cli): void {
+  parent
+    .command('points')
+    .description('List the restore points of a volume or group, the newest first')
+    .argument('<volume>')
+    .option('--format <format>', "format output: 'table', 'table TEMPLATE', 'json' or a Go template", '')
+    .option('--no-trunc', 'do not truncate output')
+    .option('-q, --quiet', 'only display IDs')
+    .action(async (name: string, flags: ListFlags) => {
+      const rows = (await fetchPoints(await cli.api(), name)).toReversed().map((point) => ({
+        ID: printable(flags.trunc === false ? point.ID : shortPointId(point.ID)),
+        CreatedAt: timeOf(point),
+        Created: ago(point.AgeSeconds * 1000),
+        Reason: REASONS[point.Reason],
+        Revision: String(point.Revision ?? ''),
+        Members: printable(point.Members.join(',')),
+      }))
+      printList(
+        cli,
+        rows,
+        { columns: COLUMNS, shown: ['ID', 'CreatedAt', 'Created', 'Reason', 'Revision'], id: 'ID' },
+        flags,
+      )
+    })
+}
+
+export const fetchPoints = (api: Api, name: string): Promise<RestorePointJson[]> =>
+  api.get<RestorePointJson[]>(`${volumePath(name)}/restore-points`).catch(explainOlderDaemon)
+
+/** Rethrows an error, with the remedy if the daemon lacks the routes of restore points. */
+export function explainOlderDaemon(caught: unknown): never {
+  if (!isUnknownRoute(caught)) throw caught
+  throw new Exit(
+    1,
+    `restore points need ${versionNeededFor(RESTORE_POINTS)}, and this daemon is an older shoald, or dockerd`,
+  )
+}
+
+/** Restores a point of `source`, in place or into another volume. */
+export async function restoreFromPoint(cli: Cli, source: string, flags: PointRestoreFlags): Promise<void> {
+  const api = await cli.api()
+  const print = (line: string): void => cli.out(`${printable(line)}\n`)
+  const destination = flags.into ?? flags.as
+  const name = destination ?? source
+  const query = { volume: source, as: destination, replace: flags.into !== undefined, node: flags.node }
+  const request = (point: string, dryRun: boolean): Promise<StartedPointRestoreJson> =>
+    api
+      .post<StartedPointRestoreJson>('/shoal/restore-points/restore', { query: { ...query, point, dryRun } })
+      .catch(explainOlderDaemon)
+
+  const plan = await request(flags.point, true)
+  print(destination ? `Volume ${name} gets the data that ${source} had at ${timeOf(plan.Point)}.` : discardText(plan))
+  for (const warning of plan.Warnings) cli.err(`WARNING: ${printable(warning)}\n`)
+  if (!flags.force && !flags.as) await confirmPointRestore(cli, `This stops the tasks that use ${name}.`)
+  const poller = pollerFor(api, cli)
+  const replicas = flags.detach || flags.as ? [] : await runningReplicas(poller, name)
+  const { ID } = await request(plan.Point.ID, false)
+  if (flags.detach) return
+  await followOperation(
+    poller,
+    {
+      intervalMs: POLL_MS,
+      read: () => poller.get<PointRestoreStatusJson>(`${volumePath(name)}/restores/${ID}`),
+      statusOf: ({ State, Message }) => ({ state: State, message: printable(Message) }),
+    },
+    print,
+  )
+  const { Home, Group } = await poller.get<ClusterVolumeJson>(volumePath(name))
+  const undo = destination
+    ? `shoal volume adopt --retired ${Group ?? name} ${Home?.Hostname}`
+    : `shoal volume restore --point ${shortPointId(ID)} ${name}`
+  print(`Restored ${name} on ${Home?.Hostname}.${flags.as ? '' : ` To undo that: ${undo}`}`)
+  if (Home) await waitForReplicas(poller, replicas, { node: Home, undo: `go back with \`${undo}\`` }, print)
+}
+
+/** Says which writes a restore in place discards. */
+export function discardText({ Volume, Point }: PointRestoreJson): string {
+  const minutes = Math.ceil(Point.AgeSeconds / 60)
+  const period = minutes > 1 ? `${minutes} minutes` : `less than 1 minute (${Point.AgeSeconds} s)`
+  return `Volume ${Volume} returns to ${timeOf(Point)} (restore point ${shortPointId(Point.ID)}), which discards ${period} of writes.`
+}
+
+/** Asks for confirmation. @throws Exit unless the answer is yes */
+export async function confirmPointRestore(cli: Cli, warning: string): Promise<void> {
+  cli.out(`WARNING! ${printable(warning)}\nAre you sure you want to continue? [y/N] `)
+  if (!/^y(es)?$/i.test((await readLine()).trim())) throw new Exit(1, 'nothing was changed: confirm, or use --force')
+}
+
+const timeOf = ({ CreatedAt }: RestorePointJson): string => rfc3339(Date.parse(CreatedAt))

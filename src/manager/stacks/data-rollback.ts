@@ -1,0 +1,138 @@
+// Chooses the restore point for `stack rollback --with-data`, and begins its restore. Pure.
+import { DataRestore, DeploymentState, type DeployRequest, type RestorePoint, type StackRevision } from '#proto'
+import { conflict, invalid, notFound } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { type DataRollbackJson, RESTORE_POINTS, RESTORE_POINTS_LABEL } from '../../common/restore-points.js'
+import { millis, requireManagers, rollbackRevision } from '../objects/index.js'
+import { authorizePointRestore } from '../stack-policy/index.js'
+import type { ReadView, Transaction } from '../store/index.js'
+import { beginInPlace, requireRestorable, restoredMembers, type VolumePoint } from '../volumes/begin-point-restore.js'
+import { bindDataPaths } from '../volumes/bind-data.js'
+import { volumeName } from '../volumes/lookup.js'
+import { pointJson, pointObstacle, pointsOf, stackVolumes, wantsPoints } from '../volumes/restore-points.js'
+import { homeUses, sampleTask } from '../volumes/uses.js'
+import { VolumeIndex } from '../volumes/volume-index.js'
+import { revisionsOf } from './revisions.js'
+import { currentDeployment, servicesOf } from './steps.js'
+import { haveSameDefinitions } from './stored-spec.js'
+import { isRestricted } from '../access/index.js'
+
+/** Returns what a rollback to a revision, or with 0 to the default one, would restore. @throws notFound; conflict */
+export function describeDataRollback(
+  view: ReadView,
+  { stack, number, nowMs }: { readonly stack: string; readonly number: number; readonly nowMs: number },
+): DataRollbackJson {
+  requireManagers(view, RESTORE_POINTS, '--with-data')
+  const revision = requireRevision(view, stack, number || defaultRevision(view, stack))
+  const restored = choosePoints(view, revision)
+  for (const { volume } of restored) requireRestorable(view, volume)
+  const names = new Set(restored.map(({ volume }) => volumeName(volume)))
+  const written = servicesOf(view, stack).flatMap((service) => [
+    ...homeUses(view, sampleTask(service)).flatMap(({ name, isWritable }) =>
+      isWritable && !names.has(name) ? `volume ${name}` : [],
+    ),
+    ...bindDataPaths(service.spec!.task).map((path) => `bind mount ${path}`),
+  ])
+  return {
+    Revision: revision.number,
+    RestorePoint: restored[0]!.point.id,
+    Volumes: restored.map((source) => ({
+      Volume: volumeName(source.volume),
+      Point: pointJson(view, source.point, nowMs),
+      Warnings: restoredMembers(view, source).warnings,
+    })),
+    Warnings: [...new Set(written)].map(
+      (what) => `${what} keeps its present data, since it has no restore point of revision ${revision.number}`,
+    ),
+  }
+}
+
+/** Writes the restores of a request with a restore point; null for any other. The stack's present revision must be recorded. */
+export function beginDataRestore(
+  tx: Transaction,
+  { id: deploymentId, stack, options, caller, restorePoint }: DeployRequest,
+  id: string,
+): DataRestore | null {
+  if (restorePoint === '') return null
+  if (!options?.rollbackTo || options.rollbackOnFailure)
+    throw invalid('badDeployment', 'RestorePoint needs RollbackTo, and cannot be combined with RollbackOnFailure')
+  const revision = requireRevision(tx, stack, options.rollbackTo)
+  const restored = choosePoints(tx, revision)
+  if (restored[0]!.point.id !== restorePoint)
+    throw conflict(
+      'pointChanged',
+      `"${printable(restorePoint, 80)}" is not the latest restore point of revision ${revision.number}: repeat the rollback`,
+    )
+  // If the services stay as they are, a repeated rollback must not return to the data that this one replaces.
+  const present = revisionsOf(tx, stack).at(-1)!
+  const revisionId = haveSameDefinitions(present.services, revision.services) ? '' : present.id
+  for (const source of restored) {
+    if (isRestricted(caller)) authorizePointRestore(tx, caller, { volume: volumeName(source.volume), destination: '' })
+    const members = restoredMembers(tx, source).pairs.map(({ to }) => to)
+    beginInPlace(tx, source, id, { members, revisionId, deploymentId })
+  }
+  return DataRestore.create({ id, volumes: restored.map(({ volume }) => volumeName(volume)) })
+}
+
+/** Returns the latest point that was taken when the stack left the revision, or one that differs only by scaling. */
+export function latestPointOf(view: ReadView, { stack, number, services }: StackRevision): RestorePoint | undefined {
+  const ids = new Set<string>()
+  for (const later of revisionsOf(view, stack).filter((revision) => revision.number >= number)) {
+    if (!haveSameDefinitions(later.services, services)) break
+    ids.add(later.id)
+  }
+  return stackVolumes(new VolumeIndex(view), stack)
+    .flatMap((volume) => pointsOf(view, volume))
+    .filter(({ revisionId }) => ids.has(revisionId))
+    .sort((a, b) => b.createdMs - a.createdMs)[0]
+}
+
+/** Returns the volumes with the revision's point. Refuses if one that should have it does not, since they would not agree. */
+function choosePoints(view: ReadView, revision: StackRevision): VolumePoint[] {
+  const { stack, number } = revision
+  const index = new VolumeIndex(view)
+  const latest = latestPointOf(view, revision)
+  const restored = stackVolumes(index, stack).flatMap((volume) => {
+    const name = volumeName(volume)
+    const point = pointsOf(view, volume).find(({ id }) => id === latest?.id)
+    if (point) return { volume, point }
+    const isNewer = latest !== undefined && millis(volume.meta?.createdAt ?? null) > latest.createdMs
+    const wasMounted = revision.services.some((spec) =>
+      homeUses(view, sampleTask({ id: '', spec })).some((use) => use.name === name || use.isPerSlot),
+    )
+    if (!wantsPoints(volume) || (latest && (isNewer || !wasMounted))) return []
+    const cause =
+      pointObstacle(index, volume) ??
+      `it has expired, was deleted for space, or was left behind by a move or failover. \`shoal volume points ${name}\` lists the others`
+    throw conflict(
+      'noSuchPoint',
+      `volume ${name} has no restore point of revision ${number}: ${cause}. Nothing was changed; omit --with-data to roll back only the services`,
+    )
+  })
+  if (restored.length > 0) return restored
+  throw conflict(
+    'noRestorePoints',
+    `stack ${stack} has no restore points, which need the volume labels shoal.size and ${RESTORE_POINTS_LABEL}. Nothing was changed; omit --with-data, and restore a backup with \`shoal volume restore\``,
+  )
+}
+
+/** Returns the number of the default revision. If only the services were rolled back, their data is still to follow. */
+function defaultRevision(view: ReadView, stack: string): number {
+  const revisions = revisionsOf(view, stack)
+  const last = currentDeployment(view, stack)
+  // As without data, a second rollback undoes the first.
+  const isUndone = last?.dataRestore?.isComplete && last.baseRevision !== revisions.at(-1)?.number
+  if (last?.options?.rollbackTo && !isUndone) return last.options.rollbackTo
+  const hasLeftNoRevision =
+    last && last.state !== DeploymentState.DEPLOYMENT_SUCCEEDED && last.baseRevision === revisions.at(-1)?.number
+  return hasLeftNoRevision ? last.baseRevision : (rollbackRevision(revisions)?.number ?? 0)
+}
+
+function requireRevision(view: ReadView, stack: string, number: number): StackRevision {
+  const found = revisionsOf(view, stack).find((revision) => revision.number === number)
+  if (found) return found
+  throw notFound(
+    'revisionNotFound',
+    `stack ${printable(stack, 100)} has no ${number ? `revision ${number}` : 'earlier revision'}`,
+  )
+}

@@ -1,0 +1,89 @@
+// The leader's requests for a restore point before a deploy (docs/internals/restore-points.md, "Before a deploy"). Pure.
+import { RestorePointRequest, type Service, type ServiceSpec, type Timestamp, type Volume } from '#proto'
+import { pointRetentionMs, RESTORE_POINTS } from '../../common/restore-points.js'
+import { clusterMs, equal, hasFeature, isDeploying, managersSupport } from '../objects/index.js'
+import type { ReadView, Transaction } from '../store/contract.js'
+import { isHomeWorking } from './availability.js'
+import type { VolumeUse } from './contract.js'
+import { volumeName } from './lookup.js'
+import { pointReport, stackVolumes, wantsPoints } from './restore-points.js'
+import { currentCopy } from './sizes.js'
+import { homeUses, sampleTask } from './uses.js'
+import { VolumeIndex } from './volume-index.js'
+
+/** How long tasks wait for a point, in ms. A deployment would fail after BLOCKED_TIMEOUT_MS. */
+const REQUEST_TIMEOUT_MS = 25_000
+/** If a client's update has started no task after this long, in ms, its point is taken anyway. */
+const UPDATE_WAIT_MS = 5 * 60_000
+/** How many requests a volume may have open. Each deploy that is superseded before it starts a task leaves one. */
+const REQUESTS_MAX = 8
+
+/** A stack that is about to leave a revision. */
+export interface StackChange extends Pick<RestorePointRequest, 'id' | 'stack' | 'revisionId' | 'deploymentId'> {
+  /** The specifications that its services are going to get. */
+  readonly specs: readonly ServiceSpec[]
+}
+
+/** Whether any volume has the label, or is about to get it. */
+export const mayNeedPoints = (view: ReadView, specs: readonly ServiceSpec[]): boolean =>
+  view.list('volume').some(wantsPoints) ||
+  specs.some((spec) => spec.task?.container?.mounts.some(({ volumeLabels }) => pointRetentionMs(volumeLabels)))
+
+/** Requests a point of each of the stack's volumes. Its home takes it before the next task starts on the volume. */
+export function requestPoints(tx: Transaction, { specs, ...change }: StackChange): void {
+  if (!managersSupport(tx, RESTORE_POINTS)) return
+  const index = new VolumeIndex(tx)
+  const uses = specs.flatMap((spec) => usesOf(tx, spec))
+  for (const volume of stackVolumes(index, change.stack)) {
+    const mounted = uses.filter(({ name }) => name === volumeName(volume)).map(({ labels }) => labels)
+    const retentionMs = [...mounted, volume.spec?.annotations?.labels].map(pointRetentionMs).find(Boolean)
+    if (!retentionMs || !canTakePoint(index, volume)) continue
+    const request = RestorePointRequest.create({ ...change, retentionMs, createdAt: tx.now })
+    tx.update('volume', { ...volume, pointRequests: [...volume.pointRequests, request].slice(-REQUESTS_MAX) })
+  }
+}
+
+/**
+ * Makes the stack's requests due unless all these services start their tasks on its one volume. Other tasks, such as a
+ * migration job, can change the data over the network, so the scheduler holds them until the point exists.
+ */
+export function requirePointsBefore(tx: Transaction, stack: string, specs: readonly ServiceSpec[]): void {
+  const volumes = tx
+    .list('volume')
+    .filter(({ pointRequests }) => pointRequests.some((request) => request.stack === stack))
+  for (const volume of volumes) {
+    const startsOnVolume = (spec: ServiceSpec): boolean =>
+      !spec.mode?.global &&
+      !spec.mode?.globalJob &&
+      usesOf(tx, spec).some((use) => use.name === volumeName(volume) && !use.isPerSlot)
+    if (volumes.length === 1 && specs.every(startsOnVolume)) continue
+    const pointRequests = volume.pointRequests.map((request) => ({ ...request, dueAt: request.dueAt ?? tx.now }))
+    tx.update('volume', { ...volume, pointRequests })
+  }
+}
+
+/** Removes the requests that were handled or have timed out, and makes those due whose deploy has started no task. */
+export function* planPointRequests(index: VolumeIndex, now: Timestamp): Iterable<(tx: Transaction) => void> {
+  const { view } = index
+  const elapsedMs = (since: Timestamp | null): number => clusterMs(now) - clusterMs(since ?? now)
+  const hasEnded = ({ deploymentId, createdAt }: RestorePointRequest): boolean => {
+    const deployment = view.get('deployment', deploymentId)
+    return deployment ? !isDeploying(deployment) : elapsedMs(createdAt) > UPDATE_WAIT_MS
+  }
+  for (const volume of view.list('volume')) {
+    if (volume.pointRequests.length === 0) continue
+    const handled = pointReport(view, volume)?.handledRequestIds ?? []
+    const pointRequests = volume.pointRequests
+      .filter(({ id, dueAt }) => !handled.includes(id) && elapsedMs(dueAt) < REQUEST_TIMEOUT_MS)
+      .map((request) => (!request.dueAt && hasEnded(request) ? { ...request, dueAt: now } : request))
+    if (!equal(pointRequests, volume.pointRequests)) yield (tx) => tx.update('volume', { ...volume, pointRequests })
+  }
+}
+
+const usesOf = (view: ReadView, spec: Service['spec']): readonly VolumeUse[] =>
+  homeUses(view, sampleTask({ id: '', spec }))
+
+const canTakePoint = (index: VolumeIndex, volume: Volume): boolean =>
+  isHomeWorking(index, volume) &&
+  Boolean(currentCopy(index, volume)?.size) &&
+  hasFeature(index.view.get('node', volume.home)!, RESTORE_POINTS)

@@ -1,0 +1,162 @@
+import { access, realpath, statfs } from 'node:fs/promises'
+import { join } from 'node:path'
+import { type Clock, conflict, KeyedMutex, notFound, withAnySignal } from '../../common/index.js'
+import { volumeLoopDevices } from '../../common/mount-table.js'
+import { shortPointId } from '../../common/restore-points.js'
+import type { VolumeRecord } from '../contract.js'
+import type { LayerTool } from '../snapshot/layer-tool.js'
+import { allocationDirectory, readUnwrittenBytes } from './allocation.js'
+import type { FileOperations } from './file-operations.js'
+import { ImagePoints } from './image-points.js'
+import type { NewPoint, PointSpace, PointState, VolumePoints } from './points-contract.js'
+import { memberDirectory } from './retired-copies.js'
+import { VolumeImage, type WithWriters } from './volume-image.js'
+
+export interface PointModules {
+  readonly clock: Clock
+  readonly root: string
+  readonly tool: LayerTool
+  readonly locks: KeyedMutex
+  readonly records: ReadonlyMap<string, VolumeRecord>
+  readonly operations: FileOperations
+  readonly writersOf: (name: string) => WithWriters
+}
+
+interface LoadedCopy {
+  readonly copyId: string | undefined
+  readonly state: PointState
+  /** The directory in /sys/fs/btrfs. */
+  readonly allocation: string | null
+}
+
+/** The restore points of this host's sized volumes. */
+export class LocalVolumePoints implements VolumePoints {
+  readonly #loaded = new Map<string, LoadedCopy>()
+  readonly #readers = new Set<{ readonly name: string; readonly id: string; readonly abort: AbortController }>()
+  /** Deletions take only this lock, so that they do not wait for a standby's snapshot. */
+  readonly #pointLocks = new KeyedMutex()
+
+  constructor(private readonly modules: PointModules) {}
+
+  state(name: string): PointState | null {
+    const record = this.modules.records.get(name)
+    if (!record || this.#loaded.get(name)?.copyId !== record.cluster?.copyId) this.#loaded.delete(name)
+    return this.#loaded.get(name)?.state ?? null
+  }
+
+  load(name: string): Promise<void> {
+    return this.#changeVolume(name, async () => {})
+  }
+
+  take(name: string, point: NewPoint): Promise<void> {
+    const { clock, records, writersOf } = this.modules
+    return this.#changeVolume(name, async (points) => {
+      if (this.#has(name, point.id)) return
+      const members = Object.keys(records.get(name)?.members ?? {}).sort()
+      let createdMs = 0
+      const withWriters: WithWriters = (device, snapshot) => {
+        createdMs = Math.floor(clock.now())
+        return writersOf(name)(device, snapshot)
+      }
+      await points.take(point.id, withWriters, () => ({ ...point, members, createdMs }))
+    })
+  }
+
+  markHandled(name: string, requestId: string): Promise<void> {
+    return this.#change(name, (points) => points.markHandled(requestId))
+  }
+
+  remove(name: string, ids: readonly string[]): Promise<void> {
+    return this.#change(name, (points) => {
+      for (const reader of this.#readers)
+        if (reader.name === name && ids.includes(reader.id))
+          reader.abort.abort(conflict('copyGone', `restore point ${shortPointId(reader.id)} is being deleted`))
+      return points.remove(ids)
+    })
+  }
+
+  reclaim(name: string): Promise<void> {
+    return this.#of(name).reclaim()
+  }
+
+  async space(name: string): Promise<PointSpace> {
+    const allocation = this.#loaded.get(name)?.allocation
+    const { blocks, bfree, bavail, bsize } = await statfs(this.#of(name).image.data)
+    const unwrittenBytes = Math.min(bavail * bsize, allocation ? readUnwrittenBytes(allocation) : 0)
+    return { usedBytes: (blocks - bfree) * bsize + unwrittenBytes, availableBytes: bavail * bsize - unwrittenBytes }
+  }
+
+  read<T>(
+    { name, id, member }: Parameters<VolumePoints['read']>[0],
+    read: (root: string, signal: AbortSignal) => Promise<T>,
+  ): Promise<T> {
+    return this.modules.operations.run({ copy: name }, async (signal) => {
+      const reader = { name, id, abort: new AbortController() }
+      await this.#pointLocks.run(name, async () => {
+        this.#require(name, id)
+        this.#readers.add(reader)
+      })
+      try {
+        const root = await memberDirectory(this.#of(name).dataOf(id), member)
+        return await withAnySignal([signal, reader.abort.signal], (any) => read(root, any))
+      } finally {
+        this.#readers.delete(reader)
+      }
+    })
+  }
+
+  isBeingRead(name: string, id: string): boolean {
+    return [...this.#readers].some((reader) => reader.name === name && reader.id === id)
+  }
+
+  prepareRestore(name: string, restore: Parameters<VolumePoints['prepareRestore']>[1]): Promise<void> {
+    return this.#changeVolume(name, async (points) => {
+      // The managers may be committing what an earlier daemon has prepared.
+      if (this.state(name)?.preparedRestoreId === restore.id) return
+      this.#require(name, restore.pointId)
+      await points.prepareRestore(restore, this.modules.clock)
+    })
+  }
+
+  endRestore(name: string, committedId: string): Promise<void> {
+    return this.#changeVolume(name, async (points) => {
+      if (committedId !== '') await points.applyRestore(committedId)
+      await points.discardRestore()
+    })
+  }
+
+  #has(name: string, id: string): boolean {
+    return this.state(name)?.points.some((point) => point.id === id) ?? false
+  }
+
+  #require(name: string, id: string): void {
+    if (!this.#has(name, id))
+      throw notFound('noSuchPoint', `restore point ${shortPointId(id)} of volume ${name} has been deleted`)
+  }
+
+  /** Runs a change while the volume can be neither mounted nor replaced. */
+  #changeVolume(name: string, change: (points: ImagePoints) => Promise<void>): Promise<void> {
+    return this.modules.locks.run(name, () => this.#change(name, change))
+  }
+
+  /** Runs a change, and reads the state again, also after a failure. */
+  #change(name: string, change: (points: ImagePoints) => Promise<void>): Promise<void> {
+    return this.#pointLocks.run(name, async () => {
+      const points = this.#of(name)
+      const copyId = this.modules.records.get(name)?.cluster?.copyId
+      // An image that is not mounted must not pass for one without points.
+      await access(points.image.data)
+      const [device = ''] = volumeLoopDevices([await realpath(points.image.top)])
+      const allocation = await allocationDirectory(device)
+      try {
+        await change(points)
+      } finally {
+        this.#loaded.set(name, { copyId, allocation, state: await points.load() })
+      }
+    })
+  }
+
+  #of(name: string): ImagePoints {
+    return new ImagePoints(new VolumeImage(join(this.modules.root, name), this.modules.tool))
+  }
+}

@@ -1,0 +1,56 @@
+// Which restore points a volume keeps (docs/reference/restore-points.md, "Retention"). Pure.
+import { volumeUsedPercent } from '../../common/index.js'
+import type { PointRecord, PointSpace } from '../../runtime/index.js'
+
+/** The bounds of the time between two periodic points, in ms. */
+const INTERVAL_MS_MIN = 10_000
+const INTERVAL_MS_MAX = 5 * 60_000
+/** Within those bounds, the retention has this many intervals. */
+const INTERVALS = 60
+/** How many points from before deploys and restores are kept. */
+const EVENT_POINTS_MAX = 10
+/** Points are deleted from this usage on, in percent. It is below the usage that raises an alert or stops a standby. */
+export const POINT_USAGE_PERCENT_MAX = 78
+/** All points are deleted if the present write rate would fill the volume within this time, in ms, */
+const FULL_WITHIN_MS = 3000
+/** and the volume has at least this usage, in percent. A short burst on a small volume must not cost its points. */
+const BURST_USAGE_PERCENT_MIN = 60
+
+/** Returns the time between two periodic points. */
+export const pointIntervalMs = (retentionMs: number): number =>
+  Math.min(INTERVAL_MS_MAX, Math.max(INTERVAL_MS_MIN, retentionMs / INTERVALS))
+
+const isPeriodic = (point: PointRecord): boolean => point.reason === 'periodic'
+
+/**
+ * Returns the points to delete because of their age. The distance between periodic points doubles whenever their age does.
+ *
+ * @param points the oldest first
+ * @param labelledMs the volume's retention; null if it has lost the label
+ */
+export function expiredPoints(points: readonly PointRecord[], labelledMs: number | null, nowMs: number): PointRecord[] {
+  const eventPoints = points.filter((point) => !isPeriodic(point)).slice(-EVENT_POINTS_MAX)
+  let keptMs = Number.NEGATIVE_INFINITY
+  return points.filter((point) => {
+    const retentionMs = labelledMs ?? point.retentionMs
+    // The clock may have been set back.
+    const ageMs = Math.abs(nowMs - point.createdMs)
+    if (ageMs >= retentionMs) return true
+    if (!isPeriodic(point)) return !eventPoints.includes(point)
+    const intervalMs = pointIntervalMs(retentionMs)
+    const periodMs = intervalMs * 2 ** Math.max(0, Math.floor(Math.log2(ageMs / intervalMs)) - 1)
+    if (Math.floor(keptMs / periodMs) === Math.floor(point.createdMs / periodMs)) return true
+    keptMs = point.createdMs
+    return false
+  })
+}
+
+/** Whether a volume is about to be full, so that there is no time to delete its points one by one. */
+export const isFillingUp = (space: PointSpace, bytesPerMs: number): boolean =>
+  volumeUsedPercent(space) >= BURST_USAGE_PERCENT_MIN && space.availableBytes <= bytesPerMs * FULL_WITHIN_MS
+
+/** Returns the point to delete for its space: the oldest, but the two latest from before a deploy or restore go last. */
+export function nextPointToDelete(points: readonly PointRecord[]): PointRecord | undefined {
+  const latest = points.filter((point) => !isPeriodic(point)).slice(-2)
+  return points.find((point) => !latest.includes(point)) ?? latest[0]
+}

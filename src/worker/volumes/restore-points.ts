@@ -1,0 +1,196 @@
+import {
+  RestorePoint,
+  type RestorePointReason,
+  RestorePointReport,
+  type RestorePointRequest,
+  type Task,
+  type Volume,
+} from '#proto'
+import {
+  type Clock,
+  conflict,
+  KeyedMutex,
+  newObjectId,
+  ShoalError,
+  SIZE_LABEL,
+  volumeUsedPercent,
+} from '../../common/index.js'
+import type { Logger } from '../../common/log.js'
+import { POINT_REASONS, pointRetentionMs } from '../../common/restore-points.js'
+import type { NewPoint, VolumeCopies } from '../../runtime/index.js'
+import { expiredPoints, POINT_USAGE_PERCENT_MAX, pointIntervalMs } from './point-retention.js'
+import { PointSpaceMonitor } from './point-space-monitor.js'
+import type { VolumeState } from './volume-state.js'
+
+export interface RestorePointModules {
+  readonly clock: Clock
+  readonly logger: Logger
+  readonly copies: VolumeCopies
+  readonly state: VolumeState
+  /** Called when `reports` may have changed. */
+  readonly onStatus: () => void
+}
+
+/** Takes and deletes the restore points of the volumes whose home this node is (docs/internals/restore-points.md). */
+export class RestorePoints {
+  readonly #space: PointSpaceMonitor
+  readonly #locks = new KeyedMutex()
+  /** The volumes for which an update is queued. */
+  readonly #queued = new Set<string>()
+  readonly #warnings = new Map<string, Pick<RestorePointReport, 'warning' | 'warningMs'>>()
+  /** When the last periodic point was attempted, by volume name. */
+  readonly #attemptedMs = new Map<string, number>()
+  /** The open requests that were handled, by volume name. A full volume cannot record them on disk. */
+  readonly #handled = new Map<string, readonly string[]>()
+  #isStopped = false
+
+  constructor(private readonly modules: RestorePointModules) {
+    this.#space = new PointSpaceMonitor({ ...modules, warn: (name, message) => this.#warn(name, message) })
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true
+    this.#space.stop()
+    for (const name of [...this.modules.copies.sizes.statuses().keys()]) await this.#locks.run(name, async () => {})
+  }
+
+  reports(): RestorePointReport[] {
+    const { copies } = this.modules
+    return [...copies.sizes.statuses().keys()].sort().flatMap((name) => {
+      const state = copies.points.state(name)
+      const volume = this.#volume(name)
+      const isUsed = state?.points.length || this.#warnings.has(name) || volume?.pointRestore || volume?.move?.point
+      if (!state || !(isUsed || volume?.pointRequests.length)) return []
+      return RestorePointReport.create({
+        ...this.#warnings.get(name),
+        copyId: copies.get(name)?.cluster?.copyId ?? '',
+        points: state.points.map(({ id, createdMs, reason, revisionId, members }) =>
+          RestorePoint.create({
+            id,
+            createdMs,
+            revisionId,
+            reason: POINT_REASONS.indexOf(reason) as RestorePointReason,
+            members: [...members],
+          }),
+        ),
+        handledRequestIds: [...new Set([...state.handledRequestIds, ...(this.#handled.get(name) ?? [])])],
+        preparedRestoreId: state.preparedRestoreId,
+        appliedRestoreId: state.appliedRestoreId,
+      })
+    })
+  }
+
+  /** Takes the points that are due and deletes the expired ones, in the background. */
+  poll(): void {
+    const { copies, logger } = this.modules
+    const statuses = copies.sizes.statuses()
+    for (const table of [this.#warnings, this.#attemptedMs, this.#handled])
+      for (const name of table.keys()) if (!statuses.has(name)) table.delete(name)
+    for (const [name, { mountError }] of statuses) {
+      if (mountError || this.#queued.has(name)) continue
+      this.#queued.add(name)
+      this.#locks
+        .run(name, () => this.#update(name))
+        .catch((caught: unknown) =>
+          logger.warn('failed to update restore points, retrying', {
+            volume: name,
+            error: ShoalError.from(caught).message,
+          }),
+        )
+    }
+  }
+
+  /** Takes the points that a deploy has requested of the task's volumes. Call it just before the task starts. */
+  async beforeStart(task: Task): Promise<void> {
+    for (const { name } of task.volumes)
+      for (const request of this.#volume(name)?.pointRequests ?? [])
+        await this.#locks.run(name, () => this.#handleRequest(name, request))
+  }
+
+  async #update(name: string): Promise<void> {
+    const { clock, copies, state, onStatus } = this.modules
+    const { points } = copies
+    this.#queued.delete(name)
+    if (this.#isStopped || !copies.sizes.statuses().has(name)) return
+    const before = points.state(name)
+    if (!before) await points.load(name)
+    for (const request of this.#volume(name)?.pointRequests ?? [])
+      if (request.dueAt) await this.#handleRequest(name, request)
+    const volume = this.#volume(name)
+    const retentionMs = pointRetentionMs(volume?.spec?.annotations?.labels)
+    // A restore needs its point, and a longer retention is not known before the managers answer.
+    if (!volume?.move?.point && (state.isSynced || state.nodeId() === '')) {
+      if (retentionMs) await this.#takePeriodic(name, retentionMs)
+      const expired = expiredPoints(points.state(name)?.points ?? [], retentionMs, clock.now())
+      const ids = expired.map(({ id }) => id).filter((id) => !points.isBeingRead(name, id))
+      if (ids.length > 0) await points.remove(name, ids)
+    }
+    this.#space.watch(name)
+    if (points.state(name) !== before) onStatus()
+  }
+
+  async #takePeriodic(name: string, retentionMs: number): Promise<void> {
+    const { clock, copies } = this.modules
+    const record = copies.get(name)
+    if (!record || record.sealedBy !== undefined) return
+    const lastMs =
+      this.#attemptedMs.get(name) ?? copies.points.state(name)?.points.at(-1)?.createdMs ?? record.createdMs
+    if (Math.abs(clock.now() - lastMs) < pointIntervalMs(retentionMs)) return
+    this.#attemptedMs.set(name, clock.now())
+    await this.#take(name, { id: newObjectId(), reason: 'periodic', revisionId: '', retentionMs }).catch(
+      (caught: unknown) => {
+        const message = `gets no restore points: ${ShoalError.from(caught).message}`
+        if (this.#warnings.get(name)?.warning !== message) this.#warn(name, message)
+      },
+    )
+  }
+
+  /** Handles a request once, since a later snapshot could have the deploy's changes. Never rejects: the deploy goes on. */
+  async #handleRequest(name: string, { id, revisionId, retentionMs }: RestorePointRequest): Promise<void> {
+    const {
+      copies: { points },
+      onStatus,
+    } = this.modules
+    const isOpen = (requestId: string): boolean =>
+      this.#volume(name)?.pointRequests.some((request) => request.id === requestId) ?? false
+    const handled = (this.#handled.get(name) ?? []).filter(isOpen)
+    if (!isOpen(id) || handled.includes(id)) return
+    try {
+      if (!points.state(name)) await points.load(name)
+      if (points.state(name)?.handledRequestIds.includes(id)) return
+      await this.#take(name, { id, reason: 'deploy', revisionId, retentionMs })
+      // The managers have stopped waiting, so the deploy's tasks may have run.
+      if (!isOpen(id)) await points.remove(name, [id])
+    } catch (caught) {
+      this.#warn(name, `got no restore point before the deploy: ${ShoalError.from(caught).message}`)
+    }
+    // If this fails, the entry below serves until the daemon restarts.
+    await points.markHandled(name, id).catch(() => {})
+    this.#handled.set(name, [...handled, id])
+    this.#space.watch(name)
+    onStatus()
+  }
+
+  async #take(name: string, point: NewPoint): Promise<void> {
+    const { points } = this.modules.copies
+    // While there are other points, deleting those may free the space.
+    if (!points.state(name)?.points.length && volumeUsedPercent(await points.space(name)) >= POINT_USAGE_PERCENT_MAX)
+      throw conflict('volumeFull', `at least ${POINT_USAGE_PERCENT_MAX} % of it are used; raise ${SIZE_LABEL}`)
+    await points.take(name, point)
+  }
+
+  /** Returns the volume's object if this node has its current copy. */
+  #volume(name: string): Volume | null {
+    const { copies, state } = this.modules
+    const identity = copies.get(name)?.cluster
+    const volume = state.volumes.get(identity?.volumeId ?? '')
+    return volume && volume.copyId === identity?.copyId ? volume : null
+  }
+
+  #warn(name: string, warning: string): void {
+    const { clock, logger, onStatus } = this.modules
+    logger.warn('restore points are incomplete', { volume: name, warning })
+    this.#warnings.set(name, { warning, warningMs: Math.floor(clock.now()) })
+    onStatus()
+  }
+}
