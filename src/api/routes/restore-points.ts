@@ -7,7 +7,7 @@ import { bool, type Query, text } from '../query.js'
 
 type P = { Params: { name: string; id: string } }
 
-/** The restore points of volumes (docs/api.md, "Restore points"). */
+/** The restore points of volumes (docs/api.md, "API extensions"). */
 export function registerRestorePoints(app: FastifyInstance, m: ApiModules): void {
   const features = () => m.cluster.features()
 

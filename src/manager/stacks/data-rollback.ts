@@ -4,7 +4,7 @@ import { conflict, invalid, notFound } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { type DataRollbackJson, RESTORE_POINTS, RESTORE_POINTS_LABEL } from '../../common/restore-points.js'
 import { millis, requireManagers, rollbackRevision } from '../objects/index.js'
-import { authorizePointRestore } from '../stack-policy/index.js'
+import { authorizePointRestore, isRestricted } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { beginInPlace, requireRestorable, restoredMembers, type VolumePoint } from '../volumes/begin-point-restore.js'
 import { bindDataPaths } from '../volumes/bind-data.js'
@@ -15,7 +15,6 @@ import { VolumeIndex } from '../volumes/volume-index.js'
 import { revisionsOf } from './revisions.js'
 import { currentDeployment, servicesOf } from './steps.js'
 import { haveSameDefinitions } from './stored-spec.js'
-import { isRestricted } from '../access/index.js'
 
 /** Returns what a rollback to a revision, or with 0 to the default one, would restore. @throws notFound; conflict */
 export function describeDataRollback(

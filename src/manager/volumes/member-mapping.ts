@@ -52,5 +52,5 @@ export function groupInOtherStack(source: GroupMembers, name: string): GroupMemb
 export const kindMismatch = (source: string, destination: string): Error =>
   conflict(
     'groupMismatch',
-    `cannot restore ${source} into ${destination}, since only one of them is a group: name two groups, or a member`,
+    `cannot restore ${source} into ${destination}, since only one of them is a group: name a member, or two groups`,
   )

@@ -1,11 +1,12 @@
 // The leader's requests for a restore point before a deploy (docs/internals/restore-points.md, "Before a deploy"). Pure.
 import { RestorePointRequest, type Service, type ServiceSpec, type Timestamp, type Volume } from '#proto'
 import { pointRetentionMs, RESTORE_POINTS } from '../../common/restore-points.js'
+import { isGroup } from '../../common/volume-kind.js'
 import { clusterMs, equal, hasFeature, isDeploying, managersSupport } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isHomeWorking } from './availability.js'
 import type { VolumeUse } from './contract.js'
-import { volumeName } from './lookup.js'
+import { memberNames, volumeName } from './lookup.js'
 import { pointReport, stackVolumes, wantsPoints } from './restore-points.js'
 import { currentCopy } from './sizes.js'
 import { homeUses, sampleTask } from './uses.js'
@@ -38,7 +39,12 @@ export function requestPoints(tx: Transaction, { specs, ...change }: StackChange
     const mounted = uses.filter(({ name }) => name === volumeName(volume)).map(({ labels }) => labels)
     const retentionMs = [...mounted, volume.spec?.annotations?.labels].map(pointRetentionMs).find(Boolean)
     if (!retentionMs || !canTakePoint(index, volume)) continue
-    const request = RestorePointRequest.create({ ...change, retentionMs, createdAt: tx.now })
+    const request = RestorePointRequest.create({
+      ...change,
+      retentionMs,
+      members: isGroup(volume) ? memberNames(tx, volume) : [],
+      createdAt: tx.now,
+    })
     tx.update('volume', { ...volume, pointRequests: [...volume.pointRequests, request].slice(-REQUESTS_MAX) })
   }
 }

@@ -36,7 +36,8 @@ export const wantsPoints = (volume: Volume): boolean => Boolean(pointRetentionMs
 /** Returns the volumes and groups that a stack's rollback may restore: its own, and external ones that only it mounts. */
 export function stackVolumes(index: VolumeIndex, stack: string): Volume[] {
   return listHomed(index.view).filter((volume) => {
-    if (stackOf(volume.spec) !== '') return stackOf(volume.spec) === stack
+    const owner = index.view.get('volumeOwner', volumeName(volume))?.stack || stackOf(volume.spec)
+    if (owner !== '') return owner === stack
     const users = index.services(volumeName(volume))
     return users.length > 0 && users.every(({ service }) => stackOf(service.spec) === stack)
   })

@@ -13,7 +13,8 @@ export interface PointRecord {
   readonly members: readonly string[]
 }
 
-export type NewPoint = Omit<PointRecord, 'createdMs' | 'members'>
+/** A point that is to be taken. With `members`, it does not count a group's other directories. */
+export type NewPoint = Omit<PointRecord, 'createdMs' | 'members'> & Partial<Pick<PointRecord, 'members'>>
 
 /** What a copy has on disk about restore points. */
 export interface PointState {

@@ -52,7 +52,9 @@ export class LocalVolumePoints implements VolumePoints {
     const { clock, records, writersOf } = this.modules
     return this.#changeVolume(name, async (points) => {
       if (this.#has(name, point.id)) return
-      const members = Object.keys(records.get(name)?.members ?? {}).sort()
+      const members = Object.keys(records.get(name)?.members ?? {})
+        .filter((member) => point.members?.includes(member) ?? true)
+        .sort()
       let createdMs = 0
       const withWriters: WithWriters = (device, snapshot) => {
         createdMs = Math.floor(clock.now())

@@ -104,3 +104,13 @@ test('an edit that would reach another service or hide merged keys is refused', 
   ])
     t.throws(() => editLabels(text, domain('a.test')), { message: /YAML anchor: set shoal.domain to "a.test"/ })
 })
+
+test('data gets restore points with its size, unless they are turned off', (t) => {
+  const sized = changedVolumeLabels({}, { size: '2G' })
+  t.deepEqual(sized, { 'shoal.size': '2G', 'shoal.restore-points': '1d' })
+  t.deepEqual(changedVolumeLabels(sized, { size: 'none' }), { 'shoal.size': 'none' })
+  t.like(changedVolumeLabels({}, { size: '2G', restorePoints: 'none' }), { 'shoal.restore-points': 'none' })
+  t.throws(() => changedVolumeLabels({}, { restorePoints: 'yes' }), {
+    message: /--restore-points "yes": give a duration/,
+  })
+})

@@ -33,7 +33,7 @@ export interface Remedy {
 }
 
 const VALUE = { type: 'string' } as const
-const FLAGS_WITH_VALUES = { copy: VALUE, node: VALUE, snapshot: VALUE, filter: VALUE, target: VALUE }
+const FLAGS_WITH_VALUES = { copy: VALUE, node: VALUE, point: VALUE, snapshot: VALUE, filter: VALUE, target: VALUE }
 const QUOTED_COMMAND = /[`"]shoal ([^`"]+)[`"]/g
 const LOSS = /\b(lacks?|without|empty|empties|loss|loses?|go(es)? back|replaces|a backup)\b/
 

@@ -49,6 +49,12 @@ export class VolumeModel {
     this.replace([[]])
   }
 
+  /** A command has returned to a restore point. The later writes are only in another point, which a move leaves behind. */
+  revert(writes: Writes): void {
+    for (const id of this.#expected.flat()) if (!writes.includes(id)) this.#kept.delete(id)
+    this.replace([writes])
+  }
+
   /** A command has announced the deletion of a retired copy. That never excuses the loss of current data. */
   prune(writes: Writes): void {
     const { current } = this

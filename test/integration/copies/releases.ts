@@ -16,7 +16,7 @@ const GROUPS: readonly Labels[] = [
   { 'shoal.group': 'data' },
   { 'shoal.group': 'other' },
 ]
-const SIZE: Labels = { 'shoal.size': '256M' }
+const SIZE: Labels = { 'shoal.size': '256M', 'shoal.restore-points': '1d' }
 const STANDBY: Labels = { ...SIZE, 'shoal.standby': '20s' }
 const AUTOMATIC: Labels = { ...STANDBY, 'shoal.failover.max-loss': '10m', 'shoal.failover.after': '20s' }
 const STORAGE: readonly Labels[] = [{}, {}, {}, {}, {}, { 'shoal.size': 'none' }, SIZE, STANDBY, STANDBY, AUTOMATIC]

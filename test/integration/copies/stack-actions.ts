@@ -2,6 +2,7 @@
 import type { Rng } from '../../../src/common/index.js'
 import { pick } from '../operations/generator.js'
 import { anyHost, converge, runCommand } from './operator.js'
+import { restorePoint, rollBackWithData } from './point-actions.js'
 import { relabelled } from './releases.js'
 import type { Stack } from './stack.js'
 
@@ -24,6 +25,8 @@ export const STACK_ACTIONS: Readonly<Record<string, StackAction>> = {
     after: ['deploy', 'change labels', 'convert'],
     run: (stack, rng) => runCommand(stack, rng, `stack rollback ${stack.name}`),
   },
+  'rollback with data': { weight: 2, run: rollBackWithData },
+  'restore point': { weight: 2, run: restorePoint },
   'change labels': { weight: 1, run: changeLabels },
   convert: { weight: 3, run: convert },
   move: { weight: 3, run: move },

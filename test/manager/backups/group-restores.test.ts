@@ -49,6 +49,14 @@ testBackups('a member is restored alone, also on another node, and the others ke
   await shop.restore({ volume: FILES, newName: DB, mayReplace: true })
   t.deepEqual(shop.read(), [[2], [2]])
   await t.throwsAsync(c.restore({ volume: GROUP, newName: DB, mayReplace: true }), { message: /name a member/ })
+
+  const staging = GROUP.replace('shop', 'staging')
+  const readStaging = () => [DB, FILES].flatMap((name) => shop.read(name.replace('shop', 'staging')))
+  await shop.restore({ volume: GROUP, newName: staging })
+  t.deepEqual(readStaging(), [[1], [2]])
+  await shop.backUp()
+  await shop.restore({ volume: GROUP, newName: staging, mayReplace: true })
+  t.deepEqual(readStaging(), [[2], [2]])
 })
 
 testBackups("a member's restore that is cancelled or interrupted changes nothing", async (t, c) => {

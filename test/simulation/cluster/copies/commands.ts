@@ -5,6 +5,7 @@ import {
   DeployRequest,
   FailoverVolumeRequest,
   MoveVolumeRequest,
+  RestoreFromPointRequest,
   type ServiceSpec,
   StartBackupRequest,
   StartRestoreRequest,
@@ -13,12 +14,13 @@ import {
 import { followRuns } from '../../../../src/api/backup-progress.js'
 import { followRepairs } from '../../../../src/api/backup-repair.js'
 import { pruneRetiredCopies } from '../../../../src/api/prune-retired.js'
+import { discardText } from '../../../../src/cli/volume/points.js'
 import { conflict, newObjectId, notFound, unavailable } from '../../../../src/common/index.js'
 import type { Manager } from '../../../../src/manager/index.js'
 import { rollbackRevision } from '../../../../src/manager/objects/index.js'
 import { findVolume } from '../../../../src/manager/volumes/index.js'
 import type { Command, Verb } from '../../../integration/copies/command.js'
-import { removeService } from '../commands.js'
+import { deployStack, removeService } from '../commands.js'
 import type { Daemon } from '../model/daemon.js'
 import type { Simulation } from '../simulation.js'
 
@@ -35,7 +37,8 @@ export interface CommandContext {
 const STOP_MS = 5000
 
 export const COMMANDS: Record<Verb, (context: CommandContext, command: Command) => Promise<unknown>> = {
-  async 'stack rollback'(context, { args: [stack = ''] }) {
+  async 'stack rollback'(context, { args: [stack = ''], flags }) {
+    if (flags['with-data']) return rollBackWithData(context, stack)
     const revision = rollbackRevision(await context.features.stacks.revisions(stack))
     if (!revision) throw notFound('noRevision', `stack ${stack} has no earlier revision`)
     await deploy(context, stack, revision.services, revision.number)
@@ -59,6 +62,8 @@ export const COMMANDS: Record<Verb, (context: CommandContext, command: Command) 
     await features.volumes.failover(FailoverVolumeRequest.create({ name, copyId, ageMs }))
   },
   async 'volume restore'(context, { args: [volume], flags }) {
+    if (flags.point)
+      return restorePoint(context, RestoreFromPointRequest.create({ name: volume, point: String(flags.point) }))
     const choice = { node: String(flags.node ?? ''), snapshot: String(flags.snapshot ?? '') }
     const request = StartRestoreRequest.create({ volume, ...choice, force: true })
     const { runs, warnings } = await context.features.backups.startRestore(request)
@@ -99,6 +104,31 @@ export const COMMANDS: Record<Verb, (context: CommandContext, command: Command) 
     const options = { backsUp: !flags['no-backup'], removesDamaged: Boolean(flags['remove-damaged']) }
     await followRepairs(follower(context), runs, options)
   },
+}
+
+async function rollBackWithData({ sim, features, print }: CommandContext, stack: string): Promise<void> {
+  const revisions = await features.stacks.revisions(stack)
+  const { Revision, RestorePoint, Volumes } = await features.stacks.dataRollback(stack, 0)
+  for (const volume of Volumes) print(discardText(volume))
+  const { services } = revisions.find(({ number }) => number === Revision)!
+  const options = DeploymentOptions.create({ rollbackTo: Revision })
+  const { dataRestore, error } = await deployStack(sim, stack, services, {
+    id: newObjectId(),
+    options,
+    restorePoint: RestorePoint,
+  })
+  if (!dataRestore?.committedAt) throw conflict('notRestored', error)
+}
+
+async function restorePoint({ sim, features, print }: CommandContext, request: RestoreFromPointRequest): Promise<void> {
+  const started = await features.volumes.restoreFromPoint(request)
+  print(discardText(started))
+  for (;;) {
+    const { State, Message } = await features.volumes.pointRestoreStatus({ name: request.name, id: started.ID })
+    if (State === 'completed') return
+    if (State === 'failed') throw conflict('notRestored', Message)
+    await sim.clock.sleep(500)
+  }
 }
 
 /** `stack deploy --detach`, or with `rollbackTo` a rollback to that revision. */

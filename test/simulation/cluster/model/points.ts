@@ -32,7 +32,9 @@ export function pointsOf(host: Host, process: Process): VolumePoints {
       change(name, ({ points }) => {
         if (has(name, point.id)) return {}
         copyDirectory(directories, live(name), pathOf(name, point.id))
-        const members = Object.keys(disk.active.get(name)!.members ?? {})
+        const members = Object.keys(disk.active.get(name)!.members ?? {}).filter(
+          (member) => point.members?.includes(member) ?? true,
+        )
         return { points: [...points, { ...point, members, createdMs: Math.floor(process.now()) }] }
       }),
     markHandled: (name, id) =>
