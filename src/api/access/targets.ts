@@ -94,6 +94,7 @@ export const readVolumeInPath: Target = ({ request, scope }) =>
   authorizeCopyRead(scope.view(), scope.caller, {
     name: paramsOf(request).name,
     copyId: text(request.query as Query, 'copy'),
+    readsPoint: text(request.query as Query, 'point') !== '',
   })
 
 /** The volume that adopts the retired copy in the parameter `copy`. */

@@ -9,7 +9,7 @@ import { homeUses } from '../volumes/uses.js'
 import { VolumeIndex } from '../volumes/volume-index.js'
 import { mayDeploy, requireAdmin } from './caller.js'
 import { shown } from './scope.js'
-import { authorizeUsers, ownVolumeFilter, requireOwnVolume } from './volumes.js'
+import { authorizePointRead, authorizeUsers, ownVolumeFilter, requireOwnVolume } from './volumes.js'
 
 /** A volume, and the node that a request names for it. */
 interface VolumeOnNode {
@@ -27,8 +27,9 @@ export function ownCopyFilter(view: ReadView, caller: Caller): (copy: VolumeCopy
 export function authorizeCopyRead(
   view: ReadView,
   caller: Caller,
-  { name, copyId }: { readonly name: string; readonly copyId: string },
+  { name, copyId, readsPoint }: { readonly name: string; readonly copyId: string; readonly readsPoint?: boolean },
 ): void {
+  if (readsPoint) authorizePointRead(view, caller, name)
   requireOwnVolume(view, caller, name)
   const copies = new VolumeIndex(view)
     .copiesContaining(name)

@@ -7,6 +7,7 @@ import { VolumeCatalog } from '../backups/volume-catalog.js'
 import { stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { findVolume, homeName, volumeObject } from '../volumes/lookup.js'
+import { groupInOtherStack } from '../volumes/member-mapping.js'
 import { pointsOf } from '../volumes/restore-points.js'
 import { VolumeIndex } from '../volumes/volume-index.js'
 import { authorizeService } from './authorize.js'
@@ -41,7 +42,12 @@ export function authorizeBackup(view: ReadView, caller: Caller, access: BackupAc
   // A group may have, or have had, a volume that its stack was only granted.
   const readsData = verb === 'restore' || verb === 'read the backups of' || verb === 'verify the backups of'
   const members = readsData ? [...catalog.members(volume), ...backedUpMembers(view, volume)] : []
-  for (const name of new Set([volume, destination || volume, ...members])) {
+  // A group's backup also replaces or creates the members of the other group.
+  const source = { name: volume, stack: requireOwnVolume(view, caller, volume), members }
+  const replaced = destination
+    ? [...catalog.members(destination), ...(groupInOtherStack(source, destination)?.members ?? [])]
+    : []
+  for (const name of new Set([volume, destination || volume, ...members, ...replaced])) {
     const scope = new StackScope(view, requireOwnVolume(view, caller, name))
     const object = `volume ${shown(name)}`
     const denials = checkBackupTarget(target, scope)
@@ -70,6 +76,13 @@ export function authorizeVolumeWrite(view: ReadView, caller: Caller, name: strin
   authorizeUsers(view, caller, { name, verb: 'fill' })
 }
 
+/** Checks a read of restore points. Those of a group may contain a volume that the stack was only granted. @throws forbidden */
+export function authorizePointRead(view: ReadView, caller: Caller, name: string): void {
+  const volume = volumeObject(view, name)
+  const members = volume ? pointsOf(view, volume).flatMap((point) => point.members) : []
+  for (const read of new Set([name, ...members])) requireOwnVolume(view, caller, read)
+}
+
 /** Checks that the caller owns the volumes that a restore from a point reads and replaces. @throws forbidden */
 export function authorizePointRestore(
   view: ReadView,
@@ -78,11 +91,8 @@ export function authorizePointRestore(
 ): void {
   const catalog = new VolumeCatalog(view)
   const replaced = destination || volume
-  const source = volumeObject(view, volume)
-  // A point may contain a volume that the stack was only granted.
-  const copied = source && destination ? pointsOf(view, source).flatMap(({ members }) => members) : []
-  for (const name of new Set([volume, replaced, ...catalog.members(replaced), ...copied]))
-    requireOwnVolume(view, caller, name)
+  if (destination) authorizePointRead(view, caller, volume)
+  for (const name of new Set([volume, replaced, ...catalog.members(replaced)])) requireOwnVolume(view, caller, name)
   authorizeUsers(view, caller, { name: homeName(view, replaced), verb: 'restore' })
 }
 
