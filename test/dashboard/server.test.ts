@@ -409,4 +409,9 @@ test('a log search merges its sources, keeps the lines nearest to an incident, a
     )
     t.deepEqual(rest, { isTruncated: true, warnings: ['w2 is down'], errors: ['not your stack'] })
   }
+  engine.routes['GET /shoal/gateway/logs'] = (response) => {
+    const items = [...Array(640).fill({ Text: 'long', Partial: true }), { Text: 'its end' }, { Text: 'next' }]
+    response.end(items.map((item) => `${JSON.stringify({ Type: 'line', ...item })}\n`).join(''))
+  }
+  t.like((await search('source=gateways')).lines, [{ text: 'long' }, { text: 'next' }])
 })

@@ -35,6 +35,7 @@ export async function sendLogSearch(socket: WebSocket, query: URLSearchParams, e
 class LogSearch {
   readonly #warnings = new Set<string>()
   readonly #errors = new Set<string>()
+  #isTruncated = false
 
   constructor(
     private readonly engine: EngineClient,
@@ -47,21 +48,20 @@ class LogSearch {
     if (sources.size > LOG_SOURCES_MAX)
       throw new Error(`a search covers at most ${LOG_SOURCES_MAX} stacks and services: choose one`)
     const lines: FoundLine[] = []
-    let isTruncated = false
     for (const range of rangesOf(this.query)) {
       let kept: FoundLine[] = []
       for (const source of sources) {
         this.signal.throwIfAborted()
         const merged = [...kept, ...(await this.#read(source, range))].sort((a, b) => a.timeMs - b.timeMs)
-        isTruncated ||= merged.length > range.limit
+        this.#isTruncated ||= merged.length > range.limit
         kept = range.keep === 'first' ? merged.slice(0, range.limit) : merged.slice(-range.limit)
       }
       lines.push(...kept)
     }
-    return { lines, isTruncated, warnings: [...this.#warnings], errors: [...this.#errors] }
+    return { lines, isTruncated: this.#isTruncated, warnings: [...this.#warnings], errors: [...this.#errors] }
   }
 
-  /** Returns the matches of one source. If there are more than the limit, so has the result. */
+  /** Returns the matches of one source. Without a pattern, it skips all but the first piece of a long line. */
   async #read(source: string, { since, until, keep, limit }: Range): Promise<FoundLine[]> {
     const query: LogSearchQuery = {
       ...selectorOf(source),
@@ -72,10 +72,14 @@ class LogSearch {
     }
     const path = source === GATEWAY_LOG_SOURCE ? GATEWAY_LOG_SEARCH_PATH : LOG_SEARCH_PATH
     const lines: FoundLine[] = []
+    const unfinished = new Set<string>()
+    let count = 0
     try {
       const stream = addAbortSignal(this.signal, await this.engine.stream('GET', path, { query }))
       for await (const object of jsonObjects(stream)) {
         const item = object as unknown as LogSearchItemJson
+        if (item.Type === 'line' && keep === 'last' && ++count > limit) this.#isTruncated = true
+        if (item.Type === 'line' && !query.grep && continuesLine(item, unfinished)) continue
         if (item.Type === 'line' || item.Type === 'gap') lines.push(foundLine(item))
         else if (item.Type === 'error') this.#errors.add(item.Message)
         else this.#warnings.add(item.Message)
@@ -110,6 +114,14 @@ function selectorOf(source: string): Pick<LogSearchQuery, 'service' | 'stack'> {
   if (!type)
     throw new Error(`invalid source ${JSON.stringify(source)}: use service/NAME, stack/NAME or ${GATEWAY_LOG_SOURCE}`)
   return { [type]: name }
+}
+
+/** Whether this is a later piece of a long line. Updates `unfinished`, the streams whose last line has not ended. */
+function continuesLine(line: LogLineJson, unfinished: Set<string>): boolean {
+  const stream = `${line.NodeID} ${line.TaskID} ${line.Stream}`
+  const isContinuation = unfinished.delete(stream)
+  if (line.Partial) unfinished.add(stream)
+  return isContinuation
 }
 
 function foundLine(item: LogLineJson | LogGapJson): FoundLine {

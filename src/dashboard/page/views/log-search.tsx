@@ -14,7 +14,7 @@ import { displayed } from '../state/use-log.js'
 import { Line } from './log-viewer.js'
 
 const TEXT_FIELDS = [
-  { name: 'grep', label: 'Pattern', placeholder: '(?i)error|timeout' },
+  { name: 'grep', label: 'Pattern', placeholder: 'Regular expression' },
   { name: 'since', label: 'Since', placeholder: '2h or 2027-01-04T03:00:00Z' },
   { name: 'until', label: 'Until', placeholder: 'now' },
 ] as const
@@ -39,7 +39,7 @@ export function LogSearchPage({ cluster, query }: SearchProps): VNode {
         <Results key={`${attempt} ${query}`} cluster={cluster} query={query} />
       ) : (
         <Empty icon="search" title="No search yet">
-          The pattern is a regular expression. Without one, all lines match.
+          The pattern is a regular expression, such as <code>(?i)error|timeout</code>. Without one, all lines match.
         </Empty>
       )}
     </Page>
