@@ -97,7 +97,7 @@ export function requestFor(receiver: AlertReceiver, notification: Notification):
   if (!email) return webhookRequest(receiver, notification)
   const body = textOf(notification, PLAIN)
   // A command that is cut off can be another valid command.
-  const summary = printable(body.split('\n')[0]!, SUBJECT_SUMMARY_LENGTH).replace(/`?\bshoal .*…$/, '…')
+  const summary = printable(body.split('\n')[0]!, SUBJECT_SUMMARY_LENGTH).replace(/`?\bshoal .*\u2026$/, '…')
   return {
     url: email.serverUrl,
     email,
