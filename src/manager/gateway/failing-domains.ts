@@ -47,7 +47,7 @@ function problemOf(view: ReadView, { route: failure, gateways }: Failure): Probl
     kind: 'domain_failing',
     subject: { type: 'domain', name: domain, ...(path && { id: domain + path }) },
     cause: `${errors}: ${cause}`,
-    remedy: lostTasksRemedy(view, service, name) ?? remedy,
+    remedy: lostTasksRemedy(view, service, name) ?? replacedTasksRemedy(view, service, failure) ?? remedy,
     ...(otherGateways.length === 0 && { reportedBy: onlyGateway!.id }),
     causedBy: [
       serviceOutage(name),
@@ -68,6 +68,16 @@ function lostTasksRemedy(view: ReadView, service: Service, name: string): string
   if (node)
     return `check node ${nodeName(node)}, which had a task of the service and does not respond; see shoal service ps ${name}`
   return running.length === 0 && tasks.length > 0 ? `no task of the service runs: see shoal service ps ${name}` : null
+}
+
+/** Returns the remedy for connection errors that may date from before a lost task was replaced; otherwise null. */
+function replacedTasksRemedy(view: ReadView, service: Service, failure: FailingRoute): string | null {
+  const node = view
+    .tasksOfService(service.id)
+    .flatMap((task) => view.get('node', task.nodeId) ?? [])
+    .find(missesHeartbeats)
+  if (!node || !failure.hasConnectErrors) return null
+  return `errors from the failure of node ${nodeName(node)} end by themselves; if they go on, see shoal domain explain ${failure.domain}`
 }
 
 function diagnose(

@@ -62,6 +62,12 @@ test('a domain that gateways report as failing is one problem, unless its servic
   const { nodeId } = c.running(serviceId)[0]!
   await c.lose(nodeId)
   t.regex(remedy(), new RegExp(`^check node ${nodeId}, which had a task`))
+  await c.clock.advance(30_000)
+  await c.store.update((tx) => {
+    const gateway = GatewayStatus.create({ failingRoutes })
+    for (const node of tx.list('node')) tx.update('node', { ...node, description: { ...node.description!, gateway } })
+  })
+  t.regex(remedy(), /^errors from the failure of node n\d end by themselves/)
   await c.operate(serviceId, ServiceAction.SERVICE_STOP)
   t.deepEqual(lines(), [])
 })
