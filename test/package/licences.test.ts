@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 
-const PERMISSIVE = /^(MIT|ISC|Apache-2\.0|0BSD|BSD-[23]-Clause|Unlicense)$/
+const PERMISSIVE = /^(MIT|MIT-0|ISC|Apache-2\.0|0BSD|BSD-[23]-Clause|Unlicense)$/
 
 /** They are development dependencies, but bundled into the dashboard's page. */
 const IN_THE_PAGE = /^node_modules\/(preact|uplot|@xterm\/.*)$/
