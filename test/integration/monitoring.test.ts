@@ -2,7 +2,9 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
+import type { LogSearchResult } from '../../src/dashboard/protocol.js'
 import { netnsPath } from '../../src/lab/kernel.js'
+import { runDashboard } from '../dashboard/client.js'
 import { SMTP_LOGIN, startSmtpServer } from '../support/smtp-server.js'
 import { ComposeFolder } from './compose-kit.js'
 import { background, getInLab, METRICS_FLAGS, METRICS_PORT, startWebhook } from './monitoring.js'
@@ -139,6 +141,15 @@ test.serial('a stack is watched, read and rolled back as a whole; alerts and met
   await folder.shoal('alert', 'unsilence', silence)
   await folder.shoal('alert', 'rm', 'ops', 'phone', 'smtp', 'smtps')
   t.notRegex(readFileSync(m1.log, 'utf8'), /hunter2/)
+
+  // The line is before the first of these times, and after the second.
+  const { client } = await runDashboard(t, ['-H', `unix://${m1.socket}`, 'dashboard'])
+  for (const around of [new Date(), new Date(Date.now() - 3_600_000)]) {
+    const search = await client.open(`/api/log-search?source=stack/*&grep=t.o&since=2h&around=${around.toISOString()}`)
+    await search.closed
+    const { lines, errors } = JSON.parse(search.messages[0]!) as LogSearchResult
+    t.deepEqual([errors, lines.map(({ source, text }) => `${source} ${text.trim()}`)], [[], ['s_b.1@m1 two']])
+  }
 
   const metrics = await getInLab(l, `http://${m1.address}:${METRICS_PORT}/metrics`)
   for (const pattern of [

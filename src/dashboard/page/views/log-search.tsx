@@ -2,7 +2,7 @@ import { Fragment, type VNode } from 'preact'
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import { printable } from '../../../common/printable.js'
 import { isAdmin } from '../../permissions.js'
-import { type FoundLine, GATEWAY_LOG_SOURCE, LOG_SOURCES_MAX } from '../../protocol.js'
+import { type FoundLine, GATEWAY_LOG_SOURCE } from '../../protocol.js'
 import { Empty, Loading, Notice, Page } from '../components/layout.js'
 import { capitalized, clockTime, counted, dayText } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
@@ -36,7 +36,7 @@ export function LogSearchPage({ cluster, query }: SearchProps): VNode {
     <Page title="Logs" summary="Search the lines of tasks, and those that the nodes have kept">
       <SearchForm cluster={cluster} query={query} onSearch={search} />
       {query ? (
-        <Results key={`${attempt} ${query}`} cluster={cluster} query={query} />
+        <Results key={`${attempt} ${query}`} query={query} />
       ) : (
         <Empty icon="search" title="No search yet">
           The pattern is a regular expression, such as <code>(?i)error|timeout</code>. Without one, all lines match.
@@ -57,18 +57,14 @@ function fieldsOf(query: string): Record<'sources' | 'grep' | 'since' | 'until',
   }
 }
 
-/** Returns the sources that together cover all services. */
-const allSources = ({ services }: Cluster): string[] => [
-  ...new Set([...services.values()].map(({ name, stack }) => (stack ? `stack/${stack}` : `service/${name}`))),
-]
-
 function SearchForm({ cluster, query, onSearch }: SearchProps & { onSearch: (address: string) => void }): VNode {
   const searched = useMemo(() => fieldsOf(query), [query])
   const [fields, setFields] = useState(searched)
   useLayoutEffect(() => setFields(searched), [searched])
   const user = useStore(userStore)
   const services = [...cluster.services.values()].map(({ name }) => `service/${name}`)
-  const options = new Set(['', searched.sources, ...allSources(cluster), ...services].sort(compareNames))
+  const stacks = [...cluster.services.values()].flatMap(({ stack }) => (stack ? `stack/${stack}` : []))
+  const options = new Set(['', searched.sources, ...stacks, ...services].sort(compareNames))
   if (isAdmin(user)) options.add(GATEWAY_LOG_SOURCE)
   const submit = (event: Event): void => {
     event.preventDefault()
@@ -109,11 +105,9 @@ function SearchForm({ cluster, query, onSearch }: SearchProps & { onSearch: (add
   )
 }
 
-function Results({ cluster, query }: SearchProps): VNode {
+function Results({ query }: { query: string }): VNode {
   const parameters = new URLSearchParams(query)
-  // A new service does not repeat the search. One source above the limit is enough for the server's refusal.
-  const [defaultSources] = useState(() => allSources(cluster).slice(0, LOG_SOURCES_MAX + 1))
-  if (!parameters.has('source')) for (const source of defaultSources) parameters.append('source', source)
+  if (!parameters.has('source')) parameters.set('source', 'stack/*')
   const result = useLogSearch(parameters.toString())
   if (!result) return <Loading />
   const { lines, isTruncated, warnings, errors } = result
