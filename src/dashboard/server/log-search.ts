@@ -1,7 +1,7 @@
 // Searches the logs of several services or stacks for the page. The engine filters the lines, and applies the user's role.
 import { addAbortSignal } from 'node:stream'
 import type { WebSocket } from 'ws'
-import { type EngineClient, isUnknownRoute, jsonObjects } from '../../common/engine-client.js'
+import { type EngineClient, jsonObjects } from '../../common/engine-client.js'
 import {
   GATEWAY_LOG_SEARCH_PATH,
   LOG_SEARCH_PATH,
@@ -11,7 +11,7 @@ import {
   type LogSearchQuery,
 } from '../../common/log-search.js'
 import { type FoundLine, GATEWAY_LOG_SOURCE, LOG_SOURCES_MAX, type LogSearchResult } from '../protocol.js'
-import { messageOf } from './engine-calls.js'
+import { messageOf, statusOf } from './engine-calls.js'
 import { LIMITS } from './options.js'
 import { timeMs } from './views.js'
 
@@ -86,7 +86,8 @@ class LogSearch {
         if (keep === 'first' && lines.length > limit) break
       }
     } catch (e) {
-      this.#errors.add(isUnknownRoute(e) ? 'this daemon cannot search logs: upgrade it to 0.5.0' : messageOf(e))
+      const isOlderDaemon = statusOf(e) === 404 && messageOf(e).includes('page not found')
+      this.#errors.add(isOlderDaemon ? 'this daemon cannot search logs: upgrade it to 0.5.0' : messageOf(e))
     }
     return lines
   }
