@@ -27,6 +27,27 @@ static const struct {
 };
 #define COUNT(a) (sizeof(a) / sizeof *(a))
 
+/*
+ * Returns the names of the NAME=VALUE options in `data`, which it overwrites. The list ends at a password: that may contain commas, so what
+ * follows may be a part of it.
+ */
+static char *option_names(char *data)
+{
+	char *names = xmalloc(strlen(data) + sizeof ",..."), *save = NULL;
+	*names = 0;
+	for (char *word = strtok_r(data, ",", &save); word; word = strtok_r(NULL, ",", &save)) {
+		char *equals = strchr(word, '=');
+		if (!equals)
+			continue;
+		*equals = 0;
+		strcat(strcat(names, *names ? "," : ""), word);
+		/* CIFS also takes user=NAME%PASSWORD. */
+		if (strcasestr(word, "pass") || strcasestr(word, "secret") || strchr(equals + 1, '%'))
+			return strcat(names, strtok_r(NULL, ",", &save) ? ",..." : "");
+	}
+	return names;
+}
+
 int command_mount(const char *source, const char *target, const char *type, const char *options)
 {
 	unsigned long flags = 0, propagation = 0;
@@ -44,8 +65,14 @@ int command_mount(const char *source, const char *target, const char *type, cons
 		if (!known)
 			strcat(strcat(data, *data ? "," : ""), word);
 	}
-	if (mount(source, target, type, flags, *data ? data : NULL) != 0)
-		report_fail(errno, target, "failed to mount local volume: mount %s:%s, flags: 0x%lx, data: %s", source, target, flags, data);
+	if (mount(source, target, type, flags, *data ? data : NULL) != 0) {
+		int saved = errno;
+		/* Viewers and logs get this message. The address of a server may have credentials too. */
+		bool is_path = source[0] == '/' && source[1] != '/';
+		const char *names = option_names(data);
+		report_fail(saved, target, "failed to mount local volume: mount %s:%s, flags: 0x%lx%s%s", is_path ? source : type, target, flags,
+			    *names ? ", options: " : "", names);
+	}
 	/* The first call of a bind mount takes no flags but rec. */
 	unsigned long later = flags & ~(unsigned long)(MS_BIND | MS_REC);
 	if ((flags & MS_BIND) && later && mount(NULL, target, NULL, MS_REMOUNT | MS_BIND | later, NULL) != 0) {

@@ -26,3 +26,28 @@ const RULES: readonly (readonly [RegExp, string])[] = [
  */
 export const redactSecrets = (text: string): string =>
   RULES.reduce((result, [pattern, replacement]) => result.replace(pattern, replacement), text)
+
+/** A shorter value would also be found in a message's own words. */
+const VALUE_LENGTH_MIN = 6
+/** The names of options whose values are removed at any length. */
+const CREDENTIAL_NAME = /pass|secret|token|key/i
+
+/**
+ * Replaces the values of a driver's options in its message with their names, as "<password>". That includes the values
+ * inside a list such as "user=a,password=b", and those that the driver has quoted for JSON or a URL.
+ */
+export function redactOptionValues(text: string, options: Readonly<Record<string, string>>): string {
+  const listed = Object.values(options).flatMap((value) =>
+    [...value.matchAll(/(?:^|,)([\w.-]+)=((?:,,|[^,])+)/g)].map(([, name, inner]) => [name!, inner!] as const),
+  )
+  const names = new Map<string, string>()
+  for (const [name, value] of [...Object.entries(options), ...listed]) {
+    if (value.length < (CREDENTIAL_NAME.test(name) ? 1 : VALUE_LENGTH_MIN)) continue
+    const inUrl = encodeURIComponent(value.replace(/\p{Surrogate}/gu, '\ufffd'))
+    for (const form of [value, value.replaceAll(',,', ','), JSON.stringify(value).slice(1, -1), inUrl])
+      names.set(form, name)
+  }
+  return [...names]
+    .sort(([a], [b]) => b.length - a.length)
+    .reduce((rest, [form, name]) => rest.replaceAll(form, () => `<${name}>`), text)
+}

@@ -2,10 +2,12 @@
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer, type RequestListener, type Server } from 'node:http'
 import { join } from 'node:path'
+import { inspect } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
 import { type Clock, nullLogger, ShoalError, systemClock } from '../../src/common/index.js'
 import { PluginClient, Plugins } from '../../src/runtime/index.js'
 import { findPlugin, parseAddress, pluginNames } from '../../src/runtime/plugin/discovery.js'
+import { PluginDriver } from '../../src/runtime/volume/plugin-driver.js'
 import { temporaryDirectory } from './image-kit.js'
 
 // The clock's timers keep no process alive.
@@ -161,4 +163,18 @@ test('one that is still being started is waited for, one that was taken away is 
   t.deepEqual(waits.splice(0), [1000, 2000])
   await plugins.waitForPlugin('never')
   t.deepEqual(waits, [1000, 2000, 4000, 8000])
+})
+
+test("a volume plugin's error has the names of the options that it quotes, and not their values", async (t) => {
+  const socket = join(temporaryDirectory(t), 's')
+  const options = { password: '7& hunter', o: 'vers=3,secret=$hunter,,2' }
+  const Err = 'mount -p 7& hunter -s $hunter,2 /login?p=7%26%20hunter: exit status 3'
+  await serve(t, socket, (_, res) => res.end(JSON.stringify({ Err })))
+  const client = new PluginClient('share', { socket }, systemClock)
+  const driver = new PluginDriver('share', { get: async () => ({ client }) } as unknown as Plugins)
+  for (const call of [() => driver.create('v', options), () => driver.mount('v', 'c', options)]) {
+    const error = await failure(t, call())
+    t.regex(error.message, /: mount -p <password> -s <secret> \/login\?p=<password>: exit status 3$/)
+    t.notRegex(inspect(error), /hunter/)
+  }
 })

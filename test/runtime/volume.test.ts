@@ -12,6 +12,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
+import { inspect } from 'node:util'
 import test from 'ava'
 import { nullLogger, ShoalError, systemClock, systemRng } from '../../src/common/index.js'
 import { createVolumeService, type VolumeService } from '../../src/runtime/index.js'
@@ -172,6 +173,25 @@ test('tmpfs and bind volumes are mounted for their first user, with their option
   t.regex(e!.message, /failed to mount local volume: mount .*nothing.*No such file/)
   t.deepEqual(last.users('missing'), [])
   t.false(mounted(missing.mountpoint))
+  // The error has the names of options, and no part of a value.
+  const lists = [
+    'password=7&hunter',
+    'pass=$hunter',
+    'secret=hunter==',
+    'password=a,,hunter=b',
+    'user=a%b,hunter=c',
+    'x=a hunter',
+  ]
+  for (const [i, list] of lists.entries()) {
+    await last.create({
+      name: `share${i}`,
+      options: { type: 'absentfs', device: '//a:hunter@server/b', o: `vers=3,${list}` },
+    })
+    const error = await t.throwsAsync(last.mount(`share${i}`, 'c'), {
+      message: new RegExp(`options: vers,${list.split('=')[0]}\\b`),
+    })
+    t.notRegex(inspect(error), /hunter/)
+  }
 })
 
 test('a volume whose container never got a record goes after a crash, one that is used stays', async (t) => {

@@ -1,5 +1,5 @@
 import { isAbsolute } from 'node:path'
-import { internal, isKind, notFound } from '../../common/index.js'
+import { internal, isKind, notFound, redactOptionValues, ShoalError } from '../../common/index.js'
 import type { Plugins } from '../plugin/registry.js'
 
 /** dockerd's limit for calls that may have to provide storage, in ms. Others are shorter. */
@@ -26,6 +26,14 @@ export interface PluginVolume {
 const isFailed = (caught: unknown): boolean => (caught as { code?: string }).code === 'pluginFailed'
 const record = (x: unknown): Record<string, unknown> =>
   x !== null && typeof x === 'object' && !Array.isArray(x) ? (x as Record<string, unknown>) : {}
+
+/** Throws a plugin's error without the values of the volume's options. Plugins quote the commands that have failed. */
+function rethrowRedacted(caught: unknown, options: Readonly<Record<string, string>>): never {
+  if (!isFailed(caught)) throw caught
+  const { code, fields } = ShoalError.from(caught)
+  const said = redactOptionValues(String(fields.said), options)
+  throw internal(code, `${fields.method}: ${said}`, { ...fields, said })
+}
 
 /** A plugin that keeps volumes. It speaks docker's volume plugin protocol, version 1. */
 export class PluginDriver {
@@ -63,7 +71,9 @@ export class PluginDriver {
   }
 
   async create(name: string, options: Readonly<Record<string, string>>): Promise<void> {
-    await this.#call('Create', { Name: name, Opts: options }, LONG_TIMEOUT_MS)
+    await this.#call('Create', { Name: name, Opts: options }, LONG_TIMEOUT_MS).catch((caught: unknown) =>
+      rethrowRedacted(caught, options),
+    )
   }
 
   async remove(name: string): Promise<void> {
@@ -71,8 +81,10 @@ export class PluginDriver {
   }
 
   /** Mounts a volume. `id`: identifies the user, since the plugin may count users. */
-  async mount(name: string, id: string): Promise<string> {
-    const { answer, hostPath } = await this.#call('Mount', { Name: name, ID: id }, LONG_TIMEOUT_MS)
+  async mount(name: string, id: string, options: Readonly<Record<string, string>>): Promise<string> {
+    const { answer, hostPath } = await this.#call('Mount', { Name: name, ID: id }, LONG_TIMEOUT_MS).catch(
+      (caught: unknown) => rethrowRedacted(caught, options),
+    )
     const path = answer.Mountpoint
     if (typeof path !== 'string' || !isAbsolute(path))
       throw internal(

@@ -565,7 +565,8 @@ class Volumes implements VolumeService {
       await this.#saveUsers(name)
       try {
         let path = record.mountpoint
-        if (record.driver !== 'local') path = await this.#driver(record.driver).mount(name, containerId)
+        if (record.driver !== 'local')
+          path = await this.#driver(record.driver).mount(name, containerId, record.options ?? {})
         else await this.#mountDevice(record)
         users.set(containerId, path)
         await this.#saveUsers(name)
