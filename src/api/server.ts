@@ -56,7 +56,9 @@ import { registerRegistries } from './routes/registries.js'
 import { registerRestorePoints } from './routes/restore-points.js'
 import { registerSecretConfigVersions } from './routes/secret-config-versions.js'
 import { registerSecrets } from './routes/secrets.js'
+import { registerServiceForward } from './routes/service-forward.js'
 import { registerServiceOperations } from './routes/service-operations.js'
+import { registerServiceRun } from './routes/service-run.js'
 import { registerServices } from './routes/services.js'
 import { registerStackPlanning } from './routes/stack-planning.js'
 import { registerStackPolicy } from './routes/stack-policy.js'
@@ -254,6 +256,8 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerStacks(app, modules)
   registerStackPolicy(app, modules)
   registerQuotas(app, modules)
+  registerServiceForward(app, modules)
+  registerServiceRun(app, modules)
   registerAuditLog(app, modules)
   registerOperations(app, modules)
   registerRebalance(app, modules)

@@ -84,6 +84,7 @@ const SINCE_0_5_0 = [
   'restorable-backups',
   'image-tags',
   'log-retention',
+  'service-access',
   'release-errors',
   'image-owners',
   'volume-owners',

@@ -14,7 +14,7 @@ export function templateValues(task: Task, node: Pick<Node, 'id' | 'description'
   const platform = node.description?.platform
   return {
     Service: {
-      ID: task.serviceId,
+      ID: task.oneOff?.serviceId ?? task.serviceId,
       Name: task.serviceAnnotations?.name ?? '',
       Labels: task.serviceAnnotations?.labels ?? {},
     },

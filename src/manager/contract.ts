@@ -175,6 +175,8 @@ export interface NodeProxy {
    * With `signal`, waits for a node that is switching managers until the signal aborts.
    */
   connect(nodeId: string, signal?: AbortSignal): Promise<Duplex>
+  /** Calls `find` now and after each commit on this replica, and resolves with its first result that is not null. */
+  until<T>(find: (view: ReadView) => T | null, signal: AbortSignal): Promise<T>
   /** The image that nodes have under this name; `digest` is empty if none has one. */
   queryImage(reference: string): Promise<FindImageResponse>
   /** Permits nodes to fetch an image that none of their tasks needs yet. */

@@ -13,6 +13,7 @@ import { labels } from './labels/index.js'
 import { logRetention } from './log-retention/index.js'
 import { maintenance } from './maintenance/index.js'
 import { nodeReports } from './node-reports/index.js'
+import { oneOff } from './one-off/index.js'
 import { operations } from './operations/index.js'
 import { protection } from './protection/index.js'
 import { quotas } from './quotas/index.js'
@@ -48,6 +49,7 @@ const BY_NAME = {
   stacks: stacks(({ store, clock }) => stackWriter(store, clock, ADMISSIONS)),
   stackPolicy,
   quotas,
+  oneOff,
   audit,
   registries,
 }

@@ -20,6 +20,7 @@ export { formatUnlockKey, openNodeKey, parseUnlockKey, sealNodeKey } from './key
 export { findLogSource, type LogTarget } from './log-retention/index.js'
 export type { MaintenanceApi } from './maintenance/index.js'
 export { createManager } from './manager.js'
+export { forwardTarget } from './node-proxy/index.js'
 export type { TaskContainer } from './node-proxy/task-containers.js'
 export {
   autoscalePolicy,
@@ -35,6 +36,7 @@ export {
   volumeJobId,
 } from './objects/index.js'
 export type { Operation } from './objects/operations.js'
+export { checkSlot, stopReason } from './one-off/index.js'
 export type { OperationStatus } from './operations/index.js'
 export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSource } from './problems/index.js'
 export { diskProblems, incidentsOf, missingAddressProblem, problemKey, withoutDiskConsumers } from './problems/index.js'
@@ -49,6 +51,7 @@ export {
   authorizeCopyRead,
   authorizeMoveCancellation,
   authorizePointRestore,
+  authorizeService,
   authorizeVolumeRemoval,
   authorizeVolumeWrite,
   type BackupAccess,

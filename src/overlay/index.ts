@@ -1,5 +1,6 @@
 export { DEFAULT_ADDRESS_POOLS } from '../common/address-pools.js'
 export { defaultBridge } from './bridge-options.js'
+export { connectInNamespace } from './connect.js'
 export type { OverlayModules } from './context.js'
 export * from './contract.js'
 export { checkBridgeOptions, unusedNetworkOptions } from './drivers/bridge-validation.js'

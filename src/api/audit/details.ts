@@ -27,6 +27,12 @@ export const queryFlags =
         return flags(flagName(name), /^(1|true)$/i.test(value) || value)
       })
 
+/** Like `queryFlags`, for numbers: `slot=1` as `--slot 1`. */
+export const queryValues =
+  (...parameters: string[]): Flags =>
+  ({ query }) =>
+    parameters.flatMap((name) => flags(name, Number(text(query as Query, name)) || false))
+
 const flagName = (field: string): string =>
   field.replace(/(?<=[a-z])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])/g, '-').toLowerCase()
 

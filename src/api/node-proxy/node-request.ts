@@ -1,7 +1,10 @@
 // Requests that a manager makes to a route of another node.
+
+import { request as httpRequest } from 'node:http'
 import type { Duplex } from 'node:stream'
+import { json } from 'node:stream/consumers'
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import { unavailable } from '../../common/index.js'
+import { unavailable, unlessAborted } from '../../common/index.js'
 import type { ApiModules } from '../contract.js'
 import { clientGone } from '../streams.js'
 import { forward } from './forward.js'
@@ -26,6 +29,39 @@ export async function forwardToNode(
     throw caught
   })
   return reply
+}
+
+/** Sends a POST that upgrades the connection, and returns the connection. @throws unavailable with the node's refusal */
+export async function openNodeStream(
+  m: ApiModules,
+  nodeId: string,
+  path: string,
+  signal: AbortSignal,
+): Promise<Duplex> {
+  const connection = await connect(m, nodeId, signal)
+  const headers = { host: 'node', connection: 'Upgrade', upgrade: 'tcp' }
+  const upgraded = new Promise<Duplex>((resolve, reject) => {
+    const onError = ({ message }: Error): void =>
+      reject(unavailable('nodeLost', `the task's node did not answer: ${message}`))
+    // A request on a closed connection would never end.
+    if (connection.destroyed) return onError(new Error('it has closed the connection'))
+    httpRequest({ createConnection: () => connection, method: 'POST', path, headers })
+      .on('error', onError)
+      .on('response', (response) =>
+        json(response)
+          .then((body) => reject(unavailable('nodeRefused', String((body as Error).message))))
+          .catch(onError),
+      )
+      .on('upgrade', (_, socket, head) => {
+        if (head.length > 0) socket.unshift(head)
+        resolve(socket)
+      })
+      .end()
+  })
+  return unlessAborted(upgraded, signal).catch((caught: unknown) => {
+    connection.destroy()
+    throw caught
+  })
 }
 
 function connect(m: ApiModules, nodeId: string, signal: AbortSignal): Promise<Duplex> {

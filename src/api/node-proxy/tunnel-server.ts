@@ -10,6 +10,7 @@ import { isTaskContainer } from '../task-containers.js'
  */
 const FOR_CONTAINERS =
   /^\/containers\/[^/?]+\/(json|top|logs|changes|export|stats|archive|attach|attach\/ws|exec|resize|wait)(\?|$)/
+const FOR_SERVICE_ACCESS = /^\/shoal\/node\/containers\/[^/?]+\/(forward|run)(\?|$)/
 const FOR_EXECS = /^\/exec\/[^/?]+\/(start|resize|json)(\?|$)/
 const FOR_NODES =
   /^\/shoal\/(node\/stats|node\/images|node\/volumes|node\/volumes\/remove|node\/volume-copies|node\/volume-copies\/remove)(\?|$)/
@@ -43,7 +44,7 @@ export class TunnelServer {
     const { id = '' } = request.params as { id?: string }
     if (FOR_NODES.test(request.url) || FOR_VOLUME_FILES.test(request.url) || FOR_DEPLOYS.test(request.url)) return
     const isExec = FOR_EXECS.test(request.url)
-    if (!isExec && !FOR_CONTAINERS.test(request.url))
+    if (!isExec && !FOR_CONTAINERS.test(request.url) && !FOR_SERVICE_ACCESS.test(request.url))
       throw forbidden('notForManagers', `managers may not ask ${request.method} ${request.url} of another node`)
     const container = containers.get(isExec ? containers.execInspect(id).containerId : id)
     if (isGatewayContainer(container) && /\/logs$/.test(request.url.split('?')[0]!)) return

@@ -37,6 +37,8 @@ export function registerTasks(app: FastifyInstance, m: ApiModules): void {
     const hasAttachments = filters.values('runtime').length > 0 || !request.hasVersionInPath
     const tasks = objects
       .map((o) => o.task!)
+      // Clients look up the service of each task, and a one-off task has none.
+      .filter((t) => !t.oneOff || filters.has('runtime'))
       .filter((t) => (hasAttachments || !t.spec?.attachment) && isTaskVisible(request, t))
     return jsonList(reply, m.clock, tasks, (t) => filterTask(request, t, taskJson(t)))
   })

@@ -25,6 +25,7 @@ import { checkAutoscaleSupport } from './autoscale-flag.js'
 import { waitForAll, waitForConvergence } from './converge.js'
 import { registerExplain } from './explain.js'
 import { createFlags, createSpec, sharesGpus, unmatchedPorts, updateFlags, updateSpec } from './flags.js'
+import { registerForward } from './forward.js'
 import { keptValueNotes } from './kept-values.js'
 import { checkLabelSupport } from './label-support.js'
 import { registerServiceLifecycle } from './lifecycle.js'
@@ -33,6 +34,7 @@ import { newerImageWarning } from './newer-image.js'
 import { prettyService } from './pretty.js'
 import { registerPurgeLogs } from './purge-logs.js'
 import { resolveReferences, resolveRemoved } from './references.js'
+import { registerRun } from './run.js'
 import { type RunJson, registerRuns } from './runs.js'
 
 /** A service as the Engine API lists it. */
@@ -313,6 +315,8 @@ export function registerService(parent: Command, cli: Cli): void {
   registerPurgeLogs(parent, cli)
   registerExplain(parent, cli)
   registerServiceLifecycle(parent, cli)
+  registerForward(parent, cli)
+  registerRun(parent, cli)
   registerRuns(parent, cli)
   registerServiceStats(parent, cli)
 }

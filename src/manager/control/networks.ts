@@ -206,7 +206,8 @@ function userOf(view: ReadView, network: Network): string | null {
   // A task whose service was removed is about to end: `stack rm` removes services, and their network immediately
   // afterwards.
   const isLeaving = (task: Task): boolean =>
-    task.serviceId !== '' && (view.get('service', task.serviceId)?.pendingDelete ?? true)
+    (task.serviceId !== '' || task.oneOff !== null) &&
+    (view.get('service', task.oneOff?.serviceId ?? task.serviceId)?.pendingDelete ?? true)
   for (const task of view.tasksUsingNetwork(network.id)) if (mayUse(task) && !isLeaving(task)) return `task ${task.id}`
   return null
 }

@@ -1,2 +1,3 @@
+export { forwardTarget } from './forward-target.js'
 export * from './node-proxy.js'
 export * from './tunnel-broker.js'

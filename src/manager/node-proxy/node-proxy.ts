@@ -1,8 +1,9 @@
 import { FindImageRequest, NodeState, PermitImageRequest, TunnelEndpoint } from '#proto'
+import { unlessAborted } from '../../common/index.js'
 import type { NodeProxy } from '../contract.js'
 import type { ImageLocator } from '../images/index.js'
 import { holdsNode } from '../objects/index.js'
-import type { Store } from '../store/index.js'
+import type { ReadView, Store } from '../store/index.js'
 import { findTaskContainer } from './task-containers.js'
 import type { TunnelBroker } from './tunnel-broker.js'
 
@@ -19,6 +20,7 @@ export const createNodeProxy = ({ store, tunnels, images }: NodeProxyModules, se
     signal
       ? tunnels.openWithRetry(nodeId, TunnelEndpoint.ENDPOINT_TASKS, self(), signal)
       : tunnels.open(nodeId, TunnelEndpoint.ENDPOINT_TASKS, self()),
+  until: (find, signal) => untilFound(store, find, signal),
   queryImage: (reference) => images.find(FindImageRequest.create({ reference, nodeId: self(), isLook: true })),
   permitImage: (reference, nodeIds) => images.permit(PermitImageRequest.create({ reference, nodeIds: [...nodeIds] })),
   nodes(serviceId) {
@@ -41,3 +43,20 @@ export const createNodeProxy = ({ store, tunnels, images }: NodeProxyModules, se
       }))
   },
 })
+
+function untilFound<T>(store: Store, find: (view: ReadView) => T | null, signal: AbortSignal): Promise<T> {
+  let unsubscribe = (): void => {}
+  const found = new Promise<T>((resolve, reject) => {
+    const check = (): void => {
+      try {
+        const result = find(store.view())
+        if (result !== null) resolve(result)
+      } catch (error) {
+        reject(error)
+      }
+    }
+    unsubscribe = store.onCommit(check)
+    check()
+  })
+  return unlessAborted(found, signal).finally(unsubscribe)
+}

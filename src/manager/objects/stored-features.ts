@@ -10,6 +10,7 @@ import { isRestorePending } from '../../common/move-kind.js'
 import { isGroup } from '../../common/volume-kind.js'
 import type { ReadView } from '../store/index.js'
 import { activeBackupRun } from './backup-jobs.js'
+import { oneOffTasks } from './one-off.js'
 import { ROOT_KEY_TYPES, usesRootKeyTypes } from './root-key-types.js'
 import { serviceLabelsOf } from './service-labels.js'
 import { isDeploying } from './stack.js'
@@ -131,6 +132,7 @@ const STORED_FEATURES: readonly StoredFeature[] = [
       return Boolean(spec?.logRetentionSeconds || spec?.logRetentionBytes) || logDeletions.length > 0
     },
   },
+  { feature: 'service-access', what: 'a one-off task in progress', isInUse: (view) => oneOffTasks(view).length > 0 },
   { feature: 'quotas', what: 'the quotas of stacks', isInUse: (view) => view.list('stackQuota').length > 0 },
   {
     feature: 'deployments',

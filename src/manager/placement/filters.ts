@@ -262,16 +262,16 @@ const NODE_GATES = LABEL_GATES.filter((gate) => gate.isAppliedByNode)
 const gatedUse = (gate: LabelGate, task: Task): string | undefined =>
   gate.usesIn(serviceLabelsOf({ annotations: null, task: task.spec }))[0]?.what
 
-/** Returns the filter that keeps tasks with a label from the nodes that would ignore it. */
-function versionFilter(gate: LabelGate): Filter {
-  const needed = versionNeededFor(gate.feature)
-  const fits = (task: Task, { node }: NodeInfo): boolean => hasFeature(node, gate.feature) || !gatedUse(gate, task)
+/** Returns the filter that keeps tasks from the nodes that lack a feature. `useOf` names what a task needs it for. */
+function versionFilter(feature: LabelGate['feature'], useOf: (task: Task) => string | undefined): Filter {
+  const needed = versionNeededFor(feature)
+  const fits = (task: Task, { node }: NodeInfo): boolean => hasFeature(node, feature) || !useOf(task)
   return {
     name: 'version',
     fits,
-    explain: (count, task) => on(`Shoal too old for ${gatedUse(gate, task)}`)(count),
-    requested: (task) => (gatedUse(gate, task) ? needed : ''),
-    compare: (task, node) => (fits(task, node) ? '' : `${gatedUse(gate, task)} needs ${needed}`),
+    explain: (count, task) => on(`Shoal too old for ${useOf(task)}`)(count),
+    requested: (task) => (useOf(task) ? needed : ''),
+    compare: (task, node) => (fits(task, node) ? '' : `${useOf(task)} needs ${needed}`),
   }
 }
 
@@ -290,7 +290,8 @@ export const FILTERS: readonly Filter[] = [
   maxReplicas,
   maxTasks,
   disk,
-  ...NODE_GATES.map(versionFilter),
+  ...NODE_GATES.map((gate) => versionFilter(gate.feature, (task) => gatedUse(gate, task))),
+  versionFilter('service-access', (task) => (task.oneOff ? 'shoal service run' : undefined)),
 ]
 
 /** `FILTERS`, and after them those for the affinity labels of the task's service. */

@@ -6,8 +6,8 @@ import { isKind, STACK_LABEL } from '../../common/index.js'
 import type { QuotaResource } from '../../common/quota.js'
 import { isStackPattern, matchesStack } from '../../common/stack-pattern.js'
 import { SIZE_LABEL, volumeSizeBytes } from '../../common/volume-size.js'
-import { hostnameOf, requestedTasks, stackOf } from '../objects/index.js'
 import { VolumeOwners } from '../stack-policy/index.js'
+import { hostnameOf, isTerminal, isWanted, oneOffQuotaSpec, oneOffTasks, requestedTasks, stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { VolumeUse } from '../volumes/contract.js'
 import { isLocalVolume, sampleTask, wantedHomeUses } from '../volumes/uses.js'
@@ -26,8 +26,13 @@ export interface Usage {
 
 export const nameOf = (spec: ServiceSpec | null): string => spec?.annotations?.name ?? ''
 
-export const storedSpecs = (view: ReadView): ServiceSpec[] =>
-  view.list('service').flatMap(({ spec, pendingDelete }) => (spec && !pendingDelete ? spec : []))
+/** The specifications of all services, and one for each one-off task that has not ended. */
+export const storedSpecs = (view: ReadView): ServiceSpec[] => [
+  ...view.list('service').flatMap(({ spec, pendingDelete }) => (spec && !pendingDelete ? spec : [])),
+  ...oneOffTasks(view)
+    .filter((task) => isWanted(task) && !isTerminal(task))
+    .map(oneOffQuotaSpec),
+]
 
 /** The usage of a stack, or of all stacks of a pattern. Of several specifications of one service, the largest counts. */
 export function usageOf(

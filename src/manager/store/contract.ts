@@ -164,3 +164,6 @@ export interface Proposer {
   propose(actions: readonly StoreAction[], options?: ProposalOptions): Promise<ProposalOutcome>
   diskPressure?(): DiskPressure
 }
+
+/** The key under which `tasksOfService` finds the one-off tasks, which have no service id. No service can have it. */
+export const ONE_OFF_TASKS = 'one-off'

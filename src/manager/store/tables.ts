@@ -32,6 +32,7 @@ import {
 } from '#proto'
 import { keepsAddresses } from '../objects/task.js'
 import type { Kind, Tables } from './contract.js'
+import { ONE_OFF_TASKS } from './contract.js'
 
 /** The schema of one kind: its codec, unique name and index keys. */
 export interface Table<T> {
@@ -129,6 +130,7 @@ function taskKeys(task: Task): readonly string[] {
     keys.add(key.service(task.serviceId))
     keys.add(key.slot(task.serviceId, task.slot))
   }
+  if (task.oneOff) keys.add(key.service(ONE_OFF_TASKS))
   if (task.nodeId !== '') keys.add(key.node(task.nodeId))
   return [...keys]
 }

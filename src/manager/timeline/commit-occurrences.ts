@@ -19,7 +19,7 @@ function changesOf(event: StoreEvent, view: ReadView): Iterable<Change> {
   if (event.action === 'remove') return event.kind === 'node' ? [nodeChange(view, event.old, 'was removed')] : []
   switch (event.kind) {
     case 'task':
-      return event.old ? taskChanges(view, event.old, event.object) : []
+      return event.old && !event.object.oneOff ? taskChanges(view, event.old, event.object) : []
     case 'service':
       return serviceChanges(event.old, event.object)
     case 'deployment':

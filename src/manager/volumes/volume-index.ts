@@ -9,6 +9,7 @@ import {
   isLostNode,
   isManager,
   isWanted,
+  oneOffTasks,
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
@@ -239,12 +240,16 @@ export class VolumeIndex {
     return this.allTasks.get(name) ?? []
   }
 
-  /** The tasks that use this volume's data, or an outdated copy in its place. */
+  /** The tasks that use this volume's data, or an outdated copy in its place. Unlike `tasks`, it includes one-off tasks. */
   users(volume: Volume): readonly Task[] {
     const name = volumeName(volume)
+    const oneOff = oneOffTasks(this.view).filter(
+      (task) => holdsNode(task) && this.#uses(task).some((use) => use.name === name),
+    )
     return this.tasks(name)
       .filter(({ task, isPerNode }) => !isPerNode || task.nodeId === volume.home || copyIdFor(task, name) !== null)
       .map(({ task }) => task)
+      .concat(oneOff)
   }
 
   /** The nodes that have the volume's data, as far as is known: those where tasks write to it, or else that have it. */

@@ -44,6 +44,7 @@ export function containerBody(task: Task, spec: ContainerSpec, files: readonly F
     User: spec.user,
     Tty: spec.tty,
     OpenStdin: spec.openStdin,
+    ...(task.oneOff && oneOffConfig(spec)),
     ...(spec.stopSignal ? { StopSignal: spec.stopSignal } : {}),
     ...(health
       ? {
@@ -63,6 +64,12 @@ export function containerBody(task: Task, spec: ContainerSpec, files: readonly F
     NetworkingConfig: { EndpointsConfig: endpoints(task) },
   }
 }
+
+/** The input of a one-off container ends with that of its client, and the API stops it when the client is gone. */
+const oneOffConfig = ({ stopGracePeriod }: ContainerSpec): Pick<CreateContainerBody, 'StdinOnce' | 'StopTimeout'> => ({
+  StdinOnce: true,
+  ...(stopGracePeriod !== null && { StopTimeout: Math.ceil(Number(stopGracePeriod) / 1e9) }),
+})
 
 const portKey = (p: PortConfig): string => `${p.targetPort}/${PROTOCOLS[p.protocol]}`
 
@@ -101,7 +108,9 @@ function hostConfig(
   }
   const logDriver = task.logDriver ?? task.spec?.logDriver
   const first = task.networks[0]?.network
+  const [rows, columns] = task.oneOff?.consoleSize ?? []
   return {
+    ...(rows && columns ? { ConsoleSize: [rows, columns] } : {}),
     Mounts: [
       ...spec.mounts.map(mountSpec),
       ...files.map((f): MountSpec => ({ Type: 'bind', Source: f.source, Target: f.target, ReadOnly: true })),
@@ -267,7 +276,9 @@ function endpoints(t: Task): Record<string, EndpointSettings> {
     const links = isOverlay(a.network) ? linksOf(t, a.aliases) : []
     out[a.network.id] = {
       NetworkID: a.network.id,
-      DNSNames: [...(isOverlay(a.network) ? [] : [t.serviceAnnotations?.name ?? '']), ...a.aliases].filter(Boolean),
+      DNSNames: [...(isOverlay(a.network) || t.oneOff ? [] : [t.serviceAnnotations?.name ?? '']), ...a.aliases].filter(
+        Boolean,
+      ),
       DriverOpts: a.driverOpts,
       ...(links.length > 0 ? { Links: links } : {}),
       ...(v4 || v6 ? { IPAMConfig: { ...(v4 ? { IPv4Address: v4 } : {}), ...(v6 ? { IPv6Address: v6 } : {}) } } : {}),

@@ -9,6 +9,7 @@ import {
   PortProtocol,
   PublishMode,
   type Task,
+  TaskState,
   Timestamp,
 } from '#proto'
 import { type Clock, isKind, millisOf, ShoalError, type SingleFlight, STACK_LABEL } from '../../common/index.js'
@@ -64,6 +65,9 @@ const rejected = (e: unknown): ShoalError => {
 
 const unhealthy = ({ state }: ContainerView): ShoalError =>
   new ShoalError('unavailable', 'unhealthy', unhealthyMessage(state.health))
+
+const clientLost = (): ShoalError =>
+  new ShoalError('unavailable', 'clientLost', 'the client of the one-off container is no longer attached')
 
 const isUp = ({ state }: ContainerView): boolean => state.status === 'running' || state.status === 'paused'
 
@@ -135,6 +139,11 @@ export class ContainerController implements TaskController {
   }
 
   async prepare(signal: AbortSignal): Promise<void> {
+    if (this.#task.oneOff) {
+      // Its client attaches between the creation and the start, so this one was attached to an earlier daemon.
+      if (this.#container() || this.#task.desiredState > TaskState.TASK_READY) throw clientLost()
+      return this.#prepare(signal, false)
+    }
     // The container whose namespaces it joins may be replaced until the start, so `start` creates this one.
     if (joinedServices(this.#composeOptions).length > 0 && !this.#container()) return this.#sharedPull(signal)
     return this.#prepare(signal, this.#task.predecessorId !== '')
@@ -347,6 +356,7 @@ export class ContainerController implements TaskController {
 
   /** The container was removed while the task waited for its start, or `prepare` has not created it. */
   async #createAgain(signal: AbortSignal): Promise<void> {
+    if (this.#task.oneOff) throw clientLost()
     this.#containerId = ''
     await this.modules.files.remove(this.#task.id)
     const { containers } = this.engine

@@ -1,6 +1,7 @@
 // Tasks that join the namespaces of another service's task on their node, as with `network_mode: service:NAME`.
 import type { ComposeOptions } from '#proto'
 import { type Clock, unavailable } from '../../common/index.js'
+import { isOneOffContainer } from '../../common/run-stream.js'
 import type { ContainerService, ContainerView, CreateContainerBody } from '../../engine/index.js'
 
 const POLL_MS = 250
@@ -73,4 +74,5 @@ const containerOf = (containers: Containers, service: string): ContainerView | u
   containers
     .list()
     .filter(({ config, state }) => config.Labels?.[SERVICE_NAME_LABEL] === service && state.status === 'running')
+    .filter(({ config }) => !isOneOffContainer(config.Labels))
     .sort((a, b) => b.createdMs - a.createdMs)[0]

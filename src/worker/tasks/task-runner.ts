@@ -262,6 +262,7 @@ export class TaskRunner {
       } catch (caught) {
         const { code, message, fields } = ShoalError.from(caught)
         if (code !== VOLUME_HAS_WRITER) throw caught
+        if (this.#task.oneOff) throw new ShoalError('conflict', code, `${message} (--volumes ro)`)
         const blockingContainerId = String(fields.containerId)
         if (this.#task.status?.blockingContainerId !== blockingContainerId) {
           await this.#transition(TaskState.TASK_STARTING, { err: message, blockingContainerId })
@@ -447,8 +448,8 @@ export class TaskRunner {
       this.#task = { ...this.#task, status: before }
       throw error
     }
-    // A stop-first update waits for READY before it stops the predecessor.
-    const isAwaited = state === TaskState.TASK_READY && next.predecessorId !== ''
+    // A stop-first update waits for READY before it stops the predecessor, and `service run` before it attaches.
+    const isAwaited = state === TaskState.TASK_READY && (next.predecessorId !== '' || next.oneOff !== null)
     if (state >= TaskState.TASK_RUNNING || isAwaited) this.#reportStatus()
     else if (!this.#isReleased)
       this.#reportTimer ??= this.modules.clock.after(TRANSIENT_STATUS_DELAY_MS, () => this.#reportTransientStatus())

@@ -100,7 +100,7 @@ export class TaskGate {
   #isReplacedBy(otherId: string, task: Task): boolean {
     if (otherId === task.id) return false
     const other = this.modules.state.wantedTasks.get(otherId)
-    return other === undefined || (other.serviceId === task.serviceId && other.slot === task.slot)
+    return other === undefined || (!task.oneOff && other.serviceId === task.serviceId && other.slot === task.slot)
   }
 }
 

@@ -17,6 +17,7 @@ import { maintenance } from './maintenance.js'
 import { members } from './members.js'
 import { networks } from './networks.js'
 import { nodes } from './nodes.js'
+import { oneOff } from './one-off.js'
 import { operations } from './operations.js'
 import { recovery } from './recovery.js'
 import { replicaBackups } from './replica-backups.js'
@@ -64,6 +65,7 @@ export const WORKLOADS: readonly Workload[] = [
   members,
   networks,
   nodes,
+  oneOff,
   operations,
   restarts,
   schedules,
