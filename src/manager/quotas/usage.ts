@@ -6,8 +6,16 @@ import { isKind, STACK_LABEL } from '../../common/index.js'
 import type { QuotaResource } from '../../common/quota.js'
 import { isStackPattern, matchesStack } from '../../common/stack-pattern.js'
 import { SIZE_LABEL, volumeSizeBytes } from '../../common/volume-size.js'
+import {
+  hostnameOf,
+  isTerminal,
+  isWanted,
+  oneOffQuotaSpec,
+  oneOffTasks,
+  requestedTasks,
+  stackOf,
+} from '../objects/index.js'
 import { VolumeOwners } from '../stack-policy/index.js'
-import { hostnameOf, isTerminal, isWanted, oneOffQuotaSpec, oneOffTasks, requestedTasks, stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { VolumeUse } from '../volumes/contract.js'
 import { isLocalVolume, sampleTask, wantedHomeUses } from '../volumes/uses.js'
