@@ -339,9 +339,9 @@ export class ContainerController implements TaskController {
 
   /** Applies the network policy of the task's service and stack to a container. */
   #applyNetworkPolicy(containerId: string): Promise<void> {
-    const { serviceId, serviceAnnotations } = this.#task
+    const { serviceId, oneOff, serviceAnnotations } = this.#task
     const stack = serviceAnnotations?.labels[STACK_LABEL] ?? ''
-    return this.engine.networks.setSandboxOwner(containerId, { serviceId, stack })
+    return this.engine.networks.setSandboxOwner(containerId, { serviceId: oneOff?.serviceId ?? serviceId, stack })
   }
 
   /** Spares the engine a start while the other writer still runs. One that a backup has stopped keeps its volume too. */
