@@ -233,7 +233,7 @@ export class Planner {
         const isFree = !this.#inherit(task) && constraint.kind === 'none' && predecessor === null
         const choice = chooseImported?.(task) ?? (isFree ? null : chooseNode(task, constraint, state))
         if (choice === null) tasks.push(task)
-        else if (choice.node === null) leavePending(task, choice.reason)
+        else if (choice.node === null) leavePending(task, 'isRoutine' in constraint ? '' : choice.reason)
         else place(task, choice.node)
         if (predecessor !== null) this.#updateNode(predecessor)
       }

@@ -22,7 +22,8 @@ import { writersAtHome } from './writers.js'
 /** Where a task's volumes let it run. */
 export type VolumeConstraint =
   | { readonly kind: 'none' }
-  | { readonly kind: 'wait'; readonly reason: string }
+  /** `isRoutine`: the wait is a step of a deploy, so the task gets no error and its service is not blocked. */
+  | { readonly kind: 'wait'; readonly reason: string; readonly isRoutine?: true }
   /** Only on this node, because of the volume `name`. */
   | { readonly kind: 'home'; readonly node: Node; readonly name: string }
   | NewHomeConstraint
@@ -87,7 +88,7 @@ export class VolumePlacement {
   constraintOf(task: Task): VolumeConstraint {
     // Only stored tasks wait, and not those of a forecast or another check.
     const reason = this.#pointWait(task)
-    if (reason && this.view.get('task', task.id)) return { kind: 'wait', reason }
+    if (reason && this.view.get('task', task.id)) return { kind: 'wait', reason, isRoutine: true }
     if (volumeUses(task).length === 0) return this.#bindPreference(task)
     const service = this.view.get('service', task.serviceId)
     const changing = volumeUses(task).find((use) => use.group !== null && isChangingGroup(this.#index, use.name))

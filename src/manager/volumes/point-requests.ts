@@ -12,7 +12,7 @@ import { currentCopy } from './sizes.js'
 import { homeUses, sampleTask } from './uses.js'
 import { VolumeIndex } from './volume-index.js'
 
-/** How long tasks wait for a point, in ms. A deployment would fail after BLOCKED_TIMEOUT_MS. */
+/** How long tasks wait for a point, in ms. The deploy then goes on without one. */
 const REQUEST_TIMEOUT_MS = 25_000
 /** If a client's update has started no task after this long, in ms, its point is taken anyway. */
 const UPDATE_WAIT_MS = 5 * 60_000

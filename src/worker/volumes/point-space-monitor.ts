@@ -48,7 +48,9 @@ export class PointSpaceMonitor {
     if (this.#isStopped || !copies.points.state(name)?.points.length) return
     const retry = (caught: unknown): void => {
       const error = ShoalError.from(caught).message
-      if (copies.points.state(name)) logger.warn('failed to check the space of restore points', { volume: name, error })
+      // The copy is being removed or replaced.
+      const isGone = (caught as NodeJS.ErrnoException).code === 'ENOENT'
+      if (!isGone) logger.warn('failed to check the space of restore points', { volume: name, error })
       this.#schedule(name, RETRY_MS, null)
     }
     this.#timers.set(
