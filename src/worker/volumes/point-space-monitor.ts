@@ -61,6 +61,7 @@ export class PointSpaceMonitor {
 
   async #check(name: string, previous: Sample | null): Promise<void> {
     const { clock, copies } = this.modules
+    if (!copies.points.state(name)?.points.length) return void this.#timers.delete(name)
     const isReclaiming = this.#reclaiming.has(name)
     const space = await copies.points.space(name)
     const sample = { usedBytes: space.usedBytes, timeMs: clock.monotonic() }
