@@ -34,6 +34,7 @@ export const CLUSTER_ACTIONS: Readonly<Record<string, ClusterAction>> = {
 async function failHost(cluster: Cluster, rng: Rng): Promise<void> {
   cluster.offHost = pick(rng, WORKERS)
   cluster.log('cluster', `${cluster.offHost} is powered off`)
+  cluster.poweredOffMs = cluster.driver.clock.now()
   await cluster.driver.powerOff(cluster.offHost)
 }
 

@@ -50,7 +50,9 @@ export class VolumeModel {
   }
 
   /** A command has returned to a restore point. The later writes are only in another point, which a move leaves behind. */
-  revert(writes: Writes): void {
+  revert(writes: Writes, nowMs: number): void {
+    // For a standby, the writes that come back are new.
+    for (const id of writes) if (!this.current.includes(id)) this.#acknowledgedMs.set(id, nowMs)
     for (const id of this.#expected.flat()) if (!writes.includes(id)) this.#kept.delete(id)
     this.replace([writes])
   }

@@ -42,7 +42,7 @@ async function restore(stack: Stack, rng: Rng, line: string, contents: Contents)
   const { ok, output } = await stack.run(command, () => false)
   if (!ok) return false
   const volumes = [...output.matchAll(/^Volume (\S+) returns to/gm)].flatMap(([, name]) => stack.volumesOf(name!))
-  for (const volume of volumes) stack.model(volume).revert(contents[volume]!)
+  for (const volume of volumes) stack.model(volume).revert(contents[volume]!, stack.cluster.driver.clock.now())
   await converge(stack, rng)
   // The latest point may be a periodic one, with all writes.
   for (const volume of command.flags.point ? [] : volumes) {

@@ -12,6 +12,8 @@ export interface Cluster {
   readonly driver: Driver
   /** The host that is powered off. */
   offHost: string | null
+  /** When a host was last powered off, in ms since 1970. */
+  poweredOffMs?: number
   /** Counts an action or a command for the report. */
   count(name: string, ok: boolean): void
   log(source: string, text: string): void
@@ -27,6 +29,8 @@ export class Stack {
   readonly #models: ReadonlyMap<string, VolumeModel>
   /** The failovers that the model knows, as "OWNER TIME". */
   readonly #failovers = new Set<string>()
+  /** Whether any release has allowed an automatic failover. A rollback may return to it. */
+  #mayHaveLease = false
   #lastWrite = 0
   #checkedStarts = 0
 
@@ -82,6 +86,7 @@ export class Stack {
     const outcome = await this.cluster.driver.deploy(this.name, release)
     this.#logOutcome(`stack deploy ${JSON.stringify(release)}`, outcome)
     if (outcome.ok) this.release = release
+    this.#mayHaveLease ||= Object.values(release.volumes).some((labels) => 'shoal.failover.max-loss' in labels)
     return outcome.ok
   }
 
@@ -103,7 +108,10 @@ export class Stack {
       this.#failovers.add(key)
       this.log(`${group ?? name} has failed over`)
       this.cluster.count('completed failover', true)
-      for (const volume of this.volumesOf(group ?? name)) this.model(volume).failOver(failoverKeptUntilMs)
+      // With a lease, the bound counts back from the home's last writes, and not from the failover.
+      const nowMs = this.cluster.driver.clock.now()
+      const outageMs = this.#mayHaveLease ? nowMs - (this.cluster.poweredOffMs ?? nowMs) : 0
+      for (const volume of this.volumesOf(group ?? name)) this.model(volume).failOver(failoverKeptUntilMs - outageMs)
     }
     this.#checkStarts()
     return this.status
