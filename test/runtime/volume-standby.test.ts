@@ -130,3 +130,22 @@ test.serial('after a move, the old home receives only changes, also with clones 
   t.true(readFileSync(fileOn(home, 'second')).equals(data))
   t.deepEqual(home.copies.get('db')!.labels, { 'shoal.size': '320M' })
 })
+
+test.serial('after a restore from a point, an incremental snapshot gives the standby the same files', async (t) => {
+  const { home, standby } = await setUp(t)
+  const { points } = home.copies
+  const sh = (script: string): unknown => execFileSync('sh', ['-ec', script], { cwd: fileOn(home, '') })
+  const pointId = newObjectId()
+  sh('mkdir -p a/b; for f in table a/b/gone short; do head -c 1M /dev/urandom >$f; done; truncate -s 2M sparse')
+  await points.take('db', { id: pointId, reason: 'deploy', revisionId: '', retentionMs: 60_000 })
+  sh(`for f in table sparse; do dd if=/dev/urandom of=$f bs=8k seek=100 count=50 conv=notrunc status=none; done
+    rm a/b/gone; mv a/b b; mv a b/a; truncate -s 5 short; echo later >added`)
+  await sync(home, standby)
+  await points.prepareRestore('db', { id: 'restore', pointId, members: [] })
+  await points.endRestore('db', 'restore')
+  // It gets the inode number of the file that the restore has removed.
+  sh('mkdir new')
+  await sync(home, standby)
+  await standby.copies.activate(COPY, IDENTITY)
+  t.notThrows(() => sh(`test -f a/b/gone; diff -r . ${fileOn(standby, '')}/`))
+})

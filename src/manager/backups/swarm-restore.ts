@@ -1,4 +1,13 @@
-import { type Cluster, type DataPath, Meta, NodeAvailability, NodeRole, StoreSnapshot, Version } from '#proto'
+import {
+  type Cluster,
+  type DataPath,
+  Meta,
+  NodeAvailability,
+  NodeRole,
+  StoreSnapshot,
+  Version,
+  type Volume,
+} from '#proto'
 import { type Clock, invalid, newObjectId, type Rng } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { seedRaftState } from '../../raft/index.js'
@@ -77,9 +86,19 @@ export function restoredState(saved: StoreSnapshot): StoreSnapshot {
     ...state,
     clusters: state.clusters.map(withUsersDisabled),
     backupJobs: state.backupJobs.map(withoutStaleRun).map(withoutPendingVerification),
-    volumes: state.volumes.map((volume) => ({ ...volume, queuedMove: null, isFromBackup: true })),
+    volumes: state.volumes.map((volume) => ({
+      ...withoutPointOperations(volume),
+      queuedMove: null,
+      isFromBackup: true,
+    })),
     incidents: [],
   }
+}
+
+/** Drops a volume's requests for restore points, and its restore from one. That would now discard all writes since. */
+function withoutPointOperations(volume: Volume): Volume {
+  const { move } = volume
+  return { ...volume, pointRequests: [], move: move?.point || move?.isFromPoint ? null : move }
 }
 
 async function issue(cluster: Cluster, nodeId: string, nowMs: number): Promise<NodeIdentity> {

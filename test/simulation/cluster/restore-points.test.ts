@@ -9,10 +9,12 @@ import {
   Placement,
   RestoreFromPointRequest,
   type ServiceSpec,
+  StoreSnapshot,
   type Volume,
 } from '#proto'
 import { isRestorePending } from '../../../src/common/move-kind.js'
 import { STACK_LABEL } from '../../../src/common/stack-label.js'
+import { restoredState } from '../../../src/manager/backups/swarm-restore.js'
 import { findVolume } from '../../../src/manager/volumes/index.js'
 import { pointReport, pointsOf } from '../../../src/manager/volumes/restore-points.js'
 import { deployStack, imageOf, serviceSpec, updateService, withImage } from './commands.js'
@@ -152,6 +154,9 @@ test.serial('a later member keeps its data, a point is copied into a group, and 
     t.is(imageOf(sim.service('shop_web')!.spec), 'web:bad')
 
     await restore({})
+    const saved = StoreSnapshot.create({ volumes: [volume(sim)] })
+    t.truthy(saved.volumes[0]!.move)
+    t.is(restoredState(saved).volumes[0]!.move, null, "a swarm's backup does not repeat the restore")
     await sim.clock.sleep(20_000)
     t.deepEqual([data(sim, 'shop_rows'), data(sim, 'shop_new')], [[1], [7]])
   }),

@@ -36,8 +36,10 @@ export class SnapshotReceiver {
 
   update(volume: Volume): void {
     const hasNewInterval = intervalOf(volume) !== intervalOf(this.volume)
+    // Until the next snapshot, a failover would bring back the data that the restore has replaced.
+    const isRestored = appliedRestoreId(volume) !== '' && appliedRestoreId(volume) !== appliedRestoreId(this.volume)
     this.volume = volume
-    if (hasNewInterval) this.#schedule(0)
+    if (hasNewInterval || isRestored) this.#schedule(0)
   }
 
   /** Resolves when nothing writes to the copy any more. */
@@ -117,6 +119,8 @@ export class SnapshotReceiver {
     this.#timer = this.modules.clock.after(Math.max(0, delayMs), () => void this.sync().catch(() => {}))
   }
 }
+
+const appliedRestoreId = ({ pointRestore }: Volume): string => (pointRestore?.isApplied ? pointRestore.id : '')
 
 /** A standby outlasts its label while the home is down. */
 const intervalOf = (volume: Volume): number =>
