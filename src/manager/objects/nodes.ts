@@ -1,4 +1,4 @@
-import { MaintenanceAction, type Node, NodeRole } from '#proto'
+import { MaintenanceAction, type Node, NodeRole, NodeState } from '#proto'
 import type { FeatureName } from '../../common/features.js'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
@@ -63,5 +63,9 @@ export const isDaemonRestarting = (node: Pick<Node, 'description'>): boolean => 
 
 /** Whether the node has the manager role. A manager has all of the cluster's keys, so its reports are trusted. */
 export const isManager = (node: Node): boolean => node.role === NodeRole.MANAGER
+
+/** Whether the node is ready, and has missed no heartbeats. */
+export const isResponsive = (node: Node | null): boolean =>
+  node?.status?.state === NodeState.NODE_READY && !node.status.unresponsive
 
 export const hostnameOf = (node: Node): string => node.description?.hostname || node.id

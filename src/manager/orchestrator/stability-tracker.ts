@@ -1,4 +1,4 @@
-import { type Node, NodeState, type Service, type Task } from '#proto'
+import type { Node, Service, Task } from '#proto'
 import { type Clock, forEachInSteps, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { MONITOR_MAX_MS } from '../../common/service-condition.js'
@@ -10,6 +10,7 @@ import {
   isManager,
   isPaused,
   isReady,
+  isResponsive,
   isStable,
   isUpdating,
   monitorMsOf,
@@ -72,7 +73,7 @@ export class StabilityTracker {
     } else if (event.kind === 'task') this.#track(event.object)
     else if (event.kind === 'node') {
       this.#noteVersion(event.object)
-      if (isReporting(event.old) !== isReporting(event.object))
+      if (isResponsive(event.old) !== isResponsive(event.object))
         for (const task of store.view().tasksOfNode(event.object.id)) this.#track(task)
     } else if (event.kind === 'service' && event.old && monitorMsOf(event.object) < monitorMsOf(event.old))
       for (const task of store.view().iterateTasksOfService(event.object.id)) {
@@ -90,7 +91,7 @@ export class StabilityTracker {
     const { store } = this.modules
     const service = isReady(task) && !isStable(task) ? store.view().get('service', task.serviceId) : null
     const node = service && store.view().get('node', task.nodeId)
-    if (!service || !node || !isReporting(node)) this.#forget(task.id)
+    if (!service || !node || !isResponsive(node)) this.#forget(task.id)
     else if (!this.#timers.has(task.id)) {
       const periodMs = Math.min(this.#periodMs(task, service, node), MONITOR_MAX_MS)
       this.#setTimer(task.id, periodMs, periodMs === 0)
@@ -137,10 +138,6 @@ export class StabilityTracker {
     if (this.#due.size > 0) this.#loop.continueLater()
   }
 }
-
-/** Whether the leader would hear of a failure on the node. */
-const isReporting = (node: Node | null): boolean =>
-  node?.status?.state === NodeState.NODE_READY && !node.status.unresponsive
 
 function setStable(tx: Transaction, id: string, value: boolean): void {
   const task = tx.get('task', id)

@@ -13,6 +13,7 @@ import { RESPONSES_AGE_MAX_MS } from '../../common/usage.js'
 import {
   clusterMs,
   isDirty,
+  isResponsive,
   isRunning,
   managersSupport,
   throwUnavailable,
@@ -21,7 +22,7 @@ import {
 } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
 import { hasLimitedUpdate } from './error-limit.js'
-import { isResponsive, Outages } from './outages.js'
+import { OUTAGE_MAX_MS, Outages } from './outages.js'
 import { evidenceOfDifference, totalOf } from './statistics.js'
 import { ReleaseTracker, SAMPLE_MS } from './tracker.js'
 
@@ -74,7 +75,9 @@ export class ReleaseMonitor {
       if (!task || !service || !usesGateway(service) || !isResponsive(node)) continue
       const tracker = this.#trackerOf(view, service)
       const sample = { ...counts!, timeMs: nowMs - ageMs }
-      if (sample.timeMs - SAMPLE_MS < outages.dependencyDownUntilMs(service)) {
+      // A service that keeps failing must not suspend the monitoring for ever.
+      const isExcusable = nowMs - tracker.startedMs < OUTAGE_MAX_MS
+      if (isExcusable && sample.timeMs - SAMPLE_MS < outages.dependencyDownUntilMs(service)) {
         if (sample.errors + sample.repeatedErrors > 0) tracker.restartWait()
         continue
       }

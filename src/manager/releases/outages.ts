@@ -1,9 +1,12 @@
 // Outages that explain errors, so that those say nothing about a release. Pure.
-import { type Node, NodeState, type Service, type Task, TaskState } from '#proto'
+import { type Service, type Task, TaskState } from '#proto'
 import {
   clusterMs,
+  hasEndedByItself,
+  isDirty,
   isJob,
   isReady,
+  isResponsive,
   isRunning,
   isStable,
   networksOf,
@@ -14,10 +17,7 @@ import {
 import type { ReadView } from '../store/index.js'
 
 /** How long a service that is down explains the errors of others, in ms. It may be one that they do not use. */
-const OUTAGE_MAX_MS = 10 * 60_000
-
-export const isResponsive = (node: Node | null): boolean =>
-  node?.status?.state === NodeState.NODE_READY && !node.status.unresponsive
+export const OUTAGE_MAX_MS = 10 * 60_000
 
 /** The stack and the networks of a service. It may depend on any service that has one of them too. */
 const scopesOf = ({ spec }: Service): string[] => [
@@ -68,6 +68,9 @@ export class Outages {
 
   #downUntilMs(service: Service): number {
     const tasks = this.view.tasksOfService(service.id)
+    // New tasks that fail are the result of a deploy, which may be the one that is being judged.
+    const isJustUpdated = this.nowMs - clusterMs(service.updateStatus?.startedAt) < OUTAGE_MAX_MS
+    if (isJustUpdated && tasks.some((task) => hasEndedByItself(task) && !isDirty(task, service, null))) return 0
     const isReachable = (task: Task): boolean => isResponsive(this.view.get('node', task.nodeId))
     const works = (task: Task): boolean => isReady(task) && isReachable(task)
     const hasStoppedWorking = (task: Task): boolean =>

@@ -41,6 +41,11 @@ export class ReleaseTracker {
     this.#baseline = stored?.baseline ? [{ ...stored.baseline, timeMs: 0 }] : []
   }
 
+  /** When the release began, in cluster time. */
+  get startedMs(): number {
+    return clusterMs(this.#release.startedAt)
+  }
+
   /** Begins a new release if the service has begun an update or a rollback. Scaling and new labels begin none. */
   follow({ id, updateStatus: status }: Service): void {
     const old = this.#release

@@ -1,5 +1,6 @@
 import test from 'ava'
-import { ServiceAction, UpdateOrder, UpdateState } from '#proto'
+import { ServiceAction, TaskState, UpdateOrder, UpdateState } from '#proto'
+import { RUNS } from '../support/cluster.js'
 import { serviceSpec } from '../support/service-spec.js'
 import { alarmsForGoodReleases, LIMIT, Site } from './site.js'
 
@@ -120,6 +121,19 @@ test('an update waits while a service of its stack is down and its requests fail
   await site.run(100)
   t.deepEqual([site.hasAlarmed, site.updateState(site.web)], [false, UpdateState.UPDATE_COMPLETED])
 })
+
+for (const isDeployed of [true, false])
+  test(`a service that keeps crashing ${isDeployed ? 'since the same deploy does not delay' : 'does not prevent'} a rollback`, async (t) => {
+    const site = await Site.create('v1:0')
+    site.behaviours.set('crashing', { ...RUNS, runMs: 6000, end: TaskState.TASK_FAILED })
+    const spec = serviceSpec('shop_worker', { image: 'crashing' })
+    const worker = await site.createService('', { spec: isDeployed ? serviceSpec('shop_worker') : spec })
+    await site.run(60)
+    if (isDeployed) await site.updateService(worker, () => spec)
+    await site.deploy('v2:50', { limit: '5%' })
+    await site.run(isDeployed ? 90 : 720)
+    t.is(site.image, 'v1:0')
+  })
 
 test('a client that gets only errors counts only if no request succeeds', async (t) => {
   for (const perSecond of [1, 0]) {
