@@ -46,7 +46,8 @@ export class SimulatedExecutor implements Executor {
       resources: RESOURCES,
       engineVersion: this.node.engineVersion,
       engineLabels: { [SIMULATED_LABEL]: 'true' },
-      features: [...FEATURES],
+      // A simulated node has no log files.
+      features: FEATURES.filter((feature) => feature !== 'log-retention'),
       trustRoot: Buffer.from(ca),
       certIssuerSubject: issuer.subject,
       certIssuerPublicKey: issuer.publicKey,

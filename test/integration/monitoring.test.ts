@@ -53,6 +53,7 @@ test.serial('a stack is watched, read and rolled back as a whole; alerts and met
   await deploy({ a, b }, volumes)
   await sees('three lines', () => folder.shoal('stack', 'logs', 's'), /three/)
   t.is(await folder.shoal('stack', 'logs', 's'), 's_a.1@m1 | one\ns_b.1@m1 | two\ns_a.1@m1 | three')
+  t.is(await folder.shoal('stack', 'logs', '--grep', '^t', 's'), 's_b.1@m1 | two\ns_a.1@m1 | three')
   const followed = background(t, [SHOAL, 'stack', 'logs', '--follow', 's'], env)
   await sees('the logs are followed', followed, /three/)
   await deploy({ a: service(image, 'echo changed'), b, c: service(image, 'echo added') }, volumes)

@@ -72,7 +72,7 @@ export class NodeClient {
         else void this.#receive(connection, clock)
         return connection
       } catch (caught) {
-        if (clock.monotonic() >= deadlineMs) throw caught
+        if (clock.monotonic() >= deadlineMs || ShoalError.from(caught).code === 'oldNode') throw caught
       }
       await clock.sleep(RECONNECT_MS, this.#closed.signal)
     }

@@ -7,9 +7,10 @@ import type { ReadView } from '../store/index.js'
 export function policyFor(view: ReadView, nodeId: string): LogPolicy {
   const spec = view.cluster()?.spec
   const services = new Map<string, LogService>()
-  for (const { serviceId: id, serviceAnnotations } of view.tasksOfNode(nodeId)) {
-    const annotations = view.get('service', id)?.spec?.annotations ?? serviceAnnotations
-    if (id === '' || !annotations || services.has(id)) continue
+  for (const { serviceId: id } of view.tasksOfNode(nodeId)) {
+    // Not the task's own copy of the labels, which may be from before an opt-out.
+    const annotations = view.get('service', id)?.spec?.annotations
+    if (!annotations || services.has(id)) continue
     const isExcluded = isExcludedFromRetention(annotations.labels)
     services.set(id, { id, name: annotations.name, stack: stackOf({ annotations }), isExcluded })
   }

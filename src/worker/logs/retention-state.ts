@@ -81,7 +81,9 @@ export class RetentionState {
   addGap(gap: LogGap): void {
     const earlier = gap.evictedSegmentId === '' ? undefined : this.evictionOf(gap.origin!)
     const latest = earlier && earlier.untilMs > gap.untilMs ? earlier : gap
-    const merged = { ...latest, fromMs: Math.min(gap.fromMs, earlier?.fromMs ?? gap.fromMs) }
+    // A line from a clock that was ahead must not make the node refuse copies until then.
+    const untilMs = Math.min(latest.untilMs, this.modules.clock.now())
+    const merged = { ...latest, untilMs, fromMs: Math.min(untilMs, gap.fromMs, earlier?.fromMs ?? untilMs) }
     this.gaps = [...this.gaps.filter((other) => other !== earlier), merged].slice(-GAPS_MAX)
   }
 

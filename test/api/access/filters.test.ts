@@ -119,6 +119,7 @@ test("another stack's objects are refused by name, id and id prefix", async (t) 
     ...['bank_web', 'BANK_WEB', service, service.slice(0, 8)].flatMap((name) => [
       `GET /services/${name}`,
       `GET /services/${name}/logs?stdout=1`,
+      `GET /shoal/logs?service=${name}`,
       `GET /shoal/services/${name}/explain`,
       `GET /shoal/usage?service=${name}`,
       `GET /shoal/stats?service=${name}`,

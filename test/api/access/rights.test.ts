@@ -220,3 +220,11 @@ test.serial('the audit log has the deploys that grants or a quota have refused',
     'stack check pr-y4 denied',
   ])
 })
+
+test('a search in logs is refused for another stack, and for bad parameters', async (t) => {
+  t.regex(await refusal('GET', '/shoal/logs?stack=bank'), /does not belong to the stacks of user ci/)
+  t.is((await ci.call('GET', '/shoal/logs?stack=pr-*&service=removed&tail=10001')).status, 400)
+  for (const query of ['', 'stack=shop&since=1m&until=2m', 'stack=shop&tail=x', `stack=shop&grep=${'x'.repeat(5000)}`])
+    t.is((await ci.call('GET', `/shoal/logs?${query}`)).status, 400, query.slice(0, 40))
+  t.regex((await ci.call('GET', '/shoal/logs?service=removed')).json.message, /^service or task removed not found/)
+})
