@@ -39,6 +39,7 @@ const FILE_KEYS: Partial<Record<keyof DaemonOptions, string>> = {
   execOptions: 'exec-opts',
   selinux: 'selinux-enabled',
   logOptions: 'log-opts',
+  logRetentionSeconds: 'log-retention',
   publishAddress: 'ip',
   ipMasquerade: 'ip-masq',
   dnsOptions: 'dns-opts',

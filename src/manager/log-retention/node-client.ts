@@ -4,7 +4,7 @@ import { readDelimited, writeDelimited } from '../../common/delimited-messages.j
 import { type Clock, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 import type { ApiModules } from '../feature/index.js'
 import { CALL_TIMEOUT_MS, CONNECT_TIMEOUT_MS, PING_INTERVAL_MS, RECONNECT_MS, REPLY_BYTES_MAX } from './options.js'
-import { isResponsive } from './policy.js'
+import { mayAnswer } from './policy.js'
 
 export type ClientModules = Pick<ApiModules, 'store' | 'clock' | 'logger' | 'openTunnel'>
 
@@ -65,7 +65,7 @@ export class NodeClient {
     const { store, clock, openTunnel } = this.modules
     const deadlineMs = clock.monotonic() + CONNECT_TIMEOUT_MS
     for (;;) {
-      if (this.isClosed || !isResponsive(store.view().get('node', this.nodeId))) throw nodeDown()
+      if (this.isClosed || !mayAnswer(store.view().get('node', this.nodeId))) throw nodeDown()
       try {
         const connection = await openTunnel(this.nodeId, TunnelEndpoint.ENDPOINT_LOGS)
         if (this.isClosed) connection.destroy()

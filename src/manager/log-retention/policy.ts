@@ -1,7 +1,7 @@
 // What managers tell nodes about logs, from the cluster's state. Pure.
-import { type LogDeletions, type LogPolicy, type LogService, type Node, NodeState } from '#proto'
+import type { LogDeletions, LogPolicy, LogService, Node } from '#proto'
 import { isExcludedFromRetention, LOG_BUDGET_BYTES, LOG_RETENTION } from '../../common/log-retention.js'
-import { stackOf } from '../objects/index.js'
+import { isLostNode, stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 
 export function policyFor(view: ReadView, nodeId: string): LogPolicy {
@@ -34,5 +34,5 @@ export const hasUsedRetention = (view: ReadView): boolean =>
 
 export const supportsLogs = (node: Node): boolean => node.description?.features.includes(LOG_RETENTION) ?? false
 
-export const isResponsive = (node: Node | null): boolean =>
-  node?.status?.state === NodeState.NODE_READY && !node.status.unresponsive
+/** Whether a node is worth calling. That includes the state "unknown", which all nodes have after an election. */
+export const mayAnswer = (node: Node | null): boolean => !isLostNode(node) && !node?.status?.unresponsive

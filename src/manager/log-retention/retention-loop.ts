@@ -4,7 +4,7 @@ import type { Loop } from '../feature/index.js'
 import type { Commit } from '../store/index.js'
 import { type ClientModules, NodeClient, nodeDown } from './node-client.js'
 import { CONNECTS_MAX, RECONNECT_MS } from './options.js'
-import { deletionsOf, hasUsedRetention, isResponsive, policyFor, supportsLogs } from './policy.js'
+import { deletionsOf, hasUsedRetention, mayAnswer, policyFor, supportsLogs } from './policy.js'
 import { Replicator } from './replicator.js'
 
 /** How long changes of the store are collected before policies are sent, in ms. */
@@ -56,7 +56,7 @@ export class RetentionLoop implements Loop {
         for (const { nodeId } of view.tasksOfService(event.object.id)) this.#changed.add(nodeId)
       if (event.kind !== 'node') continue
       this.#changed.add(event.object.id)
-      if (event.object.role === NodeRole.MANAGER && isResponsive(event.old) && !isResponsive(event.object))
+      if (event.object.role === NodeRole.MANAGER && mayAnswer(event.old) && !mayAnswer(event.object))
         for (const { client, sent } of this.#connections.values()) if (sent !== '') client.ping(RELAY_CHECK_MS)
     }
     if (this.#changed.size > 0) this.#timer ??= this.modules.clock.after(UPDATE_DELAY_MS, () => this.#update())
@@ -68,7 +68,7 @@ export class RetentionLoop implements Loop {
       .view()
       .list('node')
       .filter(({ role }) => role === NodeRole.MANAGER)
-    this.#replicator.setManagers(managers.map(({ id }) => id).filter((id) => this.#isWanted(id)))
+    this.#replicator.setManagers(managers.filter(mayAnswer).map(({ id }) => id))
     for (const nodeId of this.#changed) {
       const connection = this.#connections.get(nodeId)
       if (!this.#isWanted(nodeId)) connection?.client.close(nodeDown())
@@ -83,7 +83,7 @@ export class RetentionLoop implements Loop {
 
   #isWanted(nodeId: string): boolean {
     const node = this.modules.store.view().get('node', nodeId)
-    return !this.#isStopped && isResponsive(node) && supportsLogs(node!)
+    return !this.#isStopped && node !== null && mayAnswer(node) && supportsLogs(node)
   }
 
   async #configure(connection: Connection): Promise<void> {

@@ -6,7 +6,7 @@ import type { LogGapJson, LogLineJson, LogSearchItemJson } from '../../common/lo
 import { MergedScan } from './merged-scan.js'
 import { type ClientModules, NodeClient, nodeDown } from './node-client.js'
 import { CONNECTS_MAX, FOLLOW_INTERVAL_MS } from './options.js'
-import { deletionsOf, isResponsive, policyFor, supportsLogs } from './policy.js'
+import { deletionsOf, mayAnswer, policyFor, supportsLogs } from './policy.js'
 import { compareByTime, deletionGap, listedGaps, recordJson } from './search-items.js'
 import { type LogTarget, resolveTarget } from './selector.js'
 
@@ -55,7 +55,7 @@ export class LogSearch {
     signal.addEventListener('abort', close)
     const unsubscribe = store.onCommit(({ events }) => {
       for (const event of events)
-        if (event.kind === 'node' && !isResponsive(event.object)) this.#clients.get(event.object.id)?.close(nodeDown())
+        if (event.kind === 'node' && !mayAnswer(event.object)) this.#clients.get(event.object.id)?.close(nodeDown())
     })
     try {
       yield* this.#searchPast()
@@ -81,7 +81,11 @@ export class LogSearch {
     const nodes = new Map([...holders, ...this.#nodesRunning(services)].map((node) => [node.id, node]))
     const listings = await this.#list([...nodes.values()], selector, false)
     const all = [...listings.values()]
-    if (all.length === 0 && nodes.size > 0) throw unavailable('noNodeAnswered', this.#warnings.slice(0, 3).join('; '))
+    const requireAnswer = (): void => {
+      if (nodes.size > 0 && this.#failed.size === nodes.size)
+        throw unavailable('noNodeAnswered', ['no node has answered', ...this.#warnings.slice(0, 3)].join('; '))
+    }
+    requireAnswer()
     if (services.length === 0 && selector.stack !== '*' && !all.some(({ isKnown }) => isKnown)) throw this.#notFound()
     for (const name of new Set(all.flatMap(({ unreadableTasks }) => unreadableTasks)))
       this.#warnings.push(`task ${name} was not searched: its log driver leaves no file on the node`)
@@ -94,6 +98,7 @@ export class LogSearch {
     const batches = this.#scan(listings, [...listedGaps(all), ...deletions].sort(compareByTime), tail ?? 0)
     for await (const items of tail === null ? batches : lastLines(batches, tail))
       yield [...this.#takeWarnings(), ...items]
+    requireAnswer()
   }
 
   get #isRetentionOn(): boolean {

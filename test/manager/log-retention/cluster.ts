@@ -140,13 +140,13 @@ export class TestCluster {
 
   async up(node: TestNode): Promise<void> {
     await node.start()
-    await this.#setState(node, NodeState.NODE_READY)
+    await this.setState(node, NodeState.NODE_READY)
   }
 
   async down(node: TestNode): Promise<void> {
     const { logs } = node
     node.logs = null
-    await this.#setState(node, NodeState.NODE_DOWN)
+    await this.setState(node, NodeState.NODE_DOWN)
     await logs?.stop()
   }
 
@@ -199,7 +199,7 @@ export class TestCluster {
 
   search(
     request: Partial<LogSearchRequest>,
-    signal = new AbortController().signal,
+    signal: AbortSignal = new AbortController().signal,
   ): AsyncGenerator<LogSearchItemJson[]> {
     const target = { references: [], stack: request.references ? '' : '*', gatewayNodes: null, visibleStacks: ['*'] }
     const filter = { pattern: '', sinceMs: 0, untilMs: Number.POSITIVE_INFINITY, tail: null }
@@ -236,7 +236,7 @@ export class TestCluster {
     return near
   }
 
-  async #setState({ id }: TestNode, state: NodeState): Promise<void> {
+  async setState({ id }: TestNode, state: NodeState): Promise<void> {
     await this.store.update((tx) => tx.update('node', { ...tx.get('node', id)!, status: NodeStatus.create({ state }) }))
   }
 }

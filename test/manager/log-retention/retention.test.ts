@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto'
 import { appendFileSync, readFileSync, renameSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import { Cluster, ClusterSpec } from '#proto'
+import { Cluster, ClusterSpec, NodeState } from '#proto'
 import { parseLogRetention } from '../../../src/common/log-retention.js'
 import { requireStoredFeatures } from '../../../src/manager/objects/index.js'
 import { nativeDirectory } from '../../../src/runtime/index.js'
@@ -133,6 +133,19 @@ test('a node that fails during a search is replaced by the copies', async (t) =>
   const found: string[] = []
   for await (const items of c.search({})) if (found.push(...texts(items)) > 0 && c.w1.logs) await c.down(c.w1)
   t.true(found.join() === [...lines, 'last'].join())
+})
+
+test('a search goes on when a new leader marks all nodes as unknown, and fails when all are down', async (t) => {
+  const c = await new TestCluster().start(t)
+  await keep(c, await c.run(c.w1, 'web'), 'first')
+  const search = c.search({})
+  await search.next()
+  for (const node of c.nodes) await c.setState(node, NodeState.NODE_UNKNOWN)
+  t.like((await search.next()).value, [{ Text: 'first' }])
+  await search.return(undefined)
+  t.deepEqual(await c.lines(), ['first'])
+  for (const node of c.nodes) await c.down(node)
+  await t.throwsAsync(c.lines(), { code: 'noNodeAnswered' })
 })
 
 test('a deletion reaches a node that was down, even with its clock ahead, and spares later lines', async (t) => {
