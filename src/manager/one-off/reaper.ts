@@ -67,7 +67,7 @@ export class OneOffReaper {
 export function stopReason(view: ReadView, task: Task): string | null {
   if (isTerminal(task)) return null
   if (view.get('service', task.oneOff!.serviceId)?.pendingDelete ?? true) return 'its service was removed'
-  if (task.replace !== null) return 'its volume is being moved or replaced'
+  if (task.replace !== null) return "the service's data is being moved or restored"
   if (task.nodeId === '') return null
   const node = view.get('node', task.nodeId)
   if (isLostNode(node)) return 'its node is down'

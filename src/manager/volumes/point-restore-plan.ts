@@ -2,7 +2,15 @@
 import { MovePhase, PointRestore, UpdateOrder, type Volume, VolumeState } from '#proto'
 import { isRestorePending } from '../../common/move-kind.js'
 import type { PointRestoreStatusJson } from '../../common/restore-points.js'
-import { holdsNode, isDeploying, isLostNode, isTerminal, isWanted, moveWaitReason } from '../objects/index.js'
+import {
+  holdsNode,
+  isDeploying,
+  isLostNode,
+  isTerminal,
+  isWanted,
+  moveWaitReason,
+  oneOffTasks,
+} from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
 import { isMissing } from './availability.js'
 import { replaceTask } from './homes.js'
@@ -43,7 +51,10 @@ export function planPointRestore(
   }
 
   // A task of the release that is being undone must not reach the restored data over the network either.
-  const replaced = deployment ? changedServices(view, deployment).flatMap(({ id }) => view.tasksOfService(id)) : []
+  const replaced = (deployment ? changedServices(view, deployment) : []).flatMap(({ id }) => [
+    ...view.tasksOfService(id),
+    ...oneOffTasks(view).filter(({ oneOff }) => oneOff?.serviceId === id),
+  ])
   const tasks = [...new Set([...volumes.flatMap((volume) => index.users(volume)), ...replaced.filter(holdsNode)])]
   const toStop = tasks.filter((task) => isWanted(task) && !isTerminal(task) && task.replace !== UpdateOrder.STOP_FIRST)
   if (toStop.length > 0) return toStop.map((task) => (tx) => replaceTask(tx, task))
