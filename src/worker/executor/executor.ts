@@ -110,6 +110,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
       volumeStandbys: [],
       volumeFences: [],
       volumeGrants: [],
+      restorePoints: [],
       disk: null,
       failingContainers: [],
       pressure: [],
