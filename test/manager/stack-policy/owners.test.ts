@@ -4,6 +4,7 @@ import {
   BackupRun,
   BackupTarget,
   CopyState,
+  Domain,
   ImageTag,
   NodeRole,
   QuotaLimits,
@@ -11,7 +12,9 @@ import {
   StackQuota,
   VolumeCopy,
 } from '#proto'
+import { payloadUsers, problems } from '../../../src/api/access/filters.js'
 import { withAdminNotes } from '../../../src/api/access/remedies.js'
+import { Scope } from '../../../src/api/access/scope.js'
 import { conversionRemedy } from '../../../src/common/conversion-remedy.js'
 import { FEATURES } from '../../../src/common/features.js'
 import { STACK_LABEL } from '../../../src/common/index.js'
@@ -172,4 +175,20 @@ test('a remedy says which of its commands need an admin', (t) => {
     noted('`shoal volume restore a`, or `shoal volume failover a`'),
     /\(ask an admin for `shoal volume failover`\)$/,
   )
+})
+
+test("a deployer sees the failure of its domain's wildcard certificate, and no paused service of another stack", async (t) => {
+  const c = await setUp(t)
+  await put(c, specOf('shop_web', { labels: { 'shoal.domain': 'shop.a.internal' } }), null)
+  await c.store.update((tx) => tx.create('domain', Domain.create({ id: 'shop.a.internal', wildcard: '*.a.internal' })))
+  const scope = new Scope(deployerOf('shop'), () => c.store.view())
+  const failures = ['*.a.internal', '*.b.internal'].map((Name) => ({
+    Kind: 'certificate_failed',
+    Subject: { Type: 'domain', Name },
+  }))
+  t.deepEqual(problems(failures, scope), failures.slice(0, 1))
+  t.deepEqual(payloadUsers({ Services: [], PausedServices: ['shop_web', 'blog_web'] }, scope), {
+    Services: [],
+    PausedServices: ['shop_web'],
+  })
 })
