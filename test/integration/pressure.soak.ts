@@ -24,7 +24,7 @@ const GREEDY_MS = 80_000
 const IMAGE_BYTES = 64 * 2 ** 20
 
 const log = (line: string): void => console.log(`${new Date().toISOString().slice(11, 19)} ${line}`)
-const plan = planLab({ name: 'pressure', subnet: '10.105.0', managers: 3, workers: 0 })
+const plan = planLab({ name: 'pressure', subnet: '10.105.0', managers: 3, workers: 0, engine: SHOALD, engineFlags: [] })
 const hosts = plan.hosts.map((host) => ({ ...host, ...HOST }))
 const shared = [{ target: '/mnt/backups' }]
 const engine = { path: SHOALD, flags: [] }

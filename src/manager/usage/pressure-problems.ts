@@ -11,7 +11,7 @@ import type { ReadView } from '../store/index.js'
 const NAME_LENGTH_MAX = 200
 /** The flags that set a limit, of `service update` and of `update`. */
 const LIMIT_FLAGS = {
-  memory: ['--limit-memory SIZE', '--memory SIZE'],
+  memory: ['--limit-memory SIZE', '--memory SIZE --memory-swap SIZE'],
   cpu: ['--limit-cpu N', '--cpus N'],
   pids: ['--limit-pids N', '--pids-limit N'],
 } as const
