@@ -57,7 +57,7 @@ export class ImageResolver {
       const headers = this.sendsLogin ? registryAuthHeader(image) : {}
       this.#digests.set(image, await imageDigest(this.api, plain(image), headers))
     } catch (e) {
-      if (e instanceof ApiError && e.status === 403 && e.message === foreignImageMessage(plain(image)))
+      if (e instanceof ApiError && e.status === 403 && e.message.endsWith(foreignImageMessage(plain(image))))
         this.refused.add(image)
       this.#errors.set(image, (e as Error).message)
     }
