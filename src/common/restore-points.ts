@@ -8,6 +8,8 @@ import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
 export const RESTORE_POINTS_LABEL = 'shoal.restore-points'
 /** The name in `features.ts`. */
 export const RESTORE_POINTS = 'restore-points'
+/** Points are deleted from this usage on, in percent. It is below the usage that raises an alert or stops a standby. */
+export const POINT_USAGE_PERCENT_MAX = 78
 
 type Labels = Readonly<Record<string, string>> | null | undefined
 
@@ -56,7 +58,7 @@ export interface RestorePointJson {
 export interface PointRestoreJson {
   readonly Volume: string
   readonly Point: RestorePointJson
-  /** The members that it leaves out. */
+  /** The members that it leaves out, and a lack of space for the replaced data. */
   readonly Warnings: readonly string[]
 }
 

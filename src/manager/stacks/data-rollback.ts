@@ -9,7 +9,14 @@ import type { ReadView, Transaction } from '../store/index.js'
 import { beginInPlace, requireRestorable, restoredMembers, type VolumePoint } from '../volumes/begin-point-restore.js'
 import { bindDataPaths } from '../volumes/bind-data.js'
 import { volumeName } from '../volumes/lookup.js'
-import { pointJson, pointObstacle, pointsOf, stackVolumes, wantsPoints } from '../volumes/restore-points.js'
+import {
+  pointJson,
+  pointObstacle,
+  pointsOf,
+  stackVolumes,
+  undoWarnings,
+  wantsPoints,
+} from '../volumes/restore-points.js'
 import { homeUses, sampleTask } from '../volumes/uses.js'
 import { VolumeIndex } from '../volumes/volume-index.js'
 import { revisionsOf } from './revisions.js'
@@ -38,7 +45,7 @@ export function describeDataRollback(
     Volumes: restored.map((source) => ({
       Volume: volumeName(source.volume),
       Point: pointJson(view, source.point, nowMs),
-      Warnings: restoredMembers(view, source).warnings,
+      Warnings: [...restoredMembers(view, source).warnings, ...undoWarnings(new VolumeIndex(view), source.volume)],
     })),
     Warnings: [...new Set(written)].map(
       (what) => `${what} keeps its present data, since it has no restore point of revision ${revision.number}`,

@@ -20,7 +20,7 @@ import { asGroup, asMember } from './groups.js'
 import { labelsOf, newVolume, requireNoExternalVolume, saveVolume, volumeWithHome } from './homes.js'
 import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
 import { type GroupMembers, groupInOtherStack, kindMismatch, type MemberMapping, mapMembers } from './member-mapping.js'
-import { findPoint, requirePointNode } from './restore-points.js'
+import { findPoint, requirePointNode, undoWarnings } from './restore-points.js'
 import { requireSizeSupport, wantedSizeBytes } from './sizes.js'
 import { objectionTo } from './target-checks.js'
 import { VolumeIndex } from './volume-index.js'
@@ -50,7 +50,11 @@ export function beginPointRestore(
     ? restoredMembers(tx, source)
     : oneMember(tx, source.volume, { from: name, to: name })
   beginInPlace(tx, source, id, { members: pairs.map(({ to }) => to) })
-  return RestoreFromPointResponse.create({ id, point, warnings: [...warnings] })
+  return RestoreFromPointResponse.create({
+    id,
+    point,
+    warnings: [...warnings, ...undoWarnings(new VolumeIndex(tx), source.volume)],
+  })
 }
 
 /** Returns the members that both a group and its point have; none for a single volume. */

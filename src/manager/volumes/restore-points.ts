@@ -1,11 +1,12 @@
 // Finds restore points in the reports of homes (docs/internals/restore-points.md). Pure.
 import type { Node, RestorePoint, RestorePointReport, ServiceSpec, Volume } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
-import { conflict, invalid, notFound, rfc3339, ShoalError, SIZE_LABEL } from '../../common/index.js'
+import { conflict, invalid, notFound, rfc3339, ShoalError, SIZE_LABEL, volumeUsedPercent } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import {
   checkRestorePointsLabel,
   POINT_REASONS,
+  POINT_USAGE_PERCENT_MAX,
   pointRetentionMs,
   RESTORE_POINTS,
   RESTORE_POINTS_LABEL,
@@ -22,6 +23,8 @@ type View = Pick<ReadView, 'get'>
 
 /** The last time that RFC 3339 can express. A node may report any number. */
 const TIME_MS_MAX = Date.UTC(9999, 0)
+/** From this usage on, in percent, a restore warns that it may not be undone for long. */
+const UNDO_WARNING_PERCENT = 60
 
 /** Returns what the home has last reported about the current copy. No other node's report counts. */
 export const pointReport = (view: View, { home, copyId }: Volume): RestorePointReport | undefined =>
@@ -80,6 +83,16 @@ export function findPoint(index: VolumeIndex, name: string, reference: string): 
     'noSuchPoint',
     `volume ${name} has no restore point "${shown}", or it has expired: see \`shoal volume points ${name}\``,
   )
+}
+
+/** Warns if the point with the data that a restore replaces may soon be deleted for its space. */
+export function undoWarnings(index: VolumeIndex, volume: Volume): string[] {
+  const size = currentCopy(index, volume)?.size
+  const percent = size ? Math.ceil(volumeUsedPercent(size)) : 0
+  if (percent < UNDO_WARNING_PERCENT) return []
+  return [
+    `volume ${volumeName(volume)} is ${percent} % full. The point with its present data is deleted at ${POINT_USAGE_PERCENT_MAX} %, or earlier under heavy writes, and the restore cannot be undone then: first raise ${SIZE_LABEL}, or make a backup`,
+  ]
 }
 
 /** Returns the node if it can take part in a restore from a point. @throws conflict `nodeDown`, `nodeTooOld` */

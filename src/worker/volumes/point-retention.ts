@@ -9,8 +9,6 @@ const INTERVAL_MS_MAX = 5 * 60_000
 const INTERVALS = 60
 /** How many points from before deploys and restores are kept. */
 const EVENT_POINTS_MAX = 10
-/** Points are deleted from this usage on, in percent. It is below the usage that raises an alert or stops a standby. */
-export const POINT_USAGE_PERCENT_MAX = 78
 /** All points are deleted if the present write rate would fill the volume within this time, in ms, */
 const FULL_WITHIN_MS = 3000
 /** and the volume has at least this usage, in percent. A short burst on a small volume must not cost its points. */

@@ -119,6 +119,7 @@ for (const [fault, phase, expected] of [
 
 test.serial('a later member keeps its data, a point is copied into a group, and a missing point stops nothing', (t) =>
   simulate({ hosts: HOSTS }, async (sim) => {
+    sim.state(Snapshots).usage.set('shop_data.group', 70)
     await setUp(sim)
     await deployStack(sim, 'shop', release('web:bad', ['shop_rows', 'shop_files', 'shop_new']))
     data(sim, 'shop_new').push(7)
@@ -153,7 +154,7 @@ test.serial('a later member keeps its data, a point is copied into a group, and 
     await t.throwsAsync(rollBack(sim), { message: /volume shop_queue has no restore point of revision 1/ })
     t.is(imageOf(sim.service('shop_web')!.spec), 'web:bad')
 
-    await restore({})
+    t.regex((await restore({})).Warnings.join(), /is 7. % full.*cannot be undone/)
     const saved = StoreSnapshot.create({ volumes: [volume(sim)] })
     t.truthy(saved.volumes[0]!.move)
     t.is(restoredState(saved).volumes[0]!.move, null, "a swarm's backup does not repeat the restore")
