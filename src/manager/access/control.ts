@@ -17,7 +17,7 @@ import { keyFingerprint } from '../../common/key-fingerprint.js'
 import type { RootKeyPair } from '../ca/index.js'
 import type { ApiModules } from '../feature/index.js'
 import { LeaderCalls } from '../leader/index.js'
-import { hostnameOf, managersSupport, requireManagers } from '../objects/index.js'
+import { hostnameOf, managersSupport, requireManagers, withFormerAdmins } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { createUserCa, issueServer, parsePublicKey, signUser } from './certificates.js'
 import { UserDirectory } from './directory.js'
@@ -174,7 +174,8 @@ export class AccessControl {
     await this.modules.store.update((tx) => {
       const cluster = tx.cluster()
       if (!cluster) throw unavailable('noCluster', 'the cluster is not set up yet; try again')
-      const access = to(cluster.access, tx)
+      const next = to(cluster.access, tx)
+      const access = next && managersSupport(tx, 'former-admins') ? withFormerAdmins(tx, next) : next
       if (access) tx.update('cluster', { ...cluster, access })
     })
     return AccessResponse.create()

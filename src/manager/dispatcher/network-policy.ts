@@ -2,7 +2,7 @@
 import { type EgressGrant, type NetworkPolicy, type Service, UserRole } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { storedDomainLabels } from '../gateway/labels.js'
-import { stackOf } from '../objects/index.js'
+import { adminNames, stackOf } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
 
 /** Returns the cluster's network policy. Its lists are sorted, so that it is the same on every manager. */
@@ -43,7 +43,7 @@ function egressGrants(view: ReadView): EgressGrant[] {
 /** Returns the stacks and patterns of deployers. Removing a user must not lift the isolation of what they deployed. */
 function stacksOfDeployers(view: ReadView): string[] {
   const users = view.cluster()?.access?.users ?? []
-  const admins = new Set(users.flatMap(({ role, name }) => (role === UserRole.ADMIN ? name : [])))
+  const admins = adminNames(view)
   const assigned = users.flatMap(({ role, stacks }) => (role === UserRole.DEPLOYER ? stacks : []))
   const deployed = view.list('service').filter(({ author }) => author !== '' && !admins.has(author))
   return [...new Set([...assigned, ...deployed.flatMap(({ spec }) => stackOf(spec) || [])])].sort()

@@ -1,3 +1,4 @@
+export * from './admin-authors.js'
 export * from './backup-jobs.js'
 export * from './completed-slots.js'
 export * from './constraints.js'

@@ -133,6 +133,11 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     },
   },
   { feature: 'service-access', what: 'a one-off task in progress', isInUse: (view) => oneOffTasks(view).length > 0 },
+  {
+    feature: 'former-admins',
+    what: 'the names of former admins',
+    isInUse: (view) => Boolean(view.cluster()?.access?.formerAdmins.length),
+  },
   { feature: 'quotas', what: 'the quotas of stacks', isInUse: (view) => view.list('stackQuota').length > 0 },
   {
     feature: 'deployments',

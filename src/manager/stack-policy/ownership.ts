@@ -1,8 +1,16 @@
 // Records who had a DNS name or a volume first, since the specifications alone do not say.
-import { type ScopedName, type Service, UserRole } from '#proto'
+import type { ScopedName, Service } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
 import type { AdmittedService, ServiceChange } from '../feature/index.js'
-import { clusterMs, isUpdating, managersSupport, networksOf, scopedNamesOn, stackOf } from '../objects/index.js'
+import {
+  adminNames,
+  clusterMs,
+  isUpdating,
+  managersSupport,
+  networksOf,
+  scopedNamesOn,
+  stackOf,
+} from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { sampleTask, volumeUses } from '../volumes/uses.js'
 import { isRestricted } from './caller.js'
@@ -75,5 +83,4 @@ const heldNames = (service: Service, networkId: string): string[] =>
     publicNames(service, networkId, spec),
   )
 
-const isByDeployer = (view: ReadView, { author }: Service): boolean =>
-  author !== '' && view.cluster()?.access?.users.find((user) => user.name === author)?.role !== UserRole.ADMIN
+const isByDeployer = (view: ReadView, { author }: Service): boolean => author !== '' && !adminNames(view).has(author)

@@ -18,7 +18,7 @@ import { STACK_LABEL } from '../../../src/common/index.js'
 import { ClusterControl } from '../../../src/manager/control/clusters.js'
 import { networkPolicyOf } from '../../../src/manager/dispatcher/network-policy.js'
 import { allowListWarnings } from '../../../src/manager/gateway/allow-warnings.js'
-import { parseDeniedEgress, requireEgressSupportToJoin } from '../../../src/manager/objects/index.js'
+import { parseDeniedEgress, requireEgressSupportToJoin, withFormerAdmins } from '../../../src/manager/objects/index.js'
 import { stackPolicy } from '../../../src/manager/stack-policy/feature.js'
 import { updateGrants } from '../../../src/manager/stack-policy/grants.js'
 import { DispatcherFixture, description, type FakeCall, task } from './fixture.js'
@@ -105,6 +105,15 @@ test('the stacks of deployers are isolated, also after the user was removed', as
     ['', 'ops', 'removed'].map((author) => service(`s${author}`, { [STACK_LABEL]: `by-${author}` }, author)),
   )
   t.deepEqual(networkPolicyOf(d.store.view()).isolatedStacks, ['by-removed', 'pr-*'])
+  const isolatedWith = async (users: User[]): Promise<string[]> => {
+    await d.store.update((tx) =>
+      tx.update('cluster', { ...tx.cluster()!, access: withFormerAdmins(tx, AccessState.create({ users })) }),
+    )
+    return networkPolicyOf(d.store.view()).isolatedStacks
+  }
+  t.deepEqual(await isolatedWith([]), ['by-removed'], "a removed admin's stack stays as it is")
+  await isolatedWith([User.create({ name: 'ops', role: UserRole.DEPLOYER })])
+  t.deepEqual(await isolatedWith([]), ['by-ops', 'by-removed'], 'a deployer has had the name since')
 })
 
 test("an allow list with a node's address or a bridge's subnet causes a warning", async (t) => {
