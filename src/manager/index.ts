@@ -42,6 +42,7 @@ export type { ActiveProblem, ClusterStatus, Problem, ServiceSummary, StatusSourc
 export { diskProblems, incidentsOf, missingAddressProblem, problemKey, withoutDiskConsumers } from './problems/index.js'
 export { listProtection, protectionContext, protectionOf } from './protection/index.js'
 export { quotaConstraintsOf } from './quotas/nodes.js'
+export { checkRestoreQuota } from './quotas/restore-check.js'
 export { MOVES_MAX, type PlannedMove } from './rebalance/contract.js'
 export { checkPlannedTasks } from './scheduler/index.js'
 export {

@@ -16,6 +16,7 @@ import {
   authorizeVolumeRemoval,
   authorizeVolumeWrite,
   type BackupAccess,
+  checkRestoreQuota,
   findLogSource,
   lookUp,
   requireAdmin,
@@ -162,6 +163,8 @@ export const backupInQuery =
     const destination = text(q, 'as')
     for (const volume of volumes)
       authorizeBackup(scope.view(), scope.caller, { verb, volume, target: text(q, 'target'), destination })
+    if (verb === 'restore')
+      for (const volume of volumes) checkRestoreQuota(scope.view(), scope.caller, destination || volume)
   }
 
 /** The volumes that a restore from a point reads and replaces. A new volume would be outside the stack's quota. */
@@ -170,6 +173,8 @@ export const pointRestoreInQuery: Target = ({ request, scope }) => {
   if (text(q, 'node') !== '') requireAdmin(scope.caller, 'use --node')
   if (text(q, 'as') !== '' && !bool(q, 'replace')) requireAdmin(scope.caller, 'use --as with --point')
   authorizePointRestore(scope.view(), scope.caller, { volume: text(q, 'volume'), destination: text(q, 'as') })
+  // A volume that returns to its own point gets no further copy.
+  if (text(q, 'as') !== '') checkRestoreQuota(scope.view(), scope.caller, text(q, 'as'))
 }
 
 /** The parameter `service`, if the request has it. */

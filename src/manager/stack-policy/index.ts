@@ -20,4 +20,5 @@ export {
   authorizeVolumeWrite,
   type BackupAccess,
   ownVolumeFilter,
+  requireOwnVolume,
 } from './volumes.js'

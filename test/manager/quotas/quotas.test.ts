@@ -2,8 +2,9 @@ import test, { type ExecutionContext } from 'ava'
 import { CopyState, NodeRole, QuotaLimits, UpdateQuotaRequest, UpdateRequest, VolumeCopy, VolumeSize } from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { checkQuotas, quotas } from '../../../src/manager/quotas/index.js'
+import { checkRestoreQuota } from '../../../src/manager/quotas/restore-check.js'
 import { removeQuota, updateQuota } from '../../../src/manager/quotas/update.js'
-import { controlOf, type Parts, put, serviceNamed, specOf } from '../stack-policy/teams.js'
+import { controlOf, deployerOf, type Parts, put, serviceNamed, specOf } from '../stack-policy/teams.js'
 import { TestCluster } from '../support/cluster.js'
 
 const GIB = 2 ** 30
@@ -186,4 +187,18 @@ test('a quota is refused if it is invalid, or would stop a service or separate i
   ])
     await t.throwsAsync(set(c, 'blog', { replicas: 1 }, more), { code: 'badQuota' })
   t.deepEqual(c.store.view().list('stackQuota'), [])
+})
+
+test('above its quota, a stack restores no new volume, and none while it can prune retired copies', async (t) => {
+  const c = await setUp(t)
+  const copy = VolumeCopy.create({ name: 'shop_db', stack: 'shop', labels: { 'shoal.size': '1G' } })
+  const restore = async (name: string) => checkRestoreQuota(c.store.view(), deployerOf('shop'), name)
+  await c.addNode('w3', { features: [...FEATURES], volumes: [copy] })
+  await set(c, 'shop', { volumeBytes: GIB })
+  for (const name of ['shop_db', 'shop_new']) await restore(name)
+  await c.addNode('w4', { features: [...FEATURES], volumes: [{ ...copy, id: 'old', state: CopyState.COPY_RETIRED }] })
+  await refused(t, restore('shop_db'), /2GiB of 1GiB.*prune --retired/)
+  await c.lose('w4')
+  await restore('shop_db')
+  await refused(t, restore('shop_new'), /volume rm --cluster/)
 })

@@ -1,0 +1,41 @@
+import { type Caller, CopyState } from '#proto'
+import { forbidden, matchesStack } from '../../common/index.js'
+import { QUOTA_RESOURCES } from '../../common/quota.js'
+import { isLostNode } from '../objects/index.js'
+import { ownCopyFilter, requireOwnVolume, VolumeOwners } from '../stack-policy/index.js'
+import type { ReadView } from '../store/index.js'
+import { storedSpecs, usageOf } from './usage.js'
+
+const VOLUME_SIZE = QUOTA_RESOURCES.find(({ key }) => key === 'volumeBytes')!
+
+/**
+ * Checks a deployer's restore into a volume, which adds a retired copy or a new volume. A stack above its quota may still
+ * restore a volume that it has or mounts, unless it can prune retired copies first.
+ *
+ * @throws forbidden `quotaExceeded`
+ */
+export function checkRestoreQuota(view: ReadView, caller: Caller, name: string): void {
+  const stack = requireOwnVolume(view, caller, name)
+  const owners = new VolumeOwners(view)
+  for (const { id, isShared, limits } of view.list('stackQuota')) {
+    const limit = limits?.volumeBytes ?? null
+    if (limit === null || !matchesStack(id, stack)) continue
+    const { amount } = usageOf(view, isShared ? id : stack, storedSpecs(view), VOLUME_SIZE)
+    if (amount <= limit) continue
+    const isOwn = ownCopyFilter(view, caller)
+    const canPrune = [...owners.index.allCopies.values()]
+      .flat()
+      .filter(({ node, copy }) => copy.state === CopyState.COPY_RETIRED && !isLostNode(node))
+      .some(({ copy }) => isOwn(copy) && owners.belongsTo(copy.name, stack))
+    const isNew = owners.index.services(name).length + owners.index.dataCopies(name).length === 0
+    if (!canPrune && !isNew) continue
+    const remedy = canPrune
+      ? 'remove its retired copies with `shoal volume prune --retired`'
+      : 'remove a volume with `shoal volume rm --cluster`'
+    const { format } = VOLUME_SIZE
+    throw forbidden(
+      'quotaExceeded',
+      `stack ${stack} is above its quota of volumes (${format(amount)} of ${format(limit)}), and a restore would add to that: ${remedy}, or ask an admin to run the restore`,
+    )
+  }
+}
