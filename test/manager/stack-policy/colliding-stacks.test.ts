@@ -1,6 +1,17 @@
 // Random actions of two stacks whose names collide. SEED=N runs one seed.
 import test, { type ExecutionContext } from 'ava'
-import { BackupJob, BackupRun, CopyState, ImageTag, Secret, SecretSpec, type ServiceSpec, VolumeCopy } from '#proto'
+import {
+  BackupJob,
+  BackupRun,
+  CopyState,
+  EndpointSpec,
+  ImageTag,
+  PortConfig,
+  Secret,
+  SecretSpec,
+  type ServiceSpec,
+  VolumeCopy,
+} from '#proto'
 import { FEATURES } from '../../../src/common/features.js'
 import { ShoalError, STACK_LABEL, seededRng } from '../../../src/common/index.js'
 import { QUOTA_RESOURCES } from '../../../src/common/quota.js'
@@ -59,10 +70,11 @@ class Scenario {
   async start(): Promise<void> {
     const { cluster } = this
     cluster.features.splice(0, cluster.features.length, stackPolicy)
-    await cluster.init(0)
+    await cluster.init(0, { ingress: true })
     await cluster.addNode('n1', { features: [...FEATURES] })
     // A pattern does not make the stacks exist.
     await allow(cluster, `${this.pair[0]}*`, 'domain', '*.internal')
+    await allow(cluster, `${this.pair[0]}*`, 'port', '8000-8001')
     cluster.start()
   }
 
@@ -108,6 +120,10 @@ class Scenario {
           : [],
       },
     })
+    const ports = this.pick<number[]>([[], [], [8000], [8001]])
+    spec.endpoint = EndpointSpec.create({
+      ports: ports.map((publishedPort) => PortConfig.create({ publishedPort, targetPort: 80 })),
+    })
     const mayRunImage =
       !image ||
       image.project === stack ||
@@ -116,6 +132,12 @@ class Scenario {
     if (!(await succeeds(() => put(this.cluster, spec)))) return
     this.log.push(`  deployed ${spec.annotations!.name} with ${Source} ${JSON.stringify(Labels)}`)
     this.t.true(mayRunImage, this.failure("runs the other's image"))
+    for (const other of this.specs(this.pair.find((name) => name !== stack)!)) {
+      const sharesPort = other.endpoint!.ports.some(({ publishedPort }) => ports.includes(publishedPort))
+      this.t.false(sharesPort, this.failure("publishes the other's port"))
+      const sharesDomain = [spec, other].every(({ annotations }) => 'shoal.domain' in annotations!.labels)
+      this.t.false(sharesDomain, this.failure("serves the other's domain"))
+    }
     if (secret) this.t.is(stackOf(secret.spec), stack, this.failure("reads the other's secret"))
     const [use] = volumeUses(sampleTask({ id: '', spec }))
     for (const name of [use!.name, use!.group || []].flat()) {
