@@ -288,7 +288,7 @@ testTable('--into needs a volume or its service', DB, restore({ newName: 'new', 
   neither: [/there is no volume new/],
   'a volume': ['volume/new: w2, main', home('new', 'w2')],
   'a service': ['volume/new: w3, main', service('app', [mount('new')], onlyOn('w3'))],
-  'a group': [/not on a group/, group('new', 'w2', ['logs'])],
+  'a group': [/only one of them is a group/, group('new', 'w2', ['logs'])],
 })
 testTable(
   'a backup of an older version names its node by host name',
