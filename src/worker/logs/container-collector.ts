@@ -161,8 +161,10 @@ export class ContainerCollector {
     this.#position = last.end
     this.#lastMs = last.lastMs
     const index = starts.findIndex((start) => start?.fileId === last.end!.fileId)
-    if (index >= 0) await this.#dropFiles(index)
-    else if (this.#files[0]) this.#files[0].followsGap = true
+    if (index >= 0) return this.#dropFiles(index)
+    // Rotation has deleted that file, or a power failure has. In the second case older files remain, which follow no gap.
+    const newer = this.#files[starts.findIndex((start) => !start || start.timeMs >= last.lastMs)]
+    if (newer) newer.followsGap = true
   }
 
   /** Appends the next lines of one file. Resolves to whether it has more. */

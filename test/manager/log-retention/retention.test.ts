@@ -111,6 +111,21 @@ test('after a power failure has cut off a segment and a log, each line is found 
   t.deepEqual(await c.lines(), ['first', 'second', 'third', 'fourth'])
 })
 
+test('a power failure that undoes a rotation leaves no gap', async (t) => {
+  const c = await new TestCluster().start(t)
+  const web = await c.run(c.w1, 'web')
+  web.write(['first'], Date.now() - HOUR_MS)
+  await c.holdersOf('first')
+  renameSync(web.path, `${web.path}.1`)
+  await keep(c, web, 'second')
+  await c.down(c.w1)
+  renameSync(`${web.path}.1`, web.path)
+  await c.up(c.w1)
+  await until('it is collected again', () => c.m1.files.length + c.m2.files.length >= 2)
+  await keep(c, web, 'third')
+  t.deepEqual(await c.lines(), ['first', 'second', 'third'])
+})
+
 test('a damaged block is read from the other copy, and is a gap if both are damaged', async (t) => {
   const c = await new TestCluster().start(t)
   await keep(c, await c.run(c.w1, 'web'), 'first', 'second', 'third')
