@@ -84,6 +84,7 @@ function volumeUsage(view: ReadView, stacks: string, specs: readonly ServiceSpec
   const volumes = specs.flatMap((spec) =>
     (spec.task?.container?.mounts ?? []).filter(isLocalVolume).flatMap((mount) => volumesOf(view, owners, spec, mount)),
   )
+  mergeJoiningVolumes(amounts, volumes)
   for (const { name, bytes, copies } of volumes) raise(amounts, name, bytes * copies)
   const unlimited = new Map<string, number>()
   for (const { name, member = name, bytes, copies, hasLabel, hasTasks } of volumes) {
@@ -100,6 +101,20 @@ function volumeUsage(view: ReadView, stacks: string, specs: readonly ServiceSpec
       raise(unlimited, `volume ${name} has no size: use a named volume with the label ${SIZE_LABEL}`, copies)
   }
   return { amount: sum(amounts) + retiredBytes, retiredBytes, unlimited }
+}
+
+/** Counts the volumes that are to form a group under its name, since the conversion replaces them. A new member would create the group beside them. */
+function mergeJoiningVolumes(sizes: Map<string, number>, volumes: readonly MountedVolume[]): void {
+  const newGroups = new Map<string, Set<string>>()
+  for (const { name, member } of volumes)
+    if (member && !sizes.has(name)) newGroups.set(name, (newGroups.get(name) ?? new Set<string>()).add(member))
+  for (const [group, members] of newGroups) {
+    if (![...members].every((member) => sizes.has(member))) continue
+    for (const member of members) {
+      sizes.set(group, (sizes.get(group) ?? 0) + sizes.get(member)!)
+      sizes.delete(member)
+    }
+  }
 }
 
 /** The sizes of the volumes that nodes have, by name, and the space of their retired copies. Both outlive the services. */

@@ -56,7 +56,7 @@ export function authorizeAdoption(
   if (hasQuota && copies.some((copy) => !labelledSizeBytes(copy.labels)))
     throw forbidden(
       'adminRequired',
-      `stack ${stack} has a quota, and a retired copy of volume ${shown(name)} has no size limit: choose another with --copy, or ask an admin to adopt it`,
+      `stack ${stack} has a quota, and a retired copy of volume ${shown(name)} has no size limit: ask an admin to adopt it, or read its files with \`shoal volume cp --retired\`${copies.length > 1 ? ', or choose another with --copy' : ''}`,
     )
   authorizeReplacement(view, caller, [name, ...copies.flatMap((copy) => copy.members)], 'adopt')
 }

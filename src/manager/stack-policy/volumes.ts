@@ -144,11 +144,18 @@ export function ownVolumeFilter(view: ReadView, caller: Caller): (name: string) 
 export function requireOwnVolume(view: ReadView, caller: Caller, name: string): string {
   const stack = ownStackOf(new VolumeOwners(view), caller, name)
   if (stack !== undefined) return stack
-  const owner = new VolumeOwners(view).ownerOf(name)
-  const reason =
-    owner && !mayDeploy(caller, owner) ? 'it belongs to another stack' : 'their own volumes are named STACK_NAME'
+  const reason = refusalReason(view, caller, name)
   throw forbidden(
     'otherStack',
     `volume ${shown(name)} does not belong to the stacks of user ${caller.user} (${caller.stacks.join(', ')}): ${reason}`,
   )
+}
+
+/** Says why a volume is not one of the caller's. */
+function refusalReason(view: ReadView, caller: Caller, name: string): string {
+  const owner = new VolumeOwners(view).ownerOf(name)
+  if (owner && !mayDeploy(caller, owner)) return 'it belongs to another stack'
+  const stack = caller.stacks.find((own) => name.startsWith(`${own}_`))
+  const [denial] = stack ? new StackScope(view, stack).checkName(name) : []
+  return denial?.reason ?? 'their own volumes are named STACK_NAME'
 }

@@ -202,3 +202,19 @@ test('above its quota, a stack restores no new volume, and none while it can pru
   await restore('shop_db')
   await refused(t, restore('shop_new'), /volume rm --cluster/)
 })
+
+test('volumes can form a group of their total size within the quota', async (t) => {
+  const c = await setUp(t)
+  const names = ['shop_a', 'shop_b']
+  const volumes = names.map((name) => VolumeCopy.create({ name, labels: { 'shoal.size': '1G' } }))
+  await c.addNode('w3', { features: [...FEATURES], volumes })
+  await set(c, 'shop', { volumeBytes: 2 * GIB })
+  const check = async (members: string[], size: string) => {
+    const VolumeOptions = { Labels: { 'shoal.group': 'data', 'shoal.size': size } }
+    const Mounts = members.map((Source) => ({ Type: 'volume', Source, Target: `/${Source}`, VolumeOptions }))
+    checkQuotas(c.store.view(), [{ from: null, to: specOf('shop_db', { container: { Mounts } }) }])
+  }
+  await check(names, '2G')
+  await refused(t, check(names, '3G'), /would be 3GiB/)
+  await refused(t, check([...names, 'shop_new'], '2G'), /would be 4GiB/)
+})
