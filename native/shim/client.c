@@ -94,7 +94,7 @@ bool clients_attached(const struct proc *p) {
 bool clients_full(const struct proc *p) {
   int64_t stalled_before = mono_ms() - CLIENT_STALL_TIMEOUT_MS;
   for (const struct client *c = shim.clients; c; c = c->next)
-    if (!c->dead && c->attached == p && (c->want_out || c->want_err) && c->out.len - c->sent > CLIENT_HOLD && (p->exec || c->taken_at > stalled_before))
+    if (!c->dead && c->attached == p && (c->want_out || c->want_err) && c->out.len - c->sent > CLIENT_HOLD && (p->exec || c->lossless || c->taken_at > stalled_before))
       return true;
   return false;
 }
@@ -288,6 +288,7 @@ static void after(struct client *c, const struct json *rq, const char *op) {
     c->attached = proc_find(j_gets(rq, "exec"));
     c->want_in = j_bool(j_get(rq, "stdin"), false);
     c->want_out = j_bool(j_get(rq, "stdout"), false);
+    c->lossless = j_bool(j_get(rq, "lossless"), false);
     c->want_err = j_bool(j_get(rq, "stderr"), false);
     c->eof_sent = false;
     if (c->attached && c->attached->finished) clients_eof(c->attached);

@@ -162,6 +162,7 @@ struct client {
   struct buf in, out;
   size_t sent;
   bool hello, subscribed, dead, want_out, want_err, want_in, eof_sent;
+  bool lossless;  // the process waits for it without limit, so no output is dropped
   struct proc *attached;
   uint64_t dropped;
   int64_t taken_at;  // when it last took something off a queue that was not empty

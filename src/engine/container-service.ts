@@ -250,7 +250,12 @@ export class Containers implements ContainerService {
     const { config } = container.record
     const tty = config.Tty === true
     const wantsStdin = options.stdin && config.OpenStdin === true
-    const request = { stdin: wantsStdin, stdout: options.stdout, stderr: options.stderr && !tty }
+    const request = {
+      stdin: wantsStdin,
+      stdout: options.stdout,
+      stderr: options.stderr && !tty,
+      ...(options.lossless && { lossless: true }),
+    }
     const attachedMs = this.ctx.clock.now()
     let pending: PendingAttachment | null = null
     let streams: Promise<Awaited<ReturnType<NonNullable<Container['live']>['attach']>> | null>

@@ -144,6 +144,8 @@ export interface AttachOptions {
   readonly stream: boolean
   /** The keys that detach the client, such as "ctrl-p,ctrl-q"; "" for the default. */
   readonly detachKeys: string
+  /** Whether the process waits without limit for a client that does not read. Otherwise that client loses output. */
+  readonly lossless?: boolean
 }
 
 /** A client's connection to a process. */

@@ -569,6 +569,8 @@ export interface AttachRequest {
   readonly stdin: boolean
   readonly stdout: boolean
   readonly stderr: boolean
+  /** Whether the process waits without limit for a client that does not read. Otherwise that client loses output. */
+  readonly lossless?: boolean
 }
 
 /** A command in a running container. */

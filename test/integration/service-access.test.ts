@@ -3,6 +3,7 @@ import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { text } from 'node:stream/consumers'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
 import { webRootfs } from '../../src/lab/index.js'
@@ -73,6 +74,21 @@ test.serial("a command has the service's settings, its own streams and its exit 
   t.true(piped.stdout === LARGE)
   t.regex(terminal.stdout, /^\/dev\/.*\r\n$/, terminal.stderr)
   await untilNoContainer()
+})
+
+test.serial('a client that stops reading for a while loses no output', async (t) => {
+  t.timeout(120_000)
+  const bytes = 24_000_000
+  const child = spawn(SHOAL, [
+    '-H',
+    `unix://${m1.socket}`,
+    ...`service run --volumes none app head -c ${bytes} /dev/zero`.split(' '),
+  ])
+  t.teardown(() => void child.kill('SIGKILL'))
+  await once(child.stdout, 'readable')
+  // Longer than a shim waits for the client of an ordinary attach.
+  await sleep(6000)
+  t.is((await text(child.stdout)).length, bytes)
 })
 
 test.serial('a second writer and an unknown user are refused', async (t) => {

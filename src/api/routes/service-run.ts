@@ -43,7 +43,7 @@ export function registerServiceRun(app: FastifyInstance, m: ApiModules): void {
     if (!isOneOffContainer(container.config.Labels) || container.state.status !== 'created')
       throw conflict('notOneOff', `container ${container.name} is not a new container of \`shoal service run\``)
     const streams = { stdin: true, stdout: true, stderr: true, logs: false, stream: true, detachKeys: '' }
-    const attachment = await m.engine.containers.attach(container.id, streams)
+    const attachment = await m.engine.containers.attach(container.id, { ...streams, lossless: true })
     await serveOneOffContainer(m, { id: container.id, attachment, socket: hijack(request, reply, MULTIPLEXED) })
   })
 }
