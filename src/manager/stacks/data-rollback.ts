@@ -1,9 +1,22 @@
 // Chooses the restore point for `stack rollback --with-data`, and begins its restore. Pure.
-import { DataRestore, DeploymentState, type DeployRequest, type RestorePoint, type StackRevision } from '#proto'
-import { conflict, invalid, notFound } from '../../common/index.js'
+import {
+  DataRestore,
+  type Deployment,
+  DeploymentState,
+  type DeployRequest,
+  type RestorePoint,
+  RestorePointReason,
+  type StackRevision,
+} from '#proto'
+import { conflict, invalid, notFound, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { type DataRollbackJson, RESTORE_POINTS, RESTORE_POINTS_LABEL } from '../../common/restore-points.js'
-import { millis, requireManagers, rollbackRevision } from '../objects/index.js'
+import {
+  type DataRollbackJson,
+  RESTORE_POINTS,
+  RESTORE_POINTS_LABEL,
+  shortPointId,
+} from '../../common/restore-points.js'
+import { hasSucceeded, millis, ranUntilReplaced, requireManagers, rollbackRevision } from '../objects/index.js'
 import { authorizePointRestore, isRestricted } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
 import { beginInPlace, requireRestorable, restoredMembers, type VolumePoint } from '../volumes/begin-point-restore.js'
@@ -45,7 +58,11 @@ export function describeDataRollback(
     Volumes: restored.map((source) => ({
       Volume: volumeName(source.volume),
       Point: pointJson(view, source.point, nowMs),
-      Warnings: [...restoredMembers(view, source).warnings, ...undoWarnings(new VolumeIndex(view), source.volume)],
+      Warnings: [
+        ...restoredMembers(view, source).warnings,
+        ...earlierDeployWarnings(view, source),
+        ...undoWarnings(new VolumeIndex(view), source.volume),
+      ],
     })),
     Warnings: [...new Set(written)].map(
       (what) => `${what} keeps its present data, since it has no restore point of revision ${revision.number}`,
@@ -131,7 +148,28 @@ function defaultRevision(view: ReadView, stack: string): number {
   if (last?.options?.rollbackTo && !isUndone) return last.options.rollbackTo
   const hasLeftNoRevision =
     last && last.state !== DeploymentState.DEPLOYMENT_SUCCEEDED && last.baseRevision === revisions.at(-1)?.number
-  return hasLeftNoRevision ? last.baseRevision : (rollbackRevision(revisions)?.number ?? 0)
+  return hasLeftNoRevision ? (revisionBefore(view, last)?.number ?? 0) : (rollbackRevision(revisions)?.number ?? 0)
+}
+
+/** Returns the revision that undoes a deployment. Before a deploy, failed ones are skipped: they may have damaged the data. */
+export function revisionBefore(
+  view: ReadView,
+  { stack, baseRevision, dataRestore }: Deployment,
+): StackRevision | undefined {
+  const earlier = revisionsOf(view, stack).filter(({ number }) => number <= baseRevision)
+  const working = earlier.findLast((revision) => hasSucceeded(revision) || ranUntilReplaced(revision))
+  return dataRestore ? earlier.at(-1) : (working ?? earlier.at(-1))
+}
+
+/** Warns if an earlier deploy from the same revision has run on this data, as one that was rolled back automatically. */
+function earlierDeployWarnings(view: ReadView, { volume, point }: VolumePoint): string[] {
+  const before = pointsOf(view, volume).filter(({ createdMs }) => createdMs < point.createdMs)
+  const lastRestore = before.findLastIndex(({ reason }) => reason === RestorePointReason.POINT_BEFORE_RESTORE)
+  const first = before.slice(lastRestore + 1).find(({ revisionId }) => revisionId === point.revisionId)
+  if (!first) return []
+  return [
+    `this data includes the changes of an earlier deploy, at ${timeText(first.createdMs)}. For the data from before that one, then run: shoal volume restore --point ${shortPointId(first.id)} ${volumeName(volume)}`,
+  ]
 }
 
 function requireRevision(view: ReadView, stack: string, number: number): StackRevision {

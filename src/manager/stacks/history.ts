@@ -21,7 +21,7 @@ import { requireStack } from '../stack-policy/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import { checkId, requireFeatures, validateDeployment } from './accept.js'
 import type { DeploymentModules } from './contract.js'
-import { describeDataRollback, latestPointOf } from './data-rollback.js'
+import { describeDataRollback, latestPointOf, revisionBefore } from './data-rollback.js'
 import { cancelDeployment } from './end.js'
 import { RevisionRecorder } from './recorder.js'
 import { deployInParts, partsHandler } from './request-parts.js'
@@ -151,11 +151,11 @@ export class StackHistory {
   /** Returns the revision to which a rollback with data would undo a deployment that has ended, if it has a restore point. */
   dataRevision(deployment: Deployment): number | undefined {
     if (isDeploying(deployment)) return undefined
-    const { stack, baseRevision, dataRestore } = deployment
+    const { dataRestore } = deployment
     const view = this.modules.store.view()
-    const base = revisionsOf(view, stack).find(({ number }) => number === baseRevision)
+    const base = revisionBefore(view, deployment)
     const point = base && latestPointOf(view, base)
-    return point && (!dataRestore || dataRestore.id === point.id) ? baseRevision : undefined
+    return point && (!dataRestore || dataRestore.id === point.id) ? base.number : undefined
   }
 
   async capabilities(): Promise<CapabilitiesJson> {

@@ -162,3 +162,18 @@ test.serial('a later member keeps its data, a point is copied into a group, and 
     t.deepEqual([data(sim, 'shop_rows'), data(sim, 'shop_new')], [[1], [7]])
   }),
 )
+
+test.serial('after a failed deploy and its retry, the default and the remedy are the revision that worked', (t) =>
+  simulate({ hosts: HOSTS }, async (sim) => {
+    await setUp(sim)
+    sim.images.set('web:bad', { startMs: 600_000 })
+    const deploy = () =>
+      deployStack(sim, 'shop', release('web:bad'), { options: DeploymentOptions.create({ timeoutMs: 3000 }) })
+    await deploy()
+    const retry = await deploy()
+    t.like(retry, { state: DeploymentState.DEPLOYMENT_FAILED, baseRevision: 2 })
+    t.is(await sim.call(async ({ features }) => features.stacks.dataRevision(retry)), 1)
+    await rollBack(sim, 0)
+    t.deepEqual(state(sim), GOOD)
+  }),
+)
