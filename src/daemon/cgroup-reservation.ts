@@ -1,4 +1,4 @@
-// Applies the setting `system-reserved` to the cgroups (docs/internals/native.md, "The system's reservation").
+// Applies the setting `system-reserved` to the cgroups (docs/internals/native.md, "Control groups").
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'

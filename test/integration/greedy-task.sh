@@ -6,7 +6,7 @@ if [ "$SLOT" = 2 ]; then
   exec awk 'BEGIN { while (1) system("sleep 600 &") }'
 fi
 # Each worker stays smaller than the daemon, as those of a web server do, and is replaced when it is killed.
-export WORKER='block=$(printf %0${BLOCK_BYTES:-1000000}d 0); while :; do eval "leaked$((i += 1))=\$block"; read -r -t 0.25 <>/pause; done'
+[ -n "$WORKER" ] || export WORKER='block=$(printf %01000000d 0); while :; do eval "leaked$((i += 1))=\$block"; read -r -t 0.25 <>/pause; done'
 for _ in 1 2 3 4 5 6; do
   awk 'BEGIN { while (1) system(ENVIRON["WORKER"]) }' &
 done

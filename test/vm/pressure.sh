@@ -7,6 +7,8 @@ sysctl -qw kernel.threads-max=$threads_max
 slice=/sys/fs/cgroup/shoal.slice
 group=$slice/shoal-containers.service/containers/docker
 mkfifo /run/pause
+# Emulated, the script's own leak would take many minutes.
+worker='dd if=/dev/zero of=/dev/null bs=160M'
 
 limits() { echo $(cat $group/{memory.max,pids.max,cpu.weight} $slice/{cpu.weight,io.weight}); }
 configure() { sed -i "s/\(\"system-reserved\": \)\"[a-z]*\"/\1\"$1\"/" /etc/shoal/daemon.json; systemctl restart shoald; }
@@ -29,7 +31,7 @@ watch_host() {
 run_greedy() {
   stalled_before=$(stalled_ms)
   eventually 60 docker service create -d --no-resolve-image --name "$1" --replicas 2 --restart-condition none \
-    --env 'SLOT={{.Task.Slot}}' --env BLOCK_BYTES=4000000 busybox sh -c "$(cat greedy-task.sh)" >/dev/null
+    --env 'SLOT={{.Task.Slot}}' --env "WORKER=$worker" busybox sh -c "$(cat greedy-task.sh)" >/dev/null
   watch_host
 }
 report() {
@@ -47,7 +49,7 @@ for container in "$group"/*/; do echo 1 >"$container/cgroup.kill"; done
 read -r -t 10 <>/run/pause
 report off
 journalctl -u shoald -o cat | grep unresponsive
-is "without them, tasks take the host's memory" $((available_mib < 32)) 1
+is "without them, tasks take the host's memory or process IDs" $((available_mib < 32 || most_threads >= threads_max)) 1
 docker service rm unlimited >/dev/null
 
 configure auto

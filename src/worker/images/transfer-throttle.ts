@@ -2,10 +2,12 @@ import type { Clock } from '../../common/index.js'
 
 /** The delay of the timer that measures the event loop's lag, in ms. */
 const PROBE_MS = 20
-/** Transfers pause once that timer is late by one tick of Raft, in ms. */
-const LAG_MAX_MS = 100
-/** A pause is as long as the lag, so transfers keep half of the time. It stays below the peers' timeouts. In ms. */
-const PAUSE_MAX_MS = 1000
+/** Transfers pause once that timer is late by half a tick of Raft, in ms. */
+const LAG_MAX_MS = 50
+/** A pause is this multiple of the lag, so that the daemon can catch up while several transfers run. */
+const PAUSE_FACTOR = 4
+/** It stays below the time after which a peer tries another source. In ms. */
+const PAUSE_MAX_MS = 2000
 
 /**
  * Yields the chunks of a transfer, and pauses while the event loop lags. The transfer's TLS shares that thread with Raft
@@ -28,7 +30,7 @@ export async function* throttled<T>(chunks: AsyncIterable<T>, clock: Clock): Asy
       yield chunk
       measure()
       if (lagMs < LAG_MAX_MS) continue
-      await clock.sleep(Math.min(lagMs, PAUSE_MAX_MS))
+      await clock.sleep(Math.min(PAUSE_FACTOR * lagMs, PAUSE_MAX_MS))
       lagMs = 0
       dueMs = clock.monotonic() + PROBE_MS
     }

@@ -28,8 +28,8 @@ async function pausesOf(durations: readonly number[], { isIdle = false } = {}): 
   return pauses
 }
 
-test('a transfer pauses only after timers were late, and for at most a second', async (t) => {
+test('a transfer pauses only after timers were late, and for at most two seconds', async (t) => {
   t.deepEqual(await pausesOf([50, 50, 50, 50], { isIdle: true }), [])
-  t.deepEqual(await pausesOf([50, 50, 50, 50]), [130])
-  t.deepEqual(await pausesOf([5000, 1, 1], { isIdle: true }), [1000])
+  t.deepEqual(await pausesOf([50, 50, 50, 50]), [320, 320])
+  t.deepEqual(await pausesOf([5000, 1, 1], { isIdle: true }), [2000])
 })
