@@ -2,13 +2,17 @@ import { type ServiceSpec, type StackQuota, StepState } from '#proto'
 import { forbidden } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { QUOTA_RESOURCES } from '../../common/quota.js'
+import { binarySize } from '../../common/size.js'
 import { isDeploying, stackOf } from '../objects/index.js'
+import { VolumeOwners } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
 import { hasNoAllowedNode, quotaConstraintsOf, quotasOf } from './nodes.js'
-import { nameOf, storedSpecs, usageOf } from './usage.js'
+import { nameOf, storedSpecs, type Usage, usageOf } from './usage.js'
 
 /** How many reasons a message lists. */
 const LISTED_MAX = 20
+/** How many unused volumes it names. */
+const UNUSED_LISTED_MAX = 5
 
 /** The creation, update or removal of a service. */
 export interface SpecChange {
@@ -75,18 +79,27 @@ function excessOf(
     const before = usageOf(view, stacks, specs.before, resource)
     const after = usageOf(view, stacks, specs.after, resource)
     const state = `${name}: the limit is ${format(limit)}${origin}, the usage is ${format(before.amount)}`
-    const retired = after.retiredBytes
-      ? `; \`shoal volume prune --retired\` frees up to ${format(after.retiredBytes)}`
-      : ''
     return [
       ...(after.amount > Math.max(limit, before.amount)
-        ? [`${state} and would be ${format(after.amount)}${retired}`]
+        ? [`${state} and would be ${format(after.amount)}${reclaimable(view, stack, after)}`]
         : []),
       ...[...after.unlimited].flatMap(([text, count]) =>
         count > (before.unlimited.get(text) ?? 0) ? `${state}, and ${text}` : [],
       ),
     ]
   })
+}
+
+/** Names the data that counts against a quota of volumes and could be removed. A shared quota also has other stacks' volumes. */
+function reclaimable(view: ReadView, stack: string, { retiredBytes, unusedVolumes = [] }: Usage): string {
+  const owners = new VolumeOwners(view)
+  const unused = unusedVolumes.filter((name) => owners.belongsTo(name, stack)).slice(0, UNUSED_LISTED_MAX)
+  return [
+    retiredBytes ? `; \`shoal volume prune --retired\` frees up to ${binarySize(retiredBytes)}` : '',
+    unused.length > 0
+      ? `; volumes without a service count until \`shoal volume rm --cluster\`: ${unused.join(', ')}`
+      : '',
+  ].join('')
 }
 
 function missingNode(view: ReadView, { from, to }: SpecChange): string[] {

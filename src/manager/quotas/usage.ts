@@ -28,6 +28,8 @@ export interface Usage {
   readonly amount: number
   /** The part of a volume quota's `amount` that retired copies take. */
   readonly retiredBytes?: number
+  /** The volumes that count against a volume quota, and that no service mounts. */
+  readonly unusedVolumes?: readonly string[]
   /** What has no limit of its own, as a message with the remedy, and how many tasks or copies it has. */
   readonly unlimited: ReadonlyMap<string, number>
 }
@@ -100,7 +102,11 @@ function volumeUsage(view: ReadView, stacks: string, specs: readonly ServiceSpec
     } else if (bytes === 0 && (hasLabel || !amounts.has(name)))
       raise(unlimited, `volume ${name} has no size: use a named volume with the label ${SIZE_LABEL}`, copies)
   }
-  return { amount: sum(amounts) + retiredBytes, retiredBytes, unlimited }
+  const mounted = new Set(volumes.flatMap(({ name, member = name }) => [name, member]))
+  const unusedVolumes = [...amounts.keys()].filter(
+    (name) => !mounted.has(name) && owners.index.services(name).length === 0,
+  )
+  return { amount: sum(amounts) + retiredBytes, retiredBytes, unusedVolumes, unlimited }
 }
 
 /** Counts the volumes that are to form a group under its name, since the conversion replaces them. A new member would create the group beside them. */

@@ -111,7 +111,11 @@ test('volumes count once for each name, and also without a service', async (t) =
       all.map((parts, i) => ({ from: null, to: specOf(`shop_s${i}`, parts) })),
     )
   await check(volume('shop_a', '2G'), volume('shop_a', '2G'), volume('shop_old'), volume('granted'))
-  await refused(t, check(volume('shop_a', '3G')), /the limit is 4GiB, the usage is 2GiB and would be 5GiB/)
+  await refused(
+    t,
+    check(volume('shop_a', '3G')),
+    /the limit is 4GiB, the usage is 2GiB and would be 5GiB.*rm --cluster`: shop_old\n/,
+  )
   await refused(t, check({ ...volume('shop_{{.Task.Slot}}', '1G'), replicas: 9 }), /would be 11GiB/)
   await check({ ...volume('shop_a', '1G'), replicas: 9 })
   for (const parts of [volume('shop_a'), volume(''), volume('shop_old', 'none')])
