@@ -84,9 +84,17 @@ async function transfers(cluster: Cluster): Promise<void> {
     await limitBackgroundCpu(`${host.cgroup}/containers`, STARVED_CPUS)
     applyLimits({ ...host, cpus: STARVED_CPUS })
   }
-  const done = Promise.all([`image distribute ${image}`, 'backup run data'].map((line) => cluster.shoal(line, leader)))
+  const starved = clock.sleep(STARVED_MS)
+  // A command can lose its connection on such hosts. It has to succeed once they have CPU time again.
+  const run = (line: string): Promise<unknown> =>
+    cluster.shoal(line, leader).catch(async (e: Error) => {
+      log(e.message)
+      await starved
+      await cluster.until('the command is repeated', () => cluster.shoal(line, leader).then(() => true))
+    })
+  const done = Promise.all([`image distribute ${image}`, 'backup run data'].map(run))
   try {
-    await Promise.race([done, clock.sleep(STARVED_MS)])
+    await Promise.race([done, starved])
   } finally {
     for (const host of hosts) {
       applyLimits(host)

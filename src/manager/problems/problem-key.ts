@@ -19,7 +19,7 @@ export const serviceFailure = (name: string): string[] =>
 /** An alias: no task of the service gets requests. */
 export const serviceOutage = (name: string): string => `outage/service/${name}`
 
-/** An alias: the service has used up the memory of a node. */
+/** An alias: the service has used up the memory of a node, or has grown to its limit. */
 export const resourceShortage = (serviceName: string): string => `shortage/service/${serviceName}`
 
 /** An alias: tasks of the service wait for a volume. */

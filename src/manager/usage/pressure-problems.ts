@@ -35,7 +35,10 @@ export const pressureProblems: ProblemRule = (view) => {
         ...problem,
         reportedBy: node.id,
         causedBy: [...(isKilledByNode ? [nodeMemory] : []), ...(first ? [first] : [])],
-        aliases: problem.kind === 'memory_pressure' && pressure.service ? [resourceShortage(consumer.name)] : [],
+        aliases:
+          (problem.kind === 'memory_pressure' || pressure.wasKilled) && pressure.service
+            ? [resourceShortage(consumer.name)]
+            : [],
       })
     }
   }
@@ -107,16 +110,18 @@ function ofNode(node: Node, consumer: Subject, pressure: ResourcePressure): Prob
   }
 }
 
-function ofConsumer(node: Node, subject: Subject, { kind, used, limit, seconds }: ResourcePressure): Problem | null {
+function ofConsumer(node: Node, subject: Subject, pressure: ResourcePressure): Problem | null {
+  const { kind, used, limit, seconds, wasKilled } = pressure
   const host = hostnameOf(node)
   const ownLimit = `its memory limit of ${binarySize(limit)}`
+  const killReason = `${limit ? `by ${ownLimit}` : 'because the node was out of memory'} (OOMKilled)`
   const remedy = `look for a memory leak, or ${limit ? 'raise the' : 'set a'} limit: ${limitCommand(node, subject, 'memory')}`
   switch (kind) {
     case Kind.PRESSURE_OOM_KILL:
       return {
         kind: 'process_oom_killed',
         subject,
-        cause: `a child process was killed on ${host} ${limit ? `by ${ownLimit}` : 'because the node was out of memory'} (OOMKilled)`,
+        cause: `a child process was killed on ${host} ${killReason}`,
         remedy: limit ? remedy : `add memory to ${host}, or limit the memory of the services there`,
       }
     case Kind.PRESSURE_MEMORY_LIMIT:
@@ -125,7 +130,9 @@ function ofConsumer(node: Node, subject: Subject, { kind, used, limit, seconds }
       return {
         kind: 'memory_growing',
         subject,
-        cause: `has grown steadily to ${binarySize(used)} on ${host}; at that rate it ${limit ? `reaches ${ownLimit}` : "uses up the node's memory"} in ${durationText(seconds)}`,
+        cause: wasKilled
+          ? `grew steadily on ${host} until it was killed ${killReason}`
+          : `has grown steadily to ${binarySize(used)} on ${host}; at that rate it ${limit ? `reaches ${ownLimit}` : "uses up the node's memory"} in ${durationText(seconds)}`,
         remedy,
       }
     case Kind.PRESSURE_PIDS_LIMIT:

@@ -85,9 +85,15 @@ export class PressureMonitor {
       id: `${id}/${state.startedAtMs}`,
       consumer: { service, container: service ? '' : name },
       counters: state.pid > 0 ? await readContainerCounters(await cgroupMounts(), group) : null,
-      isKilledByNode: state.pid === 0 && state.oomKilled && state.exitCode === EXIT_KILLED && !hostConfig.Memory,
+      state: stateOf({ state, hostConfig }),
     }
   }
+}
+
+function stateOf({ state, hostConfig }: Pick<ContainerView, 'state' | 'hostConfig'>): ContainerSample['state'] {
+  if (state.pid > 0) return 'running'
+  if (!state.oomKilled || state.exitCode !== EXIT_KILLED) return 'stopped'
+  return hostConfig.Memory ? 'killedAtLimit' : 'killedByNode'
 }
 
 /** An executor that also describes the node's shortages, and the memory that it reserves for the system. */

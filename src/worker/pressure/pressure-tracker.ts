@@ -26,6 +26,10 @@ const TIMING: Readonly<Record<Kind, { readonly delayMs: number; readonly holdMs:
 }
 /** How often the figures of a lasting shortage are updated, in ms. Each update is a write to Raft. */
 const REFRESH_MS = 10 * MINUTE_MS
+/** The time until a limit is reached is also updated when it has fallen to this share, down to a minute. */
+const REFRESH_SHARE = 0.75
+/** How long growth is reported after it has ended in an OOM kill, in ms. The next container is likely to grow too. */
+const KILLED_HOLD_MS = 60 * MINUTE_MS
 
 export const NO_COUNTERS: ContainerCounters = {
   memoryBytes: 0,
@@ -46,8 +50,8 @@ export interface ContainerSample {
   readonly consumer: Consumer
   /** Null if it does not run. */
   readonly counters: ContainerCounters | null
-  /** Whether the OOM killer has ended it although it had no memory limit. */
-  readonly isKilledByNode: boolean
+  /** The last two are ends by the OOM killer, with and without a memory limit of its own. */
+  readonly state: 'running' | 'stopped' | 'killedAtLimit' | 'killedByNode'
 }
 
 export interface Sample {
@@ -99,10 +103,10 @@ export class PressureTracker {
   /** The change of each container that runs, or was killed since the last sample. The first sample is no change. */
   #intervals({ containers, timeMs }: Sample): ContainerInterval[] {
     const known = this.#containers
-    const killed = new Set(this.#last?.containers.flatMap((c) => (c.isKilledByNode ? c.id : [])))
+    const killed = new Set(this.#last?.containers.flatMap((c) => (c.state === 'killedByNode' ? c.id : [])))
     this.#containers = new Map()
-    return containers.flatMap(({ id, consumer, counters, isKilledByNode }) => {
-      if (!counters && (!isKilledByNode || killed.has(id))) return []
+    return containers.flatMap(({ id, consumer, counters, state }) => {
+      if (!counters && (state !== 'killedByNode' || killed.has(id))) return []
       const before = known.get(id)?.now ?? NO_COUNTERS
       const history = known.get(id)?.history ?? new MemoryHistory(this.#last !== null)
       const now = counters ?? { ...NO_COUNTERS, oomKills: before.oomKills + 1 }
@@ -119,23 +123,41 @@ export class PressureTracker {
     const known = this.#conditions.get(key)
     const reportedMs = known?.reportedMs ?? null
     const observedMs = (known?.observedMs ?? 0) + durationMs
+    const leftSeconds = known?.pressure.kind === Kind.PRESSURE_MEMORY_GROWTH ? known.pressure.seconds : 0
+    const isCloser = leftSeconds > 60 && found.pressure.seconds <= REFRESH_SHARE * leftSeconds
     const isDue =
-      reportedMs === null ? observedMs >= TIMING[found.pressure.kind].delayMs : nowMs - reportedMs >= REFRESH_MS
+      reportedMs === null
+        ? observedMs >= TIMING[found.pressure.kind].delayMs
+        : isCloser || nowMs - reportedMs >= REFRESH_MS
     if (reportedMs === null) this.#conditions.delete(key)
     const figures = known && !isDue ? known : found
     this.#conditions.set(key, { ...figures, observedMs, lastMs: nowMs, reportedMs: isDue ? nowMs : reportedMs })
   }
 
-  /** A container's shortage also ends when it stops, and a node's when its consumer is removed. */
   #expire({ containers, timeMs }: Sample, durationMs: number): void {
-    const consumers = new Set(containers.map(({ consumer }) => consumerKey(consumer)))
-    for (const [key, condition] of this.#conditions) {
-      const { containerId, pressure, lastMs, reportedMs } = condition
+    for (const [key, known] of this.#conditions) {
+      const condition = withKill(known, containers)
+      const { pressure, lastMs, reportedMs } = condition
       const observedMs = condition.observedMs - (lastMs < timeMs ? durationMs : 0)
-      const exists = containerId ? this.#containers.get(containerId)?.isRunning : consumers.has(consumerKey(pressure))
-      const lasts = reportedMs === null ? observedMs > 0 : timeMs - lastMs < TIMING[pressure.kind].holdMs
-      if (exists && lasts) this.#conditions.set(key, { ...condition, observedMs })
+      const holdMs = pressure.wasKilled ? KILLED_HOLD_MS : TIMING[pressure.kind].holdMs
+      const lasts = reportedMs === null ? observedMs > 0 : timeMs - lastMs < holdMs
+      if (lasts && stillApplies(condition, containers)) this.#conditions.set(key, { ...condition, observedMs })
       else this.#conditions.delete(key)
     }
   }
+}
+
+/** Marks growth whose container the OOM killer has ended, which is no recovery. */
+function withKill(condition: Condition, containers: readonly ContainerSample[]): Condition {
+  if (condition.pressure.kind !== Kind.PRESSURE_MEMORY_GROWTH) return condition
+  const state = containers.find(({ id }) => id === condition.containerId)?.state
+  if (state !== 'killedAtLimit' && state !== 'killedByNode') return condition
+  return { ...condition, pressure: { ...condition.pressure, wasKilled: true } }
+}
+
+/** A container's shortage ends when it stops. That of a node or of a killed container ends when its consumer is removed. */
+function stillApplies({ containerId, pressure }: Condition, containers: readonly ContainerSample[]): boolean {
+  if (containerId && !pressure.wasKilled)
+    return containers.some(({ id, state }) => id === containerId && state === 'running')
+  return containers.some(({ consumer }) => consumerKey(consumer) === consumerKey(pressure))
 }

@@ -5,7 +5,7 @@ import type { Problem } from '../../../src/manager/problems/contract.js'
 import type { ReadView } from '../../../src/manager/store/index.js'
 import { pressureProblems } from '../../../src/manager/usage/pressure-problems.js'
 import type { ContainerCounters } from '../../../src/worker/pressure/counters.js'
-import { NO_COUNTERS, PressureTracker } from '../../../src/worker/pressure/pressure-tracker.js'
+import { type ContainerSample, NO_COUNTERS, PressureTracker } from '../../../src/worker/pressure/pressure-tracker.js'
 
 const MIB = 2 ** 20
 const POLL_MS = 5000
@@ -16,7 +16,7 @@ class Host {
   readonly db: Counters = { ...NO_COUNTERS, memoryBytes: 500 * MIB }
   readonly web: Counters = { ...NO_COUNTERS, memoryBytes: 50 * MIB }
   readonly node = { availableBytes: Infinity, memoryStallMs: 0, cpuStallMs: 0, ioStallMs: 0 }
-  webState: 'running' | 'stopped' | 'killed' = 'running'
+  webState: ContainerSample['state'] = 'running'
   /** The different reports, each of which is a write to Raft. */
   readonly reports = new Set<string>()
   readonly #tracker = new PressureTracker({ memoryBytes: 1000 * MIB, cpus: 2, pids: 1000 })
@@ -31,7 +31,7 @@ class Host {
         id: service,
         consumer: { service, container: '' },
         counters: service === 'db' || this.webState === 'running' ? { ...this[service] } : null,
-        isKilledByNode: service === 'web' && this.webState === 'killed',
+        state: service === 'web' ? this.webState : ('running' as const),
       }))
       this.#tracker.add({ timeMs: this.#timeMs, node: { ...this.node }, containers })
       if (this.#tracker.reported.length > 0) this.reports.add(JSON.stringify(this.#tracker.reported))
@@ -90,7 +90,7 @@ test('if the kernel kills a process of the largest service, the problem names th
 test('a task that takes all memory and is killed between two samples is named, and counted once', (t) => {
   const host = new Host()
   host.run(600)
-  host.webState = 'killed'
+  host.webState = 'killedByNode'
   t.regex(host.run(5), /^memory_pressure w1: .* service web grew by 450MiB[^\n]*$/)
   t.is(host.run(900), '')
 })
@@ -130,6 +130,17 @@ test('the shortages that one service causes have the earliest as their cause', (
     /^pids_limit_reached web.*\npid_.* 950 of 1000\ncpu_.* 1.8 of 2 CPUs\nio_.* 10MiB a second$/,
   )
   for (const { causedBy } of host.problems().slice(1)) t.deepEqual(causedBy, ['pids_limit_reached/service/web'])
+})
+
+test('growth has current figures, and is not resolved by the OOM kill that ends it', (t) => {
+  const host = new Host()
+  host.web.memoryLimitBytes = 400 * MIB
+  const leak = (): void => add(host.web, { memoryBytes: 2 * MIB })
+  t.regex(host.run(560, leak), /in 5 minutes$/)
+  t.regex(host.run(300, leak), /to 3[78]\dMiB .* in about a minute$/)
+  host.webState = 'killedAtLimit'
+  t.regex(host.run(3500), /^memory_growing web: .* until it was killed by its memory limit of 400MiB/)
+  t.is(host.run(100), '')
 })
 
 const GROWTH: Record<string, [minutes: number, mibAt: (minute: number) => number, isReported: boolean]> = {
