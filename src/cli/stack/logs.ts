@@ -34,7 +34,9 @@ export async function printStackLogs(cli: Cli, stack: string, f: LogFlags): Prom
   const stream = await api
     .stream('GET', `${stackPath(stack)}/logs`, { query: { ...query, deleted: true, since: timestamp(f.since) } })
     .catch((e: unknown) => {
-      throw e instanceof ApiError && e.status === 404 ? stackNotFound(stack, e) : e
+      if (!(e instanceof ApiError) || e.status !== 404) throw e
+      if (process.stderr.isTTY) cli.err('For the lines of a removed stack, add --kept.\n')
+      throw stackNotFound(stack, e)
     })
   const prefixes = new TaskPrefixes(api, services)
   for await (const { isStderr, line } of logLines(stream, false)) {

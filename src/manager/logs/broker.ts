@@ -3,6 +3,7 @@ import { type Client, Metadata } from '@grpc/grpc-js'
 import {
   Control,
   type KeptLog,
+  type LogLine,
   LogRequest,
   ServiceLogsRequest,
   ServiceLogsResponse,
@@ -165,7 +166,8 @@ export class LogBroker {
     const options = { ...(request.options ?? LogRequest.create()), taskIds: [...request.taskIds] }
     for (const nodeId of nodeIds)
       for await (const chunk of this.modules.dispatcher.logs(nodeId, options, signal)) {
-        if (chunk.lines.length > 0) yield ServiceLogsResponse.create({ lines: chunk.lines })
+        const lines = withoutDeleted(this.modules.store.view(), chunk.lines)
+        if (lines.length > 0) yield ServiceLogsResponse.create({ lines })
         if (chunk.end && chunk.error !== '') yield this.#warning(nodeId, request.taskIds, chunk.error)
       }
   }
@@ -290,8 +292,10 @@ export class LogBroker {
     const view = this.modules.store.view()
     const name = view.get('node', nodeId)?.description?.hostname || nodeId
     const task = view.get('task', taskIds[0] ?? '')
+    const hint =
+      task && view.cluster()?.spec?.logRetentionSeconds ? '; shoal service logs --kept shows their copies' : ''
     return ServiceLogsResponse.create({
-      warning: `logs of node ${name} (${nodeId}) are not available: ${reason}`,
+      warning: `logs of node ${name} (${nodeId}) are not available: ${reason}${hint}`,
       attributes: {
         'com.docker.swarm.node.id': nodeId,
         'com.docker.swarm.service.id': task?.serviceId ?? '',
@@ -299,6 +303,17 @@ export class LogBroker {
       },
     })
   }
+}
+
+/** Drops the lines that an admin has deleted. The containers' own files still have them. */
+function withoutDeleted(view: ReadView, lines: LogLine[]): LogLine[] {
+  const deletions = view.cluster()?.logDeletions ?? []
+  if (deletions.length === 0) return lines
+  const deletedMs = new Map(deletions.map(({ service, timeMs }) => [service, timeMs]))
+  return lines.filter((line) => {
+    const service = view.get('task', line.taskId)?.serviceAnnotations?.name ?? ''
+    return millis(line.timestamp) >= (deletedMs.get(service) ?? 0)
+  })
 }
 
 async function pushKept(logs: readonly KeptLog[], options: LogRequest, sink: Sink): Promise<void> {

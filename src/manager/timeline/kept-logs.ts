@@ -1,6 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { type HistoryRecord, KeptLog, LogLine, type Task, type TimelineEntry } from '#proto'
 import { KeyedMutex, Mutex, ShoalError } from '../../common/index.js'
+import { isExcludedFromRetention } from '../../common/log-retention.js'
 import { TokenBuckets } from '../../common/token-bucket.js'
 import type { ApiModules } from '../feature/index.js'
 import { LOGS, segmentName } from '../history/index.js'
@@ -44,6 +45,8 @@ export class KeptLogs {
   async keep(task: Task, entryId: string, timeMs: number): Promise<void> {
     const { store } = this.modules
     const { id: taskId, nodeId, serviceId, serviceAnnotations: annotations } = task
+    if (isExcludedFromRetention((store.view().get('service', serviceId)?.spec?.annotations ?? annotations)?.labels))
+      return
     const waiting = this.#waitingByNode.get(nodeId) ?? 0
     if (waiting >= LOG_READS_MAX || !this.#rate.take(serviceId)) return
     this.#waitingByNode.set(nodeId, waiting + 1)

@@ -1,5 +1,7 @@
 import test from 'ava'
 import {
+  Annotations,
+  Cluster,
   ContainerStatus,
   KeptLog,
   LogChunk,
@@ -175,3 +177,17 @@ for (const withDeletedTasks of [false, true])
     await reading
     t.deepEqual(c.seen, [...(withDeletedTasks ? ['kept deleted'] : []), 'kept lost', 'from the node'])
   })
+
+test("lines from before an admin's deletion are left out", async (t) => {
+  const c = await cluster()
+  await c.setTask('a', TaskState.TASK_RUNNING)
+  await c.store.update((tx) => {
+    tx.create('cluster', Cluster.create({ id: 'cluster', logDeletions: [{ service: 'web', timeMs: 1500 }] }))
+    tx.update('task', { ...tx.get('task', 'a')!, serviceAnnotations: Annotations.create({ name: 'web' }) })
+  })
+  const reading = c.read({})
+  await c.clock.settle()
+  await c.answer(0, { lines: [line('a', 1, 'password'), line('a', 2, 'later')], end: true })
+  await reading
+  t.deepEqual(c.seen, ['later'])
+})
