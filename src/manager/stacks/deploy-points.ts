@@ -1,5 +1,13 @@
 // Requests restore points when a stack leaves a revision, by a deployment or by a client's change of a service.
-import { type Deployment, type DeploymentStep, type ServiceSpec, StepAction, StepState } from '#proto'
+import {
+  type Deployment,
+  DeploymentState,
+  type DeploymentStep,
+  RevisionOutcome,
+  type ServiceSpec,
+  StepAction,
+  StepState,
+} from '#proto'
 import { newObjectId } from '../../common/index.js'
 import { stackOf } from '../objects/index.js'
 import type { Transaction } from '../store/index.js'
@@ -22,8 +30,12 @@ export function requestPointsForSteps(tx: Transaction, deployment: Deployment, r
     firstStep === 0 &&
     changes.every(({ state }) => state === StepState.STEP_PENDING || state === StepState.STEP_SKIPPED)
   if (isFirst && mayNeedPoints(tx, specs)) {
-    const revisionId = revisionsOf(tx, stack).find(({ number }) => number === baseRevision)?.id ?? ''
-    requestPoints(tx, { id: newObjectId(), stack, revisionId, deploymentId: id, specs })
+    const base = revisionsOf(tx, stack).find(({ number }) => number === baseRevision)
+    // A deploy that was rolled back leaves no revision.
+    const previous = tx.list('deployment').findLast((other) => other.stack === stack && other.id !== id)
+    const followsFailure =
+      base?.outcome === RevisionOutcome.OUTCOME_FAILED || previous?.state === DeploymentState.DEPLOYMENT_ROLLED_BACK
+    requestPoints(tx, { id: newObjectId(), stack, revisionId: base?.id ?? '', followsFailure, deploymentId: id, specs })
   }
   requirePointsBefore(tx, stack, newSpecs(ready))
 }
@@ -35,6 +47,13 @@ export function requestPointsForUpdate(tx: Transaction, { from, to }: Record<'fr
   if (stack === '' || !mayNeedPoints(tx, specs) || (from && to && !isRevised(from, to))) return
   const last = revisionsOf(tx, stack).at(-1)
   if (last && haveSameDefinitions(last.services, specsOf(tx, stack)))
-    requestPoints(tx, { id: newObjectId(), stack, revisionId: last.id, deploymentId: '', specs })
+    requestPoints(tx, {
+      id: newObjectId(),
+      stack,
+      revisionId: last.id,
+      followsFailure: last.outcome === RevisionOutcome.OUTCOME_FAILED,
+      deploymentId: '',
+      specs,
+    })
   requirePointsBefore(tx, stack, specs)
 }

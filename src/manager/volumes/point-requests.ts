@@ -20,7 +20,8 @@ const UPDATE_WAIT_MS = 5 * 60_000
 const REQUESTS_MAX = 8
 
 /** A stack that is about to leave a revision. */
-export interface StackChange extends Pick<RestorePointRequest, 'id' | 'stack' | 'revisionId' | 'deploymentId'> {
+export interface StackChange
+  extends Pick<RestorePointRequest, 'id' | 'stack' | 'revisionId' | 'deploymentId' | 'followsFailure'> {
   /** The specifications that its services are going to get. */
   readonly specs: readonly ServiceSpec[]
 }

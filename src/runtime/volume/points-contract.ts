@@ -9,6 +9,8 @@ export interface PointRecord {
   readonly reason: (typeof POINT_REASONS)[number]
   /** The stack's revision whose last data it has; "" for none. */
   readonly revisionId: string
+  /** It was taken after a failed deploy, so its data may be damaged. */
+  readonly followsFailure?: boolean
   /** Of a group: the volumes that it contains. */
   readonly members: readonly string[]
 }

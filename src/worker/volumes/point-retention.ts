@@ -20,6 +20,13 @@ export const pointIntervalMs = (retentionMs: number): number =>
 
 const isPeriodic = (point: PointRecord): boolean => point.reason === 'periodic'
 
+/** Returns the latest points from before deploys and restores. The one from before a series of failed deploys is always included. */
+function latestEventPoints(points: readonly PointRecord[], count: number): PointRecord[] {
+  const events = points.filter((point) => !isPeriodic(point))
+  const beforeFailures = events.findLast(({ reason, followsFailure }) => reason === 'deploy' && !followsFailure)
+  return events.filter((point, i) => point === beforeFailures || i >= events.length - count)
+}
+
 /**
  * Returns the points to delete because of their age. The distance between periodic points doubles whenever their age does.
  *
@@ -27,7 +34,7 @@ const isPeriodic = (point: PointRecord): boolean => point.reason === 'periodic'
  * @param labelledMs the volume's retention; null if it has lost the label
  */
 export function expiredPoints(points: readonly PointRecord[], labelledMs: number | null, nowMs: number): PointRecord[] {
-  const eventPoints = points.filter((point) => !isPeriodic(point)).slice(-EVENT_POINTS_MAX)
+  const eventPoints = latestEventPoints(points, EVENT_POINTS_MAX)
   let keptMs = Number.NEGATIVE_INFINITY
   return points.filter((point) => {
     const retentionMs = labelledMs ?? point.retentionMs
@@ -49,6 +56,8 @@ export const isFillingUp = (space: PointSpace, bytesPerMs: number): boolean =>
 
 /** Returns the point to delete for its space: the oldest, but the two latest from before a deploy or restore go last. */
 export function nextPointToDelete(points: readonly PointRecord[]): PointRecord | undefined {
-  const latest = points.filter((point) => !isPeriodic(point)).slice(-2)
-  return points.find((point) => !latest.includes(point)) ?? latest[0]
+  const latest = latestEventPoints(points, 2)
+  return (
+    points.find((point) => !latest.includes(point)) ?? latest.find(({ followsFailure }) => followsFailure) ?? latest[0]
+  )
 }

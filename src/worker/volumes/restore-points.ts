@@ -146,7 +146,10 @@ export class RestorePoints {
   }
 
   /** Handles a request once, since a later snapshot could have the deploy's changes. Never rejects: the deploy goes on. */
-  async #handleRequest(name: string, { id, revisionId, retentionMs, members }: RestorePointRequest): Promise<void> {
+  async #handleRequest(
+    name: string,
+    { id, revisionId, retentionMs, members, followsFailure }: RestorePointRequest,
+  ): Promise<void> {
     const {
       copies: { points },
       onStatus,
@@ -158,7 +161,7 @@ export class RestorePoints {
     try {
       if (!points.state(name)) await points.load(name)
       if (points.state(name)?.handledRequestIds.includes(id)) return
-      await this.#take(name, { id, reason: 'deploy', revisionId, members, retentionMs })
+      await this.#take(name, { id, reason: 'deploy', revisionId, followsFailure, members, retentionMs })
       // The managers have stopped waiting, so the deploy's tasks may have run.
       if (!isOpen(id)) await points.remove(name, [id])
     } catch (caught) {

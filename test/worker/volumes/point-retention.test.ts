@@ -54,3 +54,9 @@ test('the label needs a duration and a size', (t) => {
     t.throws(() => checkRestorePointsLabel({ 'shoal.restore-points': value }), { message: /from 1m to 30d/ })
   t.throws(() => checkRestorePointsLabel({ 'shoal.restore-points': '1d' }), { message: /add a size/ })
 })
+
+test('retries of a failed deploy do not displace the point from before the first', (t) => {
+  const points = Array.from({ length: 12 }, (_, i) => ({ ...point(i, 'deploy'), followsFailure: i > 0 }))
+  t.deepEqual(expiredPoints(points, DAY_MS, 1000), [points[1]])
+  t.is(nextPointToDelete(points.slice(0, 2)), points[1])
+})
