@@ -4,7 +4,7 @@ import { invalid } from './errors.js'
 
 const LENGTH_BYTES = 4
 
-/** Writes a message. Those of one event loop iteration share a write. */
+/** Writes a message. Those of one tick share a write. */
 export function writeDelimited(stream: Writable, message: Uint8Array): void {
   if (!stream.writable) return
   const length = Buffer.alloc(LENGTH_BYTES)
@@ -12,7 +12,7 @@ export function writeDelimited(stream: Writable, message: Uint8Array): void {
   stream.cork()
   stream.write(length)
   stream.write(message)
-  setImmediate(() => stream.uncork())
+  process.nextTick(() => stream.uncork())
 }
 
 /** Reads messages until the stream ends. @throws invalid `messageTooLarge` */

@@ -113,7 +113,10 @@ export class Daemon {
       {
         ...{ clock, logger, rng: sim.rng, networks: NETWORKS as NetworkService, secretDriver: noDrivers },
         publish() {},
-        disconnect: () => this.#maintenance.leave(),
+        disconnect: () => {
+          host.logs.leave()
+          return this.#maintenance.leave()
+        },
         images: {
           has: async (image) => host.images.has(image),
           fetch: () => Promise.reject(new Error('not simulated')),
@@ -142,8 +145,11 @@ export class Daemon {
           return this.agent
         },
         endpoints: {
-          accept: (endpoint, connection) =>
-            endpoint === TunnelEndpoint.ENDPOINT_BACKUPS ? backups.accept(connection) : connection.destroy(),
+          accept: (endpoint, connection) => {
+            if (endpoint === TunnelEndpoint.ENDPOINT_BACKUPS) backups.accept(connection)
+            else if (endpoint === TunnelEndpoint.ENDPOINT_LOGS) void host.logs.serve(connection)
+            else connection.destroy()
+          },
           image: async ({ query, reference }) =>
             ImageAnswer.create({
               query,

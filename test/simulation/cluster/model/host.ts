@@ -10,6 +10,7 @@ import { SimulatedDisk } from './disk.js'
 import type { Container } from './executor.js'
 import { ROOT } from './files.js'
 import { Leases } from './leases.js'
+import { LogNode } from './log-node.js'
 import type { RaftDisk } from './raft.js'
 
 /** systemd kills a daemon that has not stopped by then, in ms. */
@@ -20,6 +21,7 @@ type FaultDuration = number | Promise<void>
 
 /** A machine: what outlives a daemon, with its init system and package manager. */
 export class Host implements MaintenanceHost {
+  readonly logs = new LogNode()
   daemon: Daemon | null = null
   clockOffsetMs = 0
   version: string

@@ -13,6 +13,7 @@ import { groups } from './groups.js'
 import { hungJobs } from './hung-jobs.js'
 import { incidents } from './incidents.js'
 import { leaderLoops } from './leader-loops.js'
+import { logRetention } from './log-retention.js'
 import { maintenance } from './maintenance.js'
 import { members } from './members.js'
 import { networks } from './networks.js'
@@ -61,6 +62,7 @@ export const WORKLOADS: readonly Workload[] = [
   replicaBackups,
   incidents,
   leaderLoops,
+  logRetention,
   maintenance,
   members,
   networks,
