@@ -36,9 +36,10 @@ export async function serveOneOffContainer(m: Modules, run: Run): Promise<void> 
   await receiveInput(m, run).catch(log)
   closed.abort()
   socket.destroy()
-  attachment.close()
   // The container may have exited, and the agent may have removed it with its task.
   await containers.stop(id).catch(log)
+  // Closing ends the command's stdin. Before the stop, it would take truncated input for complete.
+  attachment.close()
   await containers.remove(id, { force: true, volumes: true, link: false }).catch(log)
 }
 
