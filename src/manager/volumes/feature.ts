@@ -5,7 +5,7 @@ import { requireHomesFeature, requireNoHomesOn } from './commands.js'
 import { checkGroups, groupProblems, groupWarnings } from './group-checks.js'
 import { volumeProblems } from './problems.js'
 import { VolumeReconciler } from './reconciler.js'
-import { checkRestorePointMounts } from './restore-points.js'
+import { checkRestorePointMounts, deletedPointWarnings } from './restore-points.js'
 import { checkVolumeMounts, homeConstraintWarnings, missingVolumeWarnings, volumeWarnings } from './service-checks.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from './size-checks.js'
 import { checkStandbyMounts, standbyWarnings } from './standby-checks.js'
@@ -37,6 +37,7 @@ export const volumes: Feature<VolumeControl> = {
       ...groupWarnings(view, service),
       ...sizeWarnings(view, service),
       ...standbyWarnings(view, service),
+      ...deletedPointWarnings(view, service),
       ...writersWarnings(view, service),
     ],
     validatePromotion: requireHomesFeature,

@@ -1,5 +1,5 @@
 // Finds restore points in the reports of homes (docs/internals/restore-points.md). Pure.
-import type { Node, RestorePoint, RestorePointReport, ServiceSpec, Volume } from '#proto'
+import type { Node, RestorePoint, RestorePointReport, Service, ServiceSpec, Volume } from '#proto'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, invalid, notFound, rfc3339, ShoalError, SIZE_LABEL, volumeUsedPercent } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
@@ -17,6 +17,7 @@ import type { ReadView } from '../store/contract.js'
 import { noSuchVolume } from './homes.js'
 import { findVolume, listHomed, volumeName } from './lookup.js'
 import { currentCopy } from './sizes.js'
+import { homeUses, sampleTask } from './uses.js'
 import type { VolumeIndex } from './volume-index.js'
 
 type View = Pick<ReadView, 'get'>
@@ -118,6 +119,15 @@ export function checkRestorePointMounts(spec: ServiceSpec): void {
     } catch (caught) {
       throw badSpec(`volume ${printable(mount.source || `at ${mount.target}`)}: ${ShoalError.from(caught).message}`)
     }
+}
+
+/** Warns of the points that a service's label `none` deletes. */
+export function deletedPointWarnings(view: ReadView, service: Service): string[] {
+  return homeUses(view, sampleTask(service)).flatMap(({ name, labels }) => {
+    const volume = pointRetentionMs(labels) === 0 ? findVolume(view, name) : null
+    if (!volume || pointsOf(view, volume).length === 0) return []
+    return `${RESTORE_POINTS_LABEL}=none deletes all restore points of volume ${name}: remove the label instead to let them expire`
+  })
 }
 
 export const pointJson = (view: View, point: RestorePoint, nowMs: number): RestorePointJson => ({
