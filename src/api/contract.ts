@@ -182,6 +182,8 @@ export interface SystemInfo {
   readonly dataRoot: string
   /** What containers can use, if a cgroup may limit that to less than the machine has. */
   readonly resources?: { readonly nanoCpus: number; readonly memoryBytes: number }
+  /** The cgroup that limits the memory, if one does. */
+  readonly memoryCgroup?: string | null
   readonly labels: readonly string[]
   readonly debug: boolean
   readonly experimental: boolean

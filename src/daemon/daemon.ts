@@ -52,6 +52,7 @@ import {
   managerSecretFetcher,
   NodeBackups,
   NodeLogs,
+  nodeMemoryCgroup,
   nodePids,
   nodeResources,
   PressureMonitor,
@@ -149,6 +150,7 @@ export class Daemon {
     const execRoot = await stateDirOf(o.execRoot, { path: o.dataRoot, id: facts.id }, logger)
     const cgroups = await claimCgroups(openCgroups(o, nativeDir, logger), { ...o, stateDir: execRoot }, clock)
     facts.resources = await nodeResources(cgroups.parent)
+    facts.memoryCgroup = await nodeMemoryCgroup(cgroups.parent, facts.resources.memoryBytes)
     const cpus = facts.resources.nanoCpus / 1e9
     const capacity = { memoryBytes: facts.resources.memoryBytes, pids: await nodePids(cgroups.parent) }
     const allocatable = await reserveForSystem(

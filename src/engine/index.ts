@@ -32,7 +32,7 @@ export type { PluginPrivilege } from './plugins/config.js'
 export { PluginService, type PluginView } from './plugins/plugins.js'
 export { BUILT_IN_RUNTIMES, runtimeProgram } from './process/oci-runtime.js'
 export { containersOnDisk, reconcileContainerRecords } from './repair.js'
-export { memoryUnreclaimable, memoryUsed } from './stats/index.js'
+export { memoryUnreclaimable, memoryUsed, readCgroupStats } from './stats/index.js'
 export { parseFlat } from './stats/parse.js'
 
 /** Increment when the same profile compiles to another filter, or the files of the on-disk cache change their format. */

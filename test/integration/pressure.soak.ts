@@ -50,6 +50,7 @@ async function deploy(cluster: Cluster): Promise<void> {
     `service update -d --constraint-rm node.hostname==m1 --mount-add src=data,dst=/data,${labels.join()} db`,
   )
   await cluster.untilHealthy()
+  assert.match(await succeeds(leader, ['node', 'stats', '--no-stream']), /\dMiB \/ 768MiB/)
 }
 
 async function tasks(cluster: Cluster): Promise<void> {

@@ -1,6 +1,6 @@
 import { cpus, freemem, totalmem } from 'node:os'
 import type { TaskFields, WithOtherFields } from '../../common/filtered-json.js'
-import { type ContainerView, memoryUsed, type StatsSample } from '../../engine/index.js'
+import { type ContainerView, memoryUsed, readCgroupStats, type StatsSample } from '../../engine/index.js'
 
 const round = (n: number): number => Math.round(n * 100) / 100
 
@@ -9,6 +9,7 @@ export function taskUsage(
   c: ContainerView,
   now: StatsSample,
   before: StatsSample,
+  hostMemoryBytes: number,
 ): WithOtherFields<Pick<TaskFields, 'ServiceID'>> {
   const labels = c.config.Labels ?? {}
   const system = now.systemCpuNs - before.systemCpuNs
@@ -21,7 +22,7 @@ export function taskUsage(
     Name: c.name,
     CPUPercent: system > 0 && used > 0 ? round((used / system) * now.onlineCpus * 100) : 0,
     MemoryUsage: memoryUsed(now),
-    MemoryLimit: now.memoryLimitBytes,
+    MemoryLimit: Math.min(now.memoryLimitBytes, hostMemoryBytes),
     NetworkReceived: sum(now.networks.map((n) => n.rxBytes)),
     NetworkSent: sum(now.networks.map((n) => n.txBytes)),
     BlockRead: io('read'),
@@ -41,13 +42,18 @@ export function cpuTimes(): { readonly busyMs: number; readonly allMs: number } 
   return { busyMs, allMs }
 }
 
-/** The host's capacity and usage. 100 percent is all its CPUs. */
-export function hostUsage(before: ReturnType<typeof cpuTimes>, now: ReturnType<typeof cpuTimes>): object {
+/** The host's CPUs and their usage. 100 percent is all its CPUs. */
+export function hostCpuUsage(before: ReturnType<typeof cpuTimes>, now: ReturnType<typeof cpuTimes>): object {
   const all = now.allMs - before.allMs
   return {
     CPUs: cpus().length,
     CPUPercent: all > 0 ? round(((now.busyMs - before.busyMs) / all) * 100) : 0,
-    MemoryUsage: totalmem() - freemem(),
-    MemoryTotal: totalmem(),
   }
+}
+
+/** The host's memory and its usage: those of the cgroup that limits it, or else the machine's. */
+export async function hostMemoryUsage(cgroup?: string | null): Promise<{ MemoryUsage: number; MemoryTotal: number }> {
+  if (!cgroup) return { MemoryUsage: totalmem() - freemem(), MemoryTotal: totalmem() }
+  const stats = await readCgroupStats(cgroup)
+  return { MemoryUsage: memoryUsed(stats), MemoryTotal: stats.memoryLimitBytes }
 }

@@ -5,7 +5,7 @@ import { isKind, notFound, ShoalError } from '../../common/index.js'
 import type { StatsSample } from '../../engine/index.js'
 import { filterResponse } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
-import { cpuTimes, hostUsage, taskUsage } from '../convert/resource-usage.js'
+import { cpuTimes, hostCpuUsage, hostMemoryUsage, taskUsage } from '../convert/resource-usage.js'
 import { requestJsonLines } from '../node-proxy/json-lines.js'
 import { bool, list, type Query, text } from '../query.js'
 import { clientGone, startStream, writeChunk } from '../streams.js'
@@ -33,11 +33,12 @@ export function registerClusterStats(app: FastifyInstance, m: ApiModules): void 
       await m.clock.sleep(SAMPLE_MS, gone).catch(() => {})
       if (gone.aborted) break
       const [now, nowTimes] = [await sampleAll(), cpuTimes()]
+      const memory = await hostMemoryUsage(m.facts.memoryCgroup)
       const tasks = containers.list().flatMap((c) => {
         const [a, b] = [before.get(c.id), now.get(c.id)]
-        return a && b ? [taskUsage(c, b, a)] : []
+        return a && b ? [taskUsage(c, b, a, memory.MemoryTotal)] : []
       })
-      const line = { Node: hostUsage(times, nowTimes), Tasks: tasks }
+      const line = { Node: { ...hostCpuUsage(times, nowTimes), ...memory }, Tasks: tasks }
       if (!(await writeChunk(out, `${JSON.stringify(line)}\n`))) break
       before = now
       times = nowTimes

@@ -42,7 +42,10 @@ async function readHostCpu(): Promise<ReturnType<typeof parseProcStat>> {
  * The memory in use without the page cache that the kernel would free at once: total_inactive_file on cgroup v1,
  * inactive_file on v2.
  */
-export function memoryUsed({ memoryUsageBytes, memoryStats }: StatsSample): number {
+export function memoryUsed({
+  memoryUsageBytes,
+  memoryStats,
+}: Pick<StatsSample, 'memoryUsageBytes' | 'memoryStats'>): number {
   const cache = memoryStats.total_inactive_file ?? memoryStats.inactive_file ?? 0
   return cache < memoryUsageBytes ? memoryUsageBytes - cache : memoryUsageBytes
 }

@@ -1,2 +1,2 @@
 export { createExecutor, type ExecutorModules, type ExecutorOptions } from './executor.js'
-export { type NodeResources, nodePids, nodeResources } from './node-resources.js'
+export { type NodeResources, nodeMemoryCgroup, nodePids, nodeResources } from './node-resources.js'

@@ -45,6 +45,17 @@ export async function nodePids(cgroupParent: string): Promise<number> {
   return Math.min(...files.flatMap(numbersIn).filter((limit) => limit > 0))
 }
 
+/** The cgroup whose limit is the node's memory, as in a container or a lab. Null if the node has all of the machine's. */
+export async function nodeMemoryCgroup(cgroupParent: string, memoryBytes: number): Promise<string | null> {
+  for (const { path } of await cgroupMounts())
+    for (let group = cgroupBelow(cgroupParent, 'container'); group !== '/'; ) {
+      group = dirname(group)
+      const limits = ['memory.max', 'memory.limit_in_bytes'].flatMap((file) => numbersIn(join(path, group, file)))
+      if (limits.includes(memoryBytes)) return group
+    }
+  return null
+}
+
 function numbersIn(file: string): number[] {
   try {
     return readFileSync(file, 'utf8').trim().split(' ').map(Number)
