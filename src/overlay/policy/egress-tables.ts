@@ -58,6 +58,8 @@ export function egressTable(
       'to-denied': [
         'meta l4proto { tcp, udp } ct original proto-dst 53 accept',
         ...exceptions,
+        // With br_netfilter, a reset bypasses NAT, so it would not come from the address that the task has connected to.
+        'meta l4proto tcp ct status dnat reject with icmpx port-unreachable',
         'meta l4proto tcp reject with tcp reset',
         'reject with icmpx admin-prohibited',
       ],
