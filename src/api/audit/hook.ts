@@ -9,7 +9,7 @@ import type { ApiModules } from '../contract.js'
 import { hasFailedInStream } from '../progress.js'
 import { type Action, actionOf, auditedAction, isPolledRead } from './actions.js'
 import { entryObjects } from './entry-objects.js'
-import { beginReport, reportedObjects } from './report.js'
+import { beginReport, reportedFlags, reportedObjects } from './report.js'
 import { SECRET_COMPARE } from './route-table.js'
 import { clientOf, describeAll, isUnchanged, objectsOf } from './subject.js'
 
@@ -99,10 +99,12 @@ export function registerAudit(
     if (action.isStream && status < 400) return
     const result = status === 403 && failed.has(request) ? 'failed' : resultOf(request, action, status)
     const reported = reportedObjects(request)
+    const details = printable([...reportedFlags(request), entry.details].filter(Boolean).join(' '), DETAILS_LENGTH_MAX)
     for (const [index, object] of entryObjects(reported.length > 0 ? reported : objects).entries()) {
       const ended = {
         ...entry,
         ...object,
+        details,
         ...(index > 0 && { id: newObjectId() }),
         ...(isComparison && result === 'ok' && { action: `${action.noun} compare` }),
         status,

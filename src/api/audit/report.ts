@@ -13,13 +13,14 @@ export interface NamedObjects {
 interface Report {
   readonly describe: (objects: NamedObjects) => AuditedObject[]
   readonly objects: AuditedObject[]
+  readonly flags: string[]
 }
 
 const reports = new WeakMap<FastifyRequest, Report>()
 
 /** Starts collecting the reports of an audited request. `describe` looks up the objects' stacks. */
 export const beginReport = (request: FastifyRequest, describe: Report['describe']): void =>
-  void reports.set(request, { describe, objects: [] })
+  void reports.set(request, { describe, objects: [], flags: [] })
 
 /**
  * Adds objects to the request's audit entry, in place of those that the request names. Their stacks are looked up now,
@@ -35,3 +36,9 @@ export function reportObjects(request: FastifyRequest, objects: readonly Audited
 
 export const reportedObjects = (request: FastifyRequest): readonly AuditedObject[] =>
   reports.get(request)?.objects ?? []
+
+/** Adds flags to the request's audit entry, for values that the request has left to the handler. */
+export const reportFlags = (request: FastifyRequest, flags: readonly string[]): void =>
+  void reports.get(request)?.flags.push(...flags)
+
+export const reportedFlags = (request: FastifyRequest): readonly string[] => reports.get(request)?.flags ?? []

@@ -115,3 +115,16 @@ export const runJson = (run: BackupRun, volume = ''): object => ({
   Error: errorOf(run) || undefined,
   Warning: warningsOf(run, volume).join('; ') || undefined,
 })
+
+/** Returns the backups and targets that a restore uses and its request does not name, as flags. Members may have several. */
+export function chosenBackupFlags(
+  request: { readonly snapshot: string; readonly target: string },
+  run: BackupRun,
+): string[] {
+  const sources = run.restore?.members.length ? run.restore.members : [run]
+  const flags = sources.flatMap(({ snapshot, target }) => [
+    ...(request.snapshot === '' && snapshot ? [`--snapshot ${backupId(snapshot)}`] : []),
+    ...(request.target === '' ? [`--target ${target}`] : []),
+  ])
+  return [...new Set(flags)]
+}

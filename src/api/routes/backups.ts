@@ -17,12 +17,12 @@ import {
   stateRepository,
   volumeOfJob,
 } from '../../manager/index.js'
-import { reportChanged } from '../audit/report.js'
+import { reportChanged, reportFlags } from '../audit/report.js'
 import { followRuns, requireNoFailure } from '../backup-progress.js'
 import { followRepairs } from '../backup-repair.js'
 import { object, type ShapeOf } from '../body.js'
 import type { ApiModules, BackupBackend } from '../contract.js'
-import { jobJson, runJson, snapshotsJson, targetJson } from '../convert/backup.js'
+import { chosenBackupFlags, jobJson, runJson, snapshotsJson, targetJson } from '../convert/backup.js'
 import { progress } from '../progress.js'
 import { bool, list, parseTimestamp, type Query, text } from '../query.js'
 import { rebuildImages } from '../rebuild-images.js'
@@ -237,6 +237,10 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       const Combined = isCombined(run, wanted.volume) || undefined
       return { ...runJson(run), DownNode: downHostname, Warnings: warnings, Combined }
     }
+    reportFlags(
+      request,
+      runs.flatMap(({ run }) => (run ? chosenBackupFlags(wanted, run) : [])),
+    )
     // Reading the target takes time, in which `backup cancel` finds nothing. Data is not replaced for a client that gave up then.
     if (request.raw.socket.destroyed) {
       await backups.cancelRun({ name: wanted.newName || wanted.volume })
