@@ -29,7 +29,8 @@ export class VolumeOwners {
   ownerOf(name: string): string | null {
     const stored = this.view.get('volumeOwner', name)?.stack
     const declaring = this.#declaringStacks(name)
-    if (stored && declaring.length === 0) return stored
+    // The leader removes a stored owner a moment after the volume.
+    if (stored && declaring.length === 0) return this.exists(name) ? stored : null
     const claims = [
       stackOf(findVolume(this.view, name)?.spec),
       ...declaring,
@@ -75,7 +76,7 @@ export class VolumeOwners {
     return [...names]
   }
 
-  /** The stacks whose services have the volume with a stack's label, or name the group. The oldest service is first. */
+  /** The stacks whose services have the volume with their stack's label, or name the group. The oldest service is first. */
   #declaringStacks(name: string): string[] {
     const ofMounts = this.index.services(name).map(({ service, use }) => ({ service, stack: use.labels[STACK_LABEL] }))
     const ofGroup = (this.#usersOfGroups().get(name) ?? []).map((service) => ({
@@ -83,6 +84,7 @@ export class VolumeOwners {
       stack: stackOf(service.spec),
     }))
     return [...ofMounts, ...ofGroup]
+      .filter(({ service, stack }) => stack === stackOf(service.spec))
       .sort((a, b) => clusterMs(a.service.meta?.createdAt) - clusterMs(b.service.meta?.createdAt))
       .flatMap(({ stack }) => stack || [])
   }
