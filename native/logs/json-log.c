@@ -57,7 +57,7 @@ static int64_t parse_time(const char *text, const char *end) {
   static char cached_text[SECOND_LENGTH + 1];
   static int64_t seconds = -1;
   if (end - text < SECOND_LENGTH) return -1;
-  if (memcmp(text, cached_text, SECOND_LENGTH)) {
+  if (memcmp(text, cached_text, SECOND_LENGTH) != 0) {
     struct tm time = {0};
     memcpy(cached_text, text, SECOND_LENGTH);
     seconds = strptime(cached_text, "%Y-%m-%dT%H:%M:%S", &time) ? timegm(&time) : -1;
