@@ -1,5 +1,5 @@
 // What an incident has cost: what was down, from when until when, and what became of the data. Pure.
-import { type Incident, IncidentOutage } from '#proto'
+import { FormerCopyReason, type Incident, IncidentOutage, type Volume } from '#proto'
 import { listText, subjectText } from '../../common/incidents.js'
 import { secondsText, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
@@ -9,7 +9,7 @@ import type { ReadView } from '../store/index.js'
 import type { Evaluation, Membership, Present } from './incident-state.js'
 import { nodeName } from './node-rules.js'
 import { POWER_FAILURE_KEY } from './power-failure.js'
-import { isHostFailure } from './problem-key.js'
+import { isHostFailure, nodeFailure, problemKey } from './problem-key.js'
 
 /** What is down again within this time, in ms, has had one outage. */
 const SAME_OUTAGE_MS = 30_000
@@ -113,16 +113,18 @@ export function recordActions(
       note(incident, member.key, `${subjectText(problem)} ${problem.cause}`)
   }
   for (const incident of incidents.values())
+    for (const volume of isHostFailure(incident.key) ? view.list('volume') : []) {
+      if (!wasReplacedDuring(volume, incident)) continue
+      const name = volume.spec?.annotations?.name ?? ''
+      note(incident, problemKey({ kind: 'volume_unavailable', subject: { type: 'volume', name } }), replacedText(name))
+    }
+  for (const incident of incidents.values())
     for (const { key, copyId, ended } of isHostFailure(incident.key) ? incident.members : []) {
       const name = key.split('/')[2]!
       const volume = copyId && ended === now ? view.byName('volume', name) : null
       if (!volume || millis(volume.lastFailover?.time ?? null) >= incident.beganMs) continue
-      if (volume.copyId !== copyId)
-        note(
-          incident,
-          key,
-          `volume ${name} was restored, adopted or abandoned, so it may lack data: see shoal timeline`,
-        )
+      // With an older manager, the volume records no former copies.
+      if (volume.copyId !== copyId) note(incident, key, replacedText(name))
       else if (!isLostNode(view.get('node', volume.home)))
         note(
           incident,
@@ -131,6 +133,19 @@ export function recordActions(
         )
     }
 }
+
+const replacedText = (name: string): string =>
+  `volume ${name} was restored, adopted or abandoned, so it may lack data: see shoal timeline`
+
+/** Whether an operator has replaced the volume's copy on a failed host of the incident. Its problem ends before that, when the restore begins. */
+const wasReplacedDuring = ({ formerCopies }: Volume, { beganMs, members }: Incident): boolean =>
+  formerCopies.some(
+    ({ nodeId, reason, isComplete, writesUntil }) =>
+      !isComplete &&
+      reason !== FormerCopyReason.FORMER_FAILOVER &&
+      millis(writesUntil) >= beganMs &&
+      members.some(({ key }) => nodeFailure(nodeId).includes(key)),
+  )
 
 /** "from 2026-03-01T03:00:00Z until 03:02:10Z". */
 function periodText(fromMs: number, untilMs: number): string {

@@ -1,6 +1,6 @@
 // What the chat and the timeline say about a night's failures, against what has really happened.
 import test, { type ExecutionContext } from 'ava'
-import { AlertFormat, AlertReceiver, Placement } from '#proto'
+import { AlertFormat, AlertReceiver, Placement, StartRestoreRequest } from '#proto'
 import type { ApiModules } from '../../../src/api/contract.js'
 import { clusterReport } from '../../../src/api/status-report.js'
 import type { StatusReport } from '../../../src/cli/system/status-report.js'
@@ -9,11 +9,13 @@ import { FEATURES } from '../../../src/common/features.js'
 import { incidentContent, incidentsOf as incidentViews } from '../../../src/dashboard/page/state/incidents.js'
 import { problemView } from '../../../src/dashboard/server/views.js'
 import { incidentsOf } from '../../../src/manager/index.js'
+import { VOLUMES } from '../../integration/operations/observations.js'
 import { createService } from './commands.js'
 import { Snapshots } from './model/snapshots.js'
 import { simulate } from './run.js'
 import type { Simulation } from './simulation.js'
 import { alerts } from './workloads/alerts.js'
+import { backups, finishRun } from './workloads/backups.js'
 import { CARTS, carts, failover, pairOf, setWait, untilArmed } from './workloads/failover.js'
 import { chatMessages, incidents } from './workloads/incidents.js'
 import { failOver } from './workloads/standby.js'
@@ -228,3 +230,17 @@ scenario('the timeline has a power failure while a service is still down', async
   t.deepEqual(sim.containers(CARTS), [])
   t.regex((await timelineSince(sim, fromMs - 2 * MINUTE))[0]!.message, /^all hosts were off/)
 })
+
+test.serial("the summary of a host's failure names a volume that was restored from a backup meanwhile", (t) =>
+  simulate({ hosts: [...MANAGERS, 'w1', 'w2'], workloads: [...RECEIVERS, { ...backups, checks: [] }] }, async (sim) => {
+    const volume = VOLUMES[0]!
+    const home = sim.view().byName('volume', volume)!.homeHostname
+    const off = sim.host(home)!.powerOff(4 * MINUTE)
+    await sim.clock.sleep(MINUTE)
+    const request = StartRestoreRequest.create({ volume, force: true })
+    await finishRun(sim, await sim.call(({ features }) => features.backups.startRestore(request)))
+    await off
+    await sim.clock.sleep(2 * MINUTE)
+    t.regex(chatMessages(sim).join('\n'), new RegExp(`volume ${volume} was restored, adopted or abandoned`))
+  }),
+)
