@@ -1,10 +1,4 @@
-import type {
-  ProblemFields,
-  StatusFields,
-  VolumeFields,
-  VolumeListFields,
-  WithOtherFields,
-} from '../common/filtered-json.js'
+import type { ProblemJson, StatusJson, StatusVolumeJson } from '../common/api/status.js'
 import { isExpectedToRecover } from '../common/incidents.js'
 import { isOutOfSpace, rfc3339, STACK_LABEL, unavailable } from '../common/index.js'
 import { severityOf } from '../common/problem-kinds.js'
@@ -30,7 +24,7 @@ import { protectionJson } from './convert/volume-protection.js'
 const EMPTY = { Nodes: [], Services: [], RunningTasks: {} } as const
 
 /** The response of `GET /shoal/status` on a manager (docs/api.md). With `stack`, only what belongs to that stack. */
-export function clusterReport(m: ApiModules, status: ClusterStatus, stack: string): WithOtherFields<StatusFields> {
+export function clusterReport(m: ApiModules, status: ClusterStatus, stack: string): Omit<StatusJson, 'Time'> {
   const services = status.services.filter((s) => !stack || s.service.spec?.annotations?.labels[STACK_LABEL] === stack)
   const names = new Set(services.map((s) => s.service.spec?.annotations?.name))
   const volumes = (stack && status.store ? listProtection(status.store) : []).filter((v) =>
@@ -61,13 +55,13 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
     ...(stack &&
       ({
         Volumes: volumes.map(
-          (v): WithOtherFields<Pick<VolumeFields, 'Name' | 'Members'>> => ({
+          (v): StatusVolumeJson => ({
             Name: v.name,
             Members: v.members,
             Protection: protectionJson(v.protection),
           }),
         ),
-      } satisfies VolumeListFields)),
+      } satisfies Pick<StatusJson, 'Volumes'>)),
   }
 }
 
@@ -75,7 +69,7 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
  * The response on a host without a running manager. `since` gives the start of a problem that has none of its own.
  * @throws unavailable `notManager` on a healthy worker, which has no cluster state
  */
-export function hostReport(m: ApiModules, since: (cause: string) => number): WithOtherFields<StatusFields> {
+export function hostReport(m: ApiModules, since: (cause: string) => number): Omit<StatusJson, 'Time'> {
   const { localNodeState, error, remoteManagers, isDisconnected } = m.cluster.state()
   const Name = m.facts.name
   if (localNodeState === 'inactive') {
@@ -162,7 +156,7 @@ function concerns({ subject: { type, name } }: Problem, services: readonly Servi
   })
 }
 
-export function problemJson(problem: Problem & Partial<ActiveProblem>): WithOtherFields<Required<ProblemFields>> {
+export function problemJson(problem: Problem & Partial<ActiveProblem>): ProblemJson {
   const { kind, subject, sinceMs = 0, cause, remedy, taskId, incidentKey, silencedUntilMs } = problem
   return {
     Kind: kind,

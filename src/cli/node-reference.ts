@@ -1,24 +1,19 @@
+import type { NodeJson } from '../common/api/node.js'
 import type { Api } from './api.js'
 import { Exit } from './command.js'
-
-interface NodeJson {
-  readonly ID: string
-  readonly Description: { readonly Hostname: string }
-  readonly Status: { readonly State: string }
-}
 
 /**
  * Gets the nodes that a reference means: `self`, an id or a host name. A host that joined again, as after a restore,
  * has its name more than once. The name then means the nodes that are down if `wanted` is 'down', and otherwise the one
  * that is not.
  */
-export async function findNodes<N extends NodeJson>(api: Api, reference: string, wanted: 'up' | 'down'): Promise<N[]> {
+export async function findNodes(api: Api, reference: string, wanted: 'up' | 'down'): Promise<NodeJson[]> {
   const id = reference === 'self' ? await selfId(api) : reference
   try {
-    return [await api.get<N>(`/nodes/${encodeURIComponent(id)}`)]
+    return [await api.get<NodeJson>(`/nodes/${encodeURIComponent(id)}`)]
   } catch (e) {
     if ((e as { status?: number }).status !== 400) throw e
-    const all = await api.get<N[]>('/nodes')
+    const all = await api.get<NodeJson[]>('/nodes')
     const named = all.filter((n) => n.Description.Hostname.toLowerCase() === reference.toLowerCase())
     if (named.length < 2) throw e
     const found = named.filter((n) => (n.Status.State === 'down') === (wanted === 'down'))
@@ -37,5 +32,5 @@ export async function selfId(api: Api): Promise<string> {
 }
 
 /** Gets the one node that a reference means. */
-export const getNode = async <N extends NodeJson>(api: Api, reference: string): Promise<N> =>
-  (await findNodes<N>(api, reference, 'up'))[0]!
+export const getNode = async (api: Api, reference: string): Promise<NodeJson> =>
+  (await findNodes(api, reference, 'up'))[0]!

@@ -1,4 +1,6 @@
 // What the commands that wait for the cluster have in common.
+
+import type { NodeJson } from '../common/api/node.js'
 import { type Clock, systemClock } from '../common/clock.js'
 import { ApiError, type CallOptions, type EngineClient } from '../common/engine-client.js'
 import { Exit } from '../common/exit.js'
@@ -13,13 +15,6 @@ export const DOWN_NODE_TIMEOUT_MS = 30_000
 export const NOTICE_DELAY_MS = 3000
 /** How many nodes or tasks a message names. */
 const NAMES_MAX = 5
-
-/** A node as the Engine API lists it. */
-export interface NodeJson {
-  readonly ID: string
-  readonly Description?: { readonly Hostname?: string }
-  readonly Status?: { readonly State?: string }
-}
 
 export const isDown = (node: NodeJson): boolean => node.Status?.State === 'down'
 export const hostnameOf = (node: NodeJson): string => printable(node.Description?.Hostname || node.ID)

@@ -1,25 +1,11 @@
+import type { NodeJson } from '../common/api/node.js'
+import type { ServiceJson } from '../common/api/service.js'
+import type { TaskJson } from '../common/api/task.js'
 import { humanDuration } from '../common/duration.js'
 import type { TimelineJson } from '../common/timeline.js'
 import type { Api } from './api.js'
 import { type Cli, type ListFlags, printList, tableWidth } from './command.js'
 import { NOTE, type Row } from './format/table.js'
-
-/** A task as the API shows it. */
-export interface TaskJson {
-  ID: string
-  ServiceID: string
-  NodeID?: string
-  Slot?: number
-  DesiredState: string
-  CreatedAt: string
-  Spec: { ContainerSpec?: { Image: string } }
-  Status: {
-    State: string
-    Timestamp: string
-    Err?: string
-    PortStatus?: { Ports?: { Protocol: string; TargetPort: number; PublishedPort?: number; PublishMode: string }[] }
-  }
-}
 
 /** The titles of the columns in lists of tasks. */
 export const TASK_COLUMNS = {
@@ -126,10 +112,7 @@ async function resolver(
   api: Api,
   tasks: readonly TaskJson[],
 ): Promise<{ service(id: string): string; node(id: string): string }> {
-  const [services, nodes] = await Promise.all([
-    api.get<{ ID: string; Spec: { Name: string } }[]>('/services'),
-    api.get<{ ID: string; Spec: { Name?: string }; Description: { Hostname: string } }[]>('/nodes'),
-  ])
+  const [services, nodes] = await Promise.all([api.get<ServiceJson[]>('/services'), api.get<NodeJson[]>('/nodes')])
   const s = new Map(services.map((x) => [x.ID, x.Spec.Name]))
   const n = new Map(nodes.map((x) => [x.ID, x.Spec.Name || x.Description.Hostname]))
   if (tasks.some(({ NodeID }) => NodeID && !n.has(NodeID))) {
@@ -146,8 +129,8 @@ export async function runningTaskNames(api: Api, service?: string): Promise<stri
   const filters = { 'desired-state': ['running', 'complete'], ...(service && { service: [service] }) }
   const [tasks, services, nodes] = await Promise.all([
     api.get<TaskJson[]>('/tasks', { filters }),
-    api.get<{ ID: string; Spec: { Name: string; Mode: { Global?: object; GlobalJob?: object } } }[]>('/services'),
-    api.get<{ ID: string; Description: { Hostname: string } }[]>('/nodes'),
+    api.get<ServiceJson[]>('/services'),
+    api.get<NodeJson[]>('/nodes'),
   ])
   const specs = new Map(services.map((s) => [s.ID, s.Spec]))
   // The filter also takes the beginning of an id, which a mistyped container name must not be taken for.

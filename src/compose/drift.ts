@@ -1,5 +1,6 @@
 // Compares networks and volumes that exist with their definitions in a file. Neither can be changed in place.
 import { BlockList, isIPv6 } from 'node:net'
+import type { VolumeJson } from '../common/api/volume.js'
 import type { Network, Volume } from './model.js'
 
 type Options = Readonly<Record<string, string>>
@@ -30,13 +31,8 @@ interface Pool {
   readonly AuxiliaryAddresses?: Options | null
 }
 
-/** A volume as the Engine API lists it. */
-export interface ExistingVolume {
-  readonly Name: string
-  readonly Driver?: string
-  readonly Options?: Options | null
-  readonly Labels?: Options | null
-}
+/** The fields of a listed volume that are compared with its definition. */
+export type ExistingVolume = Pick<VolumeJson, 'Name'> & Partial<Pick<VolumeJson, 'Driver' | 'Options' | 'Labels'>>
 
 /** Options that engines add to a network by themselves. */
 const ASSIGNED = /^com\.docker\.network\.(driver\.overlay\.vxlanid_list|ipam\.serial|enable_ipv[46])$/

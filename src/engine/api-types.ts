@@ -1,3 +1,4 @@
+import type { DeviceRequest, HealthcheckConfig, MountSpec } from '../common/api/container.js'
 import type { Int64 } from '../common/int64.js'
 
 /**
@@ -5,14 +6,7 @@ import type { Int64 } from '../common/int64.js'
  * bodies on after checking their types, so the names of fields are Docker's. Absent and null both mean "not given".
  */
 
-export interface HealthcheckConfig {
-  Test?: string[] | null
-  Interval?: Int64
-  Timeout?: Int64
-  StartPeriod?: Int64
-  StartInterval?: Int64
-  Retries?: Int64
-}
+export type { DeviceRequest, HealthcheckConfig, MountSpec }
 
 export interface ContainerConfig {
   Hostname?: string
@@ -47,43 +41,10 @@ export interface PortBinding {
   HostPort?: string
 }
 
-export interface MountSpec {
-  Type: 'bind' | 'volume' | 'tmpfs' | 'npipe' | 'cluster' | 'image'
-  Source?: string
-  Target: string
-  ReadOnly?: boolean
-  Consistency?: string
-  BindOptions?: {
-    Propagation?: string
-    NonRecursive?: boolean
-    CreateMountpoint?: boolean
-    ReadOnlyNonRecursive?: boolean
-    ReadOnlyForceRecursive?: boolean
-  } | null
-  VolumeOptions?: {
-    NoCopy?: boolean
-    Labels?: Record<string, string> | null
-    DriverConfig?: { Name?: string; Options?: Record<string, string> | null } | null
-    Subpath?: string
-  } | null
-  TmpfsOptions?: { SizeBytes?: Int64; Mode?: number; Options?: string[][] } | null
-  ImageOptions?: { Subpath?: string } | null
-}
-
 export interface DeviceMapping {
   PathOnHost: string
   PathInContainer?: string
   CgroupPermissions?: string
-}
-
-export interface DeviceRequest {
-  Driver?: string
-  /** -1 for all devices. */
-  Count?: Int64
-  DeviceIDs?: string[] | null
-  /** Alternatives, each a list of capabilities that the driver needs to have. */
-  Capabilities?: string[][] | null
-  Options?: Record<string, string> | null
 }
 
 export interface HostConfig {

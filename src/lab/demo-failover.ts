@@ -1,8 +1,9 @@
 import { statfsSync } from 'node:fs'
+import type { ClusterVolumeJson } from '../common/api/cluster-volume.js'
 import { systemClock as clock } from '../common/clock.js'
 import { GROUP_LABEL } from '../common/volume-group.js'
 import { SIZE_LABEL } from '../common/volume-size.js'
-import { STANDBY_LABEL, type StandbyJson, standbyText } from '../common/volume-standby.js'
+import { STANDBY_LABEL, standbyText } from '../common/volume-standby.js'
 import { hostObstacle } from '../runtime/volume/volume-image.js'
 import { call } from './api-client.js'
 import type { Lab } from './lab.js'
@@ -21,11 +22,6 @@ const WAIT = { timeoutS: 180 }
 const SCRIPT = `echo "$NODE.jpg" >>/db/rows && touch "/uploads/$NODE.jpg" && mkdir -p /page &&
   for name in $(cat /db/rows); do [ -e "/uploads/$name" ] && echo "$name" || echo "$name ${MISSING}"; done >/page/index.html &&
   exec httpd -f -p 80 -h /page`
-
-interface VolumeJson {
-  readonly Home: { readonly Hostname: string }
-  readonly Standby: StandbyJson | null
-}
 
 /** The demonstration's service with a group of two volumes, which has a standby and fails over. */
 export class FailoverDemo {
@@ -68,22 +64,22 @@ export class FailoverDemo {
     })
     await this.#showRows(manager)
     const writtenMs = clock.monotonic()
-    const copied = async (): Promise<VolumeJson | false> => {
+    const copied = async (): Promise<ClusterVolumeJson | false> => {
       const elapsedMs = clock.monotonic() - writtenMs
-      const volume = await call<VolumeJson>(manager.socket, 'GET', VOLUME)
+      const volume = await call<ClusterVolumeJson>(manager.socket, 'GET', VOLUME)
       const { State, AgeSeconds } = volume.Standby ?? {}
       return State === 'ready' && (AgeSeconds ?? Infinity) * 1000 < elapsedMs && volume
     }
     const { Home, Standby } = await until('the standby has the data', clock, copied, WAIT)
-    this.print(`    home: ${Home.Hostname}; standby: ${standbyText(Standby!)}`)
-    return this.lab.host(Home.Hostname)
+    this.print(`    home: ${Home!.Hostname}; standby: ${standbyText(Standby!)}`)
+    return this.lab.host(Home!.Hostname)
   }
 
   /** The home must be down. An automatic failover would make the demonstration wait for a minute. */
   async failOver(manager: LabHost, oldHome: LabHost): Promise<void> {
     // An election can fail the request, before or after it has had its effect.
     const promoted = async (): Promise<boolean> => {
-      if ((await call<VolumeJson>(manager.socket, 'GET', VOLUME)).Home.Hostname !== oldHome.name) return true
+      if ((await call<ClusterVolumeJson>(manager.socket, 'GET', VOLUME)).Home!.Hostname !== oldHome.name) return true
       await call(manager.socket, 'POST', `${VOLUME}/failover`)
       return false
     }

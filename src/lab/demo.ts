@@ -1,4 +1,7 @@
 import { existsSync } from 'node:fs'
+import type { NodeJson } from '../common/api/node.js'
+import type { ServiceJson } from '../common/api/service.js'
+import type { TaskJson } from '../common/api/task.js'
 import { systemClock as clock } from '../common/clock.js'
 import { ShoalError } from '../common/errors.js'
 import { call } from './api-client.js'
@@ -30,27 +33,6 @@ export interface DemoOptions {
 }
 
 type Print = (line: string) => void
-
-interface NodeJson {
-  ID: string
-  Description: { Hostname: string }
-  Status: { State: string }
-  Spec: { Role: string; Availability: string; Labels: object }
-  Version: { Index: number }
-  ManagerStatus?: { Leader?: boolean; Reachability: string }
-}
-interface TaskJson {
-  ID: string
-  Slot: number
-  NodeID: string
-  DesiredState: string
-  Status: { State: string; Err?: string; ContainerStatus?: { ContainerID: string } }
-}
-interface ServiceJson {
-  ID: string
-  Version: { Index: number }
-  Spec: { Mode: object; Labels?: object }
-}
 
 /**
  * Shows the cluster at work: five hosts, three of them managers, run a web service and lose a manager and a worker.
@@ -336,7 +318,7 @@ class Demo {
     const names = new Map((await nodesOf(apiHost)).map((n) => [n.ID, n.Description.Hostname]))
     const byNode = new Map<string, string[]>()
     for (const t of tasks) {
-      const node = names.get(t.NodeID) ?? t.NodeID
+      const node = names.get(t.NodeID!) ?? t.NodeID!
       byNode.set(node, [...(byNode.get(node) ?? []), `web.${t.Slot}`])
     }
     for (const [node, slots] of [...byNode].sort())

@@ -2,6 +2,7 @@
 import { existsSync, readdirSync } from 'node:fs'
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { NodeJson } from '../common/api/node.js'
 import type { Clock } from '../common/clock.js'
 import { replaceFile } from '../common/durable-file.js'
 import { conflict, ShoalError, unavailable } from '../common/errors.js'
@@ -113,11 +114,7 @@ export async function applySimulated(lab: Lab, print: (line: string) => void): P
 async function settingsFor(plan: LabPlan, { socket }: LabHost): Promise<SimulatorSettings> {
   const { JoinTokens } = await call<{ JoinTokens: { Worker: string } }>(socket, 'GET', '/swarm')
   const { Swarm } = await call<{ Swarm: { NodeID: string } }>(socket, 'GET', '/info')
-  const node = await call<{ Description: { Engine: { EngineVersion: string } } }>(
-    socket,
-    'GET',
-    `/nodes/${Swarm.NodeID}`,
-  )
+  const node = await call<NodeJson>(socket, 'GET', `/nodes/${Swarm.NodeID}`)
   return {
     count: plan.simulated ?? 0,
     token: JoinTokens.Worker,

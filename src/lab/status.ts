@@ -1,4 +1,6 @@
 // The tables of `lab ls` and `lab watch`.
+
+import type { NodeJson } from '../common/api/node.js'
 import { ShoalError } from '../common/errors.js'
 import { hostOf } from '../common/host-port.js'
 import { call } from './api-client.js'
@@ -27,7 +29,7 @@ async function raftStatus(lab: Lab, host: LabHost): Promise<RaftStatus | null> {
       if (!(e instanceof ShoalError) || e.fields.status !== 404) throw e
       const { Swarm } = await call<{ Swarm: { NodeID: string } }>(host.socket, 'GET', '/info', QUERY)
       const path = `/nodes/${Swarm.NodeID}`
-      const { ManagerStatus } = await call<{ ManagerStatus: { Leader?: boolean } }>(host.socket, 'GET', path, QUERY)
+      const { ManagerStatus } = await call<Required<NodeJson>>(host.socket, 'GET', path, QUERY)
       return { Role: ManagerStatus.Leader ? 'leader' : 'follower' }
     })
   } catch {

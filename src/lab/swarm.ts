@@ -1,4 +1,6 @@
 // Makes the swarm on a lab's hosts match the plan, through the Engine API.
+
+import type { NodeJson } from '../common/api/node.js'
 import { ShoalError, unavailable, unimplemented } from '../common/errors.js'
 import { joinHostPort } from '../common/host-port.js'
 import { call } from './api-client.js'
@@ -23,22 +25,13 @@ interface SwarmInfo {
   readonly DataPath?: string
 }
 
-interface Node {
-  readonly ID: string
-  readonly Version: { readonly Index: number }
-  readonly Spec: { readonly Role: string; readonly Labels?: Readonly<Record<string, string>> | null }
-  readonly Description?: { readonly Hostname?: string }
-  readonly Status: { readonly State: string }
-  readonly ManagerStatus?: { readonly Reachability: string }
-}
-
 const swarmInfo = async (host: LabHost): Promise<SwarmInfo> =>
   (await call<{ Swarm: SwarmInfo }>(host.socket, 'GET', '/info', QUERY)).Swarm
 
-const listNodes = (manager: LabHost): Promise<Node[]> => call<Node[]>(manager.socket, 'GET', '/nodes', QUERY)
+const listNodes = (manager: LabHost): Promise<NodeJson[]> => call<NodeJson[]>(manager.socket, 'GET', '/nodes', QUERY)
 
-const getNode = (manager: LabHost, id: string): Promise<Node> =>
-  call<Node>(manager.socket, 'GET', `/nodes/${id}`, QUERY)
+const getNode = (manager: LabHost, id: string): Promise<NodeJson> =>
+  call<NodeJson>(manager.socket, 'GET', `/nodes/${id}`, QUERY)
 
 async function swarmInfos(lab: Lab, hosts: readonly LabHost[]): Promise<Map<string, SwarmInfo>> {
   const up = hosts.filter((h) => lab.isResponsive(h))
@@ -68,7 +61,7 @@ async function updateNode(
   lab: Lab,
   manager: LabHost,
   id: string,
-  change: (spec: Node['Spec']) => object,
+  change: (spec: NodeJson['Spec']) => object,
 ): Promise<void> {
   await until(`node ${id} is updated`, lab.clock, async () => {
     const node = await getNode(manager, id)
@@ -186,7 +179,7 @@ async function joinAll(lab: Lab, manager: LabHost, hosts: readonly LabHost[], pr
 async function waitForNodes(lab: Lab, manager: LabHost, ids: readonly string[]): Promise<void> {
   await until('all nodes are ready', lab.clock, async () => {
     const nodes = await listNodes(manager)
-    const isReady = (n?: Node): boolean =>
+    const isReady = (n?: NodeJson): boolean =>
       n?.Status.State === 'ready' && (n.ManagerStatus?.Reachability ?? 'reachable') === 'reachable'
     const late = ids.filter((id) => !isReady(nodes.find((n) => n.ID === id)))
     if (late.length === 0) return true

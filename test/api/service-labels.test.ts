@@ -2,11 +2,11 @@
 import test from 'ava'
 import { Overlap, type ServiceSpec } from '#proto'
 import { serviceSpecFrom } from '../../src/api/convert/service.js'
-import type { ServiceSpecJson } from '../../src/api/convert/service-json.js'
+import type { ServiceSpecBody } from '../../src/api/convert/service-json.js'
 import { withLabelSettings } from '../../src/api/convert/service-labels.js'
 import { volumeWarnings } from '../../src/api/convert/service-volumes.js'
 
-const job = (Labels: Record<string, string>, more: ServiceSpecJson = {}): ServiceSpec =>
+const job = (Labels: Record<string, string>, more: ServiceSpecBody = {}): ServiceSpec =>
   serviceSpecFrom(
     { Name: 'j', Labels, Mode: { ReplicatedJob: {} }, TaskTemplate: { ContainerSpec: { Image: 'a' } }, ...more },
     '',

@@ -3,12 +3,13 @@ import { ServiceSpec } from '#proto'
 import { object, unknownFields } from '../../src/api/body.js'
 import { serviceSpecFrom, serviceSpecJson } from '../../src/api/convert/service.js'
 import { withServiceDefaults } from '../../src/api/convert/service-defaults.js'
-import type { ServiceSpecJson } from '../../src/api/convert/service-json.js'
+import type { ServiceSpecBody } from '../../src/api/convert/service-json.js'
 import { SERVICE_BODY } from '../../src/api/convert/service-shape.js'
 import { warnings } from '../../src/api/routes/services.js'
+import type { ServiceSpecJson } from '../../src/common/api/service-spec.js'
 import { isKind } from '../../src/common/index.js'
 
-const FULL: ServiceSpecJson = {
+const FULL: ServiceSpecBody = {
   Name: 'web',
   Labels: { a: '1' },
   TaskTemplate: {
@@ -127,10 +128,10 @@ for (const [name, body] of Object.entries({
     TaskTemplate: { ContainerSpec: { Image: 'b' }, Resources: {} },
     Mode: { GlobalJob: {} },
   },
-} satisfies Record<string, ServiceSpecJson>)) {
+} satisfies Record<string, ServiceSpecBody>)) {
   test(`${name}, read back from inspect, is stored as it was: an update that changes nothing restarts nothing`, (t) => {
     const once = serviceSpecFrom(body, '')
-    const shown = serviceSpecJson(once) as ServiceSpecJson
+    const shown = serviceSpecJson(once) as ServiceSpecBody
     t.deepEqual(serviceSpecFrom(shown, ''), once)
     t.deepEqual(serviceSpecJson(serviceSpecFrom(shown, '')), shown)
   })
@@ -179,16 +180,16 @@ test('defaults are shown where nothing was said, and nothing that was said is lo
   const bare = withServiceDefaults({
     TaskTemplate: { ContainerSpec: { Image: 'a' } },
     Mode: { Replicated: { Replicas: 1 } },
-  })
+  } as ServiceSpecJson)
   t.deepEqual(bare.TaskTemplate?.RestartPolicy, { Condition: 'any', Delay: 5e9, MaxAttempts: 0 })
   t.is(bare.TaskTemplate?.ContainerSpec?.StopGracePeriod, 10e9)
   t.like(bare.UpdateConfig, { Parallelism: 1, FailureAction: 'pause', Monitor: 5e9, Order: 'stop-first' })
   t.deepEqual(bare.RollbackConfig, bare.UpdateConfig)
   const said = { Parallelism: 3, FailureAction: 'rollback', Order: 'start-first' }
-  const own = withServiceDefaults({ ...FULL, UpdateConfig: said })
+  const own = withServiceDefaults({ ...FULL, UpdateConfig: said } as ServiceSpecJson)
   t.deepEqual(own.UpdateConfig, { Monitor: 5e9, MaxFailureRatio: 0, ...said })
   t.like(own.TaskTemplate, FULL.TaskTemplate!)
-  t.false('UpdateConfig' in withServiceDefaults({ Mode: { GlobalJob: {} } }))
+  t.false('UpdateConfig' in withServiceDefaults({ Mode: { GlobalJob: {} } } as ServiceSpecJson))
 })
 
 test('fields that no table knows are named, nulls and other spellings are not', (t) => {

@@ -7,7 +7,8 @@ import { fitTable } from '../../src/cli/format/fit.js'
 import { NOTE } from '../../src/cli/format/table.js'
 import { findNodes } from '../../src/cli/node-reference.js'
 import { lastLogLines } from '../../src/cli/task-log.js'
-import { currentTasks, type TaskJson } from '../../src/cli/task-rows.js'
+import { currentTasks } from '../../src/cli/task-rows.js'
+import type { TaskJson } from '../../src/common/api/task.js'
 
 const at = (seconds: number): string => new Date(1e12 + seconds * 1000).toISOString()
 const web = { ID: 's', Spec: { Name: 'web', Mode: {} } }

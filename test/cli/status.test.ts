@@ -4,6 +4,7 @@ import { mayRecover, recoveryPrompt } from '../../src/cli/swarm/recover.js'
 import { statusJson } from '../../src/cli/system/status.js'
 import type { NodeState, ReportedProblem, ServiceState, StatusReport } from '../../src/cli/system/status-report.js'
 import { statusText } from '../../src/cli/system/status-text.js'
+import type { ServiceJson } from '../../src/common/api/service.js'
 
 const node = (name: string, state = 'ready'): NodeState => ({
   ID: `${name}-id`,
@@ -13,7 +14,7 @@ const node = (name: string, state = 'ready'): NodeState => ({
 })
 const service = (name: string, running: number, desired: number, more: Partial<ServiceState> = {}): ServiceState => ({
   Spec: { Name: name, Mode: {} },
-  ServiceStatus: { RunningTasks: running, DesiredTasks: desired },
+  ServiceStatus: { RunningTasks: running, DesiredTasks: desired } as ServiceJson['ServiceStatus'],
   ...more,
 })
 const problem = (Kind: string, Type: string, Name: string, more: Partial<ReportedProblem> = {}): ReportedProblem => ({

@@ -1,5 +1,6 @@
 import test from 'ava'
-import { type ClusterVolumeJson, statusOf } from '../../src/cli/volume/cluster.js'
+import { statusOf } from '../../src/cli/volume/cluster.js'
+import type { ClusterVolumeJson } from '../../src/common/api/cluster-volume.js'
 
 test('after a failover, the old home is told apart from a node with another volume of that name', (t) => {
   const copy = (name: string, Generation: number) => ({ NodeID: name, Hostname: name, State: 'active', Generation })

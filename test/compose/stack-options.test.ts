@@ -1,7 +1,7 @@
 // A stack file can set what `service create` can, and a network or volume that differs from the file is reported.
 import test from 'ava'
 import { serviceSpecFrom } from '../../src/api/convert/service.js'
-import type { ServiceSpecJson } from '../../src/api/convert/service-json.js'
+import type { ServiceSpecBody } from '../../src/api/convert/service-json.js'
 import { Command } from '../../src/cli/flags.js'
 import { createFlags, createSpec } from '../../src/cli/service/flags.js'
 import type { ExistingNetwork } from '../../src/compose/drift.js'
@@ -24,7 +24,7 @@ const OWN = { 'com.docker.stack.namespace': 's' }
 
 /** The parts of a specification that the cases below set, as the managers get them. */
 function stored(json: object) {
-  const { task, endpoint } = serviceSpecFrom(JSON.parse(JSON.stringify(json)) as ServiceSpecJson, '')
+  const { task, endpoint } = serviceSpecFrom(JSON.parse(JSON.stringify(json)) as ServiceSpecBody, '')
   const { host, mounts } = task!.container!
   return { host, mounts, ports: endpoint?.ports, generic: task!.resources?.reservations?.generic ?? [] }
 }

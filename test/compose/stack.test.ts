@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { serviceSpecFrom } from '../../src/api/convert/service.js'
-import type { ServiceSpecJson } from '../../src/api/convert/service-json.js'
+import type { ServiceSpecBody } from '../../src/api/convert/service-json.js'
 import { servicesWithHealth } from '../../src/cli/stack/queries.js'
 import { type ConditionReason, stateOfReason } from '../../src/common/service-condition.js'
 import {
@@ -23,7 +23,7 @@ test('services are those that docker stack deploy asks for', (t) => {
   const file = readFileSync('test/compose/stack/everything.yaml', 'utf8')
   const recorded = JSON.parse(readFileSync('test/compose/stack/recorded.json', 'utf8')) as Record<
     string,
-    ServiceSpecJson
+    ServiceSpecBody
   >
   const p = stackOf(file, { token: 'token', text: 'text' })
   const ids = new Map<string, string>()
@@ -38,7 +38,7 @@ test('services are those that docker stack deploy asks for', (t) => {
     // Images are pinned by the command.
     const { Image } = recorded[own.Name]!.TaskTemplate!.ContainerSpec!
     const pinned = { ...own.TaskTemplate, ContainerSpec: { ...own.TaskTemplate.ContainerSpec, Image: Image! } }
-    const asked = JSON.parse(JSON.stringify({ ...own, TaskTemplate: pinned })) as ServiceSpecJson
+    const asked = JSON.parse(JSON.stringify({ ...own, TaskTemplate: pinned })) as ServiceSpecBody
     t.deepEqual(serviceSpecFrom(asked, ''), serviceSpecFrom(recorded[own.Name]!, ''), name)
   }
 })

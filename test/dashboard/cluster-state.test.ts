@@ -1,4 +1,5 @@
 import test from 'ava'
+import type { AutoscaleJson } from '../../src/common/api/service.js'
 import type { ChangeMessage } from '../../src/dashboard/protocol.js'
 import { ClusterState } from '../../src/dashboard/server/cluster-state.js'
 import { LIMITS } from '../../src/dashboard/server/options.js'
@@ -45,7 +46,7 @@ test('a list after a reconnect yields only what has changed, and removes what it
 })
 
 test('an autoscaled service has the replicas that the autoscaler wants', (t) => {
-  const Services = updated(service('web', 2, { Autoscale: { Replicas: 7 } }))
+  const Services = updated(service('web', 2, { Autoscale: { Replicas: 7 } as AutoscaleJson }))
   t.deepEqual(texts(synced().apply({ Services }, NOW)), ['web scaled from 2 to 7'])
 })
 

@@ -201,7 +201,7 @@ test('environment variables, commands and passwords do not reach the page', asyn
   const url = 'https://user:hunter2@example.test/'
   const Spec = { Name: 'web', Labels: { url }, TaskTemplate: { ContainerSpec } }
   const mock = new MockEngine()
-  mock.list = { Services: updated(service('web', 1, { Spec, PreviousSpec: Spec })) }
+  mock.list = { Services: updated(service('web', 1, { Spec, PreviousSpec: Spec } as object)) }
   mock.routes['GET /shoal/stacks/s/revisions'] = () => [
     { Revision: 1, Services: [{ Name: 'web' }, { Name: 'old' }] },
     { Revision: 2, Services: [Spec] },

@@ -1,14 +1,15 @@
 import test from 'ava'
-import type { ServiceSpecJson } from '../../src/dashboard/server/engine-json.js'
+import type { ServiceSpecJson } from '../../src/common/api/service-spec.js'
 import { serviceView } from '../../src/dashboard/server/views.js'
 import { service } from './engine-objects.js'
 
-const spec = (Replicas: number, ContainerSpec: object, more: object = {}): ServiceSpecJson => ({
-  Name: 'web',
-  Mode: { Replicated: { Replicas } },
-  TaskTemplate: { ContainerSpec: { Image: 'web:1', ...ContainerSpec } },
-  ...more,
-})
+const spec = (Replicas: number, ContainerSpec: object, more: object = {}): ServiceSpecJson =>
+  ({
+    Name: 'web',
+    Mode: { Replicated: { Replicas } },
+    TaskTemplate: { ContainerSpec: { Image: 'web:1', ...ContainerSpec } },
+    ...more,
+  }) as ServiceSpecJson
 const rollback = (Spec: ServiceSpecJson, PreviousSpec: ServiceSpecJson) =>
   serviceView(service('web', 1, { Spec, PreviousSpec })).rollback
 

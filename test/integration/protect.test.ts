@@ -1,6 +1,6 @@
 // `shoal protect` and the deploy that converts the data, on one host with real btrfs.
 import test from 'ava'
-import type { ClusterVolumeJson } from '../../src/cli/volume/cluster.js'
+import type { ClusterVolumeJson } from '../../src/common/api/cluster-volume.js'
 import { requireBtrfs } from '../support/btrfs.js'
 import { ComposeFolder } from './compose-kit.js'
 import { call, lab, swarm, until, webImage } from './support.js'

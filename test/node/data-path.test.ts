@@ -1,5 +1,6 @@
 import test from 'ava'
-import { type DataPathJson, dataPathFrom, dataPathJson } from '../../src/api/convert/data-path.js'
+import { dataPathFrom, dataPathJson } from '../../src/api/convert/data-path.js'
+import type { DataPathJson } from '../../src/common/api/node.js'
 import { isPublicAddress } from '../../src/common/data-path.js'
 import { checkHost, checkUnchanged, newDataPath } from '../../src/node/data-path.js'
 

@@ -1,10 +1,10 @@
 // What a viewer or deployer gets of each response. A filter takes the JSON that an admin would get.
 
+import type { ChangedObjects } from '../../common/api/changes.js'
 import type {
   AnyVolumeFields,
   BackupFields,
   BackupListFields,
-  ChangedObjects,
   ChangesFields,
   ContainerFields,
   DomainFields,
@@ -19,7 +19,7 @@ import type {
   StatusFields,
   VerboseNetworkFields,
   VolumeListFields,
-} from '../../common/filtered-json.js'
+} from '../../common/api/filtered-json.js'
 import { STACK_LABEL } from '../../common/index.js'
 import { PROBLEM_KINDS, PROBLEMS } from '../../common/problem-kinds.js'
 import type { EngineEvent } from '../../engine/index.js'

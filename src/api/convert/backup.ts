@@ -7,8 +7,8 @@ import {
   JobResult,
   type Timestamp,
 } from '#proto'
+import type { BackupFields, WithOtherFields } from '../../common/api/filtered-json.js'
 import { repositoryName } from '../../common/backup-members.js'
-import type { BackupFields, WithOtherFields } from '../../common/filtered-json.js'
 import { millisOf, rfc3339 } from '../../common/index.js'
 import {
   backupId,

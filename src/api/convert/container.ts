@@ -1,4 +1,4 @@
-import type { ContainerFields, WithOtherFields } from '../../common/filtered-json.js'
+import type { ContainerFields, WithOtherFields } from '../../common/api/filtered-json.js'
 import { clampInteger, humanDuration, rfc3339, ZERO_TIME } from '../../common/index.js'
 import type { ContainerView } from '../../engine/index.js'
 import type { PortPublication } from '../../overlay/index.js'

@@ -1,11 +1,6 @@
 import { type DataPath, DataPathMode, type NodeDescription } from '#proto'
+import type { DataPathJson, NodeDataPathJson } from '../../common/api/node.js'
 import { DATA_PATH_MODES, parseDataPathMtu, parseDataPathName } from '../../common/data-path.js'
-
-/** Shoal's own fields of `swarm init`, of the swarm and of /info. */
-export interface DataPathJson {
-  DataPath?: string
-  DataPathMTU?: number
-}
 
 /** What a request asks for; absent fields were not given. @throws invalid */
 export function dataPathFrom(json: DataPathJson): Partial<DataPath> {
@@ -22,7 +17,7 @@ export const dataPathJson = (path: DataPath | null): DataPathJson =>
   path ? { DataPath: DATA_PATH_MODES[path.mode], DataPathMTU: path.mtu } : {}
 
 /** The same for a node's description. */
-export const nodeDataPathJson = (node: NodeDescription | null): object =>
+export const nodeDataPathJson = (node: NodeDescription | null): NodeDataPathJson =>
   node?.dataPath
     ? { ...dataPathJson(node.dataPath), DataPathAddr: node.dataPathAddress, BehindNAT: node.isBehindNat }
     : {}

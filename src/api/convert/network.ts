@@ -1,5 +1,5 @@
 import type { Network } from '#proto'
-import type { NetworkFields, WithOtherFields } from '../../common/filtered-json.js'
+import type { NetworkFields, WithOtherFields } from '../../common/api/filtered-json.js'
 import { rfc3339, ZERO_TIME } from '../../common/index.js'
 import type { ContainerView } from '../../engine/index.js'
 import type { NetworkRecord, NetworkService } from '../../overlay/index.js'

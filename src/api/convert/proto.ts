@@ -1,6 +1,8 @@
 import type { Annotations, Driver, Meta, Timestamp, Version } from '#proto'
+import type { DriverJson, MetaJson, VersionJson } from '../../common/api/object.js'
 import { ZERO_TIME } from '../../common/index.js'
 import type { ShapeOf } from '../body.js'
+import type { RequestJson } from './service-json.js'
 
 /** Milliseconds since 1970, 0 for absent. */
 export const fromTimestamp = (t: Timestamp | null): number => (t ? t.seconds * 1000 + t.nanos / 1e6 : 0)
@@ -14,26 +16,20 @@ export function timeJson(t: Timestamp | null): string {
 }
 
 /** The version and times of an object. */
-export const metaJson = (m: Meta | null): object => ({
+export const metaJson = (m: Meta | null): MetaJson => ({
   Version: { Index: m?.version?.index ?? 0 },
   CreatedAt: timeJson(m?.createdAt ?? null),
   UpdatedAt: timeJson(m?.updatedAt ?? null),
 })
 
 /** An object's version. */
-export const versionJson = (v: Version | null): object => ({ Index: v?.index ?? 0 })
+export const versionJson = (v: Version | null): VersionJson => ({ Index: v?.index ?? 0 })
 
 /** An object's name and labels. */
 export const annotationsJson = (a: Annotations | null): { Name: string; Labels: Record<string, string> } => ({
   Name: a?.name ?? '',
   Labels: a?.labels ?? {},
 })
-
-/** A driver with its options. */
-export interface DriverJson {
-  Name?: string
-  Options?: Record<string, string> | null
-}
 
 /** The types of a driver. */
 export const DRIVER: ShapeOf<DriverJson> = { Name: 'string', Options: 'map' }
@@ -45,7 +41,7 @@ export const driverJson = (d: Driver | null): DriverJson | undefined =>
     : undefined
 
 /** Reads a driver. */
-export const driverFrom = (d: DriverJson | null | undefined): Driver | null =>
+export const driverFrom = (d: RequestJson<DriverJson> | null | undefined): Driver | null =>
   d ? { name: d.Name ?? '', options: d.Options ?? {} } : null
 
 /** Reads name and labels. */

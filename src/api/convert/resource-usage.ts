@@ -1,5 +1,6 @@
 import { cpus, freemem, totalmem } from 'node:os'
-import type { TaskFields, WithOtherFields } from '../../common/filtered-json.js'
+import type { WithOtherFields } from '../../common/api/filtered-json.js'
+import type { TaskJson } from '../../common/api/task.js'
 import { type ContainerView, memoryUsed, readCgroupStats, type StatsSample } from '../../engine/index.js'
 
 const round = (n: number): number => Math.round(n * 100) / 100
@@ -10,7 +11,7 @@ export function taskUsage(
   now: StatsSample,
   before: StatsSample,
   hostMemoryBytes: number,
-): WithOtherFields<Pick<TaskFields, 'ServiceID'>> {
+): WithOtherFields<Pick<TaskJson, 'ServiceID'>> {
   const labels = c.config.Labels ?? {}
   const system = now.systemCpuNs - before.systemCpuNs
   const used = now.cpuTotalNs - before.cpuTotalNs

@@ -1,14 +1,18 @@
 import type { AutoscaleDecision, Service } from '#proto'
+import type { AutoscaleDecisionJson, ServiceJson } from '../../common/api/service.js'
+import type { ServiceSpecJson } from '../../common/api/service-spec.js'
 import { SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
 import { autoscalePolicy, desiredReplicas } from '../../manager/index.js'
 import { timeJson } from './proto.js'
-import type { ServiceSpecJson } from './service-json.js'
 
 /**
  * The fields of an autoscaled service's JSON; none for other services. Its spec shows the autoscaler's count, since
  * Docker's clients wait until that many tasks run.
  */
-export function autoscaleJson(service: Service, spec: ServiceSpecJson): { Spec?: ServiceSpecJson; Autoscale?: object } {
+export function autoscaleJson(
+  service: Service,
+  spec: ServiceSpecJson,
+): Partial<Pick<ServiceJson, 'Spec' | 'Autoscale'>> {
   const policy = autoscalePolicy(service)
   if (!policy) return {}
   const { decisions, atMaximumSince } = service.autoscale!
@@ -31,7 +35,7 @@ export function autoscaleJson(service: Service, spec: ServiceSpecJson): { Spec?:
   }
 }
 
-const decisionJson = (d: AutoscaleDecision): object => ({
+const decisionJson = (d: AutoscaleDecision): AutoscaleDecisionJson => ({
   Time: timeJson(d.time!),
   From: d.from,
   To: d.to,

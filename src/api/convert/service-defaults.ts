@@ -1,4 +1,4 @@
-import type { ServiceSpecJson, UpdateConfigJson } from './service-json.js'
+import type { ServiceSpecJson, UpdateConfigJson } from '../../common/api/service-spec.js'
 
 const UPDATE: UpdateConfigJson = {
   Parallelism: 1,

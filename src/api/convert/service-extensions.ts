@@ -1,37 +1,14 @@
 import { type HostOptions, JobResult, type JobStatus, Overlap, type Schedule } from '#proto'
+import type { JobStatusJson } from '../../common/api/service.js'
+import type { ScheduleJson, TaskHostJson } from '../../common/api/service-spec.js'
 import type { ComposeOptionsJson } from '../../common/compose-options.js'
-import { type Int64, invalid } from '../../common/index.js'
+import { invalid } from '../../common/index.js'
 import { checkDeviceRequests, type DeviceRequest } from '../../engine/index.js'
 import type { ShapeOf } from '../body.js'
 import { COMPOSE_OPTIONS, composeOptionsFrom, composeOptionsJson } from './compose-options.js'
 import { enumNames } from './enum-names.js'
 import { omitEmpty, timeJson } from './proto.js'
-
-/**
- * Fields of Shoal's services that Swarm's do not have. A client that does not know them leaves them out of an update,
- * and they stay as they are. Empty objects remove them.
- */
-export interface ScheduleJson {
-  Cron?: string
-  TimeZone?: string
-  /** Nanoseconds. */
-  CatchUp?: Int64
-  Overlap?: string
-}
-
-/** The names of a container's HostConfig (swagger.yaml). */
-export interface TaskHostJson {
-  Devices?: { PathOnHost?: string; PathInContainer?: string; CgroupPermissions?: string }[] | null
-  DeviceRequests?: DeviceRequest[] | null
-  DeviceCgroupRules?: string[] | null
-  Privileged?: boolean
-  ShmSize?: Int64
-  PidMode?: string
-  IpcMode?: string
-  CgroupParent?: string
-  SecurityOpt?: string[] | null
-  Compose?: ComposeOptionsJson | null
-}
+import type { RequestJson } from './service-json.js'
 
 /** The types of a schedule. */
 export const SCHEDULE: ShapeOf<ScheduleJson> = {
@@ -80,7 +57,7 @@ const RESULTS: Readonly<Record<JobResult, string>> = {
 }
 
 /** Reads a schedule. */
-export const scheduleFrom = (s: ScheduleJson | null | undefined): Schedule | null =>
+export const scheduleFrom = (s: RequestJson<ScheduleJson> | null | undefined): Schedule | null =>
   s
     ? {
         cron: s.Cron ?? '',
@@ -99,8 +76,8 @@ export const scheduleJson = (s: Schedule): ScheduleJson => ({
   Overlap: overlaps.to(s.overlap),
 })
 
-function deviceRequestFrom(r: DeviceRequest): HostOptions['deviceRequests'][number] {
-  checkDeviceRequests({ DeviceRequests: [r] })
+function deviceRequestFrom(r: RequestJson<DeviceRequest>): HostOptions['deviceRequests'][number] {
+  checkDeviceRequests({ DeviceRequests: [r as DeviceRequest] })
   const [capabilities = [], ...alternatives] = r.Capabilities ?? []
   if (alternatives.length > 0)
     throw invalid('invalidDeviceRequest', 'a device request of a service can have only one list of Capabilities')
@@ -108,7 +85,7 @@ function deviceRequestFrom(r: DeviceRequest): HostOptions['deviceRequests'][numb
 }
 
 /** Reads the options of a task's host. */
-export const hostFrom = (h: TaskHostJson | null | undefined): HostOptions | null =>
+export const hostFrom = (h: RequestJson<TaskHostJson> | null | undefined): HostOptions | null =>
   h
     ? {
         devices: (h.Devices ?? []).map((d) => ({
@@ -124,7 +101,7 @@ export const hostFrom = (h: TaskHostJson | null | undefined): HostOptions | null
         ipcMode: h.IpcMode ?? '',
         cgroupParent: h.CgroupParent ?? '',
         securityOptions: h.SecurityOpt ?? [],
-        compose: h.Compose ? composeOptionsFrom(h.Compose) : null,
+        compose: h.Compose ? composeOptionsFrom(h.Compose as ComposeOptionsJson) : null,
       }
     : null
 
@@ -155,7 +132,7 @@ export const hostJson = (h: HostOptions): TaskHostJson =>
   }) as TaskHostJson
 
 /** Fields of a job's status that docker does not have. */
-export const runsJson = (s: JobStatus): object => ({
+export const runsJson = (s: JobStatus): Pick<JobStatusJson, 'NextExecution' | 'Runs'> => ({
   ...(s.next ? { NextExecution: timeJson(s.next) } : {}),
   ...(s.runs.length > 0
     ? {

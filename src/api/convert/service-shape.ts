@@ -1,6 +1,3 @@
-import type { ShapeOf } from '../body.js'
-import { DRIVER } from './proto.js'
-import { SCHEDULE, TASK_HOST } from './service-extensions.js'
 import type {
   ContainerSpecJson,
   FileRefJson,
@@ -8,10 +5,13 @@ import type {
   NetworkAttachmentJson,
   PrivilegesJson,
   ResourcesJson,
-  ServiceSpecJson,
   TaskSpecJson,
   UpdateConfigJson,
-} from './service-json.js'
+} from '../../common/api/service-spec.js'
+import type { ShapeOf } from '../body.js'
+import { DRIVER } from './proto.js'
+import { SCHEDULE, TASK_HOST } from './service-extensions.js'
+import type { ServiceSpecBody } from './service-json.js'
 
 /** The types of a mount. */
 export const MOUNT: ShapeOf<MountJson> = {
@@ -126,7 +126,7 @@ const UPDATE: ShapeOf<UpdateConfigJson> = {
 }
 
 /** The types of a service's specification. */
-export const SERVICE_BODY: ShapeOf<ServiceSpecJson> = {
+export const SERVICE_BODY: ShapeOf<ServiceSpecBody> = {
   Name: 'string',
   Labels: 'map',
   TaskTemplate: TASK,

@@ -11,14 +11,20 @@ import {
   UpdateOrder,
   UpdateState,
 } from '#proto'
-import type { SpecObjectFields, WithOtherFields } from '../../common/filtered-json.js'
+import type { ServiceHealthJson, ServiceJson } from '../../common/api/service.js'
+import type {
+  EndpointSpecJson,
+  ServiceModeJson,
+  ServiceSpecJson,
+  UpdateConfigJson,
+} from '../../common/api/service-spec.js'
 import { invalid } from '../../common/index.js'
 import { conditionJson } from '../../common/service-condition.js'
 import { enumNames } from './enum-names.js'
 import { annotationsFrom, annotationsJson, metaJson, timeJson } from './proto.js'
 import { autoscaleJson } from './service-autoscale.js'
 import { runsJson, scheduleFrom, scheduleJson } from './service-extensions.js'
-import type { ServiceSpecJson, UpdateConfigJson } from './service-json.js'
+import type { RequestJson, ServiceSpecBody } from './service-json.js'
 import { UPDATE_STATES } from './state-names.js'
 import {
   attachmentFrom,
@@ -41,7 +47,7 @@ export const orders = enumNames<UpdateOrder>('update order', {
   'start-first': UpdateOrder.START_FIRST,
 })
 
-const updateFrom = (u: UpdateConfigJson | null | undefined): UpdateConfig | null =>
+const updateFrom = (u: RequestJson<UpdateConfigJson> | null | undefined): UpdateConfig | null =>
   u
     ? {
         parallelism: u.Parallelism ?? 0,
@@ -67,7 +73,7 @@ const updateJson = (u: UpdateConfig): UpdateConfigJson => ({
   Order: orders.to(u.order),
 })
 
-function modeFrom(m: ServiceSpecJson['Mode']): ServiceMode {
+function modeFrom(m: ServiceSpecBody['Mode']): ServiceMode {
   const given = Object.entries(m ?? {}).filter(([, v]) => v !== null && v !== undefined)
   if (given.length > 1)
     throw invalid('severalModes', `a service has one mode; given: ${given.map(([k]) => k).join(', ')}`)
@@ -87,7 +93,7 @@ function modeFrom(m: ServiceSpecJson['Mode']): ServiceMode {
   return { ...none, replicated: { replicas: Number(m?.Replicated?.Replicas ?? 1) } }
 }
 
-function modeJson(m: ServiceMode | null): object {
+function modeJson(m: ServiceMode | null): ServiceModeJson {
   if (m?.global) return { Global: {} }
   if (m?.globalJob) return { GlobalJob: {} }
   if (m?.replicatedJob)
@@ -101,7 +107,7 @@ function modeJson(m: ServiceMode | null): object {
 }
 
 /** Body of service create and update. `registryAuth` is the X-Registry-Auth header as it came, or empty. */
-export function serviceSpecFrom(s: ServiceSpecJson, registryAuth: string): ServiceSpec {
+export function serviceSpecFrom(s: ServiceSpecBody, registryAuth: string): ServiceSpec {
   const task = taskSpecFrom(s.TaskTemplate ?? {})
   if (task.container && registryAuth) task.container = { ...task.container, pullOptions: { registryAuth } }
   return {
@@ -125,7 +131,7 @@ export function serviceSpecFrom(s: ServiceSpecJson, registryAuth: string): Servi
  * Keeps the address of ports that are published on a single one. Docker's clients do not know this field, and send
  * ports back without it.
  */
-export function withHostAddresses(spec: ServiceSpec, body: ServiceSpecJson, old: ServiceSpec | null): ServiceSpec {
+export function withHostAddresses(spec: ServiceSpec, body: ServiceSpecBody, old: ServiceSpec | null): ServiceSpec {
   if (!spec.endpoint || !old?.endpoint?.ports.some((p) => p.hostIp !== '')) return spec
   const had = old.endpoint.ports
   const ports = spec.endpoint.ports.map((p, i) => {
@@ -156,13 +162,13 @@ export function serviceSpecJson(s: ServiceSpec): ServiceSpecJson {
   }
 }
 
-const endpointSpecJson = (e: EndpointSpec): NonNullable<ServiceSpecJson['EndpointSpec']> => ({
+const endpointSpecJson = (e: EndpointSpec): EndpointSpecJson => ({
   Mode: endpointModes.to(e.mode),
   ...(e.ports.length > 0 ? { Ports: e.ports.map(portJson) } : {}),
 })
 
 /** What `?condition=` adds to a service. */
-export function healthJson(s: Service, condition: Condition | null | undefined): object {
+export function healthJson(s: Service, condition: Condition | null | undefined): ServiceHealthJson {
   if (!condition) return {}
   const hasUnstablePreviousSpec = s.unstableSpecVersions.some(({ index }) => index === s.previousSpecVersion?.index)
   return {
@@ -173,13 +179,10 @@ export function healthJson(s: Service, condition: Condition | null | undefined):
 }
 
 /** A service as docker writes it. */
-export function serviceJson(
-  s: Service,
-  status?: ServiceStatus,
-): WithOtherFields<Pick<SpecObjectFields, 'ID'> & { readonly Spec: ServiceSpecJson }> {
+export function serviceJson(s: Service, status?: ServiceStatus): ServiceJson {
   const e = s.endpoint
   const u = s.updateStatus
-  const spec = s.spec ? serviceSpecJson(s.spec) : {}
+  const spec = s.spec ? serviceSpecJson(s.spec) : ({} as ServiceSpecJson)
   return {
     ID: s.id,
     ...metaJson(s.meta),

@@ -18,13 +18,16 @@ import {
   type SecretSpec,
   UpdateOrder,
 } from '#proto'
-import type { SpecObjectFields, WithOtherFields } from '../../common/filtered-json.js'
+import type { SpecObjectFields, WithOtherFields } from '../../common/api/filtered-json.js'
+import type { DiskJson, NodeJson, NodeSpecJson } from '../../common/api/node.js'
+import type { DriverJson } from '../../common/api/object.js'
 import { type Int64, invalid } from '../../common/index.js'
 import type { ShapeOf } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { dataPathJson, nodeDataPathJson } from './data-path.js'
-import { annotationsFrom, annotationsJson, DRIVER, type DriverJson, driverFrom, driverJson, metaJson } from './proto.js'
+import { annotationsFrom, annotationsJson, DRIVER, driverFrom, driverJson, metaJson } from './proto.js'
 import { orders } from './service.js'
+import type { RequestJson } from './service-json.js'
 import { availabilities, NODE_STATES, REACHABILITIES, roles } from './state-names.js'
 import { resourcesJson } from './task-spec.js'
 
@@ -60,7 +63,7 @@ export interface ClusterSpecJson {
     SigningCAKey?: string
     ForceRotate?: Int64
   } | null
-  TaskDefaults?: { LogDriver?: DriverJson | null } | null
+  TaskDefaults?: { LogDriver?: RequestJson<DriverJson> | null } | null
   EncryptionConfig?: { AutoLockManagers?: boolean } | null
   /** Shoal's own. Absent in an update: as before. */
   VolumeHomes?: boolean | null
@@ -274,15 +277,6 @@ export async function swarmInfo(
 
 // ------------------------------------------------------------------------------------------------ nodes
 
-interface NodeSpecJson {
-  Name?: string
-  Labels?: Record<string, string> | null
-  Role?: string
-  Availability?: string
-  /** Shoal's own: start-first or stop-first, while the availability is drain. */
-  DrainOrder?: string
-}
-
 /** The types of a node's specification. */
 export const NODE_SPEC_BODY: ShapeOf<NodeSpecJson> = {
   Name: 'string',
@@ -293,7 +287,7 @@ export const NODE_SPEC_BODY: ShapeOf<NodeSpecJson> = {
 }
 
 /** Reads a node's specification. */
-export function nodeSpecFrom(s: NodeSpecJson): NodeSpec {
+export function nodeSpecFrom(s: RequestJson<NodeSpecJson>): NodeSpec {
   if (!s.Role) throw invalid('roleMissing', 'invalid Role: "": use worker or manager')
   if (!s.Availability) throw invalid('availabilityMissing', 'invalid Availability: "": use active, pause or drain')
   return {
@@ -305,7 +299,7 @@ export function nodeSpecFrom(s: NodeSpecJson): NodeSpec {
 }
 
 /** A node as docker writes it. */
-export function nodeJson(n: Node): object {
+export function nodeJson(n: Node): NodeJson {
   const d = n.description
   return {
     ID: n.id,
@@ -351,7 +345,7 @@ export function nodeJson(n: Node): object {
   }
 }
 
-const diskJson = (disk: DiskStatus): object => ({
+const diskJson = (disk: DiskStatus): DiskJson => ({
   Path: disk.path,
   TotalBytes: disk.totalBytes,
   UsedPercent: disk.usedPercent,
@@ -366,8 +360,8 @@ interface DataSpecJson {
   Name?: string
   Labels?: Record<string, string> | null
   Data?: string | null
-  Templating?: DriverJson | null
-  Driver?: DriverJson | null
+  Templating?: RequestJson<DriverJson> | null
+  Driver?: RequestJson<DriverJson> | null
 }
 
 /** The types of a secret's or config's specification. */

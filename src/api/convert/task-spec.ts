@@ -14,10 +14,6 @@ import {
   RestartCondition,
   type TaskSpec,
 } from '#proto'
-import { invalid, unimplemented } from '../../common/index.js'
-import { enumNames } from './enum-names.js'
-import { driverFrom, driverJson, omitEmpty } from './proto.js'
-import { hostFrom, hostJson } from './service-extensions.js'
 import type {
   ContainerSpecJson,
   FileRefJson,
@@ -28,7 +24,12 @@ import type {
   PrivilegesJson,
   ResourcesJson,
   TaskSpecJson,
-} from './service-json.js'
+} from '../../common/api/service-spec.js'
+import { invalid, unimplemented } from '../../common/index.js'
+import { enumNames } from './enum-names.js'
+import { driverFrom, driverJson, omitEmpty } from './proto.js'
+import { hostFrom, hostJson } from './service-extensions.js'
+import type { RequestJson } from './service-json.js'
 
 const mountTypes = enumNames<MountType>('mount type', {
   bind: MountType.BIND,
@@ -54,7 +55,7 @@ export const endpointModes = enumNames<EndpointMode>('endpoint mode', {
   dnsrr: EndpointMode.DNSRR,
 })
 
-function mountFrom(m: MountJson): Mount {
+function mountFrom(m: RequestJson<MountJson>): Mount {
   if (m.ImageOptions && m.Type !== 'image')
     throw invalid('imageMount', `mount ${m.Target}: ImageOptions needs the type image`)
   const b = m.BindOptions
@@ -114,14 +115,14 @@ function mountJson(m: Mount): MountJson {
   }) as MountJson
 }
 
-const fileFrom = (r: FileRefJson): FileTarget | null =>
+const fileFrom = (r: RequestJson<FileRefJson>): FileTarget | null =>
   r.File
     ? { name: r.File.Name ?? '', uid: r.File.UID || '0', gid: r.File.GID || '0', mode: r.File.Mode ?? 0o444 }
     : null
-const fileJson = (f: FileTarget | null): object =>
+const fileJson = (f: FileTarget | null): FileRefJson =>
   f ? { File: { Name: f.name, UID: f.uid, GID: f.gid, Mode: f.mode } } : { Runtime: {} }
 
-const privilegesFrom = (p: PrivilegesJson): Privileges => ({
+const privilegesFrom = (p: RequestJson<PrivilegesJson>): Privileges => ({
   credentialSpecConfig: p.CredentialSpec?.Config ?? '',
   credentialSpecFile: p.CredentialSpec?.File ?? '',
   credentialSpecRegistry: p.CredentialSpec?.Registry ?? '',
@@ -161,7 +162,7 @@ function privilegesJson(p: Privileges | null): PrivilegesJson | undefined {
 }
 
 /** Reads what a service says of its containers. */
-export function containerSpecFrom(c: ContainerSpecJson): ContainerSpec {
+export function containerSpecFrom(c: RequestJson<ContainerSpecJson>): ContainerSpec {
   return {
     image: c.Image ?? '',
     labels: c.Labels ?? {},
@@ -247,7 +248,7 @@ export function containerSpecJson(c: ContainerSpec): ContainerSpecJson {
       CapabilityDrop: c.capabilityDrop,
       Ulimits: c.ulimits.map((u) => ({ Name: u.name, Soft: u.soft, Hard: u.hard })),
       OomScoreAdj: c.oomScoreAdj,
-    }) as ContainerSpecJson),
+    }) as Omit<ContainerSpecJson, 'Image'>),
     ...(c.privileges ? { Privileges: privilegesJson(c.privileges) } : {}),
     ...(c.stopGracePeriod !== null ? { StopGracePeriod: c.stopGracePeriod } : {}),
     ...(c.healthcheck
@@ -278,7 +279,7 @@ export function containerSpecJson(c: ContainerSpec): ContainerSpecJson {
 }
 type HealthJsonOut = NonNullable<ContainerSpecJson['Healthcheck']>
 
-function genericFrom(g: GenericResourceJson): GenericResource {
+function genericFrom(g: RequestJson<GenericResourceJson>): GenericResource {
   if (g.NamedResourceSpec)
     return { kind: g.NamedResourceSpec.Kind ?? '', value: g.NamedResourceSpec.Value ?? '', count: 0 }
   return { kind: g.DiscreteResourceSpec?.Kind ?? '', value: '', count: g.DiscreteResourceSpec?.Value ?? 0 }
@@ -291,7 +292,7 @@ export const genericJson = (g: GenericResource): GenericResourceJson =>
     : { DiscreteResourceSpec: { Kind: g.kind, Value: g.count } }
 
 /** Reads resources. */
-export const resourcesFrom = (r: ResourcesJson | null | undefined): Resources | null =>
+export const resourcesFrom = (r: RequestJson<ResourcesJson> | null | undefined): Resources | null =>
   r
     ? {
         nanoCpus: r.NanoCPUs ?? 0,
@@ -313,7 +314,7 @@ export const resourcesJson = (r: Resources | null): ResourcesJson | undefined =>
     : undefined
 
 /** Reads a network that tasks are attached to. */
-export const attachmentFrom = (n: NetworkAttachmentJson): NetworkAttachmentConfig => ({
+export const attachmentFrom = (n: RequestJson<NetworkAttachmentJson>): NetworkAttachmentConfig => ({
   target: n.Target ?? '',
   aliases: n.Aliases ?? [],
   driverOpts: n.DriverOpts ?? {},
@@ -327,7 +328,7 @@ export const attachmentJson = (n: NetworkAttachmentConfig): NetworkAttachmentJso
 })
 
 /** Reads what a service says of its tasks. */
-export function taskSpecFrom(t: TaskSpecJson): TaskSpec {
+export function taskSpecFrom(t: RequestJson<TaskSpecJson>): TaskSpec {
   if (t.PluginSpec) throw unimplemented('pluginService', 'plugin services are not supported; use a container image')
   const r = t.RestartPolicy
   return {
@@ -409,7 +410,7 @@ export function taskSpecJson(t: TaskSpec): TaskSpecJson {
 }
 
 /** Reads a published port. */
-export const portFrom = (p: PortConfigJson): PortConfig => ({
+export const portFrom = (p: RequestJson<PortConfigJson>): PortConfig => ({
   name: p.Name ?? '',
   protocol: protocols.from(p.Protocol, PortProtocol.TCP),
   targetPort: p.TargetPort ?? 0,

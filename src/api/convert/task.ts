@@ -1,5 +1,5 @@
 import { type NetworkAttachment, type Task, TaskEndReason, TaskReadiness, TaskState } from '#proto'
-import type { TaskFields, WithOtherFields } from '../../common/filtered-json.js'
+import type { TaskJson, TaskNetworkJson, TaskStatusJson, TaskSummaryJson } from '../../common/api/task.js'
 import { annotationsJson, driverJson, metaJson, timeJson, versionJson } from './proto.js'
 import { ipamConfigJson, networkSpecJson } from './swarm.js'
 import { genericJson, portJson, taskSpecJson } from './task-spec.js'
@@ -23,7 +23,7 @@ const STATES: Record<TaskState, string> = {
 /** Docker's word for a task's state. */
 export const stateName = (s: TaskState): string => STATES[s] ?? 'new'
 
-const attachmentJson = (a: NetworkAttachment): object => ({
+const attachmentJson = (a: NetworkAttachment): TaskNetworkJson => ({
   Network: a.network
     ? {
         ID: a.network.id,
@@ -40,7 +40,7 @@ const attachmentJson = (a: NetworkAttachment): object => ({
 })
 
 /** A task as docker writes it. */
-export function taskJson(t: Task): object {
+export function taskJson(t: Task): TaskJson {
   const s = t.status
   return {
     ID: t.id,
@@ -81,7 +81,7 @@ export function taskJson(t: Task): object {
 }
 
 /** A task in `GET /shoal/changes`: without its specification and networks, which are most of its size. */
-export const taskSummaryJson = (t: Task, isUpToDate: boolean): WithOtherFields<TaskFields> => ({
+export const taskSummaryJson = (t: Task, isUpToDate: boolean): TaskSummaryJson => ({
   ID: t.id,
   ServiceID: t.serviceId,
   ...(t.slot ? { Slot: t.slot } : {}),
@@ -97,7 +97,7 @@ export const taskSummaryJson = (t: Task, isUpToDate: boolean): WithOtherFields<T
 })
 
 /** Docker's client shows nothing else, so this also says why a task is not stopped. */
-function errorJson({ status, blockedStop: stop }: Task): { Err?: string } {
+function errorJson({ status, blockedStop: stop }: Task): Pick<TaskStatusJson, 'Err'> {
   const error = status?.err || (stop && (stop.isTransient ? stop.cause : `${stop.cause}: ${stop.remedy}`))
   return error ? { Err: error } : {}
 }

@@ -1,9 +1,9 @@
-import type { VolumeFields, WithOtherFields } from '../../common/filtered-json.js'
+import type { FileSystemJson, VolumeJson } from '../../common/api/volume.js'
 import { rfc3339 } from '../../common/index.js'
 import type { SizeStatus, VolumeRecord } from '../../runtime/index.js'
 
 /** A volume as docker writes it. */
-export const volumeJson = (v: VolumeRecord): WithOtherFields<Pick<VolumeFields, 'Name' | 'Labels'>> => ({
+export const volumeJson = (v: VolumeRecord): VolumeJson => ({
   ...(v.createdMs > 0 ? { CreatedAt: rfc3339(v.createdMs).replace(/\.\d+Z$/, 'Z') } : {}),
   Driver: v.driver,
   Labels: v.labels,
@@ -28,7 +28,7 @@ export const sizeJson = ({
   availableBytes,
   mountError,
   reserveError,
-}: SizeStatus): Record<string, unknown> => ({
+}: SizeStatus): FileSystemJson => ({
   Size: sizeBytes,
   Used: usedBytes,
   Available: availableBytes,

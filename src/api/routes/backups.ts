@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type BackupSnapshot, BackupTarget, type RepositoryFinding, StartRestoreRequest } from '#proto'
-import type { BackupListFields } from '../../common/filtered-json.js'
+import type { BackupListFields } from '../../common/api/filtered-json.js'
 import { conflict, invalid, isMilliseconds, newObjectId, notFound, timeText, unavailable } from '../../common/index.js'
 import {
   type BackupApi,

@@ -1,7 +1,7 @@
 import type { Writable } from 'node:stream'
 import { setImmediate as nextIteration } from 'node:timers/promises'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import type { ChangedObjects, ChangesFields, WithOtherFields } from '../../common/filtered-json.js'
+import type { ChangedObjects, ChangesJson, StaleList } from '../../common/api/changes.js'
 import { runInSlices, stringifyJson } from '../../common/index.js'
 import type { ServiceCondition } from '../../common/service-condition.js'
 import type { ChangeBatch, Changes, Kind, Monitoring, Problem } from '../../manager/index.js'
@@ -25,7 +25,7 @@ const CONDITIONS_MS = 250
 const KEEP_ALIVE_MS = 5000
 
 /** The lists whose content depends on other kinds of objects. */
-const LISTS: Partial<Record<Kind, string>> = {
+const LISTS: Partial<Record<Kind, StaleList>> = {
   domain: 'domains',
   volume: 'volumes',
   backupTarget: 'backups',
@@ -91,7 +91,7 @@ async function sendChanges(
       }
       const line = {
         ...batchJson(tracker.take(BATCH_MAX), tracker.conditions),
-        ...(hasNewProblems && ({ Problems: problems } satisfies ChangesFields)),
+        ...(hasNewProblems && ({ Problems: problems } satisfies ChangesJson)),
       }
       hasNewProblems = isKeepAliveDue = false
       out.write(`${stringifyJson(filterResponse(request, line))}\n`)
@@ -104,13 +104,10 @@ async function sendChanges(
   }
 }
 
-function batchJson(
-  batch: ChangeBatch,
-  conditions: ReadonlyMap<string, ServiceCondition>,
-): WithOtherFields<{ readonly [K in 'Services' | 'Tasks']: ChangesFields[K] }> {
+function batchJson(batch: ChangeBatch, conditions: ReadonlyMap<string, ServiceCondition>): ChangesJson {
   const stale = new Set(batch.otherKinds.flatMap((kind) => LISTS[kind] ?? []))
   return {
-    ...(batch.beginsList && ({ Reset: true } satisfies ChangesFields)),
+    ...(batch.beginsList && ({ Reset: true } satisfies ChangesJson)),
     Nodes: changesJson(batch.node, nodeJson),
     Services: changesJson(batch.service, (service) => ({
       ...serviceJson(service),

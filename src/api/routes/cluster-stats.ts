@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { ObjectKind } from '#proto'
-import type { StatsFields, WithOtherFields } from '../../common/filtered-json.js'
+import type { StatsFields, WithOtherFields } from '../../common/api/filtered-json.js'
 import { isKind, notFound, ShoalError } from '../../common/index.js'
 import type { StatsSample } from '../../engine/index.js'
 import { filterResponse } from '../access/index.js'

@@ -10,7 +10,7 @@ import {
   type VolumeProtection,
   VolumeRequest,
 } from '#proto'
-import type { VolumeFields, VolumeListFields, WithOtherFields } from '../../common/filtered-json.js'
+import type { ClusterVolumeJson, ClusterVolumeListJson, MoveJson } from '../../common/api/cluster-volume.js'
 import { type FailoverJson, invalid, notFound, rfc3339, type StandbyJson, unavailable } from '../../common/index.js'
 import { retirementMs } from '../../common/retired-copy.js'
 import {
@@ -85,7 +85,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     return found
   }
   /** Sizes, progress and ages are not stored, but asked of the nodes. One that does not answer has none. */
-  const toJson = async (volumes: readonly Listed[], size: boolean, only = ''): Promise<VolumeFields[]> => {
+  const toJson = async (volumes: readonly Listed[], size: boolean, only = ''): Promise<ClusterVolumeJson[]> => {
     const targets = volumes.flatMap((v) => v.volume?.move?.target ?? [])
     const holders = size ? volumes.flatMap((v) => [...v.groupCopies, ...v.copies].map((c) => c.node.id)) : []
     const standbys = volumes.flatMap((v) => v.volume?.standby?.nodeId ?? [])
@@ -104,7 +104,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     return volumes.map((v) => clusterVolumeJson(v, new Map(answers), hostname))
   }
 
-  app.get('/shoal/volumes', async (request): Promise<VolumeListFields> => {
+  app.get('/shoal/volumes', async (request): Promise<ClusterVolumeListJson> => {
     // A group is listed as its members.
     const rows = (await listAll()).filter(({ name, group }) => group?.name !== name || group.members.length === 0)
     return { Volumes: await toJson(rows, bool(request.query as Query, 'size')) }
@@ -116,7 +116,7 @@ export function registerClusterVolumes(app: FastifyInstance, m: ApiModules): voi
     return (await toJson([found], bool(request.query as Query, 'size'), other ? '' : (only ?? found.name)))[0]
   })
 
-  app.post<P>('/shoal/volumes/:name/move', async (request) => {
+  app.post<P>('/shoal/volumes/:name/move', async (request): Promise<MoveJson> => {
     const q = request.query as Query
     const dryRun = bool(q, 'dryRun')
     const moved = await volumes().move(
@@ -256,7 +256,7 @@ function clusterVolumeJson(
   listed: Listed,
   answers: ReadonlyMap<string, NodeCopiesJson | null>,
   hostname: (id: string) => string,
-): WithOtherFields<VolumeFields> {
+): Required<ClusterVolumeJson> {
   const { name, labels, volume, group, services, status, moveBlocked, lastBackupMs, standby, protection } = listed
   const { queuedMove: queued, lastMove } = volume ?? {}
   const move = queued ? VolumeMove.create({ id: queued.id, target: queued.target, attempt: 1 }) : volume?.move

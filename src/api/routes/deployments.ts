@@ -22,7 +22,7 @@ import { object, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { timeJson } from '../convert/proto.js'
 import { serviceSpecFrom, withHostAddresses } from '../convert/service.js'
-import type { ServiceSpecJson } from '../convert/service-json.js'
+import type { ServiceSpecBody } from '../convert/service-json.js'
 import { withLabelSettings } from '../convert/service-labels.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
 import { volumeWarnings } from '../convert/service-volumes.js'
@@ -169,7 +169,7 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
   const stored = new Map(objects.map((o) => [o.service!.spec!.annotations?.name, o.service!.spec]))
   const services: DeployedService[] = []
   for (const service of Services ?? []) {
-    const json = object<ServiceSpecJson>(service.Spec ?? {}, SERVICE_BODY, 'service')
+    const json = object<ServiceSpecBody>(service.Spec ?? {}, SERVICE_BODY, 'service')
     const old = stored.get(json.Name ?? '') ?? null
     const spec = await specFrom(m, json, service.RegistryAuth ?? '', old)
     const unchangedAt = service.UnchangedAt ? { index: service.UnchangedAt } : null
@@ -202,7 +202,7 @@ async function requestFrom(m: ApiModules, stack: string, body: Body, found: stri
 
 async function specFrom(
   m: ApiModules,
-  json: ServiceSpecJson,
+  json: ServiceSpecBody,
   auth: string,
   old: ServiceSpec | null,
 ): Promise<ServiceSpec> {

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import type { DnsSpec, GatewaySpec } from '#proto'
-import type { DomainFields, GatewayFields, WithOtherFields } from '../../common/filtered-json.js'
+import type { DomainFields, GatewayFields, WithOtherFields } from '../../common/api/filtered-json.js'
 import { GATEWAY_NAME } from '../../common/gateway.js'
 import { invalid, notFound, rfc3339 } from '../../common/index.js'
 import type { DomainSummary, GatewayApi, GatewaySummary } from '../../manager/index.js'

@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { AnySpec, type Caller, type ListFilter, NetworkSpec, ObjectKind } from '#proto'
-import type { VerboseNetworkFields } from '../../common/filtered-json.js'
+import type { VerboseNetworkFields } from '../../common/api/filtered-json.js'
 import { conflict, forbidden, invalid, isKind, STACK_LABEL } from '../../common/index.js'
 import { ignoredLabels, labelWarning } from '../../common/known-labels.js'
 import type { EndpointSettings } from '../../engine/index.js'

@@ -10,7 +10,7 @@ import {
   type Service,
   UpdateState,
 } from '#proto'
-import type { PayloadUpdateFields, PayloadVersionFields, WithOtherFields } from '../../common/filtered-json.js'
+import type { PayloadUpdateFields, PayloadVersionFields, WithOtherFields } from '../../common/api/filtered-json.js'
 import { object } from '../body.js'
 import { idOf, update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'

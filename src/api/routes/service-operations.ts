@@ -1,5 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { ObjectKind, ServiceAction } from '#proto'
+import type { ExplanationJson } from '../../common/api/explanation.js'
 import { decisionText, type ServiceVerdict } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { stateName } from '../convert/task.js'
@@ -46,7 +47,7 @@ async function lastEvaluation(m: ApiModules, serviceId: string): Promise<string>
   }
 }
 
-const verdictJson = (v: ServiceVerdict): object => ({
+const verdictJson = (v: ServiceVerdict): ExplanationJson => ({
   ServiceID: v.serviceId,
   Name: v.name,
   Remarks: v.remarks,

@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { AnySpec, CreateRequest, ObjectKind, type Service, type ServiceSpec } from '#proto'
+import type { ServiceJson } from '../../common/api/service.js'
 import { forbidden, invalid, isKind } from '../../common/index.js'
 import { generateName } from '../../engine/index.js'
 import { checkPlannedTasks } from '../../manager/index.js'
@@ -8,7 +9,7 @@ import { idOf, toListFilters, update } from '../cluster-objects.js'
 import type { ApiModules } from '../contract.js'
 import { healthJson, serviceJson, serviceSpecFrom, withHostAddresses } from '../convert/service.js'
 import { withServiceDefaults } from '../convert/service-defaults.js'
-import type { ServiceSpecJson } from '../convert/service-json.js'
+import type { ServiceSpecBody } from '../convert/service-json.js'
 import { withLabelSettings } from '../convert/service-labels.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
 import { imageVolumeWarnings, volumeWarnings } from '../convert/service-volumes.js'
@@ -25,7 +26,7 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
   const service = async (reference: string): Promise<Service> =>
     (await control().get({ kind: ObjectKind.KIND_SERVICE, reference: reference })).object!.service!
   /** Counts and conditions read all tasks of the services, so they are given only on request. */
-  const servicesJson = async (services: readonly Service[], hasStatus: boolean, q: Query) => {
+  const servicesJson = async (services: readonly Service[], hasStatus: boolean, q: Query): Promise<ServiceJson[]> => {
     const scope = { onlyTasks: text(q, 'condition') === 'tasks', slot: text(q, 'slot') }
     const condition = scope.onlyTasks || bool(q, 'condition') ? scope : null
     if (!hasStatus && !condition) return services.map((s) => serviceJson(s))
@@ -52,7 +53,7 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
   })
 
   app.post('/services/create', async (request, reply) => {
-    const body = await withNetworks(m, object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
+    const body = await withNetworks(m, object<ServiceSpecBody>(request.body, SERVICE_BODY, 'service'))
     const spec = serviceSpecFrom({ ...body, Name: body.Name || generateName(m.rng, () => false) }, auth(request))
     const made = await control().create(
       { spec: AnySpec.create({ service: withLabelSettings(spec, null) }) },
@@ -66,7 +67,7 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
   /** For `migrate swarm`. A route of its own, since a daemon that ignored these parameters would start the service. */
   app.post('/shoal/services/create', async (request, reply) => {
     const q = request.query as Query
-    const body = await withNetworks(m, object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
+    const body = await withNetworks(m, object<ServiceSpecBody>(request.body, SERVICE_BODY, 'service'))
     const made = await control().create(
       CreateRequest.create({
         spec: AnySpec.create({ service: withLabelSettings(serviceSpecFrom(body, auth(request)), null) }),
@@ -82,7 +83,7 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
   })
 
   app.post('/shoal/services/check-placement', async (request) => {
-    const { Services } = object<{ Services?: ({ Spec?: ServiceSpecJson; NodeIDs?: string[] } | null)[] }>(
+    const { Services } = object<{ Services?: ({ Spec?: ServiceSpecBody; NodeIDs?: string[] } | null)[] }>(
       request.body,
       { Services: [{ Spec: SERVICE_BODY, NodeIDs: 'string[]' }] },
       'placement',
@@ -109,7 +110,7 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
     const rollback = text(q, 'rollback') || 'none' // which docker 29 always says
     if (rollback !== 'none' && rollback !== 'previous' && rollback !== 'stable')
       throw invalid('badParameter', `rollback: "${rollback}" is not one of none, previous, stable`)
-    const body = await withNetworks(m, object<ServiceSpecJson>(request.body, SERVICE_BODY, 'service'))
+    const body = await withNetworks(m, object<ServiceSpecBody>(request.body, SERVICE_BODY, 'service'))
     const { id, spec: old, stableSpec } = await service(request.params.id)
     // Checked here, since an older leader would take the request for a plain rollback.
     if (rollback === 'stable' && !stableSpec)
@@ -145,7 +146,7 @@ export function registerServices(app: FastifyInstance, m: ApiModules): void {
 }
 
 /** Replaces local network ids by names. Managers know only the predefined networks, by name. */
-export async function withNetworks(m: ApiModules, spec: ServiceSpecJson): Promise<ServiceSpecJson> {
+export async function withNetworks(m: ApiModules, spec: ServiceSpecBody): Promise<ServiceSpecBody> {
   for (const n of [...(spec.Networks ?? []), ...(spec.TaskTemplate?.Networks ?? [])]) {
     const local = m.engine.networks
       .networks()
@@ -180,7 +181,7 @@ export async function unnamedVolumeWarnings(m: ApiModules, spec: ServiceSpec): P
 }
 
 /** The managers' warnings, and one for each field that this engine does not know. */
-export function warnings(given: readonly string[], body: ServiceSpecJson): readonly string[] | null {
+export function warnings(given: readonly string[], body: ServiceSpecBody): readonly string[] | null {
   const ignored = unknownFields(body, SERVICE_BODY).map(ignoredText)
   const { Privileges, Isolation } = body.TaskTemplate?.ContainerSpec ?? {}
   const forWindows = [

@@ -7,7 +7,7 @@ import { isRestricted, type PlannedStack } from '../../manager/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { serviceSpecFrom } from '../convert/service.js'
-import type { ServiceSpecJson } from '../convert/service-json.js'
+import type { ServiceSpecBody } from '../convert/service-json.js'
 import { withLabelSettings } from '../convert/service-labels.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
 import { configSpecFrom, DATA_SPEC_BODY, secretSpecFrom } from '../convert/swarm.js'
@@ -19,7 +19,7 @@ type GrantsJson = readonly { readonly Kind?: string; readonly Value?: string }[]
 type DataSpecJson = Parameters<typeof secretSpecFrom>[0]
 
 interface CheckBody {
-  readonly Services?: readonly ServiceSpecJson[] | null
+  readonly Services?: readonly ServiceSpecBody[] | null
   readonly Networks?: readonly CreateBody[] | null
   readonly Secrets?: readonly DataSpecJson[] | null
   readonly Configs?: readonly DataSpecJson[] | null

@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify'
+import type { StatusJson } from '../../common/api/status.js'
 import { rfc3339, stringifyJson } from '../../common/index.js'
 import type { ClusterStatus, StatusSource } from '../../manager/index.js'
 import { filterResponse, isServiceVisible } from '../access/index.js'
@@ -24,13 +25,13 @@ export function registerStatus(app: FastifyInstance, m: ApiModules): void {
     failure = null
     return m.cluster.monitoring()?.status ?? null
   }
-  const withTime = (report: object): object => ({ Time: rfc3339(m.clock.now()), ...report })
+  const withTime = (report: Omit<StatusJson, 'Time'>): StatusJson => ({ Time: rfc3339(m.clock.now()), ...report })
 
   app.get('/shoal/status', async (request, reply) => {
     const q = request.query as Query
     const stack = text(q, 'stack')
     const status = await source()?.read()
-    const reportOf = (all: ClusterStatus | undefined): object => {
+    const reportOf = (all: ClusterStatus | undefined): Omit<StatusJson, 'Time'> => {
       if (!all) return filterResponse(request, hostReport(m, since))
       const services = all.services.filter(({ service }) => isServiceVisible(request, service))
       return filterResponse(request, clusterReport(m, { ...all, services }, stack))

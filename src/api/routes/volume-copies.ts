@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify'
+import type { TransferJson } from '../../common/api/cluster-volume.js'
 import { conflict, notFound } from '../../common/index.js'
 import type { VolumeRecord } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
@@ -9,7 +10,7 @@ import { removeVolume } from './volumes.js'
 /** What a node says of its copies beyond its description. Sizes are the space on disk, in bytes. */
 export interface NodeCopiesJson {
   readonly Copies: readonly { readonly Name: string; readonly ID: string; readonly Size: number }[]
-  readonly Transfers: readonly { readonly Name: string; readonly ReceivedBytes: number; readonly TotalBytes: number }[]
+  readonly Transfers: readonly TransferJson[]
   /** Absent before 0.3.0. */
   readonly Standbys?: readonly { readonly ID: string; readonly AgeMs: number }[]
   readonly FreeBytes: number

@@ -1,5 +1,6 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CopyState, type Node, NodeState } from '#proto'
+import type { RetiredCopyJson } from '../../common/api/cluster-volume.js'
 import { versionNeededFor } from '../../common/features.js'
 import { conflict, invalid, newHexId, notFound, rfc3339, unavailable } from '../../common/index.js'
 import { shortPointId } from '../../common/restore-points.js'
@@ -23,7 +24,7 @@ export function registerVolumeFiles(app: FastifyInstance, m: ApiModules): void {
   const volumes = (): Promise<readonly ClusterVolume[]> => m.cluster.features().volumes.list()
 
   app.get<P>('/shoal/volumes/:name/retired-copies', async ({ params: { name } }) =>
-    retiredCopies(await volumes(), name).map(({ node, copy }) => {
+    retiredCopies(await volumes(), name).map(({ node, copy }): RetiredCopyJson => {
       const retiredMs = retirementMs(copy.id)
       return {
         ID: copy.id,

@@ -8,14 +8,14 @@ import { isRestricted, locateSource, quotaConstraintsOf, requireAdmin, stackOf }
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { serviceSpecFrom } from '../convert/service.js'
-import type { ServiceSpecJson } from '../convert/service-json.js'
+import type { ServiceSpecBody } from '../convert/service-json.js'
 import { SERVICE_BODY } from '../convert/service-shape.js'
 import { forwardToNode, getFromNode } from '../node-proxy/node-request.js'
 import { clientGone } from '../streams.js'
 import { receiveUpload } from './node-volume-sources.js'
 
 type P = { Params: { name: string; id: string } }
-type PrepareBody = { readonly Services?: ServiceSpecJson[] | null; readonly NodeID?: string | null }
+type PrepareBody = { readonly Services?: ServiceSpecBody[] | null; readonly NodeID?: string | null }
 
 const nodePath = (volume: string): string => `/shoal/node/volume-sources/${encodeURIComponent(volume)}`
 

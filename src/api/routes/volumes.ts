@@ -1,4 +1,5 @@
 import type { FastifyInstance } from 'fastify'
+import type { VolumeJson, VolumeListJson } from '../../common/api/volume.js'
 import {
   binarySize,
   checkStandbyLabels,
@@ -22,7 +23,7 @@ import { isSet } from '../unknown-fields.js'
 /** The calls about volumes. */
 export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
   const { volumes, events } = m.engine
-  const withUsage = async (records: readonly VolumeRecord[]): Promise<object[]> => {
+  const withUsage = async (records: readonly VolumeRecord[]): Promise<VolumeJson[]> => {
     const sizes = await volumes.copies.sizes?.refresh()
     return records.map((v) => {
       const size = sizes?.get(v.group ?? v.name)
@@ -30,7 +31,7 @@ export function registerVolumes(app: FastifyInstance, m: ApiModules): void {
     })
   }
 
-  app.get('/volumes', async (request) => {
+  app.get('/volumes', async (request): Promise<VolumeListJson> => {
     const f = Filters.parse(request.query as Query, ['dangling', 'driver', 'label', 'name'])
     const dangling = f.has('dangling') ? f.bool('dangling', false) : null
     const warnings: string[] = []

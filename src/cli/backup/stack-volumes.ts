@@ -1,11 +1,8 @@
+import type { ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
+import type { ServiceJson } from '../../common/api/service.js'
 import { STACK_LABEL } from '../../common/stack-label.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
-
-interface VolumeJson {
-  readonly Name: string
-  readonly Services: readonly string[]
-}
 
 /** The volumes with the stack's prefix or label that its services mount. Before its first deploy there are none. */
 export async function stackVolumes(api: Api, stack: string): Promise<string[]> {
@@ -14,8 +11,8 @@ export async function stackVolumes(api: Api, stack: string): Promise<string[]> {
   const [labelled, cluster, services] = await Promise.all([
     // This refuses the stack of another team, for which the lists would be empty.
     api.get<{ Volumes: { Name: string }[] }>(`/shoal/stacks/${stack}/volumes`),
-    api.get<{ Volumes: VolumeJson[] }>('/shoal/volumes'),
-    api.get<{ Spec: { Name: string } }[]>('/services', { filters: { label: [`${STACK_LABEL}=${stack}`] } }),
+    api.get<ClusterVolumeListJson>('/shoal/volumes'),
+    api.get<ServiceJson[]>('/services', { filters: { label: [`${STACK_LABEL}=${stack}`] } }),
   ])
   const isOwn = (name: string): boolean => name.startsWith(`${stack}_`) || labelled.Volumes.some((v) => v.Name === name)
   return cluster.Volumes.filter((v) => isOwn(v.Name) && services.some((s) => v.Services.includes(s.Spec.Name))).map(

@@ -1,3 +1,4 @@
+import type { VolumeListJson } from '../../common/api/volume.js'
 import { remove, stop } from '../../compose/executor/engine.js'
 import { runHooks } from '../../compose/executor/hooks.js'
 import { hookContainers, removeHookContainers } from '../../compose/executor/pre-start.js'
@@ -63,7 +64,7 @@ export async function down(context: Context, services: readonly string[], flags:
     // Services that depend on a named one are removed too.
     context.containers(name, { services: withDependents(project, services), oneOff: f.removeOrphans }),
     services.length > 0 ? [] : api.get<Named[]>('/networks', { filters: label }),
-    f.volumes ? api.get<{ Volumes: Named[] | null }>('/volumes', { filters: label }).then((v) => v.Volumes ?? []) : [],
+    f.volumes ? api.get<VolumeListJson>('/volumes', { filters: label }).then((v) => v.Volumes ?? []) : [],
     hookContainers(api, name),
   ])
   const isOrphan = (c: Container): boolean =>

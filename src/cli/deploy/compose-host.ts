@@ -1,4 +1,6 @@
 // Finds the node on which `compose up` has started a project.
+
+import type { ServiceJson } from '../../common/api/service.js'
 import type { ComposeHost, ComposeHosts } from '../../common/compose-host.js'
 import { isUnknownRoute } from '../../common/engine-client.js'
 import { Exit } from '../command.js'
@@ -25,7 +27,7 @@ async function fetchHosts({ api }: DeployContext, project: string): Promise<Proj
       if (!isUnknownRoute(error)) throw error
       return { Hosts: [], Unreachable: [api.host], MayTakeOver: false }
     }),
-    api.get<unknown[]>('/services', { filters: stackFilter(project) }),
+    api.get<ServiceJson[]>('/services', { filters: stackFilter(project) }),
   ])
   return { ...hosts, isDeployed: services.length > 0 }
 }

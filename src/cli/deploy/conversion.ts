@@ -1,5 +1,8 @@
 // The step of `shoal deploy` that gives existing data the group and the size in its labels. It compares the labels with
 // what the nodes report, and stores nothing, so the next deploy continues an interrupted one.
+
+import type { ClusterVolumeJson, MoveJson } from '../../common/api/cluster-volume.js'
+import type { NodeNameJson } from '../../common/api/node.js'
 import { asksForConversion } from '../../common/conversion-remedy.js'
 import { LABELS } from '../../common/label-table.js'
 import { binarySize, humanSize } from '../../common/size.js'
@@ -11,8 +14,8 @@ import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import { nameList, type Poller, pollerFor } from '../polling.js'
 import type { StackDeploy } from '../stack/deploy.js'
-import { type ClusterVolumeJson, type NodeName, volumePath } from '../volume/cluster.js'
-import { type MoveJson, waitForMove } from '../volume/move.js'
+import { volumePath } from '../volume/cluster.js'
+import { waitForMove } from '../volume/move.js'
 import { runningReplicas, waitForReplicas } from '../volume/stopped-tasks.js'
 import type { DeployContext } from './contract.js'
 import { activeCopy, fetchProjectVolumes, measureVolumes, type ProjectVolume } from './project-volumes.js'
@@ -27,7 +30,7 @@ export interface Conversion {
   readonly regrouped: readonly string[]
   /** 0 for no size limit. */
   readonly sizeBytes: number
-  readonly node: NodeName
+  readonly node: NodeNameJson
 }
 
 /** The downtime of a move, rounded up from docs/performance.md: at worst, all data is read once more. */

@@ -1,5 +1,6 @@
 // The refusals that keep a stack from starting with the wrong data, or without it.
 import { unlessAborted } from '../../common/abort.js'
+import type { ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
 import type { ComposeHost } from '../../common/compose-host.js'
 import { humanSize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
@@ -42,7 +43,7 @@ async function isThisMachine({ api }: DeployContext, host: ComposeHost): Promise
 
 async function checkDockerd({ api }: DeployContext, project: Project, host: ComposeHost): Promise<void> {
   const { Containers, IsRunning, Volumes } = host.Dockerd!
-  const listed = await api.get<{ Volumes: { Name: string }[] }>('/shoal/volumes')
+  const listed = await api.get<ClusterVolumeListJson>('/shoal/volumes')
   const names = Object.values(project.volumes).map(({ name }) => name ?? '')
   const missing = names.filter((name) => !listed.Volumes.some(({ Name }) => Name === name))
   // `shoal migrate` leaves dockerd's files in place.

@@ -1,8 +1,8 @@
+import type { ClusterVolumeJson, ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
 import type { Service } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import { stackFilter } from '../stack/queries.js'
 import { mountsOfSpec } from '../stack/spec-mounts.js'
-import type { ClusterVolumeJson } from '../volume/cluster.js'
 
 /** What earlier deploys have left in the cluster. Volumes stay after `stack rm`. */
 export interface DeployedStack {
@@ -16,7 +16,7 @@ export interface DeployedStack {
 export async function fetchDeployedStack(api: Api, stack: string): Promise<DeployedStack> {
   const [services, { Volumes }] = await Promise.all([
     api.get<Service[]>('/services', { filters: stackFilter(stack) }),
-    api.get<{ Volumes: ClusterVolumeJson[] }>('/shoal/volumes'),
+    api.get<ClusterVolumeListJson>('/shoal/volumes'),
   ])
   const volumes = new Map(Volumes.map(({ Name, Labels }) => [Name, Labels]))
   // A volume keeps the labels that it was created with, so those of its mounts are newer.

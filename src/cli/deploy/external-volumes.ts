@@ -1,3 +1,4 @@
+import type { VolumeJson } from '../../common/api/volume.js'
 import type { Project } from '../../compose/index.js'
 import type { Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
@@ -5,12 +6,6 @@ import { stackPath } from '../stack/history.js'
 import { mountsOfSpec } from '../stack/spec-mounts.js'
 import { isPlainVolume } from './classify-mounts.js'
 import type { DeployedStack } from './deployed-stack.js'
-
-interface VolumeJson {
-  readonly Driver: string
-  readonly Options: Record<string, string> | null
-  readonly Labels: Record<string, string> | null
-}
 
 /**
  * Looks for the external volumes that the cluster does not list: those with a plugin or driver options, and those that were

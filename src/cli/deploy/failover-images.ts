@@ -1,18 +1,11 @@
 // Copies the images that a stack would lack after the failure of a host.
+
+import type { NodeJson } from '../../common/api/node.js'
+import type { ServiceJson } from '../../common/api/service.js'
 import type { Forecast } from '../../common/forecast.js'
 import { printable } from '../../common/printable.js'
 import { showProgress } from '../progress.js'
 import type { DeployContext } from './contract.js'
-
-interface NodeJson {
-  readonly ID: string
-  readonly Spec: { readonly Role: string }
-  readonly Status: { readonly State: string }
-}
-
-interface ServiceJson {
-  readonly Spec: { readonly TaskTemplate: { readonly ContainerSpec: { readonly Image: string } } }
-}
 
 /** The services of a stack whose replacements could not get an image. */
 export function servicesLackingImages({ Failures }: Forecast, stack: string): string[] {
@@ -33,7 +26,7 @@ export async function distributeImages(
     .filter(({ ID, Spec, Status }) => Status.State === 'ready' && (Spec.Role === 'manager' || standbyIds.includes(ID)))
     .map(({ ID }) => ID)
   const specs = await Promise.all(services.map((name) => api.get<ServiceJson>(`/services/${name}`)))
-  for (const reference of new Set(specs.map(({ Spec }) => Spec.TaskTemplate.ContainerSpec.Image))) {
+  for (const reference of new Set(specs.map(({ Spec }) => Spec.TaskTemplate.ContainerSpec!.Image))) {
     const [name] = reference.split('@')
     print(`Copying image ${name} to the managers and the standby`)
     try {

@@ -1,6 +1,7 @@
 // Keeps the services that mount absolute paths on the one node that has those paths.
 
 import { resolve } from 'node:path'
+import type { NodeJson } from '../../common/api/node.js'
 import type { ComposeHost } from '../../common/compose-host.js'
 import { overlap } from '../../common/mount-paths.js'
 import { labelledGroup } from '../../common/volume-group.js'
@@ -14,13 +15,6 @@ import { mountsOfSpec } from '../stack/spec-mounts.js'
 import { type Classification, type ClassifiedMount, HOME_LABEL } from './classify-mounts.js'
 import type { DeployContext } from './contract.js'
 import type { DeployedStack } from './deployed-stack.js'
-
-interface NodeJson {
-  readonly ID: string
-  readonly Description?: { readonly Hostname?: string }
-  readonly Spec: { readonly Availability?: string }
-  readonly Status: { readonly State: string }
-}
 
 /** The node of a service's absolute paths. */
 export interface PinnedNode {

@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto'
 import { basename } from 'node:path'
 import { Readable } from 'node:stream'
 import { unlessAborted } from '../../common/abort.js'
+import type { MountJson } from '../../common/api/service-spec.js'
 import { decodeName, type TreeEntry } from '../../common/directory-tree.js'
 import { CHECKSUM_HEADER, type ProjectFilesJson } from '../../common/project-files.js'
 import { humanSize } from '../../common/size.js'
@@ -11,7 +12,7 @@ import type { Project } from '../../compose/index.js'
 import { mapServices } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import { stackPath } from '../stack/history.js'
-import { mountsOfSpec, type SpecMount } from '../stack/spec-mounts.js'
+import { mountsOfSpec } from '../stack/spec-mounts.js'
 import { type Classification, FILES_ROOT, type FilesSource } from './classify-mounts.js'
 import type { DeployContext } from './contract.js'
 import type { DeployedStack } from './deployed-stack.js'
@@ -30,7 +31,7 @@ export interface FilesVersion {
   /** The image; null until the version has been sent. */
   readonly reference: string | null
   /** The deployed mount, if it stays because the path is missing here. */
-  readonly kept?: SpecMount
+  readonly kept?: MountJson
 }
 
 /** Reads the project files, and finds the versions that the cluster has already. */

@@ -1,7 +1,9 @@
 // The volumes of a project as the cluster has them.
+
+import type { ClusterVolumeJson, ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
 import type { Project } from '../../compose/index.js'
 import type { Api } from '../api.js'
-import { type ClusterVolumeJson, sizeOf, volumePath } from '../volume/cluster.js'
+import { sizeOf, volumePath } from '../volume/cluster.js'
 
 /** A volume that exists, and the labels that the project gives it. */
 export interface ProjectVolume {
@@ -11,7 +13,7 @@ export interface ProjectVolume {
 
 /** Lists all volumes that the user may see. A group is listed as its members. */
 export const fetchClusterVolumes = async (api: Pick<Api, 'get'>): Promise<ClusterVolumeJson[]> =>
-  (await api.get<{ Volumes: ClusterVolumeJson[] }>('/shoal/volumes')).Volumes
+  (await api.get<ClusterVolumeListJson>('/shoal/volumes')).Volumes
 
 /** Lists the project's own volumes that a service mounts and that a node has. */
 export async function fetchProjectVolumes(api: Pick<Api, 'get'>, project: Project): Promise<ProjectVolume[]> {

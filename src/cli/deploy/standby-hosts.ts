@@ -1,4 +1,6 @@
 // Whether the swarm has the hosts for a standby and for an automatic failover.
+
+import type { NodeJson } from '../../common/api/node.js'
 import {
   FAILOVER_AFTER_LABEL,
   failoverMaxLossMs,
@@ -13,11 +15,6 @@ import { fetchClusterVolumes } from './project-volumes.js'
 export interface StandbyShortage {
   readonly labels: readonly string[]
   readonly message: string
-}
-
-interface NodeJson {
-  readonly ID: string
-  readonly Spec: { readonly Role: string }
 }
 
 /** The fewest managers that keep their quorum without one of them. */

@@ -1,3 +1,4 @@
+import type { NodeJson } from '../../common/api/node.js'
 import type { Project } from '../../compose/index.js'
 import { imageOf } from '../../compose/index.js'
 import type { Existing } from '../../compose/stack/index.js'
@@ -40,7 +41,7 @@ async function swarmFacts(api: Api, p: Project, { networks }: Existing): Promise
 /** Empty for a user who may not list nodes. */
 async function nodeAddresses(api: Api): Promise<string[]> {
   try {
-    const nodes = await api.get<{ Status?: { Addr?: string } }[]>('/nodes')
+    const nodes = await api.get<NodeJson[]>('/nodes')
     return [...new Set(nodes.flatMap(({ Status }) => Status?.Addr ?? []))]
   } catch (error) {
     if (error instanceof ApiError && error.status === 403) return []

@@ -1,3 +1,4 @@
+import type { NodeJson } from '../../common/api/node.js'
 import { joinHostPort } from '../../common/host-port.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
@@ -25,12 +26,6 @@ export interface SwarmJson {
   ID: string
   JoinTokens: { Worker: string; Manager: string }
   DataPath?: string
-}
-export interface NodeJson {
-  ID: string
-  Spec?: { Role: string }
-  Description: { Hostname: string }
-  Status: { State: string }
 }
 
 const POLL_MS = 200

@@ -1,12 +1,13 @@
 // `swarm create` initializes a swarm over SSH, and adds the other hosts as `node add` does.
 import { isIP } from 'node:net'
+import type { NodeJson } from '../../common/api/node.js'
 import { parseDataPathName } from '../../common/data-path.js'
 import { Api } from '../api.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { checkName, useContext } from '../context/index.js'
 import { hasContext, readContext } from '../context/store.js'
 import { saveManager, swarmContext } from '../context/swarm.js'
-import { DEPENDENCIES_HELP, joinHost, type NodeJson, PACKAGE_HELP, replacedManagerText, type SwarmJson } from './add.js'
+import { DEPENDENCIES_HELP, joinHost, PACKAGE_HELP, replacedManagerText, type SwarmJson } from './add.js'
 import { type HostState, RemoteHost } from './remote-host.js'
 import { checkPackage } from './ssh.js'
 

@@ -1,3 +1,4 @@
+import type { NodeDescriptionJson, NodeJson } from '../../common/api/node.js'
 import { type Clock, systemClock } from '../../common/clock.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
@@ -7,15 +8,6 @@ import { NOTICE_DELAY_MS } from '../polling.js'
 const POLL_MS = 200
 /** The managers delay a demotion for up to a minute. */
 const DEADLINE_MS = 90_000
-
-interface NodeJson {
-  readonly ID: string
-  readonly Spec: { readonly Role: string }
-  readonly Description: { readonly Hostname: string }
-  readonly Status: { readonly State: string }
-  /** Only set while the node is a Raft member. */
-  readonly ManagerStatus?: object
-}
 
 /**
  * Demotes a manager that is down, and waits until it is no longer a Raft member. The node cannot be removed before
@@ -33,7 +25,7 @@ export async function selfLast(api: Api, names: readonly string[]): Promise<(rea
   if (names.length < 2) return [names]
   const { Swarm } = await api.get<{ Swarm: { NodeID: string } }>('/info')
   // An unknown name is reported when it is its turn.
-  const nodes = await Promise.all(names.map((name) => getNode<NodeJson>(api, name).catch(() => null)))
+  const nodes = await Promise.all(names.map((name) => getNode(api, name).catch(() => null)))
   const isSelf = (i: number): boolean => nodes[i]?.ID === Swarm.NodeID
   return [names.filter((_, i) => !isSelf(i)), names.filter((_, i) => isSelf(i)).slice(0, 1)]
 }
@@ -42,7 +34,7 @@ export async function selfLast(api: Api, names: readonly string[]): Promise<(rea
 export async function waitUntilDemoted(
   api: Pick<Api, 'get'>,
   cli: Pick<Cli, 'err'>,
-  { ID, Description }: Pick<NodeJson, 'ID' | 'Description'>,
+  { ID, Description }: Pick<NodeJson, 'ID'> & { readonly Description: Pick<NodeDescriptionJson, 'Hostname'> },
   clock: Pick<Clock, 'monotonic' | 'sleep'> = systemClock,
 ): Promise<void> {
   const deadline = clock.monotonic() + DEADLINE_MS

@@ -1,3 +1,6 @@
+import type { NodeJson, NodeSpecJson } from '../../common/api/node.js'
+import type { ServiceJson } from '../../common/api/service.js'
+import type { TaskJson } from '../../common/api/task.js'
 import { printable } from '../../common/printable.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
@@ -6,15 +9,6 @@ import { DOWN_NODE_TIMEOUT_MS, downText, nameList, type Poller, pollerFor, Stopw
 import { moveVolumesOff, volumesAt, waitForStandbyMove } from '../volume/move.js'
 
 const POLL_MS = 200
-
-interface TaskJson {
-  ID: string
-  ServiceID: string
-  Slot?: number
-  NodeID?: string
-  DesiredState: string
-  Status: { State: string; Err?: string; StopBlocked?: boolean }
-}
 
 const ENDED = new Set(['complete', 'shutdown', 'failed', 'rejected', 'remove', 'orphaned'])
 const runs = (t: TaskJson): boolean =>
@@ -47,8 +41,8 @@ export async function finishDrain(
     if (flags.wait) await waitForStandbyMove(api, cli, Name, nodeId)
     else cli.err(`${printable(`volume ${Name} moves to its standby on ${Standby!.Hostname}`)}\n`)
   const volumes = used.filter((v) => !moving.includes(v))
-  const { Spec } =
-    volumes.length > 0 ? await api.get<{ Spec: { DrainOrder?: string } }>(`/nodes/${nodeId}`) : { Spec: {} }
+  const { Spec }: { Spec: Pick<NodeSpecJson, 'DrainOrder'> } =
+    volumes.length > 0 ? await api.get<NodeJson>(`/nodes/${nodeId}`) : { Spec: {} }
   const keepsRunning = Spec.DrainOrder === 'start-first'
   for (const { Name, Home, Services } of volumes) {
     const effect = keepsRunning ? 'keeps running there' : 'is stopped until the node is active again'
@@ -68,14 +62,14 @@ export async function finishDrain(
 export async function waitForDrain(poller: Poller, cli: Pick<Cli, 'out'>, nodeId: string): Promise<void> {
   const { clock } = poller
   const blocked = new Stopwatch()
-  const services = await poller.get<{ ID: string; Spec: { Name: string } }[]>('/services')
+  const services = await poller.get<ServiceJson[]>('/services')
   const names = new Map(services.map((s) => [s.ID, s.Spec.Name]))
   const seen = new Map<string, TaskJson>()
   for (let shown = ''; ; await clock.sleep(POLL_MS)) {
     const left = (await poller.get<TaskJson[]>('/tasks', { filters: { node: [nodeId] } })).filter(runs)
     for (const task of left) seen.set(task.ID, task)
     if (left.length === 0) break
-    const node = await poller.get<{ Status: { State: string }; Spec: { Availability: string } }>(`/nodes/${nodeId}`)
+    const node = await poller.get<NodeJson>(`/nodes/${nodeId}`)
     if (node.Spec.Availability !== 'drain')
       throw new Exit(1, 'the node is no longer draining: its availability was changed')
     if (node.Status.State === 'down')

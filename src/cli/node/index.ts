@@ -1,3 +1,5 @@
+import type { NodeJson, TlsInfoJson } from '../../common/api/node.js'
+import type { TaskJson } from '../../common/api/task.js'
 import { registerNodeStats } from '../cluster-stats.js'
 import {
   type Cli,
@@ -13,30 +15,15 @@ import {
   printList,
 } from '../command.js'
 import { findNodes, getNode, selfId } from '../node-reference.js'
-import { printTasks, type TaskJson } from '../task-rows.js'
+import { printTasks } from '../task-rows.js'
 import { registerAdd } from './add.js'
 import { demoteIfDown, selfLast, waitUntilDemoted } from './demote.js'
 import { finishDrain, moveVolumesFirst } from './drain.js'
 import { prettyNode } from './pretty.js'
 import { registerWhatIf } from './what-if.js'
 
-interface TlsInfo {
-  TrustRoot?: string
-  CertIssuerSubject?: string
-  CertIssuerPublicKey?: string
-}
-
 interface Info {
-  Swarm: { NodeID: string; Cluster?: { TLSInfo?: TlsInfo } | null }
-}
-
-interface NodeJson {
-  ID: string
-  Version: { Index: number }
-  Spec: { Role: string; Availability: string; DrainOrder?: string; Labels: Record<string, string>; Name?: string }
-  Description: { Hostname: string; Engine: { EngineVersion: string }; TLSInfo?: TlsInfo }
-  Status: { State: string; Addr: string }
-  ManagerStatus?: { Leader?: boolean; Reachability: string; Addr: string }
+  Swarm: { NodeID: string; Cluster?: { TLSInfo?: TlsInfoJson } | null }
 }
 
 interface UpdateFlags {
@@ -64,7 +51,7 @@ const COLUMNS = {
   TLSStatus: 'TLS STATUS',
 }
 /** Whether a node's certificate was issued by the cluster's current root. */
-function tlsStatus(node: TlsInfo | undefined, cluster: TlsInfo | undefined): string {
+function tlsStatus(node: TlsInfoJson | undefined, cluster: TlsInfoJson | undefined): string {
   if (!node?.TrustRoot || !cluster?.TrustRoot) return 'Unknown'
   return node.TrustRoot === cluster.TrustRoot &&
     node.CertIssuerSubject === cluster.CertIssuerSubject &&
@@ -154,7 +141,7 @@ export function registerNode(parent: Command, cli: Cli): void {
   /** Returns the node as it was before. */
   const change = async (name: string, edit: (spec: NodeJson['Spec']) => NodeJson['Spec']): Promise<NodeJson> => {
     const api = await cli.api()
-    const n = await getNode<NodeJson>(api, name)
+    const n = await getNode(api, name)
     await api.post(`/nodes/${n.ID}/update`, { query: { version: n.Version.Index }, body: edit(n.Spec) })
     return n
   }
@@ -208,7 +195,7 @@ export function registerNode(parent: Command, cli: Cli): void {
         for (const group of verb === 'demote' ? await selfLast(api, names) : [names]) {
           const leaving: NodeJson[] = []
           for (const name of group) {
-            const n = await getNode<NodeJson>(api, name)
+            const n = await getNode(api, name)
             if (verb === 'demote' && n.ManagerStatus) leaving.push(n)
             if (n.Spec.Role === role) {
               cli.out(`Node ${n.ID} is already a ${role}.\n`)

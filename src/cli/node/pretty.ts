@@ -1,34 +1,11 @@
-import type { Int64 } from '../../common/int64.js'
+import type { NodeJson } from '../../common/api/node.js'
 import { binarySize } from '../format/units.js'
-
-interface Node {
-  ID: string
-  CreatedAt: string
-  Spec: { Name?: string; Availability: string; Labels?: Record<string, string> | null }
-  Description: {
-    Hostname: string
-    Platform: { OS: string; Architecture: string }
-    Resources?: { NanoCPUs?: Int64; MemoryBytes?: Int64 }
-    Engine: {
-      EngineVersion: string
-      Labels?: Record<string, string> | null
-      Plugins?: { Type: string; Name: string }[] | null
-    }
-    DataPath?: string
-    DataPathMTU?: number
-    DataPathAddr?: string
-    BehindNAT?: boolean
-    TLSInfo?: { TrustRoot?: string; CertIssuerSubject?: string; CertIssuerPublicKey?: string }
-  }
-  Status: { State: string; Message?: string; Addr: string }
-  ManagerStatus?: { Leader?: boolean; Reachability: string; Addr: string }
-}
 
 const capital = (s: string): string => s.charAt(0).toUpperCase() + s.slice(1)
 
 /** The output of `node inspect --pretty`, in docker's format. */
 export function prettyNode(node: object): string {
-  const n = node as Node
+  const n = node as NodeJson
   const d = n.Description
   const labels = (title: string, all: Record<string, string> | null | undefined): string[] => {
     const rows = Object.entries(all ?? {}).sort()

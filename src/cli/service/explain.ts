@@ -1,3 +1,4 @@
+import type { ExplanationJson, TaskExplanationJson } from '../../common/api/explanation.js'
 import { stringifyJson } from '../../common/exact-json.js'
 import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit } from '../command.js'
@@ -6,25 +7,15 @@ import { lastLogLines, quotedLog } from '../task-log.js'
 /** For how many tasks the log is fetched. Replicas mostly fail alike, and `explain SERVICE.TASK` shows any other. */
 const LOGS_MAX = 3
 
-interface ExplainResponse {
-  Name: string
-  Remarks: string[]
-  Tasks: {
-    Name: string
-    State: string
-    Why: string
-    ExitedTaskID?: string
-    /** The last lines of that task's log, which this command adds. */
-    Log?: string[]
-    Nodes: {
-      Hostname: string
-      Fits: boolean
-      TasksOfService: number
-      Tasks: number
-      IsFailing: boolean
-      Filters: { Filter: string; Fits: boolean; Numbers: string }[]
-    }[]
-  }[]
+/** The fields of an explanation that the command prints. */
+interface ExplainResponse extends Pick<ExplanationJson, 'Name' | 'Remarks'> {
+  readonly Tasks: readonly ExplainedTask[]
+}
+
+interface ExplainedTask extends Pick<TaskExplanationJson, 'Name' | 'State' | 'Why' | 'ExitedTaskID'> {
+  /** The last lines of the exited task's log, which this command adds. */
+  Log?: string[]
+  readonly Nodes: readonly Omit<TaskExplanationJson['Nodes'][number], 'NodeID'>[]
 }
 
 /** Splits `web` or `web.2`. Names of services have no dots. */

@@ -1,6 +1,6 @@
+import type { ServiceJson } from '../../common/api/service.js'
+import type { TaskJson } from '../../common/api/task.js'
 import { versionNeededFor } from '../../common/features.js'
-import type { Int64 } from '../../common/int64.js'
-import type { ConditionJson } from '../../common/service-condition.js'
 import { pinImage, scaleSpec, tagged } from '../../common/service-updates.js'
 import { isEquivalent } from '../../common/spec-normal-form.js'
 import type { Api } from '../api.js'
@@ -19,7 +19,7 @@ import {
 import { pollerFor } from '../polling.js'
 import { registryAuthHeader } from '../registry-auth.js'
 import { requireNewerDaemon } from '../require-daemon.js'
-import { printTasks, shortImage, type TaskJson } from '../task-rows.js'
+import { printTasks, shortImage } from '../task-rows.js'
 import { needsShoal } from '../versioned-options.js'
 import { checkAutoscaleSupport } from './autoscale-flag.js'
 import { waitForAll, waitForConvergence } from './converge.js'
@@ -35,32 +35,7 @@ import { prettyService } from './pretty.js'
 import { registerPurgeLogs } from './purge-logs.js'
 import { resolveReferences, resolveRemoved } from './references.js'
 import { registerRun } from './run.js'
-import { type RunJson, registerRuns } from './runs.js'
-
-/** A service as the Engine API lists it. */
-export interface ServiceJson {
-  ID: string
-  Version: { Index: number }
-  UpdatedAt: string
-  Spec: Record<string, unknown> & {
-    Name: string
-    TaskTemplate: { ContainerSpec?: { Image: string } }
-    Mode: {
-      Replicated?: { Replicas: number }
-      Global?: object
-      ReplicatedJob?: { MaxConcurrent: number; TotalCompletions: number }
-      GlobalJob?: object
-    }
-    Schedule?: { Cron?: string; TimeZone?: string; CatchUp?: Int64; Overlap?: string }
-  }
-  JobStatus?: { NextExecution?: string; Runs?: readonly RunJson[] }
-  Endpoint?: { Ports?: { Protocol: string; TargetPort: number; PublishedPort?: number; PublishMode: string }[] }
-  ServiceStatus?: { RunningTasks: number; DesiredTasks: number; CompletedTasks: number }
-  Condition?: ConditionJson
-  /** What an operator stopped. Only Shoal's engines have it. */
-  Halt?: { All: boolean; Places: string[] }
-  UpdateStatus?: { State: string; Message: string; StartedAt?: string; CompletedAt?: string }
-}
+import { registerRuns } from './runs.js'
 
 const COLUMNS = { ID: 'ID', Name: 'NAME', Mode: 'MODE', Replicas: 'REPLICAS', Image: 'IMAGE', Ports: 'PORTS' }
 

@@ -1,12 +1,10 @@
 // Until 0.3.0, --cap-add and --publish-add replaced a service's earlier values. They now stay, as with docker.
+
+import type { PortConfigJson } from '../../common/api/service-spec.js'
 import { shortCapability } from '../../common/capabilities.js'
 import type { Capabilities } from './capabilities.js'
 
-interface Port {
-  readonly Protocol?: string
-  readonly TargetPort?: number
-  readonly PublishedPort?: number
-}
+type Port = Partial<Pick<PortConfigJson, 'Protocol' | 'TargetPort' | 'PublishedPort'>>
 
 interface UpdatedSpec {
   readonly TaskTemplate?: { readonly ContainerSpec?: Capabilities }

@@ -1,15 +1,8 @@
+import type { NodeJson } from '../../common/api/node.js'
 import { printable } from '../../common/printable.js'
 import { hasEnded, type Service, type Task } from '../../compose/stack/index.js'
 import { type Cli, type Command, Exit, forEach } from '../command.js'
-import {
-  DOWN_NODE_TIMEOUT_MS,
-  downText,
-  hostnameOf,
-  type NodeJson,
-  type Poller,
-  pollerFor,
-  Stopwatch,
-} from '../polling.js'
+import { DOWN_NODE_TIMEOUT_MS, downText, hostnameOf, type Poller, pollerFor, Stopwatch } from '../polling.js'
 import { changesOnly, waitForAll, waitForConvergence } from './converge.js'
 import { taskReference } from './explain.js'
 import { pollCondition } from './wait.js'

@@ -1,4 +1,7 @@
 import { pipeline } from 'node:stream/promises'
+import type { NodeJson } from '../../common/api/node.js'
+import type { ServiceJson } from '../../common/api/service.js'
+import type { TaskJson } from '../../common/api/task.js'
 import { demux } from '../../common/engine-client.js'
 import { logLines } from '../../common/log-lines.js'
 import { LOG_SEARCH_PATH, type LogLineJson } from '../../common/log-search.js'
@@ -8,8 +11,6 @@ import type { Api } from '../api.js'
 import type { Cli, Command } from '../command.js'
 import { isSearch, prefixAligner, printSearch, type SearchFlags, withSearchFlags } from '../container/log-search.js'
 import { timestamp } from '../container/session.js'
-import type { TaskJson } from '../task-rows.js'
-import type { ServiceJson } from './index.js'
 
 const TASK = 'com.docker.swarm.task.id'
 const NODE = 'com.docker.swarm.node.id'
@@ -63,7 +64,7 @@ export function registerServiceLogs(parent: Command, cli: Cli): void {
           details: !f.raw || (f.details ?? false),
         },
       })
-      const container = (found?.Spec.TaskTemplate ?? task?.Spec)?.ContainerSpec as { TTY?: boolean } | undefined
+      const container = (found?.Spec.TaskTemplate ?? task?.Spec)?.ContainerSpec
       const isTty = container?.TTY === true
       if (f.raw)
         return isTty ? pipeline(stream, process.stdout, { end: false }) : demux(stream, process.stdout, process.stderr)
@@ -81,7 +82,7 @@ export function registerServiceLogs(parent: Command, cli: Cli): void {
         }
         const node = attributes[NODE] ?? ''
         if (f.resolve && !nodes.has(node)) {
-          const n = await api.get<{ Description: { Hostname: string } }>(`/nodes/${node}`).catch(() => null)
+          const n = await api.get<NodeJson>(`/nodes/${node}`).catch(() => null)
           nodes.set(node, n?.Description?.Hostname ?? attributes[NODE_NAME_ATTRIBUTE] ?? node)
         }
         const name = tasks.get(id)!
@@ -127,7 +128,7 @@ async function nameWidth(api: Api, s: ServiceJson, resolve: boolean): Promise<nu
   if (!resolve) return 0
   const slots = s.Spec.Mode.Replicated?.Replicas ?? s.Spec.Mode.ReplicatedJob?.TotalCompletions
   if (slots !== undefined) return `${s.Spec.Name}.${slots}`.length
-  const nodes = await api.get<{ ID: string }[]>('/nodes')
+  const nodes = await api.get<NodeJson[]>('/nodes')
   return Math.max(0, ...nodes.map((n) => `${s.Spec.Name}.${n.ID}`.length))
 }
 

@@ -1,67 +1,15 @@
+import type { DriverJson } from '../../common/api/object.js'
+import type { ServiceJson } from '../../common/api/service.js'
+import type { ContainerSpecJson, ResourcesJson, UpdateConfigJson } from '../../common/api/service-spec.js'
 import { goDuration } from '../../common/duration.js'
-import type { Int64 } from '../../common/int64.js'
 import { printable } from '../../common/printable.js'
 import { ago, binarySize } from '../format/units.js'
-import type { ServiceJson } from './index.js'
-
-interface Update {
-  Parallelism: Int64
-  Delay?: Int64
-  FailureAction?: string
-  Monitor?: Int64
-  MaxFailureRatio?: number
-  Order?: string
-}
-interface Resources {
-  NanoCPUs?: Int64
-  MemoryBytes?: Int64
-  Pids?: Int64
-}
-interface Container {
-  Image: string
-  Args?: string[]
-  Command?: string[]
-  Env?: string[]
-  Dir?: string
-  User?: string
-  Init?: boolean
-  Mounts?: { Type: string; Source?: string; Target: string; ReadOnly?: boolean }[]
-  Configs?: { ConfigName: string; File?: { Name: string } }[]
-  Secrets?: { SecretName: string; File?: { Name: string } }[]
-  Healthcheck?: { Test?: string[]; Interval?: Int64; Timeout?: Int64; Retries?: Int64; StartPeriod?: Int64 }
-}
-interface LogDriver {
-  Name?: string
-  Options?: Record<string, string>
-}
-interface Task {
-  LogDriver?: LogDriver
-  ContainerSpec?: Container
-  Placement?: {
-    Constraints?: string[]
-    Preferences?: { Spread?: { SpreadDescriptor: string } }[]
-    MaxReplicas?: Int64
-  }
-  Resources?: { Limits?: Resources; Reservations?: Resources }
-}
-interface Full extends Omit<ServiceJson, 'Spec' | 'Endpoint'> {
-  Spec: ServiceJson['Spec'] & {
-    Labels?: Record<string, string>
-    TaskTemplate: Task
-    UpdateConfig?: Update
-    RollbackConfig?: Update
-  }
-  Endpoint?: {
-    Spec?: { Mode?: string }
-    Ports?: { Protocol: string; TargetPort: number; PublishedPort?: number; PublishMode: string }[]
-  }
-}
 
 const since = (time: string): string => ago(Date.now() - Date.parse(time)).toLowerCase()
 
 /** The output of `service inspect --pretty`, in docker's format. */
 export function prettyService(service: object): string {
-  const s = service as Full
+  const s = service as ServiceJson
   const task = s.Spec.TaskTemplate
   const out: string[] = ['', `ID:\t\t${s.ID}`, `Name:\t\t${s.Spec.Name}`]
   const labels = Object.entries(s.Spec.Labels ?? {}).sort()
@@ -131,7 +79,7 @@ export function prettyService(service: object): string {
   return `${out.join('\n')}\n\n`
 }
 
-function update(title: string, order: string, u: Update | undefined): string[] {
+function update(title: string, order: string, u: UpdateConfigJson | undefined): string[] {
   if (!u) return []
   return [
     title,
@@ -144,7 +92,7 @@ function update(title: string, order: string, u: Update | undefined): string[] {
   ]
 }
 
-function logDriver({ Name, Options }: LogDriver): string[] {
+function logDriver({ Name, Options }: DriverJson): string[] {
   const options = Object.entries(Options ?? {}).sort()
   return [
     'Log Driver:',
@@ -154,7 +102,7 @@ function logDriver({ Name, Options }: LogDriver): string[] {
   ]
 }
 
-function container(c: Container): string[] {
+function container(c: ContainerSpecJson): string[] {
   const list = (v: readonly string[]): string => v.map((x) => `${x} `).join('')
   return [
     'ContainerSpec:',
@@ -185,7 +133,7 @@ function container(c: Container): string[] {
   ]
 }
 
-function resources(title: string, r: Resources | undefined): string[] {
+function resources(title: string, r: ResourcesJson | undefined): string[] {
   if (!r || !(r.NanoCPUs || r.MemoryBytes || r.Pids)) return []
   return [
     ` ${title}:`,

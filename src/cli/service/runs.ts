@@ -1,15 +1,5 @@
+import type { RunJson, ServiceJson } from '../../common/api/service.js'
 import { type Cli, type Command, Exit, type ListFlags, listFlags, printList } from '../command.js'
-import type { ServiceJson } from './index.js'
-
-/** One run of a job with a schedule. Times are in RFC 3339. */
-export interface RunJson {
-  readonly Iteration?: number
-  readonly Due?: string
-  readonly StartedAt?: string
-  readonly EndedAt?: string
-  readonly Result: string
-  readonly TimedOut?: boolean
-}
 
 const COLUMNS = { Due: 'DUE', StartedAt: 'STARTED', EndedAt: 'ENDED', Result: 'RESULT' }
 

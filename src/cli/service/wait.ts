@@ -1,18 +1,14 @@
+import type { ServiceJson } from '../../common/api/service.js'
 import type { ConditionJson } from '../../common/service-condition.js'
 import type { Service, Task } from '../../compose/stack/index.js'
 import { NOTICE_DELAY_MS, type Poller, Stopwatch } from '../polling.js'
 import { FallbackCondition } from './fallback-condition.js'
-import type { ServiceJson } from './index.js'
 
 const POLL_MS = 200
 /** A longer read was most likely delayed by an election. In ms. */
 const POLL_MAX_MS = 2000
 
-export type PolledService = Service &
-  Pick<ServiceJson, 'JobStatus'> & {
-    readonly Spec: Pick<ServiceJson['Spec'], 'Schedule'>
-    readonly Condition?: ConditionJson
-  }
+export type PolledService = Service & { readonly Spec: Pick<ServiceJson['Spec'], 'Schedule'> }
 
 /** What a command waits for. */
 export interface WaitTarget {

@@ -1,3 +1,4 @@
+import type { ServiceJson } from '../../common/api/service.js'
 import { humanDuration } from '../../common/duration.js'
 import { isUnknownRoute } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
@@ -58,7 +59,7 @@ export async function fetchRevisions(api: Api, stack: string): Promise<Revision[
 }
 
 export const hasServices = async (api: Api, stack: string): Promise<boolean> =>
-  (await api.get<object[]>('/services', { filters: stackFilter(stack) })).length > 0
+  (await api.get<ServiceJson[]>('/services', { filters: stackFilter(stack) })).length > 0
 
 /** Prints the revisions of a stack, each with what it has changed. */
 export async function printHistory(cli: Cli, stack: string, f: ListFlags): Promise<void> {

@@ -1,5 +1,7 @@
+import type { ServiceJson } from '../../common/api/service.js'
+import type { TaskJson } from '../../common/api/task.js'
 import { projectYaml } from '../../compose/index.js'
-import { STACK, type Task } from '../../compose/stack/index.js'
+import { STACK } from '../../compose/stack/index.js'
 import {
   type Cli,
   type Command,
@@ -17,7 +19,7 @@ import { Progress } from '../compose/progress.js'
 import { runSubcommand } from '../compose/run-subcommand.js'
 import { withSearchFlags } from '../container/log-search.js'
 import { type StatusFlags, showStatus, statusFlags } from '../system/status.js'
-import { printCurrentTasks, type TaskJson } from '../task-rows.js'
+import { printCurrentTasks } from '../task-rows.js'
 import { cancelStack } from './cancel.js'
 import { type DeployFlags, deploy } from './deploy.js'
 import { checkDeployFlags, deployFlags, type ProgressFlags } from './deploy-flags.js'
@@ -84,7 +86,7 @@ export function registerStack(parent: Command, cli: Cli): void {
     .argument('<stack>')
     .action(async (stack: string, f: ListFlags) => {
       const label = `label=${STACK.namespace}=${stack}`
-      const found = await (await cli.api()).get<object[]>('/services', {
+      const found = await (await cli.api()).get<ServiceJson[]>('/services', {
         filters: filters([...(f.filter ?? []), label]),
       })
       if (found.length === 0) return reportEmpty(cli, stack)
@@ -106,7 +108,7 @@ export function registerStack(parent: Command, cli: Cli): void {
     .action(async (stack: string, f: ListFlags & { resolve: boolean; trunc: boolean }) => {
       const api = await cli.api()
       const label = `label=${STACK.namespace}=${stack}`
-      const tasks = await api.get<(TaskJson & Task)[]>('/tasks', { filters: filters([...(f.filter ?? []), label]) })
+      const tasks = await api.get<TaskJson[]>('/tasks', { filters: filters([...(f.filter ?? []), label]) })
       if (tasks.length === 0) return reportEmpty(cli, stack)
       await printCurrentTasks(cli, tasks, f)
     })

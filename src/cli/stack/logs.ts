@@ -1,3 +1,4 @@
+import type { NodeJson } from '../../common/api/node.js'
 import { logLines } from '../../common/log-lines.js'
 import { LOG_SEARCH_PATH } from '../../common/log-search.js'
 import { printable } from '../../common/printable.js'
@@ -79,7 +80,7 @@ class TaskPrefixes {
       if (!this.#services.has(serviceId))
         this.#services.set(serviceId, (await this.#get<Service>(`/services/${serviceId}`))?.Spec.Name ?? serviceId)
       if (!this.#hostnames.has(nodeId)) {
-        const node = await this.#get<{ Description?: { Hostname: string } }>(`/nodes/${nodeId}`)
+        const node = await this.#get<NodeJson>(`/nodes/${nodeId}`)
         this.#hostnames.set(
           nodeId,
           printable(node?.Description?.Hostname ?? attributes.get(NODE_NAME_ATTRIBUTE) ?? nodeId),

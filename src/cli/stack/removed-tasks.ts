@@ -1,7 +1,9 @@
+import type { NodeJson } from '../../common/api/node.js'
+import type { ServiceJson } from '../../common/api/service.js'
 import { hasEnded, type Task } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'
 import type { Progress } from '../compose/progress.js'
-import { downText, hostnameOf, isDown, NOTICE_DELAY_MS, type NodeJson, nameList, Poller } from '../polling.js'
+import { downText, hostnameOf, isDown, NOTICE_DELAY_MS, nameList, Poller } from '../polling.js'
 import { stackFilter } from './queries.js'
 
 const POLL_MS = 250
@@ -29,7 +31,7 @@ export async function waitForRemovedTasks(
   const startMs = clock.monotonic()
   for (let shown = ''; ; await clock.sleep(POLL_MS)) {
     const listed = await poller.get<Task[]>('/tasks', { filters })
-    const services = new Set((await poller.get<{ ID: string }[]>('/services', { filters })).map((s) => s.ID))
+    const services = new Set((await poller.get<ServiceJson[]>('/services', { filters })).map((s) => s.ID))
     const tasks = listed.filter((t) => !services.has(t.ServiceID) && isAwaited(t))
     if (tasks.length === 0) return ''
     const nodeIds = new Set(tasks.filter((t) => !hasEnded(t)).map((t) => t.NodeID))

@@ -1,3 +1,4 @@
+import type { NodeJson } from '../../common/api/node.js'
 import { commaFields } from '../../common/comma-fields.js'
 import { readPemFile } from '../../common/file-text.js'
 import { type Int64, incrementUint64 } from '../../common/int64.js'
@@ -10,7 +11,6 @@ import {
   hostnameOf,
   isDown,
   NOTICE_DELAY_MS,
-  type NodeJson,
   nameList,
   type Poller,
   pollerFor,
@@ -22,10 +22,6 @@ export interface SwarmJson {
   Spec: { CAConfig?: Record<string, unknown> }
   TLSInfo: { TrustRoot: string; CertIssuerPublicKey: string }
   RootRotationInProgress: boolean
-}
-
-interface NodeTlsJson extends NodeJson {
-  Description: { Hostname?: string; TLSInfo?: { TrustRoot?: string; CertIssuerPublicKey?: string } }
 }
 
 interface CaFlags {
@@ -128,7 +124,7 @@ export async function waitForRotation(poller: Poller, quiet: boolean): Promise<s
   const stalled = new Stopwatch()
   for (let shown = ''; ; await clock.sleep(POLL_MS)) {
     const { TLSInfo, RootRotationInProgress } = await poller.get<SwarmJson>('/swarm')
-    const nodes = await poller.get<NodeTlsJson[]>('/nodes')
+    const nodes = await poller.get<NodeJson[]>('/nodes')
     // The swarm shows the old root until the rotation is complete. A node that has renewed has both roots.
     const withOldCertificate = nodes.filter(
       ({ Description: { TLSInfo: own } }) =>

@@ -1,4 +1,5 @@
 import { X509Certificate } from 'node:crypto'
+import type { NodeJson } from '../../common/api/node.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, confirm, Exit } from '../command.js'
 import { NOTICE_DELAY_MS } from '../polling.js'
@@ -82,7 +83,7 @@ async function hasLockedOutNodes(api: Api): Promise<boolean> {
   try {
     const { SystemTime, Swarm } = await api.get<Info & { SystemTime: string }>('/info')
     const { TLSInfo } = await api.get<SwarmJson>('/swarm')
-    const nodes = await api.get<{ ID: string; Description: { TLSInfo?: { TrustRoot?: string } } }[]>('/nodes')
+    const nodes = await api.get<NodeJson[]>('/nodes')
     return nodes.some(({ ID, Description }) => {
       const own = Description.TLSInfo?.TrustRoot
       return ID !== Swarm.NodeID && own && !own.includes(TLSInfo.TrustRoot) && isExpired(own, SystemTime)

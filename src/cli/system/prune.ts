@@ -1,3 +1,4 @@
+import type { NodeJson } from '../../common/api/node.js'
 import type { Api, ApiError } from '../api.js'
 import { type Cli, type Command, confirm, Exit, filterFlag, filters } from '../command.js'
 import { humanSize } from '../format/units.js'
@@ -17,11 +18,6 @@ interface Flags {
   force?: boolean
   volumes?: boolean
   allNodes?: boolean
-}
-
-interface NodeJson {
-  ID: string
-  Description: { Hostname: string }
 }
 
 /** Prunes all nodes at the same time. If one fails, the others go on. */

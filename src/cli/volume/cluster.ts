@@ -1,52 +1,12 @@
+import type { ClusterVolumeJson, ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
+import type { NodeNameJson } from '../../common/api/node.js'
 import { printable } from '../../common/printable.js'
-import { type FormerCopyJson, type ProtectionJson, protectionText } from '../../common/volume-protection.js'
-import { type FailoverJson, type StandbyJson, standbyIntervalMs, standbyText } from '../../common/volume-standby.js'
+import { protectionText } from '../../common/volume-protection.js'
+import { standbyIntervalMs, standbyText } from '../../common/volume-standby.js'
 import { type Cli, confirm, Exit, filters, type ListFlags, labels, printList } from '../command.js'
 import { ago, humanSize } from '../format/units.js'
 import { getNode } from '../node-reference.js'
-import { type FileSystemJson, usageColumn, usageText } from './usage.js'
-
-export interface NodeName {
-  readonly NodeID: string
-  readonly Hostname: string
-}
-
-/** A volume of `GET /shoal/volumes`. */
-export interface ClusterVolumeJson {
-  readonly Name: string
-  readonly Labels: Record<string, string>
-  readonly Status: string
-  readonly Home: NodeName | null
-  readonly Generation: number
-  readonly Services: readonly string[]
-  readonly LastBackup: string | null
-  readonly Copies: readonly (NodeName & {
-    /** Of a retired copy, and of an active one that had a home and that tasks do not use. */
-    readonly ID?: string
-    /** Of a group's copy. Absent before 0.5.0. */
-    readonly Members?: readonly string[]
-    readonly State: 'active' | 'staged' | 'retired' | 'standby'
-    readonly Generation: number
-    readonly Size: number
-    readonly FileSystem?: FileSystemJson
-  })[]
-  readonly Move: {
-    readonly ID: string
-    readonly Phase: 'copying' | 'switching'
-    readonly Attempt: number
-    readonly Blocked?: string
-    readonly Progress: { readonly ReceivedBytes: number; readonly TotalBytes: number } | null
-  } | null
-  /** Both are absent before 0.3.0. */
-  readonly Standby?: StandbyJson | null
-  readonly LastFailover?: FailoverJson | null
-  /** These are absent before 0.4.0. */
-  readonly Protection?: ProtectionJson | null
-  readonly FormerCopies?: readonly FormerCopyJson[]
-  readonly Group?: string | null
-  readonly Members?: readonly string[]
-  readonly LastMove: { readonly ID: string; readonly Error: string } | null
-}
+import { usageColumn, usageText } from './usage.js'
 
 export const volumePath = (name: string): string => `/shoal/volumes/${encodeURIComponent(name)}`
 
@@ -99,7 +59,7 @@ export function statusOf({ Status, Home, Copies, FormerCopies, LastFailover }: C
 /** `volume ls --cluster`. */
 export async function listClusterVolumes(cli: Cli, flags: ListFlags): Promise<void> {
   const tests = Object.entries(filters(flags.filter) ?? {}).map(([key, values]) => filterOf(key, values))
-  const { Volumes } = await (await cli.api()).get<{ Volumes: ClusterVolumeJson[] }>('/shoal/volumes', {
+  const { Volumes } = await (await cli.api()).get<ClusterVolumeListJson>('/shoal/volumes', {
     size: !flags.quiet,
   })
   const rows = Volumes.filter((v) => tests.every((test) => test(v))).map((v) => ({
@@ -237,7 +197,7 @@ export async function pruneRetired(
     `WARNING! This will remove the retired copies of ${name?.join(', ') ?? 'all volumes'} on all nodes.`,
   )
   const done = await (await cli.api()).post<{
-    Deleted: (NodeName & { Name: string })[]
+    Deleted: (NodeNameJson & { Name: string })[]
     SpaceReclaimed: number
     Warnings: string[]
   }>('/shoal/volumes/prune-retired', { query: { name } })

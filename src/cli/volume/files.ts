@@ -1,9 +1,10 @@
+import type { ClusterVolumeJson, RetiredCopyJson } from '../../common/api/cluster-volume.js'
 import { printable } from '../../common/printable.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, Exit, type ListFlags, printList } from '../command.js'
 import { ago, humanSize } from '../format/units.js'
 import { getNode } from '../node-reference.js'
-import { type ClusterVolumeJson, type NodeName, volumePath } from './cluster.js'
+import { volumePath } from './cluster.js'
 import { fetchPoints } from './points.js'
 
 interface SourceFlags {
@@ -11,11 +12,6 @@ interface SourceFlags {
   readonly node?: string
   readonly copy?: string
   readonly point?: string
-}
-
-interface RetiredCopyJson extends NodeName {
-  readonly ID: string
-  readonly RetiredAt: string | null
 }
 
 /** `mode` has the bits of Go's os.FileMode. */

@@ -1,4 +1,5 @@
 import { Option } from 'commander'
+import type { FileSystemJson, VolumeJson, VolumeListJson } from '../../common/api/volume.js'
 import { ignoredLabels, labelWarning } from '../../common/known-labels.js'
 import {
   type Cli,
@@ -24,16 +25,7 @@ import { type MoveFlags, moveVolume } from './move.js'
 import { registerPoints } from './points.js'
 import { registerRestore } from './restore.js'
 import { unfenceVolume } from './unfence.js'
-import { type FileSystemJson, usageColumn, usageText } from './usage.js'
-
-interface VolumeJson {
-  Name: string
-  Driver: string
-  Mountpoint: string
-  Scope: string
-  Status?: { FileSystem?: FileSystemJson }
-  Labels: Record<string, string> | null
-}
+import { usageColumn, usageText } from './usage.js'
 
 const COLUMNS = {
   Driver: 'DRIVER',
@@ -54,7 +46,7 @@ export function registerVolume(parent: Command, cli: Cli): void {
   ls.option('--cluster', 'list the volumes of all nodes, with their homes')
   ls.action(async (f: ListFlags & { cluster?: boolean }) => {
     if (f.cluster) return listClusterVolumes(cli, f)
-    const { Volumes } = await (await cli.api()).get<{ Volumes: VolumeJson[] | null }>('/volumes', {
+    const { Volumes } = await (await cli.api()).get<VolumeListJson>('/volumes', {
       filters: filters(f.filter),
     })
     const sizeOf = (v: VolumeJson): FileSystemJson | undefined =>

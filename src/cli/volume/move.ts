@@ -1,3 +1,5 @@
+import type { ClusterVolumeJson, ClusterVolumeListJson, MoveJson } from '../../common/api/cluster-volume.js'
+import type { NodeNameJson } from '../../common/api/node.js'
 import { printable } from '../../common/printable.js'
 import { labelledSizeBytes } from '../../common/volume-size.js'
 import { type Api, ApiError } from '../api.js'
@@ -6,7 +8,7 @@ import { humanSize } from '../format/units.js'
 import { getNode } from '../node-reference.js'
 import { failed, followOperation, type OperationStatus } from '../operation-wait.js'
 import { type Poller, pollerFor } from '../polling.js'
-import { type ClusterVolumeJson, type NodeName, sizeOf, volumePath } from './cluster.js'
+import { sizeOf, volumePath } from './cluster.js'
 import { type Replica, runningReplicas, waitForReplicas } from './stopped-tasks.js'
 
 const POLL_MS = 200
@@ -21,17 +23,6 @@ export interface MoveFlags {
   readonly dryRun?: boolean
   readonly force?: boolean
   readonly quiet?: boolean
-}
-
-export interface MoveJson {
-  readonly ID: string
-  readonly Volumes: readonly string[]
-  readonly ToStandby?: boolean
-  readonly WaitingFor?: string
-  /** "db and files into group data.group", if volumes join or leave groups. */
-  readonly Conversion?: string
-  readonly Source: NodeName
-  readonly Target: NodeName & { readonly FreeBytes?: number }
 }
 
 /** `volume move`. */
@@ -101,7 +92,7 @@ export async function waitForStandbyMove(api: Api, cli: Cli, name: string, nodeI
 
 /** The volumes whose home is the node. None if the daemon has no volume homes. */
 export async function volumesAt(api: Api, nodeId: string): Promise<ClusterVolumeJson[]> {
-  const { Volumes } = await api.get<{ Volumes: ClusterVolumeJson[] }>('/shoal/volumes').catch((caught: unknown) => {
+  const { Volumes } = await api.get<ClusterVolumeListJson>('/shoal/volumes').catch((caught: unknown) => {
     if (caught instanceof ApiError && caught.status === 404) return { Volumes: [] }
     throw caught
   })
@@ -152,7 +143,7 @@ export const isActiveAtHome = ({ Home, Copies, Generation }: ClusterVolumeJson):
   Copies.some((c) => c.NodeID === Home?.NodeID && c.State === 'active' && c.Generation === Generation)
 
 /** A restore that the move has waited for may have given it another source than it had when it was requested. */
-const formerHomeOf = ({ Copies, FormerCopies, Generation }: ClusterVolumeJson): NodeName | undefined =>
+const formerHomeOf = ({ Copies, FormerCopies, Generation }: ClusterVolumeJson): NodeNameJson | undefined =>
   FormerCopies?.find((f) => f.Reason === 'move' && f.Generation === Generation - 1) ??
   Copies.find((c) => (c.State === 'active' || c.State === 'retired') && c.Generation === Generation - 1)
 

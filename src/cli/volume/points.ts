@@ -1,4 +1,6 @@
 // `shoal volume points`, and `shoal volume restore --point`.
+
+import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
 import { isUnknownRoute } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
 import { printable } from '../../common/printable.js'
@@ -15,7 +17,7 @@ import { type Cli, type Command, Exit, type ListFlags, printList, readLine } fro
 import { ago, rfc3339 } from '../format/units.js'
 import { followOperation } from '../operation-wait.js'
 import { pollerFor } from '../polling.js'
-import { type ClusterVolumeJson, volumePath } from './cluster.js'
+import { volumePath } from './cluster.js'
 import { runningReplicas, waitForReplicas } from './stopped-tasks.js'
 
 export interface PointRestoreFlags {

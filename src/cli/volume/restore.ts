@@ -1,3 +1,4 @@
+import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
 import { printable } from '../../common/printable.js'
 import { AT_HELP, parseAt } from '../backup/input.js'
 import { waitForTarget } from '../backup/waiting.js'
@@ -5,7 +6,7 @@ import { type Cli, type Command, Exit, readLine } from '../command.js'
 import { rfc3339 } from '../format/units.js'
 import { pollerFor } from '../polling.js'
 import { showProgress } from '../progress.js'
-import { type ClusterVolumeJson, volumePath } from './cluster.js'
+import { volumePath } from './cluster.js'
 import { restoreFromPoint } from './points.js'
 import { runningReplicas, waitForReplicas } from './stopped-tasks.js'
 

@@ -1,5 +1,7 @@
 // Waits for the tasks that a move or a restore of their volume has stopped to run again.
 
+import type { ClusterVolumeJson, ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
+import type { NodeNameJson } from '../../common/api/node.js'
 import { printable } from '../../common/printable.js'
 import { labelledGroup } from '../../common/volume-group.js'
 import type { Task } from '../../compose/stack/index.js'
@@ -8,7 +10,7 @@ import { Exit } from '../command.js'
 import { DOWN_NODE_TIMEOUT_MS, NOTICE_DELAY_MS, type Poller, Stopwatch } from '../polling.js'
 import { changesOnly } from '../service/converge.js'
 import { pollCondition } from '../service/wait.js'
-import { type ClusterVolumeJson, type NodeName, volumePath } from './cluster.js'
+import { volumePath } from './cluster.js'
 
 /** A running task, and the name of its service. */
 export interface Replica {
@@ -18,7 +20,7 @@ export interface Replica {
 
 /** Where the data is now, and the words for how to go back to the former. */
 export interface Destination {
-  readonly node: NodeName
+  readonly node: NodeNameJson
   readonly undo: string
 }
 
@@ -38,7 +40,7 @@ const tasksOf = async (poller: Poller, service: string): Promise<Task[]> =>
 export async function runningReplicas(poller: Poller, name: string): Promise<Replica[]> {
   const volume = await poller.get<ClusterVolumeJson>(volumePath(name)).catch(nullIfNotFound)
   const groups = volume ? groupsOf(volume) : []
-  const all = groups.length > 0 ? (await poller.get<{ Volumes: ClusterVolumeJson[] }>('/shoal/volumes')).Volumes : []
+  const all = groups.length > 0 ? (await poller.get<ClusterVolumeListJson>('/shoal/volumes')).Volumes : []
   const together = all.filter((other) => groupsOf(other).some((group) => groups.includes(group)))
   const replicas: Replica[] = []
   for (const service of new Set([volume, ...together].flatMap((v) => v?.Services ?? [])))
@@ -80,7 +82,7 @@ export async function waitForReplicas(
 async function waitForReplica(
   poller: Poller,
   { service, task: former }: Replica,
-  target: NodeName,
+  target: NodeNameJson,
   print: (line: string) => void,
 ): Promise<string | null> {
   const { clock } = poller

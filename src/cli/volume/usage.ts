@@ -1,12 +1,5 @@
+import type { FileSystemJson } from '../../common/api/volume.js'
 import { binarySize } from '../../common/size.js'
-
-/** The file system of a volume with a size, in bytes. */
-export interface FileSystemJson {
-  readonly Size: number
-  readonly Used: number
-  readonly Available: number
-  readonly Error?: string
-}
 
 /** "31% of 40GiB"; "-" for a volume without a size. */
 export function usageText(fs: FileSystemJson | undefined): string {

@@ -1,4 +1,5 @@
 import { PassThrough } from 'node:stream'
+import type { VolumeListJson } from '../../common/api/volume.js'
 import type { EngineClient } from '../../common/engine-client.js'
 import {
   type Container,
@@ -60,7 +61,7 @@ export async function fetchExisting(
       filters: { label: [`${LABEL.project}=${p.name}`, LABEL.hash] },
     }),
     networks.length > 0 ? api.get<Existing['networks']>('/networks') : [],
-    volumes.length > 0 ? api.get<{ Volumes: Existing['volumes'] | null }>('/volumes').then((v) => v.Volumes ?? []) : [],
+    volumes.length > 0 ? api.get<VolumeListJson>('/volumes').then((v) => v.Volumes ?? []) : [],
     findImages(api, p),
   ])
   return { containers, networks: allNetworks, volumes: allVolumes, images }

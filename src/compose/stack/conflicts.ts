@@ -1,3 +1,4 @@
+import type { MountJson } from '../../common/api/service-spec.js'
 import { ignoredLabels } from '../../common/known-labels.js'
 import { findLabel } from '../../common/label-table.js'
 import { type ExistingVolume, labelChanges, matches, networkChanges, volumeChanges } from '../drift.js'
@@ -90,18 +91,10 @@ function fixedLabelChanges(wanted: Project['volumes'][string], actual: ExistingV
   return labelChanges({ ...wanted, labels: fixed(wanted.labels) }, { ...actual, Labels: fixed(actual.Labels) })
 }
 
-interface VolumeMount {
-  readonly Source?: string
-  readonly VolumeOptions?: {
-    readonly Labels?: Readonly<Record<string, string>>
-    readonly DriverConfig?: { readonly Name?: string; readonly Options?: Readonly<Record<string, string>> }
-  }
-}
-
 /** The volumes that nodes create for these services. They stand in for the volumes of nodes that do not answer. */
 export const volumesOf = (services: readonly Service[]): NodeVolume[] =>
   services
-    .flatMap((s) => (s.Spec.TaskTemplate.ContainerSpec.Mounts ?? []) as readonly VolumeMount[])
+    .flatMap((s) => (s.Spec.TaskTemplate.ContainerSpec.Mounts ?? []) as readonly MountJson[])
     .flatMap(({ Source: Name, VolumeOptions: { Labels, DriverConfig } = {} }) =>
       Name && Labels?.[STACK.namespace]
         ? [{ Hostname: '', Name, Labels, Driver: DriverConfig?.Name ?? '', Options: DriverConfig?.Options ?? {} }]

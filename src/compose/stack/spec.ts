@@ -1,3 +1,4 @@
+import type { ServiceModeJson } from '../../common/api/service-spec.js'
 import { labelReference, TLS_LABEL, versionLabel } from '../../common/domain-labels.js'
 import { addInt64, clampInteger, type Int64, parseInt64 } from '../../common/int64.js'
 import type { Service } from '../model.js'
@@ -6,7 +7,7 @@ import type { FileReference, Port } from '../service-fields.js'
 import { endpointOptions } from '../service-fields.js'
 import { gpuCount, hostAddress, hostConfig } from './host-options.js'
 import { mountOf, tmpfsMount } from './mounts.js'
-import { type Json, type ServiceMode, type ServiceSpec, STACK, type StoredFile } from './types.js'
+import { type Json, type ServiceSpec, STACK, type StoredFile } from './types.js'
 
 /** Finds the object of the swarm that has the content of a secret or config of the project. */
 export type FindFile = (kind: 'secret' | 'config', key: string) => StoredFile
@@ -103,7 +104,7 @@ export const isOneShot = (p: Project, name: string): boolean =>
   !p.services[name]!.deploy?.mode &&
   Object.values(p.services).some((s) => s.depends_on?.[name]?.condition === 'service_completed_successfully')
 
-function modeOf(p: Project, name: string): ServiceMode {
+function modeOf(p: Project, name: string): ServiceModeJson {
   const s = p.services[name]!
   const replicas = s.deploy?.replicas ?? s.scale
   if (s.deploy?.mode === 'global') return { Global: {} }

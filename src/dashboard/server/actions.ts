@@ -1,12 +1,15 @@
 // The page's actions. Each makes the calls of the command with the same name.
 import { isDeepStrictEqual } from 'node:util'
+import type { ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
+import type { NodeJson } from '../../common/api/node.js'
+import type { ServiceJson } from '../../common/api/service.js'
+import type { ServiceSpecJson } from '../../common/api/service-spec.js'
 import type { CallOptions, EngineClient } from '../../common/engine-client.js'
 import { versionNeededFor } from '../../common/features.js'
 import { pinImage, scaleSpec } from '../../common/service-updates.js'
 import type { Action, ActionResult } from '../protocol.js'
 import type { LabControl } from './contract.js'
 import { HttpError, messageOf, statusOf } from './engine-calls.js'
-import type { NodeJson, ServiceJson, ServiceSpecJson } from './engine-json.js'
 
 /** How often an object is read and written while others update it too. */
 const ATTEMPTS = 5
@@ -120,15 +123,9 @@ async function setAvailability(engine: EngineClient, action: ActionOf<'availabil
   return result(`Draining ${name}.`, notes)
 }
 
-interface VolumeJson {
-  readonly Name: string
-  readonly Home?: { readonly NodeID: string } | null
-  readonly Services: readonly string[]
-}
-
 /** The volumes that keep tasks from leaving a drained node. */
 async function volumeNotes(engine: EngineClient, node: NodeJson): Promise<string[]> {
-  const { Volumes } = await engine.get<{ Volumes: readonly VolumeJson[] }>('/shoal/volumes')
+  const { Volumes } = await engine.get<ClusterVolumeListJson>('/shoal/volumes')
   const effect = node.Spec.DrainOrder === 'start-first' ? 'keeps running' : 'is stopped until the node is active again'
   return Volumes.filter((v) => v.Home?.NodeID === node.ID && v.Services.length > 0).map(
     ({ Name, Services }) =>

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
 import type { WebSocket } from 'ws'
+import type { ChangesJson } from '../../common/api/changes.js'
 import type { Clock, Timer } from '../../common/clock.js'
 import { stringifyJson } from '../../common/exact-json.js'
 import { USAGE_INTERVAL_MS } from '../../common/usage.js'
@@ -7,7 +8,6 @@ import type { ChangeMessage, LabView, UserView } from '../protocol.js'
 import { ClusterState } from './cluster-state.js'
 import type { DashboardModules } from './contract.js'
 import { EngineConnection } from './engine-connection.js'
-import type { ChangeLine } from './engine-json.js'
 import { LIMITS } from './options.js'
 import { Subscriber } from './subscriber.js'
 import { NO_USER } from './user.js'
@@ -94,7 +94,7 @@ export class ChangeFeed {
     this.#broadcast(this.#snapshot())
   }
 
-  #apply(line: ChangeLine): void {
+  #apply(line: ChangesJson): void {
     const message = this.#state.apply(line, this.modules.clock.now())
     if (Object.values(message).some((field) => field !== undefined)) this.#broadcast(message)
     // Domains count ready tasks, and nodes report their gateways and volumes.

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util'
+import type { ChangedObjects, ChangesJson } from '../../common/api/changes.js'
 import type { ChangeMessage, Delta, NodeView, ProblemView, ServiceView, TaskView } from '../protocol.js'
-import type { ChangeLine, ChangesJson } from './engine-json.js'
 import { EventBuffer } from './event-buffer.js'
 import {
   type Names,
@@ -14,7 +14,7 @@ import {
 import { deltaOf, ObjectTable } from './object-table.js'
 import { nodeView, problemView, serviceView, taskView, timeMs } from './views.js'
 
-const viewsOf = <J, T>(changes: ChangesJson<J> | undefined, view: (json: J) => T): Delta<T> => ({
+const viewsOf = <J, T>(changes: ChangedObjects<J> | undefined, view: (json: J) => T): Delta<T> => ({
   upserts: changes?.Updated.map(view) ?? [],
   removed: changes?.Removed ?? [],
 })
@@ -47,7 +47,7 @@ export class ClusterState {
   }
 
   /** Returns what has changed for the page. Fields without a change are undefined. */
-  apply(line: ChangeLine, nowMs: number): ChangeMessage {
+  apply(line: ChangesJson, nowMs: number): ChangeMessage {
     if (line.Reset) for (const table of [this.nodes, this.services, this.tasks]) table.beginList()
     const endsList = line.Synced === true
     const nodes = this.nodes.apply(viewsOf(line.Nodes, nodeView), endsList)
@@ -76,7 +76,7 @@ export class ClusterState {
   }
 
   /** Returns nothing until the first list ends, and then its events in the order of their times. */
-  #collectHistory(history: NewEvent[], line: ChangeLine): NewEvent[] {
+  #collectHistory(history: NewEvent[], line: ChangesJson): NewEvent[] {
     const created = <T extends { readonly id: string }>(after: T) => ({ id: after.id, before: null, after })
     for (const node of line.Nodes?.Updated ?? [])
       history.push(...nodeEvents(created(nodeView(node)), timeMs(node.CreatedAt)))

@@ -1,11 +1,11 @@
 import type { Readable } from 'node:stream'
+import type { ChangesJson } from '../../common/api/changes.js'
 import type { Clock } from '../../common/clock.js'
 import { type EngineClient, jsonObjects } from '../../common/engine-client.js'
 import { SHOAL_0_2_0 } from '../../common/features.js'
 import type { ChangeMessage, UserView } from '../protocol.js'
 import type { DashboardModules } from './contract.js'
 import { isUnauthorized, messageOf, statusOf, withDeadline } from './engine-calls.js'
-import type { ChangeLine } from './engine-json.js'
 import { LIMITS } from './options.js'
 import { readUser } from './user.js'
 
@@ -14,7 +14,7 @@ type Status = NonNullable<ChangeMessage['engine']>
 export interface ConnectionListener {
   /** Called for each connection, before its first line. */
   onUser(user: UserView): void
-  onLine(line: ChangeLine): void
+  onLine(line: ChangesJson): void
   onStatus(status: Status): void
 }
 
@@ -117,7 +117,7 @@ export class EngineConnection {
       hasReceived = false
     })
     try {
-      for await (const line of jsonObjects(stream) as AsyncIterable<ChangeLine>) {
+      for await (const line of jsonObjects(stream) as AsyncIterable<ChangesJson>) {
         hasReceived = true
         this.listener.onLine(line)
         if (line.Synced) onSynced()

@@ -1,3 +1,4 @@
+import type { ServiceSpecJson } from '../../common/api/service-spec.js'
 import type { EngineClient } from '../../common/engine-client.js'
 import { stringifyJson } from '../../common/exact-json.js'
 import { versionNeededFor } from '../../common/features.js'
@@ -5,7 +6,6 @@ import { NO_FORECAST } from '../../common/forecast.js'
 import { redactSecrets } from '../../common/redact.js'
 import { ENGINE_PATHS, type RevisionView } from '../protocol.js'
 import { HttpError, statusOf } from './engine-calls.js'
-import type { ServiceSpecJson } from './engine-json.js'
 import { specChanges } from './spec-changes.js'
 
 export const PARAMETERS: readonly string[] = [

@@ -1,11 +1,12 @@
 import type { Readable } from 'node:stream'
 import type { WebSocket } from 'ws'
+import type { ServiceJson } from '../../common/api/service.js'
+import type { TaskJson } from '../../common/api/task.js'
 import type { Clock } from '../../common/clock.js'
 import type { EngineClient } from '../../common/engine-client.js'
 import { logLines } from '../../common/log-lines.js'
 import type { LogLine, LogMessage } from '../protocol.js'
 import { messageOf, withDeadline } from './engine-calls.js'
-import type { ServiceJson, ServiceSpecJson } from './engine-json.js'
 import { LIMITS } from './options.js'
 import { timeMs } from './views.js'
 
@@ -65,7 +66,7 @@ async function openLog(engine: EngineClient, source: LogSource): Promise<{ strea
   const template =
     source.kind === 'service'
       ? (await engine.get<ServiceJson>(path)).Spec.TaskTemplate
-      : (await engine.get<{ Spec: ServiceSpecJson['TaskTemplate'] }>(path)).Spec
+      : (await engine.get<TaskJson>(path)).Spec
   const tail = Math.min(LIMITS.taskLogLines, Math.ceil(LIMITS.serviceLogLines / source.tasks))
   const query = { stdout: true, stderr: true, follow: true, timestamps: true, details: true, deleted: true, tail }
   return { stream: await engine.stream('GET', `${path}/logs`, { query }), isTty: template?.ContainerSpec?.TTY === true }

@@ -1,11 +1,11 @@
 // The differences between two specifications of a service, as the page may see them.
 
 import { isDeepStrictEqual } from 'node:util'
+import type { MountJson, PortConfigJson, ServiceSpecJson } from '../../common/api/service-spec.js'
 import { SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
 import { redactSecrets } from '../../common/redact.js'
 import { isEquivalent } from '../../common/spec-normal-form.js'
 import type { SpecChange } from '../protocol.js'
-import type { MountJson, PortJson, ServiceSpecJson } from './engine-json.js'
 
 type Json = Readonly<Record<string, unknown>>
 
@@ -20,7 +20,7 @@ const SHOWN: Readonly<Record<string, (value: never) => readonly string[]>> = {
   Networks: (networks: readonly { Target: string }[]) => networks.map((n) => n.Target),
   Secrets: (secrets: readonly { SecretName: string }[]) => secrets.map((s) => s.SecretName),
   Configs: (configs: readonly { ConfigName: string }[]) => configs.map((c) => c.ConfigName),
-  Ports: (ports: readonly PortJson[]) => ports.map(portText),
+  Ports: (ports: readonly PortConfigJson[]) => ports.map(portText),
   Placement: pairs,
   Resources: pairs,
   RestartPolicy: pairs,
@@ -49,7 +49,7 @@ export const replacesTasks = (a: ServiceSpecJson, b: ServiceSpecJson): boolean =
   !isEquivalent([a.TaskTemplate, a.EndpointSpec], [b.TaskTemplate, b.EndpointSpec])
 
 /** "8080:80/tcp". */
-export const portText = (p: PortJson): string =>
+export const portText = (p: PortConfigJson): string =>
   `${p.PublishedPort ? `${p.PublishedPort}:` : ''}${p.TargetPort}/${p.Protocol}`
 
 /** "data:/var/lib/data:ro". The options of a volume's driver are left out. */

@@ -1,5 +1,6 @@
 import type { Duplex } from 'node:stream'
 import type { WebSocket } from 'ws'
+import type { TaskJson } from '../../common/api/task.js'
 import type { Clock } from '../../common/clock.js'
 import type { EngineClient } from '../../common/engine-client.js'
 import type { TerminalResize } from '../protocol.js'
@@ -48,9 +49,7 @@ export async function runTerminal(
 }
 
 async function startShell(engine: EngineClient, taskId: string): Promise<Shell> {
-  const { Status } = await engine.get<{ Status: { State: string; ContainerStatus?: { ContainerID: string } } }>(
-    `/tasks/${taskId}`,
-  )
+  const { Status } = await engine.get<TaskJson>(`/tasks/${taskId}`)
   const containerId = Status.ContainerStatus?.ContainerID
   if (Status.State !== 'running' || !containerId)
     throw new HttpError(409, `the task is not running: its state is ${Status.State}`)

@@ -1,9 +1,13 @@
 // What the page gets of each object. Fields are copied one by one, so a new field of the API never reaches the page.
+
+import type { NodeJson } from '../../common/api/node.js'
+import type { ServiceJson } from '../../common/api/service.js'
+import type { ProblemJson } from '../../common/api/status.js'
+import type { TaskSummaryJson } from '../../common/api/task.js'
 import { AUTOSCALE_LABEL } from '../../common/autoscale.js'
 import { redactSecrets } from '../../common/redact.js'
 import { STACK_LABEL } from '../../common/stack-label.js'
 import type { NodeView, ProblemView, RollbackView, ServiceView, TaskView } from '../protocol.js'
-import type { NodeJson, ProblemJson, ServiceJson, TaskJson } from './engine-json.js'
 import { mountText, portText, replacesTasks, specChanges } from './spec-changes.js'
 
 /** In ms since the epoch; 0 if the time is absent or Go's zero time. */
@@ -23,10 +27,10 @@ export const nodeView = (n: NodeJson): NodeView => ({
   id: n.ID,
   hostname: n.Spec.Name || n.Description.Hostname || n.ID,
   address: n.Status.Addr ?? '',
-  role: n.Spec.Role,
+  role: n.Spec.Role as NodeView['role'],
   isLeader: n.ManagerStatus?.Leader === true,
   state: n.Status.State,
-  availability: n.Spec.Availability,
+  availability: n.Spec.Availability as NodeView['availability'],
   cpus: Number(n.Description.Resources?.NanoCPUs ?? 0) / 1e9,
   memoryBytes: Number(n.Description.Resources?.MemoryBytes ?? 0),
   engineVersion: n.Description.Engine?.EngineVersion ?? '',
@@ -101,7 +105,7 @@ function rollbackView({
   }
 }
 
-export const taskView = (t: TaskJson): TaskView => ({
+export const taskView = (t: TaskSummaryJson): TaskView => ({
   id: t.ID,
   serviceId: t.ServiceID,
   nodeId: t.NodeID ?? '',

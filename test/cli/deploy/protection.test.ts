@@ -5,7 +5,7 @@ import type { DeployContext } from '../../../src/cli/deploy/contract.js'
 import { convertData, neededConversions, planConversions } from '../../../src/cli/deploy/conversion.js'
 import { forecastLines } from '../../../src/cli/deploy/forecast.js'
 import { type Labels, withProtection } from '../../../src/cli/deploy/protection.js'
-import type { ClusterVolumeJson } from '../../../src/cli/volume/cluster.js'
+import type { ClusterVolumeJson } from '../../../src/common/api/cluster-volume.js'
 import type { FailureForecast, Outcome } from '../../../src/common/forecast.js'
 import { projectOf } from '../../compose/support.js'
 

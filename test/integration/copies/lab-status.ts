@@ -1,4 +1,4 @@
-import type { ClusterVolumeJson } from '../../../src/cli/volume/cluster.js'
+import type { ClusterVolumeJson } from '../../../src/common/api/cluster-volume.js'
 import { call, clock, type Lab, type NodeJson, type TaskJson } from '../support.js'
 import { MANAGER, type RunningTask, type StackStatus, type VolumeStatus } from './driver.js'
 import { writeInContainer } from './lab-application.js'

@@ -1,11 +1,11 @@
 import type { VNode } from 'preact'
+import type { ExplanationJson } from '../../../common/api/explanation.js'
 import type { NodeView, ServiceView, TaskView } from '../../protocol.js'
 import { counted } from '../format.js'
 import { clusterStore } from '../state/connection.js'
 import { compareNames, groupBy, isActive, isRunning, type Status } from '../state/status.js'
 import { useStore } from '../state/store.js'
 import { useEngine } from '../state/use-engine.js'
-import type { Explanation } from '../views/explain.js'
 import { ActionDialog } from './action-dialog.js'
 
 /** For how many services the scheduler is asked. Each answer compares all nodes. */
@@ -73,7 +73,7 @@ const Effect = ({ tone, label }: Status): VNode => <span class={`detail effect $
 /** Asks the scheduler where else one of the tasks could run. */
 function Placement({ service, tasks, runsElsewhere }: Affected): VNode {
   const { slot, nodeId } = tasks[0]!
-  const { value, error } = useEngine<Explanation>(
+  const { value, error } = useEngine<ExplanationJson>(
     `/shoal/services/${encodeURIComponent(service.id)}/explain?task=${slot}`,
     null,
   )

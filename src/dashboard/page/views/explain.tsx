@@ -1,5 +1,6 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
+import type { ExplanationJson, TaskExplanationJson } from '../../../common/api/explanation.js'
 import type { TaskView } from '../../protocol.js'
 import { Icon } from '../components/icon.js'
 import { Empty, Notice, Result } from '../components/layout.js'
@@ -11,35 +12,11 @@ import { useEngine } from '../state/use-engine.js'
 
 const PAGE_TASKS = 50
 
-export interface Explanation {
-  readonly Remarks: readonly string[]
-  readonly Tasks: readonly TaskExplanation[]
-}
-
-interface TaskExplanation {
-  readonly TaskID: string
-  /** The service's name, a dot, and the slot or node. */
-  readonly Name: string
-  readonly State: string
-  readonly Why: string
-  readonly ExitedTaskID?: string
-  /** Only for the first pending task, or if one task was asked for. */
-  readonly Nodes: readonly {
-    readonly NodeID: string
-    readonly Hostname: string
-    readonly Fits: boolean
-    readonly TasksOfService: number
-    readonly Tasks: number
-    readonly IsFailing: boolean
-    readonly Filters: readonly { readonly Filter: string; readonly Fits: boolean; readonly Numbers: string }[]
-  }[]
-}
-
 /** What `shoal service explain` prints: why each task is where it is, or does not run. */
 export function Explain({ serviceId, tasks }: { serviceId: string; tasks: readonly TaskView[] }): VNode {
   const version = tasks.map((task) => task.id + task.state + task.error).join()
   const path = `/shoal/services/${encodeURIComponent(serviceId)}/explain`
-  const explanation = useEngine<Explanation>(path, version)
+  const explanation = useEngine<ExplanationJson>(path, version)
   const [limit, setLimit] = useState(PAGE_TASKS)
   return (
     <Result of={explanation}>
@@ -64,7 +41,7 @@ export function Explain({ serviceId, tasks }: { serviceId: string; tasks: readon
 }
 
 interface TaskProps {
-  readonly task: TaskExplanation
+  readonly task: TaskExplanationJson
   readonly path: string
   readonly version: string
 }
@@ -101,13 +78,13 @@ function ExplainedTask({ task, path, version }: TaskProps): VNode {
 
 function NodeComparison({ task, path, version }: TaskProps): VNode {
   const slot = task.Name.slice(task.Name.indexOf('.') + 1)
-  const explanation = useEngine<Explanation>(`${path}?task=${encodeURIComponent(slot)}`, version)
-  const nodesOf = ({ Tasks }: Explanation): TaskExplanation['Nodes'] =>
+  const explanation = useEngine<ExplanationJson>(`${path}?task=${encodeURIComponent(slot)}`, version)
+  const nodesOf = ({ Tasks }: ExplanationJson): TaskExplanationJson['Nodes'] =>
     (Tasks.find((t) => t.TaskID === task.TaskID) ?? Tasks[0])?.Nodes ?? []
   return <Result of={explanation}>{(value) => <NodeTable name={task.Name} nodes={nodesOf(value)} />}</Result>
 }
 
-const NodeTable = ({ name, nodes }: { name: string; nodes: TaskExplanation['Nodes'] }): VNode => (
+const NodeTable = ({ name, nodes }: { name: string; nodes: TaskExplanationJson['Nodes'] }): VNode => (
   <Table
     label={`Nodes for ${name}`}
     rows={nodes}

@@ -1,7 +1,9 @@
 import type { VNode } from 'preact'
+import type { ClusterVolumeJson, ClusterVolumeListJson } from '../../../common/api/cluster-volume.js'
+import type { FileSystemJson } from '../../../common/api/volume.js'
 import { goDuration } from '../../../common/duration.js'
-import { isAutomatic, type ProtectionCondition, type ProtectionJson } from '../../../common/volume-protection.js'
-import type { FailoverJson, StandbyJson, StandbyState } from '../../../common/volume-standby.js'
+import { isAutomatic, type ProtectionCondition } from '../../../common/volume-protection.js'
+import type { FailoverJson, StandbyState } from '../../../common/volume-standby.js'
 import { Empty, Page, Result } from '../components/layout.js'
 import { Table } from '../components/table.js'
 import { Badge, Link, Meter, None, ServiceLinks, Time } from '../components/values.js'
@@ -9,36 +11,6 @@ import { bytesText, capitalized } from '../format.js'
 import type { Cluster } from '../state/cluster.js'
 import type { Tone } from '../state/status.js'
 import { useEngine } from '../state/use-engine.js'
-
-interface NodeName {
-  readonly NodeID: string
-  readonly Hostname: string
-}
-
-/** In bytes. */
-interface FileSystem {
-  readonly Size: number
-  readonly Used: number
-  readonly Available: number
-  readonly Error?: string
-}
-
-interface Volume {
-  readonly Name: string
-  readonly Status: string
-  readonly Home: NodeName | null
-  readonly Services: readonly string[]
-  readonly LastBackup: string | null
-  readonly Copies: readonly (NodeName & { readonly State: string; readonly FileSystem?: FileSystem })[]
-  readonly Move: { readonly Progress: { readonly ReceivedBytes: number; readonly TotalBytes: number } | null } | null
-  readonly LastMove: { readonly Error: string } | null
-  /** These are missing in the response of an older manager. */
-  readonly Standby?: StandbyJson | null
-  readonly LastFailover?: FailoverJson | null
-  readonly Protection?: ProtectionJson | null
-  readonly Group?: string | null
-  readonly Members?: readonly string[]
-}
 
 const PROTECTION_TONES: Readonly<Record<ProtectionCondition, Tone>> = {
   protected: 'ok',
@@ -59,7 +31,7 @@ const STANDBY_TONES: Readonly<Record<StandbyState, Tone>> = {
 export function VolumesPage({ cluster }: { cluster: Cluster }): VNode {
   // The age of a standby changes without an event, so the list is also read as often as the usage.
   const version = cluster.versions.volumes + cluster.versions.usage
-  const volumes = useEngine<{ Volumes: Volume[] }>('/shoal/volumes', version)
+  const volumes = useEngine<ClusterVolumeListJson>('/shoal/volumes', version)
   return (
     <Page title="Volumes" summary="The volumes of all nodes">
       <Result of={volumes}>
@@ -92,8 +64,8 @@ export function VolumesPage({ cluster }: { cluster: Cluster }): VNode {
 }
 
 /** One row for each group, in place of those of its members. */
-function withGroups(volumes: readonly Volume[]): Volume[] {
-  const rows = new Map<string, Volume>()
+function withGroups(volumes: readonly ClusterVolumeJson[]): ClusterVolumeJson[] {
+  const rows = new Map<string, ClusterVolumeJson>()
   for (const volume of volumes) {
     const Name = volume.Group ?? volume.Name
     rows.set(Name, {
@@ -107,7 +79,7 @@ function withGroups(volumes: readonly Volume[]): Volume[] {
 
 const Name = ({ name }: { name: string }): VNode => <bdi class="volume-name">{name}</bdi>
 
-const nameCell = (volume: Volume): VNode => (
+const nameCell = (volume: ClusterVolumeJson): VNode => (
   <>
     <strong>
       <Name name={volume.Name} />
@@ -120,7 +92,7 @@ const nameCell = (volume: Volume): VNode => (
   </>
 )
 
-function protectionCell({ Protection }: Volume): VNode {
+function protectionCell({ Protection }: ClusterVolumeJson): VNode {
   if (!Protection) return <None />
   const { Condition, Reason, Since, Lost } = Protection
   return (
@@ -138,10 +110,10 @@ function protectionCell({ Protection }: Volume): VNode {
   )
 }
 
-const fileSystemOf = ({ Home, Copies }: Volume): FileSystem | undefined =>
+const fileSystemOf = ({ Home, Copies }: ClusterVolumeJson): FileSystemJson | undefined =>
   Copies.find((copy) => copy.FileSystem && (Home === null || copy.NodeID === Home.NodeID))?.FileSystem
 
-function usageCell(volume: Volume): VNode {
+function usageCell(volume: ClusterVolumeJson): VNode {
   const fileSystem = fileSystemOf(volume)
   if (!fileSystem) return <None />
   const { Size, Used, Available } = fileSystem
@@ -160,7 +132,7 @@ function usageCell(volume: Volume): VNode {
   )
 }
 
-const statusCell = ({ Status, Move, LastMove, LastFailover }: Volume): VNode => (
+const statusCell = ({ Status, Move, LastMove, LastFailover }: ClusterVolumeJson): VNode => (
   <>
     {Status === 'ready' ? <Badge status={{ tone: 'ok', label: Status }} /> : capitalized(Status)}
     {Move?.Progress && (
@@ -185,7 +157,7 @@ const lossText = ({ MaxLossSeconds }: FailoverJson): string =>
     ? 'no bound on the loss is known'
     : `at most ${secondsText(MaxLossSeconds)} of writes were lost`
 
-function standbyCell({ Standby, Protection }: Volume): VNode {
+function standbyCell({ Standby, Protection }: ClusterVolumeJson): VNode {
   if (!Standby) return <None />
   const { NodeID, Hostname, State, AgeSeconds } = Standby
   return (
@@ -205,7 +177,7 @@ function standbyCell({ Standby, Protection }: Volume): VNode {
   )
 }
 
-function nodesCell({ Home, Copies }: Volume): VNode {
+function nodesCell({ Home, Copies }: ClusterVolumeJson): VNode {
   const nodes = Home ? [Home] : Copies.filter((copy) => copy.State === 'active')
   return (
     <span class="inline-list">

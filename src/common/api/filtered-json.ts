@@ -1,15 +1,24 @@
-// The fields of the API's responses that the access filters read or replace. Converters and filters both use these types,
-// so a field that is renamed on one side does not compile.
+// The fields of the API's responses that the access filters read or replace. Each type derives from the response's type,
+// or the converter uses it too, so a field that is renamed on one side does not compile.
+
+import type { ChangedObjects, ChangesJson } from './changes.js'
+import type { ClusterVolumeJson, ClusterVolumeListJson } from './cluster-volume.js'
+import type { ServiceJson } from './service.js'
+import type { ProblemJson, StatusJson } from './status.js'
+import type { TaskJson } from './task.js'
+import type { VolumeJson, VolumeListJson } from './volume.js'
 
 type Labels = Readonly<Record<string, string>> | null | undefined
 
 /** A converter's result: the fields of `T`, and others that no filter reads. */
 export type WithOtherFields<T> = T & Record<string, unknown>
 
+/** The field `K` of the response `T`, of whose value a filter reads only `Fields`. */
+type PickAs<T, K extends keyof T, Fields> = { readonly [P in K]: Fields }
+
 /** A service, secret or config. */
-export interface SpecObjectFields {
-  readonly ID: string
-  readonly Spec: { readonly Labels?: Labels }
+export interface SpecObjectFields extends Pick<ServiceJson, 'ID'> {
+  readonly Spec: Partial<Pick<ServiceJson['Spec'], 'Labels'>>
 }
 
 /** A version of a secret or config. */
@@ -39,19 +48,11 @@ export interface VerboseNetworkFields {
   readonly Services: object
 }
 
-/** A volume of the cluster. A host's volume and one in a stack's status have some of these fields. */
-export interface VolumeFields {
-  readonly Name: string
-  readonly Labels: Labels
-  readonly Services: readonly string[]
-  readonly Members: readonly string[]
-}
+/** A volume of a host, of the cluster, or of a stack's status. */
+export type AnyVolumeFields = Pick<VolumeJson | ClusterVolumeJson, 'Name'> &
+  Partial<Pick<VolumeJson | ClusterVolumeJson, 'Labels'> & Pick<ClusterVolumeJson, 'Services' | 'Members'>>
 
-export type AnyVolumeFields = Pick<VolumeFields, 'Name'> & Partial<VolumeFields>
-
-export interface VolumeListFields {
-  readonly Volumes: readonly AnyVolumeFields[]
-}
+export type VolumeListFields = PickAs<VolumeListJson | ClusterVolumeListJson, 'Volumes', readonly AnyVolumeFields[]>
 
 /** A backup, or the runs of a volume. Those of the swarm's state have an empty name. */
 export interface BackupFields {
@@ -81,38 +82,18 @@ export interface GatewayFields {
   readonly Spec: WithOtherFields<GatewaySpecFields>
 }
 
-export interface ProblemFields {
-  readonly Kind: string
-  readonly Subject: { readonly Type: string; readonly Name: string }
-  readonly Cause?: string
-  readonly Remedy?: string
-}
-
-/** The response of `GET /shoal/status`. Only a stack's has volumes. */
-export interface StatusFields extends Partial<VolumeListFields> {
-  readonly Problems: readonly ProblemFields[]
-  readonly Services: readonly SpecObjectFields[]
-}
-
-export interface TaskFields {
-  readonly ID: string
-  readonly ServiceID: string
-}
+export type ProblemFields = Pick<ProblemJson, 'Kind' | 'Subject'> & Partial<Pick<ProblemJson, 'Cause' | 'Remedy'>>
 
 /** A line of `GET /shoal/stats`. */
 export interface StatsFields {
-  readonly Tasks?: readonly Pick<TaskFields, 'ServiceID'>[]
+  readonly Tasks?: readonly Pick<TaskJson, 'ServiceID'>[]
 }
 
-export interface ChangedObjects<T> {
-  readonly Updated: readonly T[]
-  readonly Removed: readonly string[]
-}
+/** The response of `GET /shoal/status`. */
+export type StatusFields = Pick<StatusJson, 'Volumes'> &
+  PickAs<StatusJson, 'Problems', readonly ProblemFields[]> &
+  PickAs<StatusJson, 'Services', readonly SpecObjectFields[]>
 
 /** A line of `GET /shoal/changes`. */
-export interface ChangesFields {
-  readonly Reset?: boolean
-  readonly Services?: ChangedObjects<SpecObjectFields> | undefined
-  readonly Tasks?: ChangedObjects<TaskFields> | undefined
-  readonly Problems?: readonly ProblemFields[]
-}
+export type ChangesFields = Pick<ChangesJson, 'Reset' | 'Tasks' | 'Problems'> &
+  PickAs<ChangesJson, 'Services', ChangedObjects<SpecObjectFields>>

@@ -1,0 +1,23 @@
+import type { NodeJson } from './node.js'
+import type { ServiceJson } from './service.js'
+import type { ProblemJson } from './status.js'
+import type { TaskSummaryJson } from './task.js'
+
+/** A line of `GET /shoal/changes`. */
+export interface ChangesJson {
+  readonly Reset?: true
+  readonly Synced?: true
+  readonly Nodes?: ChangedObjects<NodeJson>
+  readonly Services?: ChangedObjects<ServiceJson>
+  readonly Tasks?: ChangedObjects<TaskSummaryJson>
+  readonly Problems?: readonly ProblemJson[]
+  readonly Stale?: readonly StaleList[]
+}
+
+/** A list that the client has to read again. */
+export type StaleList = 'domains' | 'volumes' | 'backups'
+
+export interface ChangedObjects<T> {
+  readonly Updated: readonly T[]
+  readonly Removed: readonly string[]
+}

@@ -1,0 +1,83 @@
+import type { FormerCopyJson, ProtectionJson } from '../volume-protection.js'
+import type { FailoverJson, StandbyJson } from '../volume-standby.js'
+import type { NodeNameJson } from './node.js'
+import type { LabelsJson } from './object.js'
+import type { FileSystemJson } from './volume.js'
+
+/** A volume of the cluster, in `GET /shoal/volumes`. */
+export interface ClusterVolumeJson {
+  readonly Name: string
+  readonly Labels: LabelsJson
+  readonly Status: string
+  readonly Home: NodeNameJson | null
+  readonly Generation: number
+  readonly Services: readonly string[]
+  readonly LastBackup: string | null
+  readonly Copies: readonly VolumeCopyJson[]
+  readonly Move: MoveStatusJson | null
+  readonly LastMove: { readonly ID: string; readonly Error: string; readonly EndedAt: string } | null
+  /** Both are absent before 0.3.0. */
+  readonly Standby?: StandbyJson | null
+  readonly LastFailover?: FailoverJson | null
+  /** These are absent before 0.4.0. */
+  readonly Protection?: ProtectionJson | null
+  readonly FormerCopies?: readonly FormerCopyJson[]
+  readonly Group?: string | null
+  readonly Members?: readonly string[]
+}
+
+/** The response of `GET /shoal/volumes`. */
+export interface ClusterVolumeListJson {
+  readonly Volumes: ClusterVolumeJson[]
+}
+
+/** A node's copy of a volume, or of its group. */
+export interface VolumeCopyJson extends NodeNameJson {
+  /** Of a retired copy, and of an active one that had a home and that tasks do not use. */
+  readonly ID?: string
+  readonly State: 'active' | 'staged' | 'retired' | 'standby'
+  readonly Generation: number
+  readonly RetiredAt?: string | null
+  /** Of a group's copy. Absent before 0.5.0. */
+  readonly Members?: readonly string[]
+  readonly FileSystem?: FileSystemJson
+  /** In bytes; -1 if it was not measured. */
+  readonly Size: number
+}
+
+/** A move that is queued or in progress. */
+export interface MoveStatusJson {
+  readonly ID: string
+  readonly Target: NodeNameJson
+  readonly Phase: 'copying' | 'switching'
+  readonly Attempt: number
+  readonly Blocked?: string
+  readonly Progress: TransferJson | null
+}
+
+/** The progress of a node that receives a volume or group. */
+export interface TransferJson {
+  readonly Name: string
+  readonly ReceivedBytes: number
+  readonly TotalBytes: number
+}
+
+/** The response of `POST /shoal/volumes/{name}/move`. */
+export interface MoveJson {
+  readonly ID: string
+  readonly Volumes: readonly string[]
+  readonly ToStandby?: boolean
+  readonly WaitingFor?: string
+  /** "db and files into group data.group", if volumes join or leave groups. */
+  readonly Conversion?: string
+  readonly Source: NodeNameJson
+  readonly Target: NodeNameJson & { readonly FreeBytes?: number }
+}
+
+/** An element of `GET /shoal/volumes/{name}/retired-copies`. */
+export interface RetiredCopyJson extends NodeNameJson {
+  readonly ID: string
+  readonly RetiredAt: string | null
+  /** The group that it is a copy of, or "". */
+  readonly Group?: string
+}

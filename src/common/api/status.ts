@@ -1,0 +1,43 @@
+import type { Severity } from '../problem-kinds.js'
+import type { ProtectionJson } from '../volume-protection.js'
+import type { ClusterVolumeJson } from './cluster-volume.js'
+import type { NodeJson } from './node.js'
+import type { ServiceJson } from './service.js'
+
+/** The response of `GET /shoal/status`. */
+export interface StatusJson {
+  /** The daemon's time. */
+  readonly Time: string
+  readonly Name: string
+  readonly Swarm: 'active' | 'inactive' | 'unavailable'
+  readonly Problems: readonly ProblemJson[]
+  readonly Nodes: readonly NodeJson[]
+  readonly Services: readonly ServiceJson[]
+  /** Only for a stack: its groups, and its other volumes that have a home. */
+  readonly Volumes?: readonly StatusVolumeJson[]
+  /** By node id. */
+  readonly RunningTasks: Readonly<Record<string, number>>
+  /** Only on a host without a swarm. */
+  readonly Containers?: { readonly Running: number; readonly Total: number }
+}
+
+export interface StatusVolumeJson extends Required<Pick<ClusterVolumeJson, 'Name' | 'Members'>> {
+  readonly Protection: ProtectionJson
+}
+
+/** A problem of `GET /shoal/status` and `GET /shoal/changes`. */
+export interface ProblemJson {
+  readonly Kind: string
+  readonly Subject: { readonly Type: string; readonly Name: string; readonly ID?: string }
+  readonly Since: string
+  readonly Cause: string
+  readonly Remedy: string
+  /** Absent, as the next, from an older daemon. */
+  readonly Severity?: Severity
+  readonly Incident?: string
+  readonly NeedsOperator?: boolean
+  /** Whether the outage of its incident should end without an operator. */
+  readonly Recovering?: boolean
+  readonly SilencedUntil?: string
+  readonly TaskID?: string
+}
