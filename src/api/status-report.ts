@@ -37,18 +37,13 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
   const own = status.isCurrent
     ? []
     : [...hostAddressProblems(m), ...hostDiskProblems(m, () => problems[0]?.sinceMs ?? m.clock.now())]
-  const recovering = new Set<Problem>(
-    incidentsOf(status.problems)
-      .filter(isExpectedToRecover)
-      .flatMap((incident) => incident.problems),
-  )
   const RunningTasks: Record<string, number> = {}
   for (const { tasksByNode } of services)
     for (const [nodeId, count] of tasksByNode) RunningTasks[nodeId] = (RunningTasks[nodeId] ?? 0) + count
   return {
     Name: m.facts.name,
     Swarm: status.isCurrent ? 'active' : 'unavailable',
-    Problems: [...problems, ...own].map((p) => ({ ...problemJson(p), ...(recovering.has(p) && { Recovering: true }) })),
+    Problems: clusterProblemsJson(status.problems, [...problems, ...own]),
     Nodes: status.nodes.map(nodeJson),
     Services: services.map((s) => serviceJson(s.service, s.status)),
     RunningTasks,
@@ -63,6 +58,16 @@ export function clusterReport(m: ApiModules, status: ClusterStatus, stack: strin
         ),
       } satisfies Pick<StatusJson, 'Volumes'>)),
   }
+}
+
+/** Converts the `listed` problems. Whether one is recovering depends on `all` of the cluster. */
+export function clusterProblemsJson(all: readonly ActiveProblem[], listed: readonly Problem[] = all): ProblemJson[] {
+  const recovering = new Set<Problem>(
+    incidentsOf(all)
+      .filter(isExpectedToRecover)
+      .flatMap((incident) => incident.problems),
+  )
+  return listed.map((problem) => ({ ...problemJson(problem), ...(recovering.has(problem) && { Recovering: true }) }))
 }
 
 /**

@@ -4,7 +4,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { ChangedObjects, ChangesJson, StaleList } from '../../common/api/changes.js'
 import { runInSlices, stringifyJson } from '../../common/index.js'
 import type { ServiceCondition } from '../../common/service-condition.js'
-import type { ChangeBatch, Changes, Kind, Monitoring, Problem } from '../../manager/index.js'
+import type { ActiveProblem, ChangeBatch, Changes, Kind, Monitoring } from '../../manager/index.js'
 import { filterResponse } from '../access/index.js'
 import type { ApiModules } from '../contract.js'
 import { healthJson, serviceJson } from '../convert/service.js'
@@ -12,7 +12,7 @@ import { nodeJson } from '../convert/swarm.js'
 import { taskSummaryJson } from '../convert/task.js'
 import { monitoringOf } from '../monitoring.js'
 import { bool, type Query } from '../query.js'
-import { problemJson } from '../status-report.js'
+import { clusterProblemsJson } from '../status-report.js'
 import { clientGone, startStream } from '../streams.js'
 
 /** How many objects a line has at most. Converting them takes a few milliseconds. */
@@ -49,17 +49,17 @@ export function registerChanges(app: FastifyInstance, m: ApiModules): void {
 async function sendChanges(
   { clock, cluster }: ApiModules,
   monitoring: Monitoring,
-  stream: { readonly problems: readonly Problem[]; readonly out: Writable; readonly request: FastifyRequest },
+  stream: { readonly problems: readonly ActiveProblem[]; readonly out: Writable; readonly request: FastifyRequest },
 ): Promise<void> {
   const { out, request } = stream
   const gone = clientGone(request)
   let wake = (): void => {}
-  let problems = stream.problems.map(problemJson)
+  let problems = clusterProblemsJson(stream.problems)
   let hasNewProblems = true
   let isKeepAliveDue = false
   const tracker = monitoring.trackChanges(() => wake())
   const unsubscribe = monitoring.status.onEvaluated((status) => {
-    const latest = status.problems.map(problemJson)
+    const latest = clusterProblemsJson(status.problems)
     if (JSON.stringify(latest) === JSON.stringify(problems)) return
     problems = latest
     hasNewProblems = true

@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { AlertFormat, AlertReceiver, Placement, StartRestoreRequest } from '#proto'
 import type { ApiModules } from '../../../src/api/contract.js'
-import { clusterReport } from '../../../src/api/status-report.js'
+import { clusterProblemsJson, clusterReport } from '../../../src/api/status-report.js'
 import type { StatusReport } from '../../../src/cli/system/status-report.js'
 import { statusText } from '../../../src/cli/system/status-text.js'
 import { FEATURES } from '../../../src/common/features.js'
@@ -65,7 +65,7 @@ async function reports(sim: Simulation): Promise<Record<'status' | 'dashboard' |
     Time,
     ...clusterReport({ facts: { name: 'm1' } } as ApiModules, status, ''),
   } as unknown as StatusReport
-  const dashboard = incidentViews(report.Problems.map(problemView))
+  const dashboard = incidentViews(clusterProblemsJson(status.problems).map(problemView))
     .map(incidentContent)
     .flatMap(({ headline, advice, shown, collapsed }) => [
       headline,
