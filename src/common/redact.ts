@@ -27,10 +27,10 @@ const RULES: readonly (readonly [RegExp, string])[] = [
 export const redactSecrets = (text: string): string =>
   RULES.reduce((result, [pattern, replacement]) => result.replace(pattern, replacement), text)
 
-/** A shorter value would also be found in a message's own words. */
-const VALUE_LENGTH_MIN = 6
+/** Values that would also be found in a message's own words: short ones, and words such as "volume" or "default". */
+const COMMON_VALUE = /^(.{0,5}|[A-Za-z][a-z]{5,6})$/s
 /** The names of options whose values are removed at any length. */
-const CREDENTIAL_NAME = /pass|secret|token|key/i
+const CREDENTIAL_NAME = /pass|pw|secret|token|key|auth|cred/i
 
 /**
  * Replaces the values of a driver's options in its message with their names, as "<password>". That includes the values
@@ -42,7 +42,7 @@ export function redactOptionValues(text: string, options: Readonly<Record<string
   )
   const names = new Map<string, string>()
   for (const [name, value] of [...Object.entries(options), ...listed]) {
-    if (value.length < (CREDENTIAL_NAME.test(name) ? 1 : VALUE_LENGTH_MIN)) continue
+    if (value === '' || (COMMON_VALUE.test(value) && !CREDENTIAL_NAME.test(name))) continue
     const inUrl = encodeURIComponent(value.replace(/\p{Surrogate}/gu, '\ufffd'))
     for (const form of [value, value.replaceAll(',,', ','), JSON.stringify(value).slice(1, -1), inUrl])
       names.set(form, name)
