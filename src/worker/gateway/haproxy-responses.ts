@@ -1,6 +1,6 @@
 // The parts of HAProxy's configuration that count each server's responses to clients, and the parser of the counts. Pure.
 import { ResponseCounts } from '#proto'
-import type { BackendStats } from './haproxy-socket.js'
+import type { StatsRow } from './haproxy-socket.js'
 
 /**
  * The frontend's rules. A server's own statistics cannot be used: they include the gateway's checks, and do not show that
@@ -27,11 +27,14 @@ export const RESPONSE_SECTIONS: readonly string[] = [
   '  stick-table type string len 48 size 1m store gpc0',
 ]
 
+/** The counters of a server slot. `errors` does not include `responseErrors`. */
+export type ServerCounters = ResponseCounts & Pick<StatsRow, 'responseErrors' | 'unanswered' | 'active'>
+
 /** Returns the counters by BACKEND/SERVER, from the output of `show table responses` and the servers' statistics. */
-export function parseResponses(table: string, stats: ReadonlyMap<string, BackendStats>): Map<string, ResponseCounts> {
-  const counters = new Map<string, ResponseCounts>()
-  for (const [server, { connectErrors, responseErrors }] of stats)
-    counters.set(server, ResponseCounts.create({ errors: connectErrors + responseErrors }))
+export function parseResponses(table: string, stats: ReadonlyMap<string, StatsRow>): Map<string, ServerCounters> {
+  const counters = new Map<string, ServerCounters>()
+  for (const [server, row] of stats)
+    counters.set(server, { ...row, ...ResponseCounts.create({ errors: row.connectErrors }) })
   for (const [, server, outcome, count] of table.matchAll(
     / key=(\S+)\/(successes|errors|repeatedErrors) .*gpc0=(\d+)/g,
   )) {
@@ -39,4 +42,18 @@ export function parseResponses(table: string, stats: ReadonlyMap<string, Backend
     if (counts) counts[outcome as keyof ResponseCounts] += Number(count)
   }
   return counters
+}
+
+/**
+ * Returns the responses between two readings. HAProxy 3 counts a connection that closes before the headers as two response
+ * errors, so those are limited to the number of requests that can have failed.
+ */
+export function responsesSince(before: ServerCounters | undefined, now: ServerCounters): ResponseCounts {
+  const increase = (key: keyof ServerCounters): number => Math.max(0, now[key] - (before?.[key] ?? 0))
+  const failedMax = increase('unanswered') + (before?.active ?? 0)
+  return {
+    successes: increase('successes'),
+    errors: increase('errors') + Math.min(increase('responseErrors'), failedMax),
+    repeatedErrors: increase('repeatedErrors'),
+  }
 }

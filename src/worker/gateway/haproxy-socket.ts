@@ -43,8 +43,16 @@ export interface BackendStats {
   readonly readyServers: number
 }
 
+/** A row of `show stat`. */
+export interface StatsRow extends BackendStats {
+  /** The requests that have no final response so far, or whose response the server has aborted. */
+  readonly unanswered: number
+  /** The requests in progress. */
+  readonly active: number
+}
+
 /** Parses the CSV of `show stat`, by BACKEND or BACKEND/SERVER. Pure. */
-export function parseStats(csv: string): Map<string, BackendStats> {
+export function parseStats(csv: string): Map<string, StatsRow> {
   const [header = '', ...rows] = csv.trim().split('\n')
   const columns = new Map(header.split(',').map((name, i) => [name, i]))
   return new Map(
@@ -52,12 +60,15 @@ export function parseStats(csv: string): Map<string, BackendStats> {
       const fields = row.split(',')
       const value = (name: string): number => Number(fields[columns.get(name) ?? -1]) || 0
       const classes = ['1xx', '2xx', '3xx', '4xx', '5xx']
-      const stats: BackendStats = {
+      const answered = classes.slice(1).reduce((sum, c) => sum + value(`hrsp_${c}`), 0)
+      const stats: StatsRow = {
         responses: Object.fromEntries(classes.map((c) => [c, value(`hrsp_${c}`)])),
         connectErrors: value('econ'),
         responseErrors: value('eresp'),
         responseMs: value('rtime'),
         readyServers: value('act'),
+        unanswered: value('stot') - answered + value('srv_abrt'),
+        active: value('scur'),
       }
       return [fields[1] === 'BACKEND' ? fields[0]! : `${fields[0]}/${fields[1]}`, stats]
     }),

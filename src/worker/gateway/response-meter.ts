@@ -1,6 +1,7 @@
 import { ResponseCounts, type TaskResponses } from '#proto'
 import { RESPONSES_AGE_MAX_MS, USAGE_REPORT_RESPONSES_MAX } from '../../common/usage.js'
 import { backendName } from './haproxy-maps.js'
+import { responsesSince, type ServerCounters } from './haproxy-responses.js'
 import type { ProxyState } from './proxy-state.js'
 
 interface Reading {
@@ -19,7 +20,7 @@ export const tasksByServer = ({ backends }: ProxyState): Map<string, string> =>
 /** Turns the counters of the proxy's server slots into the responses of tasks. */
 export class ResponseMeter {
   /** Null until the first reading of a process that an earlier daemon has started. */
-  #counters: ReadonlyMap<string, ResponseCounts> | null = null
+  #counters: ReadonlyMap<string, ServerCounters> | null = null
   #readings: Reading[] = []
 
   /** To be called for each new process of the proxy, whose counters start at 0. */
@@ -28,19 +29,22 @@ export class ResponseMeter {
   }
 
   /** Attributes the increase of each counter to the task that has the slot in `state`. */
-  add(counters: ReadonlyMap<string, ResponseCounts>, state: ProxyState, monotonicMs: number): void {
+  add(counters: ReadonlyMap<string, ServerCounters>, state: ProxyState, monotonicMs: number): void {
     const previous = this.#counters
     this.#counters = counters
     if (!previous) return
     const byTask = new Map<string, ResponseCounts>()
-    for (const [server, taskId] of tasksByServer(state))
+    for (const [server, taskId] of tasksByServer(state)) {
+      const current = counters.get(server)
+      if (!current) continue
+      const increase = responsesSince(previous.get(server), current)
       for (const outcome of ['successes', 'errors', 'repeatedErrors'] as const) {
-        const increase = (counters.get(server)?.[outcome] ?? 0) - (previous.get(server)?.[outcome] ?? 0)
-        if (increase <= 0) continue
+        if (increase[outcome] === 0) continue
         const counts = byTask.get(taskId) ?? ResponseCounts.create()
-        counts[outcome] += increase
+        counts[outcome] += increase[outcome]
         byTask.set(taskId, counts)
       }
+    }
     this.#readings = this.#readings.filter((reading) => monotonicMs - reading.monotonicMs <= RESPONSES_AGE_MAX_MS)
     if (byTask.size > 0) this.#readings.push({ monotonicMs, byTask })
   }
