@@ -220,7 +220,7 @@ test('the SBOM names the runtime, its OpenSSL, and every library that native/Mak
   t.regex(serialNumber, /^urn:uuid:[0-9a-f-]{36}$/)
   for (const { name, licenses } of components) t.is(licenses?.length, 1, name)
 
-  const libraries = new Set(readFileSync('native/Makefile', 'utf8').match(/(?<= -l(?::lib)?)\w+/g))
+  const libraries = new Set(readFileSync('native/Makefile', 'utf8').match(/(?<= -l(?::lib)?)[\w-]+/g))
   t.true(libraries.has('ssl'))
   for (const library of libraries) {
     const owner = execFileSync('dpkg-query', ['--search', `*-linux-gnu/lib${library}.a`], { encoding: 'utf8' }).split(
