@@ -1,12 +1,13 @@
 import test from 'ava'
 import { until } from '../integration/support.js'
 import { Cluster, WAIT_S } from './cluster.js'
+import { columnEntries, headerEntries } from './columns.js'
 import { DECLARED_KINDS } from './declared.js'
 import { describeMissing, kindOf, missingEntries, recordedEntries } from './interface-list.js'
 import { createObjects, OBJECT_KINDS } from './objects.js'
 import { fieldEntries, metricEntries, observedEntries } from './observed.js'
 
-test('every route, response field and metric of the recorded releases still exists', async (t) => {
+test('every route, response field, metric and table of the recorded releases still exists', async (t) => {
   t.timeout(600_000)
   const cluster = await Cluster.up({ name: 'icompat', subnet: '10.97.61', checkout: '.', managers: 1, workers: 0 })
   t.teardown(() => cluster.down())
@@ -15,6 +16,7 @@ test('every route, response field and metric of the recorded releases still exis
   // Some fields appear only after a node's next periodic report.
   await until('all recorded entries are seen', WAIT_S / 2, async () => {
     missing = missingEntries(missing, await observedEntries(cluster))
+    if (missing.some((e) => kindOf(e) === 'columns')) missing = missingEntries(missing, await columnEntries(cluster))
     if (missing.length > 0) throw new Error(describeMissing(missing))
     return true
   })
@@ -37,4 +39,12 @@ test('a lost field, system label, metric or metric label is noticed, and a chang
     'metrics shoal_a: state',
     'metrics: shoal_b',
   ])
+})
+
+test('an added or moved column is noticed, and a changed width or row is not', (t) => {
+  const before = headerEntries('ps', 'TASK ID   NAME\nx1        web\n')
+  const missingFrom = (output: string) => missingEntries(before, headerEntries('ps', output))
+  t.deepEqual(missingFrom('TASK ID      NAME\n'), [])
+  t.deepEqual(missingFrom('NAME   TASK ID\n'), ['columns shoal ps: TASK_ID,NAME'])
+  t.deepEqual(missingFrom('TASK ID   NAME   NODE\n'), before)
 })

@@ -1,7 +1,9 @@
 // npm run record:interface [-- CHECKOUT VERSION]: writes the list of this release, or of another built checkout.
+
 import { readFileSync, writeFileSync } from 'node:fs'
 import { clock } from '../integration/support.js'
 import { Cluster } from './cluster.js'
+import { columnEntries } from './columns.js'
 import { declaredEntries } from './declared.js'
 import {
   compareVersions,
@@ -33,6 +35,7 @@ try {
   const first = new Set(await observedEntries(cluster))
   await clock.sleep(SETTLE_MS)
   entries.push(...(await observedEntries(cluster)).filter((e) => first.has(e)))
+  entries.push(...(await columnEntries(cluster)))
 } finally {
   await cluster.down()
 }
