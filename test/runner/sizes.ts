@@ -17,6 +17,7 @@ export const ALWAYS_RUN: readonly string[] = [
   'manager/backups/backup-service',
   'manager/backups/restores',
   'manager/ca/join',
+  'manager/log-retention/retention',
   'manager/maintenance/reboot',
   'manager/orchestrator/failed-updates',
   'manager/orchestrator/replicated',
