@@ -2,7 +2,7 @@
 // The compiler alone allows them through transitive references. Also rejects cycles between the folders of a package.
 import { readdirSync, readFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
-import { folderLevelErrors } from './folder-levels.mjs'
+import { commonToolErrors, folderLevelErrors, managerDrawingErrors } from './folder-levels.mjs'
 
 const filesOf = (dir) => readdirSync(dir, { recursive: true, encoding: 'utf8' }).map((f) => join(dir, f))
 const all = filesOf('src')
@@ -30,6 +30,7 @@ for (const file of all.filter((f) => /\.(c?ts|tsx)$/.test(f))) {
       wrong.push(`${file} imports ${path}: ${project}/tsconfig.json does not name ${from}`)
   }
 }
-wrong.push(...folderLevelErrors(imports))
+wrong.push(...folderLevelErrors(imports), ...commonToolErrors(imports))
+wrong.push(...managerDrawingErrors(imports, readFileSync('docs/architecture.md', 'utf8')))
 if (wrong.length > 0) console.error(wrong.join('\n'))
 process.exit(wrong.length > 0 ? 1 : 0)

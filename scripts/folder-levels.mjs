@@ -41,3 +41,27 @@ export function folderLevelErrors(imports) {
   for (const folder of uses.keys()) visit([folder])
   return errors
 }
+
+/** Imports of the product's rules or the API's types by the general tools, which are the files directly in src/common. */
+export const commonToolErrors = (imports) =>
+  imports
+    .filter(
+      ([file, target]) => /^src\/common\/(?!index\.ts)[^/]+$/.test(file) && /^src\/common\/(rules|api)\//.test(target),
+    )
+    .map(([file, target]) => `${file} imports ${target}: move it to that folder, since it is no general tool`)
+
+/** Differences between the manager's imports and their drawing in `page`, the text of docs/architecture.md. */
+export function managerDrawingErrors(imports, page) {
+  const section = page.slice(page.indexOf('## The manager'))
+  const drawn = [...section.matchAll(/│ (.+)/g)].flatMap(([, row]) => row.split(/ +/).map((name) => `manager/${name}`))
+  const errors = new Set()
+  for (const [file, target] of imports) {
+    const from = folderOf(file)
+    const position = drawn.indexOf(from)
+    if (!from?.startsWith('manager/')) continue
+    if (position < 0) errors.add(`add ${from} to "The manager" in docs/architecture.md`)
+    else if (drawn.slice(0, position).includes(folderOf(target)))
+      errors.add(`${file} imports ${target}, which docs/architecture.md draws before ${from}`)
+  }
+  return [...errors]
+}

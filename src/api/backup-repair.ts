@@ -1,6 +1,6 @@
 import { JobResult, StartBackupRequest, type StartedRun, type StartedRuns } from '#proto'
-import { damageText } from '../common/backup-damage.js'
 import { ShoalError, unavailable } from '../common/index.js'
+import { damageText } from '../common/rules/backup-damage.js'
 import { type BackupApi, needsNewBackup, repairRemedy, volumeOfJob } from '../manager/index.js'
 import { followRuns, nameOf, type RunFollower } from './backup-progress.js'
 

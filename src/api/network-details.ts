@@ -1,7 +1,7 @@
 /** The parts of an inspected network that need more than its record. */
 import { ObjectKind, TaskState } from '#proto'
 import { isKind } from '../common/index.js'
-import { taskName } from '../common/task-template.js'
+import { taskName } from '../common/rules/task-template.js'
 import type { NetworkRecord } from '../overlay/index.js'
 import type { ApiModules } from './contract.js'
 import { localUsage, subnetStatus } from './convert/network-usage.js'

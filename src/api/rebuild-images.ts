@@ -1,5 +1,5 @@
 import type { BackupImage, BackupRepository, RepositoryFinding } from '#proto'
-import { type ImageRestore, shownImage } from '../common/backup-images.js'
+import { type ImageRestore, shownImage } from '../common/rules/backup-images.js'
 import type { ProgressMessage } from '../runtime/index.js'
 import type { BackupBackend } from './contract.js'
 

@@ -1,7 +1,7 @@
 import { FindImageResponse } from '#proto'
 import { forbidden, isKind, ShoalError, unlessAborted } from '../common/index.js'
 import { printable } from '../common/printable.js'
-import { foreignImageMessage } from '../common/stack-image.js'
+import { foreignImageMessage } from '../common/rules/stack-image.js'
 import type { Descriptor, Image, RemoteImage } from '../runtime/index.js'
 import { parseReference, repositoryOf, withDefaultTag } from '../runtime/index.js'
 import type { ApiModules } from './contract.js'

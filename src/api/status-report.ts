@@ -1,7 +1,7 @@
 import type { ProblemJson, StatusJson, StatusVolumeJson } from '../common/api/status.js'
-import { isExpectedToRecover } from '../common/incidents.js'
 import { isOutOfSpace, rfc3339, STACK_LABEL, unavailable } from '../common/index.js'
-import { severityOf } from '../common/problem-kinds.js'
+import { isExpectedToRecover } from '../common/rules/incidents.js'
+import { severityOf } from '../common/rules/problem-kinds.js'
 import type { ContainerView } from '../engine/index.js'
 import {
   type ActiveProblem,

@@ -1,6 +1,6 @@
 import { Agent, type AgentOptions, type IncomingMessage, request } from 'node:http'
 import { Duplex, type Readable } from 'node:stream'
-import { atLeast, BASELINE_API_VERSION } from '../common/api-version.js'
+import { atLeast, BASELINE_API_VERSION } from '../common/api/api-version.js'
 import {
   ApiError,
   type CallOptions,
@@ -8,10 +8,10 @@ import {
   isUnknownRoute,
   type QueryValue,
   ShoalOnlyError,
-} from '../common/engine-client.js'
+} from '../common/api/engine-client.js'
 import { parseJson, stringifyJson } from '../common/exact-json.js'
-import { LOG_DRIVERS } from '../common/log-drivers.js'
 import { printable } from '../common/printable.js'
+import { LOG_DRIVERS } from '../common/rules/log-drivers.js'
 import { readOptionalConfig } from './config-file.js'
 import { type Dialer, dialerFor, socketOf } from './dial.js'
 import type { Failover } from './failover.js'

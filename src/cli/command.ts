@@ -13,7 +13,7 @@ import { compile } from './format/template.js'
 import { type OutputMode, templateMode } from './output.js'
 import { readLine } from './stdin.js'
 
-export { jsonObjects } from '../common/engine-client.js'
+export { jsonObjects } from '../common/api/engine-client.js'
 export { Exit, readLine }
 
 /** The context of every command: a lazily created API client, and the output streams. */

@@ -4,8 +4,8 @@ import { request } from 'node:http'
 import type { Socket } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { json } from 'node:stream/consumers'
+import { ApiError } from '../common/api/engine-client.js'
 import type { Clock } from '../common/clock.js'
-import { ApiError } from '../common/engine-client.js'
 
 /** How long a manager may be silent before the next one is probed too, in ms. */
 export const NEXT_HOST_DELAY_MS = 3000

@@ -1,4 +1,4 @@
-import { atLeast, BASELINE_API_VERSION } from '../common/api-version.js'
+import { atLeast, BASELINE_API_VERSION } from '../common/api/api-version.js'
 import { Exit } from '../common/exit.js'
 
 const VERSION = /^\d+\.\d+$/

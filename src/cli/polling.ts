@@ -1,8 +1,8 @@
 // What the commands that wait for the cluster have in common.
 
+import { ApiError, type CallOptions, type EngineClient } from '../common/api/engine-client.js'
 import type { NodeJson } from '../common/api/node.js'
 import { type Clock, systemClock } from '../common/clock.js'
-import { ApiError, type CallOptions, type EngineClient } from '../common/engine-client.js'
 import { Exit } from '../common/exit.js'
 import { printable } from '../common/printable.js'
 

@@ -1,4 +1,4 @@
-import { SHOAL_0_2_0 } from '../common/features.js'
+import { SHOAL_0_2_0 } from '../common/rules/features.js'
 import type { Api } from './api.js'
 import { Exit } from './command.js'
 

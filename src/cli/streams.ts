@@ -1,14 +1,14 @@
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import type { Duplex } from 'node:stream'
-import { demux } from '../common/engine-client.js'
+import { demux } from '../common/api/engine-client.js'
 import { Exit } from './command.js'
 import { readOptionalConfig } from './config-file.js'
 
 export { demux }
 
 /** A connection to a container's streams. */
-export interface Session {
+export interface AttachedStreams {
   readonly socket: Duplex
   readonly tty: boolean
   readonly stdin: boolean
@@ -54,7 +54,7 @@ export function detachWatch(keys: readonly number[]): (typed: Buffer) => { pass:
  * tty, the terminal is put into raw mode and the container's terminal follows its size.
  */
 export async function streamTerminal(
-  s: Session,
+  s: AttachedStreams,
   resize: (width: number, height: number) => Promise<unknown>,
 ): Promise<'ended' | 'detached'> {
   const keys = detachBytes(s.detachKeys || readOptionalConfig().detachKeys || 'ctrl-p,ctrl-q')

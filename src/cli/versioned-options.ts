@@ -1,6 +1,6 @@
 // The API version that each option of a request needs, from Docker's API changelog. Daemons ignore what they do not know.
-import { atLeast, BASELINE_API_VERSION } from '../common/api-version.js'
-import type { CallOptions } from '../common/engine-client.js'
+import { atLeast, BASELINE_API_VERSION } from '../common/api/api-version.js'
+import type { CallOptions } from '../common/api/engine-client.js'
 import { Exit } from '../common/exit.js'
 import type { Negotiation } from './negotiation.js'
 

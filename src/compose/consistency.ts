@@ -1,6 +1,6 @@
 import { isImageReference } from '../common/image-reference.js'
 import type { Int64 } from '../common/int64.js'
-import { SECRET_ENV_LABEL, usesSecretEnv } from '../common/secret-env.js'
+import { SECRET_ENV_LABEL, usesSecretEnv } from '../common/rules/secret-env.js'
 import { MAX_DEPENDENCY_DEPTH } from './limits.js'
 import type { Service } from './model.js'
 import type { Project } from './project.js'

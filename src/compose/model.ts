@@ -1,4 +1,4 @@
-import type { ComposeOptionsJson } from '../common/compose-options.js'
+import type { ComposeOptionsJson } from '../common/api/compose-options.js'
 import { list, map, struct, type TypeOf } from './schema.js'
 import * as parts from './service-fields.js'
 import {

@@ -1,5 +1,5 @@
 import { posix } from 'node:path'
-import { isCdiName } from '../common/cdi-name.js'
+import { isCdiName } from '../common/rules/cdi-name.js'
 import { type DocumentPath, type Mapping, mapping } from './tree.js'
 
 const PROPAGATION = ['rprivate', 'private', 'rshared', 'shared', 'rslave', 'slave']

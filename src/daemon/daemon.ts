@@ -4,9 +4,9 @@ import { type Alert, TunnelEndpoint } from '#proto'
 import { type Api, createApi, isTaskContainer, type SystemInfo } from '../api/index.js'
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
-import { isGatewayContainer } from '../common/gateway.js'
 import { type Clock, DOCKER_VERSION, Quarantine, systemClock, systemRng, unavailable } from '../common/index.js'
 import type { Logger, RootLogger } from '../common/log.js'
+import { isGatewayContainer } from '../common/rules/gateway.js'
 import {
   createEngine,
   createPlugins,

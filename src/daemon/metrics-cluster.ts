@@ -3,7 +3,7 @@ import { Counter, Gauge, type Registry } from 'prom-client'
 import { NodeState, TaskState } from '#proto'
 import { NODE_STATES, PROTECTION_CONDITIONS, stateName } from '../api/index.js'
 import { printable } from '../common/printable.js'
-import { PROBLEM_KINDS, PROBLEMS } from '../common/problem-kinds.js'
+import { PROBLEM_KINDS, PROBLEMS } from '../common/rules/problem-kinds.js'
 import { type ClusterStatus, incidentsOf, listProtection, type ServiceSummary } from '../manager/index.js'
 
 /** Adds a manager's status to the registry of one scrape, so that removed services leave no series. */

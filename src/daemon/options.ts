@@ -1,7 +1,7 @@
 import { Command, Option } from 'commander'
 import { invalid, type ProxySettings, stringifyJson } from '../common/index.js'
 import type { LogLevel } from '../common/log.js'
-import { parseLogRetention } from '../common/log-retention.js'
+import { parseLogRetention } from '../common/rules/log-retention.js'
 import { type BuildCacheLimits, systemdRoot } from '../runtime/index.js'
 import { type BuilderSetting, buildCacheLimits } from './build-cache.js'
 import { type CgroupPlan, planCgroups } from './cgroups.js'

@@ -1,7 +1,7 @@
 import type { ClusterBackend } from '../api/index.js'
-import { digestIn } from '../common/backup-images.js'
 import { type Clock, type Timer, unlessAborted } from '../common/index.js'
 import type { Logger } from '../common/log.js'
+import { digestIn } from '../common/rules/backup-images.js'
 import { retainedProjectFiles } from '../manager/index.js'
 
 /** How often a manager compares its images with the stacks' revisions. That needs no request to another node. */

@@ -1,5 +1,5 @@
 // What a user may do in the dashboard. The page hides the rest, and the server refuses it. The engine checks it again.
-import { matchesAnyStack } from '../common/stack-pattern.js'
+import { matchesAnyStack } from '../common/rules/stack-pattern.js'
 import type { UserView } from './protocol.js'
 
 export const isAdmin = (user: UserView): boolean => user.role === 'admin'

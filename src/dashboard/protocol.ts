@@ -28,7 +28,7 @@ export const ENGINE_PATHS: readonly RegExp[] = [
   /^\/shoal\/timeline$/,
 ]
 
-export interface Session {
+export interface DashboardSession {
   /** The engine's address or the context's name, for display. */
   readonly engine: string
   /** No actions and no terminal. */

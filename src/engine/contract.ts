@@ -1,6 +1,6 @@
 import type { Readable, Writable } from 'node:stream'
 import type { Int64, UserMaps } from '../common/index.js'
-import type { SecretVariable } from '../common/secret-env.js'
+import type { SecretVariable } from '../common/rules/secret-env.js'
 import type { EndpointRecord, NetworkService, PortPublication } from '../overlay/index.js'
 import type { Digest, ImageService, RootfsPlan, SnapshotService, VolumeService } from '../runtime/index.js'
 import type {

@@ -24,7 +24,7 @@ import {
 } from './workloads.js'
 
 /** What a command needs from its caller. */
-export interface Session {
+export interface CommandContext {
   readonly clock: Clock
   print(line: string): void
   warn(text: string): void
@@ -69,7 +69,7 @@ function cleanUpOnExit(name: string): () => void {
 export async function createLab(
   { plan, links }: Desired,
   engine: string,
-  session: Session,
+  session: CommandContext,
   onFormed: () => void,
 ): Promise<Lab> {
   const { clock, print } = session
@@ -109,7 +109,7 @@ export async function createLab(
 }
 
 /** Changes a lab to match its file. Hosts that are off are started. The caller holds `lab.exclusive`. */
-export async function updateLab(lab: Lab, { plan, links }: Desired, session: Session): Promise<void> {
+export async function updateLab(lab: Lab, { plan, links }: Desired, session: CommandContext): Promise<void> {
   const { print } = session
   const before = lab.plan
   const { added, removed, resized, reconfigured } = diffHosts(before, plan)

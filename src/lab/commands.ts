@@ -6,7 +6,7 @@ import { resolve } from 'node:path'
 import { systemClock } from '../common/clock.js'
 import { conflict, invalid, notFound } from '../common/errors.js'
 import { parseHostPort } from '../common/host-port.js'
-import { createLab, currentManager, removeIfAbandoned, type Session, updateLab } from './apply.js'
+import { type CommandContext, createLab, currentManager, removeIfAbandoned, updateLab } from './apply.js'
 import { enginePath, SHOALD, shoalCommand } from './binaries.js'
 import { execCgroup } from './exec-cgroup.js'
 import { addFault, checkEndpoints, type FaultSpec, healBetween } from './faults.js'
@@ -47,7 +47,7 @@ import { loadImages, looksLikeFile } from './workloads.js'
 type Print = (line: string) => void
 
 /** What the command line provides. */
-export type Terminal = Omit<Session, 'clock'>
+export type Terminal = Omit<CommandContext, 'clock'>
 
 /** The docker context of a lab, which the command line keeps. */
 export interface Contexts {

@@ -1,8 +1,8 @@
 import { join } from 'node:path'
-import type { DataPathName } from '../common/data-path.js'
 import { invalid } from '../common/errors.js'
 import { joinHostPort } from '../common/host-port.js'
 import { canonicalIp } from '../common/ip.js'
+import type { DataPathName } from '../common/rules/data-path.js'
 import { workerNumber } from './simulator-files.js'
 
 /** The roles of hosts. One with `none` has a daemon, and is not part of the swarm. */

@@ -216,8 +216,6 @@ export interface AlertApi {
   silences(): Promise<readonly AlertSilence[]>
 }
 
-export type UsageApi = FeatureApis['usage']
-export type StackApi = FeatureApis['stacks']
 export type BackupApi = FeatureApis['backups']
 
 /** A running manager of the cluster. */

@@ -62,9 +62,9 @@ export type FeatureApis = {
 }
 
 /** The manager's features by name. Admission checks and problem rules run in this order. */
-export const FEATURES: readonly (readonly [string, Feature])[] = Object.entries(BY_NAME)
+export const MANAGER_FEATURES: readonly (readonly [string, Feature])[] = Object.entries(BY_NAME)
 
-export const ADMISSIONS: readonly Admission[] = FEATURES.flatMap(([, feature]) => feature.admission ?? [])
+export const ADMISSIONS: readonly Admission[] = MANAGER_FEATURES.flatMap(([, feature]) => feature.admission ?? [])
 
 /** The features of one manager. */
 export class RunningFeatures {
@@ -75,7 +75,7 @@ export class RunningFeatures {
 
   constructor(modules: ApiModules) {
     this.#lookUpImage = modules.lookUpImage
-    for (const [name, { api }] of FEATURES) if (api) this.#apis.set(name, api.create(modules))
+    for (const [name, { api }] of MANAGER_FEATURES) if (api) this.#apis.set(name, api.create(modules))
     this.apis = Object.fromEntries(this.#apis) as unknown as FeatureApis
   }
 
@@ -84,7 +84,7 @@ export class RunningFeatures {
   }
 
   startLoops(modules: LoopModules, term: Term): void {
-    for (const [name, feature] of FEATURES)
+    for (const [name, feature] of MANAGER_FEATURES)
       term.add(name, ...(feature.startLoops?.(modules, this.#apis.get(name)) ?? []))
     term.add('images', new TagRecorder({ ...modules, lookUpImage: this.#lookUpImage }))
   }

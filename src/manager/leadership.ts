@@ -37,7 +37,7 @@ export interface LeadershipModules {
 }
 
 /** Starts and stops the components that run only on the leader, as Raft reports changes of leadership. */
-export class Leadership {
+export class LeaderSupervisor {
   /** The present term, or the last one. */
   #term: Term | null = null
   #tracker: NodeLivenessTracker | null = null

@@ -1,5 +1,5 @@
 import type { DialGrpc } from '../common/grpc/index.js'
-import { extraPeriodMs } from '../common/heartbeat.js'
+import { extraPeriodMs } from '../common/rules/heartbeat.js'
 import { grantedPeriodMs } from './dispatcher/heartbeat-times.js'
 import type { Store } from './store/index.js'
 

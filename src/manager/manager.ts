@@ -41,13 +41,13 @@ import type {
 } from './contract.js'
 import { controlHandlers, ForwardingControl, LeaderControl, userControlHandlers } from './control/index.js'
 import { Dispatcher, Reporter } from './dispatcher/index.js'
-import { ADMISSIONS, FEATURES, type FeatureApis, RunningFeatures } from './features.js'
+import { ADMISSIONS, type FeatureApis, MANAGER_FEATURES, RunningFeatures } from './features.js'
 import { SegmentStore } from './history/index.js'
 import { ImageLocator } from './images/index.js'
 import { type Listener, type ManagerIo, type ServiceRegistry, SYSTEM_IO } from './io.js'
 import { AutolockReconciler } from './keys/index.js'
 import { LeaderConnection } from './leader/index.js'
-import { Leadership } from './leadership.js'
+import { LeaderSupervisor } from './leadership.js'
 import { withHostnames } from './log-hostnames.js'
 import { LogBroker } from './logs/index.js'
 import { managerDialer } from './manager-dialer.js'
@@ -75,7 +75,7 @@ export const createManager = (options: ManagerOptions, modules: ManagerModules):
 interface Components {
   readonly raft: RaftNode
   readonly link: LeaderConnection
-  readonly leadership: Leadership
+  readonly leadership: LeaderSupervisor
   readonly reporter: Reporter
   readonly dispatcher: Dispatcher
   readonly autolock: AutolockReconciler
@@ -387,7 +387,7 @@ class SwarmManager implements Manager {
     late(serviceDefinition(Reach), (p) => p.services.tunnels)
     late(serviceDefinition(Images), (p) => p.services.images)
     late(serviceDefinition(Secrets), (p) => p.services.secrets)
-    for (const [name, { api }] of FEATURES)
+    for (const [name, { api }] of MANAGER_FEATURES)
       if (api) late(serviceDefinition(api.service), (p) => p.features.handlers(name))
   }
 
@@ -498,7 +498,7 @@ class SwarmManager implements Manager {
       (id) => store.view().get('node', id)?.description?.hostname,
       dial,
     )
-    const leadership: Leadership = new Leadership({
+    const leadership: LeaderSupervisor = new LeaderSupervisor({
       store,
       raft,
       link,

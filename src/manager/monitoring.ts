@@ -9,7 +9,7 @@ import { ChangeTracker } from './change-tracker.js'
 import { CommitMonitor } from './commit-monitor.js'
 import type { Monitoring, NodeIdentity } from './contract.js'
 import { grantedPeriodMs, unresponsiveMs } from './dispatcher/heartbeat-times.js'
-import { FEATURES } from './features.js'
+import { MANAGER_FEATURES } from './features.js'
 import { networkProblems } from './ipam/problems.js'
 import type { LeaderCallModules, LeaderConnection } from './leader/index.js'
 import {
@@ -81,7 +81,7 @@ export class MonitoringComponents implements Monitoring {
       publishedPortProblems,
       containerProblems,
       divertedRouteProblems,
-      ...FEATURES.flatMap(([, feature]) => feature.problems ?? []),
+      ...MANAGER_FEATURES.flatMap(([, feature]) => feature.problems ?? []),
       networkProblems,
       receiverProblems,
     ]

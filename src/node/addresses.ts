@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs'
 import { createServer, isIP, isIPv4 } from 'node:net'
 import { networkInterfaces } from 'node:os'
 import type { SwarmMoveRequest } from '../api/index.js'
-import { isDataPathAddress } from '../common/data-path.js'
 import { hostOf, isUnspecified, joinHostPort, parseHostPort, splitHostPort } from '../common/host-port.js'
 import { invalid } from '../common/index.js'
 import { canonicalIp, isV6, parseIp } from '../common/ip.js'
+import { isDataPathAddress } from '../common/rules/data-path.js'
 import type { NodeState } from './node-state-store.js'
 
 /** IFA_F_TEMPORARY, IFA_F_DADFAILED and IFA_F_DEPRECATED of linux/if_addr.h. */

@@ -3,7 +3,7 @@ import type { Logger } from '../common/log.js'
 import type { CaClient, NodeIdentity } from '../manager/index.js'
 import { CertificateValidity, renewalTime } from './certificate-validity.js'
 import type { ManagerSupervisor } from './manager-supervisor.js'
-import type { Membership } from './membership.js'
+import type { SwarmMembership } from './membership.js'
 
 /** What renewals need of the node. */
 export interface CertificateRenewerModules {
@@ -11,7 +11,7 @@ export interface CertificateRenewerModules {
   readonly rng: Rng
   readonly logger: Logger
   readonly ca: CaClient
-  readonly node: Membership
+  readonly node: SwarmMembership
   readonly supervisor: ManagerSupervisor
 }
 

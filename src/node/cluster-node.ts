@@ -32,7 +32,7 @@ import { DataPathMonitor } from './data-path-monitor.js'
 import { DisasterRecovery } from './disaster-recovery.js'
 import { SwarmJoin } from './join.js'
 import { ManagerSupervisor } from './manager-supervisor.js'
-import { Membership } from './membership.js'
+import { SwarmMembership } from './membership.js'
 import { type Facts, Reconciler } from './reconciler.js'
 import { type HostModules, managerAddresses, managerCount, NodeRunner } from './runner.js'
 import { IS_WORKER, LOCKED, NOT_IN_SWARM, RAFT_LOG_MISSING, WRONG_UNLOCK_KEY } from './swarm-messages.js'
@@ -87,7 +87,7 @@ export interface ClusterNodeModules extends HostModules {
  *     |               | networks left, rest wiped | less of them                          | the same                                            |
  */
 export class ClusterNode implements ClusterBackend {
-  readonly #node: Membership
+  readonly #node: SwarmMembership
   readonly #supervisor: ManagerSupervisor
   readonly #certificate: CertificateRenewer
   readonly #reconciler: Reconciler
@@ -101,7 +101,7 @@ export class ClusterNode implements ClusterBackend {
     options: ClusterNodeOptions,
     private readonly deps: ClusterNodeModules,
   ) {
-    const node = new Membership(options.dir)
+    const node = new SwarmMembership(options.dir)
     const supervisor = new ManagerSupervisor({ dir: options.dir, tickMs: options.tickMs }, { ...deps, node })
     const shared = { ...deps, node, supervisor }
     const certificate = new CertificateRenewer(shared)
@@ -198,7 +198,7 @@ export class ClusterNode implements ClusterBackend {
 
   // ---------------------------------------------------------------------------------------------- state
 
-  #status(): Pick<Membership, 'status' | 'error'> {
+  #status(): Pick<SwarmMembership, 'status' | 'error'> {
     const node = this.#node
     const lacksLog =
       node.status === 'active' && node.identity?.role === 'manager' && this.#supervisor.state === 'absent'

@@ -1,9 +1,9 @@
 import type { NodeNetworkStatus } from '#proto'
-import { PROBE_INTERVAL_MS } from '../common/data-path-probes.js'
 import { type Clock, Emitter, type Timer } from '../common/index.js'
 import type { Logger } from '../common/log.js'
+import { PROBE_INTERVAL_MS } from '../common/rules/data-path-probes.js'
 import type { NetworkService, PeerProbe } from '../overlay/index.js'
-import type { Membership } from './membership.js'
+import type { SwarmMembership } from './membership.js'
 
 /** A peer is reported when this many rounds in a row have failed. */
 const FAILURES_MIN = 3
@@ -19,7 +19,7 @@ export interface DataPathMonitorModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly networks: Pick<NetworkService, 'probePeers' | 'unservedPorts' | 'divertingInterface' | 'dataPathError'>
-  readonly node: Pick<Membership, 'agent' | 'state'>
+  readonly node: Pick<SwarmMembership, 'agent' | 'state'>
 }
 
 const keyOf = ({ nodeId, isTunnel }: PeerProbe): string => `${nodeId} ${isTunnel}`

@@ -1,7 +1,7 @@
 // The data path of a swarm that this node creates, continues or restores.
 import { DataPath, DataPathMode } from '#proto'
-import { DATA_PATH_MODES, INSTALL_WIREGUARD } from '../common/data-path.js'
 import { conflict } from '../common/index.js'
+import { DATA_PATH_MODES, INSTALL_WIREGUARD } from '../common/rules/data-path.js'
 import type { NetworkService } from '../overlay/index.js'
 
 /** The path MTU of a swarm with the WireGuard data path, unless the operator gives another. */

@@ -8,7 +8,7 @@ import { checkHost, checkUnchanged } from './data-path.js'
 import { requireLogSpace } from './disk-space.js'
 import type { SwarmJoin } from './join.js'
 import type { ManagerSupervisor } from './manager-supervisor.js'
-import type { Membership } from './membership.js'
+import type { SwarmMembership } from './membership.js'
 import { type NodeState, NodeStateStore } from './node-state-store.js'
 import { managerCount, type NodeRunner } from './runner.js'
 import { LOCKED, NO_SWARM, NOT_IN_SWARM } from './swarm-messages.js'
@@ -19,7 +19,7 @@ export interface DisasterRecoveryModules {
   readonly rng: Rng
   readonly logger: Logger
   readonly networks: Pick<NetworkService, 'dataPath' | 'hasWireGuard'>
-  readonly node: Membership
+  readonly node: SwarmMembership
   readonly supervisor: ManagerSupervisor
   readonly runner: NodeRunner
   readonly swarmJoin: SwarmJoin

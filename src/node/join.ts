@@ -15,7 +15,7 @@ import type { CertificateRenewer } from './certificate-renewer.js'
 import { checkHost, newDataPath } from './data-path.js'
 import { requireLogSpace } from './disk-space.js'
 import type { ManagerSupervisor } from './manager-supervisor.js'
-import type { Membership } from './membership.js'
+import type { SwarmMembership } from './membership.js'
 import type { NodeState } from './node-state-store.js'
 import { joinTimeout, type NodeRunner } from './runner.js'
 import { IN_SWARM, LEAVE_LOCKED, leaveWarning, NO_SWARM } from './swarm-messages.js'
@@ -33,7 +33,7 @@ export interface SwarmJoinModules {
   readonly logger: Logger
   readonly ca: CaClient
   readonly networks: Pick<NetworkService, 'hostRoutes' | 'hasWireGuard'>
-  readonly node: Membership
+  readonly node: SwarmMembership
   readonly supervisor: ManagerSupervisor
   readonly certificate: CertificateRenewer
   readonly runner: NodeRunner

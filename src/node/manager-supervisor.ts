@@ -7,7 +7,7 @@ import { forgetRaftState } from '../raft/index.js'
 import { bindAddress } from './addresses.js'
 import { type ClusterEvent, watchClusterEvents } from './cluster-events.js'
 import { diskFullMessage, hasLogSpace } from './disk-space.js'
-import type { Membership } from './membership.js'
+import type { SwarmMembership } from './membership.js'
 import type { ManagerState } from './reconciler.js'
 import { RAFT_LOG_MISSING } from './swarm-messages.js'
 
@@ -26,7 +26,7 @@ export interface ManagerSupervisorModules {
   readonly publish: (event: ClusterEvent) => void
   readonly createManager: (options: ManagerOptions, modules: ManagerModules) => Manager
   readonly secretDriver: NonNullable<ManagerModules['secretDriver']>
-  readonly node: Membership
+  readonly node: SwarmMembership
 }
 
 /**

@@ -6,7 +6,7 @@ import { type NodeState, NodeStateStore } from './node-state-store.js'
 import type { Desired } from './reconciler.js'
 
 /** This host's swarm membership. The node's components share it, and change it under one mutex. */
-export class Membership {
+export class SwarmMembership {
   /** The node's state as it is on disk. Null while the node is in no swarm. */
   state: NodeState | null = null
   identity: NodeIdentity | null = null

@@ -14,7 +14,7 @@ import {
 } from '../worker/index.js'
 import type { CertificateRenewer } from './certificate-renewer.js'
 import type { ManagerSupervisor } from './manager-supervisor.js'
-import type { Membership } from './membership.js'
+import type { SwarmMembership } from './membership.js'
 import { desiredOf } from './reconciler.js'
 import { JOIN_TIMEOUT } from './swarm-messages.js'
 
@@ -46,7 +46,7 @@ export interface HostModules {
 /** What running a member of a swarm needs of the node. */
 export interface NodeRunnerModules extends HostModules {
   readonly createAgent: (options: AgentOptions, modules: AgentModules) => Agent
-  readonly node: Membership
+  readonly node: SwarmMembership
   readonly supervisor: ManagerSupervisor
   readonly certificate: CertificateRenewer
   readonly onSessionFailed: () => void
@@ -212,10 +212,10 @@ export class NodeRunner {
 }
 
 /** The managers that the agent may have its session with; the one of its own process comes first. */
-export const managerAddresses = (node: Membership, supervisor: ManagerSupervisor): string[] => [
+export const managerAddresses = (node: SwarmMembership, supervisor: ManagerSupervisor): string[] => [
   ...new Set([...(supervisor.manager ? [node.localAddress] : []), ...node.managers]),
 ]
 
 /** How many managers the cluster has, including those that are joining, as far as this node knows. */
-export const managerCount = (node: Membership, { manager }: ManagerSupervisor): number =>
+export const managerCount = (node: SwarmMembership, { manager }: ManagerSupervisor): number =>
   manager?.isStarted ? manager.status().members.length : Math.max(1, node.managers.length)

@@ -23,7 +23,7 @@ import { PREDEFINED } from './network-validation.js'
 import type { ClusterView } from './probes/data-path-probes.js'
 import { SandboxProvisioner } from './sandbox-provisioner.js'
 import { type ForwardingPlan, forwardingPlan, keysFor } from './swarm/forwarding-plan.js'
-import { Membership, type Self } from './swarm/membership.js'
+import { NetworkMembership, type Self } from './swarm/membership.js'
 import { type Entry, ownAddresses, type SavedNetwork, savedAs, vnisOf } from './swarm/network-entry.js'
 import {
   addNames,
@@ -73,7 +73,7 @@ const UNKNOWN: NetworkChange = { died: [], revived: [], touched: null }
 export class ClusterNetworks implements ClusterNetworkProvider {
   readonly #entries = new Map<string, Entry>()
   readonly #store: NetworkStore<SavedNetwork>
-  readonly #membership: Membership
+  readonly #membership: NetworkMembership
   readonly #provisioner: SandboxProvisioner
   /** Timers that remove a network unless a container has joined, by network id. */
   readonly #unused = new Map<string, Timer>()
@@ -104,7 +104,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
       () => this.#membership.usesWireGuard,
     )
     this.#store = new NetworkStore(join(ctx.options.root, 'cluster'), ctx.log)
-    this.#membership = new Membership(ctx)
+    this.#membership = new NetworkMembership(ctx)
     this.#provisioner = new SandboxProvisioner(ctx, {
       tunnels: this.tunnels,
       mesh,
@@ -295,7 +295,7 @@ export class ClusterNetworks implements ClusterNetworkProvider {
     return this.#membership.members.length + this.#membership.otherFamily.length
   }
 
-  get membership(): Pick<Membership, 'self' | 'members' | 'otherFamily'> {
+  get membership(): Pick<NetworkMembership, 'self' | 'members' | 'otherFamily'> {
     return this.#membership
   }
 

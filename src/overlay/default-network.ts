@@ -1,5 +1,5 @@
-import { DEFAULT_ADDRESS_POOLS, DOCKER_SUBNET } from '../common/address-pools.js'
 import { invalid } from '../common/index.js'
+import { DEFAULT_ADDRESS_POOLS, DOCKER_SUBNET } from '../common/rules/address-pools.js'
 import type { BridgeConflicts } from './bridge-conflicts.js'
 import { BRIDGE_OPTION, bridgeName, DOCKERS_BRIDGES, defaultBridge } from './bridge-options.js'
 import type { OverlayContext } from './context.js'

@@ -1,6 +1,6 @@
 import { createSocket } from 'node:dgram'
 import { once } from 'node:events'
-import { DIVERTED_ROUTES_REMEDY } from '../common/data-path-probes.js'
+import { DIVERTED_ROUTES_REMEDY } from '../common/rules/data-path-probes.js'
 import type { NetworkProblem } from './contract.js'
 import type { NetNative } from './native.js'
 

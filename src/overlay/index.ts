@@ -1,4 +1,4 @@
-export { DEFAULT_ADDRESS_POOLS } from '../common/address-pools.js'
+export { DEFAULT_ADDRESS_POOLS } from '../common/rules/address-pools.js'
 export { defaultBridge } from './bridge-options.js'
 export { connectInNamespace } from './connect.js'
 export type { OverlayModules } from './context.js'

@@ -1,5 +1,5 @@
-import { DEFAULT_ADDRESS_POOLS } from '../common/address-pools.js'
 import { invalid } from '../common/index.js'
+import { DEFAULT_ADDRESS_POOLS } from '../common/rules/address-pools.js'
 import { parseCidr } from './ip.js'
 import { nativeProgram } from './native.js'
 

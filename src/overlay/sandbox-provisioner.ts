@@ -7,7 +7,7 @@ import { type EncryptedOverlays, gateways, INGRESS_GATEWAYS, NO_ENCRYPTION } fro
 import { isV6 } from './ip.js'
 import { tunnelMtu } from './mtu.js'
 import { PROBE_VNIS } from './probes/probe-network.js'
-import type { Membership } from './swarm/membership.js'
+import type { NetworkMembership } from './swarm/membership.js'
 import type { Entry } from './swarm/network-entry.js'
 import { isEncrypted, isNodeLocal } from './swarm/network-state.js'
 import { OverlaySandbox } from './swarm/overlay-sandbox.js'
@@ -15,7 +15,7 @@ import { type Segment, segmentsOf } from './swarm/segments.js'
 import { sameVxlanConfig, underlayMtu, vxlanConfigOf } from './swarm/underlay.js'
 
 export interface SandboxProvisionerModules {
-  readonly membership: Membership
+  readonly membership: NetworkMembership
   readonly tunnels: Tunnels
   readonly mesh: IngressMesh
   /** All networks that this node knows. */

@@ -1,7 +1,7 @@
 import { ContainerCondition, FailingContainer } from '#proto'
-import { isGatewayContainer } from '../common/gateway.js'
 import type { Clock } from '../common/index.js'
 import { truncated } from '../common/printable.js'
+import { isGatewayContainer } from '../common/rules/gateway.js'
 import type { ContainerService, ContainerView } from '../engine/index.js'
 import type { Executor } from './contract.js'
 import { TASK_LABEL } from './task-label.js'

@@ -1,4 +1,4 @@
-import { extraPeriodMs, HEARTBEAT_PERIOD_MIN_MS } from '../common/heartbeat.js'
+import { extraPeriodMs, HEARTBEAT_PERIOD_MIN_MS } from '../common/rules/heartbeat.js'
 
 /** How often to check whether the node's description (CPUs, labels, plugins) has changed, in ms. */
 export const DESCRIBE_INTERVAL_MS = 20_000

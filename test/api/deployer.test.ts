@@ -1,7 +1,7 @@
 // A deployer's requests and commands, through a follower.
 import test, { type ExecutionContext } from 'ava'
 import { Caller, ObjectKind, RemoveRequest, UpdateRequest, UserRole } from '#proto'
-import { FEATURES } from '../../src/common/features.js'
+import { FEATURES } from '../../src/common/rules/features.js'
 import { FakeAgent, isReady } from '../manager/lab.js'
 import { DOCKERS } from '../support/docker-clients.js'
 import type { Result } from '../support/run.js'

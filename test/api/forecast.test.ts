@@ -1,5 +1,5 @@
 import test from 'ava'
-import type { Forecast } from '../../src/common/forecast.js'
+import type { Forecast } from '../../src/common/api/forecast.js'
 import { serviceBody, Team } from './team.js'
 
 test('node what-if shows a deployer only its own stacks, and refuses unknown nodes', async (t) => {

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { Poller } from '../../src/cli/polling.js'
 import { type Operation, waitForOperation } from '../../src/cli/swarm/maintenance-progress.js'
-import { ApiError } from '../../src/common/engine-client.js'
+import { ApiError } from '../../src/common/api/engine-client.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 
 const operation = (

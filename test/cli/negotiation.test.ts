@@ -8,7 +8,7 @@ import { buffer, text } from 'node:stream/consumers'
 import test, { type ExecutionContext } from 'ava'
 import { Api } from '../../src/cli/api.js'
 import { Negotiation } from '../../src/cli/negotiation.js'
-import { isUnknownRoute } from '../../src/common/engine-client.js'
+import { isUnknownRoute } from '../../src/common/api/engine-client.js'
 
 const hash = (bytes: Buffer): string => createHash('sha256').update(bytes).digest('hex')
 

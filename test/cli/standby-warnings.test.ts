@@ -1,6 +1,6 @@
 import test from 'ava'
 import { standbyWarnings } from '../../src/cli/stack/label-warnings.js'
-import { droppedStandbyWarnings } from '../../src/common/volume-standby.js'
+import { droppedStandbyWarnings } from '../../src/common/rules/volume-standby.js'
 import type { ServiceStep } from '../../src/compose/stack/index.js'
 
 test('a dry run names each label of a standby that the file leaves out', (t) => {

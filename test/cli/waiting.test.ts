@@ -8,7 +8,7 @@ import { convergeService } from '../../src/cli/stack/fallback/converge.js'
 import { StackWatcher } from '../../src/cli/stack/fallback/watch.js'
 import { waitForRemovedTasks } from '../../src/cli/stack/removed-tasks.js'
 import { waitForRotation } from '../../src/cli/swarm/ca.js'
-import { ApiError, type CallOptions } from '../../src/common/engine-client.js'
+import { ApiError, type CallOptions } from '../../src/common/api/engine-client.js'
 import type { Service, ServiceSpec, Task } from '../../src/compose/stack/index.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 

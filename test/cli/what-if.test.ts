@@ -1,6 +1,6 @@
 import test from 'ava'
 import { forecastText } from '../../src/cli/node/what-if.js'
-import type { FailureForecast, Reason } from '../../src/common/forecast.js'
+import type { FailureForecast, Reason } from '../../src/common/api/forecast.js'
 
 const IMPACT = { Outcome: 'needs an operator', DowntimeSeconds: null, MaxLossSeconds: 0 } as const
 const NO_MEMORY: Reason = { Kind: 'resources', Cause: 'no node has the memory', Remedy: 'add a node' }

@@ -2,7 +2,12 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { compile } from '../../src/common/go-template.js'
-import { checkPayloadSyntax, checkTemplate, expandPayload, expandTemplate } from '../../src/common/swarm-template.js'
+import {
+  checkPayloadSyntax,
+  checkTemplate,
+  expandPayload,
+  expandTemplate,
+} from '../../src/common/rules/swarm-template.js'
 
 const values = {
   Service: { Name: 'web', Labels: { tier: 'front', 'a.b': 'dotted', empty: '' } },

@@ -5,7 +5,6 @@ import test, { type ExecutionContext } from 'ava'
 import { extract } from 'tar-stream'
 import { ServiceSpec } from '#proto'
 import { duration, size } from '../../src/cli/command.js'
-import { hasExtendedUnit } from '../../src/common/extended-units.js'
 import {
   binarySize,
   goDuration,
@@ -18,7 +17,8 @@ import {
   volumeSizeBytes,
 } from '../../src/common/index.js'
 import { contains, formatCidr, formatIp, lastOf, parseCidr, parseIp } from '../../src/common/ip.js'
-import { malformedLabels } from '../../src/common/known-labels.js'
+import { hasExtendedUnit } from '../../src/common/rules/extended-units.js'
+import { malformedLabels } from '../../src/common/rules/known-labels.js'
 import { parseUserTimeMs } from '../../src/common/user-time.js'
 import { jobTimeoutMs } from '../../src/manager/objects/index.js'
 import { testSeed } from '../support/seed.js'

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { Volume, VolumeMove } from '#proto'
-import { type MoveKind, moveFields, moveKind } from '../../src/common/move-kind.js'
-import { type VolumeKind, volumeKind, withKind } from '../../src/common/volume-kind.js'
+import { type MoveKind, moveFields, moveKind } from '../../src/common/rules/move-kind.js'
+import { type VolumeKind, volumeKind, withKind } from '../../src/common/rules/volume-kind.js'
 
 test('each kind of move is stored in the fields that Shoal 0.4.0 uses', (t) => {
   const cases: [MoveKind, Partial<VolumeMove>][] = [

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { rootGrantWarning } from '../../src/common/root-grants.js'
+import { rootGrantWarning } from '../../src/common/rules/root-grants.js'
 
 test('sockets, keys, system files and some capabilities and drivers amount to root', (t) => {
   for (const path of [

@@ -1,5 +1,5 @@
 import { PassThrough } from 'node:stream'
-import { ApiError, type EngineClient } from '../../src/common/engine-client.js'
+import { ApiError, type EngineClient } from '../../src/common/api/engine-client.js'
 import type { ContainerEvent, InspectedContainer } from '../../src/compose/executor/run-table.js'
 import { type Container, LABEL } from '../../src/compose/index.js'
 

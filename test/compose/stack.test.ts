@@ -4,7 +4,7 @@ import test from 'ava'
 import { serviceSpecFrom } from '../../src/api/convert/service.js'
 import type { ServiceSpecBody } from '../../src/api/convert/service-json.js'
 import { servicesWithHealth } from '../../src/cli/stack/queries.js'
-import { type ConditionReason, stateOfReason } from '../../src/common/service-condition.js'
+import { type ConditionReason, stateOfReason } from '../../src/common/rules/service-condition.js'
 import {
   type Existing,
   inactiveProfileWarnings,

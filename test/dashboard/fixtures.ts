@@ -1,5 +1,5 @@
 // Clusters for the mock server. The ID of a node or a service is its name, and that of a task is its name with a prefix.
-import type { TimelineEntryJson } from '../../src/common/timeline.js'
+import type { TimelineEntryJson } from '../../src/common/api/timeline.js'
 import type {
   ChangeMessage,
   Delta,

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
-import { LABELS } from '../../src/common/label-table.js'
+import { LABELS } from '../../src/common/rules/label-table.js'
 import { REFERENCES } from './references/index.js'
 import { labelsPage } from './references/labels.js'
 

@@ -2,7 +2,7 @@
 import { chmodSync, mkdirSync, readFileSync, rmSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
-import type { ProjectFilesJson } from '../../src/common/project-files.js'
+import type { ProjectFilesJson } from '../../src/common/rules/project-files.js'
 import { SHOAL } from '../../src/lab/index.js'
 import { ComposeFolder } from './compose-kit.js'
 import { call, type Lab, type LabHost, lab, ok, running, swarm, tasks, until, webImage } from './support.js'

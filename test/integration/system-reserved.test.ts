@@ -1,7 +1,7 @@
 // The system's reservation and the reports of shortages, on this machine's cgroups.
 import { totalmem } from 'node:os'
 import test from 'ava'
-import { GATEWAY_NAME } from '../../src/common/gateway.js'
+import { GATEWAY_NAME } from '../../src/common/rules/gateway.js'
 import { cgroupMounts } from '../../src/runtime/index.js'
 import { readContainerCounters } from '../../src/worker/pressure/counters.js'
 import { requireProgram } from '../support/skip.js'

@@ -13,8 +13,8 @@ import {
   ObjectKind,
   UpdateRequest,
 } from '#proto'
-import { FEATURES } from '../../src/common/features.js'
 import { callUnary, dialGrpc } from '../../src/common/grpc/index.js'
+import { FEATURES } from '../../src/common/rules/features.js'
 import { newSigningRequest } from '../../src/manager/ca/index.js'
 import type { NodeIdentity } from '../../src/manager/index.js'
 import { withDescription } from '../../src/manager/node-reports/index.js'

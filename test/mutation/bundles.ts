@@ -8,7 +8,8 @@ import { instrument, type Mutant } from './mutants.js'
 import type { TestFile } from './mutation-run.js'
 import { TEST_PROCESS } from './test-runner.js'
 
-const MUTATED = /^build\/src\/manager\/((?:stacks|orchestrator|availability|volumes|backups|failover)\/.*)\.js$/
+const MUTATED =
+  /^build\/src\/manager\/((?:stacks|orchestrator|availability|volumes|volume-model|backups|failover)\/.*)\.js$/
 /** Slow tests that start a manager for another purpose. */
 const UNRELATED =
   /^build\/test\/(node|daemon|docs|migrate|dashboard|overlay|api\/(deployer|request-fields|access)|manager\/(access|agent|allocator|audit|autoscale|ca|dispatcher|gateway|keys|logs|membership|node-proxy|raft-join|store))\b/

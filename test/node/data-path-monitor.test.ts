@@ -1,6 +1,6 @@
 import test from 'ava'
-import { PROBE_INTERVAL_MS } from '../../src/common/data-path-probes.js'
 import { nullLogger } from '../../src/common/index.js'
+import { PROBE_INTERVAL_MS } from '../../src/common/rules/data-path-probes.js'
 import { DataPathMonitor, type DataPathMonitorModules } from '../../src/node/data-path-monitor.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { dataPathFrom, dataPathJson } from '../../src/api/convert/data-path.js'
 import type { DataPathJson } from '../../src/common/api/node.js'
-import { isPublicAddress } from '../../src/common/data-path.js'
+import { isPublicAddress } from '../../src/common/rules/data-path.js'
 import { checkHost, checkUnchanged, newDataPath } from '../../src/node/data-path.js'
 
 const created = (body: DataPathJson): DataPathJson => dataPathJson(newDataPath(dataPathFrom(body)))

@@ -1,7 +1,9 @@
 import test from 'ava'
 
 const script = new URL('../../../scripts/folder-levels.mjs', import.meta.url).href
-const { folderLevelErrors } = (await import(script)) as { folderLevelErrors: (imports: string[][]) => string[] }
+const { commonToolErrors, folderLevelErrors, managerDrawingErrors } = (await import(script)) as {
+  folderLevelErrors: (imports: string[][]) => string[]
+}
 
 /** Each import is "FILE TARGET", within src/manager. */
 const errors = (...imports: string[]): string[] =>
@@ -29,4 +31,23 @@ test('every package is checked, and its folders are told from those of the same 
 
 test('outside the manager, folders may import the files directly in their package', (t) => {
   t.deepEqual(folderLevelErrors([['src/cli/x/a.ts', 'src/cli/flags.ts']]), [])
+})
+
+test('a general tool may not import a rule of the product', (t) => {
+  const rule = 'src/common/rules/quota.js'
+  const files = ['clock.ts', 'index.ts', 'api/status.ts']
+  t.deepEqual(commonToolErrors(files.map((file) => [`src/common/${file}`, rule])), [
+    `src/common/clock.ts imports ${rule}: move it to that folder, since it is no general tool`,
+  ])
+})
+
+test('the drawing of the manager has every folder, before those that it imports', (t) => {
+  const page = '## The manager\n\n    features │ x  y\n    state    │ z\n'
+  const errors = (from: string, to: string) =>
+    managerDrawingErrors([[`src/manager/${from}/a.ts`, `src/manager/${to}/b.js`]], page).join()
+  t.is(errors('x', 'y'), '')
+  t.is(errors('y', 'z'), '')
+  t.regex(errors('y', 'x'), /draws before manager\/y/)
+  t.regex(errors('z', 'y'), /draws before manager\/z/)
+  t.regex(errors('new', 'z'), /^add manager\/new/)
 })

@@ -21,7 +21,7 @@ import type {
   VolumeListFields,
 } from '../../common/api/filtered-json.js'
 import { STACK_LABEL } from '../../common/index.js'
-import { PROBLEM_KINDS, PROBLEMS } from '../../common/problem-kinds.js'
+import { PROBLEM_KINDS, PROBLEMS } from '../../common/rules/problem-kinds.js'
 import type { EngineEvent } from '../../engine/index.js'
 import { withoutDiskConsumers } from '../../manager/index.js'
 import { redact } from './redact.js'

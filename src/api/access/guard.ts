@@ -3,7 +3,7 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { type Caller, UserRole } from '#proto'
 import { forbidden, isKind, notFound } from '../../common/index.js'
-import { STACK_IMAGE_DOMAIN } from '../../common/stack-image.js'
+import { STACK_IMAGE_DOMAIN } from '../../common/rules/stack-image.js'
 import type { Credential, UserDirectory } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { unknownPath } from '../unknown-path.js'

@@ -1,5 +1,5 @@
 // Marks the remedies that a viewer or deployer cannot carry out.
-import { asksForConversion } from '../../common/conversion-remedy.js'
+import { asksForConversion } from '../../common/rules/conversion-remedy.js'
 
 /** The commands that remedies name, and that need the role admin. */
 const ADMIN_COMMANDS = [

@@ -1,6 +1,6 @@
 import { type Annotations, type Caller, type Service, type Task, UserRole } from '#proto'
-import { DOMAIN_LABEL, labelEntries, REDIRECT_LABEL } from '../../common/domain-labels.js'
 import { forbidden, matchesAnyStack, STACK_LABEL } from '../../common/index.js'
+import { DOMAIN_LABEL, labelEntries, REDIRECT_LABEL } from '../../common/rules/domain-labels.js'
 import { isGrantedTo, listVolumes, ownerOf, ownVolumeFilter, type ReadView, stackOf } from '../../manager/index.js'
 
 /** A service, network, secret or config. */

@@ -4,7 +4,7 @@
 import type { FastifyRequest } from 'fastify'
 import type { UserRole } from '#proto'
 import { forbidden, isKind, isStackPattern, notFound } from '../../common/index.js'
-import { stackOfImage } from '../../common/stack-image.js'
+import { stackOfImage } from '../../common/rules/stack-image.js'
 import type { ContainerView } from '../../engine/index.js'
 import {
   authorizeAdoption,

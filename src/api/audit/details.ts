@@ -1,7 +1,7 @@
 // The details of audit entries: the options of a request that destroy data or change rights, as flags of its command.
 
 import type { FastifyRequest } from 'fastify'
-import { QUOTA_RESOURCES } from '../../common/quota.js'
+import { QUOTA_RESOURCES } from '../../common/rules/quota.js'
 import { bool, type Query, text } from '../query.js'
 import { bodyField } from './body-field.js'
 

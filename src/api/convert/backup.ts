@@ -8,8 +8,8 @@ import {
   type Timestamp,
 } from '#proto'
 import type { BackupFields, WithOtherFields } from '../../common/api/filtered-json.js'
-import { repositoryName } from '../../common/backup-members.js'
 import { millisOf, rfc3339 } from '../../common/index.js'
+import { repositoryName } from '../../common/rules/backup-members.js'
 import {
   backupId,
   backupStatus,

@@ -1,5 +1,5 @@
 import type { ComposeOptions, LifecycleHook } from '#proto'
-import type { ComposeOptionsJson, LifecycleHookJson } from '../../common/compose-options.js'
+import type { ComposeOptionsJson, LifecycleHookJson } from '../../common/api/compose-options.js'
 import type { ShapeOf } from '../body.js'
 import { omitEmpty } from './proto.js'
 

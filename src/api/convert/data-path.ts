@@ -1,6 +1,6 @@
 import { type DataPath, DataPathMode, type NodeDescription } from '#proto'
 import type { DataPathJson, NodeDataPathJson } from '../../common/api/node.js'
-import { DATA_PATH_MODES, parseDataPathMtu, parseDataPathName } from '../../common/data-path.js'
+import { DATA_PATH_MODES, parseDataPathMtu, parseDataPathName } from '../../common/rules/data-path.js'
 
 /** What a request asks for; absent fields were not given. @throws invalid */
 export function dataPathFrom(json: DataPathJson): Partial<DataPath> {

@@ -1,7 +1,7 @@
 import type { AutoscaleDecision, Service } from '#proto'
 import type { AutoscaleDecisionJson, ServiceJson } from '../../common/api/service.js'
 import type { ServiceSpecJson } from '../../common/api/service-spec.js'
-import { SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
+import { SHOWN_REPLICAS_LABEL } from '../../common/rules/autoscale.js'
 import { autoscalePolicy, desiredReplicas } from '../../manager/index.js'
 import { timeJson } from './proto.js'
 

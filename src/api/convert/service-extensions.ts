@@ -1,7 +1,7 @@
 import { type HostOptions, JobResult, type JobStatus, Overlap, type Schedule } from '#proto'
+import type { ComposeOptionsJson } from '../../common/api/compose-options.js'
 import type { JobStatusJson } from '../../common/api/service.js'
 import type { ScheduleJson, TaskHostJson } from '../../common/api/service-spec.js'
-import type { ComposeOptionsJson } from '../../common/compose-options.js'
 import { invalid } from '../../common/index.js'
 import { checkDeviceRequests, type DeviceRequest } from '../../engine/index.js'
 import type { ShapeOf } from '../body.js'

@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { Schedule, type ServiceSpec } from '#proto'
 import { invalid, parseExactDuration } from '../../common/index.js'
-import { findLabel, LABELS, labelGroup } from '../../common/label-table.js'
+import { findLabel, LABELS, labelGroup } from '../../common/rules/label-table.js'
 import { scheduleFrom } from './service-extensions.js'
 
 const SCHEDULE = 'shoal.schedule'

@@ -19,7 +19,7 @@ import type {
   UpdateConfigJson,
 } from '../../common/api/service-spec.js'
 import { invalid } from '../../common/index.js'
-import { conditionJson } from '../../common/service-condition.js'
+import { conditionJson } from '../../common/rules/service-condition.js'
 import { enumNames } from './enum-names.js'
 import { annotationsFrom, annotationsJson, metaJson, timeJson } from './proto.js'
 import { autoscaleJson } from './service-autoscale.js'

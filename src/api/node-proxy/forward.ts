@@ -2,7 +2,7 @@ import { request as ask, type IncomingHttpHeaders, type IncomingMessage, type Re
 import type { Duplex } from 'node:stream'
 import { pipeline } from 'node:stream'
 import type { FastifyReply, FastifyRequest } from 'fastify'
-import { atLeast, BASELINE_API_VERSION } from '../../common/api-version.js'
+import { atLeast, BASELINE_API_VERSION } from '../../common/api/api-version.js'
 import { parseJson, ShoalError, stringifyJson } from '../../common/index.js'
 import { readsResponse } from '../access/index.js'
 import type { ApiModules } from '../contract.js'

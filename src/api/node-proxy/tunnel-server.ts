@@ -1,6 +1,6 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { isGatewayContainer } from '../../common/gateway.js'
 import { forbidden, notFound } from '../../common/index.js'
+import { isGatewayContainer } from '../../common/rules/gateway.js'
 import type { ApiModules } from '../contract.js'
 import { isTaskContainer } from '../task-containers.js'
 

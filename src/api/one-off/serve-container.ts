@@ -1,5 +1,4 @@
 import type { Duplex } from 'node:stream'
-import { invalid, type Timer } from '../../common/index.js'
 import {
   RUN_SILENCE_MAX_MS,
   RunFrame,
@@ -7,7 +6,8 @@ import {
   readRunFrames,
   runFrame,
   STDIN_WINDOW,
-} from '../../common/run-stream.js'
+} from '../../common/api/run-stream.js'
+import { invalid, type Timer } from '../../common/index.js'
 import type { Attachment } from '../../engine/index.js'
 import type { ApiModules } from '../contract.js'
 import { writeChunk } from '../streams.js'

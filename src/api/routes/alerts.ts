@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { AlertFormat, AlertReceiver, type AlertSilence, AlertSilenceRequest, type EmailSettings } from '#proto'
-import type { AlertReceiverJson, EmailSettingsJson } from '../../common/alert-receivers.js'
+import type { AlertReceiverJson, EmailSettingsJson } from '../../common/api/alert-receivers.js'
 import { invalid, rfc3339 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import type { AlertApi } from '../../manager/index.js'

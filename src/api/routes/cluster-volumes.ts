@@ -12,7 +12,7 @@ import {
 } from '#proto'
 import type { ClusterVolumeJson, ClusterVolumeListJson, MoveJson } from '../../common/api/cluster-volume.js'
 import { type FailoverJson, invalid, notFound, rfc3339, type StandbyJson, unavailable } from '../../common/index.js'
-import { retirementMs } from '../../common/retired-copy.js'
+import { retirementMs } from '../../common/rules/retired-copy.js'
 import {
   type ClusterVolume,
   type FeatureApis,

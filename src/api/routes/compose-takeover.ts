@@ -9,7 +9,7 @@ import {
   type ComposeHosts,
   type ComposeMount,
   type ComposeResources,
-} from '../../common/compose-host.js'
+} from '../../common/api/compose-host.js'
 import { conflict, isKind } from '../../common/index.js'
 import type { ContainerView } from '../../engine/index.js'
 import { isRestricted } from '../../manager/index.js'

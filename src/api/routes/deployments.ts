@@ -14,9 +14,9 @@ import {
   type DeploymentJson,
   STEP_ACTIONS,
   STEP_STATES,
-} from '../../common/deployment.js'
+} from '../../common/api/deployment.js'
 import { conflict, forbidden, invalid, ShoalError, STACK_LABEL } from '../../common/index.js'
-import { conditionJson } from '../../common/service-condition.js'
+import { conditionJson } from '../../common/rules/service-condition.js'
 import { clientOf } from '../audit/subject.js'
 import { object, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'

@@ -1,7 +1,7 @@
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import type { RegistryLogin } from '#proto'
+import { hasLogin } from '../../common/api/registry-login.js'
 import { ShoalError } from '../../common/index.js'
-import { hasLogin } from '../../common/registry-login.js'
 import type { RegistryAuth } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'
 import { type Query, text } from '../query.js'

@@ -1,5 +1,4 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { invalid, rfc3339, ShoalError } from '../../common/index.js'
 import {
   GATEWAY_LOG_SEARCH_PATH,
   LOG_PATTERN_LENGTH_MAX,
@@ -7,7 +6,8 @@ import {
   LOG_TAIL_MAX,
   type LogDeletionJson,
   type LogSearchItemJson,
-} from '../../common/log-search.js'
+} from '../../common/api/log-search.js'
+import { invalid, rfc3339, ShoalError } from '../../common/index.js'
 import type { LogTarget } from '../../manager/index.js'
 import type { ApiModules } from '../contract.js'
 import { bool, list, type Query, text, timestamp } from '../query.js'

@@ -1,6 +1,6 @@
 import type { FastifyInstance } from 'fastify'
 import { LogRequest, NetworkExamination, type Node, NodeState, ObjectKind, ServiceLogsRequest } from '#proto'
-import { SHOAL_0_2_0 } from '../../common/features.js'
+import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import type { NetworkProblem } from '../../overlay/index.js'
 import type { ApiModules } from '../contract.js'
 import { bool, type Query, text } from '../query.js'

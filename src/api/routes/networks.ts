@@ -2,7 +2,7 @@ import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { AnySpec, type Caller, type ListFilter, NetworkSpec, ObjectKind } from '#proto'
 import type { VerboseNetworkFields } from '../../common/api/filtered-json.js'
 import { conflict, forbidden, invalid, isKind, STACK_LABEL } from '../../common/index.js'
-import { ignoredLabels, labelWarning } from '../../common/known-labels.js'
+import { ignoredLabels, labelWarning } from '../../common/rules/known-labels.js'
 import type { EndpointSettings } from '../../engine/index.js'
 import { requireAdmin } from '../../manager/index.js'
 import {

@@ -1,10 +1,10 @@
 // A node's side of volume-sources.ts, which managers reach through a tunnel.
 import { finished } from 'node:stream/promises'
 import type { FastifyInstance, FastifyRequest } from 'fastify'
-import { COMPOSE_PROJECT_LABEL } from '../../common/compose-host.js'
+import { COMPOSE_PROJECT_LABEL } from '../../common/api/compose-host.js'
 import { conflict, invalid, isOutOfSpace, notFound, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
-import { isVersionId } from '../../common/source-label.js'
-import type { VersionInfo } from '../../common/volume-source.js'
+import { isVersionId } from '../../common/rules/source-label.js'
+import type { VersionInfo } from '../../common/rules/volume-source.js'
 import type { VersionReference, VolumeRecord } from '../../runtime/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'

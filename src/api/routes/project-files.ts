@@ -2,15 +2,15 @@
 import { randomBytes } from 'node:crypto'
 import { Readable } from 'node:stream'
 import type { FastifyInstance } from 'fastify'
-import { digestIn } from '../../common/backup-images.js'
 import { invalid, unavailable } from '../../common/index.js'
+import { digestIn } from '../../common/rules/backup-images.js'
 import {
   CHECKSUM_HEADER,
   PROJECT_FILES_LABEL,
   type ProjectFilesJson,
   projectFilesRepository,
-} from '../../common/project-files.js'
-import { stackOfImage } from '../../common/stack-image.js'
+} from '../../common/rules/project-files.js'
+import { stackOfImage } from '../../common/rules/stack-image.js'
 import { retainedProjectFiles } from '../../manager/index.js'
 import { limitArchive } from '../archive-limit.js'
 import type { ApiModules } from '../contract.js'

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { QuotaLimits, UpdateQuotaRequest } from '#proto'
 import { invalid } from '../../common/index.js'
-import { QUOTA_RESOURCES, type QuotaResource } from '../../common/quota.js'
+import { QUOTA_RESOURCES, type QuotaResource } from '../../common/rules/quota.js'
 import { strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { type Query, text } from '../query.js'

@@ -1,7 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import { CreateOneOffRequest, OneOffVolumes } from '#proto'
+import { isOneOffContainer, type RunBody } from '../../common/api/run-stream.js'
 import { conflict, invalid, newObjectId } from '../../common/index.js'
-import { isOneOffContainer, type RunBody } from '../../common/run-stream.js'
 import { type ShapeOf, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 import { RunSession } from '../one-off/run-session.js'

@@ -1,9 +1,9 @@
 // What `shoal deploy` asks the managers in order to translate a project's mounts.
 import type { FastifyInstance, FastifyRequest } from 'fastify'
 import { ServiceSpec } from '#proto'
-import { digestIn } from '../../common/backup-images.js'
 import { invalid, isKind, STACK_LABEL } from '../../common/index.js'
-import { stackOfImage } from '../../common/stack-image.js'
+import { digestIn } from '../../common/rules/backup-images.js'
+import { stackOfImage } from '../../common/rules/stack-image.js'
 import { checkConstraint, matchesConstraints, quotaConstraintsOf } from '../../manager/index.js'
 import type { Image } from '../../runtime/index.js'
 import type { ApiModules } from '../contract.js'

@@ -1,6 +1,5 @@
 import type { FastifyInstance } from 'fastify'
 import type { KeptLog, TimelineEntry } from '#proto'
-import { invalid, rfc3339 } from '../../common/index.js'
 import {
   TIMELINE_KINDS,
   TIMELINE_LIMIT,
@@ -10,7 +9,8 @@ import {
   type TimelineJson,
   type TimelineKind,
   type TimelineSeverity,
-} from '../../common/timeline.js'
+} from '../../common/api/timeline.js'
+import { invalid, rfc3339 } from '../../common/index.js'
 import type { TimelineFilter } from '../../manager/index.js'
 import { timelineEntryFilter, withVisibleCause } from '../access/index.js'
 import type { ApiModules } from '../contract.js'

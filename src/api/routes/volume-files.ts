@@ -1,10 +1,10 @@
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import { CopyState, type Node, NodeState } from '#proto'
 import type { RetiredCopyJson } from '../../common/api/cluster-volume.js'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict, invalid, newHexId, notFound, rfc3339, unavailable } from '../../common/index.js'
-import { shortPointId } from '../../common/restore-points.js'
-import { retirementMs } from '../../common/retired-copy.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { shortPointId } from '../../common/rules/restore-points.js'
+import { retirementMs } from '../../common/rules/retired-copy.js'
 import { archiveInTree, listInTree, statInTree, type Tree } from '../../engine/index.js'
 import type { ClusterVolume } from '../../manager/index.js'
 import { defaultLayerTool, LayerTool } from '../../runtime/index.js'
@@ -16,7 +16,7 @@ import { archivePath, setPathStat } from './container-archive.js'
 
 type P = { Params: { name: string } }
 
-/** The name in `common/features.ts`. */
+/** The name in `common/rules/features.ts`. */
 const VOLUME_FILES = 'volume-files'
 
 /** The calls behind `volume cp` and `volume files`. `?copy=ID` names a retired or unused copy; without it, the home's is read. */

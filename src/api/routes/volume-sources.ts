@@ -1,9 +1,9 @@
 // The managers' routes with which `shoal deploy` fills volumes (docs/internals/project-data.md).
 
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
-import { DEPLOYMENT_LIMITS } from '../../common/deployment.js'
+import { DEPLOYMENT_LIMITS } from '../../common/api/deployment.js'
 import { conflict, invalid } from '../../common/index.js'
-import type { SourceContents, SourceStatus } from '../../common/volume-source.js'
+import type { SourceContents, SourceStatus } from '../../common/rules/volume-source.js'
 import { isRestricted, locateSource, quotaConstraintsOf, requireAdmin, stackOf } from '../../manager/index.js'
 import { object } from '../body.js'
 import type { ApiModules } from '../contract.js'

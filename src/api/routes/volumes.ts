@@ -9,7 +9,7 @@ import {
   unimplemented,
   volumeSizeBytes,
 } from '../../common/index.js'
-import { labelsToValidate } from '../../common/known-labels.js'
+import { labelsToValidate } from '../../common/rules/known-labels.js'
 import type { VolumeRecord } from '../../runtime/index.js'
 import { reportChanged } from '../audit/report.js'
 import { object } from '../body.js'

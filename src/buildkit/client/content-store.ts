@@ -3,7 +3,7 @@ import type { ContentStore } from '../../build/client.js'
 import { isKind, unimplemented } from '../../common/index.js'
 import type { Descriptor, Digest } from '../../runtime/index.js'
 import type { CallMetadata } from '../wire/duplex-call.js'
-import type { Session } from './sessions.js'
+import type { BuildSession } from './sessions.js'
 
 const CHUNK_BYTES = 1024 * 1024
 
@@ -12,7 +12,7 @@ export class SessionStore implements ContentStore {
   readonly #metadata: CallMetadata
 
   constructor(
-    private readonly session: Session,
+    private readonly session: BuildSession,
     private readonly name: string,
     private readonly signal: AbortSignal,
   ) {

@@ -7,7 +7,7 @@ import type { CallMetadata } from '../wire/duplex-call.js'
 import { SEND_DIRECTORY, sendFiles } from '../wire/send-files.js'
 import { SessionStore } from './content-store.js'
 import { receiveFiles, updateFiles } from './receive-files.js'
-import { NO_SESSION, type Session } from './sessions.js'
+import { type BuildSession, NO_SESSION } from './sessions.js'
 import { treeFiles } from './tree-files.js'
 import { Uploads } from './upload.js'
 
@@ -23,7 +23,7 @@ export class SessionClient implements BuildClient {
   readonly #uploads: Uploads
 
   constructor(
-    private readonly session: Session,
+    private readonly session: BuildSession,
     private readonly o: {
       readonly tool: LayerTool
       readonly dir: string

@@ -5,7 +5,7 @@ import { ClientConnection } from '../wire/connection.js'
 import { KeyedWaiters } from './waiters.js'
 
 /** A connection over which a client serves what its builds need. */
-export interface Session {
+export interface BuildSession {
   readonly id: string
   /** What the client serves: "/moby.filesync.v1.FileSync/DiffCopy" and others. */
   readonly methods: ReadonlySet<string>
@@ -14,7 +14,7 @@ export interface Session {
 }
 
 /** Stands in for the session of a client that has none. It offers no methods. */
-export const NO_SESSION: Session = {
+export const NO_SESSION: BuildSession = {
   id: '',
   methods: new Set(),
   sharedKey: '',
@@ -27,7 +27,7 @@ const PREFIX = 'x-docker-expose-session-'
 
 /** The sessions that clients have open, by id. */
 export class Sessions {
-  readonly #open = new Map<string, Session>()
+  readonly #open = new Map<string, BuildSession>()
   readonly #waiters: KeyedWaiters
 
   constructor(clock: Clock) {
@@ -43,7 +43,7 @@ export class Sessions {
   add(headers: IncomingHttpHeaders, socket: Duplex): void {
     const header = (name: string): string => String(headers[PREFIX + name] ?? '')
     const id = header('uuid')
-    const session: Session = {
+    const session: BuildSession = {
       id,
       methods: new Set(header('grpc-method').split(/,\s*/).filter(Boolean)),
       sharedKey: header('sharedkey') || id,
@@ -58,7 +58,7 @@ export class Sessions {
   }
 
   /** A session by its id. Waits if it is not there yet. @throws notFound `noSession` */
-  async find(id: string, signal: AbortSignal): Promise<Session> {
+  async find(id: string, signal: AbortSignal): Promise<BuildSession> {
     const session = this.#open.get(id) ?? (await this.#waiters.wait(id, () => this.#open.get(id), signal))
     if (!session) throw notFound('noSession', `no active session for ${id}: the client of this build is not connected`)
     return session

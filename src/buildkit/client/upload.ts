@@ -4,14 +4,14 @@ import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { Upload } from '#proto/buildkit'
 import { unlessAborted } from '../../common/index.js'
-import type { Session } from './sessions.js'
+import type { BuildSession } from './sessions.js'
 
 /** Tars that clients were given on their standard input. A client sends each only once, so it is kept below `dir`. */
 export class Uploads {
   readonly #files = new Map<string, Promise<string>>()
 
   constructor(
-    private readonly session: Session,
+    private readonly session: BuildSession,
     private readonly dir: string,
     private readonly signal: AbortSignal,
     /** The body of the request that brings the file. It serves every id, since there is only one. */

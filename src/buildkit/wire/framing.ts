@@ -51,9 +51,4 @@ export class MessageDeframer {
     this.#bytes = all.length - at
     return messages
   }
-
-  /** Whether the stream may end here. */
-  get isBetweenMessages(): boolean {
-    return this.#bytes === 0
-  }
 }

@@ -1,4 +1,4 @@
-import { METADATA } from '../../common/address-ranges.js'
+import { METADATA } from '../../common/rules/address-ranges.js'
 import { type Cli, type Command, collect, Exit, printList, unsigned } from '../command.js'
 import { compile } from '../format/template.js'
 import { supported } from './supported.js'

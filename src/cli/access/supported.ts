@@ -1,5 +1,5 @@
-import { isUnknownRoute } from '../../common/engine-client.js'
-import { versionNeededFor } from '../../common/features.js'
+import { isUnknownRoute } from '../../common/api/engine-client.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { Exit } from '../command.js'
 
 /** Explains the 404 of a daemon without the routes for users. */

@@ -1,6 +1,6 @@
 // The flags of `alert add` for a receiver that gets email.
 import { createReadStream } from 'node:fs'
-import type { EmailSettingsJson } from '../../common/alert-receivers.js'
+import type { EmailSettingsJson } from '../../common/api/alert-receivers.js'
 import { readStreamBounded } from '../../common/bounded-read.js'
 import { fileText } from '../../common/file-text.js'
 import { type Command, Exit } from '../command.js'

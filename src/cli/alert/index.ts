@@ -1,5 +1,5 @@
 import { buffer } from 'node:stream/consumers'
-import type { AlertReceiverJson } from '../../common/alert-receivers.js'
+import type { AlertReceiverJson } from '../../common/api/alert-receivers.js'
 import { fileText } from '../../common/file-text.js'
 import { type Cli, type Command, Exit, forEach, type ListFlags, printList } from '../command.js'
 import { type EmailFlags, emailFlags, readEmailSettings } from './email.js'

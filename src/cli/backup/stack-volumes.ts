@@ -1,6 +1,6 @@
 import type { ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
 import type { ServiceJson } from '../../common/api/service.js'
-import { STACK_LABEL } from '../../common/stack-label.js'
+import { STACK_LABEL } from '../../common/rules/stack-label.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 

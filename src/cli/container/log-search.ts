@@ -1,10 +1,10 @@
 // The search that `service logs`, `stack logs` and `gateway logs` share.
 import { once } from 'node:events'
-import { type CallOptions, isUnknownRoute, jsonObjects } from '../../common/engine-client.js'
-import { versionNeededFor } from '../../common/features.js'
-import { LOG_RETENTION } from '../../common/log-retention.js'
-import type { LogLineJson, LogSearchItemJson } from '../../common/log-search.js'
+import { type CallOptions, isUnknownRoute, jsonObjects } from '../../common/api/engine-client.js'
+import type { LogLineJson, LogSearchItemJson } from '../../common/api/log-search.js'
 import { printable } from '../../common/printable.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { LOG_RETENTION } from '../../common/rules/log-retention.js'
 import { type Cli, type Command, collect, Exit } from '../command.js'
 import { timestamp } from './session.js'
 

@@ -1,11 +1,11 @@
 // Translates each mount of a Compose project into its form in the cluster (docs/reference/project-mounts.md). Pure.
 
 import { basename, join, relative, resolve } from 'node:path'
-import { AUTOSCALE_LABEL } from '../../common/autoscale.js'
 import type { MountPoint } from '../../common/directory-tree.js'
-import { isSocketPath, isSystemPath, isWithin, overlap } from '../../common/mount-paths.js'
-import { projectFilesRepository } from '../../common/project-files.js'
-import { GROUP_LABEL, isSharedLabel } from '../../common/volume-group.js'
+import { AUTOSCALE_LABEL } from '../../common/rules/autoscale.js'
+import { isSocketPath, isSystemPath, isWithin, overlap } from '../../common/rules/mount-paths.js'
+import { projectFilesRepository } from '../../common/rules/project-files.js'
+import { GROUP_LABEL, isSharedLabel } from '../../common/rules/volume-group.js'
 import { type Mount, type Project, type Service, scaleOf, type Volume } from '../../compose/index.js'
 import { mapServices } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'

@@ -1,8 +1,8 @@
 // Finds the node on which `compose up` has started a project.
 
+import type { ComposeHost, ComposeHosts } from '../../common/api/compose-host.js'
+import { isUnknownRoute } from '../../common/api/engine-client.js'
 import type { ServiceJson } from '../../common/api/service.js'
-import type { ComposeHost, ComposeHosts } from '../../common/compose-host.js'
-import { isUnknownRoute } from '../../common/engine-client.js'
 import { Exit } from '../command.js'
 import { stackFilter } from '../stack/queries.js'
 import type { DeployContext } from './contract.js'

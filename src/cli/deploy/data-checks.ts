@@ -1,7 +1,7 @@
 // The refusals that keep a stack from starting with the wrong data, or without it.
 import { unlessAborted } from '../../common/abort.js'
 import type { ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
-import type { ComposeHost } from '../../common/compose-host.js'
+import type { ComposeHost } from '../../common/api/compose-host.js'
 import { humanSize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
 import { Exit, readLine } from '../command.js'

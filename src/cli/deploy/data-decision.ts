@@ -1,5 +1,5 @@
 // Decides what a deploy does with a writable source (docs/reference/project-data.md). Pure.
-import { SMALL_SOURCE_BYTES, type SourceContents, type SourceVersion } from '../../common/volume-source.js'
+import { SMALL_SOURCE_BYTES, type SourceContents, type SourceVersion } from '../../common/rules/volume-source.js'
 import type { DataFlags } from './contract.js'
 import type { LocalSource } from './local-source.js'
 

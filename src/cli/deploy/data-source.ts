@@ -3,8 +3,13 @@ import { createHash } from 'node:crypto'
 import { lstatSync, statSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { basename, join } from 'node:path'
+import {
+  SMALL_SOURCE_BYTES,
+  type SourceStatus,
+  summarizeTree,
+  type VersionInfo,
+} from '../../common/rules/volume-source.js'
 import { humanSize } from '../../common/size.js'
-import { SMALL_SOURCE_BYTES, type SourceStatus, summarizeTree, type VersionInfo } from '../../common/volume-source.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { DataSource, DeployContext } from './contract.js'

@@ -1,7 +1,7 @@
 // The step of `shoal deploy` that fills the volumes of writable paths (docs/internals/project-data.md).
 import { resolve } from 'node:path'
-import { SOURCE_LABEL } from '../../common/source-label.js'
-import { SMALL_SOURCE_BYTES, type VersionInfo } from '../../common/volume-source.js'
+import { SOURCE_LABEL } from '../../common/rules/source-label.js'
+import { SMALL_SOURCE_BYTES, type VersionInfo } from '../../common/rules/volume-source.js'
 import type { Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import type { DataSource, DeployContext, PlannedStep } from './contract.js'

@@ -2,7 +2,7 @@
 
 import { relative } from 'node:path'
 import { printable } from '../../common/printable.js'
-import { SHARED_BY_REPLICAS } from '../../common/volume-writers.js'
+import { SHARED_BY_REPLICAS } from '../../common/rules/volume-writers.js'
 import type { Project } from '../../compose/index.js'
 import { withLiteralText } from '../../compose/translate/index.js'
 import type { Context } from '../compose/context.js'

@@ -1,8 +1,8 @@
 // Copies the images that a stack would lack after the failure of a host.
 
+import type { Forecast } from '../../common/api/forecast.js'
 import type { NodeJson } from '../../common/api/node.js'
 import type { ServiceJson } from '../../common/api/service.js'
-import type { Forecast } from '../../common/forecast.js'
 import { printable } from '../../common/printable.js'
 import { showProgress } from '../progress.js'
 import type { DeployContext } from './contract.js'

@@ -6,8 +6,8 @@ import {
   impactText,
   type Reason,
   survives,
-} from '../../common/forecast.js'
-import { failoverMaxLossMs, standbyIntervalMs } from '../../common/volume-standby.js'
+} from '../../common/api/forecast.js'
+import { failoverMaxLossMs, standbyIntervalMs } from '../../common/rules/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import { followOperation, type OperationStatus } from '../operation-wait.js'
 import { nameList, type Poller, pollerFor, Stopwatch } from '../polling.js'

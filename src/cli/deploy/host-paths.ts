@@ -1,10 +1,10 @@
 // Keeps the services that mount absolute paths on the one node that has those paths.
 
 import { resolve } from 'node:path'
+import type { ComposeHost } from '../../common/api/compose-host.js'
 import type { NodeJson } from '../../common/api/node.js'
-import type { ComposeHost } from '../../common/compose-host.js'
-import { overlap } from '../../common/mount-paths.js'
-import { labelledGroup } from '../../common/volume-group.js'
+import { overlap } from '../../common/rules/mount-paths.js'
+import { labelledGroup } from '../../common/rules/volume-group.js'
 import type { Project } from '../../compose/index.js'
 import type { Service, Task } from '../../compose/stack/index.js'
 import { mapServices } from '../../compose/translate/index.js'

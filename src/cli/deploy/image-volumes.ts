@@ -1,6 +1,6 @@
-import { isUnknownRoute } from '../../common/engine-client.js'
-import { versionNeededFor } from '../../common/features.js'
+import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { Limiter } from '../../common/mutex.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import type { Project } from '../../compose/index.js'
 import { STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'

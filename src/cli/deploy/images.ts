@@ -1,5 +1,5 @@
 // Builds and resolves the images of a project, by its `build` sections and `pull_policy`.
-import { stackOfImage } from '../../common/stack-image.js'
+import { stackOfImage } from '../../common/rules/stack-image.js'
 import { findImage } from '../../compose/executor/engine.js'
 import { imageOf, type Project } from '../../compose/index.js'
 import { type Existing, STACK } from '../../compose/stack/index.js'

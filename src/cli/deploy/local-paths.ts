@@ -1,7 +1,7 @@
 // Decides which local paths of a project are volumes, and how each is named. Pure.
 import { createHash } from 'node:crypto'
 import { dirname, relative, resolve } from 'node:path'
-import { isWithin, overlap } from '../../common/mount-paths.js'
+import { isWithin, overlap } from '../../common/rules/mount-paths.js'
 import type { Project } from '../../compose/index.js'
 
 /** The volume label with the local path, such as `./app.conf`. That of a directory ends with a slash. */

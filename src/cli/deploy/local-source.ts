@@ -10,7 +10,7 @@ import {
   treeDigest,
   walkTree,
 } from '../../common/directory-tree.js'
-import { isSystemPath, isWithin } from '../../common/mount-paths.js'
+import { isSystemPath, isWithin } from '../../common/rules/mount-paths.js'
 import { Exit } from '../command.js'
 import { type ArchiveOptions, archiveTree } from './tree-archive.js'
 

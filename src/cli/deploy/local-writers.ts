@@ -1,8 +1,8 @@
 // Finds the containers of any engine on this machine that can write to a path. It needs no privileges.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
-import { isWithin } from '../../common/mount-paths.js'
 import { mountTable } from '../../common/mount-table.js'
+import { isWithin } from '../../common/rules/mount-paths.js'
 
 /** Returns a container's process that has the path, or a part of it, mounted writable: "postgres (pid 12)", or null. */
 export function findLocalWriter(realPath: string): string | null {

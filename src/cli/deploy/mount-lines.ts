@@ -1,8 +1,8 @@
 // The plan's line for each mount: what it becomes, where, and whether it is protected. Pure.
 import { basename } from 'node:path'
+import { labelledGroup } from '../../common/rules/volume-group.js'
+import { standbyIntervalMs } from '../../common/rules/volume-standby.js'
 import { humanSize } from '../../common/size.js'
-import { labelledGroup } from '../../common/volume-group.js'
-import { standbyIntervalMs } from '../../common/volume-standby.js'
 import type { Mount, Project } from '../../compose/index.js'
 import { type ClassifiedMount, HOME_LABEL, isPlainVolume } from './classify-mounts.js'
 import type { DeployedStack } from './deployed-stack.js'

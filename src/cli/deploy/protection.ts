@@ -1,9 +1,9 @@
 // The labels that compose.shoal.yaml gives to all data of a project (docs/reference/protect.md).
-import { LABELS } from '../../common/label-table.js'
+import { LABELS } from '../../common/rules/label-table.js'
+import { GROUP_LABEL, isSharedLabel, labelledGroup } from '../../common/rules/volume-group.js'
+import { volumeSizeBytes } from '../../common/rules/volume-size.js'
+import { checkStandbyLabels } from '../../common/rules/volume-standby.js'
 import { didYouMean } from '../../common/suggest.js'
-import { GROUP_LABEL, isSharedLabel, labelledGroup } from '../../common/volume-group.js'
-import { volumeSizeBytes } from '../../common/volume-size.js'
-import { checkStandbyLabels } from '../../common/volume-standby.js'
 import { isMapping, type Project, type Volume } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import { DATA_GROUP } from './classify-mounts.js'

@@ -1,7 +1,7 @@
 // `compose up` mounts the files of secrets and configs, so it accepts some that a swarm cannot store.
 import { type Stats, statSync } from 'node:fs'
 import { posix, relative } from 'node:path'
-import { labelReference } from '../../common/domain-labels.js'
+import { labelReference } from '../../common/rules/domain-labels.js'
 import type { FileReference, Project, Service } from '../../compose/index.js'
 import { payloadBytesMax } from '../secret/content.js'
 

@@ -7,7 +7,7 @@ import {
   MAX_LOSS_LABEL,
   STANDBY_LABEL,
   standbyIntervalMs,
-} from '../../common/volume-standby.js'
+} from '../../common/rules/volume-standby.js'
 import type { Api } from '../api.js'
 import { fetchClusterVolumes } from './project-volumes.js'
 

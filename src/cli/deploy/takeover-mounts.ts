@@ -1,9 +1,9 @@
 // Matches the mounts of a project's containers with the volumes of its stack. Pure.
 
 import { basename, relative, resolve } from 'node:path'
-import type { ComposeContainer, ComposeHost, ComposeMount } from '../../common/compose-host.js'
-import { isWithin } from '../../common/mount-paths.js'
-import { labelledGroup } from '../../common/volume-group.js'
+import type { ComposeContainer, ComposeHost, ComposeMount } from '../../common/api/compose-host.js'
+import { isWithin } from '../../common/rules/mount-paths.js'
+import { labelledGroup } from '../../common/rules/volume-group.js'
 import type { Project } from '../../compose/index.js'
 import { LABEL } from '../../compose/labels.js'
 import { serviceKey } from '../../compose/translate/index.js'

@@ -1,6 +1,6 @@
 // Replaces the containers and networks of `compose up` with a stack (docs/reference/project-data.md, "Takeover").
 
-import type { ComposeContainer, ComposeHost } from '../../common/compose-host.js'
+import type { ComposeContainer, ComposeHost } from '../../common/api/compose-host.js'
 import type { Project } from '../../compose/index.js'
 import { LABEL } from '../../compose/labels.js'
 import { serviceKey } from '../../compose/translate/index.js'

@@ -1,6 +1,6 @@
 // Domains as a table row and as an explanation. Pure.
 import { timeText } from '../../common/clock.js'
-import { type DomainJson, domainStatus, type RouteJson } from '../../common/domain-status.js'
+import { type DomainJson, domainStatus, type RouteJson } from '../../common/rules/domain-status.js'
 import type { Row } from '../format/table.js'
 
 export type { DomainJson }

@@ -1,5 +1,5 @@
+import { GATEWAY_LOG_SEARCH_PATH } from '../../common/api/log-search.js'
 import { logLines } from '../../common/log-lines.js'
-import { GATEWAY_LOG_SEARCH_PATH } from '../../common/log-search.js'
 import { printable } from '../../common/printable.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { isSearch, prefixAligner, printSearch, type SearchFlags, withSearchFlags } from '../container/log-search.js'

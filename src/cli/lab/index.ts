@@ -1,4 +1,4 @@
-import type { EngineClient } from '../../common/engine-client.js'
+import type { EngineClient } from '../../common/api/engine-client.js'
 import type { commands as Commands } from '../../lab/index.js'
 import { type Cli, type Command, collect, confirm, Exit, pairs, unsigned } from '../command.js'
 import { labContexts } from './context.js'

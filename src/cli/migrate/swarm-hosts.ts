@@ -95,7 +95,7 @@ export async function runAgent(cli: Cli, printsProtocol: boolean): Promise<void>
   process.exit(0)
 }
 
-async function openLocalSession(cli: Cli, library: Library): Promise<swarm.Session> {
+async function openLocalSession(cli: Cli, library: Library): Promise<swarm.HostSession> {
   if (process.getuid?.() !== 0)
     throw new Exit(1, "shoal migrate swarm needs root to read dockerd's data root: run it with sudo")
   const api = await cli.api()

@@ -1,7 +1,7 @@
 // `swarm create` initializes a swarm over SSH, and adds the other hosts as `node add` does.
 import { isIP } from 'node:net'
 import type { NodeJson } from '../../common/api/node.js'
-import { parseDataPathName } from '../../common/data-path.js'
+import { parseDataPathName } from '../../common/rules/data-path.js'
 import { Api } from '../api.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { checkName, useContext } from '../context/index.js'

@@ -1,5 +1,4 @@
-import { ShoalOnlyError } from '../../common/engine-client.js'
-import { stringifyJson } from '../../common/exact-json.js'
+import { ShoalOnlyError } from '../../common/api/engine-client.js'
 import {
   type FailureForecast,
   type Forecast,
@@ -7,7 +6,8 @@ import {
   groupByRemedy,
   impactText,
   NO_FORECAST,
-} from '../../common/forecast.js'
+} from '../../common/api/forecast.js'
+import { stringifyJson } from '../../common/exact-json.js'
 import { printable } from '../../common/printable.js'
 import { ApiError } from '../api.js'
 import { type Cli, type Command, Exit } from '../command.js'

@@ -1,10 +1,15 @@
 // Translates the flags of `shoal protect` into labels. Pure.
 import { parseCron } from '../../common/cron.js'
-import { DOMAIN_LABEL, labelEntries } from '../../common/domain-labels.js'
-import { parseRoute, quoted } from '../../common/domain-route.js'
-import { checkRestorePointsLabel, pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/restore-points.js'
-import { labelledSizeBytes, SIZE_LABEL, volumeSizeBytes } from '../../common/volume-size.js'
-import { FAILOVER_AFTER_LABEL, MAX_LOSS_LABEL, STANDBY_LABEL, standbyIntervalMs } from '../../common/volume-standby.js'
+import { DOMAIN_LABEL, labelEntries } from '../../common/rules/domain-labels.js'
+import { parseRoute, quoted } from '../../common/rules/domain-route.js'
+import { checkRestorePointsLabel, pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
+import { labelledSizeBytes, SIZE_LABEL, volumeSizeBytes } from '../../common/rules/volume-size.js'
+import {
+  FAILOVER_AFTER_LABEL,
+  MAX_LOSS_LABEL,
+  STANDBY_LABEL,
+  standbyIntervalMs,
+} from '../../common/rules/volume-standby.js'
 import type { Project, Service } from '../../compose/index.js'
 import { Exit } from '../command.js'
 import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'

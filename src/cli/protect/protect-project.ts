@@ -1,11 +1,11 @@
 // The steps of `shoal protect`, in their order. It changes only compose.shoal.yaml.
 import { existsSync } from 'node:fs'
 import { relative } from 'node:path'
-import { DOMAIN_LABEL } from '../../common/domain-labels.js'
 import { readFileText } from '../../common/file-text.js'
 import { printable } from '../../common/printable.js'
+import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
+import { requireSizeForData, volumeSizeBytes } from '../../common/rules/volume-size.js'
 import { humanSize } from '../../common/size.js'
-import { requireSizeForData, volumeSizeBytes } from '../../common/volume-size.js'
 import type { Project } from '../../compose/index.js'
 import { translateProject } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'

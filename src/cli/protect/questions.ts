@@ -2,7 +2,7 @@
 import { createInterface, type Interface } from 'node:readline'
 import type { Readable } from 'node:stream'
 import { printable } from '../../common/printable.js'
-import { standbyIntervalMs } from '../../common/volume-standby.js'
+import { standbyIntervalMs } from '../../common/rules/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import { type Cli, Exit } from '../command.js'
 import { BACKUP_LABEL, isProjectData, type Labels } from '../deploy/protection.js'

@@ -1,10 +1,15 @@
 // What `shoal protect` says about a project's protection. Pure.
-import { parseRoute } from '../../common/domain-route.js'
-import { pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/restore-points.js'
+import { parseRoute } from '../../common/rules/domain-route.js'
+import { pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
+import { fenceObstacle } from '../../common/rules/volume-failover.js'
+import { labelledSizeBytes } from '../../common/rules/volume-size.js'
+import {
+  failoverMaxLossMs,
+  MAX_LOSS_LABEL,
+  STANDBY_LABEL,
+  standbyIntervalMs,
+} from '../../common/rules/volume-standby.js'
 import { binarySize } from '../../common/size.js'
-import { fenceObstacle } from '../../common/volume-failover.js'
-import { labelledSizeBytes } from '../../common/volume-size.js'
-import { failoverMaxLossMs, MAX_LOSS_LABEL, STANDBY_LABEL, standbyIntervalMs } from '../../common/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import type { Classification } from '../deploy/classify-mounts.js'
 import { SHOAL_FILE } from '../deploy/load.js'

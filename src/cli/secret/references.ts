@@ -1,6 +1,6 @@
 // The secrets and configs that a service's specification refers to.
-import { labelReference } from '../../common/domain-labels.js'
-import { STACK_LABEL } from '../../common/stack-label.js'
+import { labelReference } from '../../common/rules/domain-labels.js'
+import { STACK_LABEL } from '../../common/rules/stack-label.js'
 import type { ServiceSpec } from '../../compose/stack/index.js'
 
 interface Mounted {

@@ -1,5 +1,5 @@
 // What `service forward` and `service run` share.
-import { versionNeededFor } from '../../common/features.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { ApiError } from '../api.js'
 import { Exit } from '../command.js'
 

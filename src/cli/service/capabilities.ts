@@ -1,4 +1,4 @@
-import { shortCapability } from '../../common/capabilities.js'
+import { shortCapability } from '../../common/rules/capabilities.js'
 
 export interface Capabilities {
   readonly CapabilityAdd?: readonly string[] | null

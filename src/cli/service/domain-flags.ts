@@ -1,4 +1,4 @@
-import { DOMAIN_LABEL, DOMAIN_LABELS, labelEntries } from '../../common/domain-labels.js'
+import { DOMAIN_LABEL, DOMAIN_LABELS, labelEntries } from '../../common/rules/domain-labels.js'
 import { Exit } from '../command.js'
 
 type Labels = Record<string, string>

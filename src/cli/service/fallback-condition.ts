@@ -4,7 +4,7 @@ import {
   type ConditionReason,
   CRASH_LOOP_FAILURES,
   stateOfReason,
-} from '../../common/service-condition.js'
+} from '../../common/rules/service-condition.js'
 import { hasEnded, hasFailed, isJob, stateOf, type Task } from '../../compose/stack/index.js'
 import { type Poller, Stopwatch } from '../polling.js'
 import { TaskMonitor } from './monitor.js'

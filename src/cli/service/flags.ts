@@ -1,6 +1,6 @@
+import { scaleSpec } from '../../common/api/service-updates.js'
 import { stringifyJson } from '../../common/exact-json.js'
 import { type Int64, incrementUint64, toInt64 } from '../../common/int64.js'
-import { scaleSpec } from '../../common/service-updates.js'
 import { type Command, collect, collectAs, cpus, decimal, Exit, environment, pairs, unsigned } from '../command.js'
 import {
   device,

@@ -1,8 +1,8 @@
 import type { ServiceJson } from '../../common/api/service.js'
+import { pinImage, scaleSpec, tagged } from '../../common/api/service-updates.js'
 import type { TaskJson } from '../../common/api/task.js'
-import { versionNeededFor } from '../../common/features.js'
-import { pinImage, scaleSpec, tagged } from '../../common/service-updates.js'
-import { isEquivalent } from '../../common/spec-normal-form.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import type { Api } from '../api.js'
 import { registerServiceStats } from '../cluster-stats.js'
 import {

@@ -1,7 +1,7 @@
 // Until 0.3.0, --cap-add and --publish-add replaced a service's earlier values. They now stay, as with docker.
 
 import type { PortConfigJson } from '../../common/api/service-spec.js'
-import { shortCapability } from '../../common/capabilities.js'
+import { shortCapability } from '../../common/rules/capabilities.js'
 import type { Capabilities } from './capabilities.js'
 
 type Port = Partial<Pick<PortConfigJson, 'Protocol' | 'TargetPort' | 'PublishedPort'>>

@@ -1,6 +1,6 @@
 // An older daemon stores a label that it does not know, and ignores it. So only the command can refuse that label.
-import { releaseOf, versionNeededFor } from '../../common/features.js'
-import { addedUses, LABEL_GATES, type ServiceLabels } from '../../common/label-gates.js'
+import { releaseOf, versionNeededFor } from '../../common/rules/features.js'
+import { addedUses, LABEL_GATES, type ServiceLabels } from '../../common/rules/label-gates.js'
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 

@@ -1,4 +1,4 @@
-import type { LogDeletionJson } from '../../common/log-search.js'
+import type { LogDeletionJson } from '../../common/api/log-search.js'
 import { type Cli, type Command, confirm, Exit } from '../command.js'
 
 /** `service purge-logs` deletes a service's kept lines on all nodes. */

@@ -1,5 +1,4 @@
 import { Duplex, Readable, Writable } from 'node:stream'
-import { systemClock, type Timer } from '../../common/clock.js'
 import {
   RUN_FAILED,
   RUN_HEARTBEAT_MS,
@@ -8,8 +7,9 @@ import {
   readRunFrames,
   runFrame,
   STDIN_WINDOW,
-} from '../../common/run-stream.js'
-import { type Session, streamTerminal } from '../streams.js'
+} from '../../common/api/run-stream.js'
+import { systemClock, type Timer } from '../../common/clock.js'
+import { type AttachedStreams, streamTerminal } from '../streams.js'
 
 /** The keys that the engine takes out of a terminal's input. */
 const DETACH_KEYS = 'ctrl-p,ctrl-q'
@@ -20,7 +20,10 @@ const LOST: RunResult = {
 }
 
 /** Connects this terminal to the stream of `service run`, and returns the command's result. */
-export async function streamRun(socket: Duplex, { tty, stdin }: Pick<Session, 'tty' | 'stdin'>): Promise<RunResult> {
+export async function streamRun(
+  socket: Duplex,
+  { tty, stdin }: Pick<AttachedStreams, 'tty' | 'stdin'>,
+): Promise<RunResult> {
   const frames = readRunFrames(socket)
   // A broken connection has the same result as one that ends early.
   const nextFrame = () =>

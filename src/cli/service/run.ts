@@ -1,4 +1,4 @@
-import { RUN_FAILED, type RunBody } from '../../common/run-stream.js'
+import { RUN_FAILED, type RunBody } from '../../common/api/run-stream.js'
 import { type Cli, type Command, collect, Exit, environment } from '../command.js'
 import { envFile } from '../key-value-file.js'
 import { parseSlot, refusalText } from './access.js'

@@ -1,5 +1,5 @@
-import { labelEntries } from '../../common/domain-labels.js'
-import { matchSecrets, parseSecretVariable, SECRET_ENV_LABEL } from '../../common/secret-env.js'
+import { labelEntries } from '../../common/rules/domain-labels.js'
+import { matchSecrets, parseSecretVariable, SECRET_ENV_LABEL } from '../../common/rules/secret-env.js'
 import { Exit } from '../command.js'
 
 type Json = Record<string, unknown>

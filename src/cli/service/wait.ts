@@ -1,5 +1,5 @@
 import type { ServiceJson } from '../../common/api/service.js'
-import type { ConditionJson } from '../../common/service-condition.js'
+import type { ConditionJson } from '../../common/rules/service-condition.js'
 import type { Service, Task } from '../../compose/stack/index.js'
 import { NOTICE_DELAY_MS, type Poller, Stopwatch } from '../polling.js'
 import { FallbackCondition } from './fallback-condition.js'

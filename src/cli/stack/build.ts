@@ -1,4 +1,4 @@
-import { stackOfImage } from '../../common/stack-image.js'
+import { stackOfImage } from '../../common/rules/stack-image.js'
 import { findImage } from '../../compose/executor/engine.js'
 import { imageOf, type Project } from '../../compose/index.js'
 import { type Service, STACK } from '../../compose/stack/index.js'

@@ -1,8 +1,8 @@
 // Ends a deployment where it is, without a rollback.
 import { constants } from 'node:os'
-import type { DeploymentJson } from '../../common/deployment.js'
-import { versionNeededFor } from '../../common/features.js'
+import type { DeploymentJson } from '../../common/api/deployment.js'
 import { printable } from '../../common/printable.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import type { Api } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import type { Progress } from '../compose/progress.js'

@@ -6,10 +6,10 @@ import {
   type DeploymentSize,
   exceededStackLimit,
   LIMITS_OF_0_3_0,
-} from '../../common/deployment.js'
-import { isUnknownRoute } from '../../common/engine-client.js'
+} from '../../common/api/deployment.js'
+import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { stringifyJson } from '../../common/exact-json.js'
-import { versionNeededFor } from '../../common/features.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { compareVersions } from '../../compose/index.js'
 import { type Api, ApiError } from '../api.js'
 import { stackPath } from './history.js'

@@ -1,13 +1,13 @@
 // Hands a deploy or rollback to the leader.
 import { randomUUID } from 'node:crypto'
-import { systemClock } from '../../common/clock.js'
 import {
   type DeploymentJson,
   exceededStackLimit,
   LARGE_ACCEPT_TIMEOUT_MS,
   LIMITS_OF_0_3_0,
-} from '../../common/deployment.js'
-import { isUnknownRoute } from '../../common/engine-client.js'
+} from '../../common/api/deployment.js'
+import { isUnknownRoute } from '../../common/api/engine-client.js'
+import { systemClock } from '../../common/clock.js'
 import type { Project } from '../../compose/index.js'
 import { deployedSpec, isJob, replacing, type ServiceStep, STACK } from '../../compose/stack/index.js'
 import { type Api, ApiError } from '../api.js'

@@ -5,10 +5,10 @@ import {
   labelsWithClaims,
   labelsWithoutClaims,
   overlaps,
-} from '../../common/domain-claims.js'
+} from '../../common/rules/domain-claims.js'
 import type { ServiceSpec } from '../../compose/stack/index.js'
 
-export { type DomainClaim, isSameClaim, labelClaims } from '../../common/domain-claims.js'
+export { type DomainClaim, isSameClaim, labelClaims } from '../../common/rules/domain-claims.js'
 
 type Labels = Readonly<Record<string, string>>
 

@@ -1,6 +1,6 @@
-import { isUnknownRoute } from '../../common/engine-client.js'
+import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { printable } from '../../common/printable.js'
-import { type GrantWarningsJson, rootGrantWarning } from '../../common/root-grants.js'
+import { type GrantWarningsJson, rootGrantWarning } from '../../common/rules/root-grants.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, collect, Exit, type ListFlags, printList } from '../command.js'
 import { stackNotFound, stackPath } from './history.js'

@@ -1,5 +1,5 @@
-import { ignoredLabels, ignoredServiceLabels, labelWarning } from '../../common/known-labels.js'
-import { droppedStandbyWarnings } from '../../common/volume-standby.js'
+import { ignoredLabels, ignoredServiceLabels, labelWarning } from '../../common/rules/known-labels.js'
+import { droppedStandbyWarnings } from '../../common/rules/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import type { ServiceSpec, ServiceStep } from '../../compose/stack/index.js'
 

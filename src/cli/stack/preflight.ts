@@ -1,5 +1,5 @@
 // What `stack deploy` checks before it changes anything.
-import { isUnknownRoute } from '../../common/engine-client.js'
+import { isUnknownRoute } from '../../common/api/engine-client.js'
 import type { Project } from '../../compose/index.js'
 import {
   type Existing,

@@ -1,7 +1,7 @@
 // What `stack rollback --with-data` says before and after the rollback.
-import type { DeploymentJson } from '../../common/deployment.js'
+import type { DeploymentJson } from '../../common/api/deployment.js'
 import { printable } from '../../common/printable.js'
-import { type DataRollbackJson, shortPointId } from '../../common/restore-points.js'
+import { type DataRollbackJson, shortPointId } from '../../common/rules/restore-points.js'
 import type { Api } from '../api.js'
 import type { Context } from '../compose/context.js'
 import { discardText, explainOlderDaemon } from '../volume/points.js'

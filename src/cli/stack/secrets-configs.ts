@@ -1,5 +1,5 @@
 import { readBounded } from '../../common/bounded-read.js'
-import { labelReference, TLS_LABEL } from '../../common/domain-labels.js'
+import { labelReference, TLS_LABEL } from '../../common/rules/domain-labels.js'
 import type { Project } from '../../compose/index.js'
 import { type FindFile, type Service, STACK } from '../../compose/stack/index.js'
 import type { Api } from '../api.js'

@@ -1,8 +1,8 @@
 // Shows the progress of a deployment, and turns its result into an exit status.
 
-import { BLOCKED_TIMEOUT_MS, type DeploymentJson, type StepJson } from '../../common/deployment.js'
-import { versionNeededFor } from '../../common/features.js'
+import { BLOCKED_TIMEOUT_MS, type DeploymentJson, type StepJson } from '../../common/api/deployment.js'
 import { printable } from '../../common/printable.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import type { Progress } from '../compose/progress.js'

@@ -1,7 +1,7 @@
+import { type EngineClient, isUnknownRoute } from '../../common/api/engine-client.js'
 import { systemClock } from '../../common/clock.js'
-import { type EngineClient, isUnknownRoute } from '../../common/engine-client.js'
-import { versionNeededFor } from '../../common/features.js'
 import { printable } from '../../common/printable.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { nameList, Poller } from '../polling.js'
 import {

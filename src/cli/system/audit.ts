@@ -1,5 +1,5 @@
-import { versionNeededFor } from '../../common/features.js'
 import { printable } from '../../common/printable.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { ApiError } from '../api.js'
 import { type Cli, type Command, Exit, type ListFlags, printList } from '../command.js'
 import { timestamp } from '../container/session.js'

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream'
-import { versionNeededFor } from '../../common/features.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { Exit } from '../command.js'
 
 /**

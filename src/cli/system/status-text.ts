@@ -1,13 +1,13 @@
 import { humanDuration } from '../../common/duration.js'
+import { printable } from '../../common/printable.js'
 import {
   groupIntoIncidents,
-  type IncidentMember,
+  type IncidentItem,
   type IncidentOf,
   NO_ACTION_NEEDED,
   problemsByAdvice,
   subjectText,
-} from '../../common/incidents.js'
-import { printable } from '../../common/printable.js'
+} from '../../common/rules/incidents.js'
 import { formatList } from '../format/table.js'
 import { localTime } from '../service/runs.js'
 import { quotedLog } from '../task-log.js'
@@ -90,7 +90,7 @@ function summary({ Name, Swarm, Containers, Nodes, Services, RunningTasks }: Sta
   return `${count(Nodes.length, 'node')}, ${count(managers.length, 'manager')}${leader ? ` (leader: ${nodeName(leader)})` : ''}, ${services}`
 }
 
-type Member = ReportedProblem & IncidentMember
+type Member = ReportedProblem & IncidentItem
 
 function memberOf(problem: ReportedProblem): Member {
   const { Kind, Subject, Cause, Severity = 'warning', Incident } = problem

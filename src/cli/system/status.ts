@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { stringifyJson } from '../../common/exact-json.js'
-import { SHOAL_0_2_0 } from '../../common/features.js'
 import { printable } from '../../common/printable.js'
+import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import { type Api, ApiError, withOwnCommands } from '../api.js'
 import { type Cli, type Command, Exit, jsonObjects } from '../command.js'
 import { lastLogLines } from '../task-log.js'

@@ -1,7 +1,4 @@
-import { timeText } from '../../common/clock.js'
-import { ShoalOnlyError } from '../../common/engine-client.js'
-import { versionNeededFor } from '../../common/features.js'
-import { printable } from '../../common/printable.js'
+import { ShoalOnlyError } from '../../common/api/engine-client.js'
 import {
   entryDetails,
   entryLabel,
@@ -9,7 +6,10 @@ import {
   TIMELINE_LIMIT,
   type TimelineEntryJson,
   type TimelineJson,
-} from '../../common/timeline.js'
+} from '../../common/api/timeline.js'
+import { timeText } from '../../common/clock.js'
+import { printable } from '../../common/printable.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { ApiError } from '../api.js'
 import { type Cli, type Command, Exit } from '../command.js'
 import { timestamp } from '../container/session.js'

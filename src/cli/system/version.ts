@@ -1,4 +1,4 @@
-import { atLeast, BASELINE_API_VERSION } from '../../common/api-version.js'
+import { atLeast, BASELINE_API_VERSION } from '../../common/api/api-version.js'
 import type { Cli, Command } from '../command.js'
 import { compile } from '../format/template.js'
 import { contextName } from '../host.js'

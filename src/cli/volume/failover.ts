@@ -1,7 +1,7 @@
 import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
 import { timeText } from '../../common/clock.js'
 import { printable } from '../../common/printable.js'
-import { secondsText } from '../../common/volume-standby.js'
+import { secondsText } from '../../common/rules/volume-standby.js'
 import { type Cli, Exit } from '../command.js'
 import { failed, followOperation, type OperationStatus } from '../operation-wait.js'
 import { type Poller, pollerFor } from '../polling.js'

@@ -1,6 +1,6 @@
 import { Option } from 'commander'
 import type { FileSystemJson, VolumeJson, VolumeListJson } from '../../common/api/volume.js'
-import { ignoredLabels, labelWarning } from '../../common/known-labels.js'
+import { ignoredLabels, labelWarning } from '../../common/rules/known-labels.js'
 import {
   type Cli,
   type Command,

@@ -1,7 +1,7 @@
 import type { ClusterVolumeJson, ClusterVolumeListJson, MoveJson } from '../../common/api/cluster-volume.js'
 import type { NodeNameJson } from '../../common/api/node.js'
 import { printable } from '../../common/printable.js'
-import { labelledSizeBytes } from '../../common/volume-size.js'
+import { labelledSizeBytes } from '../../common/rules/volume-size.js'
 import { type Api, ApiError } from '../api.js'
 import { type Cli, Exit } from '../command.js'
 import { humanSize } from '../format/units.js'

@@ -1,9 +1,9 @@
 // `shoal volume points`, and `shoal volume restore --point`.
 
 import type { ClusterVolumeJson } from '../../common/api/cluster-volume.js'
-import { isUnknownRoute } from '../../common/engine-client.js'
-import { versionNeededFor } from '../../common/features.js'
+import { isUnknownRoute } from '../../common/api/engine-client.js'
 import { printable } from '../../common/printable.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import {
   type PointRestoreJson,
   type PointRestoreStatusJson,
@@ -11,7 +11,7 @@ import {
   type RestorePointJson,
   type StartedPointRestoreJson,
   shortPointId,
-} from '../../common/restore-points.js'
+} from '../../common/rules/restore-points.js'
 import type { Api } from '../api.js'
 import { type Cli, type Command, Exit, type ListFlags, printList, readLine } from '../command.js'
 import { ago, rfc3339 } from '../format/units.js'

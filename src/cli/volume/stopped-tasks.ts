@@ -3,7 +3,7 @@
 import type { ClusterVolumeJson, ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
 import type { NodeNameJson } from '../../common/api/node.js'
 import { printable } from '../../common/printable.js'
-import { labelledGroup } from '../../common/volume-group.js'
+import { labelledGroup } from '../../common/rules/volume-group.js'
 import type { Task } from '../../compose/stack/index.js'
 import { ApiError } from '../api.js'
 import { Exit } from '../command.js'

@@ -1,5 +1,5 @@
-import type { FormerCopyJson, ProtectionJson } from '../volume-protection.js'
-import type { FailoverJson, StandbyJson } from '../volume-standby.js'
+import type { FormerCopyJson, ProtectionJson } from '../rules/volume-protection.js'
+import type { FailoverJson, StandbyJson } from '../rules/volume-standby.js'
 import type { NodeNameJson } from './node.js'
 import type { LabelsJson } from './object.js'
 import type { FileSystemJson } from './volume.js'

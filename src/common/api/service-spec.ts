@@ -1,7 +1,7 @@
 // A service's specification and its parts, as responses have them (swagger.yaml: ServiceSpec, TaskSpec).
 
-import type { ComposeOptionsJson } from '../compose-options.js'
 import type { Int64 } from '../int64.js'
+import type { ComposeOptionsJson } from './compose-options.js'
 import type { DeviceRequest, HealthcheckConfig, MountSpec } from './container.js'
 import type { DriverJson } from './object.js'
 

@@ -1,4 +1,4 @@
-import type { ConditionJson } from '../service-condition.js'
+import type { ConditionJson } from '../rules/service-condition.js'
 import type { MetaJson, VersionJson } from './object.js'
 import type { EndpointSpecJson, PortConfigJson, ServiceSpecJson } from './service-spec.js'
 

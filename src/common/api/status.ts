@@ -1,5 +1,5 @@
-import type { Severity } from '../problem-kinds.js'
-import type { ProtectionJson } from '../volume-protection.js'
+import type { Severity } from '../rules/problem-kinds.js'
+import type { ProtectionJson } from '../rules/volume-protection.js'
 import type { ClusterVolumeJson } from './cluster-volume.js'
 import type { NodeJson } from './node.js'
 import type { ServiceJson } from './service.js'

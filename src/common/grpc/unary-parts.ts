@@ -5,7 +5,7 @@
  */
 import * as grpc from '@grpc/grpc-js'
 import { unavailable } from '../errors.js'
-import { SHOAL_0_2_0 } from '../features.js'
+import { SHOAL_0_2_0 } from '../rules/features.js'
 import { MESSAGE_BYTES_MAX, PART_BYTES, splitIntoParts } from './parts.js'
 import { toServiceError } from './service-error.js'
 

@@ -1,7 +1,7 @@
 import { EventEmitter, once } from 'node:events'
 import type { Readable } from 'node:stream'
+import { ApiError, type EngineClient, jsonObjects } from '../../common/api/engine-client.js'
 import { type Clock, systemClock } from '../../common/clock.js'
-import { ApiError, type EngineClient, jsonObjects } from '../../common/engine-client.js'
 import { Exit } from '../../common/exit.js'
 import { type Container, isOneOff, LABEL } from '../index.js'
 import type { Condition, ContainerEvent, Input, InspectedContainer, Row, RunTable } from './run-table.js'

@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream'
+import type { EngineClient } from '../../common/api/engine-client.js'
 import type { VolumeListJson } from '../../common/api/volume.js'
-import type { EngineClient } from '../../common/engine-client.js'
 import {
   type Container,
   type Existing,

@@ -1,6 +1,6 @@
 import { type Readable, Writable } from 'node:stream'
-import type { EngineClient } from '../../common/engine-client.js'
-import { demux } from '../../common/engine-client.js'
+import type { EngineClient } from '../../common/api/engine-client.js'
+import { demux } from '../../common/api/engine-client.js'
 import { Exit } from '../../common/exit.js'
 import type { Service } from '../index.js'
 

@@ -1,4 +1,4 @@
-import { ApiError, type EngineClient } from '../../common/engine-client.js'
+import { ApiError, type EngineClient } from '../../common/api/engine-client.js'
 import { Exit } from '../../common/exit.js'
 import { hookContainerBody } from '../container.js'
 import { type Container, type Containers, injectedFiles, LABEL, type Project } from '../index.js'

@@ -1,4 +1,4 @@
-import { ApiError, type EngineClient } from '../../common/engine-client.js'
+import { ApiError, type EngineClient } from '../../common/api/engine-client.js'
 import { Exit } from '../../common/exit.js'
 import { readFileText } from '../../common/file-text.js'
 import {

@@ -1,4 +1,4 @@
-import type { EngineClient } from '../../common/engine-client.js'
+import type { EngineClient } from '../../common/api/engine-client.js'
 import { type Container, containerName, LABEL, type Project } from '../index.js'
 import { stop } from './engine.js'
 import { runHooks } from './hooks.js'

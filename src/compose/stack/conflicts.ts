@@ -1,6 +1,6 @@
 import type { MountJson } from '../../common/api/service-spec.js'
-import { ignoredLabels } from '../../common/known-labels.js'
-import { findLabel } from '../../common/label-table.js'
+import { ignoredLabels } from '../../common/rules/known-labels.js'
+import { findLabel } from '../../common/rules/label-table.js'
 import { type ExistingVolume, labelChanges, matches, networkChanges, volumeChanges } from '../drift.js'
 import { LABEL } from '../labels.js'
 import type { Project } from '../project.js'

@@ -1,7 +1,7 @@
 // The warnings of `stack deploy` about files that were written for one host.
 
 import { posix } from 'node:path'
-import { isSystemPath } from '../../common/mount-paths.js'
+import { isSystemPath } from '../../common/rules/mount-paths.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import type { Key } from '../tree.js'

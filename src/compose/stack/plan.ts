@@ -1,5 +1,5 @@
 import { incrementUint64 } from '../../common/int64.js'
-import { isEquivalent } from '../../common/spec-normal-form.js'
+import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import type { ExistingNetwork } from '../drift.js'
 import type { Project } from '../project.js'
 import { type FindFile, networkName, networksOf, serviceSpec } from './spec.js'

@@ -1,5 +1,5 @@
 import { stringifyJson } from '../../common/exact-json.js'
-import { normalForm } from '../../common/spec-normal-form.js'
+import { normalForm } from '../../common/rules/spec-normal-form.js'
 import type { Json, ServiceSpec } from './types.js'
 
 /**

@@ -1,6 +1,6 @@
 import type { ServiceModeJson } from '../../common/api/service-spec.js'
-import { labelReference, TLS_LABEL, versionLabel } from '../../common/domain-labels.js'
 import { addInt64, clampInteger, type Int64, parseInt64 } from '../../common/int64.js'
+import { labelReference, TLS_LABEL, versionLabel } from '../../common/rules/domain-labels.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import type { FileReference, Port } from '../service-fields.js'

@@ -1,5 +1,5 @@
 // For dockerd and Shoal before 0.3.0, which serve no conditions. New rules go into the managers.
-import { activityText, CRASH_LOOP_FAILURES } from '../../common/service-condition.js'
+import { activityText, CRASH_LOOP_FAILURES } from '../../common/rules/service-condition.js'
 import { isJob, type Service, type Task } from './types.js'
 
 /** How far a service has got. "stopped": by `service stop`. */

@@ -8,7 +8,7 @@ import type {
   UpdateConfigJson,
 } from '../../common/api/service-spec.js'
 import type { TaskJson } from '../../common/api/task.js'
-import { SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
+import { SHOWN_REPLICAS_LABEL } from '../../common/rules/autoscale.js'
 
 /** The labels in which `docker stack` records a service's stack and requested image. */
 export const STACK = { namespace: 'com.docker.stack.namespace', image: 'com.docker.stack.image' } as const

@@ -1,5 +1,5 @@
-import { isCdiName } from '../../common/cdi-name.js'
 import { isImageReference } from '../../common/image-reference.js'
+import { isCdiName } from '../../common/rules/cdi-name.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import { composeError } from '../tree.js'

@@ -1,4 +1,4 @@
-import type { ComposeOptionsJson, LifecycleHookJson } from '../../common/compose-options.js'
+import type { ComposeOptionsJson, LifecycleHookJson } from '../../common/api/compose-options.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import { hasReplicas, mapServices } from './map-services.js'

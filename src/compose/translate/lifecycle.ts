@@ -1,6 +1,6 @@
 // When the tasks of a service start, restart and count as complete.
-import { DOMAIN_LABEL } from '../../common/domain-labels.js'
-import { HEALTH_LABEL } from '../../common/readiness.js'
+import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
+import { HEALTH_LABEL } from '../../common/rules/readiness.js'
 import type { Service } from '../model.js'
 import type { Project } from '../project.js'
 import { isOneShot } from '../stack/spec.js'

@@ -1,5 +1,5 @@
 import { BlockList, isIP } from 'node:net'
-import { virtualIpKey } from '../../common/compose-options.js'
+import { virtualIpKey } from '../../common/api/compose-options.js'
 import type { Network, Service } from '../model.js'
 import type { Project } from '../project.js'
 import { hasReplicas, mapServices, mapValues } from './map-services.js'

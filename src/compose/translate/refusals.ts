@@ -1,5 +1,5 @@
 // The keys and values of a Compose file that a swarm cannot honour.
-import { DOMAIN_LABEL } from '../../common/domain-labels.js'
+import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
 import type { Network, Service } from '../model.js'
 import type { Project } from '../project.js'
 import { composeError, type Key } from '../tree.js'

@@ -1,5 +1,5 @@
+import type { EngineClient } from '../../common/api/engine-client.js'
 import type { Clock } from '../../common/clock.js'
-import type { EngineClient } from '../../common/engine-client.js'
 import type { LabView } from '../protocol.js'
 
 /** The lab that the engine is a host of. */

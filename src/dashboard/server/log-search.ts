@@ -1,7 +1,7 @@
 // Searches the logs of several services or stacks for the page. The engine filters the lines, and applies the user's role.
 import { addAbortSignal } from 'node:stream'
 import type { WebSocket } from 'ws'
-import { type EngineClient, jsonObjects } from '../../common/engine-client.js'
+import { type EngineClient, jsonObjects } from '../../common/api/engine-client.js'
 import {
   GATEWAY_LOG_SEARCH_PATH,
   LOG_SEARCH_PATH,
@@ -9,7 +9,7 @@ import {
   type LogLineJson,
   type LogSearchItemJson,
   type LogSearchQuery,
-} from '../../common/log-search.js'
+} from '../../common/api/log-search.js'
 import { type FoundLine, GATEWAY_LOG_SOURCE, LOG_SOURCES_MAX, type LogSearchResult } from '../protocol.js'
 import { messageOf, statusOf } from './engine-calls.js'
 import { LIMITS } from './options.js'

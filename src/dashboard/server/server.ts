@@ -6,7 +6,7 @@ import type { Duplex } from 'node:stream'
 import { type WebSocket, WebSocketServer } from 'ws'
 import { type Clock, systemClock } from '../../common/clock.js'
 import { stringifyJson } from '../../common/exact-json.js'
-import type { Session, UserView } from '../protocol.js'
+import type { DashboardSession, UserView } from '../protocol.js'
 import { checkOrigin, checkToken, SECURITY_HEADERS, SUBPROTOCOL, tokenOf } from './access.js'
 import { runAction } from './actions.js'
 import { ChangeFeed } from './change-feed.js'
@@ -129,7 +129,7 @@ class DashboardServer {
     if (request.method !== 'GET' && request.method !== 'HEAD')
       throw new HttpError(405, `method ${request.method} is not allowed for ${pathname}`)
     if (pathname === '/api/session') {
-      const session: Session = { engine: this.options.engineName, isReadOnly: this.options.isReadOnly }
+      const session: DashboardSession = { engine: this.options.engineName, isReadOnly: this.options.isReadOnly }
       return json(JSON.stringify(session))
     }
     if (pathname.startsWith(`${ENGINE_PREFIX}/`)) {

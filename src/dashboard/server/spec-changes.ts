@@ -2,9 +2,9 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import type { MountJson, PortConfigJson, ServiceSpecJson } from '../../common/api/service-spec.js'
-import { SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
 import { redactSecrets } from '../../common/redact.js'
-import { isEquivalent } from '../../common/spec-normal-form.js'
+import { SHOWN_REPLICAS_LABEL } from '../../common/rules/autoscale.js'
+import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import type { SpecChange } from '../protocol.js'
 
 type Json = Readonly<Record<string, unknown>>

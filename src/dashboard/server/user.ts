@@ -1,5 +1,5 @@
 // The user of the command's context, and the refusal of what its role forbids.
-import type { EngineClient } from '../../common/engine-client.js'
+import type { EngineClient } from '../../common/api/engine-client.js'
 import { isAdmin, mayChange, seesAllStacks } from '../permissions.js'
 import type { Action, UserView } from '../protocol.js'
 import type { ClusterState } from './cluster-state.js'

@@ -1,5 +1,5 @@
 import { newerFormat, RecordDatabase, unavailable } from '../../common/index.js'
-import type { SecretVariable } from '../../common/secret-env.js'
+import type { SecretVariable } from '../../common/rules/secret-env.js'
 import type { Digest } from '../../runtime/index.js'
 import type { ContainerConfig, ContainerStatus, EndpointSettings, HostConfig } from '../api-types.js'
 import type { MountPoint } from '../contract.js'

@@ -1,5 +1,5 @@
 import type { ShoalError } from '../../common/index.js'
-import { VOLUME_HAS_WRITER } from '../../common/volume-writers.js'
+import { VOLUME_HAS_WRITER } from '../../common/rules/volume-writers.js'
 import type { ContainerRecord } from './record.js'
 
 /** The initial restart backoff, in ms. */

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises'
 import { conflict } from '../../common/index.js'
-import { secretEnvironment } from '../../common/secret-env.js'
+import { secretEnvironment } from '../../common/rules/secret-env.js'
 import type { ContainerRecord } from './record.js'
 
 /**

@@ -3,7 +3,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { conflict } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { VOLUME_HAS_WRITER } from '../../common/volume-writers.js'
+import { VOLUME_HAS_WRITER } from '../../common/rules/volume-writers.js'
 import type { LiveContainer } from '../../runtime/index.js'
 import type { Container } from '../container/container.js'
 import type { MountRecord } from '../container/record.js'

@@ -1,4 +1,4 @@
-import { SECRET_ENV_LABEL } from '../../common/secret-env.js'
+import { SECRET_ENV_LABEL } from '../../common/rules/secret-env.js'
 import type { ImageConfig } from '../../runtime/index.js'
 import { applyChanges, type Digest } from '../../runtime/index.js'
 import type { ContainerConfig } from '../api-types.js'

@@ -1,5 +1,5 @@
-import { isGatewayContainer } from '../../common/gateway.js'
 import { ShoalError } from '../../common/index.js'
+import { isGatewayContainer } from '../../common/rules/gateway.js'
 import type { Container } from '../container/container.js'
 import type { EngineContext } from '../context.js'
 import { DEFAULT_STOP_TIMEOUT_SECONDS, stopOptions } from './stop.js'

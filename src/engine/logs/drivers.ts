@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { LOG_DRIVERS } from '../../common/log-drivers.js'
+import { LOG_DRIVERS } from '../../common/rules/log-drivers.js'
 import type { ShimLog } from '../../runtime/index.js'
 import type { Container } from '../container/container.js'
 import type { LocalLog } from '../contract.js'

@@ -1,7 +1,7 @@
 import { chmod, chown, type FileHandle, lstat, mkdir, readdir, stat } from 'node:fs/promises'
 import { join, relative } from 'node:path'
-import { BIND_SOURCE_MISSING } from '../../common/bind-source.js'
 import { hostIdOf, internal, invalid, type UserMaps } from '../../common/index.js'
+import { BIND_SOURCE_MISSING } from '../../common/rules/bind-source.js'
 import { LayerTool, type VolumeRecord } from '../../runtime/index.js'
 import type { Container } from '../container/container.js'
 import { type RequestedMount, requiresSource } from '../container/mount-spec.js'

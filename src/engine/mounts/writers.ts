@@ -1,4 +1,4 @@
-import { secondWriterError, type Writers, writersOf, writersOnNode } from '../../common/volume-writers.js'
+import { secondWriterError, type Writers, writersOf, writersOnNode } from '../../common/rules/volume-writers.js'
 import type { Container } from '../container/container.js'
 import type { EngineContext } from '../context.js'
 

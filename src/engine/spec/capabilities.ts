@@ -1,5 +1,5 @@
-import { CAPABILITIES, DEFAULT_CAPABILITIES } from '../../common/capabilities.js'
 import { invalid } from '../../common/index.js'
+import { CAPABILITIES, DEFAULT_CAPABILITIES } from '../../common/rules/capabilities.js'
 
 export { CAPABILITIES, DEFAULT_CAPABILITIES }
 

@@ -1,4 +1,4 @@
-import { sizedVolumeObstacle } from '../../common/volume-size.js'
+import { sizedVolumeObstacle } from '../../common/rules/volume-size.js'
 import { type Finding, findings } from '../finding.js'
 import type { HostReader } from '../host-reader.js'
 import { mountOf } from './disk.js'

@@ -20,7 +20,7 @@ interface Feature {
   readonly optional?: 'often' | 'seldom'
 }
 
-const FEATURES: readonly Feature[] = [
+const KERNEL_FEATURES: readonly Feature[] = [
   { option: 'OVERLAY_FS', module: 'overlay', use: 'images and containers' },
   { option: 'VETH', module: 'veth', use: 'container networks' },
   { option: 'BRIDGE', module: 'bridge', use: 'container networks' },
@@ -62,7 +62,7 @@ export function readKernel(reader: HostReader): KernelFacts {
   return {
     release,
     hasModules: loaded === null || reader.list(dir).length > 0,
-    features: Object.fromEntries(FEATURES.map((f) => [f.option, presence(f)])),
+    features: Object.fromEntries(KERNEL_FEATURES.map((f) => [f.option, presence(f)])),
   }
 }
 
@@ -71,7 +71,7 @@ export function checkKernel({ release, hasModules, features }: KernelFacts): Fin
   const [major = 0, minor = 0] = release.split('.').map(Number)
   if (major < OLDEST[0] || (major === OLDEST[0] && minor < OLDEST[1]))
     return [fault(`Linux ${release} is too old; install ${OLDEST.join('.')} or newer and restart the host`)]
-  const missing = FEATURES.flatMap((f): Finding[] => {
+  const missing = KERNEL_FEATURES.flatMap((f): Finding[] => {
     const report = f.optional === 'seldom' ? ok : f.optional ? warning : fault
     if (features[f.option] === 'absent')
       return [

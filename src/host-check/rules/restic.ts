@@ -1,4 +1,4 @@
-import { RESTIC, tooOldMessage, versionIn } from '../../common/host-programs.js'
+import { RESTIC, tooOldMessage, versionIn } from '../../common/rules/host-programs.js'
 import { type Finding, findings } from '../finding.js'
 import type { HostReader } from '../host-reader.js'
 

@@ -1,5 +1,6 @@
 // The events that follow from a change of the firing alerts: one for each problem in JSON, one for each incident in chat. Pure.
 import { type Alert, AlertAudience, AlertEvent, type AlertState, type Incident, type Timestamp } from '#proto'
+import { truncated, truncatedToBytes } from '../../common/printable.js'
 import {
   groupIntoIncidents,
   isOutage,
@@ -7,8 +8,7 @@ import {
   listText,
   problemsByAdvice,
   subjectText,
-} from '../../common/incidents.js'
-import { truncated, truncatedToBytes } from '../../common/printable.js'
+} from '../../common/rules/incidents.js'
 import { isDown, summaryLines } from '../problems/index.js'
 import { type AnnouncedIncident, actionText, beginningText, indented, recoveryText } from './incident-text.js'
 import { eventText } from './message.js'

@@ -1,22 +1,22 @@
 // What a chat message says about an incident. Pure.
 import type { Alert } from '#proto'
+import { truncated } from '../../common/printable.js'
 import {
-  type IncidentMember,
+  type IncidentItem,
   type IncidentOf,
   isExpectedToRecover,
   isOutage,
   NO_ACTION_NEEDED,
   problemsByAdvice,
   subjectText,
-} from '../../common/incidents.js'
-import { truncated } from '../../common/printable.js'
+} from '../../common/rules/incidents.js'
 import { RECOVERY_MAX_MS } from '../problems/index.js'
 import { INCIDENT_BYTES_MAX } from './options.js'
 
 /** How many characters of their causes the further problems of an incident keep. */
 const DETAIL_LENGTH_MAX = 160
 
-export type Announced = IncidentMember & { readonly alert: Alert }
+export type Announced = IncidentItem & { readonly alert: Alert }
 export type AnnouncedIncident = IncidentOf<Announced>
 
 export const indented = (lines: readonly string[]): string[] => lines.map((line) => `  ${line}`)

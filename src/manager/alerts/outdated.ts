@@ -1,6 +1,6 @@
 // What a delayed message says about alerts that are no longer true. Pure.
 import { type Alert, AlertAudience, type AlertEvent, type Incident } from '#proto'
-import { isPast } from '../../common/incidents.js'
+import { isPast } from '../../common/rules/incidents.js'
 import { clusterMs } from '../objects/index.js'
 import { membersOf, RESOLVE_DELAY_MS } from '../problems/index.js'
 import { withoutReminder } from './events.js'

@@ -14,7 +14,7 @@ import {
 } from '#proto'
 import { conflict, invalid, newObjectId, notFound, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { groupOf } from '../../common/volume-kind.js'
+import { groupOf } from '../../common/rules/volume-kind.js'
 import type { AlertApi } from '../contract.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { managersSupport, requireManagers } from '../objects/index.js'

@@ -3,7 +3,7 @@ import { AlertSilence, type AlertSilenceRequest, type AlertState, type Timestamp
 import { goDuration } from '../../common/duration.js'
 import { invalid, notFound } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { PROBLEM_KINDS, PROBLEMS } from '../../common/problem-kinds.js'
+import { PROBLEM_KINDS, PROBLEMS } from '../../common/rules/problem-kinds.js'
 import { addMs, hostnameOf, lookUp, NANOS_PER_MS, stackOf } from '../objects/index.js'
 import { isActiveSilence } from '../problems/index.js'
 import type { ReadView } from '../store/index.js'

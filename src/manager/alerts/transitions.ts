@@ -1,6 +1,6 @@
 // When the beginning, a change or the end of a problem is announced. All times come from the incidents. Pure.
 import type { Alert, Incident, IncidentMember, Timestamp } from '#proto'
-import type { ProblemKind } from '../../common/problem-kinds.js'
+import type { ProblemKind } from '../../common/rules/problem-kinds.js'
 import { clusterMs, millis } from '../objects/index.js'
 import { type ActiveProblem, incidentsOf, membersOf, problemKey, RESOLVE_DELAY_MS } from '../problems/index.js'
 import { isCritical } from './events.js'

@@ -1,6 +1,6 @@
 import type { Endpoint, Network, NetworkAttachment, NetworkAttachmentConfig, PortConfig, Service, Task } from '#proto'
 import { NetworkAttachment as Attachment, EndpointMode, Endpoint as EndpointType, PublishMode } from '#proto'
-import { virtualIpKey } from '../../common/compose-options.js'
+import { virtualIpKey } from '../../common/api/compose-options.js'
 import { addressesOfVip, ingressNetwork, isOverlay, type NetworkReads, resolveNetwork } from '../ipam/networks.js'
 import {
   equal,

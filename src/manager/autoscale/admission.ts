@@ -1,5 +1,5 @@
 import { AutoscaleDecision, AutoscaleStatus, type Service, type ServiceSpec } from '#proto'
-import { AUTOSCALE_LABEL, type AutoscalePolicy, SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
+import { AUTOSCALE_LABEL, type AutoscalePolicy, SHOWN_REPLICAS_LABEL } from '../../common/rules/autoscale.js'
 import type { AdmittedService, ServiceChange } from '../feature/index.js'
 import {
   autoscalePolicy,

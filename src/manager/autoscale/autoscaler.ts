@@ -1,7 +1,7 @@
 import { AutoscaleDecision, type AutoscaleStatus, type Service, type Task } from '#proto'
-import type { AutoscalePolicy } from '../../common/autoscale.js'
 import { type Clock, runInSlices, ShoalError, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import type { AutoscalePolicy } from '../../common/rules/autoscale.js'
 import { autoscalePolicy, desiredReplicas, equal, isUpdating, reservedCpus, timestamp } from '../objects/index.js'
 import type { Commit, ReadView, Store, Transaction } from '../store/index.js'
 import { AT_MAXIMUM_MS, DECISIONS_MAX, EVALUATE_MS } from './options.js'

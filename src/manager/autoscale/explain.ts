@@ -1,6 +1,6 @@
 import type { AutoscaleDecision, Service } from '#proto'
-import { AUTOSCALE_LABEL } from '../../common/autoscale.js'
 import { timeText } from '../../common/index.js'
+import { AUTOSCALE_LABEL } from '../../common/rules/autoscale.js'
 import { autoscalePolicy, desiredReplicas, millis, reservedCpus } from '../objects/index.js'
 
 /** The lines of `service explain` about autoscaling: the policy, then the stored decisions, oldest first. */

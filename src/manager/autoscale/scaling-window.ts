@@ -1,4 +1,4 @@
-import type { AutoscalePolicy } from '../../common/autoscale.js'
+import type { AutoscalePolicy } from '../../common/rules/autoscale.js'
 import { clampReplicas } from '../objects/index.js'
 import { SCALE_UP_FACTOR, SCALE_UP_PERIOD_MS, SCALE_UP_REPLICAS, STABILIZATION_MS } from './options.js'
 

@@ -1,13 +1,18 @@
 import { NodeState, type ServiceSpec } from '#proto'
-import { AUTOSCALE_LABEL, type AutoscalePolicy, parseAutoscale, SHOWN_REPLICAS_LABEL } from '../../common/autoscale.js'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
-import { WRITERS_LABEL, writersOf } from '../../common/volume-writers.js'
+import {
+  AUTOSCALE_LABEL,
+  type AutoscalePolicy,
+  parseAutoscale,
+  SHOWN_REPLICAS_LABEL,
+} from '../../common/rules/autoscale.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { WRITERS_LABEL, writersOf } from '../../common/rules/volume-writers.js'
 import { badSpec, hasFeature, hostnameOf, requireManagers, reservedCpus } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { HOME_LABEL } from '../volumes/contract.js'
-import { findVolume } from '../volumes/lookup.js'
-import { sampleTask, volumeUses } from '../volumes/uses.js'
+import { HOME_LABEL } from '../volume-model/contract.js'
+import { findVolume } from '../volume-model/lookup.js'
+import { sampleTask, volumeUses } from '../volume-model/uses.js'
 import { TOLERANCE } from './options.js'
 
 const FEATURE = 'autoscale'

@@ -1,6 +1,6 @@
 import { type Service, UpdateOrder } from '#proto'
 import { invalid } from '../../common/index.js'
-import { HEALTH_LABEL } from '../../common/readiness.js'
+import { HEALTH_LABEL } from '../../common/rules/readiness.js'
 import {
   desiredReplicas,
   hasMinAvailable,
@@ -13,10 +13,10 @@ import {
   specPolicy,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { HomePolicy } from '../volumes/policy.js'
-import { sampleTask, volumeUses } from '../volumes/uses.js'
-import { VolumeIndex } from '../volumes/volume-index.js'
-import { declaredWriters } from '../volumes/writers.js'
+import { HomePolicy } from '../volume-model/policy.js'
+import { sampleTask, volumeUses } from '../volume-model/uses.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
+import { declaredWriters } from '../volume-model/writers.js'
 
 const invalidLabel = (key: string, value: string, reason: string): Error =>
   invalid('invalidLabel', `invalid label ${key}=${JSON.stringify(value)}: ${reason}`)

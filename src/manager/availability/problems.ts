@@ -1,5 +1,5 @@
 import { type BlockedStop, type Service, TaskReadiness } from '#proto'
-import { usesReadiness } from '../../common/readiness.js'
+import { usesReadiness } from '../../common/rules/readiness.js'
 import {
   clusterMs,
   hasMinAvailable,
@@ -11,7 +11,7 @@ import {
 } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
 import { dependencyOutage, serviceFailure, serviceOutage } from '../problems/problem-key.js'
-import { volumeName } from '../volumes/lookup.js'
+import { volumeName } from '../volume-model/lookup.js'
 
 const subjectOf = ({ spec }: Service): Subject => ({ type: 'service', name: spec?.annotations?.name ?? '' })
 

@@ -22,7 +22,6 @@ import {
   type StartVerificationRequest,
   type UpdateBackupTargetRequest,
 } from '#proto'
-import { repositoryName } from '../../common/backup-members.js'
 import {
   conflict,
   invalid,
@@ -34,12 +33,13 @@ import {
   unavailable,
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { groupOf, isGroup, isMember } from '../../common/volume-kind.js'
+import { repositoryName } from '../../common/rules/backup-members.js'
+import { groupOf, isGroup, isMember } from '../../common/rules/volume-kind.js'
 import type { Loop } from '../feature/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { lastBackupOf, lookUp, requireManagers, restorableBackupOf } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
-import { volumeName, volumeObject } from '../volumes/lookup.js'
+import { volumeName, volumeObject } from '../volume-model/lookup.js'
 import { BackupCoordinator, type CoordinatorModules } from './coordinator.js'
 import { BACKUP_REPAIR, recordFinding } from './damage.js'
 import { groupsInStates, groupsOf, volumeBackups } from './group-backups.js'

@@ -1,10 +1,10 @@
 import type { Service } from '#proto'
+import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
 import { desiredReplicas, isJob } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { listOf } from '../volumes/list-of.js'
-import { sampleTask, volumeUses } from '../volumes/uses.js'
-import { VolumeIndex } from '../volumes/volume-index.js'
+import { sampleTask, volumeUses } from '../volume-model/uses.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 
 export const COMMAND_LABEL = 'shoal.backup.command'
 export const RESTORE_COMMAND_LABEL = 'shoal.backup.restore-command'

@@ -1,15 +1,15 @@
 // A backup gives its node the target's credentials and the volume's password. So the labels of a volume that was created
 // by hand on a worker count only after a manager has confirmed them.
 import { type BackupJob, ConfirmedLabels, CopyState, type Node } from '#proto'
-import { isGroup } from '../../common/volume-kind.js'
+import { listOf } from '../../common/list-of.js'
+import { isGroup } from '../../common/rules/volume-kind.js'
 import { equal, hostnameOf, isLostNode, isManager, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { BACKUP_LABEL, backupLabels, isBackupLabel } from '../volumes/contract.js'
-import { mountLabels, saveVolume } from '../volumes/homes.js'
-import { listOf } from '../volumes/list-of.js'
-import { findVolume } from '../volumes/lookup.js'
-import { type NodeCopy, VolumeIndex } from '../volumes/volume-index.js'
+import { BACKUP_LABEL, backupLabels, isBackupLabel } from '../volume-model/contract.js'
+import { mountLabels, saveVolume } from '../volume-model/homes.js'
+import { findVolume } from '../volume-model/lookup.js'
+import { type NodeCopy, VolumeIndex } from '../volume-model/volume-index.js'
 import { jobOf, saveJob } from './jobs.js'
 import { isVolumeName } from './targets.js'
 

@@ -1,9 +1,9 @@
 // Damage to repositories, as the store has it. Pure.
 import { BackupDamage, type BackupJob, type BackupRun, type RepositoryFinding } from '#proto'
-import { backupStatus, damageText, withReadError } from '../../common/backup-damage.js'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { backupStatus, damageText, withReadError } from '../../common/rules/backup-damage.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { hasFeature, managersSupport, millis, timestamp, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView, Transaction } from '../store/index.js'
@@ -13,7 +13,7 @@ import { locateRepository } from './targets.js'
 
 export { backupStatus }
 
-/** The name in `common/features.ts`. */
+/** The name in `common/rules/features.ts`. */
 export const BACKUP_REPAIR = 'backup-repair'
 
 /** That of the job's own repository on a target, or of the images. */

@@ -1,10 +1,10 @@
 // A volume's backups are those in its own repository, and those of groups that have it.
 import { BackupJob, type BackupSnapshot, type BackupTarget } from '#proto'
-import { sequenceOf } from '../../common/backup-sequence.js'
-import { groupOf } from '../../common/volume-kind.js'
+import { sequenceOf } from '../../common/rules/backup-sequence.js'
+import { groupOf } from '../../common/rules/volume-kind.js'
 import { lastBackupOf, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { volumeObject } from '../volumes/lookup.js'
+import { volumeObject } from '../volume-model/lookup.js'
 import { jobOf, volumeOfJob } from './jobs.js'
 import { inJobOrder } from './order.js'
 import { isVolumeName } from './targets.js'

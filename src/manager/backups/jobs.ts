@@ -1,7 +1,7 @@
 import { BackupJob, type BackupRun, type BackupSnapshot, ConfirmedLabels, JobResult } from '#proto'
-import { repositoryName } from '../../common/backup-members.js'
 import { invalid, notFound, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { repositoryName } from '../../common/rules/backup-members.js'
 import {
   activeBackupRun as activeRun,
   equal,
@@ -20,7 +20,7 @@ import { ATTEMPTS_MAX, LOCK_EXPIRY_MS, RETRY_DELAY_MS, RUNS_KEPT } from './optio
 
 const STATE = 'swarm/'
 
-/** The name in `common/features.ts` for `restorable` and `failedRestore` of jobs. */
+/** The name in `common/rules/features.ts` for `restorable` and `failedRestore` of jobs. */
 export const RESTORABLE_BACKUPS = 'restorable-backups'
 
 export const stateJobId = (target: string): string => STATE + target

@@ -11,12 +11,13 @@ import {
   type StartRestoreRequest,
   type UpdateBackupTargetRequest,
 } from '#proto'
-import { damageText, isDamaged } from '../../common/backup-damage.js'
-import { repositoryName } from '../../common/backup-members.js'
 import { conflict, invalid, notFound, ShoalError, timeText } from '../../common/index.js'
+import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
-import { VOLUME_GROUPS } from '../../common/volume-group.js'
-import { isGroup } from '../../common/volume-kind.js'
+import { damageText, isDamaged } from '../../common/rules/backup-damage.js'
+import { repositoryName } from '../../common/rules/backup-members.js'
+import { VOLUME_GROUPS } from '../../common/rules/volume-group.js'
+import { isGroup } from '../../common/rules/volume-kind.js'
 import {
   afterMaintenance,
   hostnameOf,
@@ -29,11 +30,10 @@ import {
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { requireGroupNode } from '../volumes/groups.js'
-import { requireHomeAllowed, requireNoMove, requireVolumeNode } from '../volumes/homes.js'
-import { listOf } from '../volumes/list-of.js'
-import { findVolume, homeName, volumeObject } from '../volumes/lookup.js'
-import { requireSizeSupport } from '../volumes/sizes.js'
+import { requireGroupNode } from '../volume-model/groups.js'
+import { requireHomeAllowed, requireNoMove, requireVolumeNode } from '../volume-model/homes.js'
+import { findVolume, homeName, volumeObject } from '../volume-model/lookup.js'
+import { requireSizeSupport } from '../volume-model/sizes.js'
 import { commandAmbiguity, RESTORE_COMMAND_LABEL } from './command-service.js'
 import { confirmLabels } from './confirmation.js'
 import { damageOf } from './damage.js'

@@ -1,11 +1,11 @@
 // Keeps `BackupJob.restorable` in line with what repositories have (docs/internals/volume-backups.md).
 import type { BackupJob, BackupSnapshot, RestorableBackup } from '#proto'
-import { isDamaged } from '../../common/backup-damage.js'
 import { ShoalError, timeText } from '../../common/index.js'
+import { isDamaged } from '../../common/rules/backup-damage.js'
 import { equal, lastBackupOf, managersSupport, restorableEntries, volumeJobId } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
-import { homeName } from '../volumes/lookup.js'
+import { homeName } from '../volume-model/lookup.js'
 import { damageOf } from './damage.js'
 import { backedUpMembers, fromRepository } from './group-backups.js'
 import { backupId, jobOf, RESTORABLE_BACKUPS, saveJob, volumeOfJob } from './jobs.js'

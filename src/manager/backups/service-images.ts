@@ -7,14 +7,14 @@ import {
   type StackRevision,
   type Task,
 } from '#proto'
-import { digestIn, parseImageKey } from '../../common/backup-images.js'
 import { Limiter } from '../../common/index.js'
-import { imagesOfTask, registryAuthFor } from '../../common/task-images.js'
+import { digestIn, parseImageKey } from '../../common/rules/backup-images.js'
+import { imagesOfTask, registryAuthFor } from '../../common/rules/task-images.js'
 import { hostnameOf, isTerminal, isWanted, retainedProjectFiles, retainedSpecs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { IMAGE_LOOKUPS_MAX } from './options.js'
 
-/** The name in `common/features.ts`. */
+/** The name in `common/rules/features.ts`. */
 export const BACKUP_IMAGES = 'backup-images'
 
 /** Asks all nodes for the image that they have under a name. The digest is "" if none has it. */

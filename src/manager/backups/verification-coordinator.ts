@@ -7,8 +7,8 @@ import {
   type BackupSnapshot,
   VerifyOperation,
 } from '#proto'
-import { sequenceOf } from '../../common/backup-sequence.js'
 import { newObjectId, notFound, ShoalError, type Timer, timeText, unavailable } from '../../common/index.js'
+import { sequenceOf } from '../../common/rules/backup-sequence.js'
 import { millis, WorkLoop } from '../objects/index.js'
 import type { Commit, ReadView } from '../store/index.js'
 import { type CoordinatorModules, concernsBackups } from './coordinator.js'

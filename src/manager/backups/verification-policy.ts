@@ -3,7 +3,7 @@ import { invalid, ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { checkSchedule } from '../objects/index.js'
 
-/** The name in `common/features.ts`. */
+/** The name in `common/rules/features.ts`. */
 export const BACKUP_VERIFY = 'backup-verify'
 export const VERIFY_LABEL = 'shoal.backup.verify'
 export const VERIFY_COMMAND_LABEL = 'shoal.backup.verify-command'

@@ -1,6 +1,6 @@
 import { type BackupRepository, type BackupSnapshot, StartedRuns, type StartVerificationRequest } from '#proto'
-import { memberIn, repositoryName } from '../../common/backup-members.js'
 import { invalid, notFound } from '../../common/index.js'
+import { memberIn, repositoryName } from '../../common/rules/backup-members.js'
 import { lastBackupOf, lookUp, requireManagers, volumeJobId } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import type { BackupLister } from './group-backups.js'

@@ -1,12 +1,12 @@
 // Verifications in the store. Pure. They are kept apart from a job's other runs, and never delay a backup or a restore.
 
 import { type BackupJob, type BackupRun, BackupVerification, JobResult, type Node, NodeState } from '#proto'
-import { sequenceOf } from '../../common/backup-sequence.js'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
+import { sequenceOf } from '../../common/rules/backup-sequence.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { equal, hasFeature, hostnameOf, millis, nextDue, timestamp } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { requireGroupNode } from '../volumes/groups.js'
+import { requireGroupNode } from '../volume-model/groups.js'
 import { activeRun, backupId, isOnNode, jobOf, saveJob, stateJobId, volumeOfJob } from './jobs.js'
 import { RUNS_KEPT, STATE_VERIFY_INTERVAL_MS, VERIFY_ATTEMPTS_MAX } from './options.js'
 import { newRun, type PlanContext, storedDue } from './schedules.js'

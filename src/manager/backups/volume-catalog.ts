@@ -8,10 +8,11 @@ import {
   VolumeOrigin,
   VolumeState,
 } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict, labelledSizeBytes, notFound, STACK_LABEL } from '../../common/index.js'
+import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
-import { isGroup, isMember } from '../../common/volume-kind.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { isGroup, isMember } from '../../common/rules/volume-kind.js'
 import {
   desiredReplicas,
   hasFeature,
@@ -25,18 +26,17 @@ import {
   volumeJobId,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { BACKUP_LABEL, backupLabels } from '../volumes/contract.js'
-import { groupObstacle } from '../volumes/groups.js'
-import { labelsOf, mountLabels } from '../volumes/homes.js'
-import { listOf } from '../volumes/list-of.js'
-import { findVolume, homeName, memberNames, volumeName, volumeObject } from '../volumes/lookup.js'
-import { sizeObstacle } from '../volumes/sizes.js'
-import { homeUses, sampleTask, volumeUses } from '../volumes/uses.js'
-import { type ServiceUse, VolumeIndex } from '../volumes/volume-index.js'
+import { BACKUP_LABEL, backupLabels } from '../volume-model/contract.js'
+import { groupObstacle } from '../volume-model/groups.js'
+import { labelsOf, mountLabels } from '../volume-model/homes.js'
+import { findVolume, homeName, memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
+import { sizeObstacle } from '../volume-model/sizes.js'
+import { homeUses, sampleTask, volumeUses } from '../volume-model/uses.js'
+import { type ServiceUse, VolumeIndex } from '../volume-model/volume-index.js'
 import { activeRun, jobOf } from './jobs.js'
 import { checkGroupLabels, type Policy, parsePolicy } from './policy.js'
 
-/** The name in `common/features.ts`. */
+/** The name in `common/rules/features.ts`. */
 export const BACKUPS = 'backups'
 /** Pins, and manual backups that are counted apart. */
 export const BACKUP_RETENTION = 'backup-retention'

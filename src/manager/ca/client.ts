@@ -1,7 +1,7 @@
 import { CA, Empty, IssueNodeCertificateRequest, type IssueNodeCertificateResponse } from '#proto'
-import { FEATURES } from '../../common/features.js'
 import { callUnary, type DialGrpc, dialGrpc } from '../../common/grpc/index.js'
 import { type Clock, invalid, millisOf, nullLogger, ShoalError, unavailable } from '../../common/index.js'
+import { FEATURES } from '../../common/rules/features.js'
 import type { CaClient, NodeIdentity } from '../contract.js'
 import { natNeedsWireGuard } from '../objects/index.js'
 import { createRoot, type LeafOptions, newSigningRequest, type RootKeyPair, signLeaf } from './certificates.js'

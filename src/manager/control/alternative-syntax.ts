@@ -1,5 +1,5 @@
 import type { ServiceSpec } from '#proto'
-import { AUTOSCALE_LABEL } from '../../common/autoscale.js'
+import { AUTOSCALE_LABEL } from '../../common/rules/autoscale.js'
 import { requireManagers, withRangeSteps } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 

@@ -21,9 +21,9 @@ import {
   type WatchEvent,
   type WatchRequest,
 } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
 import { callUnary, openServerStream } from '../../common/grpc/index.js'
 import { conflict, ShoalError } from '../../common/index.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import type { ControlApi } from '../contract.js'
 import type { LeaderConnection } from '../leader/index.js'
 import { readStream } from '../logs/read-stream.js'

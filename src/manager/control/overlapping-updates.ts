@@ -1,8 +1,8 @@
 // What a change of a service does to its earlier specifications, and to an update that has not finished.
 
 import { type Service, type ServiceSpec, type Timestamp, UpdateFailureAction, UpdateState, UpdateStatus } from '#proto'
-import { usesReadiness } from '../../common/readiness.js'
-import { isEquivalent } from '../../common/spec-normal-form.js'
+import { usesReadiness } from '../../common/rules/readiness.js'
+import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import {
   equal,
   hasStableSpec,

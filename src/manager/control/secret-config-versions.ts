@@ -1,6 +1,6 @@
 import { Config, type ConfigSpec, Secret, type SecretSpec, type Service, type ServiceSpec, UpdateState } from '#proto'
-import { labelReference, TLS_LABEL } from '../../common/domain-labels.js'
 import { newObjectId } from '../../common/index.js'
+import { labelReference, TLS_LABEL } from '../../common/rules/domain-labels.js'
 import {
   deployedFileNumber,
   equal,

@@ -1,6 +1,6 @@
 import { type Caller, Config, type ConfigSpec, Secret, type SecretSpec, type UpdateRequest } from '#proto'
 import { type Clock, conflict, newObjectId } from '../../common/index.js'
-import { checkPayloadSyntax } from '../../common/swarm-template.js'
+import { checkPayloadSyntax } from '../../common/rules/swarm-template.js'
 import type { Admission } from '../feature/index.js'
 import { badSpec, checkSize, objectNotFound, payloadName, stackOf, versionsOf } from '../objects/index.js'
 import { authorizeObject, authorizePayloadUpdate, authorizeSpec } from '../stack-policy/index.js'

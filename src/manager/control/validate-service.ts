@@ -15,9 +15,9 @@ import {
   type TaskSpec,
   type UpdateConfig,
 } from '#proto'
-import type { EtcFileValues } from '../../common/etc-file-values.js'
 import { isCdiName, isKind, validateEtcFileValues } from '../../common/index.js'
-import { checkContainerTemplates } from '../../common/task-template.js'
+import type { EtcFileValues } from '../../common/rules/etc-file-values.js'
+import { checkContainerTemplates } from '../../common/rules/task-template.js'
 import { badSpec, checkConstraint, checkSchedule, equal } from '../objects/index.js'
 import { isImageReference } from './image-reference.js'
 import { checkName } from './validate-common.js'

@@ -15,11 +15,11 @@ import {
   type ReportBatch,
   type UsageReport,
 } from '#proto'
-import { SHOAL_0_2_0 } from '../../common/features.js'
 import { type Peer, peerOf, serviceDefinition, toServiceError } from '../../common/grpc/index.js'
-import { heartbeatPeriodMs } from '../../common/heartbeat.js'
 import { type Clock, forbidden, invalid, notFound, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { SHOAL_0_2_0 } from '../../common/rules/features.js'
+import { heartbeatPeriodMs } from '../../common/rules/heartbeat.js'
 import { isRemoved } from '../ca/index.js'
 import { requireDataPathSupport } from '../objects/index.js'
 import type { Store } from '../store/index.js'
@@ -38,7 +38,7 @@ import {
 } from './options.js'
 import { serveReports } from './report-stream.js'
 import type { Reporter, ReportReceiver } from './reporter.js'
-import { Session } from './session.js'
+import { DispatcherSession } from './session.js'
 import { StartQueue } from './start-queue.js'
 import { StateFeed } from './state-feed.js'
 
@@ -66,7 +66,7 @@ export interface DispatcherModules {
  */
 export class Dispatcher {
   readonly #feed: StateFeed
-  readonly #sessions: ReadonlyMap<string, Session>
+  readonly #sessions: ReadonlyMap<string, DispatcherSession>
   readonly #starts: StartQueue
   readonly #registrations = new Map<string, number[]>()
   readonly #networkStatuses = new NetworkStatusLimiter()
@@ -127,7 +127,7 @@ export class Dispatcher {
    * Asks a node to open a tunnel (node-proxy/), and returns the session that carries the request.
    * @throws unavailable if it has no session here, or is too old for tunnels
    */
-  call(nodeId: string, reach: ReachCall): Pick<Session, 'ended'> {
+  call(nodeId: string, reach: ReachCall): Pick<DispatcherSession, 'ended'> {
     const session = this.#sessions.get(nodeId)
     if (!session) throw unavailable('sessionLost', `node ${nodeId} has no session with this manager`)
     if (!session.isReachable)
@@ -196,7 +196,7 @@ export class Dispatcher {
   }
 
   #open(call: Call): void {
-    let session: Session | null = null
+    let session: DispatcherSession | null = null
     let isRefused = false
     const refuse = (e: unknown): void => {
       // The agent is to get the first error, not that of a heartbeat behind its refused registration.
@@ -243,7 +243,12 @@ export class Dispatcher {
     return peer.nodeId === self.nodeId ? self.address : peer.address
   }
 
-  async #register(call: Call, peer: Peer, present: Session | null, register: Register): Promise<Session> {
+  async #register(
+    call: Call,
+    peer: Peer,
+    present: DispatcherSession | null,
+    register: Register,
+  ): Promise<DispatcherSession> {
     if (!register.description) throw invalid('noDescription', 'a node registers with its description')
     if (present) {
       this.#report(present, register)
@@ -260,7 +265,7 @@ export class Dispatcher {
     return this.#starts.run(() => this.#start(call, peer, register), onWaiting)
   }
 
-  #start(call: Call, peer: Peer, register: Register): Session {
+  #start(call: Call, peer: Peer, register: Register): DispatcherSession {
     if (call.cancelled || this.#stopped) throw unavailable('stopping', 'the session was closed during registration')
     if (this.#isPartitioned()) throw cannotReport()
     const node = this.#findNode(peer.nodeId)
@@ -268,9 +273,9 @@ export class Dispatcher {
     requireDataPathSupport(this.modules.store.view().cluster(), register.description!.features)
     const { index, clusterInfo } = this.#feed
     this.#sessions.get(peer.nodeId)?.end(unavailable('sessionReplaced', `node ${peer.nodeId} began another session`))
-    const onEnd = (session: Session, error: ShoalError | null): void => this.#onEnd(session, error)
+    const onEnd = (session: DispatcherSession, error: ShoalError | null): void => this.#onEnd(session, error)
     const grantedMs = (): number => this.#grantedMs()
-    const session = new Session({ call, peer, register, grantedMs, roots: clusterInfo, index, onEnd })
+    const session = new DispatcherSession({ call, peer, register, grantedMs, roots: clusterInfo, index, onEnd })
     session.grantFirstPeriod()
     this.modules.logger.debug('session opened', { nodeId: peer.nodeId, sessionId: session.id })
     this.#feed.add(session, node, register.membersDigest)
@@ -279,7 +284,7 @@ export class Dispatcher {
   }
 
   /** Registers the node with the leader, which makes it Ready. So that must wait until it can get its tasks. */
-  #report(session: Session, { description, awaitsAssignments, instanceId }: Register): void {
+  #report(session: DispatcherSession, { description, awaitsAssignments, instanceId }: Register): void {
     if (session.ended || awaitsAssignments) return
     const limited = this.#networkStatuses.limit(session, description!, this.modules.clock.monotonic())
     this.modules.reporter.register(session.nodeId, session.id, limited, this.#addressOf(session.peer), instanceId)
@@ -294,7 +299,7 @@ export class Dispatcher {
     return this.#granted.periodMs
   }
 
-  #handleMessage(session: Session, message: AgentMessage): void {
+  #handleMessage(session: DispatcherSession, message: AgentMessage): void {
     if (message.log) session.handleLogChunk(message.log)
     if (message.usage) this.modules.onUsage(session.nodeId, message.usage)
     if (message.image) session.handleImageAnswer(message.image)
@@ -306,7 +311,7 @@ export class Dispatcher {
     )
   }
 
-  #onEnd(session: Session, error: ShoalError | null): void {
+  #onEnd(session: DispatcherSession, error: ShoalError | null): void {
     const { logger, reporter } = this.modules
     this.#feed.remove(session)
     reporter.sessionClosed(session.nodeId, session.id)

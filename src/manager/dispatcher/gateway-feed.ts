@@ -8,9 +8,9 @@ import { isInUse } from '../gateway/schedule.js'
 import { isDraining, reachesFewerRoutes, unreachableRoutes } from '../gateway/unreachable-routes.js'
 import { equal, isGatewayAttachment } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
-import type { Session } from './session.js'
+import type { DispatcherSession } from './session.js'
 
-type Recipient = Pick<Session, 'nodeId' | 'send'>
+type Recipient = Pick<DispatcherSession, 'nodeId' | 'send'>
 
 /** Sends gateway nodes their settings and the domains. No other node gets a certificate's key or a password file. */
 export class GatewayFeed {

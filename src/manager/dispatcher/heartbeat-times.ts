@@ -1,6 +1,11 @@
 // The heartbeat period that managers grant, and the timeouts that follow from it. All are in ms.
 import type { Cluster } from '#proto'
-import { extraPeriodMs, HEARTBEAT_PERIOD_MIN_MS, HEARTBEAT_PERIODS, heartbeatPeriodMs } from '../../common/heartbeat.js'
+import {
+  extraPeriodMs,
+  HEARTBEAT_PERIOD_MIN_MS,
+  HEARTBEAT_PERIODS,
+  heartbeatPeriodMs,
+} from '../../common/rules/heartbeat.js'
 import { managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 

@@ -11,9 +11,9 @@ import {
   TaskStatus,
   type TaskStatusUpdate,
 } from '#proto'
-import { boundedPeriodMs, HEARTBEAT_PERIOD_MIN_MS, heartbeatPeriodMs } from '../../common/heartbeat.js'
 import { type Clock, isKind, isOutOfSpace, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { boundedPeriodMs, HEARTBEAT_PERIOD_MIN_MS, heartbeatPeriodMs } from '../../common/rules/heartbeat.js'
 import {
   acceptedStatus,
   DESCRIPTION_COST_MIN,

@@ -3,9 +3,9 @@ import { ClusterMember, ManagerMessage, MemberChanges, type Node } from '#proto'
 import { equal } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { clusterMembers, memberOf } from './members.js'
-import type { Session } from './session.js'
+import type { DispatcherSession } from './session.js'
 
-type Recipient = Pick<Session, 'acceptsMemberChanges' | 'send'>
+type Recipient = Pick<DispatcherSession, 'acceptsMemberChanges' | 'send'>
 
 const DIGEST_BYTES = 16
 

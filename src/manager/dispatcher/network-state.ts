@@ -12,8 +12,8 @@ import {
   TaskState,
 } from '#proto'
 import { forEachInSteps, runAtOnce, STACK_LABEL, type Steps } from '../../common/index.js'
-import { usesReadiness } from '../../common/readiness.js'
-import { taskHostname } from '../../common/task-template.js'
+import { usesReadiness } from '../../common/rules/readiness.js'
+import { taskHostname } from '../../common/rules/task-template.js'
 import { equal, isWanted, scopedAliases, taskName } from '../objects/index.js'
 import type { ReadView, StoreEvent } from '../store/index.js'
 import { LoadingVolumes } from './loading-volumes.js'

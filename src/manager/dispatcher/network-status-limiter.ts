@@ -1,6 +1,6 @@
 import type { NodeDescription, NodeNetworkStatus } from '#proto'
-import { PROBE_INTERVAL_MS, PROBED_PEERS_MAX } from '../../common/data-path-probes.js'
 import { printable } from '../../common/printable.js'
+import { PROBE_INTERVAL_MS, PROBED_PEERS_MAX } from '../../common/rules/data-path-probes.js'
 import { equal } from '../objects/index.js'
 
 /** Longer than a node id, an interface name and an IPv6 address. */

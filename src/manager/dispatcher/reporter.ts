@@ -1,9 +1,9 @@
 import type * as grpc from '@grpc/grpc-js'
 import { Dispatcher, NodeDescription, NodeReport, type ReportAck, ReportBatch, TaskStatusUpdate } from '#proto'
 import { openBidi } from '../../common/grpc/index.js'
-import { boundedPeriodMs, extraPeriodMs } from '../../common/heartbeat.js'
 import { type Clock, Emitter, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { boundedPeriodMs, extraPeriodMs } from '../../common/rules/heartbeat.js'
 import type { LeaderConnection } from '../leader/index.js'
 import {
   CLOSED_SESSIONS_MAX,

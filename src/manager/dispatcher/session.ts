@@ -16,10 +16,10 @@ import {
   type Task,
   type WeightedPeer,
 } from '#proto'
-import { SHOAL_0_2_0 } from '../../common/features.js'
 import { JOINED_BYTES_MAX, MESSAGE_BYTES_MAX, type Peer, toServiceError } from '../../common/grpc/index.js'
-import { boundedPeriodMs, HEARTBEAT_PERIOD_MIN_MS } from '../../common/heartbeat.js'
 import { BoundedQueue, newObjectId, type ShoalError, unavailable } from '../../common/index.js'
+import { SHOAL_0_2_0 } from '../../common/rules/features.js'
+import { boundedPeriodMs, HEARTBEAT_PERIOD_MIN_MS } from '../../common/rules/heartbeat.js'
 import type { ReadView } from '../store/index.js'
 import { AssignmentSet } from './assignments.js'
 import { encodeOnce, partsOf } from './encoding.js'
@@ -45,14 +45,14 @@ export interface SessionOptions {
   readonly register: Register
   /** The heartbeat period that the manager grants now, in ms. */
   readonly grantedMs: () => number
-  readonly roots: Session['roots']
-  readonly index: SubscriptionIndex<Session>
+  readonly roots: DispatcherSession['roots']
+  readonly index: SubscriptionIndex<DispatcherSession>
   /** Called once, whoever ends the session. */
-  readonly onEnd: (session: Session, error: ShoalError | null) => void
+  readonly onEnd: (session: DispatcherSession, error: ShoalError | null) => void
 }
 
 /** One agent's stream: what was sent to it, and its subscriptions. */
-export class Session {
+export class DispatcherSession {
   readonly id = newObjectId()
   readonly nodeId: string
   readonly peer: Peer

@@ -8,18 +8,18 @@ import {
   type Timer,
   unavailable,
 } from '../../common/index.js'
-import { isMember } from '../../common/volume-kind.js'
+import { isMember } from '../../common/rules/volume-kind.js'
 import { signer } from '../ca/index.js'
 import { equal } from '../objects/index.js'
 import type { Commit, Store, StoreEvent } from '../store/index.js'
-import { homedObject } from '../volumes/lookup.js'
+import { homedObject } from '../volume-model/lookup.js'
 import { GatewayFeed } from './gateway-feed.js'
 import { MemberFeed } from './member-feed.js'
 import { managerPeers } from './members.js'
 import { affectsNetworkPolicy, networkPolicyOf } from './network-policy.js'
 import { NetworkState } from './network-state.js'
 import { FLUSH_MS, membersIntervalMs, RENEW_BATCH, RENEW_PAUSE_MS, RESET_SESSIONS_MAX } from './options.js'
-import type { AgentClusterInfo, Session } from './session.js'
+import type { AgentClusterInfo, DispatcherSession } from './session.js'
 import { SubscriptionIndex, subscriptionKey } from './subscriptions.js'
 
 /**
@@ -27,10 +27,10 @@ import { SubscriptionIndex, subscriptionKey } from './subscriptions.js'
  * A commit costs only the sessions that it concerns.
  */
 export class StateFeed {
-  readonly index = new SubscriptionIndex<Session>()
-  readonly #sessions = new Map<string, Session>()
+  readonly index = new SubscriptionIndex<DispatcherSession>()
+  readonly #sessions = new Map<string, DispatcherSession>()
   /** The sessions whose assignments may have changed since the last flush. */
-  readonly #changed = new Set<Session>()
+  readonly #changed = new Set<DispatcherSession>()
   readonly #networks = new NetworkState()
   readonly #gateways = new GatewayFeed()
   readonly #members = new MemberFeed()
@@ -60,7 +60,7 @@ export class StateFeed {
   }
 
   /** By node id. */
-  get sessions(): ReadonlyMap<string, Session> {
+  get sessions(): ReadonlyMap<string, DispatcherSession> {
     return this.#sessions
   }
 
@@ -78,7 +78,7 @@ export class StateFeed {
   }
 
   /** Sends the full state to a new session. The node must have no other one. */
-  add(session: Session, node: Node, membersDigest: Uint8Array): void {
+  add(session: DispatcherSession, node: Node, membersDigest: Uint8Array): void {
     if (this.#loading) runAtOnce(this.#loading.steps)
     const view = this.modules.store.view()
     this.#flush()
@@ -90,7 +90,7 @@ export class StateFeed {
     this.#gateways.sendFull(view, session)
   }
 
-  remove(session: Session): void {
+  remove(session: DispatcherSession): void {
     this.index.remove(session)
     this.#changed.delete(session)
     if (this.#sessions.get(session.nodeId) === session) this.#sessions.delete(session.nodeId)

@@ -1,5 +1,5 @@
 import { Assignment, type Assignments, type NodeDescription, type Volume } from '#proto'
-import { groupOf, isGroup } from '../../common/volume-kind.js'
+import { groupOf, isGroup } from '../../common/rules/volume-kind.js'
 import { stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { NO_SUBSCRIPTIONS, type Subscriptions, subscriptionKey } from './subscriptions.js'

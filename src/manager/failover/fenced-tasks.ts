@@ -2,7 +2,7 @@
 import type { Task } from '#proto'
 import { isLostNode } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { VolumeIndex } from '../volumes/index.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 
 /** Those whose node is not down yet. They answer no client and have another copy, so their successors need not wait for them. */
 export function fencedTasks(view: ReadView): Task[] {

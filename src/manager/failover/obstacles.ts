@@ -1,12 +1,13 @@
 // Why a volume should not be armed. Pure.
 
 import type { Node, Volume } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
 import { failoverMaxLossMs, MAX_LOSS_LABEL } from '../../common/index.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { hasFeature, hostnameOf } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { standbyStatus, VolumeIndex } from '../volumes/index.js'
-import { nodeObstacle } from '../volumes/standby-placement.js'
+import { nodeObstacle } from '../volume-model/standby-placement.js'
+import { standbyStatus } from '../volume-model/standby-state.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 import { commitObstacle, fullQuorumText } from './quorum.js'
 import { grantReport, reportedText } from './reports.js'
 

@@ -4,7 +4,7 @@ import { hasFullDisk } from '../objects/index.js'
 import { problemKey } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
 import { admitsClasses, type ChangeClass } from '../store/disk-pressure.js'
-import { hostnames } from '../volumes/homes.js'
+import { hostnames } from '../volume-model/homes.js'
 
 /** The leader's reactions to a failure, with the class that the store gives their writes. A failover replaces tasks too. */
 const REACTIONS = {

@@ -1,6 +1,6 @@
 // The cluster before a failure, which all forecasts of one request share.
 import type { Node, Service, Task, Timestamp, Volume } from '#proto'
-import type { Reason, ReasonKind } from '../../common/forecast.js'
+import type { Reason, ReasonKind } from '../../common/api/forecast.js'
 import type { Steps } from '../../common/index.js'
 import {
   isFromEarlierBoot,
@@ -13,10 +13,10 @@ import {
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { MeasuredMemory } from '../usage/index.js'
-import { findVolume, VolumeIndex } from '../volumes/index.js'
-import { mustRun } from '../volumes/required-tasks.js'
-import { homeUses, sampleTask } from '../volumes/uses.js'
-import { isPerNode } from '../volumes/volume-index.js'
+import { findVolume } from '../volume-model/lookup.js'
+import { mustRun } from '../volume-model/required-tasks.js'
+import { homeUses, sampleTask } from '../volume-model/uses.js'
+import { isPerNode, VolumeIndex } from '../volume-model/volume-index.js'
 
 export interface Baseline {
   readonly view: ReadView

@@ -1,6 +1,6 @@
 // What becomes of volumes and bind mounts.
 import { type Mount, MountType, type Node, type Task, type Volume } from '#proto'
-import type { Reason } from '../../common/forecast.js'
+import type { Reason } from '../../common/api/forecast.js'
 import {
   FAILOVER_AFTER_LABEL,
   MAX_LOSS_LABEL,
@@ -14,10 +14,11 @@ import { unreachableManagers } from '../failover/quorum.js'
 import { hostnameOf, isRunning, lastBackupMs, stackOf } from '../objects/index.js'
 import { Explanation } from '../placement/filters.js'
 import { protectionContext, protectionOf } from '../protection/index.js'
-import { hostnames } from '../volumes/homes.js'
-import { findVolume, HOME_LABEL, volumeName, volumeUseOf } from '../volumes/index.js'
-import { wantsStandby } from '../volumes/standby-state.js'
-import { hasLocalData } from '../volumes/uses.js'
+import { HOME_LABEL } from '../volume-model/contract.js'
+import { hostnames } from '../volume-model/homes.js'
+import { findVolume, volumeName } from '../volume-model/lookup.js'
+import { wantsStandby } from '../volume-model/standby-state.js'
+import { hasLocalData, volumeUseOf } from '../volume-model/uses.js'
 import { reason } from './baseline.js'
 import type { DryRun } from './dry-run.js'
 import { type Failure, failoverWaitMs } from './failure.js'

@@ -1,7 +1,7 @@
 // Which nodes fail, and how long the cluster takes to react.
 import type { Node, Task, Volume } from '#proto'
 import { FAILOVER_AFTER, failoverAfterMs } from '../../common/index.js'
-import { CLAIM_AFTER_MS } from '../../common/volume-failover.js'
+import { CLAIM_AFTER_MS } from '../../common/rules/volume-failover.js'
 import { grantedPeriodMs, nodeDownMs } from '../dispatcher/heartbeat-times.js'
 import { MAINTENANCE_GRACE_MS, RESTART_GRACE_MS, reconnectGraceMs } from '../dispatcher/options.js'
 import { type CommitObstacle, commitObstacle } from '../failover/quorum.js'

@@ -1,6 +1,6 @@
 // NFS and SMB servers that fail together with a host.
 import type { Mount } from '#proto'
-import type { Reason } from '../../common/forecast.js'
+import type { Reason } from '../../common/api/forecast.js'
 import { reason, type ServiceState } from './baseline.js'
 import type { Failure } from './failure.js'
 import { serverState } from './servers.js'

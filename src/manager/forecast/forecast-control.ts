@@ -8,9 +8,9 @@ import {
   type Service,
   UserRole,
 } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
-import { FORECAST, type Forecast } from '../../common/forecast.js'
+import { FORECAST, type Forecast } from '../../common/api/forecast.js'
 import { matchesAnyStack, runInSlices } from '../../common/index.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import type { ApiModules } from '../feature/index.js'
 import { SampleStore } from '../history/index.js'
 import { BUSY_NODE_TIMEOUT_MS } from '../images/options.js'

@@ -5,7 +5,7 @@ import {
   type ServiceForecast,
   type StackForecast,
   survives,
-} from '../../common/forecast.js'
+} from '../../common/api/forecast.js'
 import type { Steps } from '../../common/index.js'
 import { hostnameOf, isLostNode, stackOf } from '../objects/index.js'
 import type { Baseline } from './baseline.js'

@@ -1,6 +1,6 @@
 // Whether a replacement's node would run out of memory. The scheduler counts only reservations, so it does not notice.
 import type { Task } from '#proto'
-import type { Reason } from '../../common/forecast.js'
+import type { Reason } from '../../common/api/forecast.js'
 import { binarySize } from '../../common/size.js'
 import { holdsNode, hostnameOf, isWanted } from '../objects/index.js'
 import { reservationsOf, totalsOf } from '../placement/index.js'

@@ -1,6 +1,6 @@
 // Why a replacement gets no node or no address.
 import type { Task } from '#proto'
-import type { Reason } from '../../common/forecast.js'
+import type { Reason } from '../../common/api/forecast.js'
 import { nameOf } from '../ipam/networks.js'
 import { remedyFor } from '../ipam/problems.js'
 import { capacityOf, usedAbove } from '../ipam/usage.js'

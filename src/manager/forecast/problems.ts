@@ -1,10 +1,10 @@
 import type { Service } from '#proto'
-import { mustSurviveHost } from '../../common/forecast.js'
+import { mustSurviveHost } from '../../common/rules/survive-label.js'
 import { millis } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, problemKey } from '../problems/problem-key.js'
-import { homeUses, sampleTask } from '../volumes/uses.js'
+import { homeUses, sampleTask } from '../volume-model/uses.js'
 import { isSilent } from './baseline.js'
 
 export const mustSurvive = ({ spec, pendingDelete }: Service): boolean =>

@@ -7,7 +7,7 @@ import {
   type Reason,
   type ServiceForecast,
   survives,
-} from '../../common/forecast.js'
+} from '../../common/api/forecast.js'
 import { failoverMaxLossMs, type Steps } from '../../common/index.js'
 import { commitObstacle } from '../failover/quorum.js'
 import {
@@ -21,8 +21,8 @@ import {
   usesGateway,
 } from '../objects/index.js'
 import { serviceName } from '../placement/placement-labels.js'
-import { volumeName } from '../volumes/index.js'
-import { sampleTask } from '../volumes/uses.js'
+import { volumeName } from '../volume-model/lookup.js'
+import { sampleTask } from '../volume-model/uses.js'
 import { reason, type ServiceState, volumesOf } from './baseline.js'
 import { dataLeftBehind, failoverReason, missingSources, volumeReason } from './data-reasons.js'
 import type { DryRun } from './dry-run.js'

@@ -1,10 +1,10 @@
 // The quorum, the gateways and the backup targets after a failure.
 import { type BackupTarget, JobResult } from '#proto'
-import type { Reason } from '../../common/forecast.js'
+import type { Reason } from '../../common/api/forecast.js'
 import { isDirectory } from '../backups/targets.js'
 import { fullQuorumText } from '../failover/quorum.js'
 import { isServing } from '../gateway/gateway-nodes.js'
-import { hostnames } from '../volumes/homes.js'
+import { hostnames } from '../volume-model/homes.js'
 import { reason } from './baseline.js'
 import { quorumRemedy } from './data-reasons.js'
 import type { Failure } from './failure.js'

@@ -1,13 +1,13 @@
 // The gateway's settings for DNS-01 (RFC 8555, 8.4), and the names that they apply to. Pure.
 import type { DnsSpec, GatewaySpec } from '#proto'
-import { isWildcard } from '../../common/gateway.js'
 import { invalid, type ShoalError } from '../../common/index.js'
+import { isWildcard } from '../../common/rules/gateway.js'
 import { credentialLines, credentialValue, type DnsProvider, stackOf, versionsOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { hasSuffix, internalSuffixes, isDomainName, normalName, quoted } from './labels.js'
 import { DNS_CREDENTIALS_BYTES_MAX, MINUTE_MS, PROPAGATION_WAIT_MS_MAX, SETTINGS_LIST_MAX } from './options.js'
 
-/** The feature of managers that store the settings (`common/features.ts`). */
+/** The feature of managers that store the settings (`common/rules/features.ts`). */
 export const DNS_FEATURE = 'acme-dns'
 
 /** lego also reads its flags from variables, and Shoal sets those. */

@@ -1,11 +1,11 @@
 import { type Domain, type GatewayStatus, type Node, NodeState } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
-import { isWildcard } from '../../common/gateway.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { isWildcard } from '../../common/rules/gateway.js'
 import { hasFeature } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { isSelected } from './binding.js'
 
-/** The name in `common/features.ts`. */
+/** The name in `common/rules/features.ts`. */
 export const GATEWAY_FEATURE = 'gateway'
 /** Wildcards, h2c, access rules and error pages. */
 export const ROUTE_OPTIONS_FEATURE = 'gateway-route-options'

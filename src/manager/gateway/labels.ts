@@ -1,4 +1,5 @@
 import type { GatewaySpec, ServiceSpec } from '#proto'
+import { ShoalError } from '../../common/index.js'
 import {
   ALLOW_LABEL,
   AUTH_LABEL,
@@ -11,10 +12,9 @@ import {
   PROTOCOL_LABEL,
   REDIRECT_LABEL,
   TLS_LABEL,
-} from '../../common/domain-labels.js'
-import { badLabel, PATH_LENGTH_MAX, parseName, parseRoute, quoted } from '../../common/domain-route.js'
-import { isWildcard } from '../../common/gateway.js'
-import { ShoalError } from '../../common/index.js'
+} from '../../common/rules/domain-labels.js'
+import { badLabel, PATH_LENGTH_MAX, parseName, parseRoute, quoted } from '../../common/rules/domain-route.js'
+import { isWildcard } from '../../common/rules/gateway.js'
 import { formatCidr, parseCidr } from '../ipam/cidr.js'
 import {
   ALLOW_ENTRIES_MAX,
@@ -23,7 +23,7 @@ import {
   ROUTES_PER_SERVICE_MAX,
 } from './options.js'
 
-export { isDomainName, normalName, quoted } from '../../common/domain-route.js'
+export { isDomainName, normalName, quoted } from '../../common/rules/domain-route.js'
 
 /** What the labels of one service ask of the gateway. */
 export interface DomainLabels {

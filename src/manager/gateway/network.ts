@@ -14,9 +14,9 @@ import {
   TaskState,
   TaskStatus,
 } from '#proto'
-import { GATEWAY_NAME, gatewayRanges } from '../../common/gateway.js'
 import { conflict, invalid, newObjectId } from '../../common/index.js'
 import { addressAt, formatCidr, parseCidr, sizeOf } from '../../common/ip.js'
+import { GATEWAY_NAME, gatewayRanges } from '../../common/rules/gateway.js'
 import { parseRoutes, routesOf } from '../ipam/host-routes.js'
 import { SubnetPool } from '../ipam/subnet-pool.js'
 import { gatewayNetwork, isGatewayAttachment, isTerminal, isWanted } from '../objects/index.js'

@@ -1,6 +1,6 @@
 import type { Domain, Node } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
 import { timeText } from '../../common/index.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import {
   clusterMs,
   hasFeature,

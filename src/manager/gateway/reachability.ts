@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
 import { Resolver } from 'node:dns/promises'
 import { get } from 'node:http'
-import { GATEWAY_HEALTH_PATH } from '../../common/gateway.js'
 import { connectionFailure } from '../../common/index.js'
+import { GATEWAY_HEALTH_PATH } from '../../common/rules/gateway.js'
 import type { Probe, Reachability } from '../objects/index.js'
 import { CHECK_TIMEOUT_MS, CHECKED_ADDRESSES_MAX } from './options.js'
 

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto'
 import { Domain, DomainFailure, type Timestamp } from '#proto'
-import { isWildcard } from '../../common/gateway.js'
 import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import { isWildcard } from '../../common/rules/gateway.js'
 import {
   clusterMs,
   equal,

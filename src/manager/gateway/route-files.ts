@@ -1,7 +1,7 @@
 // The secrets and configs that routes refer to: password files and error pages.
 import { type Config, type DomainRoute, GatewayFile, type Secret, type ServiceSpec } from '#proto'
-import { AUTH_LABEL, ERROR_PAGE_LABEL, versionLabel } from '../../common/domain-labels.js'
 import { invalid, ShoalError, STACK_LABEL, strictFileText } from '../../common/index.js'
+import { AUTH_LABEL, ERROR_PAGE_LABEL, versionLabel } from '../../common/rules/domain-labels.js'
 import { findVersion } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { parseHtpasswd } from './htpasswd.js'

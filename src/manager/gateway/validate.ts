@@ -1,6 +1,7 @@
 // What the control API checks of services and secrets for the gateway's sake.
 
 import { type PortConfig, PortProtocol, PublishMode, type Secret, type Service, type ServiceSpec } from '#proto'
+import { invalid, ShoalError } from '../../common/index.js'
 import {
   ALLOW_LABEL,
   AUTH_LABEL,
@@ -8,9 +9,8 @@ import {
   DOMAIN_LABEL,
   hasRouteOptions,
   TLS_LABEL,
-} from '../../common/domain-labels.js'
-import { versionNeededFor } from '../../common/features.js'
-import { invalid, ShoalError } from '../../common/index.js'
+} from '../../common/rules/domain-labels.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import {
   badSpec,
   equal,

@@ -1,5 +1,5 @@
 // What the history has, for how long, and in how many bytes (docs/reference/timeline.md, "Limits").
-import { USAGE_INTERVAL_MS } from '../../common/usage.js'
+import { USAGE_INTERVAL_MS } from '../../common/rules/usage.js'
 
 /** Records of one type. Those of one period form a segment, which is one file. */
 export interface Table {

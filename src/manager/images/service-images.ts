@@ -1,4 +1,4 @@
-import { imagesOfTask } from '../../common/task-images.js'
+import { imagesOfTask } from '../../common/rules/task-images.js'
 import { retainedProjectFiles, retainedSpecs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 

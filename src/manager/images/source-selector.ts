@@ -10,7 +10,7 @@ import {
 } from '#proto'
 import { joinHostPort } from '../../common/host-port.js'
 import { type Clock, forbidden, invalid, isKind } from '../../common/index.js'
-import { imagesOfTask } from '../../common/task-images.js'
+import { imagesOfTask } from '../../common/rules/task-images.js'
 import { directAddressOf, hostnameOf, isWanted } from '../objects/index.js'
 import type { ReadView, Store } from '../store/index.js'
 import {

@@ -7,7 +7,7 @@ import { STORED_TAGS_MAX } from './options.js'
 import { imagesOfServices } from './service-images.js'
 import { hasLabel, isTrusted, namedMs, platformsOf, present, resolveTag } from './tag-resolution.js'
 
-/** The name in `common/features.ts`. */
+/** The name in `common/rules/features.ts`. */
 export const IMAGE_TAGS = 'image-tags'
 
 const PROJECT_LENGTH_MAX = 255

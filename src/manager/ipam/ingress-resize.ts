@@ -1,6 +1,6 @@
 import { IPAMConfig, type Network, type Node } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { badSpec, hasFeature } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { AddressPool } from './address-pool.js'

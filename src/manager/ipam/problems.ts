@@ -1,5 +1,5 @@
 import type { Network } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/index.js'
 import { freeIngressSubnet, nodesWithoutResize } from './ingress-resize.js'

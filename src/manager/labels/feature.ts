@@ -1,4 +1,4 @@
-import { labelWarning } from '../../common/known-labels.js'
+import { labelWarning } from '../../common/rules/known-labels.js'
 import type { Feature } from '../feature/index.js'
 import { ignoredLabelsOf } from '../objects/index.js'
 import { requireManagersForLabels, requireManagersForRollback, requireNodesForLabels } from './gates.js'

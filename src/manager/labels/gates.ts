@@ -1,8 +1,8 @@
 // The admission checks that derive from the table of label gates.
 import type { Service, ServiceSpec } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
-import { addedUses, LABEL_GATES } from '../../common/label-gates.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { addedUses, LABEL_GATES } from '../../common/rules/label-gates.js'
 import {
   hasFeature,
   hostnameOf,

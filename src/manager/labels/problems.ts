@@ -1,5 +1,5 @@
 import type { Service } from '#proto'
-import { type IgnoredLabel, ignoredLabels } from '../../common/known-labels.js'
+import { type IgnoredLabel, ignoredLabels } from '../../common/rules/known-labels.js'
 import { ignoredLabelsOf, isJob, isJobTimeoutIgnored, JOB_TIMEOUT_LABEL } from '../objects/index.js'
 import type { Problem, ProblemRule, Subject } from '../problems/contract.js'
 

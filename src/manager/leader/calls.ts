@@ -1,8 +1,8 @@
 import type * as grpc from '@grpc/grpc-js'
 import type { Method } from '#proto'
-import { SHOAL_0_2_0 } from '../../common/features.js'
 import { callUnary, type Peer, peerOf, unary } from '../../common/grpc/index.js'
 import { conflict, isKind, ShoalError, unavailable } from '../../common/index.js'
+import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import type { LeaderConnection } from './connection.js'
 
 /** How long the leader may take for a forwarded call, in ms. */

@@ -1,5 +1,4 @@
 import type * as grpc from '@grpc/grpc-js'
-import { SHOAL_0_2_0 } from '../../common/features.js'
 import {
   connected,
   type DialGrpc,
@@ -9,6 +8,7 @@ import {
   writeError,
 } from '../../common/grpc/index.js'
 import { type Clock, Emitter, isKind, ShoalError, unavailable } from '../../common/index.js'
+import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import type { RaftNode } from '../../raft/index.js'
 import { noLeader } from '../objects/index.js'
 

@@ -9,10 +9,10 @@ import {
   LogSelector,
   type Node,
 } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
+import type { LogDeletionJson, LogSearchItemJson } from '../../common/api/log-search.js'
 import { conflict, Limiter, notFound } from '../../common/index.js'
-import { LOG_RETENTION, LOG_RETENTION_SECONDS_MAX } from '../../common/log-retention.js'
-import type { LogDeletionJson, LogSearchItemJson } from '../../common/log-search.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { LOG_RETENTION, LOG_RETENTION_SECONDS_MAX } from '../../common/rules/log-retention.js'
 import type { ApiModules, FeatureApi, Loop } from '../feature/index.js'
 import { LOGS } from '../history/index.js'
 import { LeaderCalls } from '../leader/index.js'

@@ -1,5 +1,5 @@
 import { LogRetention } from '#proto'
-import { LOG_RETENTION } from '../../common/log-retention.js'
+import { LOG_RETENTION } from '../../common/rules/log-retention.js'
 import { type Feature, forComponent } from '../feature/index.js'
 import { requireManagers } from '../objects/index.js'
 import { LogRetentionControl } from './control.js'

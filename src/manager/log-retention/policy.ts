@@ -1,6 +1,6 @@
 // What managers tell nodes about logs, from the cluster's state. Pure.
 import type { LogDeletions, LogPolicy, LogService, Node } from '#proto'
-import { isExcludedFromRetention, LOG_BUDGET_BYTES, LOG_RETENTION } from '../../common/log-retention.js'
+import { isExcludedFromRetention, LOG_BUDGET_BYTES, LOG_RETENTION } from '../../common/rules/log-retention.js'
 import { isLostNode, stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 

@@ -1,7 +1,7 @@
 // The lines and gaps of a search, as the API sends them. Pure.
 import type { LogListing, LogOrigin } from '#proto'
+import type { LogGapJson, LogLineJson } from '../../common/api/log-search.js'
 import { rfc3339, timeText } from '../../common/index.js'
-import type { LogGapJson, LogLineJson } from '../../common/log-search.js'
 import type { ScanRecord } from './node-scan.js'
 
 export function recordJson(record: ScanRecord, withAttributes: boolean): LogLineJson | LogGapJson {

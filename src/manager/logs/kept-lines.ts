@@ -1,5 +1,5 @@
 import { type KeptLog, type LogRequest, ServiceLogsResponse } from '#proto'
-import { NODE_NAME_ATTRIBUTE, TASK_NAME_ATTRIBUTE } from '../../common/timeline.js'
+import { NODE_NAME_ATTRIBUTE, TASK_NAME_ATTRIBUTE } from '../../common/api/timeline.js'
 import { compareTimes } from './time-order.js'
 
 /** The kept lines that a request asks for, as the task's node would have sent them. */

@@ -1,7 +1,7 @@
 const MINUTE_MS = 60_000
 const DAY_MS = 24 * 60 * MINUTE_MS
 
-/** The name in `common/features.ts`. */
+/** The name in `common/rules/features.ts`. */
 export const MAINTENANCE_FEATURE = 'maintenance'
 
 /** How long a node may take for one phase of its step, in ms: to download, to be drained, to return. */

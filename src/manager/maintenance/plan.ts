@@ -10,13 +10,13 @@ import {
   StepPhase,
   type UnfinalizedUpgrade,
 } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict, invalid, type ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { compareShoalVersions, isShoalVersion } from '../../common/shoal-version.js'
 import { hasFeature, hostnameOf, isLostNode, isManager, lookUp } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { volumeName } from '../volumes/index.js'
+import { volumeName } from '../volume-model/lookup.js'
 import type { MaintenancePlan } from './contract.js'
 import { MAINTENANCE_FEATURE } from './options.js'
 import { bootIdOf, clusterBlockers, nodeText, summary, versionOf } from './readiness.js'

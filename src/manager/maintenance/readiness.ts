@@ -12,10 +12,9 @@ import {
 } from '#proto'
 import { runAtOnce } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import type { ServiceCondition } from '../../common/service-condition.js'
+import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import { isShoalVersion } from '../../common/shoal-version.js'
 import {
-  type Claim,
   claimHolders,
   claimText,
   hostnameOf,
@@ -23,6 +22,7 @@ import {
   isLostNode,
   isManager,
   isRunning,
+  type OperationClaim,
   serviceCondition,
 } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -79,7 +79,7 @@ export function clusterBlockers(view: ReadView, operation: MaintenanceOperation 
       blockers.push(`node ${hostnameOf(node)} is still busy with an earlier upgrade or reboot: wait until that ends`)
   }
   const kind = operation?.kind === MaintenanceKind.KIND_REBOOT ? 'reboot' : 'upgrade'
-  const nodes = view.list('node').map(({ id }): Claim => `node/${id}`)
+  const nodes = view.list('node').map(({ id }): OperationClaim => `node/${id}`)
   blockers.push(...claimHolders(view, kind, nodes).map(claimText))
   return blockers
 }

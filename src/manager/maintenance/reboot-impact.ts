@@ -26,8 +26,11 @@ import { Explanation } from '../placement/filters.js'
 import { NodeInfo, ServiceCounts } from '../placement/index.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import type { ReadView } from '../store/index.js'
-import { HOME_LABEL, isStandbyReady, memberNames, VolumeIndex, volumeName, volumeUseOf } from '../volumes/index.js'
-import { hasLocalData } from '../volumes/uses.js'
+import { HOME_LABEL } from '../volume-model/contract.js'
+import { memberNames, volumeName } from '../volume-model/lookup.js'
+import { isStandbyReady } from '../volume-model/standby-placement.js'
+import { hasLocalData, volumeUseOf } from '../volume-model/uses.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 
 /** What the reboot of one node means for the cluster. */
 export interface RebootImpact {

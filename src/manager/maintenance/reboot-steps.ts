@@ -2,17 +2,17 @@
 
 import { MaintenanceAction, type MaintenanceStep, type Node, NodeAvailability, StepPhase, UpdateOrder } from '#proto'
 import {
-  type Claim,
   claimHolders,
   claimText,
   holdsNode,
   isDrained,
   isWanted,
+  type OperationClaim,
   STOP_BLOCKED_MS,
   stackOf,
   stopRefusal,
 } from '../objects/index.js'
-import { volumeName } from '../volumes/index.js'
+import { volumeName } from '../volume-model/lookup.js'
 import type { MaintenanceDraft } from './draft.js'
 import { PHASE_TIMEOUT_MS } from './options.js'
 import { assessReboot } from './plan.js'
@@ -32,7 +32,7 @@ export function beginDrain(draft: MaintenanceDraft, step: MaintenanceStep, node:
   const stacks = view
     .tasksOfNode(node.id)
     .filter(holdsNode)
-    .map((task): Claim => `stack/${stackOf({ annotations: task.serviceAnnotations })}`)
+    .map((task): OperationClaim => `stack/${stackOf({ annotations: task.serviceAnnotations })}`)
   const [deploy] = claimHolders(view, 'reboot', stacks)
   if (deploy) {
     draft.waitOrPause(claimText(deploy), PHASE_TIMEOUT_MS)

@@ -1,6 +1,6 @@
 import type { Task } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { hasFeature, hostnameOf, isLostNode, isRunning, isUnready, isWanted } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 

@@ -1,5 +1,5 @@
 import { type Task, TaskState } from '#proto'
-import { taskName } from '../../common/task-template.js'
+import { taskName } from '../../common/rules/task-template.js'
 import { byCreation, isGlobal, stateOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 

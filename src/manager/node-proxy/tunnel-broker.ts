@@ -8,7 +8,6 @@ import {
   ReachFrame,
   TunnelEndpoint,
 } from '#proto'
-import { SHOAL_0_2_0 } from '../../common/features.js'
 import {
   callUnary,
   type DialGrpc,
@@ -32,6 +31,7 @@ import {
   unavailable,
   unlessAborted,
 } from '../../common/index.js'
+import { SHOAL_0_2_0 } from '../../common/rules/features.js'
 import type { Dispatcher } from '../dispatcher/index.js'
 import type { LeaderConnection } from '../leader/index.js'
 import type { Store } from '../store/index.js'

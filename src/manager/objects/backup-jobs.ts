@@ -1,6 +1,6 @@
 import { type BackupJob, type BackupRun, JobResult, RestorableBackup, type VolumeCopy } from '#proto'
-import { backupStatus } from '../../common/backup-damage.js'
 import { millisOf } from '../../common/index.js'
+import { backupStatus } from '../../common/rules/backup-damage.js'
 import type { ReadView } from '../store/index.js'
 
 export const VOLUME_JOB = 'volume/'

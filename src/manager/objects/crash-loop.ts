@@ -1,7 +1,7 @@
 // When a slot's crash loop begins and ends (docs/internals/orchestration.md, "Crash loops").
 import { type Task, TaskEndReason, TaskState } from '#proto'
 import { humanDuration } from '../../common/duration.js'
-import { CRASH_LOOP_FAILURES } from '../../common/service-condition.js'
+import { CRASH_LOOP_FAILURES } from '../../common/rules/service-condition.js'
 import { byCreation, createdMs, isTerminal, isWanted, stateOf, statusMs } from './task.js'
 import { endReason, hasEndedByItself, hasFailedByItself, isRunning, isStable } from './task-health.js'
 import { NANOS_PER_MS } from './time.js'

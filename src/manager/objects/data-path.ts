@@ -1,9 +1,9 @@
 // The rules for nodes that follow from the cluster's data path (docs/internals/overlay-networks.md, "The data path").
 import { type Cluster, DataPathMode, type IssueNodeCertificateRequest, type Node, NodeRole } from '#proto'
-import { INSTALL_WIREGUARD, isDataPathAddress } from '../../common/data-path.js'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict, invalid, type ShoalError } from '../../common/index.js'
 import { canonicalIp, isV6 } from '../../common/ip.js'
+import { INSTALL_WIREGUARD, isDataPathAddress } from '../../common/rules/data-path.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { hasFeature, hostnameOf } from './nodes.js'
 
 /** A node without this feature would send overlay traffic in clear text. */

@@ -1,9 +1,9 @@
 // Checks of the setting --deny-egress. An older node would ignore it, so a cluster cannot have both.
 import type { AddressRanges, ClusterSpec } from '#proto'
-import { parseAddressRange, RANGE_REMEDY } from '../../common/address-ranges.js'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict, invalid } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { parseAddressRange, RANGE_REMEDY } from '../../common/rules/address-ranges.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import type { ReadView } from '../store/index.js'
 import { requireManagers } from './nodes.js'
 

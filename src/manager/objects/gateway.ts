@@ -1,5 +1,5 @@
 import type { Annotations, Network, Service, Task, TaskSpec } from '#proto'
-import { DOMAIN_LABEL } from '../../common/domain-labels.js'
+import { DOMAIN_LABEL } from '../../common/rules/domain-labels.js'
 import type { ReadView } from '../store/contract.js'
 
 const hasLabel = (annotations: Annotations | null | undefined, task: TaskSpec | null | undefined): boolean =>

@@ -1,10 +1,10 @@
 import type { Service, ServiceSpec } from '#proto'
-import { hasExtendedUnit } from '../../common/extended-units.js'
 import { parseNonNegativeDuration } from '../../common/index.js'
+import { hasExtendedUnit } from '../../common/rules/extended-units.js'
 import { NANOS_PER_MS } from './time.js'
 
 export const JOB_TIMEOUT_LABEL = 'shoal.job.timeout'
-/** The name in `common/features.ts`. */
+/** The name in `common/rules/features.ts`. */
 export const JOB_TIMEOUT = 'job-timeout'
 
 /** The label of the service or, as with the other labels of jobs, of its containers. */

@@ -6,7 +6,7 @@ import {
   labelsToValidate,
   type ServiceLabels,
   shoalLabels,
-} from '../../common/known-labels.js'
+} from '../../common/rules/known-labels.js'
 import { equal } from './equal.js'
 
 const cache = new WeakMap<ServiceSpec, readonly IgnoredLabel[]>()

@@ -1,10 +1,10 @@
 import { MaintenanceAction, type Node, NodeRole, NodeState } from '#proto'
-import type { FeatureName } from '../../common/features.js'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
+import type { FeatureName } from '../../common/rules/features.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import type { ReadView } from '../store/index.js'
 
-/** Whether the node's daemon has reported the feature (`common/features.ts`). */
+/** Whether the node's daemon has reported the feature (`common/rules/features.ts`). */
 export const hasFeature = (node: Node, feature: FeatureName): boolean =>
   node.description?.features.includes(feature) ?? false
 

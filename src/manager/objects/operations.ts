@@ -15,7 +15,7 @@ import {
   type Volume,
 } from '#proto'
 import { conflict } from '../../common/index.js'
-import { isRestore } from '../../common/move-kind.js'
+import { isRestore } from '../../common/rules/move-kind.js'
 import type { ReadView } from '../store/index.js'
 import { VOLUME_JOB } from './backup-jobs.js'
 import { hostnameOf } from './nodes.js'
@@ -24,7 +24,7 @@ import { isDeploying } from './stack.js'
 export type OperationKind = 'deploy' | 'move' | 'restore' | 'rebalance' | 'reboot' | 'upgrade'
 
 /** A stack or a volume by its name, or a node by its id. */
-export type Claim = `${'stack' | 'volume' | 'node'}/${string}`
+export type OperationClaim = `${'stack' | 'volume' | 'node'}/${string}`
 
 export interface Operation {
   readonly id: string
@@ -35,7 +35,7 @@ export interface Operation {
   /** What it does, or why it has not completed. */
   readonly message: string
   /** They hold while it is running. */
-  readonly claims: readonly Claim[]
+  readonly claims: readonly OperationClaim[]
 }
 
 type View = Pick<ReadView, 'get' | 'list' | 'cluster'>
@@ -51,10 +51,10 @@ const YIELDS_TO: Readonly<Record<OperationKind, readonly OperationKind[]>> = {
 }
 
 /** The running operations that keep one of this kind from changing the objects. */
-export function claimHolders(view: View, kind: OperationKind, wanted: readonly Claim[]): Operation[] {
+export function claimHolders(view: View, kind: OperationKind, wanted: readonly OperationClaim[]): Operation[] {
   const claims = new Set(wanted)
   // Moves and restores share nodes with each other, but not with maintenance.
-  const excludes = (other: OperationKind, claim: Claim): boolean =>
+  const excludes = (other: OperationKind, claim: OperationClaim): boolean =>
     claims.has(claim) && (!claim.startsWith('node/') || isMaintenance(kind) || isMaintenance(other))
   return listOperations(view).filter(
     (o) =>
@@ -76,12 +76,12 @@ export function claimText({ kind, subject, message }: Operation): string {
 }
 
 /** @throws conflict `volumeMoving`, `operationInProgress` */
-export function requireUnclaimed(view: View, kind: OperationKind, wanted: readonly Claim[]): void {
+export function requireUnclaimed(view: View, kind: OperationKind, wanted: readonly OperationClaim[]): void {
   const [holder] = claimHolders(view, kind, wanted)
   if (holder) throw conflict(holder.kind === 'move' ? 'volumeMoving' : 'operationInProgress', claimText(holder))
 }
 
-const volumeClaim = ({ spec }: Volume): Claim => `volume/${spec?.annotations?.name}`
+const volumeClaim = ({ spec }: Volume): OperationClaim => `volume/${spec?.annotations?.name}`
 
 /** The restore that a move of the volumes has to wait for. */
 export const restoreOf = (view: View, volumes: readonly Volume[]): Operation | undefined =>
@@ -111,7 +111,7 @@ export function moveWaitReason(view: View, volume: Volume): string {
 
 export function queuedMoveBlocker(view: View, { id, target }: QueuedMove): Operation | undefined {
   const volumes = view.list('volume').filter((volume) => volume.queuedMove?.id === id)
-  const nodes = [target, ...volumes.map(({ home }) => home)].map((nodeId): Claim => `node/${nodeId}`)
+  const nodes = [target, ...volumes.map(({ home }) => home)].map((nodeId): OperationClaim => `node/${nodeId}`)
   return claimHolders(view, 'move', [...volumes.map(volumeClaim), ...nodes])[0]
 }
 
@@ -122,7 +122,7 @@ export function restoreBlocker(
   { id, nodeId, restore }: BackupRun,
 ): Operation | undefined {
   if (volume?.copyId === id || volume?.move?.copyId === id) return undefined
-  const home: Claim[] = volume && restore?.needsHome ? [`node/${volume.home}`] : []
+  const home: OperationClaim[] = volume && restore?.needsHome ? [`node/${volume.home}`] : []
   return claimHolders(view, 'restore', [`volume/${name}`, `node/${nodeId}`, ...home])[0]
 }
 

@@ -1,5 +1,5 @@
-import { isProjectFiles } from '../../common/project-files.js'
-import { mountedImages } from '../../common/task-images.js'
+import { isProjectFiles } from '../../common/rules/project-files.js'
+import { mountedImages } from '../../common/rules/task-images.js'
 import type { ReadView } from '../store/index.js'
 import { retainedSpecs } from './retained-specs.js'
 

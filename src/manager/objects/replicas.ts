@@ -1,5 +1,5 @@
 import type { Service, ServiceSpec } from '#proto'
-import { AUTOSCALE_LABEL, type AutoscalePolicy, parseAutoscale } from '../../common/autoscale.js'
+import { AUTOSCALE_LABEL, type AutoscalePolicy, parseAutoscale } from '../../common/rules/autoscale.js'
 
 /** Objects of the store never change. */
 const policies = new WeakMap<ServiceSpec, AutoscalePolicy | null>()

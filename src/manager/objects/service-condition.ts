@@ -5,7 +5,7 @@ import {
   type ConditionReason,
   type ServiceCondition,
   stateOfReason,
-} from '../../common/service-condition.js'
+} from '../../common/rules/service-condition.js'
 import type { ReadView } from '../store/index.js'
 import { matchesConstraints, serviceConstraints } from './constraints.js'
 import { failuresInRow, isCrashLoop } from './crash-loop.js'

@@ -1,6 +1,6 @@
 import type { ServiceSpec } from '#proto'
-import type { ServiceLabels } from '../../common/label-gates.js'
-import { mountedImages } from '../../common/task-images.js'
+import type { ServiceLabels } from '../../common/rules/label-gates.js'
+import { mountedImages } from '../../common/rules/task-images.js'
 
 /** Returns the labels of a service, its containers and its mounts, as the table of label gates reads them. */
 export function serviceLabelsOf(spec: Pick<ServiceSpec, 'annotations' | 'task'> | null): ServiceLabels {

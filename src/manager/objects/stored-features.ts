@@ -1,13 +1,13 @@
 // A manager drops the fields and objects that it does not know. `requireManagers` refuses a feature while such a manager
 // exists, and this refuses such a manager once the feature is in use.
 
-import type { FeatureName } from '../../common/features.js'
-import { releaseOf, versionNeededFor } from '../../common/features.js'
-import { HEARTBEAT_PERIODS } from '../../common/heartbeat.js'
 import { conflict, FAILOVER_AFTER, failoverAfterMs, labelledSizeBytes } from '../../common/index.js'
-import { LABEL_GATES } from '../../common/label-gates.js'
-import { isRestorePending } from '../../common/move-kind.js'
-import { isGroup } from '../../common/volume-kind.js'
+import type { FeatureName } from '../../common/rules/features.js'
+import { releaseOf, versionNeededFor } from '../../common/rules/features.js'
+import { HEARTBEAT_PERIODS } from '../../common/rules/heartbeat.js'
+import { LABEL_GATES } from '../../common/rules/label-gates.js'
+import { isRestorePending } from '../../common/rules/move-kind.js'
+import { isGroup } from '../../common/rules/volume-kind.js'
 import type { ReadView } from '../store/index.js'
 import { activeBackupRun } from './backup-jobs.js'
 import { oneOffTasks } from './one-off.js'

@@ -1,7 +1,7 @@
 // Whether a task works, from what its status records (docs/internals/orchestration.md, "Task health").
 
 import { type Node, type Task, TaskEndReason, TaskReadiness, TaskState, type TaskStatus } from '#proto'
-import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
+import { UNHEALTHY_ERROR } from '../../common/rules/unhealthy.js'
 import { ENFORCER_MESSAGE, isTerminal, isWanted, stateOf } from './task.js'
 
 /** Whether the task runs, and is meant to. */

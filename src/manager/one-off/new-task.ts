@@ -15,10 +15,10 @@ import {
   type Timestamp,
 } from '#proto'
 import { invalid } from '../../common/index.js'
-import { secretVariables } from '../../common/secret-env.js'
+import { secretVariables } from '../../common/rules/secret-env.js'
 import { byCreation, desiredReplicas, isRunning, isWanted, networksOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { hasLocalData } from '../volumes/uses.js'
+import { hasLocalData } from '../volume-model/uses.js'
 
 /**
  * Makes a one-off task from the service's present specification. It has none of the service's ports, domains and DNS

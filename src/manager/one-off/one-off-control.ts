@@ -1,7 +1,7 @@
 import type * as grpc from '@grpc/grpc-js'
 import { CreateOneOffRequest, Empty, OneOffTasks, TaskState } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict, invalid } from '../../common/index.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import type { ApiModules } from '../feature/index.js'
 import { LeaderCalls } from '../leader/index.js'
 import {

@@ -1,7 +1,7 @@
 import type { Cluster, Service, Task, Timestamp } from '#proto'
 import { Annotations, Endpoint, Meta, TaskState, TaskStatus, Task as TaskType } from '#proto'
 import type { Rng } from '../../common/index.js'
-import { isEquivalent } from '../../common/spec-normal-form.js'
+import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import {
   addMs,
   clusterMs,

@@ -23,7 +23,7 @@ import {
   WorkLoop,
 } from '../objects/index.js'
 import type { Commit, ReadView, Store, StoreEvent } from '../store/contract.js'
-import { isLeased } from '../volumes/policy.js'
+import { isLeased } from '../volume-model/policy.js'
 import { BackgroundPlans, type ServicePlan } from './background-plans.js'
 import { orphan, reject, unfitTasks } from './constraint-enforcer.js'
 import { replaceUnstartedTasks } from './full-disk.js'

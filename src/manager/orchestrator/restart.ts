@@ -1,7 +1,7 @@
 import type { Task, TaskSpec } from '#proto'
 import { RestartCondition, TaskEndReason, TaskState, UpdateOrder } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { DEFAULT_RESTART_DELAY_MS, DEFAULT_STOP_GRACE_MS } from '../../common/spec-normal-form.js'
+import { DEFAULT_RESTART_DELAY_MS, DEFAULT_STOP_GRACE_MS } from '../../common/rules/spec-normal-form.js'
 import {
   clusterMs,
   createdMs,

@@ -11,8 +11,8 @@ import {
   type UpdateState,
   UpdateStatus,
 } from '#proto'
-import type { FeatureName } from '../../common/features.js'
 import type { Steps } from '../../common/index.js'
+import type { FeatureName } from '../../common/rules/features.js'
 import {
   byCreation,
   clusterMs,
@@ -45,11 +45,11 @@ import {
 import { matchesConstraints } from '../placement/index.js'
 import { type ErrorLimitResult, errorLimitResult } from '../releases/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
-import { hasBindData } from '../volumes/bind-data.js'
-import { fenceConflict } from '../volumes/fence-checks.js'
-import { hasLease, inheritedLocation, usesAtHome } from '../volumes/policy.js'
-import { mountsNamedVolume } from '../volumes/uses.js'
-import { isSharedInUpdate, isSoleWriter } from '../volumes/writers.js'
+import { hasBindData } from '../volume-model/bind-data.js'
+import { fenceConflict } from '../volume-model/fence-checks.js'
+import { hasLease, inheritedLocation, usesAtHome } from '../volume-model/policy.js'
+import { mountsNamedVolume } from '../volume-model/uses.js'
+import { isSharedInUpdate, isSoleWriter } from '../volume-model/writers.js'
 import { asOfTask, newTask, withRecoveryOf } from './new-task.js'
 import { hasDependencies, lastWorkingTask, missingDependencies, needsRetry } from './paused-update.js'
 import { PlannedStops } from './planned-stops.js'
@@ -86,7 +86,6 @@ export class ServiceDraft {
   readonly #handingOver = new Set<string>()
   readonly #created = new Set<string>()
   readonly #removed = new Set<string>()
-  readonly #otherUnits: Unit[] = []
   #serviceChange: ((service: Service) => Service) | null = null
   #removeService = false
   #hasExclusiveWriter = false
@@ -401,15 +400,6 @@ export class ServiceDraft {
     this.#serviceChange = earlier ? (service) => change(earlier(service)) : change
   }
 
-  /** Adds a write that no other step of this plan depends on. */
-  addUnit(unit: Unit): void {
-    this.#otherUnits.push(unit)
-  }
-
-  get serviceChanged(): boolean {
-    return this.#serviceChange !== null
-  }
-
   removeService(): void {
     this.#removeService = true
   }
@@ -423,7 +413,7 @@ export class ServiceDraft {
    * service's own.
    */
   *units(): Steps<Unit[]> {
-    const units: Unit[] = [...this.#otherUnits]
+    const units: Unit[] = []
     const { service } = this
     const planned = service.specVersion?.index
     const { now } = this

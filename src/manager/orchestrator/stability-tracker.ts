@@ -1,7 +1,7 @@
 import type { Node, Service, Task } from '#proto'
 import { type Clock, forEachInSteps, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { MONITOR_MAX_MS } from '../../common/service-condition.js'
+import { MONITOR_MAX_MS } from '../../common/rules/service-condition.js'
 import {
   clusterMs,
   hasFeature,

@@ -1,6 +1,6 @@
 import type { Node, Task } from '#proto'
 import { type Service, TaskState } from '#proto'
-import type { CONDITION_REASONS } from '../../common/service-condition.js'
+import type { CONDITION_REASONS } from '../../common/rules/service-condition.js'
 import { equal, hasFullDisk, hostnameOf, stateOf } from '../objects/index.js'
 import type { ServiceDraft } from './service-draft.js'
 

@@ -1,7 +1,7 @@
 import type { Task } from '#proto'
 import { MountType, NodeAvailability, NodeState, PortProtocol } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
-import { LABEL_GATES, type LabelGate } from '../../common/label-gates.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { LABEL_GATES, type LabelGate } from '../../common/rules/label-gates.js'
 import {
   constraintValue,
   hasFeature,

@@ -1,6 +1,6 @@
 import type { AnySpec, Service, ServiceSpec } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
-import { labelGroup } from '../../common/label-table.js'
+import { labelGroup } from '../../common/rules/label-table.js'
 import { badSpec, requireManagers } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { AffinityGraph, candidateNames, type Member } from './affinity-graph.js'

@@ -1,6 +1,6 @@
 import type { Service, ServiceSpec } from '#proto'
 
-/** The feature of managers that know these labels and the moves of tasks (`common/features.ts`). */
+/** The feature of managers that know these labels and the moves of tasks (`common/rules/features.ts`). */
 export const PLACEMENT_FEATURE = 'placement'
 
 /** `spread` or `binpack`: ranks nodes by their reservations. */

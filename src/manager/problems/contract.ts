@@ -1,6 +1,6 @@
-import type { Node, Service, ServiceStatus, Incident as StoredIncident, TaskState, Timestamp } from '#proto'
-import type { IncidentOf } from '../../common/incidents.js'
-import type { ProblemKind, Severity, SubjectType } from '../../common/problem-kinds.js'
+import type { Incident, Node, Service, ServiceStatus, TaskState, Timestamp } from '#proto'
+import type { IncidentOf } from '../../common/rules/incidents.js'
+import type { ProblemKind, Severity, SubjectType } from '../../common/rules/problem-kinds.js'
 import type { ReadView } from '../store/index.js'
 
 /** What a problem is about. */
@@ -77,7 +77,7 @@ export interface ActiveProblem extends Problem {
 }
 
 /** The problems that have one root cause. */
-export interface Incident extends IncidentOf<ActiveProblem> {
+export interface ActiveIncident extends IncidentOf<ActiveProblem> {
   /** The earliest of its problems. */
   readonly sinceMs: number
 }
@@ -104,7 +104,7 @@ export interface ClusterStatus {
   /** Those of the swarm come first, then those of nodes, services and other components. */
   readonly problems: readonly ActiveProblem[]
   /** If it is current: the open incidents, and those that have just ended with a summary. */
-  readonly incidents?: readonly StoredIncident[]
+  readonly incidents?: readonly Incident[]
   /** Those that only alerts report. */
   readonly alertOnlyProblems?: readonly ActiveProblem[]
   /** What was evaluated, if it is current. */

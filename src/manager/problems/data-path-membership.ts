@@ -1,14 +1,14 @@
 // Finds the nodes that take no part in the data path. Probes cannot: nobody probes such a node.
 import type { Cluster, Node } from '#proto'
+import { isV6 } from '../../common/ip.js'
+import { printable } from '../../common/printable.js'
 import {
   addressFamily,
   CHANGE_DATA_PATH_ADDRESS,
   INSTALL_WIREGUARD,
   isDataPathAddress,
-} from '../../common/data-path.js'
-import { versionNeededFor } from '../../common/features.js'
-import { isV6 } from '../../common/ip.js'
-import { printable } from '../../common/printable.js'
+} from '../../common/rules/data-path.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { dataPathAddressOf, dataPathKeysOf, IPV6_DATA_PATH, millis, usesWireGuard } from '../objects/index.js'
 import type { Problem } from './contract.js'
 import { nodeNames } from './node-names.js'

@@ -1,6 +1,6 @@
 import { isIPv4 } from 'node:net'
 import { type Node, NodeState } from '#proto'
-import { udpPortsText } from '../../common/data-path-probes.js'
+import { udpPortsText } from '../../common/rules/data-path-probes.js'
 import type { Problem, ProblemRule } from './contract.js'
 import { nodesOutsideDataPath } from './data-path-membership.js'
 import { nodeNames } from './node-names.js'

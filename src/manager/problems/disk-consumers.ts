@@ -1,8 +1,8 @@
 // Says what takes the space of a node's disk, and what would free some. Pure.
 import { type DiskConsumer, type DiskStatus, DiskConsumerKind as Kind } from '#proto'
 import { printable } from '../../common/printable.js'
+import { isGroupName } from '../../common/rules/volume-group.js'
 import { humanSize } from '../../common/size.js'
-import { isGroupName } from '../../common/volume-group.js'
 
 /** No node reports more. */
 const CONSUMERS_MAX = 8

@@ -1,7 +1,7 @@
 // How incidents follow from their last state and the present problems (docs/internals/manager.md, "Problems and alerts"). Pure.
 import { type Alert, Incident, IncidentMember, NodeState, OperationState, type Timestamp } from '#proto'
 import { printable } from '../../common/printable.js'
-import { PROBLEMS, severityOf } from '../../common/problem-kinds.js'
+import { PROBLEMS, severityOf } from '../../common/rules/problem-kinds.js'
 import { clusterMs, millis } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import type { Problem } from './contract.js'
@@ -36,21 +36,21 @@ export interface Evaluation {
 }
 
 /** A member with the key of its incident. */
-export interface Membership {
+export interface IncidentAssignment {
   readonly member: IncidentMember
   readonly incidentKey: string
 }
 
 /** A problem that exists now, with the one that explains it. */
-export interface Present extends Membership {
+export interface Present extends IncidentAssignment {
   readonly problem: Problem
   readonly cause: Problem | undefined
 }
 
-type Members = ReadonlyMap<string, Membership>
+type Members = ReadonlyMap<string, IncidentAssignment>
 
 /** By the key of the problem. */
-export const membersOf = (incidents: readonly Incident[]): Map<string, Membership> =>
+export const membersOf = (incidents: readonly Incident[]): Map<string, IncidentAssignment> =>
   new Map(
     incidents.flatMap(({ key, members }) => members.map((m) => [m.key, { member: m, incidentKey: key }] as const)),
   )
@@ -86,7 +86,7 @@ export function nextIncidents(
   }
 }
 
-const announcedMember = ({ key, kind, severity, since, incidentKey }: Alert, nowMs: number): Membership => ({
+const announcedMember = ({ key, kind, severity, since, incidentKey }: Alert, nowMs: number): IncidentAssignment => ({
   incidentKey: incidentKey || key,
   member: IncidentMember.create({
     ...{ key, kind, severity, sinceWallMs: Math.floor(millis(since)) },
@@ -113,7 +113,7 @@ function withCauses(problems: readonly Problem[], last: Members, evaluation: Eva
   const { view, now, powerFailure } = evaluation
   const nowMs = clusterMs(now)
   const byKey = new Map(problems.flatMap((p) => [problemKey(p), ...(p.aliases ?? [])].map((key) => [key, p] as const)))
-  const lasting = (problem: Problem): Membership | undefined => {
+  const lasting = (problem: Problem): IncidentAssignment | undefined => {
     const known = last.get(problemKey(problem))
     return known?.member.ended || known?.member.isUnknown ? undefined : known
   }
@@ -237,13 +237,17 @@ function decideWhoActs(present: ReadonlyMap<string, Present>, view: ReadView, no
 }
 
 /** A problem that is absent because its host has failed has not ended: its state is unknown. */
-function absentMembers(last: Members, present: ReadonlyMap<string, Present>, { view, now }: Evaluation): Membership[] {
+function absentMembers(
+  last: Members,
+  present: ReadonlyMap<string, Present>,
+  { view, now }: Evaluation,
+): IncidentAssignment[] {
   const downWithHost = new Set(
     [...present.values()].flatMap(({ member, problem, incidentKey }) =>
       problem.shortage && member.severity === 'critical' && isHostFailure(incidentKey) ? subjectIn(member.key) : [],
     ),
   )
-  const isUnknown = ({ member: { key, kind, reportedBy }, incidentKey }: Membership): boolean => {
+  const isUnknown = ({ member: { key, kind, reportedBy }, incidentKey }: IncidentAssignment): boolean => {
     const [type, name = ''] = subjectIn(key).split('/')
     if (downWithHost.has(subjectIn(key)) && kind !== 'tasks_missing' && !isHostFailure(incidentKey)) return true
     const node = view.get('node', reportedBy)
@@ -264,7 +268,7 @@ function absentMembers(last: Members, present: ReadonlyMap<string, Present>, { v
 function grouped(
   open: readonly Incident[],
   present: ReadonlyMap<string, Present>,
-  absent: readonly Membership[],
+  absent: readonly IncidentAssignment[],
   now: Timestamp,
 ): Map<string, Incident> {
   // An incident whose root cause turns out to have a cause becomes a part of that one's incident. A root cause

@@ -1,12 +1,12 @@
 // What an incident has cost: what was down, from when until when, and what became of the data. Pure.
 import { FormerCopyReason, type Incident, IncidentOutage, type Volume } from '#proto'
-import { listText, subjectText } from '../../common/incidents.js'
 import { secondsText, timeText } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { PROBLEMS } from '../../common/problem-kinds.js'
+import { listText, subjectText } from '../../common/rules/incidents.js'
+import { PROBLEMS } from '../../common/rules/problem-kinds.js'
 import { clusterMs, isLostNode, isRunning, millis, stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import type { Evaluation, Membership, Present } from './incident-state.js'
+import type { Evaluation, IncidentAssignment, Present } from './incident-state.js'
 import { nodeName } from './node-rules.js'
 import { POWER_FAILURE_KEY } from './power-failure.js'
 import { isHostFailure, nodeFailure, problemKey } from './problem-key.js'
@@ -99,7 +99,10 @@ function outcomeOf({ subjectType, subjectName }: IncidentOutage, view: ReadView)
 /** Notes what has become of the volumes of a host that has failed. */
 export function recordActions(
   incidents: ReadonlyMap<string, Incident>,
-  { last, present }: { readonly last: ReadonlyMap<string, Membership>; readonly present: ReadonlyMap<string, Present> },
+  {
+    last,
+    present,
+  }: { readonly last: ReadonlyMap<string, IncidentAssignment>; readonly present: ReadonlyMap<string, Present> },
   { view, now }: Evaluation,
 ): void {
   const note = (incident: Incident | undefined, key: string, text: string): void => {

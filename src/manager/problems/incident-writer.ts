@@ -7,7 +7,7 @@ import type { ClusterStatus } from './contract.js'
 import { POWER_FAILURE_KEY } from './power-failure.js'
 import { COMMITS_FAILING } from './swarm-rules.js'
 
-/** The name in `common/features.ts`. */
+/** The name in `common/rules/features.ts`. */
 export const STORED_INCIDENTS = 'stored-incidents'
 
 /** The age at which an incident is stored, and the least time between two writes, in ms. Most starts take less. */

@@ -1,9 +1,9 @@
-import { groupIntoIncidents } from '../../common/incidents.js'
-import type { ActiveProblem, Incident, Problem } from './contract.js'
+import { groupIntoIncidents } from '../../common/rules/incidents.js'
+import type { ActiveIncident, ActiveProblem, Problem } from './contract.js'
 import { nodeFailure } from './problem-key.js'
 
 /** The incidents of these problems, critical ones first. */
-export const incidentsOf = (problems: readonly ActiveProblem[]): Incident[] =>
+export const incidentsOf = (problems: readonly ActiveProblem[]): ActiveIncident[] =>
   groupIntoIncidents(problems).map((incident) => ({
     ...incident,
     sinceMs: incident.problems.reduce((earliest, p) => Math.min(earliest, p.sinceMs), Infinity),

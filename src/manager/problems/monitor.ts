@@ -1,7 +1,7 @@
 import type { Incident, Timestamp } from '#proto'
 import { type Clock, Emitter, isKind, runInSlices, type Steps, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { severityOf } from '../../common/problem-kinds.js'
+import { severityOf } from '../../common/rules/problem-kinds.js'
 import type { RaftNode } from '../../raft/index.js'
 import { NO_LEADER_MS } from '../leader/index.js'
 import { clusterMs, managersSupport, millis } from '../objects/index.js'

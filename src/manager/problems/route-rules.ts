@@ -1,5 +1,5 @@
 import { NodeState } from '#proto'
-import { DIVERTED_ROUTES_REMEDY } from '../../common/data-path-probes.js'
+import { DIVERTED_ROUTES_REMEDY } from '../../common/rules/data-path-probes.js'
 import type { Problem, ProblemRule } from './contract.js'
 import { nodeName } from './node-rules.js'
 

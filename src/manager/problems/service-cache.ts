@@ -1,6 +1,6 @@
 import type { Service, Task, TaskState } from '#proto'
 import { forEachInSteps, runAtOnce, type Steps } from '../../common/index.js'
-import type { ServiceCondition } from '../../common/service-condition.js'
+import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import {
   attemptOf,
   isGlobal,

@@ -7,7 +7,7 @@ import {
   TaskState,
   UpdateState,
 } from '#proto'
-import type { ServiceCondition } from '../../common/service-condition.js'
+import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import {
   createdMs,
   equal,

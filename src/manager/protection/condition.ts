@@ -1,22 +1,24 @@
 // What would happen to a volume's data if its home failed now. The rules are those of ../volumes and ../failover. Pure.
 
 import { FailoverRequest, type Node, ProtectionState, type Timestamp, type Volume, VolumeProtection } from '#proto'
-import { expectedRefusal } from '../../common/failover-loss.js'
-import { versionNeededFor } from '../../common/features.js'
 import { failoverMaxLossMs, MAX_LOSS_LABEL, standbyAgeMaxMs } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { isMember } from '../../common/volume-kind.js'
+import { expectedRefusal } from '../../common/rules/failover-loss.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { isMember } from '../../common/rules/volume-kind.js'
 import { armingObstacle, wantsFailover } from '../failover/obstacles.js'
 import { commitObstacle, fullQuorumText, unreachableManagers } from '../failover/quorum.js'
 import { fenceReport, reportedText } from '../failover/reports.js'
 import { claimHolders, clusterMs, hostnameOf, isLostNode, lastBackupMs, managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { isHomeWorking, newerCopyNode, unavailability } from '../volumes/availability.js'
-import { standbyObstacle, standbyStatus, VolumeIndex, volumeName } from '../volumes/index.js'
+import { isHomeWorking, newerCopyNode, unavailability } from '../volume-model/availability.js'
+import { volumeName } from '../volume-model/lookup.js'
+import { standbyObstacle } from '../volume-model/standby-placement.js'
+import { standbyStatus, wantsStandby } from '../volume-model/standby-state.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 import { standbyProblem } from '../volumes/standby-problems.js'
-import { wantsStandby } from '../volumes/standby-state.js'
 
-/** The name in `common/features.ts`. */
+/** The name in `common/rules/features.ts`. */
 const VOLUME_PROTECTION = 'volume-protection'
 
 /** A home whose lease has not expired this long after it went down still runs, in ms. */

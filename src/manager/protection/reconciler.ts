@@ -3,7 +3,7 @@ import type { Timer } from '../../common/index.js'
 import type { LoopModules } from '../feature/index.js'
 import { equal, throwUnavailable, WorkLoop } from '../objects/index.js'
 import type { Commit, StoreEvent, Transaction } from '../store/contract.js'
-import { remainingFormerCopies } from '../volumes/former-copies.js'
+import { remainingFormerCopies } from '../volume-model/former-copies.js'
 import { protectionContext, protectionToStore } from './condition.js'
 
 /** Whether a standby could run the tasks depends on all other tasks, and some conditions on the time. In ms. */

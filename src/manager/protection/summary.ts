@@ -1,8 +1,8 @@
 import type { Timestamp, VolumeProtection } from '#proto'
-import { isGroup } from '../../common/volume-kind.js'
+import { isGroup } from '../../common/rules/volume-kind.js'
 import type { ReadView } from '../store/contract.js'
-import { listHomed, memberNames, volumeName } from '../volumes/index.js'
-import { serviceNames } from '../volumes/listing.js'
+import { serviceNames } from '../volume-model/listing.js'
+import { listHomed, memberNames, volumeName } from '../volume-model/lookup.js'
 import { protectionContext, protectionOf } from './condition.js'
 
 /** A group, or a volume that has a home and is in none. */

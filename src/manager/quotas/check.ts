@@ -1,7 +1,7 @@
 import { type ServiceSpec, type StackQuota, StepState } from '#proto'
 import { forbidden } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { QUOTA_RESOURCES } from '../../common/quota.js'
+import { QUOTA_RESOURCES } from '../../common/rules/quota.js'
 import { binarySize } from '../../common/size.js'
 import { isDeploying, stackOf } from '../objects/index.js'
 import { VolumeOwners } from '../stack-policy/index.js'

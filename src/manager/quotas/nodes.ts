@@ -1,6 +1,6 @@
 // The nodes that quotas leave to a service.
 import type { Node, ServiceSpec, StackQuota } from '#proto'
-import { matchesStack } from '../../common/stack-pattern.js'
+import { matchesStack } from '../../common/rules/stack-pattern.js'
 import { matchesConstraints, stackOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 

@@ -1,6 +1,6 @@
 import { type Caller, CopyState } from '#proto'
 import { forbidden, matchesStack } from '../../common/index.js'
-import { QUOTA_RESOURCES } from '../../common/quota.js'
+import { QUOTA_RESOURCES } from '../../common/rules/quota.js'
 import { isLostNode } from '../objects/index.js'
 import { ownCopyFilter, requireOwnVolume, VolumeOwners } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'

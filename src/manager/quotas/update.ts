@@ -2,8 +2,8 @@
 import { QuotaLimits, StackQuota, type UpdateQuotaRequest } from '#proto'
 import { conflict, invalid, notFound } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { QUOTA_RESOURCES } from '../../common/quota.js'
-import { isStackPattern } from '../../common/stack-pattern.js'
+import { QUOTA_RESOURCES } from '../../common/rules/quota.js'
+import { isStackPattern } from '../../common/rules/stack-pattern.js'
 import {
   hostnameOf,
   isGlobal,
@@ -14,9 +14,9 @@ import {
   stackOf,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { HOME_LABEL } from '../volumes/contract.js'
-import { volumeUses } from '../volumes/uses.js'
-import { VolumeIndex } from '../volumes/volume-index.js'
+import { HOME_LABEL } from '../volume-model/contract.js'
+import { volumeUses } from '../volume-model/uses.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 import { hasNoAllowedNode, isInStacks } from './nodes.js'
 import { nameOf, storedSpecs, usageOf } from './usage.js'
 

@@ -1,11 +1,11 @@
 // What services count against a quota: the most that their specifications let them use, and the volumes that nodes
 // report (docs/reference/quotas.md).
 import { CopyState, type Mount, type ServiceSpec, type VolumeCopy } from '#proto'
-import { conversionRemedy } from '../../common/conversion-remedy.js'
 import { isKind, STACK_LABEL } from '../../common/index.js'
-import type { QuotaResource } from '../../common/quota.js'
-import { isStackPattern, matchesStack } from '../../common/stack-pattern.js'
-import { SIZE_LABEL, volumeSizeBytes } from '../../common/volume-size.js'
+import { conversionRemedy } from '../../common/rules/conversion-remedy.js'
+import type { QuotaResource } from '../../common/rules/quota.js'
+import { isStackPattern, matchesStack } from '../../common/rules/stack-pattern.js'
+import { SIZE_LABEL, volumeSizeBytes } from '../../common/rules/volume-size.js'
 import {
   hostnameOf,
   isTerminal,
@@ -17,8 +17,8 @@ import {
 } from '../objects/index.js'
 import { VolumeOwners } from '../stack-policy/index.js'
 import type { ReadView } from '../store/index.js'
-import type { VolumeUse } from '../volumes/contract.js'
-import { isLocalVolume, sampleTask, wantedHomeUses } from '../volumes/uses.js'
+import type { VolumeUse } from '../volume-model/contract.js'
+import { isLocalVolume, sampleTask, wantedHomeUses } from '../volume-model/uses.js'
 import { allowedNodes, isInStacks } from './nodes.js'
 
 /** The volumes of later slots are counted together, without expanding their names. */

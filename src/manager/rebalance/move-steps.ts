@@ -1,6 +1,5 @@
 import { NodeAvailability, NodeState, type Service, type Task, TaskMoveState, TaskState } from '#proto'
 import {
-  type Claim,
   claimHolders,
   holdsNode,
   isDirty,
@@ -10,6 +9,7 @@ import {
   isTerminal,
   isUnready,
   isWanted,
+  type OperationClaim,
   statusMs,
   stopRefusal,
   updateRules,
@@ -77,7 +77,7 @@ export function planMoveStep(input: MoveStepInput): MoveStep {
   const failures = endings.flatMap(({ ending }) =>
     ending.state === TaskMoveState.TASK_MOVE_FAILED ? ending.error : [],
   )
-  const targets = queued.map((task): Claim => `node/${task.move!.toNodeId}`)
+  const targets = queued.map((task): OperationClaim => `node/${task.move!.toNodeId}`)
   const mustWait = input.mustWait || claimHolders(view, 'rebalance', targets).length > 0
   const writes: ((tx: Transaction) => void)[] = []
   for (const task of queued) {

@@ -1,6 +1,6 @@
 import type { Service } from '#proto'
 import type { Steps } from '../../common/index.js'
-import { type Claim, claimHolders, hostnameOf, stackOf } from '../objects/index.js'
+import { claimHolders, hostnameOf, type OperationClaim, stackOf } from '../objects/index.js'
 import { STRATEGY_LABEL, serviceName } from '../placement/placement-labels.js'
 import { PlacementPolicies } from '../placement/placement-policies.js'
 import type { ReadView } from '../store/contract.js'
@@ -37,7 +37,7 @@ export function* planRebalance(input: PlanInput): Steps<RebalancePlan> {
   const depths = policies.depths()
   const depthOf = (serviceId: string): number => depths.get(serviceId) ?? 0
 
-  const stacks = input.services.map(({ spec }): Claim => `stack/${stackOf(spec)}`)
+  const stacks = input.services.map(({ spec }): OperationClaim => `stack/${stackOf(spec)}`)
   const deploying = new Set(claimHolders(view, 'rebalance', stacks).map(({ subject }) => subject))
   const skipped: SkippedService[] = []
   const distributions = new Map<string, Distribution>()

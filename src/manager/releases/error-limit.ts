@@ -1,6 +1,6 @@
 // The label that makes an update wait for the responses of its tasks, and roll back if too many are errors.
 import { ErrorLimitCheck, type Service, type ServiceSpec, UpdateState } from '#proto'
-import { badLabel, quoted } from '../../common/domain-route.js'
+import { badLabel, quoted } from '../../common/rules/domain-route.js'
 import { clusterMs, managersSupport, usesGateway } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Counts, rateOf, totalOf } from './statistics.js'

@@ -9,7 +9,7 @@ import {
 } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { RESPONSES_AGE_MAX_MS } from '../../common/usage.js'
+import { RESPONSES_AGE_MAX_MS } from '../../common/rules/usage.js'
 import {
   clusterMs,
   isDirty,

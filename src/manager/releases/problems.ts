@@ -1,5 +1,5 @@
 import { ReleaseState, type Service, type ServiceRelease, type ServiceSpec, type StackRevision } from '#proto'
-import { isEquivalent } from '../../common/spec-normal-form.js'
+import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import {
   clusterMs,
   desiredReplicas,

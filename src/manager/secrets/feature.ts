@@ -1,6 +1,6 @@
 import type { Service } from '#proto'
 import { invalid, ShoalError } from '../../common/index.js'
-import { SECRET_ENV_LABEL, secretEnvironment, secretVariables, usesSecretEnv } from '../../common/secret-env.js'
+import { SECRET_ENV_LABEL, secretEnvironment, secretVariables, usesSecretEnv } from '../../common/rules/secret-env.js'
 import type { Feature } from '../feature/index.js'
 import { badSpec } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'

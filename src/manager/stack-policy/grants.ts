@@ -9,13 +9,13 @@ import {
   type StackGrant,
   type UpdateGrantsRequest,
 } from '#proto'
-import { parseAddressRange, RANGE_REMEDY } from '../../common/address-ranges.js'
-import { CAPABILITIES, shortCapability } from '../../common/capabilities.js'
 import { isImageReference } from '../../common/image-reference.js'
 import { invalid, isStackPattern, matchesStack, notFound, stacksOverlap } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { STACK_IMAGE_DOMAIN, stackOfImage } from '../../common/stack-image.js'
-import { LOCAL_MOUNT_TYPES, withoutLatest } from '../../common/volume-driver.js'
+import { parseAddressRange, RANGE_REMEDY } from '../../common/rules/address-ranges.js'
+import { CAPABILITIES, shortCapability } from '../../common/rules/capabilities.js'
+import { STACK_IMAGE_DOMAIN, stackOfImage } from '../../common/rules/stack-image.js'
+import { LOCAL_MOUNT_TYPES, withoutLatest } from '../../common/rules/volume-driver.js'
 import { isDomainName, normalName } from '../gateway/labels.js'
 import { fullTag } from '../images/stored-tags.js'
 import { isNodeLocalNetwork, requireManagers } from '../objects/index.js'

@@ -1,5 +1,5 @@
-import { digestIn } from '../../common/backup-images.js'
-import { STACK_IMAGE_DOMAIN, stackOfImage } from '../../common/stack-image.js'
+import { digestIn } from '../../common/rules/backup-images.js'
+import { STACK_IMAGE_DOMAIN, stackOfImage } from '../../common/rules/stack-image.js'
 import { fullTag } from '../images/stored-tags.js'
 import type { ReadView } from '../store/index.js'
 import type { ServiceContext } from './context.js'

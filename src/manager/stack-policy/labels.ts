@@ -1,5 +1,6 @@
 // Checks the labels that a deployer sets.
 
+import { ShoalError, STACK_LABEL } from '../../common/index.js'
 import {
   AUTH_LABEL,
   DOMAIN_LABEL,
@@ -8,11 +9,10 @@ import {
   labelReference,
   REDIRECT_LABEL,
   TLS_LABEL,
-} from '../../common/domain-labels.js'
-import { isWildcard } from '../../common/gateway.js'
-import { ShoalError, STACK_LABEL } from '../../common/index.js'
-import { findLabel } from '../../common/label-table.js'
-import { matchesStack } from '../../common/stack-pattern.js'
+} from '../../common/rules/domain-labels.js'
+import { isWildcard } from '../../common/rules/gateway.js'
+import { findLabel } from '../../common/rules/label-table.js'
+import { matchesStack } from '../../common/rules/stack-pattern.js'
 import { normalName, storedDomainLabels } from '../gateway/labels.js'
 import { scopedName } from '../gateway/route-files.js'
 import { stackOf } from '../objects/index.js'

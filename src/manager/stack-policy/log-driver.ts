@@ -1,5 +1,5 @@
 import type { TaskSpec } from '#proto'
-import { withoutLatest } from '../../common/volume-driver.js'
+import { withoutLatest } from '../../common/rules/volume-driver.js'
 import type { ServiceContext } from './context.js'
 import { grantedValues } from './grants.js'
 import { at } from './labels.js'

@@ -13,7 +13,7 @@ import type {
   TaskSpec,
   UpdateConfig,
 } from '#proto'
-import { DEFAULT_CAPABILITIES, shortCapability } from '../../common/capabilities.js'
+import { DEFAULT_CAPABILITIES, shortCapability } from '../../common/rules/capabilities.js'
 import type { ServiceContext } from './context.js'
 import { ATTACHMENT, checkHostname } from './dns-names.js'
 import { coversPort, coversSysctl, grantedValues, portValue } from './grants.js'

@@ -3,7 +3,7 @@
 import type { Annotations, Caller, ConfigSpec, NetworkSpec, SecretSpec, ServiceSpec } from '#proto'
 import { forbidden } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { rootGrantWarning } from '../../common/root-grants.js'
+import { rootGrantWarning } from '../../common/rules/root-grants.js'
 import { stackOf, supersededBy } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { mayDeploy } from './caller.js'

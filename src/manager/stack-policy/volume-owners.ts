@@ -3,13 +3,13 @@ import { CopyState, type Service } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
 import { clusterMs, mayHaveBackup, stackOf, VOLUME_JOB, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { findVolume, volumeName, volumeObject } from '../volumes/lookup.js'
-import { volumeUseOf } from '../volumes/uses.js'
-import { type ServiceUse, VolumeIndex } from '../volumes/volume-index.js'
+import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
+import { volumeUseOf } from '../volume-model/uses.js'
+import { type ServiceUse, VolumeIndex } from '../volume-model/volume-index.js'
 import { isNameGranted } from './grants.js'
 import { listStacks, reservingStack } from './stack-names.js'
 
-/** The name in `common/features.ts`. */
+/** The name in `common/rules/features.ts`. */
 export const VOLUME_OWNERS = 'volume-owners'
 
 /** The owners of volumes in one view of the store. Mounts, backups, removal, quotas and grants all use `ownerOf`. */

@@ -8,7 +8,7 @@ import {
   type DeployRequest,
   StepAction,
 } from '#proto'
-import { checkDeployerObjects, checkStackSize } from '../../common/deployment.js'
+import { checkDeployerObjects, checkStackSize } from '../../common/api/deployment.js'
 import {
   type Clock,
   conflict,

@@ -16,7 +16,7 @@ import { type AuditedChange, changesOf } from './audit.js'
 import type { StackWriter } from './contract.js'
 import { isRolledBack, rolledBackStep } from './convergence.js'
 import { isApplied, nameOf, serviceNamed } from './steps.js'
-import { Claims, withClaims, withoutClaims } from './transfers.js'
+import { EndpointClaims, withClaims, withoutClaims } from './transfers.js'
 
 export interface WriteContext {
   readonly writer: StackWriter
@@ -96,7 +96,7 @@ export function applySteps(
 ): AuditedChange[] {
   const serviceOf = (step: DeploymentStep): Service | null => serviceNamed(tx, context.stack, step.name)
   const specOf = (step: DeploymentStep): ServiceSpec | null => serviceOf(step)?.spec ?? null
-  const claimed = new Claims(all)
+  const claimed = new EndpointClaims(all)
   // Global tasks cannot move, so two rolling updates could each wait for a host port that the other's old task has.
   const releasing = ready.filter(
     (step) =>
@@ -107,8 +107,8 @@ export function applySteps(
   )
   const written = ready.filter((step) => !releasing.includes(step))
   const others = all.filter((step) => !ready.some(({ id }) => id === step.id))
-  const now = new Claims(written)
-  const later = new Claims([...releasing, ...others.filter((step) => !isApplied(step))])
+  const now = new EndpointClaims(written)
+  const later = new EndpointClaims([...releasing, ...others.filter((step) => !isApplied(step))])
   const holders = others.filter((step) => now.takenFrom(specOf(step), step).length > 0)
   const batch = new ServiceBatch(tx, context, { all, written: [...holders, ...ready] })
 
@@ -128,7 +128,7 @@ export function applySteps(
     action: StepAction.STEP_UPDATE,
     isForced: false,
   })
-  const release = (step: DeploymentStep, claims: Claims): unknown =>
+  const release = (step: DeploymentStep, claims: EndpointClaims): unknown =>
     batch.write({ ...asUpdate(step), spec: withoutClaims(specOf(step)!, claims.takenFrom(specOf(step), step)) })
   const setState = (step: DeploymentStep, state: StepState): void => tx.update('deploymentStep', { ...step, state })
 
@@ -157,7 +157,12 @@ export function applySteps(
 }
 
 /** The service's own rollback must not claim what another service has now. */
-function dropFromRollback(tx: Transaction, service: Service | null, step: DeploymentStep, claims: Claims): void {
+function dropFromRollback(
+  tx: Transaction,
+  service: Service | null,
+  step: DeploymentStep,
+  claims: EndpointClaims,
+): void {
   if (!service) return
   const [previousSpec, stableSpec] = [service.previousSpec, service.stableSpec].map((spec) => {
     const taken = claims.takenFrom(spec, step)

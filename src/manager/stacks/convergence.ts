@@ -12,8 +12,8 @@ import {
   UpdateState,
 } from '#proto'
 import type { Steps } from '../../common/index.js'
-import type { ServiceCondition } from '../../common/service-condition.js'
-import { isEquivalent } from '../../common/spec-normal-form.js'
+import type { ServiceCondition } from '../../common/rules/service-condition.js'
+import { isEquivalent } from '../../common/rules/spec-normal-form.js'
 import {
   equal,
   hasEndedByItself,

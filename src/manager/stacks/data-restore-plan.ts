@@ -2,12 +2,12 @@
 import type { Deployment, DeploymentStep, Timestamp } from '#proto'
 import { clusterMs, isDirty, isJob, isRunning, isTerminal, isWanted, millis } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
+import { replaceTask } from '../volume-model/homes.js'
+import { findVolume } from '../volume-model/lookup.js'
+import { changedServices } from '../volume-model/point-waits.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 import { cancelMove } from '../volumes/commands.js'
-import { replaceTask } from '../volumes/homes.js'
-import { findVolume } from '../volumes/lookup.js'
 import { pointRestoreStatus } from '../volumes/point-restore-plan.js'
-import { changedServices } from '../volumes/point-waits.js'
-import { VolumeIndex } from '../volumes/volume-index.js'
 import { isWaiting, stepsOf } from './steps.js'
 
 /** How long the changed services wait for the unchanged ones on the restored volumes, such as a database, in ms. */

@@ -15,13 +15,12 @@ import {
   RESTORE_POINTS,
   RESTORE_POINTS_LABEL,
   shortPointId,
-} from '../../common/restore-points.js'
+} from '../../common/rules/restore-points.js'
 import { hasSucceeded, millis, ranUntilReplaced, requireManagers, rollbackRevision } from '../objects/index.js'
 import { authorizePointRestore, isRestricted } from '../stack-policy/index.js'
 import type { ReadView, Transaction } from '../store/index.js'
-import { beginInPlace, requireRestorable, restoredMembers, type VolumePoint } from '../volumes/begin-point-restore.js'
-import { bindDataPaths } from '../volumes/bind-data.js'
-import { volumeName } from '../volumes/lookup.js'
+import { bindDataPaths } from '../volume-model/bind-data.js'
+import { volumeName } from '../volume-model/lookup.js'
 import {
   pointJson,
   pointObstacle,
@@ -29,9 +28,10 @@ import {
   stackVolumes,
   undoWarnings,
   wantsPoints,
-} from '../volumes/restore-points.js'
-import { homeUses, sampleTask } from '../volumes/uses.js'
-import { VolumeIndex } from '../volumes/volume-index.js'
+} from '../volume-model/restore-points.js'
+import { homeUses, sampleTask } from '../volume-model/uses.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
+import { beginInPlace, requireRestorable, restoredMembers, type VolumePoint } from '../volumes/begin-point-restore.js'
 import { revisionsOf } from './revisions.js'
 import { currentDeployment, servicesOf } from './steps.js'
 import { haveSameDefinitions } from './stored-spec.js'

@@ -10,10 +10,15 @@ import {
   type StackRevision,
   Stacks,
 } from '#proto'
-import { type CapabilitiesJson, checkStackSize, exceededStackLimit, LIMITS_OF_0_3_0 } from '../../common/deployment.js'
+import {
+  type CapabilitiesJson,
+  checkStackSize,
+  exceededStackLimit,
+  LIMITS_OF_0_3_0,
+} from '../../common/api/deployment.js'
 import { invalid, runInSlices, unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import type { DataRollbackJson } from '../../common/restore-points.js'
+import type { DataRollbackJson } from '../../common/rules/restore-points.js'
 import type { Loop } from '../feature/index.js'
 import { isUnknownMethod, type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { clusterMs, isDeploying, managersSupport, requireManagers } from '../objects/index.js'

@@ -10,13 +10,13 @@ import {
   StepState,
   TaskState,
 } from '#proto'
-import { BLOCKED_TIMEOUT_MS } from '../../common/deployment.js'
-import type { ServiceCondition } from '../../common/service-condition.js'
+import { BLOCKED_TIMEOUT_MS } from '../../common/api/deployment.js'
+import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import { hostnameOf, isLostNode, isTerminal, stackOf, stateOf } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { type Conditions, judged } from './convergence.js'
 import { hasFailed, isApplied, isWaiting, serviceNamed } from './steps.js'
-import { Claims } from './transfers.js'
+import { EndpointClaims } from './transfers.js'
 
 /** The longest wait for the tasks of removed services, in ms. */
 const SHUTDOWN_TIMEOUT_MS = 60_000
@@ -87,8 +87,8 @@ export function planDeployment(input: PlanInput): Plan {
 
   // A pruned service keeps serving its ports and domains until their new service is written.
   const readyNames = new Set(ready.map((step) => step.name))
-  const later = new Claims(steps.filter((step) => isWaiting(step) && !readyNames.has(step.name)))
-  const never = new Claims(steps.filter((step) => !isApplied(step) && hasFailed(step)))
+  const later = new EndpointClaims(steps.filter((step) => isWaiting(step) && !readyNames.has(step.name)))
+  const never = new EndpointClaims(steps.filter((step) => !isApplied(step) && hasFailed(step)))
   for (const step of removals) {
     const spec = hasMounts(step.previousSpec) ? null : (serviceNamed(view, deployment.stack, step.name)?.spec ?? null)
     if (never.takenFrom(spec, step).length > 0) skip(step)

@@ -1,7 +1,7 @@
 // Sends a request for a deployment to the leader, if it is too large for one gRPC message or for a call's deadline.
 import type * as grpc from '@grpc/grpc-js'
 import { DeployRequest, type DeployRequestPart, type DeployResponse, Stacks } from '#proto'
-import { DEPLOYMENT_LIMITS, LARGE_ACCEPT_TIMEOUT_MS } from '../../common/deployment.js'
+import { DEPLOYMENT_LIMITS, LARGE_ACCEPT_TIMEOUT_MS } from '../../common/api/deployment.js'
 import {
   fromServiceError,
   openBidi,

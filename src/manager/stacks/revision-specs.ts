@@ -1,8 +1,8 @@
 // How the specifications of revisions are stored, and how many of them (docs/internals/deployments.md, "Large stacks").
 import { createHash } from 'node:crypto'
 import { RevisionSpec, ServiceSpec, type StackRevision } from '#proto'
-import { DEPLOYMENT_LIMITS } from '../../common/deployment.js'
-import { versionNeededFor } from '../../common/features.js'
+import { DEPLOYMENT_LIMITS } from '../../common/api/deployment.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { binarySize } from '../../common/size.js'
 import { isDeploying, managersSupport, stackOf } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'

@@ -6,21 +6,21 @@ import {
   labelsWithClaims,
   labelsWithoutClaims,
   overlaps,
-} from '../../common/domain-claims.js'
+} from '../../common/rules/domain-claims.js'
 
 /** A route or redirect, or a published port. That has "PORT/PROTOCOL" as its name, and no path. */
-export type Claim = DomainClaim & { readonly port?: PortConfig }
+export type EndpointClaim = DomainClaim & { readonly port?: PortConfig }
 
 const labelsOf = (spec: ServiceSpec): Record<string, string> => ({
   ...spec.task?.container?.labels,
   ...spec.annotations?.labels,
 })
 const portName = (port: PortConfig): string => `${port.publishedPort}/${port.protocol}`
-const keyOf = ({ name, path }: Claim): string => `${name} ${path}`
+const keyOf = ({ name, path }: EndpointClaim): string => `${name} ${path}`
 
-const cache = new WeakMap<ServiceSpec, readonly Claim[]>()
+const cache = new WeakMap<ServiceSpec, readonly EndpointClaim[]>()
 
-function claimsOf(spec: ServiceSpec | null): readonly Claim[] {
+function claimsOf(spec: ServiceSpec | null): readonly EndpointClaim[] {
   if (!spec) return []
   if (!cache.has(spec)) {
     const ports = (spec.endpoint?.ports ?? []).filter((port) => port.publishedPort !== 0)
@@ -37,8 +37,8 @@ export const changesClaims = ({ spec, previousSpec }: DeploymentStep): boolean =
   claimsOf(spec).map(keyOf).join() !== claimsOf(previousSpec).map(keyOf).join()
 
 /** What the new specifications of some steps claim. */
-export class Claims {
-  readonly #byName = new Map<string, { readonly claim: Claim; readonly service: string }[]>()
+export class EndpointClaims {
+  readonly #byName = new Map<string, { readonly claim: EndpointClaim; readonly service: string }[]>()
 
   constructor(steps: readonly DeploymentStep[]) {
     for (const { spec, name: service } of steps.filter((step) => step.action !== StepAction.STEP_KEEP))
@@ -49,16 +49,16 @@ export class Claims {
   }
 
   /** What these steps take from the service of `holder` while that has `spec`. */
-  takenFrom(spec: ServiceSpec | null, holder: DeploymentStep): Claim[] {
+  takenFrom(spec: ServiceSpec | null, holder: DeploymentStep): EndpointClaim[] {
     if (holder.action === StepAction.STEP_KEEP) return []
     const kept = new Set(claimsOf(holder.spec).map(keyOf))
-    const isTaken = (held: Claim): boolean =>
+    const isTaken = (held: EndpointClaim): boolean =>
       (this.#byName.get(held.name) ?? []).some(({ claim, service }) => service !== holder.name && overlaps(claim, held))
     return claimsOf(spec).filter((held) => !kept.has(keyOf(held)) && isTaken(held))
   }
 }
 
-export function withoutClaims(spec: ServiceSpec, claims: readonly Claim[]): ServiceSpec {
+export function withoutClaims(spec: ServiceSpec, claims: readonly EndpointClaim[]): ServiceSpec {
   const { annotations, endpoint, task } = spec
   const names = new Set(claims.map((claim) => claim.name))
   const edited = labelsWithoutClaims(
@@ -74,7 +74,7 @@ export function withoutClaims(spec: ServiceSpec, claims: readonly Claim[]): Serv
 }
 
 /** The specification with claims that `old` has. @throws if its own routes have other options than those */
-export function withClaims(spec: ServiceSpec, old: ServiceSpec, claims: readonly Claim[]): ServiceSpec {
+export function withClaims(spec: ServiceSpec, old: ServiceSpec, claims: readonly EndpointClaim[]): ServiceSpec {
   const ports = claims.flatMap((claim) => claim.port ?? [])
   const added = labelsWithClaims(
     labelsOf(spec),

@@ -178,7 +178,7 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   // Both are found by id, which is made from the name.
   backupTarget: { codec: BackupTarget, uniqueName: () => null, keys: () => [] },
   backupJob: { codec: BackupJob, uniqueName: () => null, keys: () => [] },
-  // Names that differ only in case are different volumes (`findVolume` in volumes/lookup.ts).
+  // Names that differ only in case are different volumes (`findVolume` in volume-model/lookup.ts).
   volume: { codec: Volume, uniqueName: () => null, keys: byName },
 }
 

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events'
 import { type HistoryRecord, KeptLog, LogLine, type Task, type TimelineEntry } from '#proto'
 import { KeyedMutex, Mutex, ShoalError } from '../../common/index.js'
-import { isExcludedFromRetention } from '../../common/log-retention.js'
+import { isExcludedFromRetention } from '../../common/rules/log-retention.js'
 import { TokenBuckets } from '../../common/token-bucket.js'
 import type { ApiModules } from '../feature/index.js'
 import { LOGS, segmentName } from '../history/index.js'

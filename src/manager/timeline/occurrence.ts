@@ -1,7 +1,7 @@
 import type { Service, Task, TimelineEntry, TimelineNode } from '#proto'
+import type { TimelineKind, TimelineSeverity } from '../../common/api/timeline.js'
 import { goDuration } from '../../common/duration.js'
 import { truncated } from '../../common/printable.js'
-import type { TimelineKind, TimelineSeverity } from '../../common/timeline.js'
 import { stackOf } from '../objects/index.js'
 import { nodeName } from '../problems/index.js'
 import type { ReadView } from '../store/index.js'

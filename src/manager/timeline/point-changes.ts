@@ -1,12 +1,12 @@
 // What restore points add to the timeline. Pure.
 import type { Node, PointSource, Volume } from '#proto'
 import { timeText } from '../../common/clock.js'
-import { isRestorePending, moveType } from '../../common/move-kind.js'
 import { printable } from '../../common/printable.js'
-import { shortPointId } from '../../common/restore-points.js'
+import { isRestorePending, moveType } from '../../common/rules/move-kind.js'
+import { shortPointId } from '../../common/rules/restore-points.js'
 import type { ReadView } from '../store/index.js'
-import { volumeName } from '../volumes/lookup.js'
-import { pointReport } from '../volumes/restore-points.js'
+import { volumeName } from '../volume-model/lookup.js'
+import { pointReport } from '../volume-model/restore-points.js'
 import { type Change, namedNode } from './occurrence.js'
 import { volumeSubject } from './volume-changes.js'
 

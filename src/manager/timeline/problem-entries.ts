@@ -1,7 +1,7 @@
 import { type Incident, type IncidentMember, NodeState, type TimelineEntry, TimelineProblem } from '#proto'
+import type { TimelineSeverity } from '../../common/api/timeline.js'
 import type { Clock } from '../../common/index.js'
 import { truncated } from '../../common/printable.js'
-import type { TimelineSeverity } from '../../common/timeline.js'
 import { clusterMs, millis, stackOf } from '../objects/index.js'
 import { type ActiveProblem, RESOLVE_DELAY_MS } from '../problems/index.js'
 import type { ReadView, Store } from '../store/index.js'

@@ -1,6 +1,6 @@
 import { TimelineEntry } from '#proto'
+import { TIMELINE_SEVERITIES, type TimelineSeverity } from '../../common/api/timeline.js'
 import { matchesStack } from '../../common/index.js'
-import { TIMELINE_SEVERITIES, type TimelineSeverity } from '../../common/timeline.js'
 import { type SegmentStore, TIMELINE } from '../history/index.js'
 
 /** An entry has to match each field, and one value of a list. What is absent or empty matches all. */

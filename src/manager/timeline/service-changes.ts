@@ -10,7 +10,7 @@ import {
   TaskState,
   UpdateState,
 } from '#proto'
-import type { TimelineSeverity } from '../../common/timeline.js'
+import type { TimelineSeverity } from '../../common/api/timeline.js'
 import {
   desiredReplicas,
   endReason,
@@ -24,8 +24,8 @@ import {
 } from '../objects/index.js'
 import { isRevised } from '../stacks/index.js'
 import type { ReadView } from '../store/index.js'
-import { bindDataPaths } from '../volumes/bind-data.js'
-import { hasRun } from '../volumes/policy.js'
+import { bindDataPaths } from '../volume-model/bind-data.js'
+import { hasRun } from '../volume-model/policy.js'
 import { type Change, namedNode, serviceSubject } from './occurrence.js'
 
 const DEPLOYMENT_STATES: Readonly<Record<DeploymentState, readonly [string, TimelineSeverity]>> = {

@@ -2,11 +2,11 @@
 
 import { type BackupJob, JobResult, type Volume, VolumeOrigin } from '#proto'
 import { timeText } from '../../common/clock.js'
-import { moveType, replacesData } from '../../common/move-kind.js'
-import { groupOf, isMember } from '../../common/volume-kind.js'
+import { moveType, replacesData } from '../../common/rules/move-kind.js'
+import { groupOf, isMember } from '../../common/rules/volume-kind.js'
 import { equal, stackOf, VOLUME_JOB } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
-import { failoverText } from '../volumes/standby-state.js'
+import { failoverText } from '../volume-model/standby-state.js'
 import { type Change, durationText, namedNode, type Subject, SWARM } from './occurrence.js'
 
 export const volumeSubject = (view: ReadView, name: string): Subject => ({

@@ -1,7 +1,7 @@
 import type { DomainUsage, Node, Task, TaskUsage, UsageBatch, UsageReport } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { USAGE_INTERVAL_MS } from '../../common/usage.js'
+import { USAGE_INTERVAL_MS } from '../../common/rules/usage.js'
 import type { CpuSample } from '../autoscale/recommendation.js'
 import { isGatewayNode } from '../gateway/index.js'
 import { clusterMs } from '../objects/index.js'

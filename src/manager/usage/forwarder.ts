@@ -1,7 +1,11 @@
 import type { UsageBatch, UsageReport } from '#proto'
 import { type Clock, ShoalError, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { USAGE_REPORT_DOMAINS_MAX, USAGE_REPORT_RESPONSES_MAX, USAGE_REPORT_TASKS_MAX } from '../../common/usage.js'
+import {
+  USAGE_REPORT_DOMAINS_MAX,
+  USAGE_REPORT_RESPONSES_MAX,
+  USAGE_REPORT_TASKS_MAX,
+} from '../../common/rules/usage.js'
 import { BATCH_ENTRIES_MAX, DOMAIN_LENGTH_MAX, FORWARD_MS, TASK_ID_MAX } from './options.js'
 
 export interface ForwarderModules {

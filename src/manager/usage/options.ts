@@ -1,4 +1,4 @@
-import { USAGE_INTERVAL_MS } from '../../common/usage.js'
+import { USAGE_INTERVAL_MS } from '../../common/rules/usage.js'
 
 /** How long a manager collects reports before it sends them to the leader, in ms. */
 export const FORWARD_MS = 2_000

@@ -11,14 +11,15 @@ import {
   VolumeState,
 } from '#proto'
 import { conflict, notFound } from '../../common/index.js'
+import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
-import { groupOf, isGroup, withKind } from '../../common/volume-kind.js'
+import { groupOf, isGroup, withKind } from '../../common/rules/volume-kind.js'
 import { hostnameOf, isIncompleteCopy, lookUp } from '../objects/index.js'
 import type { Transaction } from '../store/contract.js'
-import { hasCurrentCopy, isHomeWorking, newerCopyNode } from './availability.js'
-import { type Replacement, withFormerMembership } from './former-copies.js'
-import { requireSpaceToAdopt } from './free-space.js'
-import { asGroup, asMember, requireGroupNode } from './groups.js'
+import { hasCurrentCopy, isHomeWorking, newerCopyNode } from '../volume-model/availability.js'
+import { type Replacement, withFormerMembership } from '../volume-model/former-copies.js'
+import { requireSpaceToAdopt } from '../volume-model/free-space.js'
+import { asGroup, asMember, requireGroupNode } from '../volume-model/groups.js'
 import {
   labelsOf,
   newVolume,
@@ -27,14 +28,13 @@ import {
   requireVolumeNode,
   saveVolume,
   withNewCopy,
-} from './homes.js'
-import { listOf } from './list-of.js'
-import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
-import { adoptCommand, adoptEffects, haveAllMembersLeft } from './remedies.js'
-import { isCurrentCopy, nodesWithLaterCopy } from './reported-copies.js'
-import { standbyStatus } from './standby-state.js'
-import { groupFromCopy, isUnplaced } from './unknown-copies.js'
-import { type NodeCopy, VolumeIndex } from './volume-index.js'
+} from '../volume-model/homes.js'
+import { findVolume, memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
+import { adoptCommand, adoptEffects, haveAllMembersLeft } from '../volume-model/remedies.js'
+import { isCurrentCopy, nodesWithLaterCopy } from '../volume-model/reported-copies.js'
+import { standbyStatus } from '../volume-model/standby-state.js'
+import { groupFromCopy, isUnplaced } from '../volume-model/unknown-copies.js'
+import { type NodeCopy, VolumeIndex } from '../volume-model/volume-index.js'
 
 /**
  * Makes a node's copy the volume's data. The reconciler replaces the tasks on other copies. A member that adopts a copy from

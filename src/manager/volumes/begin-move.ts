@@ -8,8 +8,16 @@ import {
   VolumeOrigin,
 } from '#proto'
 import { conflict } from '../../common/index.js'
-import { moveFields, moveKind, moveType, needsNewCopy, replacesData, targetGroup } from '../../common/move-kind.js'
-import { isGroup } from '../../common/volume-kind.js'
+import { listOf } from '../../common/list-of.js'
+import {
+  moveFields,
+  moveKind,
+  moveType,
+  needsNewCopy,
+  replacesData,
+  targetGroup,
+} from '../../common/rules/move-kind.js'
+import { isGroup } from '../../common/rules/volume-kind.js'
 import {
   afterMaintenance,
   hasFeature,
@@ -23,11 +31,10 @@ import {
   restoreOf,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
-import { isMissing, newerCopyNode, unavailability } from './availability.js'
-import { VOLUME_HOMES } from './contract.js'
-import { conversionOf, type MovePart, moveSource } from './conversion.js'
-import { lackOfSpace } from './free-space.js'
-import { requireGroupNode } from './groups.js'
+import { isMissing, newerCopyNode, unavailability } from '../volume-model/availability.js'
+import { VOLUME_HOMES } from '../volume-model/contract.js'
+import { lackOfSpace } from '../volume-model/free-space.js'
+import { requireGroupNode } from '../volume-model/groups.js'
 import {
   labelsOf,
   newVolume,
@@ -37,16 +44,16 @@ import {
   saveVolume,
   volumeWithHome,
   withNewCopy,
-} from './homes.js'
-import { listOf } from './list-of.js'
-import { findVolume, volumeName } from './lookup.js'
-import { HomePolicy } from './policy.js'
-import { tasksOf } from './required-tasks.js'
-import { currentCopy, needsConversion, requireSizeSupport, wantedSizeBytes } from './sizes.js'
-import { canTakeMove } from './standby-placement.js'
-import { objectionTo } from './target-checks.js'
-import { homeUses, isSoleUser } from './uses.js'
-import { VolumeIndex } from './volume-index.js'
+} from '../volume-model/homes.js'
+import { findVolume, volumeName } from '../volume-model/lookup.js'
+import { HomePolicy } from '../volume-model/policy.js'
+import { tasksOf } from '../volume-model/required-tasks.js'
+import { currentCopy, needsConversion, requireSizeSupport, wantedSizeBytes } from '../volume-model/sizes.js'
+import { canTakeMove } from '../volume-model/standby-placement.js'
+import { objectionTo } from '../volume-model/target-checks.js'
+import { homeUses, isSoleUser } from '../volume-model/uses.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
+import { conversionOf, type MovePart, moveSource } from './conversion.js'
 
 /**
  * Checks a move, and writes it unless it is a dry run. A volume without a home gets one. Asking again for a move that

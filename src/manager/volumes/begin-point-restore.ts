@@ -8,22 +8,28 @@ import {
   VolumeMove,
 } from '#proto'
 import { conflict, invalid, STACK_LABEL, withSizeLabel } from '../../common/index.js'
-import { isRestorePending, type MoveKind, moveFields } from '../../common/move-kind.js'
 import { printable } from '../../common/printable.js'
-import { RESTORE_POINTS } from '../../common/restore-points.js'
-import { isGroup } from '../../common/volume-kind.js'
+import { isRestorePending, type MoveKind, moveFields } from '../../common/rules/move-kind.js'
+import { RESTORE_POINTS } from '../../common/rules/restore-points.js'
+import { isGroup } from '../../common/rules/volume-kind.js'
 import { hostnameOf, lookUp, requireManagers, requireUnclaimed, stackOf } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
-import { isHomeWorking, newerCopyNode } from './availability.js'
-import { lackOfSpace } from './free-space.js'
-import { asGroup, asMember } from './groups.js'
-import { labelsOf, newVolume, requireNoExternalVolume, saveVolume, volumeWithHome } from './homes.js'
-import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
-import { type GroupMembers, groupInOtherStack, kindMismatch, type MemberMapping, mapMembers } from './member-mapping.js'
-import { findPoint, requirePointNode, undoWarnings } from './restore-points.js'
-import { requireSizeSupport, wantedSizeBytes } from './sizes.js'
-import { objectionTo } from './target-checks.js'
-import { VolumeIndex } from './volume-index.js'
+import { isHomeWorking, newerCopyNode } from '../volume-model/availability.js'
+import { lackOfSpace } from '../volume-model/free-space.js'
+import { asGroup, asMember } from '../volume-model/groups.js'
+import { labelsOf, newVolume, requireNoExternalVolume, saveVolume, volumeWithHome } from '../volume-model/homes.js'
+import { findVolume, memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
+import {
+  type GroupMembers,
+  groupInOtherStack,
+  kindMismatch,
+  type MemberMapping,
+  mapMembers,
+} from '../volume-model/member-mapping.js'
+import { findPoint, requirePointNode, undoWarnings } from '../volume-model/restore-points.js'
+import { requireSizeSupport, wantedSizeBytes } from '../volume-model/sizes.js'
+import { objectionTo } from '../volume-model/target-checks.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 
 /** A volume or group, and one of its points. */
 export interface VolumePoint {

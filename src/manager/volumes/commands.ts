@@ -1,12 +1,13 @@
 import { FormerCopyReason, type Node, type Volume, VolumeOrigin, type VolumeRequest } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict, forbidden } from '../../common/index.js'
-import { isGroup } from '../../common/volume-kind.js'
+import { listOf } from '../../common/list-of.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { isGroup } from '../../common/rules/volume-kind.js'
 import { hasFeature, hostnameOf, isLostNode, refused } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
-import { isMissing, lostHomeRemedy } from './availability.js'
-import { VOLUME_HOMES } from './contract.js'
-import { formerHome } from './former-copies.js'
+import { isMissing, lostHomeRemedy } from '../volume-model/availability.js'
+import { VOLUME_HOMES } from '../volume-model/contract.js'
+import { formerHome } from '../volume-model/former-copies.js'
 import {
   labelsOf,
   newVolume,
@@ -16,14 +17,13 @@ import {
   restartUsers,
   saveVolume,
   withNewCopy,
-} from './homes.js'
-import { listOf } from './list-of.js'
-import { findVolume, memberNames, volumeName, volumeObject } from './lookup.js'
+} from '../volume-model/homes.js'
+import { findVolume, memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
+import { standbyStatus } from '../volume-model/standby-state.js'
+import { isUnplaced, registerGroup } from '../volume-model/unknown-copies.js'
+import { isPerNode, VolumeIndex } from '../volume-model/volume-index.js'
 import { withMoveEnded } from './move-plan.js'
 import { endQueuedMove } from './queued-moves.js'
-import { standbyStatus } from './standby-state.js'
-import { isUnplaced, registerGroup } from './unknown-copies.js'
-import { isPerNode, VolumeIndex } from './volume-index.js'
 
 /** Ends the move of the volume and of those that move with it. The home stays. @throws conflict `notMoving` */
 export function cancelMove(tx: Transaction, name: string, nowMs: number, error = 'cancelled'): void {

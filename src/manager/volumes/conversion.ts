@@ -1,16 +1,16 @@
 // The move in which volumes join or leave groups (docs/internals/volume-groups.md). Pure.
 import type { Volume } from '#proto'
 import { conflict } from '../../common/index.js'
-import { type MoveKind, moveKind, readsSource } from '../../common/move-kind.js'
-import { isGroup } from '../../common/volume-kind.js'
+import { listOf } from '../../common/list-of.js'
+import { type MoveKind, moveKind, readsSource } from '../../common/rules/move-kind.js'
+import { isGroup } from '../../common/rules/volume-kind.js'
 import { partlyLoadedCopyId, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
+import { asGroup, type GroupChange, groupChange, groupChanges, hasNoData, withLabels } from '../volume-model/groups.js'
+import { newVolume, volumeWithHome } from '../volume-model/homes.js'
+import { homedObject, memberNames, volumeName, volumeObject } from '../volume-model/lookup.js'
+import type { VolumeIndex } from '../volume-model/volume-index.js'
 import { labelDisagreement } from './group-checks.js'
-import { asGroup, type GroupChange, groupChange, groupChanges, hasNoData, withLabels } from './groups.js'
-import { newVolume, volumeWithHome } from './homes.js'
-import { listOf } from './list-of.js'
-import { homedObject, memberNames, volumeName, volumeObject } from './lookup.js'
-import type { VolumeIndex } from './volume-index.js'
 
 /** A volume in a move, with its part in a conversion. */
 export interface MovePart {

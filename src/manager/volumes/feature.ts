@@ -1,17 +1,17 @@
 import { VolumeHomes } from '#proto'
 import { type Feature, forComponent, started } from '../feature/index.js'
 import { requireManagers } from '../objects/index.js'
+import { checkRestorePointMounts, deletedPointWarnings } from '../volume-model/restore-points.js'
+import { checkWriters, writersWarnings } from '../volume-model/writers.js'
 import { requireHomesFeature, requireNoHomesOn } from './commands.js'
 import { checkGroups, groupProblems, groupWarnings } from './group-checks.js'
 import { volumeProblems } from './problems.js'
 import { VolumeReconciler } from './reconciler.js'
-import { checkRestorePointMounts, deletedPointWarnings } from './restore-points.js'
 import { checkVolumeMounts, homeConstraintWarnings, missingVolumeWarnings, volumeWarnings } from './service-checks.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from './size-checks.js'
 import { checkStandbyMounts, standbyWarnings } from './standby-checks.js'
 import { recentFailovers, standbyProblems } from './standby-problems.js'
 import { VolumeControl } from './volume-control.js'
-import { checkWriters, writersWarnings } from './writers.js'
 
 /** The homes of volumes, and their moves. */
 export const volumes: Feature<VolumeControl> = {

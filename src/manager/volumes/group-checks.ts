@@ -1,21 +1,28 @@
 // What a deploy and `shoal status` say about the label shoal.group.
 
 import { type Node, type Service, StepState, type Volume } from '#proto'
-import { conversionRemedy } from '../../common/conversion-remedy.js'
 import { conflict, STANDBY_LABEL, standbyIntervalMs } from '../../common/index.js'
+import { listOf } from '../../common/list-of.js'
 import { printable } from '../../common/printable.js'
-import { GROUP_LABEL, isSharedLabel, labelledGroup } from '../../common/volume-group.js'
-import { groupOf, isGroup, isMember } from '../../common/volume-kind.js'
+import { conversionRemedy } from '../../common/rules/conversion-remedy.js'
+import { GROUP_LABEL, isSharedLabel, labelledGroup } from '../../common/rules/volume-group.js'
+import { groupOf, isGroup, isMember } from '../../common/rules/volume-kind.js'
 import type { ServiceChange } from '../feature/index.js'
 import { badSpec, hostnameOf, isGlobal, matchesConstraints, serviceConstraints, stackOf } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/contract.js'
-import { HOME_LABEL, type VolumeUse } from './contract.js'
-import { type GroupChange, groupChange, groupChanges, groupNameConflict, groupObstacle, hasNoData } from './groups.js'
-import { listOf } from './list-of.js'
-import { findVolume, volumeName, volumeObject } from './lookup.js'
-import { sampleTask, volumeUseOf, volumeUses } from './uses.js'
-import { type ServiceUse, VolumeIndex } from './volume-index.js'
+import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
+import {
+  type GroupChange,
+  groupChange,
+  groupChanges,
+  groupNameConflict,
+  groupObstacle,
+  hasNoData,
+} from '../volume-model/groups.js'
+import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
+import { sampleTask, volumeUseOf, volumeUses } from '../volume-model/uses.js'
+import { type ServiceUse, VolumeIndex } from '../volume-model/volume-index.js'
 
 type Mounter = Pick<ServiceUse, 'service' | 'use'>
 type Labelled = Pick<VolumeUse, 'name' | 'labels'>
@@ -109,19 +116,6 @@ function requireCommonNode(view: ReadView, group: string, services: readonly Ser
   }
   if (common[0] && common.every(groupObstacle))
     throw conflict('groupUnsupported', `group ${group}: ${groupObstacle(common[0])}`)
-}
-
-/** The constraints that the home of a new group has to meet, also those of services that wait for their dependencies. */
-export function groupConstraints(view: ReadView, index: VolumeIndex, group: string): string[] {
-  const waiting = view
-    .list('deploymentStep')
-    .filter(({ state, spec }) => state === StepState.STEP_PENDING && spec !== null)
-    .filter((step) => volumeUses(sampleTask(step)).some((use) => use.group === group))
-  const lists = [
-    ...index.services(group).map(({ service }) => serviceConstraints(service)),
-    ...waiting.map(({ spec }) => spec?.task?.placement?.constraints ?? []),
-  ]
-  return lists.filter((constraints) => view.list('node').some((node) => matchesConstraints(constraints, node))).flat()
 }
 
 /** Says what a deploy leaves as it is, and suggests a group to a stack whose volumes would fail over one by one. */

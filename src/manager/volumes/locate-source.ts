@@ -1,14 +1,14 @@
 // Finds the node that a deploy asks about a volume's contents. Pure.
 import { type Node, type Volume, VolumeOrigin, VolumeState } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict } from '../../common/index.js'
-import { VOLUME_SOURCES } from '../../common/source-label.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
 import { hasFeature, hostnameOf, isLostNode, requireManagers } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { unavailability } from './availability.js'
-import { ambiguousMessage } from './homes.js'
-import { findVolume, volumeObject } from './lookup.js'
-import { VolumeIndex } from './volume-index.js'
+import { unavailability } from '../volume-model/availability.js'
+import { ambiguousMessage } from '../volume-model/homes.js'
+import { findVolume, volumeObject } from '../volume-model/lookup.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 
 /** A volume's own object, and the node with its data. Either is null if it does not exist yet. */
 export interface SourceLocation {

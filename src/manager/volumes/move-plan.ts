@@ -12,8 +12,8 @@ import {
   type VolumeTransfer,
 } from '#proto'
 import { internal } from '../../common/index.js'
-import { isRestore, moveKind, replacesData, targetGroup } from '../../common/move-kind.js'
-import { isGroup, isMember, withKind } from '../../common/volume-kind.js'
+import { isRestore, moveKind, replacesData, targetGroup } from '../../common/rules/move-kind.js'
+import { isGroup, isMember, withKind } from '../../common/rules/volume-kind.js'
 import {
   blockedStop,
   directAddressOf,
@@ -26,15 +26,15 @@ import {
   timestamp,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
+import { hasGroupData } from '../volume-model/availability.js'
+import { asMember } from '../volume-model/groups.js'
+import { replaceTask, restartUsers, withNewCopy } from '../volume-model/homes.js'
+import { memberNames, volumeName } from '../volume-model/lookup.js'
+import { standbyStatus } from '../volume-model/standby-state.js'
+import { objectionTo } from '../volume-model/target-checks.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 import { matchMembers } from './adopt.js'
-import { hasGroupData } from './availability.js'
 import { moveSource } from './conversion.js'
-import { asMember } from './groups.js'
-import { replaceTask, restartUsers, withNewCopy } from './homes.js'
-import { memberNames, volumeName } from './lookup.js'
-import { standbyStatus } from './standby-state.js'
-import { objectionTo } from './target-checks.js'
-import { VolumeIndex } from './volume-index.js'
 
 /** How often a move is attempted. After a broken connection or a daemon restart, the next attempt resumes the copy. */
 export const MOVE_ATTEMPTS_MAX = 3

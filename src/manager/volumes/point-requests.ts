@@ -1,16 +1,16 @@
 // The leader's requests for a restore point before a deploy (docs/internals/restore-points.md, "Before a deploy"). Pure.
 import { RestorePointRequest, type Service, type ServiceSpec, type Timestamp, type Volume } from '#proto'
-import { pointRetentionMs, RESTORE_POINTS } from '../../common/restore-points.js'
-import { isGroup } from '../../common/volume-kind.js'
+import { pointRetentionMs, RESTORE_POINTS } from '../../common/rules/restore-points.js'
+import { isGroup } from '../../common/rules/volume-kind.js'
 import { clusterMs, equal, hasFeature, isDeploying, managersSupport } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
-import { isHomeWorking } from './availability.js'
-import type { VolumeUse } from './contract.js'
-import { memberNames, volumeName } from './lookup.js'
-import { pointReport, stackVolumes, wantsPoints } from './restore-points.js'
-import { currentCopy } from './sizes.js'
-import { homeUses, sampleTask } from './uses.js'
-import { VolumeIndex } from './volume-index.js'
+import { isHomeWorking } from '../volume-model/availability.js'
+import type { VolumeUse } from '../volume-model/contract.js'
+import { memberNames, volumeName } from '../volume-model/lookup.js'
+import { pointReport, stackVolumes, wantsPoints } from '../volume-model/restore-points.js'
+import { currentCopy } from '../volume-model/sizes.js'
+import { homeUses, sampleTask } from '../volume-model/uses.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 
 /** How long tasks wait for a point, in ms. The deploy then goes on without one. */
 const REQUEST_TIMEOUT_MS = 25_000

@@ -1,7 +1,7 @@
 // The leader's steps in the restore of volumes from their own points (docs/internals/restore-points.md, "A restore"). Pure.
 import { MovePhase, PointRestore, UpdateOrder, type Volume, VolumeState } from '#proto'
-import { isRestorePending } from '../../common/move-kind.js'
-import type { PointRestoreStatusJson } from '../../common/restore-points.js'
+import { isRestorePending } from '../../common/rules/move-kind.js'
+import type { PointRestoreStatusJson } from '../../common/rules/restore-points.js'
 import {
   holdsNode,
   isDeploying,
@@ -12,12 +12,12 @@ import {
   oneOffTasks,
 } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
-import { isMissing } from './availability.js'
-import { replaceTask } from './homes.js'
+import { isMissing } from '../volume-model/availability.js'
+import { replaceTask } from '../volume-model/homes.js'
+import { changedServices } from '../volume-model/point-waits.js'
+import { pointReport } from '../volume-model/restore-points.js'
+import type { VolumeIndex } from '../volume-model/volume-index.js'
 import { transferOf, withMoveEnded } from './move-plan.js'
-import { changedServices } from './point-waits.js'
-import { pointReport } from './restore-points.js'
-import type { VolumeIndex } from './volume-index.js'
 
 type Write = (tx: Transaction) => void
 

@@ -9,19 +9,19 @@ import {
   type Volume,
   VolumeOrigin,
 } from '#proto'
-import { versionNeededFor } from '../../common/features.js'
 import { conflict, SIZE_LABEL, STACK_LABEL } from '../../common/index.js'
-import { VOLUME_SOURCES } from '../../common/source-label.js'
-import { GROUP_LABEL } from '../../common/volume-group.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
+import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { hasFeature, hostnameOf, isWanted, requireManagers, stackOf } from '../objects/index.js'
 import { FILTERS, NodeInfo, ServiceCounts } from '../placement/index.js'
 import type { Transaction } from '../store/contract.js'
-import type { VolumeUse } from './contract.js'
-import { lackOfSpace } from './free-space.js'
-import { asGroup, asMember, groupNameConflict } from './groups.js'
-import { ambiguousMessage, newVolume, requireNoMove, saveVolume, withNewCopy } from './homes.js'
-import { findVolume, volumeName, volumeObject } from './lookup.js'
-import { sizeObstacle, wantedSizeBytes } from './sizes.js'
+import type { VolumeUse } from '../volume-model/contract.js'
+import { lackOfSpace } from '../volume-model/free-space.js'
+import { asGroup, asMember, groupNameConflict } from '../volume-model/groups.js'
+import { ambiguousMessage, newVolume, requireNoMove, saveVolume, withNewCopy } from '../volume-model/homes.js'
+import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
+import { sizeObstacle, wantedSizeBytes } from '../volume-model/sizes.js'
 import {
   isUnplaced,
   orphanedStandby,
@@ -29,9 +29,9 @@ import {
   registrationObstacle,
   unknownCopyObstacle,
   unreportedNode,
-} from './unknown-copies.js'
-import { sampleTask, volumeUses } from './uses.js'
-import { VolumeIndex } from './volume-index.js'
+} from '../volume-model/unknown-copies.js'
+import { sampleTask, volumeUses } from '../volume-model/uses.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 
 /** Gives the services' groups a home, and adds the members that have no data anywhere. Idempotent. */
 export function prepareGroups(tx: Transaction, request: PrepareGroupsRequest, newId: () => string): void {

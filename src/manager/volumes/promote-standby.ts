@@ -10,12 +10,12 @@ import {
 import { conflict, STANDBY_LABEL } from '../../common/index.js'
 import { hostnameOf, isLostNode, millis } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
-import { isHomeWorking } from './availability.js'
-import { noSuchVolume, restartUsers, saveVolume, withNewCopy } from './homes.js'
-import { findVolume, volumeName } from './lookup.js'
+import { isHomeWorking } from '../volume-model/availability.js'
+import { noSuchVolume, restartUsers, saveVolume, withNewCopy } from '../volume-model/homes.js'
+import { findVolume, volumeName } from '../volume-model/lookup.js'
+import { standbyStatus } from '../volume-model/standby-state.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 import { withMoveEnded } from './move-plan.js'
-import { standbyStatus } from './standby-state.js'
-import { VolumeIndex } from './volume-index.js'
 
 /** Automatic failovers are about half a minute apart at least, and each is a problem for 15 minutes. */
 const EARLIER_FAILOVERS_MAX = 30

@@ -4,9 +4,9 @@ import { MoveVolumeRequest, type QueuedMove } from '#proto'
 import { ShoalError } from '../../common/index.js'
 import { queuedMoveBlocker, timestamp } from '../objects/index.js'
 import type { ReadView, Transaction } from '../store/contract.js'
+import { saveVolume } from '../volume-model/homes.js'
+import { volumeName } from '../volume-model/lookup.js'
 import { beginMove } from './begin-move.js'
-import { saveVolume } from './homes.js'
-import { volumeName } from './lookup.js'
 
 /** Begins those that need not wait any longer. */
 export function planQueuedMoves(view: ReadView, nowMs: number, newId: () => string): ((tx: Transaction) => void)[] {

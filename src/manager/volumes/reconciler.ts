@@ -3,13 +3,13 @@ import { isKind, runInSlices } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import { changesAvailability, holdsNode, isWanted, throwUnavailable, WorkLoop } from '../objects/index.js'
 import type { Commit, Store, StoreEvent } from '../store/contract.js'
-import { volumeName } from './lookup.js'
+import { volumeName } from '../volume-model/lookup.js'
+import { wantsStandby } from '../volume-model/standby-state.js'
+import { mountsNamedVolume, volumeUses } from '../volume-model/uses.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 import { planVolumes } from './plan.js'
 import { planPointRequests } from './point-requests.js'
 import { planStandbys } from './standby-plan.js'
-import { wantsStandby } from './standby-state.js'
-import { mountsNamedVolume, volumeUses } from './uses.js'
-import { VolumeIndex } from './volume-index.js'
 
 export interface VolumeReconcilerModules {
   readonly store: Store

@@ -1,15 +1,15 @@
 import { MountType, type Node, NodeAvailability, type Service, type ServiceSpec, UpdateOrder } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
-import { SHARED_BY_REPLICAS, WRITERS_LABEL } from '../../common/volume-writers.js'
+import { SHARED_BY_REPLICAS, WRITERS_LABEL } from '../../common/rules/volume-writers.js'
 import { badSpec, equal, matchesConstraints, serviceConstraints } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { HOME_LABEL, type VolumeUse } from './contract.js'
-import { hostnames } from './homes.js'
-import { findVolume } from './lookup.js'
-import { HomePolicy } from './policy.js'
-import { homeUses, isSoleUser, sampleTask, volumeUses } from './uses.js'
-import { isPerNode, VolumeIndex } from './volume-index.js'
-import { declaredWriters } from './writers.js'
+import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
+import { hostnames } from '../volume-model/homes.js'
+import { findVolume } from '../volume-model/lookup.js'
+import { HomePolicy } from '../volume-model/policy.js'
+import { homeUses, isSoleUser, sampleTask, volumeUses } from '../volume-model/uses.js'
+import { isPerNode, VolumeIndex } from '../volume-model/volume-index.js'
+import { declaredWriters } from '../volume-model/writers.js'
 
 /** @throws invalid `badSpec` for a mount that cannot be honoured */
 export function checkVolumeMounts(spec: ServiceSpec): void {

@@ -1,7 +1,6 @@
 // What a deploy and `shoal status` say about the label shoal.size.
 
 import type { Node, Service, Task, VolumeCopy, VolumeSize } from '#proto'
-import { conversionRemedy } from '../../common/conversion-remedy.js'
 import {
   binarySize,
   conflict,
@@ -14,7 +13,8 @@ import {
   volumeUsedPercent,
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
-import { groupOf } from '../../common/volume-kind.js'
+import { conversionRemedy } from '../../common/rules/conversion-remedy.js'
+import { groupOf } from '../../common/rules/volume-kind.js'
 import type { ServiceChange } from '../feature/index.js'
 import {
   badSpec,
@@ -27,13 +27,19 @@ import {
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { volumeOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
-import { HOME_LABEL, type VolumeUse } from './contract.js'
-import { lackOfSpace } from './free-space.js'
-import { findVolume, volumeName, volumeObject } from './lookup.js'
-import { currentCopy, needsConversion, requireSizeSupport, sizeObstacle, wantedSizeBytes } from './sizes.js'
-import { standbyStatus } from './standby-state.js'
-import { sampleTask, volumeUses, wantedHomeUses } from './uses.js'
-import { isPerNode, type NodeCopy, VolumeIndex } from './volume-index.js'
+import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
+import { lackOfSpace } from '../volume-model/free-space.js'
+import { findVolume, volumeName, volumeObject } from '../volume-model/lookup.js'
+import {
+  currentCopy,
+  needsConversion,
+  requireSizeSupport,
+  sizeObstacle,
+  wantedSizeBytes,
+} from '../volume-model/sizes.js'
+import { standbyStatus } from '../volume-model/standby-state.js'
+import { sampleTask, volumeUses, wantedHomeUses } from '../volume-model/uses.js'
+import { isPerNode, type NodeCopy, VolumeIndex } from '../volume-model/volume-index.js'
 
 const WARNING_PERCENT = 80
 const CRITICAL_PERCENT = 95

@@ -1,7 +1,7 @@
 // The leader's decisions about standbys (docs/internals/standby.md). Pure.
 import { type Timestamp, type Volume, VolumeMove, VolumeStandby, VolumeState } from '#proto'
-import { moveFields } from '../../common/move-kind.js'
-import { imagesOfTask } from '../../common/task-images.js'
+import { moveFields } from '../../common/rules/move-kind.js'
+import { imagesOfTask } from '../../common/rules/task-images.js'
 import {
   claimHolders,
   clusterMs,
@@ -14,14 +14,14 @@ import {
   millis,
 } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
-import { isHomeWorking, newerCopyNode } from './availability.js'
-import { VOLUME_STANDBY } from './contract.js'
-import { volumeName } from './lookup.js'
+import { isHomeWorking, newerCopyNode } from '../volume-model/availability.js'
+import { VOLUME_STANDBY } from '../volume-model/contract.js'
+import { volumeName } from '../volume-model/lookup.js'
+import { requiredTasks, tasksOf } from '../volume-model/required-tasks.js'
+import { chooseStandby, isStandbyReady, nodeObstacle } from '../volume-model/standby-placement.js'
+import { standbyStatus, wantsStandby, withoutStandby } from '../volume-model/standby-state.js'
+import type { VolumeIndex } from '../volume-model/volume-index.js'
 import type { VolumeWrite } from './plan.js'
-import { requiredTasks, tasksOf } from './required-tasks.js'
-import { chooseStandby, isStandbyReady, nodeObstacle } from './standby-placement.js'
-import { standbyStatus, wantsStandby, withoutStandby } from './standby-state.js'
-import type { VolumeIndex } from './volume-index.js'
 
 /** How long a standby may fail before another node gets a full copy, in ms. */
 export const STANDBY_REPLACE_MS = 30 * 60_000

@@ -10,31 +10,31 @@ import {
   VolumeHomes,
   type VolumeRequest,
 } from '#proto'
-import type { FeatureName } from '../../common/features.js'
 import { peerOf, unary } from '../../common/grpc/index.js'
 import { type Clock, forbidden, newObjectId } from '../../common/index.js'
+import type { FeatureName } from '../../common/rules/features.js'
 import {
   type PointRestoreStatusJson,
   RESTORE_POINTS,
   type RestorePointJson,
   type StartedPointRestoreJson,
-} from '../../common/restore-points.js'
-import { VOLUME_SOURCES } from '../../common/source-label.js'
+} from '../../common/rules/restore-points.js'
+import { VOLUME_SOURCES } from '../../common/rules/source-label.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
 import { requireManagers } from '../objects/index.js'
 import type { ReadView, Store, Transaction } from '../store/index.js'
+import { ADOPT_COPY, VOLUME_HOMES, VOLUME_STANDBY } from '../volume-model/contract.js'
+import { type ClusterVolume, listVolumes } from '../volume-model/listing.js'
+import { findVolume } from '../volume-model/lookup.js'
+import { findPoint, listPoints, pointJson } from '../volume-model/restore-points.js'
+import { VolumeIndex } from '../volume-model/volume-index.js'
 import { adoptVolume } from './adopt.js'
 import { beginMove } from './begin-move.js'
 import { beginPointRestore } from './begin-point-restore.js'
 import { abandonVolume, cancelMove, removeVolume } from './commands.js'
-import { ADOPT_COPY, VOLUME_HOMES, VOLUME_STANDBY } from './contract.js'
-import { type ClusterVolume, listVolumes } from './listing.js'
-import { findVolume } from './lookup.js'
 import { pointRestoreStatus } from './point-restore-plan.js'
 import { prepareGroups } from './prepare-groups.js'
 import { failOver } from './promote-standby.js'
-import { findPoint, listPoints, pointJson } from './restore-points.js'
-import { VolumeIndex } from './volume-index.js'
 
 export interface VolumeControlModules extends LeaderCallModules {
   readonly store: Store

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { COMPOSE_PROJECT_LABEL, type DockerdProject } from '../../common/compose-host.js'
+import { COMPOSE_PROJECT_LABEL, type DockerdProject } from '../../common/api/compose-host.js'
 import { ShoalError } from '../../common/errors.js'
 import { listIfExists, readJson, stringMap } from '../files.js'
 import type { ContainerRecord } from './containers.js'

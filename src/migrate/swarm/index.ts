@@ -2,7 +2,7 @@ export type { Host, MigrationModules, MigrationOptions, NodeAddress } from './co
 export { remoteSession, serveAgent } from './host/agent.js'
 export { factsScript, parseFacts } from './host/facts.js'
 export { lockHost } from './host/lock.js'
-export { localSession, type Session } from './host/operations.js'
+export { type HostSession, localSession } from './host/operations.js'
 export { AGENT_PROTOCOL, SERVICE_TIMEOUT_MS, STATE_DIRECTORY } from './options.js'
 export { type Item, problemLines } from './plan.js'
 export { planSwarm, prepareSwarm } from './prepare.js'

@@ -1,7 +1,7 @@
 // Decides which copies of each volume are imported, and which node becomes its home. No I/O.
 
+import { expandTemplate } from '../../common/rules/swarm-template.js'
 import { humanSize } from '../../common/size.js'
-import { expandTemplate } from '../../common/swarm-template.js'
 import {
   constraintsOf,
   hasLocalData,

@@ -1,6 +1,6 @@
 // Starts Shoal's tasks where Docker's ran.
 import { conflict } from '../../common/errors.js'
-import { IMPORTED_SLOTS_LABEL_PREFIX } from '../../common/switch-label.js'
+import { IMPORTED_SLOTS_LABEL_PREFIX } from '../../common/rules/switch-label.js'
 import { compareTasks } from './compare-tasks.js'
 import type { MigrationModules } from './contract.js'
 import { availabilityAtStart } from './docker-tasks.js'

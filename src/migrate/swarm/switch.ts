@@ -1,7 +1,7 @@
 // `switch`: the phases `draining`, `copying` and `starting` (progress.ts).
 import { conflict, unavailable } from '../../common/errors.js'
 import { incrementUint64 } from '../../common/int64.js'
-import { UNFINISHED_SWITCH_LABEL } from '../../common/switch-label.js'
+import { UNFINISHED_SWITCH_LABEL } from '../../common/rules/switch-label.js'
 import { changesBetween, digestsOf, digestsOfDocker, readObjects } from './changes.js'
 import { membersOf, showUnlockKey } from './cluster.js'
 import type { MigrationModules, MigrationOptions } from './contract.js'

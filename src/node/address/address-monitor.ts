@@ -4,7 +4,7 @@ import type { SwarmMoveRequest } from '../../api/index.js'
 import { type Clock, Emitter, type Timer } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
 import type { HostAddress, NetworkService } from '../../overlay/index.js'
-import type { Membership } from '../membership.js'
+import type { SwarmMembership } from '../membership.js'
 import { type LostAddress, lostAddresses, moveRequestFor, originsOf } from './lost-addresses.js'
 
 const POLL_INTERVAL_MS = 2000
@@ -19,7 +19,7 @@ export interface AddressMonitorModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly networks: Pick<NetworkService, 'hostAddresses'>
-  readonly node: Pick<Membership, 'state' | 'identity' | 'status' | 'isStopping' | 'exclusive' | 'saveState'>
+  readonly node: Pick<SwarmMembership, 'state' | 'identity' | 'status' | 'isStopping' | 'exclusive' | 'saveState'>
   readonly managerCount: () => number
   /** Changes the node's addresses. Runs exclusively. */
   readonly move: (request: SwarmMoveRequest) => Promise<void>

@@ -1,9 +1,9 @@
 // Decides which of a node's addresses are gone, and what replaces them. Pure.
 import { AddressUse, type MissingAddress } from '#proto'
 import type { SwarmMoveRequest } from '../../api/index.js'
-import { isPublicAddress } from '../../common/data-path.js'
 import { joinHostPort, splitHostPort } from '../../common/host-port.js'
 import { canonicalIp, isV6 } from '../../common/ip.js'
+import { isPublicAddress } from '../../common/rules/data-path.js'
 import type { HostAddress } from '../../overlay/index.js'
 import type { NodeAddresses } from '../addresses.js'
 import type { AddressOrigin, NodeState } from '../node-state-store.js'

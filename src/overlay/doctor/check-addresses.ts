@@ -1,10 +1,13 @@
-import { CHANGE_DATA_PATH_ADDRESS, isDataPathAddress } from '../../common/data-path.js'
+import { CHANGE_DATA_PATH_ADDRESS, isDataPathAddress } from '../../common/rules/data-path.js'
 import type { NetworkProblem } from '../contract.js'
-import type { Membership } from '../swarm/membership.js'
+import type { NetworkMembership } from '../swarm/membership.js'
 import { problem } from './problem.js'
 
 /** Checks that this node's data path address is usable, and has the family of the other nodes' addresses. Pure. */
-export function checkAddresses({ self, otherFamily }: Pick<Membership, 'self' | 'otherFamily'>): NetworkProblem[] {
+export function checkAddresses({
+  self,
+  otherFamily,
+}: Pick<NetworkMembership, 'self' | 'otherFamily'>): NetworkProblem[] {
   if (!self) return []
   if (!isDataPathAddress(self.dataPathAddress))
     return [

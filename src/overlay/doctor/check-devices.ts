@@ -1,5 +1,5 @@
-import { CHANGE_DATA_PATH_ADDRESS } from '../../common/data-path.js'
 import { isUnspecified } from '../../common/host-port.js'
+import { CHANGE_DATA_PATH_ADDRESS } from '../../common/rules/data-path.js'
 import type { OverlayContext } from '../context.js'
 import type { NetworkProblem } from '../contract.js'
 import { overheadOf } from '../mtu.js'

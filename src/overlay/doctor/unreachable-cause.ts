@@ -1,5 +1,5 @@
 import type { ClusterMember } from '#proto'
-import { udpPortsText } from '../../common/data-path-probes.js'
+import { udpPortsText } from '../../common/rules/data-path-probes.js'
 
 /** Two nodes that exchange no overlay packets. */
 export interface BrokenPath {

@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process'
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { INSTALL_WIREGUARD } from '../../common/data-path.js'
 import { unavailable } from '../../common/index.js'
+import { INSTALL_WIREGUARD } from '../../common/rules/data-path.js'
 import { programPath } from '../find-program.js'
 
 /** How long a program may take, in ms. */

@@ -1,6 +1,6 @@
 import type { ClusterMember, NetworkServiceEntry, PortConfig } from '#proto'
 import { PortProtocol, PublishMode } from '#proto'
-import { LEASE_PORT } from '../../common/volume-failover.js'
+import { LEASE_PORT } from '../../common/rules/volume-failover.js'
 import { slotStatement, slotsOf } from '../balancer/backend-slots.js'
 import { TUNNEL_BLOCK, tunnelPorts } from '../encryption/wireguard-keys.js'
 import { PASS_CHAINS, PASS_FROM_NODE, PASS_PRIORITY } from '../firewall/pass-mark.js'

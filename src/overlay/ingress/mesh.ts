@@ -1,6 +1,6 @@
 import type { ClusterMember } from '#proto'
 import type { Timer } from '../../common/index.js'
-import { LEASE_PORT } from '../../common/volume-failover.js'
+import { LEASE_PORT } from '../../common/rules/volume-failover.js'
 import { ResetRules } from '../balancer/reset-rules.js'
 import type { OverlayContext } from '../context.js'
 import type { ContainerRoute } from '../diverted-routes.js'

@@ -1,5 +1,5 @@
 import type { NetworkPolicy } from '#proto'
-import { matchesAnyStack } from '../../common/stack-pattern.js'
+import { matchesAnyStack } from '../../common/rules/stack-pattern.js'
 import { mapOf, type SetModel, setOf, type TableModel } from '../firewall/table-model.js'
 import { BRIDGE_PREROUTING, type BridgeEndpoint, IP_FAMILIES, quotedLink } from './bridge-endpoint.js'
 import { NOT_TCP_SYN } from './inbound-table.js'

@@ -1,7 +1,7 @@
 // The host's tables that close address ranges to tasks. In a task's own namespace, a packet socket would bypass them.
 import type { NetworkPolicy } from '#proto'
-import { subnetsOfRanges } from '../../common/address-ranges.js'
-import { matchesStack } from '../../common/stack-pattern.js'
+import { subnetsOfRanges } from '../../common/rules/address-ranges.js'
+import { matchesStack } from '../../common/rules/stack-pattern.js'
 import { PASS_PRIORITY } from '../firewall/pass-mark.js'
 import { type SetModel, setOf, type TableModel } from '../firewall/table-model.js'
 import { meshLink } from '../interface-name.js'

@@ -1,5 +1,5 @@
-import { gatewayRanges } from '../../common/gateway.js'
 import { contains, formatCidr, parseCidr } from '../../common/ip.js'
+import { gatewayRanges } from '../../common/rules/gateway.js'
 import type { EndpointRecord } from '../contract.js'
 import { setOf, type TableModel } from '../firewall/table-model.js'
 

@@ -1,5 +1,5 @@
 import type { ClusterMember } from '#proto'
-import { PROBED_PEERS_MAX } from '../../common/data-path-probes.js'
+import { PROBED_PEERS_MAX } from '../../common/rules/data-path-probes.js'
 
 /** One of this node's overlay networks, as far as it decides who exchanges traffic. */
 export interface NetworkUse {

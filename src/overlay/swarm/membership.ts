@@ -45,7 +45,7 @@ export interface Underlay {
  * This node's place in its cluster, and the members, as the managers said last. It is on disk, since it applies while no
  * manager answers.
  */
-export class Membership {
+export class NetworkMembership {
   readonly #store: RecordStore<unknown>
   readonly #members: MemberStore
   #self: Self | null = null

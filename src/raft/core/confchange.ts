@@ -5,7 +5,7 @@ import { isJoint } from './tracker.js'
 import type { ConfChange, ConfChangeSingle, ConfState, RaftId } from './types.js'
 
 /** A configuration and the progress of its members: what a change starts from, and what it results in. */
-export interface Membership {
+export interface TrackedConfig {
   readonly config: ConfState
   readonly progress: ReadonlyMap<RaftId, Progress>
 }
@@ -36,11 +36,11 @@ interface Draft {
 }
 
 /** Whether the change was refused. */
-export const isRefusal = (result: Membership | ConfChangeRefusal): result is ConfChangeRefusal => 'error' in result
+export const isRefusal = (result: TrackedConfig | ConfChangeRefusal): result is ConfChangeRefusal => 'error' in result
 
 const sorted = (ids: Set<RaftId>): readonly RaftId[] => [...ids].sort((a, b) => a - b)
 
-function copy(from: Membership): Draft {
+function copy(from: TrackedConfig): Draft {
   const progress = new Map<RaftId, Progress>()
   for (const [id, pr] of from.progress) progress.set(id, pr.clone())
   return {
@@ -55,11 +55,11 @@ function copy(from: Membership): Draft {
 
 /** Enters a joint configuration (Raft thesis §4.3). The present voters become its outgoing half. */
 export function enterJoint(
-  from: Membership,
+  from: TrackedConfig,
   context: ChangeContext,
   changes: readonly ConfChangeSingle[],
   autoLeave: boolean,
-): Membership | ConfChangeRefusal {
+): TrackedConfig | ConfChangeRefusal {
   if (isJoint(from.config)) return { error: 'config is already joint' }
   if (from.config.voters.length === 0) return { error: "can't make a zero-voter config joint" }
   const next = copy(from)
@@ -71,7 +71,7 @@ export function enterJoint(
 }
 
 /** Leaves the joint configuration: the outgoing half ends, and demoted voters become learners now. */
-export function leaveJoint(from: Membership): Membership | ConfChangeRefusal {
+export function leaveJoint(from: TrackedConfig): TrackedConfig | ConfChangeRefusal {
   if (!isJoint(from.config)) return { error: "can't leave a non-joint config" }
   const next = copy(from)
   for (const id of next.learnersNext) {
@@ -89,10 +89,10 @@ export function leaveJoint(from: Membership): Membership | ConfChangeRefusal {
  * Makes changes of which at most one concerns a voter. Old and new majorities then always overlap (Raft thesis §4.1).
  */
 export function simpleChange(
-  from: Membership,
+  from: TrackedConfig,
   context: ChangeContext,
   changes: readonly ConfChangeSingle[],
-): Membership | ConfChangeRefusal {
+): TrackedConfig | ConfChangeRefusal {
   if (isJoint(from.config)) return { error: "can't apply simple config change in joint config" }
   const next = copy(from)
   const error = applyAll(next, context, changes)
@@ -106,10 +106,10 @@ export function simpleChange(
 
 /** Makes the change of an entry: it leaves or enters a joint configuration, or is a simple step. */
 export function changeMembership(
-  from: Membership,
+  from: TrackedConfig,
   context: ChangeContext,
   change: ConfChange,
-): Membership | ConfChangeRefusal {
+): TrackedConfig | ConfChangeRefusal {
   if (change.transition === 'auto' && change.changes.length === 0) return leaveJoint(from)
   if (change.transition !== 'auto' || change.changes.length > 1)
     return enterJoint(from, context, change.changes, change.transition !== 'jointExplicit')
@@ -117,7 +117,7 @@ export function changeMembership(
 }
 
 /** Builds the configuration of a snapshot or of the storage from nothing, by the same steps that members take. */
-export function restoreMembership(context: ChangeContext, state: ConfState): Membership | ConfChangeRefusal {
+export function restoreMembership(context: ChangeContext, state: ConfState): TrackedConfig | ConfChangeRefusal {
   const add = (nodeId: RaftId): ConfChangeSingle => ({ type: 'addNode', nodeId })
   const learner = (nodeId: RaftId): ConfChangeSingle => ({ type: 'addLearnerNode', nodeId })
   const incoming: ConfChangeSingle[] = [
@@ -127,7 +127,7 @@ export function restoreMembership(context: ChangeContext, state: ConfState): Mem
     // These are voters of the outgoing half, so this only marks them for later.
     ...state.learnersNext.map(learner),
   ]
-  let at: Membership | ConfChangeRefusal = {
+  let at: TrackedConfig | ConfChangeRefusal = {
     config: { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
     progress: new Map(),
   }
@@ -198,7 +198,7 @@ function addMember(next: Draft, context: ChangeContext, id: RaftId, isLearner: b
   next.progress.set(id, pr)
 }
 
-function finish(next: Draft): Membership {
+function finish(next: Draft): TrackedConfig {
   const { incoming, outgoing, learners, learnersNext, progress } = next
   for (const id of [...incoming, ...outgoing, ...learners, ...learnersNext])
     if (!progress.has(id)) fail(`confchange: member ${id} has no progress`)

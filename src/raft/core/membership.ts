@@ -4,8 +4,8 @@ import {
   type ConfChangeRefusal,
   changeMembership,
   isRefusal,
-  type Membership,
   restoreMembership,
+  type TrackedConfig,
 } from './confchange.js'
 import { describeConfig, describeConfState, hex } from './describe.js'
 import { draft } from './message.js'
@@ -21,7 +21,7 @@ const changeContext = (r: Raft): ChangeContext => ({
   newInflights: () => r.tracker.newInflights(),
 })
 
-function accepted(r: Raft, result: Membership | ConfChangeRefusal): Membership {
+function accepted(r: Raft, result: TrackedConfig | ConfChangeRefusal): TrackedConfig {
   if (isRefusal(result)) fail(`raft ${hex(r.id)}: ${result.error}, at config ${describeConfig(r.tracker.config)}`)
   return result
 }
@@ -46,7 +46,7 @@ export function restoreConfig(r: Raft, state: ConfState): void {
     fail(`raft ${hex(r.id)}: the configuration ${describeConfState(state)} came out as ${restored}`)
 }
 
-function switchTo(r: Raft, next: Membership): void {
+function switchTo(r: Raft, next: TrackedConfig): void {
   r.tracker.replace(next.config, next.progress)
   r.logger.info(`${hex(r.id)} switched to configuration ${describeConfig(next.config)}`)
   const own = next.progress.get(r.id)

@@ -35,7 +35,7 @@ export const payloadSize = (entry: Entry): number => entry.data.length
 
 export function payloadsSize(entries: readonly Entry[]): number {
   let sum = 0
-  for (let i = 0; i < entries.length; i++) sum += entries[i]!.data.length
+  for (let i = 0; i < entries.length; i++) sum += payloadSize(entries[i]!)
   return sum
 }
 

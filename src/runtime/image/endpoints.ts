@@ -1,5 +1,5 @@
 import { notFound, ShoalError, unavailable } from '../../common/index.js'
-import { STACK_IMAGE_DOMAIN } from '../../common/stack-image.js'
+import { STACK_IMAGE_DOMAIN } from '../../common/rules/stack-image.js'
 import type { RegistryAuth } from '../contract.js'
 import { registryErrorsOf, registryErrorText, statusOf } from '../registry/errors.js'
 import { parseMirror } from '../registry/mirror.js'

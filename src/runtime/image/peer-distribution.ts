@@ -1,6 +1,6 @@
 import { type FSWatcher, watch } from 'node:fs'
 import { type FileHandle, open, rm } from 'node:fs/promises'
-import { COMPOSE_PROJECT_LABEL } from '../../common/compose-host.js'
+import { COMPOSE_PROJECT_LABEL } from '../../common/api/compose-host.js'
 import { type Clock, internal, notFound } from '../../common/index.js'
 import type { ImageRecord } from '../content/database.js'
 import type { Digest, ImagePlatform } from '../contract.js'

@@ -15,8 +15,8 @@ import {
   withoutInvalidSize,
   withSizeLabel,
 } from '../../common/index.js'
-import { retiredCopyId } from '../../common/retired-copy.js'
-import { memberLabels } from '../../common/volume-group.js'
+import { retiredCopyId } from '../../common/rules/retired-copy.js'
+import { memberLabels } from '../../common/rules/volume-group.js'
 import type { VolumeRecord } from '../contract.js'
 import { copyTree } from '../copy-tree.js'
 import type { RuntimeModules } from '../options.js'

@@ -1,4 +1,4 @@
-import type { POINT_REASONS } from '../../common/restore-points.js'
+import type { POINT_REASONS } from '../../common/rules/restore-points.js'
 
 /** A restore point: a read-only snapshot in the file system of a sized volume. */
 export interface PointRecord {

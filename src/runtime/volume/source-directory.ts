@@ -3,14 +3,14 @@ import { lstat, mkdir, open, readdir, rename } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { TreeChangedError, treeDigest, walkTree } from '../../common/directory-tree.js'
 import { syncDirectory } from '../../common/index.js'
-import { isVersionId } from '../../common/source-label.js'
+import { isVersionId } from '../../common/rules/source-label.js'
 import {
   SMALL_SOURCE_BYTES,
   type SourceContents,
   type SourceVersion,
   summarizeTree,
   type VersionInfo,
-} from '../../common/volume-source.js'
+} from '../../common/rules/volume-source.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'
 
 /** Limits for the stored versions of one volume. The latest is kept whatever its size. */

@@ -13,8 +13,13 @@ import {
   unavailable,
   unlessAborted,
 } from '../../common/index.js'
-import { memberLabels } from '../../common/volume-group.js'
-import { SMALL_SOURCE_BYTES, type SourceContents, summarizeTree, type VersionInfo } from '../../common/volume-source.js'
+import { memberLabels } from '../../common/rules/volume-group.js'
+import {
+  SMALL_SOURCE_BYTES,
+  type SourceContents,
+  summarizeTree,
+  type VersionInfo,
+} from '../../common/rules/volume-source.js'
 import type { VolumeService } from '../contract.js'
 import { copyFileInto, copyTree } from '../copy-tree.js'
 import type { LayerTool } from '../snapshot/layer-tool.js'

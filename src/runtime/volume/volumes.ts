@@ -22,8 +22,8 @@ import {
   volumeSizeBytes,
   writeSynced,
 } from '../../common/index.js'
-import { labelsToValidate } from '../../common/known-labels.js'
 import { mountTable } from '../../common/mount-table.js'
+import { labelsToValidate } from '../../common/rules/known-labels.js'
 import type { VolumeRecord, VolumeService } from '../contract.js'
 import { copyTree } from '../copy-tree.js'
 import { Freezer } from '../freezer.js'

@@ -1,6 +1,6 @@
 import type { SessionInfo } from '#proto'
-import { heartbeatPeriodMs } from '../../common/heartbeat.js'
 import { ShoalError, type Timer, unavailable } from '../../common/index.js'
+import { heartbeatPeriodMs } from '../../common/rules/heartbeat.js'
 import type { Agent, AgentModules, AgentOptions } from '../contract.js'
 import {
   ANNOUNCE_TIMEOUT_MS,
@@ -15,7 +15,7 @@ import { TaskSet } from '../tasks/index.js'
 import { Backoff } from './backoff.js'
 import { ManagerSelector } from './manager-selector.js'
 import { MemberList } from './member-list.js'
-import { Session, type SessionState } from './session.js'
+import { AgentSession, type SessionState } from './session.js'
 import { StatusReporter } from './status-reporter.js'
 import { type AgentStream, type Check, checkDispatcher, type Dial, dialDispatcher } from './stream.js'
 
@@ -54,7 +54,7 @@ class SessionAgent implements Agent {
   #checked: AgentStream | null = null
   /** The manager to skip after this session: the preferred one if its last check failed, or the one that was silent. */
   #unavailable: string | null = null
-  #session: Session | null = null
+  #session: AgentSession | null = null
   #loop: Promise<void> | null = null
   #wait: AbortController | null = null
   #rebalanceTimer: Timer | null = null
@@ -215,7 +215,7 @@ class SessionAgent implements Agent {
     const { modules } = this
     const stream = this.#checked ?? this.#dial(address, modules.identity())
     this.#checked = null
-    const session: Session = new Session(stream, {
+    const session: AgentSession = new AgentSession(stream, {
       clock: modules.clock,
       logger: modules.logger,
       executor: modules.executor,
@@ -248,7 +248,7 @@ class SessionAgent implements Agent {
    * Looks for a manager that works, until the silent one answers again. The session stays meanwhile: a manager that is
    * only busy would have to pay for a new one with a TLS handshake and the full state.
    */
-  async #failOver(session: Session, silent: string, silence: AbortSignal): Promise<void> {
+  async #failOver(session: AgentSession, silent: string, silence: AbortSignal): Promise<void> {
     const { clock, logger, throttle, onFailure } = this.modules
     const backoff = new Backoff(this.modules)
     await this.#backOff(backoff, 0, true, silence)
@@ -283,7 +283,7 @@ class SessionAgent implements Agent {
   }
 
   /** Moves the session to the preferred manager once that is available. `signal` fires when the session ends. */
-  #rebalanceLater(session: Session, signal: AbortSignal): void {
+  #rebalanceLater(session: AgentSession, signal: AbortSignal): void {
     const { clock, rng } = this.modules
     if (signal.aborted) return
     this.#rebalanceTimer = clock.after(rebalanceMs(this.#periodMs) * (0.5 + rng.random() / 2), () => {
@@ -291,7 +291,7 @@ class SessionAgent implements Agent {
     })
   }
 
-  async #rebalance(session: Session, ended: AbortSignal): Promise<void> {
+  async #rebalance(session: AgentSession, ended: AbortSignal): Promise<void> {
     const { preferred } = this.#selector
     if (preferred === null || preferred === this.#address) return
     try {
@@ -311,7 +311,7 @@ class SessionAgent implements Agent {
   }
 
   /** Ends the session, and begins the next one with this manager, unless the reason is `outdated`. */
-  #move(session: Session, address: string, stream: AgentStream | null, outdated: AbortSignal): void {
+  #move(session: AgentSession, address: string, stream: AgentStream | null, outdated: AbortSignal): void {
     if (outdated.aborted || this.#target !== null) {
       stream?.close()
       return

@@ -1,6 +1,6 @@
 import type { ManagerMessage } from '#proto'
-import { boundedPeriodMs, HEARTBEAT_PERIOD_MIN_MS } from '../../common/heartbeat.js'
 import type { Clock, Timer } from '../../common/index.js'
+import { boundedPeriodMs, HEARTBEAT_PERIOD_MIN_MS } from '../../common/rules/heartbeat.js'
 import { answerTimeoutMs } from '../options.js'
 
 export interface HeartbeatHooks {

@@ -16,7 +16,7 @@ import {
 import type { Clock, Timer } from '../../common/index.js'
 import { unavailable } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { USAGE_INTERVAL_MS } from '../../common/usage.js'
+import { USAGE_INTERVAL_MS } from '../../common/rules/usage.js'
 import type { Executor, NodeEndpoints } from '../contract.js'
 import { DESCRIBE_INTERVAL_MS, REGISTER_TIMEOUT_MS, RESYNC_MS } from '../options.js'
 import type { TaskSet } from '../tasks/index.js'
@@ -61,7 +61,7 @@ export interface SessionModules {
  * One session with one manager, from registration to its end. Messages are handled one after another, so a network
  * update is applied before later assignments start anything. Rejects with the reason if the stream breaks.
  */
-export class Session {
+export class AgentSession {
   #assignmentVersion = -1
   readonly #networkVersions = new Map<string, number>()
   #lastDescription: Uint8Array | null = null

@@ -1,7 +1,9 @@
 import { hostname } from 'node:os'
 import type { Readable } from 'node:stream'
 import { type BackupImage, type BackupImagesOperation, BackupResult, type BackupSnapshot } from '#proto'
-import { isDamaged } from '../../common/backup-damage.js'
+import { ShoalError, unavailable } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
+import { isDamaged } from '../../common/rules/backup-damage.js'
 import {
   findImageBackup,
   type ImageRestore,
@@ -10,9 +12,7 @@ import {
   PULLED_IMAGE,
   parseImageKey,
   shownImage,
-} from '../../common/backup-images.js'
-import { ShoalError, unavailable } from '../../common/index.js'
-import { printable } from '../../common/printable.js'
+} from '../../common/rules/backup-images.js'
 import { checkRepository, repairWarnings } from './checked-backup.js'
 import { retentionObstacle } from './commit-backup.js'
 import type { ImageArchives } from './image-archives.js'

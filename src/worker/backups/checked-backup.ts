@@ -1,6 +1,6 @@
 import type { BackupResult, BackupSnapshot } from '#proto'
-import { isDamaged, shortSnapshotId } from '../../common/backup-damage.js'
 import { conflict, ShoalError } from '../../common/index.js'
+import { isDamaged, shortSnapshotId } from '../../common/rules/backup-damage.js'
 import { type CommitContext, commitBackup, type NewBackup } from './commit-backup.js'
 import { hasCode } from './restic-errors.js'
 

@@ -1,7 +1,7 @@
 import { hostname } from 'node:os'
 import { type ApplyRetentionOperation, BackupResult, BackupRetention, BackupShrinkage, BackupSnapshot } from '#proto'
-import { damageText } from '../../common/backup-damage.js'
 import { notFound, ShoalError } from '../../common/index.js'
+import { damageText } from '../../common/rules/backup-damage.js'
 import { readChanges } from './read-changes.js'
 import type { Repository, SavedSnapshot } from './repository.js'
 import { expiredBackups, shrunkFrom } from './retention.js'

@@ -1,4 +1,4 @@
-import { shortSnapshotId } from '../../common/backup-damage.js'
+import { shortSnapshotId } from '../../common/rules/backup-damage.js'
 import type { RepositoryFiles } from './repository-files.js'
 import type { ResticCommands } from './restic.js'
 import { type IndexedPack, type MasterKey, salvagePack, storageId } from './salvage-pack.js'

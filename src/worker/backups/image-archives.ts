@@ -1,8 +1,8 @@
 import { statfs } from 'node:fs/promises'
 import type { Readable } from 'node:stream'
 import type { BackupImage } from '#proto'
-import type { NamedImage } from '../../common/backup-images.js'
 import { type Clock, humanSize, notFound, type Timer, unavailable } from '../../common/index.js'
+import type { NamedImage } from '../../common/rules/backup-images.js'
 import type { ContainerService } from '../../engine/index.js'
 import {
   familiarString,

@@ -13,10 +13,10 @@ import {
   type RepositoryFinding,
   type VerifyOperation,
 } from '#proto'
-import type { ImageRestore } from '../../common/backup-images.js'
 import { readMessages, writeMessage } from '../../common/grpc/messages.js'
 import { conflict, Limiter, ShoalError, unavailable, unimplemented } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
+import type { ImageRestore } from '../../common/rules/backup-images.js'
 import type { Engine } from '../../engine/index.js'
 import type { NodeVolumes } from '../volumes/index.js'
 import { backUpImages, restoreImages } from './backup-images.js'

@@ -1,6 +1,6 @@
 import { type BackupRepair, BackupResult } from '#proto'
-import { isDamaged } from '../../common/backup-damage.js'
 import { ShoalError } from '../../common/index.js'
+import { isDamaged } from '../../common/rules/backup-damage.js'
 import type { CommitContext } from './commit-backup.js'
 
 /** `backup repair` on one repository. The result's warnings say what was found and removed. */

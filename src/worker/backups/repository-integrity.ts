@@ -1,6 +1,6 @@
 import { BackupDamage, type BackupRepository, type RepositoryFinding } from '#proto'
-import { isDamaged, shortSnapshotId, withReadError } from '../../common/backup-damage.js'
 import { conflict, ShoalError } from '../../common/index.js'
+import { isDamaged, shortSnapshotId, withReadError } from '../../common/rules/backup-damage.js'
 import { CheckReport } from './check-report.js'
 import type { DamagedFiles } from './damaged-files.js'
 import { FORGET_BATCH, REPAIR_ROUNDS_MAX } from './options.js'

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
-import { RESTIC, tooOldMessage, versionIn } from '../../common/host-programs.js'
 import { type ShoalError, unavailable } from '../../common/index.js'
+import { RESTIC, tooOldMessage, versionIn } from '../../common/rules/host-programs.js'
 
 const VERSION_TIMEOUT_MS = 10_000
 

@@ -1,5 +1,5 @@
 import type { BackupRetention, BackupSnapshot } from '#proto'
-import { sequenceOf } from '../../common/backup-sequence.js'
+import { sequenceOf } from '../../common/rules/backup-sequence.js'
 
 type Keep = BackupRetention['keep']
 

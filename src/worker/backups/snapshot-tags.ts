@@ -1,7 +1,7 @@
 // How a backup is described by the tags of its snapshot. Pure.
 import { BackupSnapshot } from '#proto'
-import { sequenceOf } from '../../common/backup-sequence.js'
 import { parseTime } from '../../common/index.js'
+import { sequenceOf } from '../../common/rules/backup-sequence.js'
 
 /** An entry of `restic snapshots --json`. */
 export interface SnapshotJson {

@@ -1,6 +1,6 @@
 import { BackupImage, type VerifyOperation } from '#proto'
-import { digestIn } from '../../common/backup-images.js'
 import { type Clock, goDuration, newObjectId, ShoalError, unavailable } from '../../common/index.js'
+import { digestIn } from '../../common/rules/backup-images.js'
 import type { ContainerService } from '../../engine/index.js'
 import { lastLine } from '../last-line.js'
 import { resourceLimits } from '../resource-limits.js'

@@ -1,5 +1,5 @@
-export { expandTemplate } from '../../common/swarm-template.js'
-export { expandContainerSpec, taskName } from '../../common/task-template.js'
+export { expandTemplate } from '../../common/rules/swarm-template.js'
+export { expandContainerSpec, taskName } from '../../common/rules/task-template.js'
 export { DependencyStore } from './dependency-store.js'
 export { payloadFor } from './payload-template.js'
 export { type FetchSecret, managerSecretFetcher, withDriverSecrets } from './secret-drivers.js'

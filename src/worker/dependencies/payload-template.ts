@@ -1,7 +1,7 @@
 import type { Config, Node, Secret, Task } from '#proto'
 import { invalid } from '../../common/index.js'
-import { decodePayload, expandPayload, type PayloadFunctions } from '../../common/swarm-template.js'
-import { expandContainerSpec, templateValues } from '../../common/task-template.js'
+import { decodePayload, expandPayload, type PayloadFunctions } from '../../common/rules/swarm-template.js'
+import { expandContainerSpec, templateValues } from '../../common/rules/task-template.js'
 import type { Dependencies } from '../contract.js'
 
 /**

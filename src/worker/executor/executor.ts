@@ -8,8 +8,8 @@ import {
   type NodeNetworkStatus,
   type Task,
 } from '#proto'
-import { FEATURES } from '../../common/features.js'
 import { isKind, SingleFlight, type UserMaps } from '../../common/index.js'
+import { FEATURES } from '../../common/rules/features.js'
 import type { Engine } from '../../engine/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
 import type { Dependencies, Executor, TaskController } from '../contract.js'

@@ -1,5 +1,5 @@
 import { printable } from '../../common/printable.js'
-import { UNHEALTHY_ERROR } from '../../common/unhealthy.js'
+import { UNHEALTHY_ERROR } from '../../common/rules/unhealthy.js'
 import type { ContainerView } from '../../engine/index.js'
 
 /** How much of a health check's output goes into a task's error, in characters. Every manager stores that error. */

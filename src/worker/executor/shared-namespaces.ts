@@ -1,7 +1,7 @@
 // Tasks that join the namespaces of another service's task on their node, as with `network_mode: service:NAME`.
 import type { ComposeOptions } from '#proto'
+import { isOneOffContainer } from '../../common/api/run-stream.js'
 import { type Clock, unavailable } from '../../common/index.js'
-import { isOneOffContainer } from '../../common/run-stream.js'
 import type { ContainerService, ContainerView, CreateContainerBody } from '../../engine/index.js'
 
 const POLL_MS = 250

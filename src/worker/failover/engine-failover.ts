@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { failoverMaxLossMs, isKind } from '../../common/index.js'
-import { dropsRawSockets, fenceObstacle, LEASE_MS, LEASE_PORT } from '../../common/volume-failover.js'
+import { dropsRawSockets, fenceObstacle, LEASE_MS, LEASE_PORT } from '../../common/rules/volume-failover.js'
 import type { ContainerFences, ContainerView, Engine } from '../../engine/index.js'
 import { native } from '../../runtime/index.js'
 import type { FencedContainer } from './contract.js'

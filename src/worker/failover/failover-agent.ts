@@ -9,7 +9,7 @@ import {
   type Timer,
   unavailable,
 } from '../../common/index.js'
-import { LEASE_PORT } from '../../common/volume-failover.js'
+import { LEASE_PORT } from '../../common/rules/volume-failover.js'
 import type { Executor } from '../contract.js'
 import type { FencedContainer, FenceRecord, LeaseProgram, LeaseStatuses } from './contract.js'
 import { HomeLeases, type HomeModules } from './home.js'

@@ -1,4 +1,4 @@
-// All in ms. The duration of a lease and the wait before a claim are in common/volume-failover.ts.
+// All in ms. The duration of a lease and the wait before a claim are in common/rules/volume-failover.ts.
 
 /** How often a home renews its lease. */
 export const RENEW_MS = 2_000

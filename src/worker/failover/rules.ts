@@ -1,8 +1,8 @@
 // What a home and a standby decide. The numbers are those of docs/internals/failover.md, "Rules". Pure.
 import { FailoverRequest, type Volume } from '#proto'
-import { lossBoundMs, lossRefusal } from '../../common/failover-loss.js'
 import { failoverAfterMs, failoverMaxLossMs } from '../../common/index.js'
-import { CLAIM_AFTER_MS, CLAIM_AFTER_MS_MIN } from '../../common/volume-failover.js'
+import { lossBoundMs, lossRefusal } from '../../common/rules/failover-loss.js'
+import { CLAIM_AFTER_MS, CLAIM_AFTER_MS_MIN } from '../../common/rules/volume-failover.js'
 import type { FenceRecord, GrantRecord, LeaseStatus } from './contract.js'
 
 /** Before the epoch in which it is armed, a home answers without a lease. So an earlier grant proves nothing. */

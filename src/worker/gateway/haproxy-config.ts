@@ -1,6 +1,6 @@
 // HAProxy's files for a state. Managers have validated every name, path and number in it. Pure.
 import { createHash } from 'node:crypto'
-import { GATEWAY_HEALTH_PATH } from '../../common/gateway.js'
+import { GATEWAY_HEALTH_PATH } from '../../common/rules/gateway.js'
 import { ACCESS_RULES, accessSections, clientAddressRules } from './haproxy-access.js'
 import { APR1_FILE, APR1_SCRIPT } from './haproxy-apr1.js'
 import { backendName, CLOSED_BACKEND, mapsOf, routeField } from './haproxy-maps.js'

@@ -1,9 +1,9 @@
 import { execFile } from 'node:child_process'
 import { realpath, stat } from 'node:fs/promises'
 import { isAbsolute, join } from 'node:path'
-import { HAPROXY, tooOldMessage, versionIn } from '../../common/host-programs.js'
 import { unavailable } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { HAPROXY, tooOldMessage, versionIn } from '../../common/rules/host-programs.js'
 import { CONFIG_FILE } from './haproxy-config.js'
 import { LOAD_TIMEOUT_MS } from './options.js'
 

@@ -9,7 +9,7 @@ import {
   PasswordScheme,
   type ServedDomain,
 } from '#proto'
-import { isWildcard, RESTRICTED_SERVICE_ID } from '../../common/gateway.js'
+import { isWildcard, RESTRICTED_SERVICE_ID } from '../../common/rules/gateway.js'
 import { SPARE_BACKENDS } from './options.js'
 
 /** What the managers want served. */

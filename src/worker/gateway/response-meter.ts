@@ -1,5 +1,5 @@
 import { ResponseCounts, type TaskResponses } from '#proto'
-import { RESPONSES_AGE_MAX_MS, USAGE_REPORT_RESPONSES_MAX } from '../../common/usage.js'
+import { RESPONSES_AGE_MAX_MS, USAGE_REPORT_RESPONSES_MAX } from '../../common/rules/usage.js'
 import { backendName } from './haproxy-maps.js'
 import { responsesSince, type ServerCounters } from './haproxy-responses.js'
 import type { ProxyState } from './proxy-state.js'

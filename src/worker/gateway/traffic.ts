@@ -1,5 +1,5 @@
 import { DomainUsage } from '#proto'
-import { USAGE_REPORT_DOMAINS_MAX } from '../../common/usage.js'
+import { USAGE_REPORT_DOMAINS_MAX } from '../../common/rules/usage.js'
 import type { RouteStats } from './contract.js'
 
 interface Counts {

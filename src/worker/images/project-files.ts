@@ -1,5 +1,5 @@
 import { forbidden, isKind } from '../../common/index.js'
-import { PROJECT_FILES_LABEL } from '../../common/project-files.js'
+import { PROJECT_FILES_LABEL } from '../../common/rules/project-files.js'
 import type { ImageService } from '../../runtime/index.js'
 
 /**

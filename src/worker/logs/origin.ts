@@ -1,7 +1,7 @@
 // Whose lines a container or segment has, and whether a search wants them. Pure.
 import { LogOrigin, type LogPolicy, type LogSelector, LogService } from '#proto'
-import { isGatewayContainer } from '../../common/gateway.js'
 import { matchesAnyStack, matchesStack } from '../../common/index.js'
+import { isGatewayContainer } from '../../common/rules/gateway.js'
 import type { ContainerView } from '../../engine/index.js'
 import { TASK_LABEL } from '../task-label.js'
 

@@ -11,7 +11,7 @@ import {
   notFound,
   syncDirectory,
 } from '../../common/index.js'
-import { LOG_BUDGET_BYTES_MIN } from '../../common/log-retention.js'
+import { LOG_BUDGET_BYTES_MIN } from '../../common/rules/log-retention.js'
 import { chargedBytes, planEviction } from './eviction.js'
 import { FREE_BYTES_ENOUGH, FREE_SHARE_MIN, READ_BYTES_MAX, SEGMENT_BYTES_MAX } from './options.js'
 import type { RetentionState } from './retention-state.js'

@@ -1,5 +1,5 @@
 import { PressureKind as Kind, type ResourcePressure } from '#proto'
-import { PRESSURE_REPORTS_MAX } from '../../common/usage.js'
+import { PRESSURE_REPORTS_MAX } from '../../common/rules/usage.js'
 import type { ContainerCounters, NodeCounters } from './counters.js'
 import { MemoryHistory } from './memory-history.js'
 import {

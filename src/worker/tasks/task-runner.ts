@@ -12,8 +12,8 @@ import {
 import type { Clock, Timer } from '../../common/index.js'
 import { isKind, ShoalError } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { MONITOR_MAX_MS } from '../../common/service-condition.js'
-import { VOLUME_HAS_WRITER } from '../../common/volume-writers.js'
+import { MONITOR_MAX_MS } from '../../common/rules/service-condition.js'
+import { VOLUME_HAS_WRITER } from '../../common/rules/volume-writers.js'
 import type { ReadinessListener, TaskController, TaskExit } from '../contract.js'
 import {
   CLEANUP_MAX_MS,

@@ -1,6 +1,6 @@
 import { type TaskUsage, UsageReport } from '#proto'
 import type { Clock } from '../../common/index.js'
-import { USAGE_INTERVAL_MS, USAGE_REPORT_TASKS_MAX } from '../../common/usage.js'
+import { USAGE_INTERVAL_MS, USAGE_REPORT_TASKS_MAX } from '../../common/rules/usage.js'
 import { TASK_LABEL } from '../task-label.js'
 import { type ContainerSource, TaskCounters } from './task-counters.js'
 

@@ -1,6 +1,6 @@
 // Finds the directories in a group's copy that are no longer their volume's data.
 import { VolumeState as CreationState, type Volume, VolumeOrigin } from '#proto'
-import { volumeKind } from '../../common/volume-kind.js'
+import { volumeKind } from '../../common/rules/volume-kind.js'
 import type { CopyIdentity } from '../../runtime/index.js'
 import { nameOf, type VolumeState } from './volume-state.js'
 

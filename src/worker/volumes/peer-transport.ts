@@ -12,7 +12,7 @@ import {
   ShoalError,
   unavailable,
 } from '../../common/index.js'
-import { moveKind, needsNewCopy } from '../../common/move-kind.js'
+import { moveKind, needsNewCopy } from '../../common/rules/move-kind.js'
 import type { LayerProcess, LayerTool, VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import { dialPeer, type ImageDistribution, type SwarmContext } from '../images/index.js'
 import {

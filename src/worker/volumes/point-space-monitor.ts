@@ -1,6 +1,6 @@
 import { type Clock, ShoalError, SIZE_LABEL, type Timer, volumeUsedPercent } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { POINT_USAGE_PERCENT_MAX } from '../../common/restore-points.js'
+import { POINT_USAGE_PERCENT_MAX } from '../../common/rules/restore-points.js'
 import type { PointRecord, VolumeCopies } from '../../runtime/index.js'
 import { RETRY_MS } from './options.js'
 import { isFillingUp, nextPointToDelete } from './point-retention.js'

@@ -1,6 +1,6 @@
 import { CopyState, VolumeCopy } from '#proto'
-import { STACK_LABEL } from '../../common/stack-label.js'
-import { volumeDriverKind } from '../../common/volume-driver.js'
+import { STACK_LABEL } from '../../common/rules/stack-label.js'
+import { volumeDriverKind } from '../../common/rules/volume-driver.js'
 import type { VolumeCopies, VolumeRecord } from '../../runtime/index.js'
 import { REPORTED_VOLUMES_MAX } from './options.js'
 

@@ -16,7 +16,7 @@ import {
   volumeUsedPercent,
 } from '../../common/index.js'
 import type { Logger } from '../../common/log.js'
-import { POINT_REASONS, POINT_USAGE_PERCENT_MAX, pointRetentionMs } from '../../common/restore-points.js'
+import { POINT_REASONS, POINT_USAGE_PERCENT_MAX, pointRetentionMs } from '../../common/rules/restore-points.js'
 import type { NewPoint, VolumeCopies } from '../../runtime/index.js'
 import { expiredPoints, pointIntervalMs } from './point-retention.js'
 import { PointSpaceMonitor } from './point-space-monitor.js'

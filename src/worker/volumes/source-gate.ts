@@ -1,7 +1,7 @@
 // Installs the wanted versions of a task's volumes before it starts (docs/internals/project-data.md).
 import type { Task } from '#proto'
 import { conflict } from '../../common/index.js'
-import { labelledVersion } from '../../common/source-label.js'
+import { labelledVersion } from '../../common/rules/source-label.js'
 import type { VolumeSources } from '../../runtime/index.js'
 import type { VolumeState } from './volume-state.js'
 

@@ -1,7 +1,7 @@
 import { VolumeState as CreationState, type Mount, MountType, type Task } from '#proto'
 import { conflict, notFound } from '../../common/index.js'
-import { expandContainerSpec } from '../../common/task-template.js'
-import { writersOf } from '../../common/volume-writers.js'
+import { expandContainerSpec } from '../../common/rules/task-template.js'
+import { writersOf } from '../../common/rules/volume-writers.js'
 import type { VolumeCopies } from '../../runtime/index.js'
 import type { VolumeState } from './volume-state.js'
 

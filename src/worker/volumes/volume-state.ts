@@ -1,6 +1,6 @@
 import { type Assignments, type Task, TaskState, type Volume } from '#proto'
 import { Emitter, labelledSizeBytes } from '../../common/index.js'
-import { groupOf } from '../../common/volume-kind.js'
+import { groupOf } from '../../common/rules/volume-kind.js'
 import type { CopyIdentity, MemberLabels } from '../../runtime/index.js'
 
 /** What the managers have told this node about volumes, and about the tasks that may mount them. */

@@ -6,7 +6,7 @@ import { convertData, neededConversions, planConversions } from '../../../src/cl
 import { forecastLines } from '../../../src/cli/deploy/forecast.js'
 import { type Labels, withProtection } from '../../../src/cli/deploy/protection.js'
 import type { ClusterVolumeJson } from '../../../src/common/api/cluster-volume.js'
-import type { FailureForecast, Outcome } from '../../../src/common/forecast.js'
+import type { FailureForecast, Outcome } from '../../../src/common/api/forecast.js'
 import { projectOf } from '../../compose/support.js'
 
 const GIB = 1024 ** 3

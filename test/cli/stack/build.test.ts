@@ -1,7 +1,7 @@
 import test from 'ava'
 import { buildMissingImages } from '../../../src/cli/stack/build.js'
 import { ImageResolver } from '../../../src/cli/stack/images.js'
-import { ApiError } from '../../../src/common/engine-client.js'
+import { ApiError } from '../../../src/common/api/engine-client.js'
 import { STACK } from '../../../src/compose/stack/index.js'
 
 /** Whether a deploy builds the image `app:1`, which no node has, on the manager `host`. */

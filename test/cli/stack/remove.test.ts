@@ -1,7 +1,7 @@
 import test from 'ava'
 import type { Cli } from '../../../src/cli/command.js'
 import { removeStacks } from '../../../src/cli/stack/remove.js'
-import { ApiError } from '../../../src/common/engine-client.js'
+import { ApiError } from '../../../src/common/api/engine-client.js'
 
 test("stack rm fails for another team's stack, and only warns of an empty one, also with dockerd", async (t) => {
   const errors: Record<string, Error> = {

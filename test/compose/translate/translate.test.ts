@@ -1,5 +1,5 @@
 import test from 'ava'
-import { expandTemplate } from '../../../src/common/swarm-template.js'
+import { expandTemplate } from '../../../src/common/rules/swarm-template.js'
 import type { Project } from '../../../src/compose/index.js'
 import {
   newNetworkErrors,

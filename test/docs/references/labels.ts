@@ -1,4 +1,4 @@
-import { LABELS, type LabelPlace } from '../../../src/common/label-table.js'
+import { LABELS, type LabelPlace } from '../../../src/common/rules/label-table.js'
 import { code, page, table } from './markdown.js'
 
 const labels = Object.entries(LABELS)
@@ -13,7 +13,7 @@ const labelTable = (...wanted: LabelPlace[]): string =>
   )
 
 export const labelsPage = (): string =>
-  page('Labels', 'src/common/label-table.ts', [
+  page('Labels', 'src/common/rules/label-table.ts', [
     "Shoal's own settings are labels, so that `docker` and stack files can set them.",
     '## Services',
     'Set these with `--label`, or under `deploy.labels` in a stack file. See [Services](../manual/services.md),\n[Autoscaling](../manual/autoscaling.md) and [Networks](../manual/networks.md).',

@@ -1,4 +1,4 @@
-import { PROBLEM_KINDS, PROBLEMS, type ProblemKind, type SubjectType } from '../../../src/common/problem-kinds.js'
+import { PROBLEM_KINDS, PROBLEMS, type ProblemKind, type SubjectType } from '../../../src/common/rules/problem-kinds.js'
 import { page } from './markdown.js'
 
 const TITLES: Record<SubjectType, string> = {
@@ -29,7 +29,7 @@ function section(kind: ProblemKind): string[] {
 }
 
 export const problemsPage = (): string =>
-  page('Problems', 'src/common/problem-kinds.ts', [
+  page('Problems', 'src/common/rules/problem-kinds.ts', [
     '`shoal status`, alerts and metrics [report the same problems](../manual/monitoring.md). Each heading below is a kind: `Kind` in\n`shoal status --json`, `kind` in an alert, and the label of `shoal_problems`.',
     ...Object.entries(TITLES).flatMap(([subject, title]) => [
       `## ${title}`,

@@ -16,7 +16,7 @@ const step = (name: Step['name'], durationS = 0, seed = 1): Step => ({ name, atS
 
 const NO_HOMES = {
   bug: 'volumes get no home',
-  file: 'manager/volumes/policy.js',
+  file: 'manager/volume-model/policy.js',
   replace: ['wantsHome(service, use) {', 'wantsHome(service, use) { if (process.uptime() >= 0) return false;'],
 } as const
 const NO_DAMAGE_CHECK = {

@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process'
 import { mountTable } from '../../../src/common/mount-table.js'
-import type { FailoverJson, StandbyJson } from '../../../src/common/volume-standby.js'
+import type { FailoverJson, StandbyJson } from '../../../src/common/rules/volume-standby.js'
 import { formSwarm } from '../../../src/lab/swarm.js'
 import { succeeds } from '../backup-kit.js'
 import type { Webhook } from '../monitoring.js'

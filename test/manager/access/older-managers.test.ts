@@ -1,8 +1,8 @@
 // A version that would drop the users, the grants or the reboot schedule does not become a manager.
 import test, { type ExecutionContext } from 'ava'
 import { CA, IssueNodeCertificateRequest, NodeRole, ObjectKind, UpdateGrantsRequest, UpdateRequest } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
 import { callUnary, dialGrpc } from '../../../src/common/grpc/index.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { newSigningRequest } from '../../../src/manager/ca/index.js'
 import { EMPTY_SPEC, FakeAgent, isReady, list, ManagerLab, setRole } from '../lab.js'
 

@@ -12,7 +12,7 @@ import {
   type UpdateRequest,
 } from '#proto'
 import { serviceJson, serviceSpecFrom } from '../../../src/api/convert/service.js'
-import { parseAutoscale } from '../../../src/common/autoscale.js'
+import { parseAutoscale } from '../../../src/common/rules/autoscale.js'
 import { deployedSpec, planRollback, type Service as StackService } from '../../../src/compose/stack/index.js'
 import { desiredReplicas } from '../../../src/manager/objects/index.js'
 import { ControlLab, named, spec } from '../control/lab.js'

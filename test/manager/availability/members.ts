@@ -1,5 +1,5 @@
 import { ContainerSpec, Mount, MountType, Placement, type Task, TaskReadiness } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { isReady } from '../../../src/manager/objects/index.js'
 import { type ServiceOptions, startCluster, type TestCluster } from '../support/cluster.js'
 import { create, type Labels } from '../support/placement.js'

@@ -1,6 +1,6 @@
 // The stack shop on the simulated cluster. Each of its services has one volume of the same name.
 import { type BackupSnapshot, MoveVolumeRequest, Placement } from '#proto'
-import { findVolume, volumeObject } from '../../../src/manager/volumes/index.js'
+import { findVolume, volumeObject } from '../../../src/manager/volume-model/lookup.js'
 import { createService, serviceSpec, updateService } from '../../simulation/cluster/commands.js'
 import { type BackupScript, MINUTE } from './script.js'
 

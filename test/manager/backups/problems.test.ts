@@ -1,7 +1,7 @@
 import { BackupResult, TaskReadiness } from '#proto'
 import { downtimeProblems } from '../../../src/manager/backups/downtime-problems.js'
-import { nodeUnavailability } from '../../../src/manager/volumes/availability.js'
-import { VolumeIndex } from '../../../src/manager/volumes/volume-index.js'
+import { nodeUnavailability } from '../../../src/manager/volume-model/availability.js'
+import { VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
 import { type BackupScript, HOURLY, MINUTE, SNAPSHOT, testBackups } from './script.js'
 
 async function setUp(c: BackupScript): Promise<void> {

@@ -1,6 +1,6 @@
 import { BackupDamage, BackupResult, StartRepairRequest, StartVerificationRequest } from '#proto'
 import { followRepairs } from '../../../src/api/backup-repair.js'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { BACKUP_REPAIR, damageProblems } from '../../../src/manager/backups/damage.js'
 import { lostBackupProblems } from '../../../src/manager/backups/restorable.js'
 import { lastBackupMs, mayHaveBackup } from '../../../src/manager/objects/index.js'

@@ -2,8 +2,8 @@
 import { JobResult, NodeState } from '#proto'
 import { blockedBackupProblems } from '../../../src/manager/backups/admission.js'
 import { stopRefusal } from '../../../src/manager/objects/index.js'
-import { nodeUnavailability } from '../../../src/manager/volumes/availability.js'
-import { VolumeIndex } from '../../../src/manager/volumes/volume-index.js'
+import { nodeUnavailability } from '../../../src/manager/volume-model/availability.js'
+import { VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
 import { type BackupScript, HOURLY, MINUTE, SNAPSHOT, testBackups } from './script.js'
 
 const MAJORITY = { 'shoal.min-available': 'majority' }

@@ -1,5 +1,5 @@
 import { BackupResult } from '#proto'
-import { findVolume } from '../../../src/manager/volumes/index.js'
+import { findVolume } from '../../../src/manager/volume-model/lookup.js'
 import { snapshot } from '../support/state.js'
 import { testBackups } from './script.js'
 

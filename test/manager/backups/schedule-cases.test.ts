@@ -29,7 +29,7 @@ import {
 } from '../../../src/manager/backups/verifications.js'
 import { millis } from '../../../src/manager/objects/index.js'
 import type { Transaction } from '../../../src/manager/store/index.js'
-import { findVolume, volumeName } from '../../../src/manager/volumes/index.js'
+import { findVolume, volumeName } from '../../../src/manager/volume-model/lookup.js'
 import { annotations } from '../support/service-spec.js'
 import {
   activeRun,

@@ -21,7 +21,7 @@ import {
 import { nullLogger, systemClock, systemRng } from '../../../src/common/index.js'
 import { readBackup, restoreManager } from '../../../src/manager/index.js'
 import { clusterMs, millis } from '../../../src/manager/objects/index.js'
-import { newVolume } from '../../../src/manager/volumes/homes.js'
+import { newVolume } from '../../../src/manager/volume-model/homes.js'
 import { ManagerLab } from '../lab.js'
 
 test('the cluster time continues, the volumes are marked as from a backup, and a user that was removed since is not admitted', async (t) => {

@@ -9,8 +9,8 @@ import {
   ServiceMode,
   type ServiceSpec,
 } from '#proto'
-import { parseAutoscale } from '../../../src/common/autoscale.js'
-import { FEATURES } from '../../../src/common/features.js'
+import { parseAutoscale } from '../../../src/common/rules/autoscale.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { nextDue } from '../../../src/manager/objects/index.js'
 import { strategyOf } from '../../../src/manager/placement/placement-labels.js'
 import { ControlLab, named, spec } from './lab.js'

@@ -1,7 +1,7 @@
 import test from 'ava'
 import { ConfigReference, ConfigSpec, FileTarget, ListRequest, ObjectKind, StackRevision } from '#proto'
-import { versionLabel } from '../../../src/common/domain-labels.js'
 import { STACK_LABEL, systemClock } from '../../../src/common/index.js'
+import { versionLabel } from '../../../src/common/rules/domain-labels.js'
 import { removeOutdatedPayloads } from '../../../src/manager/control/secret-config-versions.js'
 import { PayloadControl } from '../../../src/manager/control/secrets-configs.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'

@@ -13,9 +13,9 @@ import {
   Task,
 } from '#proto'
 import { checkLabelSupport } from '../../../src/cli/service/label-support.js'
-import { FEATURES, releaseOf } from '../../../src/common/features.js'
-import { LABEL_GATES } from '../../../src/common/label-gates.js'
-import { LABELS } from '../../../src/common/label-table.js'
+import { FEATURES, releaseOf } from '../../../src/common/rules/features.js'
+import { LABEL_GATES } from '../../../src/common/rules/label-gates.js'
+import { LABELS } from '../../../src/common/rules/label-table.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
 import { serviceLabelsOf } from '../../../src/manager/objects/index.js'
 import { requireStoredFeatures } from '../../../src/manager/objects/stored-features.js'

@@ -11,9 +11,9 @@ import {
   ServiceMode,
   type ServiceSpec,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
-import { ignoredLabels } from '../../../src/common/known-labels.js'
-import type { LabelPlace } from '../../../src/common/label-table.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
+import { ignoredLabels } from '../../../src/common/rules/known-labels.js'
+import type { LabelPlace } from '../../../src/common/rules/label-table.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
 import { labelProblems } from '../../../src/manager/labels/problems.js'
 import { hasMinAvailable } from '../../../src/manager/objects/index.js'

@@ -12,8 +12,8 @@ import {
 } from '#proto'
 import { checkLabelSupport } from '../../../src/cli/service/label-support.js'
 import { applySecretEnvFlags } from '../../../src/cli/service/secret-env.js'
-import { FEATURES } from '../../../src/common/features.js'
-import { SECRET_ENV_LABEL as LABEL, secretEnvironment, secretVariables } from '../../../src/common/secret-env.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
+import { SECRET_ENV_LABEL as LABEL, secretEnvironment, secretVariables } from '../../../src/common/rules/secret-env.js'
 import { requireStoredFeatures } from '../../../src/manager/objects/stored-features.js'
 import { ControlLab, named, spec } from './lab.js'
 

@@ -8,7 +8,7 @@ import {
   STARTS_MAX,
   STARTS_PAUSE_MS,
 } from '../../../src/manager/dispatcher/options.js'
-import { Session } from '../../../src/manager/dispatcher/session.js'
+import { DispatcherSession } from '../../../src/manager/dispatcher/session.js'
 import { StartQueue } from '../../../src/manager/dispatcher/start-queue.js'
 import { VolumeAssignments } from '../../../src/manager/dispatcher/volume-assignments.js'
 import { MemberList } from '../../../src/worker/agent/member-list.js'
@@ -97,8 +97,8 @@ const GLOBAL_CHANGES: Record<string, Change> = {
 
 test.serial('one change costs the same bytes and work in clusters of 10 and of 200 nodes', async (t) => {
   const work = countCalls(t, [
-    [Session.prototype, 'flush'],
-    [Session.prototype, 'send'],
+    [DispatcherSession.prototype, 'flush'],
+    [DispatcherSession.prototype, 'send'],
     [AssignmentSet.prototype, 'updateDependency'],
     [VolumeAssignments.prototype, 'update'],
   ])

@@ -1,7 +1,7 @@
 // The period that a manager grants, and when the leader then counts a node as unresponsive and as down.
 import test from 'ava'
 import { AnySpec, ClusterSpec, LogChunk, NodeDescription, NodeRole, NodeState, RootCA, UpdateRequest } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { ClusterControl } from '../../../src/manager/control/clusters.js'
 import { grantedPeriodMs } from '../../../src/manager/dispatcher/heartbeat-times.js'
 import { managerDialer } from '../../../src/manager/manager-dialer.js'

@@ -13,8 +13,8 @@ import {
   User,
   UserRole,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
 import { STACK_LABEL } from '../../../src/common/index.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { ClusterControl } from '../../../src/manager/control/clusters.js'
 import { networkPolicyOf } from '../../../src/manager/dispatcher/network-policy.js'
 import { allowListWarnings } from '../../../src/manager/gateway/allow-warnings.js'

@@ -16,8 +16,9 @@ import { fencedTasks } from '../../../src/manager/failover/fenced-tasks.js'
 import { failover } from '../../../src/manager/failover/index.js'
 import { planFailover } from '../../../src/manager/failover/plan.js'
 import { ServiceDraft } from '../../../src/manager/orchestrator/service-draft.js'
-import { findVolume, VolumeIndex } from '../../../src/manager/volumes/index.js'
-import { chooseStandby } from '../../../src/manager/volumes/standby-placement.js'
+import { findVolume } from '../../../src/manager/volume-model/lookup.js'
+import { chooseStandby } from '../../../src/manager/volume-model/standby-placement.js'
+import { VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
 import type { ServiceOptions } from '../support/service-spec.js'
 import {
   type Change,

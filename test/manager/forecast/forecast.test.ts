@@ -17,7 +17,7 @@ import {
   Schedule,
   TaskState,
 } from '#proto'
-import { impactText } from '../../../src/common/forecast.js'
+import { impactText } from '../../../src/common/api/forecast.js'
 import { runAtOnce } from '../../../src/common/index.js'
 import { readBaseline } from '../../../src/manager/forecast/baseline.js'
 import { forecastFailures } from '../../../src/manager/forecast/forecast.js'

@@ -10,8 +10,8 @@ import {
   ServiceAction,
   ServiceSpec,
 } from '#proto'
-import { domainStatus } from '../../../src/common/domain-status.js'
-import { RESTRICTED_SERVICE_ID } from '../../../src/common/gateway.js'
+import { domainStatus } from '../../../src/common/rules/domain-status.js'
+import { RESTRICTED_SERVICE_ID } from '../../../src/common/rules/gateway.js'
 import { failingDomainProblems } from '../../../src/manager/gateway/failing-domains.js'
 import { parseDomainLabels } from '../../../src/manager/gateway/labels.js'
 import { type RouteSummary, summarizeDomain } from '../../../src/manager/gateway/summaries.js'

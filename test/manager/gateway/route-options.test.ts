@@ -11,9 +11,9 @@ import {
   PortConfig,
   SecretSpec,
 } from '#proto'
-import { domainStatus } from '../../../src/common/domain-status.js'
-import { RESTRICTED_SERVICE_ID } from '../../../src/common/gateway.js'
 import { STACK_LABEL } from '../../../src/common/index.js'
+import { domainStatus } from '../../../src/common/rules/domain-status.js'
+import { RESTRICTED_SERVICE_ID } from '../../../src/common/rules/gateway.js'
 import { ingressNetwork } from '../../../src/manager/control/index.js'
 import { GatewayFeed } from '../../../src/manager/dispatcher/gateway-feed.js'
 import { newKey } from '../../../src/manager/gateway/certificate.js'

@@ -1,8 +1,8 @@
 // The names of built images, in the store of a simulated cluster.
 import test, { type ExecutionContext } from 'ava'
 import { ImageAnswer } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
 import { nullLogger } from '../../../src/common/index.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { ImageSourceSelector } from '../../../src/manager/images/source-selector.js'
 import { TagRecorder } from '../../../src/manager/images/tag-recorder.js'
 import { createService } from '../../simulation/cluster/commands.js'

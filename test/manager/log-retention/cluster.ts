@@ -17,7 +17,7 @@ import {
   ServiceSpec,
   Task,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import type { LogSearchItemJson } from '../../../src/common/api/log-search.js'
 import {
   type Clock,
   Emitter,
@@ -27,7 +27,7 @@ import {
   STACK_LABEL,
   systemClock,
 } from '../../../src/common/index.js'
-import type { LogSearchItemJson } from '../../../src/common/log-search.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import type { EngineEvent } from '../../../src/engine/index.js'
 import type { ApiModules, Loop } from '../../../src/manager/feature/index.js'
 import { LogRetentionControl } from '../../../src/manager/log-retention/control.js'

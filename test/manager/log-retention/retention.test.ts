@@ -4,7 +4,7 @@ import { appendFileSync, readFileSync, renameSync, rmSync, statSync, truncateSyn
 import { join } from 'node:path'
 import test from 'ava'
 import { Cluster, ClusterSpec, NodeState } from '#proto'
-import { parseLogRetention } from '../../../src/common/log-retention.js'
+import { parseLogRetention } from '../../../src/common/rules/log-retention.js'
 import { requireStoredFeatures } from '../../../src/manager/objects/index.js'
 import { nativeDirectory } from '../../../src/runtime/index.js'
 import { smallDisk } from '../../support/small-disk.js'

@@ -1,6 +1,6 @@
 import { MoveVolumeRequest, OperationState, StepPhase } from '#proto'
-import type { FeatureName } from '../../../src/common/features.js'
-import { FEATURES } from '../../../src/common/features.js'
+import type { FeatureName } from '../../../src/common/rules/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { compareShoalVersions } from '../../../src/common/shoal-version.js'
 import { requireManagers } from '../../../src/manager/objects/index.js'
 import { DAY_MS, MINUTE_MS } from '../../simulation/cluster/scripted-cluster.js'

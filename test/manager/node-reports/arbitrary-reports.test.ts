@@ -10,12 +10,13 @@ import {
   VolumeCopy,
   VolumeTransfer,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
 import { type Rng, seededRng } from '../../../src/common/index.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { VolumeCatalog } from '../../../src/manager/backups/volume-catalog.js'
 import { clusterMembers } from '../../../src/manager/dispatcher/members.js'
-import { newerCopyNode } from '../../../src/manager/volumes/availability.js'
-import { findVolume, VolumeIndex } from '../../../src/manager/volumes/index.js'
+import { newerCopyNode } from '../../../src/manager/volume-model/availability.js'
+import { findVolume } from '../../../src/manager/volume-model/lookup.js'
+import { VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
 import { EVERY_MINUTE, ReportingCluster } from './cluster.js'
 
 const VOLUMES = ['data', 'cache', 'idle', 'by-hand', 'removed']

@@ -18,18 +18,18 @@ import {
   UpdateRequest,
   VolumeCopy,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
 import { nullLogger } from '../../../src/common/index.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { type PlanContext, reconcileJobs } from '../../../src/manager/backups/schedules.js'
 import { reconcileVerifications } from '../../../src/manager/backups/verifications.js'
 import { NodeControl } from '../../../src/manager/control/nodes.js'
 import { NodeLivenessTracker } from '../../../src/manager/dispatcher/index.js'
-import { FEATURES as MANAGER_FEATURES } from '../../../src/manager/features.js'
+import { MANAGER_FEATURES } from '../../../src/manager/features.js'
 import { selectedNodes } from '../../../src/manager/gateway/gateway-nodes.js'
 import { GatewayControl } from '../../../src/manager/gateway/index.js'
 import { DomainReconciler } from '../../../src/manager/gateway/reconciler.js'
 import type { Problem } from '../../../src/manager/problems/contract.js'
-import { findVolume } from '../../../src/manager/volumes/index.js'
+import { findVolume } from '../../../src/manager/volume-model/lookup.js'
 import { startCluster, type TestCluster } from '../support/cluster.js'
 
 export const EVERY_MINUTE = { 'shoal.backup': '* * * * *' }

@@ -11,9 +11,10 @@ import {
 import { endRun } from '../../../src/manager/backups/jobs.js'
 import { startBackup, startRestore } from '../../../src/manager/backups/requests.js'
 import { VolumeCatalog } from '../../../src/manager/backups/volume-catalog.js'
+import { unavailability } from '../../../src/manager/volume-model/availability.js'
+import { findVolume } from '../../../src/manager/volume-model/lookup.js'
+import { VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
 import { adoptVolume } from '../../../src/manager/volumes/adopt.js'
-import { unavailability } from '../../../src/manager/volumes/availability.js'
-import { findVolume, VolumeIndex } from '../../../src/manager/volumes/index.js'
 import { EVERY_MINUTE, ReportingCluster } from './cluster.js'
 
 const MINUTE = 60_000

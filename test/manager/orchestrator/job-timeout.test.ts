@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava'
 import { AnySpec, JobResult, Overlap, Schedule, ServiceAction, UpdateRequest } from '#proto'
 import { runAtOnce } from '../../../src/common/index.js'
-import { ignoredLabels } from '../../../src/common/known-labels.js'
+import { ignoredLabels } from '../../../src/common/rules/known-labels.js'
 import { ServiceControl } from '../../../src/manager/control/services.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
 import { jobs } from '../../../src/manager/jobs/index.js'

@@ -27,7 +27,7 @@ import {
   newUpdateProgress,
   planService,
 } from '../../../src/manager/orchestrator/index.js'
-import { VolumePlacement } from '../../../src/manager/volumes/placement.js'
+import { VolumePlacement } from '../../../src/manager/volume-model/placement.js'
 import { type ServiceOptions, serviceSpec } from '../support/service-spec.js'
 import {
   all,

@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava'
 import { CopyState, NodeRole, QuotaLimits, UpdateQuotaRequest, UpdateRequest, VolumeCopy, VolumeSize } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { checkQuotas, quotas } from '../../../src/manager/quotas/index.js'
 import { checkRestoreQuota } from '../../../src/manager/quotas/restore-check.js'
 import { removeQuota, updateQuota } from '../../../src/manager/quotas/update.js'

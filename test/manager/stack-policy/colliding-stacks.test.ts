@@ -12,9 +12,9 @@ import {
   type ServiceSpec,
   VolumeCopy,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
 import { ShoalError, STACK_LABEL, seededRng } from '../../../src/common/index.js'
-import { QUOTA_RESOURCES } from '../../../src/common/quota.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
+import { QUOTA_RESOURCES } from '../../../src/common/rules/quota.js'
 import { stackOf, volumeJobId } from '../../../src/manager/objects/index.js'
 import { usageOf } from '../../../src/manager/quotas/usage.js'
 import {
@@ -23,7 +23,7 @@ import {
   ownVolumeFilter,
   stackPolicy,
 } from '../../../src/manager/stack-policy/index.js'
-import { sampleTask, volumeUses } from '../../../src/manager/volumes/uses.js'
+import { sampleTask, volumeUses } from '../../../src/manager/volume-model/uses.js'
 import { TestCluster } from '../support/cluster.js'
 import { allow, controlOf, deployerOf, type Parts, put, specOf } from './teams.js'
 

@@ -15,9 +15,9 @@ import {
 import { payloadUsers, problems } from '../../../src/api/access/filters.js'
 import { withAdminNotes } from '../../../src/api/access/remedies.js'
 import { Scope } from '../../../src/api/access/scope.js'
-import { conversionRemedy } from '../../../src/common/conversion-remedy.js'
-import { FEATURES } from '../../../src/common/features.js'
 import { STACK_LABEL } from '../../../src/common/index.js'
+import { conversionRemedy } from '../../../src/common/rules/conversion-remedy.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { GRANT_KINDS, parseGrant } from '../../../src/manager/stack-policy/grants.js'
 import {
   authorizeAdoption,

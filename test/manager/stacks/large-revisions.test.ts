@@ -2,7 +2,7 @@
 import { Readable } from 'node:stream'
 import test from 'ava'
 import { NodeRole, type ServiceSpec } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { requireStoredFeatures, retainedSpecs } from '../../../src/manager/objects/index.js'
 import { historyWarnings } from '../../../src/manager/stacks/revision-specs.js'
 import { revisionsOf } from '../../../src/manager/stacks/revisions.js'

@@ -8,7 +8,11 @@ import {
   type Task,
   TaskState,
 } from '#proto'
-import { type ConditionReason, type ServiceCondition, stateOfReason } from '../../../src/common/service-condition.js'
+import {
+  type ConditionReason,
+  type ServiceCondition,
+  stateOfReason,
+} from '../../../src/common/rules/service-condition.js'
 import { planDeployment } from '../../../src/manager/stacks/plan.js'
 import { errorOfSteps } from '../../../src/manager/stacks/steps.js'
 import { serviceSpec } from '../support/service-spec.js'

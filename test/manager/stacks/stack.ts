@@ -11,7 +11,7 @@ import {
   UpdateConfig,
   UpdateRequest,
 } from '#proto'
-import { DEPLOYMENT_STATES } from '../../../src/common/deployment.js'
+import { DEPLOYMENT_STATES } from '../../../src/common/api/deployment.js'
 import { nullLogger, runAtOnce, STACK_LABEL } from '../../../src/common/index.js'
 import { stackWriter } from '../../../src/manager/control/index.js'
 import { ServiceControl } from '../../../src/manager/control/services.js'

@@ -1,6 +1,6 @@
 import test from 'ava'
 import { Cluster, MaintenanceState, ManagerStatus, Node, NodeDescription, NodeRole, UnfinalizedUpgrade } from '#proto'
-import { FEATURES, releaseOf } from '../../../src/common/features.js'
+import { FEATURES, releaseOf } from '../../../src/common/rules/features.js'
 import type { ReadView } from '../../../src/manager/store/index.js'
 import { requiredRaftFormat } from '../../../src/manager/store/raft-format.js'
 

@@ -14,8 +14,8 @@ import {
   TaskStatus,
   UnfinalizedUpgrade,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
 import { intBetween, seededRng, systemClock } from '../../../src/common/index.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { createStore } from '../../../src/manager/index.js'
 import { MemoryLog } from '../memory-log.js'
 

@@ -1,5 +1,5 @@
 import { ContainerSpec, Mount, MountType, ServiceMode, ServiceSpec, TaskSpec } from '#proto'
-import { STACK_LABEL } from '../../../src/common/stack-label.js'
+import { STACK_LABEL } from '../../../src/common/rules/stack-label.js'
 
 export interface ServiceOptions {
   readonly image?: string

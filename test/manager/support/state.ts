@@ -34,7 +34,7 @@ import {
   VolumeStandby,
   VolumeState,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { addMs, timestamp } from '../../../src/manager/objects/index.js'
 import type { Kind, Tables, Transaction } from '../../../src/manager/store/contract.js'
 import { type ServiceOptions, serviceSpec } from './service-spec.js'

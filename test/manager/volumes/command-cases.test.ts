@@ -14,12 +14,14 @@ import {
 } from '#proto'
 import { millis } from '../../../src/manager/objects/index.js'
 import type { Transaction } from '../../../src/manager/store/index.js'
+import { switchToStagedCopy } from '../../../src/manager/volume-model/homes.js'
+import { findVolume, volumeName } from '../../../src/manager/volume-model/lookup.js'
+import { failoverText } from '../../../src/manager/volume-model/standby-state.js'
 import { adoptVolume } from '../../../src/manager/volumes/adopt.js'
 import { beginMove } from '../../../src/manager/volumes/begin-move.js'
 import { abandonVolume, cancelMove, removeVolume } from '../../../src/manager/volumes/commands.js'
-import { findVolume, switchToStagedCopy, volumeName, volumes } from '../../../src/manager/volumes/index.js'
+import { volumes } from '../../../src/manager/volumes/index.js'
 import { failOver } from '../../../src/manager/volumes/promote-standby.js'
-import { failoverText } from '../../../src/manager/volumes/standby-state.js'
 import type { ServiceOptions } from '../support/service-spec.js'
 import {
   abandoned,

@@ -14,7 +14,7 @@ import {
   UpdateQuotaRequest,
 } from '#proto'
 import { STACK_LABEL } from '../../../src/common/index.js'
-import { volumeObject } from '../../../src/manager/volumes/index.js'
+import { volumeObject } from '../../../src/manager/volume-model/lookup.js'
 import {
   create,
   deployer,

@@ -25,15 +25,16 @@ import {
   VolumeCopy,
   VolumeRequest,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { ClusterControl } from '../../../src/manager/control/clusters.js'
 import { explainService } from '../../../src/manager/explain/explain.js'
 import { ADMISSIONS } from '../../../src/manager/features.js'
 import { isWanted } from '../../../src/manager/objects/index.js'
+import { switchToStagedCopy } from '../../../src/manager/volume-model/homes.js'
+import { findVolume } from '../../../src/manager/volume-model/lookup.js'
 import { adoptVolume } from '../../../src/manager/volumes/adopt.js'
 import { beginMove } from '../../../src/manager/volumes/begin-move.js'
 import { abandonVolume, requireNoHomesOn } from '../../../src/manager/volumes/commands.js'
-import { findVolume, switchToStagedCopy } from '../../../src/manager/volumes/index.js'
 import { volumeProblems } from '../../../src/manager/volumes/problems.js'
 import {
   checkVolumeMounts,

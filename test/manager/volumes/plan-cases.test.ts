@@ -14,11 +14,12 @@ import {
   VolumeTransfer,
 } from '#proto'
 import type { Transaction } from '../../../src/manager/store/index.js'
-import { groupConstraints } from '../../../src/manager/volumes/group-checks.js'
-import { findVolume, VolumeIndex, volumeName } from '../../../src/manager/volumes/index.js'
-import { VolumePlacement } from '../../../src/manager/volumes/placement.js'
+import { groupConstraints } from '../../../src/manager/volume-model/group-constraints.js'
+import { findVolume, volumeName } from '../../../src/manager/volume-model/lookup.js'
+import { VolumePlacement } from '../../../src/manager/volume-model/placement.js'
+import { inheritedLocation } from '../../../src/manager/volume-model/policy.js'
+import { VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
 import { planVolumes } from '../../../src/manager/volumes/plan.js'
-import { inheritedLocation } from '../../../src/manager/volumes/policy.js'
 import { planStandbys } from '../../../src/manager/volumes/standby-plan.js'
 import { type ServiceOptions, serviceSpec } from '../support/service-spec.js'
 import {

@@ -9,7 +9,8 @@ import {
   VolumeOrigin,
   VolumeStandby,
 } from '#proto'
-import { listVolumes, volumes } from '../../../src/manager/volumes/index.js'
+import { listVolumes } from '../../../src/manager/volume-model/listing.js'
+import { volumes } from '../../../src/manager/volumes/index.js'
 import { standbyProblems } from '../../../src/manager/volumes/standby-problems.js'
 import {
   abandoned,

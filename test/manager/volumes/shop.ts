@@ -9,8 +9,9 @@ import {
   type ServiceSpec,
   VolumeRequest,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
-import { findVolume, memberNames, standbyState, volumeName } from '../../../src/manager/volumes/index.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
+import { findVolume, memberNames, volumeName } from '../../../src/manager/volume-model/lookup.js'
+import { standbyState } from '../../../src/manager/volume-model/standby-state.js'
 import {
   create,
   removeService,

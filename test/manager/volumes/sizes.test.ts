@@ -11,15 +11,15 @@ import {
   VolumeSize,
   VolumeStandby,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { isDirty } from '../../../src/manager/objects/index.js'
+import { saveVolume, withNewCopy } from '../../../src/manager/volume-model/homes.js'
+import { findVolume } from '../../../src/manager/volume-model/lookup.js'
+import { wantedSizeBytes } from '../../../src/manager/volume-model/sizes.js'
+import { VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
 import { beginMove } from '../../../src/manager/volumes/begin-move.js'
-import { saveVolume, withNewCopy } from '../../../src/manager/volumes/homes.js'
-import { findVolume } from '../../../src/manager/volumes/index.js'
 import { volumeProblems } from '../../../src/manager/volumes/problems.js'
 import { checkSizeLabels, sizeProblems, sizeWarnings } from '../../../src/manager/volumes/size-checks.js'
-import { wantedSizeBytes } from '../../../src/manager/volumes/sizes.js'
-import { VolumeIndex } from '../../../src/manager/volumes/volume-index.js'
 import { RUNS, startCluster } from '../support/cluster.js'
 
 const GIB = 1024 ** 3

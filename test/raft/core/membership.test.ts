@@ -1,6 +1,12 @@
 import test from 'ava'
 import { seededRng } from '../../../src/common/index.js'
-import { enterJoint, isRefusal, leaveJoint, type Membership, simpleChange } from '../../../src/raft/core/confchange.js'
+import {
+  enterJoint,
+  isRefusal,
+  leaveJoint,
+  simpleChange,
+  type TrackedConfig,
+} from '../../../src/raft/core/confchange.js'
 import type { ConfChange, ConfState } from '../../../src/raft/core/index.js'
 import {
   CoreAssertionError,
@@ -306,18 +312,18 @@ test('TestConfChangeQuick: joint then leave is the same as the steps one by one,
   const rng = seededRng(42)
   const pick = (n: number): number => Math.floor(rng.random() * n)
   const context = { lastIndex: 10, newInflights: () => new Inflights(10, 0) }
-  const good = (r: ReturnType<typeof leaveJoint>): Membership => {
+  const good = (r: ReturnType<typeof leaveJoint>): TrackedConfig => {
     if (isRefusal(r)) throw new Error(r.error)
     return r
   }
-  const shape = (m: Membership) => [
+  const shape = (m: TrackedConfig) => [
     m.config,
     [...m.progress].sort(([a], [b]) => a - b).map(([id, pr]) => [id, pr.isLearner, pr.match, pr.next]),
   ]
   let compared = 0
   for (let round = 0; round < 1000; round++) {
     const list = (n: number): string[] => Array.from({ length: n }, () => 'vlru'[pick(4)]! + (1 + pick(9)))
-    const empty: Membership = { config: confState([]), progress: new Map() }
+    const empty: TrackedConfig = { config: confState([]), progress: new Map() }
     let start = good(simpleChange(empty, context, change('v1').changes))
     for (const c of list(pick(6))) {
       const next = simpleChange(start, context, change(c).changes)
@@ -353,8 +359,8 @@ test('old and new configurations of any accepted change have intersecting majori
     return out
   }
   for (let round = 0; round < 200; round++) {
-    let at: Membership = { config: confState([]), progress: new Map() }
-    at = simpleChange(at, context, change('v1').changes) as Membership
+    let at: TrackedConfig = { config: confState([]), progress: new Map() }
+    at = simpleChange(at, context, change('v1').changes) as TrackedConfig
     for (let i = 0; i < 6; i++) {
       const next = simpleChange(
         at,

@@ -3,8 +3,8 @@ import {
   enterJoint,
   isRefusal,
   type leaveJoint,
-  type Membership,
   simpleChange,
+  type TrackedConfig,
 } from '../../../src/raft/core/confchange.js'
 import {
   type ConfChangeSingle,
@@ -34,7 +34,7 @@ export function parseChanges(text: string): ConfChangeSingle[] {
 
 /** The kind `confchange`: one membership a file, changed by each directive. */
 export function newConfChangeRunner(): (d: Directive) => string {
-  let at: Membership = { config: EMPTY_CONFIG, progress: new Map() }
+  let at: TrackedConfig = { config: EMPTY_CONFIG, progress: new Map() }
   let lastIndex = 0
   return (d) => {
     const context = { lastIndex, newInflights: () => new Inflights(10, 0) }

@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs'
 import test, { type ExecutionContext } from 'ava'
-import { FEATURES } from '../../../src/manager/features.js'
+import { MANAGER_FEATURES } from '../../../src/manager/features.js'
 import { ACTIONS, FAULTS } from '../../integration/operations/generator.js'
 import { testSeed } from '../../support/seed.js'
 import type { Scenario } from './contract.js'
@@ -28,7 +28,7 @@ async function passes(t: ExecutionContext, scenario: Scenario): Promise<Result> 
 test('every feature of the manager has actions', (t) => {
   const covered = WORKLOADS.flatMap((workload) => (workload.actions.length > 0 && workload.features) || [])
   t.deepEqual(
-    FEATURES.map(([name]) => name).filter((name) => !covered.includes(name)),
+    MANAGER_FEATURES.map(([name]) => name).filter((name) => !covered.includes(name)),
     [],
   )
 })

@@ -16,7 +16,7 @@ import {
   UserRole,
 } from '#proto'
 import { notFound, runAtOnce } from '../../../src/common/index.js'
-import type { ServiceCondition } from '../../../src/common/service-condition.js'
+import type { ServiceCondition } from '../../../src/common/rules/service-condition.js'
 import { isDeploying, serviceCondition } from '../../../src/manager/objects/index.js'
 import { pick } from '../../integration/operations/generator.js'
 import { annotations, type ServiceOptions, serviceSpec } from '../../manager/support/service-spec.js'

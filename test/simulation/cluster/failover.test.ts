@@ -1,7 +1,7 @@
 // The table "Failures" of docs/reference/failover.md.
 import test, { type ExecutionContext } from 'ava'
 import { HostOptions, ProtectionState, VolumeCopy } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { isLostNode } from '../../../src/manager/objects/index.js'
 import { problemKey } from '../../../src/manager/problems/problem-key.js'
 import { createService, type ServiceOptions, updateService } from './commands.js'

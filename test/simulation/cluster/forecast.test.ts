@@ -1,6 +1,6 @@
 import test from 'ava'
 import { UpdateConfig, UpdateOrder } from '#proto'
-import type { Impact } from '../../../src/common/forecast.js'
+import type { Impact } from '../../../src/common/api/forecast.js'
 import { annotations, createService, removeService, updateService } from './commands.js'
 import { distribute, reserving } from './forecast/generate.js'
 import { brokenPromises, runTrial, type Trial } from './forecast/trial.js'

@@ -1,5 +1,5 @@
 import test from 'ava'
-import { findVolume } from '../../../src/manager/volumes/index.js'
+import { findVolume } from '../../../src/manager/volume-model/lookup.js'
 import { runStep, simulate } from './run.js'
 import { application } from './workloads/application.js'
 import { groups } from './workloads/groups.js'

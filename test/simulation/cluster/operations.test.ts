@@ -10,14 +10,14 @@ import {
   StepPhase,
   VolumeRequest,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { alertOf } from '../../../src/manager/alerts/state.js'
 import { listOperations, managersSupport, type Operation } from '../../../src/manager/objects/index.js'
-import { unavailability } from '../../../src/manager/volumes/availability.js'
+import { unavailability } from '../../../src/manager/volume-model/availability.js'
+import { listVolumes } from '../../../src/manager/volume-model/listing.js'
+import { VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
 import { requireNoHomesOn } from '../../../src/manager/volumes/commands.js'
-import { listVolumes } from '../../../src/manager/volumes/listing.js'
 import { volumeProblems } from '../../../src/manager/volumes/problems.js'
-import { VolumeIndex } from '../../../src/manager/volumes/volume-index.js'
 import { untilAvailable, updateNode, updateService } from './commands.js'
 import type { Host } from './model/host.js'
 import { simulate } from './run.js'

@@ -132,14 +132,14 @@ export const PLANTS: Readonly<Record<string, Plant>> = {
     bug: "a standby does not check its snapshot's age",
     check: 'failover-loss',
     steps: ['update armed writer', 'home loss with stale standby'],
-    file: 'common/failover-loss.js',
+    file: 'common/rules/failover-loss.js',
     replace: ['lossMs <= limitMs', 'BUG || $&'],
   },
   armedIsProtected: {
     bug: 'an armed volume counts as protected at any age',
     check: 'protected',
     steps: ['update armed writer', 'home loss with full volume'],
-    file: 'common/failover-loss.js',
+    file: 'common/rules/failover-loss.js',
     replace: ['lossRefusal(lossBoundMs(ageMs), limitMs)', "(BUG ? '' : $&)"],
   },
   earlierGrant: {

@@ -12,11 +12,11 @@ import {
   StoreSnapshot,
   type Volume,
 } from '#proto'
-import { isRestorePending } from '../../../src/common/move-kind.js'
-import { STACK_LABEL } from '../../../src/common/stack-label.js'
+import { isRestorePending } from '../../../src/common/rules/move-kind.js'
+import { STACK_LABEL } from '../../../src/common/rules/stack-label.js'
 import { restoredState } from '../../../src/manager/backups/swarm-restore.js'
-import { findVolume } from '../../../src/manager/volumes/index.js'
-import { pointReport, pointsOf } from '../../../src/manager/volumes/restore-points.js'
+import { findVolume } from '../../../src/manager/volume-model/lookup.js'
+import { pointReport, pointsOf } from '../../../src/manager/volume-model/restore-points.js'
 import { deployStack, imageOf, serviceSpec, updateService, withImage } from './commands.js'
 import { Snapshots } from './model/snapshots.js'
 import { simulate } from './run.js'

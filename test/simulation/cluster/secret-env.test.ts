@@ -1,6 +1,6 @@
 import test from 'ava'
 import { FileTarget, SecretSpec } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { create, untilAvailable, updateService } from './commands.js'
 import { runScript, ScriptedCluster } from './scripted-cluster.js'
 

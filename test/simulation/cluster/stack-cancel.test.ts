@@ -1,6 +1,6 @@
 import test from 'ava'
 import { DeployedService, DeploymentOptions, DeployRequest, StepDependency } from '#proto'
-import { DEPLOYMENT_STATES } from '../../../src/common/deployment.js'
+import { DEPLOYMENT_STATES } from '../../../src/common/api/deployment.js'
 import { imageOf, serviceSpec } from './commands.js'
 import { simulate } from './run.js'
 import type { Simulation } from './simulation.js'

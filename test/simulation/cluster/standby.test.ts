@@ -8,7 +8,7 @@ import {
   UpdateOrder,
   VolumeRequest,
 } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import {
   createService,
   removeService,

@@ -1,5 +1,5 @@
 import { NodeAvailability, NodeState, TaskState, UpdateState } from '#proto'
-import { DEPLOYMENT_STATES } from '../../../src/common/deployment.js'
+import { DEPLOYMENT_STATES } from '../../../src/common/api/deployment.js'
 import type { StoreEvent } from '../../../src/manager/store/index.js'
 
 const nameIn = (values: object, value: number | undefined): string =>

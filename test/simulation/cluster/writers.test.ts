@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava'
 import { DeploymentState, MoveVolumeRequest, type ServiceSpec, UpdateConfig, UpdateOrder, UpdateState } from '#proto'
-import { FEATURES } from '../../../src/common/features.js'
+import { FEATURES } from '../../../src/common/rules/features.js'
 import { explainService } from '../../../src/manager/explain/explain.js'
 import {
   conditionOf,

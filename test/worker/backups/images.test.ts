@@ -10,8 +10,8 @@ import {
   StageVolumeOperation,
   VerifyOperation,
 } from '#proto'
-import { imageKey } from '../../../src/common/backup-images.js'
 import { systemClock } from '../../../src/common/index.js'
+import { imageKey } from '../../../src/common/rules/backup-images.js'
 import { backUpImages, restoreImages } from '../../../src/worker/backups/backup-images.js'
 import { DUMP_FILE, type OperationContext } from '../../../src/worker/backups/backup-volume.js'
 import { ImageArchives } from '../../../src/worker/backups/image-archives.js'

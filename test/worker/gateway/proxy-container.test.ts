@@ -1,7 +1,7 @@
 import test from 'ava'
 import { GatewayAssignment, Network } from '#proto'
-import { GATEWAY_NAME } from '../../../src/common/gateway.js'
 import { notFound, nullLogger } from '../../../src/common/index.js'
+import { GATEWAY_NAME } from '../../../src/common/rules/gateway.js'
 import type { CreateContainerBody, Engine } from '../../../src/engine/index.js'
 import { ProxyContainer } from '../../../src/worker/gateway/proxy-container.js'
 

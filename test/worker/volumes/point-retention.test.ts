@@ -1,5 +1,5 @@
 import test from 'ava'
-import { checkRestorePointsLabel, pointRetentionMs } from '../../../src/common/restore-points.js'
+import { checkRestorePointsLabel, pointRetentionMs } from '../../../src/common/rules/restore-points.js'
 import type { PointRecord } from '../../../src/runtime/index.js'
 import {
   expiredPoints,

@@ -1,4 +1,4 @@
-import type { CallOptions } from '../../../common/engine-client.js'
+import type { CallOptions } from '../../../common/api/engine-client.js'
 import { deployedSpec, type Service, type ServiceSpec, specChanges } from '../../../compose/stack/index.js'
 import { type Api, ApiError } from '../../api.js'
 import { Poller } from '../../polling.js'

@@ -1,7 +1,7 @@
 // Follows the change stream, and reconnects when the server goes away.
 import { printableJson } from '../../../common/printable.js'
 import { mayChange } from '../../permissions.js'
-import type { ChangeMessage, Session, UserView } from '../../protocol.js'
+import type { ChangeMessage, DashboardSession, UserView } from '../../protocol.js'
 import { ApiError, loadToken, openSocket, request } from './api.js'
 import { applyChange, type Cluster, EMPTY_CLUSTER, hasLostQuorum } from './cluster.js'
 import { Store, useStore } from './store.js'
@@ -12,7 +12,7 @@ const RETRY_MAX_MS = 3000
 export type ConnectionState = 'connecting' | 'connected' | 'disconnected' | 'no-token' | 'wrong-token'
 
 export const connectionStore = new Store<ConnectionState>('connecting')
-export const sessionStore = new Store<Session>({ engine: '', isReadOnly: true })
+export const sessionStore = new Store<DashboardSession>({ engine: '', isReadOnly: true })
 /** It has no rights until the server has sent the user. */
 export const userStore = new Store<UserView>({ name: '', role: 'viewer', stacks: [] })
 export const clusterStore = new Store<Cluster>(EMPTY_CLUSTER)
@@ -49,7 +49,7 @@ export async function followChanges(): Promise<void> {
   for (let delayMs = RETRY_MIN_MS; ; delayMs = Math.min(delayMs * 2, RETRY_MAX_MS)) {
     try {
       // A WebSocket does not tell why it was refused; this request does.
-      sessionStore.set(await request<Session>('/session'))
+      sessionStore.set(await request<DashboardSession>('/session'))
       await readChanges()
     } catch (e) {
       if (e instanceof ApiError && (e.status === 401 || e.status === 403)) return connectionStore.set('wrong-token')

@@ -1,17 +1,17 @@
+import type { TimelineEntryJson } from '../../../common/api/timeline.js'
 import {
   groupIntoIncidents,
-  type IncidentMember,
+  type IncidentItem,
   type IncidentOf,
   NO_ACTION_NEEDED,
   outageText,
   problemsByAdvice,
-} from '../../../common/incidents.js'
-import type { TimelineEntryJson } from '../../../common/timeline.js'
+} from '../../../common/rules/incidents.js'
 import type { ProblemView } from '../../protocol.js'
 
 const SHOWN_ACTIONS_MAX = 4
 
-export type IncidentView = IncidentOf<ProblemView & IncidentMember>
+export type IncidentView = IncidentOf<ProblemView & IncidentItem>
 
 /** With an older engine, each problem is an incident. */
 export const incidentsOf = (problems: readonly ProblemView[]): IncidentView[] =>

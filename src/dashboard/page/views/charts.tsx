@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks'
 import UPlot from 'uplot'
-import type { TimelineEntryJson } from '../../../common/timeline.js'
+import type { TimelineEntryJson } from '../../../common/api/timeline.js'
 import { clockTime, shortDayText } from '../format.js'
 import { useStore } from '../state/store.js'
 import { themeStore } from '../state/theme.js'

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import { type DomainJson, domainStatus } from '../../../common/domain-status.js'
+import { type DomainJson, domainStatus } from '../../../common/rules/domain-status.js'
 import { Empty, Facts, NotFound, Page, Result } from '../components/layout.js'
 import { Table } from '../components/table.js'
 import { Badge, Link, Time } from '../components/values.js'

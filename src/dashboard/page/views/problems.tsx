@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useState } from 'preact/hooks'
-import { PROBLEMS, type ProblemDefinition } from '../../../common/problem-kinds.js'
+import { PROBLEMS, type ProblemDefinition } from '../../../common/rules/problem-kinds.js'
 import type { ProblemView } from '../../protocol.js'
 import { Icon } from '../components/icon.js'
 import { Section } from '../components/layout.js'

@@ -13,7 +13,7 @@ import { openSocket } from '../state/api.js'
 /** Pasted text is sent in messages of at most this size. */
 const INPUT_BYTES_MAX = 16_384
 
-interface Session {
+interface TerminalSession {
   readonly state: 'connecting' | 'connected' | 'closed'
   /** Why it is closed. */
   readonly reason?: string
@@ -21,7 +21,7 @@ interface Session {
 
 export function TaskTerminal({ taskId }: { taskId: string }): VNode {
   const screen = useRef<HTMLDivElement>(null)
-  const [session, setSession] = useState<Session>({ state: 'connecting' })
+  const [session, setSession] = useState<TerminalSession>({ state: 'connecting' })
   const [attempt, setAttempt] = useState(0)
   useEffect(() => connect(screen.current!, taskId, setSession), [taskId, attempt])
   return (
@@ -45,7 +45,7 @@ export function TaskTerminal({ taskId }: { taskId: string }): VNode {
 }
 
 /** Shows a shell of the task in `element`. Returns the function that ends it. */
-function connect(element: HTMLElement, taskId: string, onChange: (session: Session) => void): () => void {
+function connect(element: HTMLElement, taskId: string, onChange: (session: TerminalSession) => void): () => void {
   const { fontFamily, color, backgroundColor } = getComputedStyle(element.parentElement!)
   const terminal = new Terminal({
     fontFamily,

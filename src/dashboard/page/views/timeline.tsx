@@ -7,7 +7,7 @@ import {
   TIMELINE_LIMIT_MAX,
   type TimelineEntryJson,
   type TimelineJson,
-} from '../../../common/timeline.js'
+} from '../../../common/api/timeline.js'
 import { Button, Filter, Select, ToggleGroup } from '../components/controls.js'
 import { Icon } from '../components/icon.js'
 import { Empty, Page, Result, Section } from '../components/layout.js'

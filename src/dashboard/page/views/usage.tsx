@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import type { TimelineJson } from '../../../common/timeline.js'
+import type { TimelineJson } from '../../../common/api/timeline.js'
 import { ToggleGroup } from '../components/controls.js'
 import { Empty, Result, Section } from '../components/layout.js'
 import { lazy } from '../components/lazy.js'

@@ -8,7 +8,7 @@ import {
   impactText,
   type Outcome,
   type StackForecast,
-} from '../../../common/forecast.js'
+} from '../../../common/api/forecast.js'
 import { Button } from '../components/controls.js'
 import { Notice, Page, Result, Section } from '../components/layout.js'
 import { ShowMore, Table } from '../components/table.js'

@@ -5,7 +5,7 @@ import type { Readable, Writable } from 'node:stream'
 import { unavailable } from '../../../common/errors.js'
 import { parseJson, stringifyJson } from '../../../common/exact-json.js'
 import type { HostOperations } from '../contract.js'
-import type { Session } from './operations.js'
+import type { HostSession } from './operations.js'
 
 interface Request {
   readonly id: number
@@ -24,7 +24,7 @@ const RESPONSE_MARK = 'shoal-migrate: '
 const STDERR_CHARACTERS_MAX = 4096
 
 /** Serves requests until the input ends. The caller then exits, as if it were killed: every operation can be repeated. */
-export async function serveAgent(session: Session, input: Readable, output: Writable): Promise<void> {
+export async function serveAgent(session: HostSession, input: Readable, output: Writable): Promise<void> {
   const respond = (response: Response): void => void output.write(`\n${RESPONSE_MARK}${stringifyJson(response)}\n`)
   output.on('error', () => {}) // the input ends too
   for await (const line of createInterface({ input })) {
@@ -39,7 +39,7 @@ export async function serveAgent(session: Session, input: Readable, output: Writ
 }
 
 /** The operations of another host. `start` runs its agent, at the first call. */
-export function remoteSession(start: () => ChildProcessWithoutNullStreams): Session {
+export function remoteSession(start: () => ChildProcessWithoutNullStreams): HostSession {
   const pending = new Map<number, (response: Response) => void>()
   let agent: { readonly child: ChildProcessWithoutNullStreams; readonly ended: Promise<string> } | null = null
   let lastId = 0

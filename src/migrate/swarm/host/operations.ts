@@ -19,13 +19,13 @@ export interface LocalModules {
 }
 
 /** Operations with something to release when the command ends. */
-export interface Session {
+export interface HostSession {
   readonly operations: HostOperations
   close(): Promise<void>
 }
 
 /** The operations on the host of this process. */
-export function localSession({ clock, api, layerTool }: LocalModules): Session {
+export function localSession({ clock, api, layerTool }: LocalModules): HostSession {
   const shoal = new EngineApi({ request: requestEngine }, 'shoal')
   const daemons = new Daemons({ clock, shoal })
   const copier = new VolumeCopier({ clock, shoal, layerTool })

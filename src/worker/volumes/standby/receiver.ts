@@ -1,7 +1,7 @@
 import type { Volume } from '#proto'
 import { type Clock, isKind, Mutex, ShoalError, standbyIntervalMs, type Timer } from '../../../common/index.js'
 import type { Logger } from '../../../common/log.js'
-import { isGroup } from '../../../common/volume-kind.js'
+import { isGroup } from '../../../common/rules/volume-kind.js'
 import type { VolumeCopies } from '../../../runtime/index.js'
 import { RECEIVE_FAILURES_MAX, RETRY_MS, SNAPSHOT_RETRY_MS } from '../options.js'
 import { identityOf, nameOf, type VolumeState } from '../volume-state.js'

@@ -1,5 +1,4 @@
 import { VolumeState as CreationState, StandbyStatus, type Volume } from '#proto'
-import { expectedRefusal } from '../../../common/failover-loss.js'
 import {
   failoverMaxLossMs,
   standbyAgeMaxMs,
@@ -7,6 +6,7 @@ import {
   type Timer,
   unavailable,
 } from '../../../common/index.js'
+import { expectedRefusal } from '../../../common/rules/failover-loss.js'
 import { nameOf } from '../volume-state.js'
 import { type StandbyImageModules, StandbyImages } from './images.js'
 import { type ReceiverModules, SnapshotReceiver } from './receiver.js'

@@ -12,7 +12,7 @@ import {
 import { followRuns } from '../../../../src/api/backup-progress.js'
 import { retiredCopies } from '../../../../src/api/routes/volume-files.js'
 import { type Clock, newObjectId, ShoalError } from '../../../../src/common/index.js'
-import { STACK_LABEL } from '../../../../src/common/stack-label.js'
+import { STACK_LABEL } from '../../../../src/common/rules/stack-label.js'
 import { listVolumes, prepareRebuild } from '../../../../src/manager/index.js'
 import { isLostNode } from '../../../../src/manager/objects/index.js'
 import { Batch, type BatchObserver, type Failure } from '../../../integration/copies/batch.js'

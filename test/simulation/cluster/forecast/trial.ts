@@ -1,6 +1,6 @@
 // Asks for a forecast, switches the hosts off, and compares. What has happened is read from the containers alone.
 import { MountType, type Service } from '#proto'
-import { type FailureForecast, type Impact, impactText, survives } from '../../../../src/common/forecast.js'
+import { type FailureForecast, type Impact, impactText, survives } from '../../../../src/common/api/forecast.js'
 import { intBetween, type Rng, seededRng } from '../../../../src/common/index.js'
 import { stackOf } from '../../../../src/manager/objects/index.js'
 import { pick, shuffled } from '../../../integration/operations/generator.js'

@@ -7,7 +7,6 @@ import {
   BackupSnapshot,
   type RepositoryFinding,
 } from '#proto'
-import { sequenceOf } from '../../../../src/common/backup-sequence.js'
 import { readMessages, writeMessage } from '../../../../src/common/grpc/messages.js'
 import {
   conflict,
@@ -18,6 +17,7 @@ import {
   unavailable,
   unimplemented,
 } from '../../../../src/common/index.js'
+import { sequenceOf } from '../../../../src/common/rules/backup-sequence.js'
 import { checkedBackup } from '../../../../src/worker/backups/checked-backup.js'
 import { retentionOf } from '../../../../src/worker/backups/commit-backup.js'
 import { repairRepository } from '../../../../src/worker/backups/repair-repository.js'

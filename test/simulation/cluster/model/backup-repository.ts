@@ -1,6 +1,6 @@
 import { BackupDamage, type BackupRepository, type RepositoryFinding } from '#proto'
-import { shortSnapshotId, withReadError } from '../../../../src/common/backup-damage.js'
 import { notFound } from '../../../../src/common/index.js'
+import { shortSnapshotId, withReadError } from '../../../../src/common/rules/backup-damage.js'
 import type { Repository } from '../../../../src/worker/backups/repository.js'
 import { repositoryDamaged } from '../../../../src/worker/backups/restic-errors.js'
 import type { StoredBackup } from './backup-node.js'

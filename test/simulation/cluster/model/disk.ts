@@ -1,6 +1,6 @@
 import { Emitter, STANDBY_LABEL } from '../../../../src/common/index.js'
-import { RESTORE_POINTS_LABEL } from '../../../../src/common/restore-points.js'
-import { retiredCopyId } from '../../../../src/common/retired-copy.js'
+import { RESTORE_POINTS_LABEL } from '../../../../src/common/rules/restore-points.js'
+import { retiredCopyId } from '../../../../src/common/rules/retired-copy.js'
 import type { InactiveCopy, VolumeCopies, VolumeRecord } from '../../../../src/runtime/index.js'
 
 /** The contents of all directories of all hosts, by path. A copy keeps its path when it changes its state. */

@@ -1,6 +1,6 @@
 // shoal-lease, its records, and the fences in the kernel. test/worker/failover/lease-process.test.ts tests the real ones.
 import { Emitter, intBetween } from '../../../../src/common/index.js'
-import { LEASE_MS } from '../../../../src/common/volume-failover.js'
+import { LEASE_MS } from '../../../../src/common/rules/volume-failover.js'
 import type {
   FenceRecord,
   GrantRecord,

@@ -9,7 +9,7 @@ import {
   UpdateFailureAction,
   UpdateOrder,
 } from '#proto'
-import { writersOf } from '../../../../src/common/volume-writers.js'
+import { writersOf } from '../../../../src/common/rules/volume-writers.js'
 import { checkReads, checkRestores } from '../../../integration/operations/data-checks.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { VOLUMES } from '../../../integration/operations/observations.js'

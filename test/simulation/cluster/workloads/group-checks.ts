@@ -1,7 +1,7 @@
 // What has to hold for the members of groups. The check `data` finds any loss that these do not allow.
 import type { Volume } from '#proto'
 import { equal } from '../../../../src/manager/objects/index.js'
-import { memberNames, volumeName } from '../../../../src/manager/volumes/index.js'
+import { memberNames, volumeName } from '../../../../src/manager/volume-model/lookup.js'
 import { isDurable, type Write } from '../../../integration/operations/observations.js'
 import type { Check } from '../contract.js'
 import type { Container } from '../model/executor.js'

@@ -1,16 +1,11 @@
 // An application whose volumes join and leave two groups: "safe" fails over automatically, and "plain" has no size.
 import { CopyState, MoveVolumeRequest, NodeAvailability, Placement, type Volume, VolumeRequest } from '#proto'
 import { conflict, intBetween, ShoalError } from '../../../../src/common/index.js'
-import { labelledGroup } from '../../../../src/common/volume-group.js'
+import { labelledGroup } from '../../../../src/common/rules/volume-group.js'
 import { isLostNode } from '../../../../src/manager/objects/index.js'
-import { groupChange } from '../../../../src/manager/volumes/groups.js'
-import {
-  findVolume,
-  memberNames,
-  VolumeIndex,
-  volumeName,
-  volumeObject,
-} from '../../../../src/manager/volumes/index.js'
+import { groupChange } from '../../../../src/manager/volume-model/groups.js'
+import { findVolume, memberNames, volumeName, volumeObject } from '../../../../src/manager/volume-model/lookup.js'
+import { VolumeIndex } from '../../../../src/manager/volume-model/volume-index.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { createService, expectEffect, serviceSpec, untilAvailable, updateNode, updateService } from '../commands.js'
 import type { Action, StepContext, Workload } from '../contract.js'

@@ -2,7 +2,7 @@
 import { FailoverVolumeRequest, MoveVolumeRequest, type Volume } from '#proto'
 import { conflict } from '../../../../src/common/index.js'
 import { equal, isLostNode } from '../../../../src/manager/objects/index.js'
-import { standbyState } from '../../../../src/manager/volumes/index.js'
+import { standbyState } from '../../../../src/manager/volume-model/standby-state.js'
 import { pick } from '../../../integration/operations/generator.js'
 import { isDurable } from '../../../integration/operations/observations.js'
 import { createService, expectEffect, serviceSpec, untilAvailable, updateService } from '../commands.js'

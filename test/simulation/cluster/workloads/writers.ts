@@ -1,6 +1,6 @@
 // A stack with a volume for one writer, whose service is renamed, and a shared volume with start-first releases.
 import { type ServiceSpec, UpdateConfig, UpdateOrder } from '#proto'
-import { writersOf } from '../../../../src/common/volume-writers.js'
+import { writersOf } from '../../../../src/common/rules/volume-writers.js'
 import { equal, isInvalidNode, isRunning, isWanted } from '../../../../src/manager/objects/index.js'
 import type { StoreEvent } from '../../../../src/manager/store/index.js'
 import { pick } from '../../../integration/operations/generator.js'

@@ -1,0 +1,97 @@
+// Deployments of stacks, as the API serves them (docs/api.md, "Deployments").
+import { invalid } from '../errors.js'
+import type { ConditionJson } from '../rules/service-condition.js'
+import { binarySize } from '../size.js'
+
+/** The size of a deployment's request. */
+export interface DeploymentSize {
+  readonly services: number
+  /** Networks, secrets and configs. */
+  readonly resources: number
+  readonly bytes?: number
+}
+
+/** docs/reference/sizes.md, "Limits". */
+export const DEPLOYMENT_LIMITS = { services: 10_000, resources: 10_000, bytes: 128 * 1024 * 1024 } as const
+/** How many objects one deploy of a deployer may create or change. Each is compared with all services. */
+const DEPLOYER_OBJECTS_MAX = 2000
+
+/** @throws invalid `tooManyObjects` if a deployer's deploy creates or changes too many objects */
+export function checkDeployerObjects(count: number): void {
+  if (count > DEPLOYER_OBJECTS_MAX)
+    throw invalid('tooManyObjects', `a deployer's stack can have at most ${DEPLOYER_OBJECTS_MAX} objects: split it`)
+}
+
+/** A deployment above these needs the feature "large-stacks". */
+export const LIMITS_OF_0_3_0 = { services: 1000, resources: 5000, bytes: 8 * 1024 * 1024 } as const
+
+/** How long the leader may take to accept a deployment above those, in ms. */
+export const LARGE_ACCEPT_TIMEOUT_MS = 15 * 60_000
+/** How long a deployment waits for a service that is blocked, in ms. A node may be about to return. */
+export const BLOCKED_TIMEOUT_MS = 30_000
+
+/** These three lists are in the order of the enums in proto/stacks.proto. */
+export const DEPLOYMENT_STATES = [
+  'running',
+  'rolling_back',
+  'succeeded',
+  'failed',
+  'rolled_back',
+  'rollback_failed',
+  'superseded',
+  'cancelled',
+] as const
+export const STEP_ACTIONS = ['keep', 'create', 'update', 'replace', 'remove'] as const
+export const STEP_STATES = ['pending', 'releasing', 'applied', 'converged', 'failed', 'skipped'] as const
+
+export interface DeploymentJson {
+  readonly ID: string
+  readonly CreatedAt: string | undefined
+  readonly Author: string
+  readonly State: (typeof DEPLOYMENT_STATES)[number]
+  readonly Error: string
+  readonly RollbackError: string
+  /** Of a rollback with data. `ID` is also that of the restore point with the replaced data. */
+  readonly DataRestore?: { readonly ID: string; readonly Volumes: readonly string[]; readonly Complete: boolean }
+  /** Once it has ended: the revision to which a rollback with data would undo it, if there is one. Not in a list. */
+  readonly DataRevision?: number
+  /** Not in a list. */
+  readonly Services?: readonly StepJson[]
+}
+
+export interface StepJson {
+  readonly Name: string
+  readonly Action: (typeof STEP_ACTIONS)[number]
+  readonly State: (typeof STEP_STATES)[number]
+  readonly DependsOn: readonly string[]
+  readonly Message: string
+  readonly Condition: ConditionJson | undefined
+}
+
+/** What all managers support, beyond the deployments of 0.3.0. */
+export interface CapabilitiesJson {
+  readonly LargeDeployments: boolean
+  readonly CancelByID: boolean
+}
+
+/** Which of the limits the deployment is past; "" if none. */
+export function exceededStackLimit(
+  stack: string,
+  { services, resources, bytes = 0 }: DeploymentSize,
+  limits: Required<DeploymentSize>,
+): string {
+  const exceeded = (count: number, limit: number, what: string): string =>
+    count > limit ? `stack ${stack} has ${count} ${what}, more than the limit of ${limit}` : ''
+  if (bytes > limits.bytes)
+    return `the deploy of stack ${stack} has ${binarySize(bytes)}, more than the limit of ${binarySize(limits.bytes)}`
+  return (
+    exceeded(services, limits.services, 'services') ||
+    exceeded(resources, limits.resources, 'networks, secrets and configs')
+  )
+}
+
+/** @throws invalid `limitExceeded` */
+export function checkStackSize(stack: string, size: DeploymentSize): void {
+  const exceeded = exceededStackLimit(stack, size, DEPLOYMENT_LIMITS)
+  if (exceeded) throw invalid('limitExceeded', `${exceeded}: divide it into several stacks`)
+}

@@ -1,0 +1,112 @@
+// The response of `GET /shoal/forecast` (docs/reference/forecast.md). The dashboard's page imports this too.
+import { goDuration } from '../duration.js'
+import { versionNeededFor } from '../rules/features.js'
+
+/** The name in `common/rules/features.ts`. */
+export const FORECAST = 'forecast'
+export const NO_FORECAST = `this daemon cannot forecast the failure of a host: upgrade it to ${versionNeededFor(FORECAST)}`
+
+/** From the best to the worst. `not serving` is the state before the failure. */
+export const OUTCOMES = ['keeps serving', 'returns', 'not serving', 'needs an operator'] as const
+export type Outcome = (typeof OUTCOMES)[number]
+
+export const survives = (outcome: Outcome): boolean => outcome === 'keeps serving' || outcome === 'returns'
+
+export type ReasonKind =
+  | 'quorum'
+  | 'resources'
+  | 'constraints'
+  | 'placement'
+  | 'addresses'
+  | 'restart_policy'
+  | 'global'
+  | 'update'
+  | 'job'
+  | 'volume'
+  | 'failover'
+  | 'local_data'
+  | 'bind_mount'
+  | 'image'
+  | 'host_port'
+  | 'gateway'
+  | 'backup_target'
+  | 'replicas'
+  | 'not_serving'
+
+export interface Reason {
+  readonly Kind: ReasonKind
+  readonly Cause: string
+  /** What to do before the failure. */
+  readonly Remedy: string
+}
+
+export interface Impact {
+  readonly Outcome: Outcome
+  /** An estimate. Null if it does not return by itself. */
+  readonly DowntimeSeconds: number | null
+  /** For how long before the failure writes may be lost. Null if data stays on a failed host. */
+  readonly MaxLossSeconds: number | null
+}
+
+export interface ServiceForecast extends Impact {
+  readonly Name: string
+  /** Those that decide the outcome come first. */
+  readonly Reasons: readonly Reason[]
+}
+
+/** A stack has the worst impact of its services. */
+export interface StackForecast extends Impact {
+  readonly Name: string
+  /** `service` for one that is in no stack. */
+  readonly Type: 'stack' | 'service'
+  /** Only those with a reason. The others keep serving. */
+  readonly Services: readonly ServiceForecast[]
+}
+
+/** The failure of one node, or of several together. */
+export interface FailureForecast {
+  readonly Nodes: readonly { readonly ID: string; readonly Hostname: string }[]
+  /** Whether the managers keep their quorum, and each stack keeps serving or returns. */
+  readonly Survives: boolean
+  readonly KeepsQuorum: boolean
+  /** About the swarm itself. */
+  readonly Reasons: readonly Reason[]
+  readonly Stacks: readonly StackForecast[]
+}
+
+export interface Forecast {
+  readonly Survives: boolean
+  readonly Failures: readonly FailureForecast[]
+}
+
+/** "returns after about 1m15s; the writes of at most 2m0s are lost" */
+export function impactText({ Outcome, DowntimeSeconds, MaxLossSeconds }: Impact): string {
+  const outcome = Outcome === 'returns' ? `returns after about ${goDuration(DowntimeSeconds! * 1e9)}` : Outcome
+  if (MaxLossSeconds === null) return `${outcome}; data stays on the failed host`
+  if (MaxLossSeconds > 0) return `${outcome}; the writes of at most ${goDuration(MaxLossSeconds * 1e9)} are lost`
+  return Outcome === 'returns' ? `${outcome}; no data is lost` : outcome
+}
+
+/** "w1 fails", "w1, w2 fail together" */
+export const failureText = ({ Nodes }: Pick<FailureForecast, 'Nodes'>): string =>
+  `${Nodes.map((node) => node.Hostname).join(', ')} ${Nodes.length === 1 ? 'fails' : 'fail together'}`
+
+/** A remedy with the causes that it removes. */
+export interface RemedyGroup {
+  readonly remedy: string
+  /** By cause: the names of the services that have it. */
+  readonly causes: ReadonlyMap<string, readonly string[]>
+}
+
+/** Groups the reasons of services so that each remedy, and each of its causes, appears once. */
+export function groupByRemedy(services: readonly Pick<ServiceForecast, 'Name' | 'Reasons'>[]): RemedyGroup[] {
+  const groups = new Map<string, Map<string, string[]>>()
+  for (const { Name, Reasons } of services)
+    for (const { Cause, Remedy } of Reasons) {
+      const causes = groups.get(Remedy) ?? new Map<string, string[]>()
+      const names = causes.get(Cause) ?? []
+      names.push(Name)
+      groups.set(Remedy, causes.set(Cause, names))
+    }
+  return [...groups].map(([remedy, causes]) => ({ remedy, causes }))
+}

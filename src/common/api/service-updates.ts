@@ -1,0 +1,79 @@
+// Changes of a service's specification that the commands and the dashboard both make.
+
+import { Exit } from '../exit.js'
+import type { CallOptions, EngineClient } from './engine-client.js'
+
+/** Adds the tag `latest` to a reference without a tag or digest. */
+export const tagged = (image: string): string =>
+  image.includes('@') || image.lastIndexOf(':') > image.lastIndexOf('/') ? image : `${image}:latest`
+
+/** What the engine has resolved an image's name to. */
+export interface ImageDigest {
+  readonly digest: string
+  readonly platforms: { Architecture: string; OS: string }[]
+  /** Why it may not be the image that the registry has under the name. */
+  readonly warning: string | undefined
+  /** The registry has failed, and this is what a node has pulled earlier. */
+  readonly isCached: boolean
+  /** It was built or loaded on a node, and is in no registry. */
+  readonly isBuilt?: true
+  /** The stack that it was built for. */
+  readonly stack?: string
+  /** Set if a node that does not answer may have a later build: its name, and when this image got the name. */
+  readonly unconfirmed?: { readonly Node: string; readonly TaggedAt: string }
+}
+
+/** `headers` have the login for a private image. @throws ApiError if neither a registry nor a node has the image */
+export async function imageDigest(
+  engine: Pick<EngineClient, 'get'>,
+  name: string,
+  headers: CallOptions['headers'],
+): Promise<ImageDigest> {
+  const d = await engine.get<{
+    Descriptor: { digest: string }
+    Platforms: { architecture: string; os: string }[] | null
+    Warning?: string
+    Cached?: boolean
+    Built?: boolean
+    Stack?: string
+    Unconfirmed?: ImageDigest['unconfirmed']
+  }>(`/distribution/${name}/json`, undefined, headers)
+  return {
+    digest: d.Descriptor.digest,
+    platforms: (d.Platforms ?? []).map((p) => ({ Architecture: p.architecture, OS: p.os })),
+    warning: d.Warning,
+    isCached: d.Cached ?? false,
+    ...(d.Built && { isBuilt: true }),
+    ...(d.Stack && { stack: d.Stack }),
+    ...(d.Unconfirmed && { unconfirmed: d.Unconfirmed }),
+  }
+}
+
+/** Pins the image to its digest, so that all nodes run the same one. Falls back to the tag, with a warning. */
+export async function pinImage(
+  engine: EngineClient,
+  image: string,
+  headers?: CallOptions['headers'],
+): Promise<{ image: string; platforms: object[]; warning?: string }> {
+  if (image.includes('@')) return { image, platforms: [] }
+  const name = tagged(image)
+  try {
+    const { digest, platforms, unconfirmed, ...found } = await imageDigest(engine, name, headers)
+    const warning =
+      found.warning ??
+      (unconfirmed &&
+        `node ${unconfirmed.Node} does not answer, and may have a later build of ${name} than that of ${unconfirmed.TaggedAt}`)
+    return { image: `${name}@${digest}`, platforms, ...(warning && { warning }) }
+  } catch {
+    const warning = `image ${name} could not be accessed on a registry to record\nits digest. Each node will access ${name} independently,\npossibly leading to different nodes running different\nversions of the image.`
+    return { image: name, platforms: [], warning }
+  }
+}
+
+/** Sets the number of replicas, or of a job's completions. */
+export function scaleSpec(spec: { Mode?: unknown }, replicas: number): void {
+  const m = spec.Mode as { Replicated?: { Replicas?: number }; ReplicatedJob?: { TotalCompletions?: number } }
+  if (m.Replicated) spec.Mode = { Replicated: { Replicas: replicas } }
+  else if (m.ReplicatedJob) spec.Mode = { ReplicatedJob: { ...m.ReplicatedJob, TotalCompletions: replicas } }
+  else throw new Exit(1, 'scale can only be used with replicated or replicated-job mode')
+}

@@ -1,0 +1,65 @@
+// The options of a cluster's data path, as the daemon and the lab read them; pure.
+import { invalid } from '../errors.js'
+import { contains, isV6, parseCidr, parseIp } from '../ip.js'
+
+/** The names of the modes, in the order of DataPathMode in proto/objects.proto. */
+export const DATA_PATH_MODES = ['vxlan', 'wireguard'] as const
+export type DataPathName = (typeof DATA_PATH_MODES)[number]
+
+/** The remedy for a host without WireGuard. */
+export const INSTALL_WIREGUARD =
+  'run "apt install wireguard-tools", and "apt install wireguard-go" if the kernel has no WireGuard'
+
+/** The packet size that every IPv4 host accepts (RFC 791), and the largest that IPv4 has. */
+const MTU_MIN = 576
+const MTU_MAX = 65535
+
+/** @throws invalid `badDataPath` */
+export function parseDataPathName(text: string): DataPathName {
+  const name = DATA_PATH_MODES.find((mode) => mode === text.toLowerCase())
+  if (!name) throw invalid('badDataPath', `invalid data path ${JSON.stringify(text)}: use vxlan or wireguard`)
+  return name
+}
+
+/** @throws invalid `badDataPathMtu` */
+export function parseDataPathMtu(value: string | number): number {
+  const mtu = /^\d+$/.test(String(value)) ? Number(value) : 0
+  if (mtu < MTU_MIN || mtu > MTU_MAX)
+    throw invalid('badDataPathMtu', `invalid data path MTU ${value}: use a whole number from ${MTU_MIN} to ${MTU_MAX}`)
+  return mtu
+}
+
+/** Private, shared (RFC 6598), loopback, link-local and benchmark (RFC 2544) addresses. */
+const NOT_PUBLIC = [
+  '10.0.0.0/8',
+  '100.64.0.0/10',
+  '127.0.0.0/8',
+  '169.254.0.0/16',
+  '172.16.0.0/12',
+  '192.168.0.0/16',
+  '198.18.0.0/15',
+  '::1/128',
+  'fc00::/7',
+  'fe80::/10',
+]
+
+/** Whether traffic to this IP address may cross the internet. */
+export function isPublicAddress(address: string): boolean {
+  const ip = parseIp(address)
+  return ip !== null && !NOT_PUBLIC.some((block) => contains(parseCidr(block)!, ip))
+}
+
+/** Unspecified, multicast and reserved addresses. Of IPv6 also ::1, and link-local ones, which need an interface. */
+const UNUSABLE = ['0.0.0.0/8', '224.0.0.0/3', '::/64', 'fe80::/10', 'ff00::/8'].map((block) => parseCidr(block)!)
+
+/** Whether the text is an IP address that VXLAN and WireGuard packets can be sent to. */
+export function isDataPathAddress(address: string): boolean {
+  const ip = parseIp(address)
+  return ip !== null && !UNUSABLE.some((block) => contains(block, ip))
+}
+
+/** Nodes exchange overlay traffic only if their data path addresses have the same family. */
+export const addressFamily = (address: string): 'IPv4' | 'IPv6' => (isV6(address) ? 'IPv6' : 'IPv4')
+
+/** The command that gives a node another data path address. */
+export const CHANGE_DATA_PATH_ADDRESS = 'shoal node update --data-path-addr ADDRESS self'

@@ -1,0 +1,58 @@
+// The syntax of a route in the label shoal.domain.
+import { domainToASCII } from 'node:url'
+import { invalid, type ShoalError } from '../errors.js'
+import { printable } from '../printable.js'
+import { DOMAIN_LABEL } from './domain-labels.js'
+
+const DNS_LABEL = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/
+const PATH_SEGMENT = /^(?!\.\.?$)[A-Za-z0-9._~-]+$/
+export const PATH_LENGTH_MAX = 255
+const DEFAULT_PORT = 80
+
+/** A user's text as part of a message. */
+export const quoted = (text: string): string => `"${printable(text, 100)}"`
+
+export const badLabel = (label: string, why: string): ShoalError =>
+  invalid('badLabel', `label ${printable(label, 100)}: ${why}`, { label })
+
+/** Parses NAME[/PATH][:PORT]. @throws invalid `badLabel` */
+export function parseRoute(text: string): { readonly name: string; readonly path: string; readonly port: number } {
+  const parts = /^([^/:]*)(\/[^:]*)?(?::([^/:]*))?$/.exec(text)
+  if (!parts)
+    throw badLabel(
+      DOMAIN_LABEL,
+      `${quoted(text)} is not NAME[/PATH][:PORT]: leave out the scheme and put the port last, as in example.com/api:8080`,
+    )
+  const [, name = '', givenPath = '', port = String(DEFAULT_PORT)] = parts
+  const path = givenPath.replace(/\/$/, '')
+  const segments = path.split('/').slice(1)
+  if (path.length > PATH_LENGTH_MAX || !segments.every((s) => PATH_SEGMENT.test(s)))
+    throw badLabel(
+      DOMAIN_LABEL,
+      `${quoted(givenPath)} is not a path prefix: use up to ${PATH_LENGTH_MAX} letters, digits and . _ ~ - between slashes`,
+    )
+  if (segments[0] === '.shoal') throw badLabel(DOMAIN_LABEL, 'paths below /.shoal are reserved for the gateway')
+  if (!/^\d{1,5}$/.test(port) || Number(port) < 1 || Number(port) > 65_535)
+    throw badLabel(DOMAIN_LABEL, `${quoted(port)} in ${quoted(text)} is not a port: use 1 to 65535`)
+  return { name: parseName(DOMAIN_LABEL, name), path, port: Number(port) }
+}
+
+/** A name in the form that is stored: lower case, without the final dot. */
+export const normalName = (text: string): string => text.replace(/[A-Z]/g, (c) => c.toLowerCase()).replace(/\.$/, '')
+
+/** Whether a normalized name is a DNS name, and not an IP address. */
+export const isDomainName = (name: string): boolean =>
+  name.length <= 253 && name.split('.').every((label) => DNS_LABEL.test(label)) && !/(^|\.)\d+$/.test(name)
+
+/** Normalizes a domain name or a wildcard. @throws invalid `badLabel` */
+export function parseName(label: string, text: string): string {
+  const name = normalName(text)
+  if (isDomainName(name.replace(/^\*\./, 'x.'))) return name
+  const ascii = /\P{ASCII}/u.test(name) ? domainToASCII(name) : ''
+  const remedy = isDomainName(ascii.replace(/^\*\./, 'x.'))
+    ? `use its ASCII form ${ascii}`
+    : name.includes('*')
+      ? 'a wildcard is the whole first label, as in *.example.com'
+      : 'use letters, digits, hyphens and dots, as in shop.example.com'
+  throw badLabel(label, `${quoted(text)} is not a domain name: ${remedy}`)
+}

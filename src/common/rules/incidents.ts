@@ -1,0 +1,133 @@
+// How the problems of an incident are ordered and summarized, for `shoal status`, alerts and the dashboard alike.
+import { PROBLEMS, type ProblemDefinition, type Severity } from './problem-kinds.js'
+
+/** How many subjects a summary names as down. */
+const NAMES_MAX = 3
+/** From what clients see to what it depends on. Other types follow. */
+const SUBJECT_ORDER = ['domain', 'service', 'volume']
+
+/** A problem or an alert. Its kind may be one of a later version. */
+export interface IncidentItem {
+  readonly key: string
+  readonly incidentKey: string
+  readonly kind: string
+  readonly severity: Severity
+  readonly subject: { readonly type: string; readonly name: string }
+  readonly cause: string
+  readonly needsOperator?: boolean | null | undefined
+}
+
+export interface IncidentOf<T> {
+  /** The `incidentKey` of its problems. */
+  readonly key: string
+  /** The highest of its problems. */
+  readonly severity: Severity
+  /** One line that names first what is down: "service db is down; node w1: is down: heartbeat failure". */
+  readonly summary: string
+  /** The root cause or, after its end, the first problem. The summary has its cause. */
+  readonly root: T
+  /** At least one. Critical ones come first. */
+  readonly problems: readonly T[]
+  /** The problems that an operator has to act on, one for each subject. None if it is expected to end by itself. */
+  readonly actions: readonly T[]
+}
+
+const DEFINITIONS: Readonly<Record<string, ProblemDefinition | undefined>> = PROBLEMS
+
+const bySeverity = (a: { readonly severity: Severity }, b: { readonly severity: Severity }): number =>
+  Number(b.severity === 'critical') - Number(a.severity === 'critical')
+
+/** "service db". */
+export const subjectText = ({ subject: { type, name } }: Pick<IncidentItem, 'subject'>): string =>
+  name ? `${type} ${name}` : type
+
+/** Critical incidents come first, of those the ones that need an operator, and past failovers last. Otherwise they are in the order of their first problems. */
+export function groupIntoIncidents<T extends IncidentItem>(all: readonly T[]): IncidentOf<T>[] {
+  const groups = new Map<string, T[]>()
+  for (const problem of all) {
+    if (!groups.has(problem.incidentKey)) groups.set(problem.incidentKey, [])
+    groups.get(problem.incidentKey)!.push(problem)
+  }
+  return [...groups]
+    .map(([key, problems]) => {
+      problems.sort((a, b) => bySeverity(a, b) || rank(a) - rank(b))
+      const root = problems.find((p) => p.key === key) ?? problems[0]!
+      return {
+        key,
+        root,
+        severity: problems[0]!.severity,
+        summary: summaryOf(root, problems),
+        problems,
+        actions: actionsOf(problems),
+      }
+    })
+    .sort((a, b) => urgency(b) - urgency(a))
+}
+
+const urgency = ({ root, severity, actions }: IncidentOf<IncidentItem>): number =>
+  root.kind === 'volume_failed_over' ? -1 : 2 * Number(severity === 'critical') + Number(actions.length > 0)
+
+/** What is down comes back with what it waits for, so that comes first. */
+function actionsOf<T extends IncidentItem>(problems: readonly T[]): T[] {
+  const bySubject = new Map<string, T>()
+  for (const p of problems) if (p.needsOperator && !bySubject.has(subjectText(p))) bySubject.set(subjectText(p), p)
+  return [...bySubject.values()].sort((a, b) => Number(isOutage(a)) - Number(isOutage(b)))
+}
+
+/** The advice for an incident that `isExpectedToRecover`. */
+export const NO_ACTION_NEEDED = 'No action needed yet: this should end by itself.'
+
+/**
+ * Whether something is down for a known cause, and should come back without an operator. This needs all problems of
+ * the incident. A client may see only some, so it gets the result from the manager.
+ */
+export const isExpectedToRecover = ({ problems, actions }: IncidentOf<IncidentItem>): boolean =>
+  actions.length === 0 && problems.length > 1 && problems.some(isOutage)
+
+/**
+ * Returns the problems in the order in which their remedies apply, and each reason once. The first is what an operator
+ * has to act on, or what a recovery waits for. The root cause is then last, since removing a node ends no outage.
+ */
+export function problemsByAdvice<T extends IncidentItem>(incident: IncidentOf<T>, isRecovering: boolean): T[] {
+  const { root, problems, actions } = incident
+  const effects = problems.filter((p) => p !== root)
+  const awaited = isRecovering ? problems.filter((p) => p.kind === 'volume_unavailable') : actions
+  const ordered = isRecovering || actions.length > 0 ? [...awaited, ...effects, root] : [root, ...effects]
+  const byReason = new Map<string, T>()
+  for (const problem of ordered) if (!byReason.has(reasonKey(problem))) byReason.set(reasonKey(problem), problem)
+  return [...byReason.values()]
+}
+
+/** Identifies what a problem tells an operator. A lost protection repeats the reason of another problem of its volume. */
+const reasonKey = ({ key, subject, cause }: IncidentItem): string =>
+  subject.type === 'volume' && cause.includes(': ') ? subject.name + cause.slice(cause.indexOf(': ')) : key
+
+/** Whether the problem reports something that is over. */
+export const isPast = ({ kind }: Pick<IncidentItem, 'kind'>): boolean => DEFINITIONS[kind]?.isPast === true
+
+/** "a, b, c and 2 more". */
+export function listText(all: readonly string[]): string {
+  const names = all.length > NAMES_MAX ? [...all.slice(0, NAMES_MAX), `${all.length - NAMES_MAX} more`] : all
+  return [names.slice(0, -1).join(', '), names.at(-1)].filter(Boolean).join(' and ')
+}
+
+/** Among warnings, the root cause is the one to act on. */
+function rank({ key, incidentKey, severity, subject }: IncidentItem): number {
+  if (key === incidentKey && severity === 'warning') return -1
+  return SUBJECT_ORDER.includes(subject.type) ? SUBJECT_ORDER.indexOf(subject.type) : SUBJECT_ORDER.length
+}
+
+/** Whether the problem's subject is down. */
+export function isOutage({ kind, severity }: { readonly kind: string; readonly severity: string }): boolean {
+  return severity === 'critical' && DEFINITIONS[kind]?.isOutage === true
+}
+
+/** "service db and service queue are down"; "" if the root cause has taken nothing else down. */
+export function outageText({ root, problems }: Pick<IncidentOf<IncidentItem>, 'root' | 'problems'>): string {
+  const outages = problems.filter((p) => p !== root && isOutage(p))
+  const down = [...new Set(outages.map(subjectText))]
+  return down.length > 0 ? `${listText(down)} ${down.length > 1 ? 'are' : 'is'} down` : ''
+}
+
+const summaryOf = (root: IncidentItem, problems: readonly IncidentItem[]): string =>
+  [outageText({ root, problems }), `${subjectText(root)}: ${root.cause}`].filter(Boolean).join('; ')

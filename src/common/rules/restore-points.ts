@@ -1,0 +1,84 @@
+// The label shoal.restore-points, and restore points as the API serves them (docs/reference/restore-points.md).
+import { parseNonNegativeDuration } from '../duration.js'
+import { invalid } from '../errors.js'
+import { printable } from '../printable.js'
+import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
+
+/** The label that says for how long a volume keeps restore points. */
+export const RESTORE_POINTS_LABEL = 'shoal.restore-points'
+/** The name in `features.ts`. */
+export const RESTORE_POINTS = 'restore-points'
+/** Points are deleted from this usage on, in percent. It is below the usage that raises an alert or stops a standby. */
+export const POINT_USAGE_PERCENT_MAX = 78
+
+type Labels = Readonly<Record<string, string>> | null | undefined
+
+const RETENTION_MS_MIN = 60_000
+const RETENTION_MS_MAX = 30 * 86_400_000
+
+/** Returns the label's duration: 0 for `none`, and null if the label is absent or invalid. */
+export function pointRetentionMs(labels: Labels): number | null {
+  const text = labels?.[RESTORE_POINTS_LABEL]?.trim().toLowerCase()
+  if (text === undefined) return null
+  if (text === 'none') return 0
+  const ms = Math.round((parseNonNegativeDuration(text) ?? 0) / 1e6)
+  return ms >= RETENTION_MS_MIN && ms <= RETENTION_MS_MAX ? ms : null
+}
+
+/** Validates the label among a volume's labels. @throws invalid `badRestorePointsLabel` */
+export function checkRestorePointsLabel(labels: Labels): void {
+  const value = labels?.[RESTORE_POINTS_LABEL]
+  if (value === undefined) return
+  const refusal = (remedy: string): Error =>
+    invalid('badRestorePointsLabel', `label ${RESTORE_POINTS_LABEL}=${printable(value, 80)}: ${remedy}`)
+  const retentionMs = pointRetentionMs(labels)
+  if (retentionMs === null) throw refusal('give a duration such as 1d, from 1m to 30d, or none')
+  if (retentionMs > 0 && !labelledSizeBytes(labels)) throw refusal(`add a size, such as ${SIZE_LABEL}=40G`)
+}
+
+/** The beginning of a restore point's ID, as lists and messages show it. */
+export const shortPointId = (id: string): string => id.slice(0, 12)
+
+/** Why a restore point was taken, in the order of the enum RestorePointReason. */
+export const POINT_REASONS = ['periodic', 'deploy', 'restore'] as const
+
+export interface RestorePointJson {
+  readonly ID: string
+  readonly CreatedAt: string
+  /** By the manager's clock. */
+  readonly AgeSeconds: number
+  readonly Reason: (typeof POINT_REASONS)[number]
+  /** The stack's revision whose last data it has; null for none. */
+  readonly Revision: number | null
+  /** Of a group: the volumes that it contains. */
+  readonly Members: readonly string[]
+}
+
+/** What a restore from a point does with one volume or group. */
+export interface PointRestoreJson {
+  readonly Volume: string
+  readonly Point: RestorePointJson
+  /** The members that it leaves out, and a lack of space for the replaced data. */
+  readonly Warnings: readonly string[]
+}
+
+/** The response of `POST /shoal/restore-points/restore`. */
+export interface StartedPointRestoreJson extends PointRestoreJson {
+  /** The ID of the restore, and of the point that gets the replaced data. */
+  readonly ID: string
+}
+
+/** The response of `GET /shoal/volumes/NAME/restores/ID`. */
+export interface PointRestoreStatusJson {
+  readonly State: 'running' | 'completed' | 'failed'
+  readonly Message: string
+}
+
+/** The response of `GET /shoal/stacks/NAME/restore-point`: what `stack rollback --with-data` would restore. */
+export interface DataRollbackJson {
+  readonly Revision: number
+  readonly RestorePoint: string
+  readonly Volumes: readonly PointRestoreJson[]
+  /** The volumes that keep their present data. */
+  readonly Warnings: readonly string[]
+}

@@ -1,0 +1,117 @@
+import { goDuration, parseNonNegativeDuration } from '../duration.js'
+import { invalid } from '../errors.js'
+import { printable } from '../printable.js'
+import { CLAIM_AFTER_MS, CLAIM_AFTER_MS_MIN } from './volume-failover.js'
+import { isAutomatic, type ProtectionJson } from './volume-protection.js'
+import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
+
+/** The label that asks for a standby, with the interval of its snapshots. */
+export const STANDBY_LABEL = 'shoal.standby'
+/** The label that allows an automatic failover. */
+export const MAX_LOSS_LABEL = 'shoal.failover.max-loss'
+/** The label that shortens the wait before an automatic failover. */
+export const FAILOVER_AFTER_LABEL = 'shoal.failover.after'
+/** Its name in `features.ts`. */
+export const FAILOVER_AFTER = 'failover-after'
+
+type Labels = Readonly<Record<string, string>> | null | undefined
+
+const DURATIONS = {
+  [STANDBY_LABEL]: { minMs: 1000, maxMs: 3_600_000, hint: 'an interval such as 10s, from 1s to 1h' },
+  [MAX_LOSS_LABEL]: { minMs: 60_000, maxMs: 86_400_000, hint: 'a duration such as 2m, from 1m to 24h' },
+  [FAILOVER_AFTER_LABEL]: {
+    minMs: CLAIM_AFTER_MS_MIN,
+    maxMs: CLAIM_AFTER_MS,
+    hint: 'a duration such as 30s, from 20s to 1m',
+  },
+} as const
+/** Each needs the one before it. */
+const KEYS = [STANDBY_LABEL, MAX_LOSS_LABEL, FAILOVER_AFTER_LABEL] as const
+/** The bound on a loss includes the home's lease and the transfer of a snapshot. */
+const MAX_LOSS_MARGIN_MS = 30_000
+
+/** 0 if the labels ask for no standby, or are invalid. */
+export const standbyIntervalMs = (labels: Labels): number => durationMs(labels, STANDBY_LABEL) ?? 0
+
+/** 0 if the labels allow no automatic failover, or are invalid. */
+export const failoverMaxLossMs = (labels: Labels): number =>
+  standbyIntervalMs(labels) && (durationMs(labels, MAX_LOSS_LABEL) ?? 0)
+
+/** 0 if the labels ask for no other wait than the default, or are invalid. */
+export const failoverAfterMs = (labels: Labels): number =>
+  failoverMaxLossMs(labels) && (durationMs(labels, FAILOVER_AFTER_LABEL) ?? 0)
+
+/** A standby is behind when its newest snapshot is older than this. */
+export const standbyAgeMaxMs = (labels: Labels): number => Math.max(60_000, 3 * standbyIntervalMs(labels))
+
+/** Rounded up to whole seconds: "1m7s". */
+export const secondsText = (ms: number): string => goDuration(Math.ceil(ms / 1000) * 1e9)
+
+/** @throws invalid `badStandbyLabel` */
+export function checkStandbyLabels(labels: Labels): void {
+  const refuse = (key: string, why: string): Error =>
+    invalid('badStandbyLabel', `label ${key}=${printable(labels?.[key] ?? '', 80)}: ${why}`)
+  for (const key of KEYS)
+    if (durationMs(labels, key) === null) throw refuse(key, `give ${DURATIONS[key].hint}, or none`)
+  const [intervalMs, maxLossMs] = [standbyIntervalMs(labels), durationMs(labels, MAX_LOSS_LABEL)]
+  if (intervalMs && !labelledSizeBytes(labels)) throw refuse(STANDBY_LABEL, `add a size, such as ${SIZE_LABEL}=40G`)
+  if (!maxLossMs && durationMs(labels, FAILOVER_AFTER_LABEL))
+    throw refuse(FAILOVER_AFTER_LABEL, `allow an automatic failover, such as with ${MAX_LOSS_LABEL}=2m`)
+  if (!maxLossMs) return
+  if (!intervalMs) throw refuse(MAX_LOSS_LABEL, `add a standby, such as ${STANDBY_LABEL}=10s`)
+  const minMs = intervalMs + MAX_LOSS_MARGIN_MS
+  if (maxLossMs < minMs) throw refuse(MAX_LOSS_LABEL, `give at least ${secondsText(minMs)}, or lower ${STANDBY_LABEL}`)
+}
+
+/** Says what an update turns off by leaving out labels, as an older stack file does. The value `none` needs no warning. */
+export function droppedStandbyWarnings(volume: string, before: Labels, after: Labels): string[] {
+  const dropped = KEYS.filter((key) => durationMs(before, key) && after?.[key] === undefined)
+  const [first] = dropped
+  if (!first || !KEYS.slice(0, KEYS.indexOf(first)).every((key) => durationMs(after, key))) return []
+  const lost = ['standby', 'automatic failover', 'shorter wait before a failover'][KEYS.indexOf(first)]
+  const labels = dropped.map((key) => `${key}=${printable(before![key]!)}`).join(' and ')
+  return [
+    `volume ${volume} loses its ${lost}: to keep that, restore the label${dropped.length > 1 ? 's' : ''} ${labels}`,
+  ]
+}
+
+/** 0 without the label, or with `none`; null if it is invalid. */
+function durationMs(labels: Labels, key: keyof typeof DURATIONS): number | null {
+  const text = labels?.[key]?.trim().toLowerCase() ?? 'none'
+  if (text === 'none') return 0
+  const ms = Math.round((parseNonNegativeDuration(text) ?? 0) / 1e6)
+  return ms >= DURATIONS[key].minMs && ms <= DURATIONS[key].maxMs ? ms : null
+}
+
+/** `copying`: it has no snapshot yet. `down`: its node is. */
+export type StandbyState = 'copying' | 'ready' | 'behind' | 'down'
+
+/** `Standby` of a volume in `GET /shoal/volumes`. */
+export interface StandbyJson {
+  readonly NodeID: string
+  readonly Hostname: string
+  readonly State: StandbyState
+  /** Since its newest snapshot was requested. Null without one, or if the node does not answer. */
+  readonly AgeSeconds: number | null
+  readonly Armed: boolean
+  /** Why it receives no snapshots, or could not run the tasks; otherwise "". */
+  readonly Error: string
+}
+
+/** `LastFailover` of a volume in `GET /shoal/volumes`. */
+export interface FailoverJson {
+  readonly Time: string
+  /** Host names. */
+  readonly From: string
+  readonly To: string
+  /** Null if no bound is known. */
+  readonly MaxLossSeconds: number | null
+  readonly Automatic: boolean
+}
+
+/** "w2, 7s behind, armed". */
+export function standbyText(standby: StandbyJson, protection?: ProtectionJson | null): string {
+  const { Hostname, State, AgeSeconds, Armed } = standby
+  const age = AgeSeconds === null ? State : `${secondsText(AgeSeconds * 1000)} behind`
+  return `${Hostname}, ${age}${isAutomatic(standby, protection) ? ', armed' : Armed ? ', no automatic failover' : ''}`
+}

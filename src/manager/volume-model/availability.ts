@@ -1,0 +1,216 @@
+import {
+  CopyState,
+  type FormerCopy,
+  MovePhase,
+  type Node,
+  NodeAvailability,
+  NodeState,
+  type Task,
+  type Volume,
+  VolumeOrigin,
+  VolumeState,
+} from '#proto'
+import { timeText } from '../../common/index.js'
+import { replacesData } from '../../common/rules/move-kind.js'
+import {
+  hasFeature,
+  hasMinAvailable,
+  hostnameOf,
+  isLostNode,
+  isManager,
+  lastBackupMs,
+  mayHaveBackup,
+  millis,
+  volumeJobId,
+} from '../objects/index.js'
+import { VOLUME_HOMES } from './contract.js'
+import { latestRetiredCopy } from './former-copies.js'
+import { memberNames, volumeName, volumeObject } from './lookup.js'
+import { abandonRemedy, adoptCommand, adoptEffects, adoptRemedy, nodeReference } from './remedies.js'
+import { claimants, nodesWithLaterCopy, unknownCopies } from './reported-copies.js'
+import { standbyStatus } from './standby-state.js'
+import { copyIdFor, type VolumeIndex } from './volume-index.js'
+
+/** For how many volumes one message gives a remedy. */
+const REMEDIES_MAX = 5
+
+/** Why no task can start on a volume. */
+export interface Unavailability {
+  /** Follows "volume NAME": "is on w2, which is down". */
+  readonly cause: string
+  /** Empty if it ends by itself. */
+  readonly remedy: string
+}
+
+/** Null if tasks can start at the volume's home, or if the scheduler is still to choose one. */
+export function unavailability(index: VolumeIndex, volume: Volume): Unavailability | null {
+  const name = volumeName(volume)
+  const { move } = volume
+  if (move?.phase === MovePhase.MOVE_SWITCHING) {
+    const target = index.view.get('node', move.target)
+    const what = replacesData(move) ? 'restored on' : 'moved to'
+    return { cause: `is being ${what} ${target ? hostnameOf(target) : 'another node'}`, remedy: '' }
+  }
+  const newer = newerCopyNode(index, volume)
+  if (newer !== null)
+    return {
+      cause: `has a newer copy on ${hostnameOf(newer)} than the one that the managers know, as after a swarm restore`,
+      remedy: `use it with \`shoal volume adopt ${name} ${nodeReference(index, newer)}\``,
+    }
+  if (volume.home === '') return null
+  const home = index.view.get('node', volume.home)
+  const [claimant] = isLostNode(home) ? claimants(index, volume) : []
+  if (claimant)
+    return {
+      cause: `is on ${volume.homeHostname}, which ${home ? 'is down' : 'was removed from the swarm'}; node ${claimant.id} (${hostnameOf(claimant)}) reports its data`,
+      remedy: `if that is the same host, or you have moved the disk there, run \`shoal volume adopt ${name} ${claimant.id}\`; otherwise that node may be compromised`,
+    }
+  if (home === null)
+    return {
+      cause: `is on ${volume.homeHostname}, which was removed from the swarm`,
+      remedy: `join that host again; ${lostRemedy(index, name)}`,
+    }
+  const unavailable = nodeUnavailability(index, name, home)
+  if (unavailable !== null) return unavailable
+  if (!isMissing(volume, home)) return null
+  const host = hostnameOf(home)
+  const unknown = unknownCopies(index, volume).find(({ copy }) => copy.name !== name)
+  if (unknown)
+    return {
+      cause: `is missing on its home ${host}, but ${hostnameOf(unknown.node)} has its data in ${unknown.copy.name}, as after a swarm restore`,
+      remedy: `${isLostNode(unknown.node) ? 'start that host, and ' : ''}${adoptRemedy(index, name, unknown)}`,
+    }
+  if (index.localCopies(name).some(({ node }) => node.id === home.id))
+    return {
+      cause: `is missing on its home ${host}, which has another volume of that name`,
+      remedy: `if that has the data, use it with \`shoal volume adopt ${name} ${host}\`; ${lostRemedy(index, name)}`,
+    }
+  return {
+    cause: `is missing on its home ${host}`,
+    remedy: `if \`shoal info\` on ${host} reports damage, run \`shoald --repair\` there; ${lostRemedy(index, name)}`,
+  }
+}
+
+/** Why the node that has a volume takes no tasks; null if it does. */
+export function nodeUnavailability(index: VolumeIndex, name: string, node: Node): Unavailability | null {
+  const host = hostnameOf(node)
+  const on = `is on ${host}, which`
+  if (isLostNode(node)) return { cause: `${on} is down`, remedy: lostHomeRemedy(index, [name], node) }
+  const availability = node.spec?.availability ?? NodeAvailability.ACTIVE
+  if (availability !== NodeAvailability.ACTIVE)
+    return {
+      cause: `${on} is ${availability === NodeAvailability.DRAIN ? 'drained' : 'paused'}`,
+      remedy: `run \`shoal node update --availability active ${host}\`, or \`shoal volume move ${name} NODE\``,
+    }
+  if (node.status?.state !== NodeState.NODE_READY)
+    return { cause: `${on} has not reported to the leader yet`, remedy: '' }
+  return null
+}
+
+/** What to do for the volumes of a home that is down. Each may have another source for its data. */
+export function lostHomeRemedy(index: VolumeIndex, names: readonly string[], home: Node): string {
+  const remedies = names
+    .slice(0, REMEDIES_MAX)
+    .map((name) => (names.length > 1 ? `for ${name}: ` : '') + lostRemedy(index, name, '--force '))
+  if (names.length > REMEDIES_MAX) remedies.push('then repeat the command for the other volumes')
+  return [`bring ${hostnameOf(home)} back`, ...remedies].join('; ')
+}
+
+function lostRemedy(index: VolumeIndex, name: string, flags = ''): string {
+  const volume = volumeObject(index.view, name)
+  const unknown = volume ? unknownCopies(index, volume).filter(({ node }) => !isLostNode(node)) : []
+  // These come first, since they may have later writes than any other source.
+  const adoptions = unknown
+    .filter(({ node }) => node.id !== volume?.home)
+    .map((found) => `or ${adoptRemedy(index, name, found)}`)
+  return [...adoptions, olderDataRemedy(index, name, flags)].join('; ')
+}
+
+/** The sources that lack the last writes: a standby, a backup, a retired copy, or none. */
+function olderDataRemedy(index: VolumeIndex, name: string, flags: string): string {
+  const { view } = index
+  const volume = volumeObject(view, name)
+  if (volume && standbyStatus(view, volume)?.hasSnapshot)
+    return `or use its standby, without the last writes: \`shoal volume failover ${name}\``
+  const job = view.get('backupJob', volumeJobId(name))
+  const names = [name, ...(volume ? memberNames(view, volume) : [])]
+  const hasBackup =
+    names.some((n) => mayHaveBackup(view, n)) ||
+    job?.rebuiltMs ||
+    job?.runs.some((run) => run.restore?.volume === name && run.snapshot)
+  // A member of a cluster that returns with old data can harm the others.
+  const isMember = index.services(name).some(({ service, use }) => use.isPerSlot && hasMinAvailable(service))
+  if (hasBackup && isMember)
+    return `if the data is lost, ${abandonRemedy(index, name)} to copy it from the other replicas; only if they do not have it, run \`shoal volume restore ${flags}${name}\``
+  const former = volume && !isMember ? latestRetiredCopy(index, volume) : null
+  // With both, the operator has to know which is newer.
+  const backupMs = former && lastBackupMs(view, name)
+  const restore = hasBackup
+    ? `restore a backup${backupMs ? lacksWritesSince(backupMs) : ''} with \`shoal volume restore ${flags}${name}\`, or `
+    : ''
+  const adopt = former
+    ? `go back to a retired copy${ageOf(former.former)} with ${adoptCommand(index, former)}${adoptEffects(index, name, former)}, or `
+    : ''
+  return `if the data is lost, ${restore}${adopt}${abandonRemedy(index, name)}`
+}
+
+const lacksWritesSince = (ms: number): string => `, which lacks all writes since ${timeText(ms)},`
+
+function ageOf({ writesUntil, isComplete }: FormerCopy): string {
+  if (writesUntil === null) return ' of unknown age'
+  const ms = millis(writesUntil)
+  return isComplete
+    ? lacksWritesSince(ms)
+    : `, which has what was flushed until its home failed at about ${timeText(ms)},`
+}
+
+/** Whether the node reports the volume's current copy. */
+export const hasCurrentCopy = (node: Node, volume: Volume, state: CopyState = CopyState.COPY_ACTIVE): boolean =>
+  node.description?.volumes.some((c) => c.state === state && c.id === volume.copyId) ?? false
+
+/** Whether the home is up, and has not lost the volume or its file system. */
+export function isHomeWorking(index: VolumeIndex, volume: Volume): boolean {
+  const home = index.view.get('node', volume.home)
+  if (home === null || isLostNode(home) || isMissing(volume, home)) return false
+  return !home.description?.volumes.some((copy) => copy.id === volume.copyId && copy.size?.mountError)
+}
+
+/** Whether the home has neither the current copy nor what it is to be made from. */
+export function isMissing(volume: Volume, home: Node): boolean {
+  if (!hasFeature(home, VOLUME_HOMES) || hasCurrentCopy(home, volume)) return false
+  if (volume.state === VolumeState.VOLUME_CREATED) return true
+  const copies = home.description?.volumes ?? []
+  if (volume.origin === VolumeOrigin.ORIGIN_COPY) return !copies.some((c) => c.id === volume.copyId)
+  if (volume.origin === VolumeOrigin.ORIGIN_EXISTING)
+    return !copies.some((c) => c.state === CopyState.COPY_ACTIVE && c.name === volumeName(volume))
+  return false
+}
+
+/**
+ * A node with a later generation than the store's, which means that the store is older than the data. Another worker's
+ * report counts only if that is plausible: the store comes from a backup, or the home has given up its copy.
+ */
+export function newerCopyNode(index: VolumeIndex, volume: Volume): Node | null {
+  const home = index.view.get('node', volume.home)
+  const isPlausible = volume.isFromBackup || (home !== null && isMissing(volume, home))
+  return (
+    nodesWithLaterCopy(index, volume).find((node) => isPlausible || node.id === volume.home || isManager(node)) ?? null
+  )
+}
+
+/** Whether a restore can keep the present data of the group's members. */
+export function hasGroupData(index: VolumeIndex, group: Volume, home = index.view.get('node', group.home)): boolean {
+  if (home === null || isLostNode(home) || isMissing(group, home)) return false
+  const size = home.description?.volumes.find((copy) => copy.id === group.copyId)?.size
+  return !(size?.mountError && size.usedBytes === 0)
+}
+
+/** Whether a user of the volume is on another copy than the current one. */
+export function isOutdated(task: Task, volume: Volume): boolean {
+  if (volume.generation === 0) return false
+  if (task.nodeId !== volume.home) return true
+  const copyId = copyIdFor(task, volumeName(volume))
+  // A task from before the volume had a home is on the right data if the home kept its volume.
+  if (copyId === null) return volume.origin === VolumeOrigin.ORIGIN_EMPTY || volume.origin === VolumeOrigin.ORIGIN_COPY
+  return copyId !== volume.copyId
+}

@@ -1,0 +1,67 @@
+// The labels that apply to a volume, which are not always those of its mounts. Pure.
+import { type Service, type Task, UpdateState, type Volume } from '#proto'
+import { LABELS } from '../../common/rules/label-table.js'
+import { memberLabels } from '../../common/rules/volume-group.js'
+import { volumeKind } from '../../common/rules/volume-kind.js'
+import type { Kind, Tables } from '../store/contract.js'
+import { BACKUP_LABEL, isBackupLabel } from './contract.js'
+import { mountLabels } from './homes.js'
+import { volumeName } from './lookup.js'
+import { withKeptSize } from './sizes.js'
+import { sampleTask, volumeUses } from './uses.js'
+import { type ServiceUse, VolumeIndex } from './volume-index.js'
+
+type Labels = Readonly<Record<string, string>>
+
+/**
+ * Returns the labels that the volume has with the services of this index. The reconciler stores them in the Volume object,
+ * where nodes, arming, protection and the forecast read them. To check a change in advance, pass `indexWith`.
+ */
+export function effectiveLabels(index: VolumeIndex, volume: Volume): Labels {
+  const stored = volume.spec?.annotations?.labels ?? {}
+  const mounted = mountLabels(index, volumeName(volume))
+  switch (volumeKind(volume).type) {
+    case 'single':
+      return withKeptSize(index, volume, mounted ?? withoutRemovedLabels(index, volumeName(volume), stored))
+    case 'group':
+      return withKeptSize(index, volume, mounted ?? stored)
+    case 'member':
+      // A member that is leaving keeps all labels of its mount, since they describe its new copy.
+      return volume.move === null ? memberLabels(mounted ?? stored) : stored
+  }
+}
+
+/** Returns the index that the cluster would have after this service was created, updated or rolled back. */
+export function indexWith(view: VolumeIndex['view'], service: Service): VolumeIndex {
+  const stored = view.list('service')
+  const services = view.get('service', service.id)
+    ? stored.map((other) => (other.id === service.id ? service : other))
+    : [...stored, service]
+  return new VolumeIndex({
+    byName: view.byName.bind(view),
+    cluster: view.cluster.bind(view),
+    get: view.get.bind(view),
+    tasksOfService: view.tasksOfService.bind(view),
+    list: <K extends Kind>(kind: K) => (kind === 'service' ? (services as Tables[K][]) : view.list(kind)),
+  })
+}
+
+/** Returns a volume's stored labels without the backup and standby labels that its mounts have just lost. */
+function withoutRemovedLabels(index: VolumeIndex, name: string, labels: Labels): Labels {
+  if (removableKeys(labels).length === 0) return labels
+  const previousUses = index.services(name).flatMap((user) => previousTasks(index, user).flatMap(volumeUses))
+  const removed = previousUses.flatMap((use) => (use.name === name ? removableKeys(use.labels) : []))
+  const remaining = Object.fromEntries(Object.entries(labels).filter(([key]) => !removed.includes(key)))
+  // The node's copy still has the schedule. The empty label overrides it, or it would count as unconfirmed.
+  return removed.includes(BACKUP_LABEL) ? { ...remaining, [BACKUP_LABEL]: '' } : remaining
+}
+
+/** Returns tasks of the spec that the service had before. An automatic rollback leaves no previous spec, but its tasks. */
+function previousTasks(index: VolumeIndex, { service, task }: ServiceUse): readonly Task[] {
+  if (service.previousSpec === null && service.updateStatus?.state === UpdateState.ROLLBACK_STARTED)
+    return index.view.tasksOfService(service.id)
+  return [sampleTask({ id: service.id, spec: service.previousSpec }, task.slot)]
+}
+
+const removableKeys = (labels: Labels): string[] =>
+  Object.keys(labels).filter((key) => isBackupLabel(key) || LABELS[key]?.isRemovable)

@@ -1,0 +1,18 @@
+import { StepState } from '#proto'
+import { matchesConstraints, serviceConstraints } from '../objects/index.js'
+import type { ReadView } from '../store/contract.js'
+import { sampleTask, volumeUses } from './uses.js'
+import type { VolumeIndex } from './volume-index.js'
+
+/** The constraints that the home of a new group has to meet, also those of services that wait for their dependencies. */
+export function groupConstraints(view: ReadView, index: VolumeIndex, group: string): string[] {
+  const waiting = view
+    .list('deploymentStep')
+    .filter(({ state, spec }) => state === StepState.STEP_PENDING && spec !== null)
+    .filter((step) => volumeUses(sampleTask(step)).some((use) => use.group === group))
+  const lists = [
+    ...index.services(group).map(({ service }) => serviceConstraints(service)),
+    ...waiting.map(({ spec }) => spec?.task?.placement?.constraints ?? []),
+  ]
+  return lists.filter((constraints) => view.list('node').some((node) => matchesConstraints(constraints, node))).flat()
+}

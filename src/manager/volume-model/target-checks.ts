@@ -1,0 +1,96 @@
+// Whether a node could take volumes and their tasks, in a move or as a standby. Pure.
+import { type Node, NodeAvailability, type Task, TaskState, TaskStatus, type Volume } from '#proto'
+import { isGroup } from '../../common/rules/volume-kind.js'
+import { hostnameOf, isWanted } from '../objects/index.js'
+import { FILTERS, hasPlacementLabels, NodeInfo, PlacementPolicies, ServiceCounts } from '../placement/index.js'
+import type { ReadView } from '../store/contract.js'
+import type { Unavailability } from './availability.js'
+import { groupObstacle } from './groups.js'
+import { memberNames, volumeName, volumeObject } from './lookup.js'
+import { type HomeChange, requiredTasks } from './required-tasks.js'
+import { sizeObstacle, wantedSizeBytes } from './sizes.js'
+import type { NodeCopy, VolumeIndex } from './volume-index.js'
+
+/** Why the volumes should not go to the node; null if they can. */
+export function objectionTo(
+  view: ReadView,
+  index: VolumeIndex,
+  volumes: readonly Volume[],
+  node: Node,
+  change: HomeChange = 'move',
+): Unavailability | null {
+  const host = hostnameOf(node)
+  // A volume that gets its home with this move has no id on its disk yet.
+  const isOwnData = ({ copy }: NodeCopy): boolean =>
+    volumes.some((v) => volumeName(v) === copy.name && v.home === node.id)
+  for (const volume of volumes) {
+    const obstacle = (isGroup(volume) ? groupObstacle(node) : null) ?? sizeObstacle(node, wantedSizeBytes(volume))
+    if (obstacle !== null) return { cause: obstacle, remedy: '' }
+    // An earlier generation is retired anyway.
+    const name = [...new Set([volumeName(volume), ...memberNames(view, volume)])].find((own) => {
+      const id = own === volumeName(volume) ? volume.id : volumeObject(view, own)?.id
+      return index.copies(own).some((c) => c.node.id === node.id && c.copy.volumeId !== id && !isOwnData(c))
+    })
+    if (name !== undefined)
+      return {
+        cause: `${host} has another volume named ${name}`,
+        remedy: 'remove it there, or use --force to keep it as a retired copy',
+      }
+  }
+  if (node.spec?.availability !== NodeAvailability.ACTIVE)
+    return {
+      cause: `${host} takes no tasks`,
+      remedy: `run \`shoal node update --availability active ${host}\`, or use --force`,
+    }
+  const info = new NodeInfo(node, new ServiceCounts())
+  const bySlot = (all: readonly Volume[]): Map<string, Task> =>
+    new Map(
+      all.flatMap((v) => requiredTasks(view, index, volumeName(v), change)).map((t) => [`${t.serviceId}.${t.slot}`, t]),
+    )
+  const tasks = bySlot(volumes)
+  // In a conversion, the volumes' tasks may be on the node already. They stop before their replacements start.
+  for (const task of view.tasksOfNode(node.id)) if (!tasks.has(`${task.serviceId}.${task.slot}`)) info.updateTask(task)
+  // A task whose volume is on the node, or moves there, needs its place even while it is not assigned to it.
+  for (const [id, task] of bySlot(view.list('volume').filter((v) => (v.move?.target ?? v.home) === node.id))) {
+    const wanted = view.tasksOfSlot(task.serviceId, task.slot).filter(isWanted)
+    if (!tasks.has(id) && wanted.length > 0 && wanted.every((t) => t.nodeId !== node.id)) assign(info, id, task)
+  }
+  for (const [id, task] of tasks) {
+    const filter = FILTERS.find((f) => f.name !== 'ready' && !f.fits(task, info))
+    if (filter)
+      return {
+        cause: cannotRun(task, filter.compare(task, info)),
+        remedy: 'change the service first, or use --force',
+      }
+    assign(info, id, task)
+  }
+  return null
+}
+
+/** Why an affinity label would keep one of the volume's tasks off the node, with the tasks that it has now; null if none would. */
+export function affinityObstacle(
+  view: ReadView,
+  index: VolumeIndex,
+  volume: Volume,
+  node: Node,
+  change: HomeChange,
+): string | null {
+  const name = volumeName(volume)
+  if (!index.services(name).some(({ service }) => hasPlacementLabels(service.spec))) return null
+  const info = new NodeInfo(node, new ServiceCounts(new PlacementPolicies(() => view)))
+  for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
+  const tasks = requiredTasks(view, index, name, change)
+  for (const task of tasks) assign(info, `${task.serviceId}.${task.slot}`, task)
+  for (const task of tasks) {
+    const filter = info.policyOf(task)?.filters.find((f) => !f.fits(task, info))
+    if (filter) return cannotRun(task, `${filter.requested(task)}: ${filter.compare(task, info)}`)
+  }
+  return null
+}
+
+function assign(info: NodeInfo, id: string, task: Task): void {
+  info.updateTask({ ...task, id, nodeId: info.node.id, status: TaskStatus.create({ state: TaskState.TASK_ASSIGNED }) })
+}
+
+const cannotRun = (task: Task, reason: string): string =>
+  `service ${task.serviceAnnotations?.name} cannot run there (${reason})`
