@@ -18,9 +18,12 @@ const END = /\n<status (\d+)>\n/
 const PERHAPS_END = /\n<[^\n]*$/
 
 export interface MachineOptions extends Hardware {
-  /** The Debian suite whose kernel it runs: bullseye 5.10, bookworm 6.1, trixie 6.12. */
+  /** The Debian suite whose kernel it runs: bullseye 5.10, bookworm 6.1, trixie 6.12. For ARM64, add -arm64 or -arm64-16k. */
   readonly kernel: string
-  /** The Debian suite of its file system, or `build`: busybox and this build alone, which takes commands within seconds. */
+  /**
+   * The Debian suite of its file system, or `build`: busybox and this build alone, which takes commands within seconds.
+   * Or the path of a package (.deb), which is extracted with its dependencies.
+   */
   readonly root: string
   /** Gives a Debian this build as a disk, which install.sh installs. */
   readonly build?: boolean
@@ -85,10 +88,14 @@ export class Machine {
   /** Makes what is missing of kernel and file system, and resolves when the machine takes commands. */
   static async boot(o: MachineOptions): Promise<Machine> {
     const kernel = await make('kernel.sh', o.kernel)
-    const debian = o.root === 'build' ? null : await make('debian.sh', o.root)
+    const isPackage = o.root.endsWith('.deb')
+    const debian = o.root === 'build' || isPackage ? null : await make('debian.sh', o.root)
     const folder = runFolder(dirname(kernel))
     try {
-      const build = debian === null || o.build ? await make('build.sh', join(folder, 'build.img')) : null
+      const image = join(folder, 'build.img')
+      const makeBuild = (): Promise<string> =>
+        isPackage ? make('extracted.sh', image, o.root) : make('build.sh', image)
+      const build = debian === null || o.build ? await makeBuild() : null
       const files = join(folder, 'files')
       mkdirSync(files)
       const scripts = readdirSync(SCRIPTS).filter((name) => name.endsWith('.sh'))
@@ -228,14 +235,14 @@ export class Machine {
 }
 
 /** Runs a recipe beside this file. Each prints the path of what it made, or found ready. */
-export async function make(recipe: string, argument: string): Promise<string> {
-  const p = spawn(join(SCRIPTS, 'images', recipe), [argument], { stdio: ['ignore', 'pipe', 'inherit'] })
+export async function make(recipe: string, ...args: string[]): Promise<string> {
+  const p = spawn(join(SCRIPTS, 'images', recipe), args, { stdio: ['ignore', 'pipe', 'inherit'] })
   let path = ''
   p.stdout.on('data', (text) => {
     path += text
   })
   const status = await new Promise((resolve, reject) => p.on('error', reject).on('close', resolve))
-  if (status !== 0) throw new Error(`${recipe} ${argument} ended with ${status}`)
+  if (status !== 0) throw new Error(`${recipe} ${args.join(' ')} ended with ${status}`)
   return path.trim()
 }
 

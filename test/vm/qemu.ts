@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { accessSync, constants, readFileSync } from 'node:fs'
+import { basename } from 'node:path'
 
 /** In a machine's folder: what has passed its wire. */
 export const CAPTURE = 'wire.pcap'
@@ -13,6 +14,8 @@ export interface Hardware {
   readonly isCaptured?: boolean
   /** It has a virtio serial port that is connected to GUEST_AGENT. */
   readonly hasGuestAgent?: boolean
+  /** Connects it to this tap device instead of a Wire. `netns` is the path of the device's network namespace. */
+  readonly tap?: { readonly netns: string; readonly name: string }
 }
 
 interface Parts {
@@ -28,21 +31,15 @@ interface Parts {
 }
 
 export function qemu(o: Hardware, at: Parts): ChildProcess {
-  const accelerated = canAccelerate()
+  const isArm64 = basename(at.kernel).includes('-arm64')
   // Without a reader qemu's end would be nobody's business after a SIGKILL of this process
   return spawn(
     'setpriv',
     [
-      ...['--pdeathsig', 'KILL', 'qemu-system-x86_64'],
-      ...['-machine', 'q35,sata=off,smbus=off', '-accel', accelerated ? 'kvm' : 'tcg,thread=multi'],
-      ...[
-        '-cpu',
-        accelerated ? 'host' : 'max,la57=off,svm=off',
-        '-smp',
-        `${o.cpus ?? 2}`,
-        '-m',
-        `${o.memoryMb ?? 2048}`,
-      ],
+      ...['--pdeathsig', 'KILL'],
+      ...(o.tap ? ['nsenter', `--net=${o.tap.netns}`] : []),
+      ...(isArm64 ? ARM64_MACHINE : amd64Machine()),
+      ...['-smp', `${o.cpus ?? 2}`, '-m', `${o.memoryMb ?? 2048}`],
       ...[
         '-nodefaults',
         '-display',
@@ -53,7 +50,7 @@ export function qemu(o: Hardware, at: Parts): ChildProcess {
         `${at.kernel}/initrd`,
         '-append',
       ],
-      `console=ttyS0 quiet systemd.show_status=no net.ifnames=0 mitigations=off systemd.hostname=vm${at.number}`,
+      `console=${isArm64 ? 'ttyAMA0' : 'ttyS0'} quiet systemd.show_status=no net.ifnames=0 mitigations=off systemd.hostname=vm${at.number}`,
       ...at.disks.flatMap((file) => ['-drive', `if=virtio,file=${file},format=raw,snapshot=on,cache=unsafe`]),
       ...[
         '-device',
@@ -62,21 +59,28 @@ export function qemu(o: Hardware, at: Parts): ChildProcess {
         `virtio-net-pci,netdev=wire,mac=52:54:00:90:00:0${at.number}`,
         '-netdev',
       ],
-      `stream,id=wire,server=off,addr.type=unix,addr.path=${at.wire}`,
+      o.tap
+        ? `tap,id=wire,ifname=${o.tap.name},script=no,downscript=no`
+        : `stream,id=wire,server=off,addr.type=unix,addr.path=${at.wire}`,
       ...(o.hasGuestAgent ? guestAgentChannel(at.folder) : []),
       ...(o.isCaptured ? ['-object', `filter-dump,id=seen,netdev=wire,file=${at.folder}/${CAPTURE}`] : []),
-      ...[
-        '-serial',
-        `file:${at.folder}/console`,
-        '-chardev',
-        `socket,id=line,path=${at.folder}/line`,
-        '-serial',
-        'chardev:line',
-      ],
+      ...['-serial', `file:${at.folder}/console`, '-chardev', `socket,id=line,path=${at.folder}/line`],
+      // The ARM64 board has one serial port of its own. The second port of this card is ttyS1.
+      ...(isArm64 ? ['-device', 'pci-serial-2x,chardev2=line'] : ['-serial', 'chardev:line']),
     ],
     { stdio: ['ignore', 'ignore', 'pipe'] },
   )
 }
+
+/** The CPU of Ampere Altra and Graviton 2. It supports 16 KiB pages, and has no pointer authentication, which is slow to emulate. */
+const ARM64_MACHINE = ['qemu-system-aarch64', '-machine', 'virt', '-accel', 'tcg', '-cpu', 'neoverse-n1']
+
+const amd64Machine = (): string[] => [
+  ...['qemu-system-x86_64', '-machine', 'q35,sata=off,smbus=off'],
+  ...(canAccelerate()
+    ? ['-accel', 'kvm', '-cpu', 'host']
+    : ['-accel', 'tcg,thread=multi', '-cpu', 'max,la57=off,svm=off']),
+]
 
 const guestAgentChannel = (folder: string): string[] => [
   ...['-chardev', `socket,id=agent,path=${folder}/${GUEST_AGENT},server=on,wait=off`],

@@ -22,12 +22,13 @@ make_once() {
   rm -rf --one-file-system "$cache/$1" "$cache/$1.new"
 }
 
-# suite_apt SUITE: sets the array `apt` to the options that make apt-get and apt-cache see that suite alone, with nothing installed
+# suite_apt SUITE [ARCHITECTURE]: sets the array `apt` to the options that make apt-get and apt-cache see that suite alone, with nothing installed
 suite_apt() {
-  local d=$cache/apt/$1
+  local d=$cache/apt/$1${2:+-$2}
   find_mirror
   apt=(-qq -o APT::Sandbox::User=root -o Dir::Etc::sourcelist="$d/sources.list" -o Dir::Etc::sourceparts=/dev/null
     -o Dir::State::lists="$d/lists" -o Dir::Cache="$d/cache" -o Dir::State::status="$d/status")
+  [ -z "${2-}" ] || apt+=(-o APT::Architecture="$2" -o APT::Architectures="$2")
   mkdir -p "$d/lists/partial" "$d/cache/archives/partial"
   { flock 7
     # Old lists name packages that the mirror has no more
