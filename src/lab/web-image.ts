@@ -9,13 +9,19 @@ export const BUSYBOX = '/bin/busybox'
 /** Serves the page if the host has no busybox to put into the image, which then has no shell. */
 const HTTPD = fileURLToPath(new URL('../../native/shoal-httpd', import.meta.url))
 
+/** The directory that the image serves by default. */
+const DOCUMENT_ROOT = '/var/www'
+
 const PAGE =
   '<!doctype html>\n<title>Shoal</title>\n<h1>It swims</h1>\n<p>Served from a container of a Shoal cluster.</p>\n'
 /** Prints the host name, which shows the task that answered. */
 const WHO = '#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n"\nhostname\n'
 
 /** A root file system with busybox and all its applets, a web page, and a script that says which task answered. */
-export function webRootfs(busybox: string | null = isStatic(BUSYBOX) ? BUSYBOX : null): Readable {
+export function webRootfs(
+  busybox: string | null = isStatic(BUSYBOX) ? BUSYBOX : null,
+  documentRoot = DOCUMENT_ROOT,
+): Readable {
   const tar = pack()
   const dir = (name: string, mode = 0o755): void => {
     tar.entry({ name: `${name}/`, type: 'directory', mode })
@@ -23,7 +29,10 @@ export function webRootfs(busybox: string | null = isStatic(BUSYBOX) ? BUSYBOX :
   const file = (name: string, data: string | Buffer, mode: number): void => {
     tar.entry({ name, mode }, data)
   }
-  for (const d of ['bin', 'dev', 'etc', 'proc', 'sys', 'root', 'var', 'var/www', 'var/www/cgi-bin']) dir(d)
+  for (const d of ['bin', 'dev', 'etc', 'proc', 'sys', 'root']) dir(d)
+  const site = documentRoot.slice(1)
+  const segments = `${site}/cgi-bin`.split('/')
+  for (let depth = 1; depth <= segments.length; depth++) dir(segments.slice(0, depth).join('/'))
   dir('tmp', 0o1777)
   if (busybox) {
     file('bin/busybox', readFileSync(busybox), 0o755)
@@ -33,14 +42,19 @@ export function webRootfs(busybox: string | null = isStatic(BUSYBOX) ? BUSYBOX :
   } else file('bin/httpd', readFileSync(HTTPD), 0o755)
   file('etc/passwd', 'root:x:0:0:root:/root:/bin/sh\n', 0o644)
   file('etc/group', 'root:x:0:\n', 0o644)
-  file('var/www/index.html', PAGE, 0o644)
-  file('var/www/cgi-bin/who', WHO, 0o755)
+  file(`${site}/index.html`, PAGE, 0o644)
+  file(`${site}/cgi-bin/who`, WHO, 0o755)
   tar.finalize()
   return Readable.from(tar)
 }
 
 /** The changes for `docker import` that turn this file system into a web server. */
-export const WEB_CHANGES = ['CMD ["httpd", "-f", "-p", "80", "-h", "/var/www"]', 'ENV PATH=/bin', 'EXPOSE 80']
+export function webChanges(documentRoot: string): string[] {
+  return [`CMD ["httpd", "-f", "-p", "80", "-h", "${documentRoot}"]`, 'ENV PATH=/bin', 'EXPOSE 80']
+}
+
+/** The changes for the default document root. */
+export const WEB_CHANGES = webChanges(DOCUMENT_ROOT)
 
 /**
  * Whether the program needs no interpreter (PT_INTERP), which an empty image does not have. Debian's package busybox
