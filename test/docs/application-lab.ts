@@ -5,7 +5,8 @@ import { join } from 'node:path'
 import { requireProgram } from '../support/skip.js'
 import { ManualLab } from './manual-lab.js'
 import { kindOf } from './marks.js'
-import { type Block, readPage } from './pages.js'
+import type { Block } from './pages.js'
+import { blocksWithSetup } from './setup.js'
 
 const DATA = '/var/lib/postgresql/data'
 /** The programs of the image `postgres:17`. A table is a file with one value. */
@@ -29,7 +30,7 @@ export class ApplicationLab {
     subnet: string,
     pages: readonly string[],
   ) {
-    this.#remaining = pages.flatMap((page) => readPage(page).blocks).filter((b) => ['run', 'file'].includes(kindOf(b)))
+    this.#remaining = pages.flatMap(blocksWithSetup).filter((b) => ['run', 'file'].includes(kindOf(b)))
     // No scheduled backup may be due during the test. The pages' time zones are within two hours of UTC.
     const hour = (new Date().getUTCHours() + 12) % 24
     this.replacements = [

@@ -8,6 +8,7 @@ import { checkCommand, checkScript, findCommand } from './command-line.js'
 import { fits } from './expected-output.js'
 import { commandsOf, HOSTS, kindOf } from './marks.js'
 import { allPages, type Block, manualPages, readPage } from './pages.js'
+import { blocksWithSetup, SETUP_PAGE } from './setup.js'
 import { shellCommands } from './shell-words.js'
 
 const blocks = manualPages().flatMap((p) => readPage(p).blocks)
@@ -29,6 +30,14 @@ test('each block of the manual says what it is, and which host it is for', async
   t.deepEqual(await faults(blocks, kindOf), [])
   for (const p of manualPages()) t.deepEqual(readPage(p).indented, [], `${p}: code in fences only`)
   t.true(blocks.filter((b) => HOSTS.includes(b.marks[0]!)).length > 20)
+})
+
+test('each block of setup or cleanup belongs to one section of a guide', (t) => {
+  const used = manualPages()
+    .flatMap(blocksWithSetup)
+    .filter(({ page }) => page === SETUP_PAGE)
+  for (const { line, section } of readPage(SETUP_PAGE).blocks)
+    t.is(used.filter((block) => block.line === line).length, 1, section)
 })
 
 test('the programs take every command of the manual', async (t) => {

@@ -10,6 +10,7 @@ import { run } from '../support/run.js'
 import { fits } from './expected-output.js'
 import { commandsOf, kindOf } from './marks.js'
 import { readPage } from './pages.js'
+import { blocksWithSetup } from './setup.js'
 
 const EVENTUALLY_MS = 120_000
 const exercises = new LabCommand('labex', '10.93.50')
@@ -39,7 +40,7 @@ test('the five exercises do what the manual says', async (t) => {
   const page = readPage('docs/manual/lab.md')
   t.is(page.titles.slice(page.titles.indexOf('Exercises') + 1).length, 5)
   let count = 0
-  for (const block of page.blocks) {
+  for (const block of blocksWithSetup(page.path)) {
     if (kindOf(block) === 'file') writeFileSync(join(exercises.dir, block.marks[0]!), adapt(block.text))
     if (kindOf(block) !== 'lab') continue
     for (const { command, output } of commandsOf(block)) {
@@ -50,7 +51,9 @@ test('the five exercises do what the manual says', async (t) => {
         if (clock.monotonic() < deadline) continue
         const tasks = await run(SHOAL, ['service', 'ps', '--no-trunc', 'web'], { env })
         const state = (await exercises.run('ls')).stdout + tasks.stdout
-        t.fail(`line ${block.line}: ${command}\nended with ${r.status} and printed\n${r.stdout}${r.stderr}\n${state}`)
+        t.fail(
+          `${block.page}:${block.line}: ${command}\nended with ${r.status} and printed\n${r.stdout}${r.stderr}\n${state}`,
+        )
       }
     }
   }

@@ -2,16 +2,19 @@ import { spawn } from 'node:child_process'
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
-import { WEB_CHANGES, webRootfs } from '../../src/lab/index.js'
+import { webChanges, webRootfs } from '../../src/lab/index.js'
 import { call, clock, type Lab, lab, SHOALD } from '../integration/support.js'
 import { fits } from './expected-output.js'
 import { commandsOf, kindOf, type Step, WITHOUT_M3 } from './marks.js'
-import { type Block, readPage } from './pages.js'
+import type { Block } from './pages.js'
+import { blocksWithSetup } from './setup.js'
 
 /** The addresses that the pages show. */
 const SUBNET = '192.0.2'
 /** Images of Docker Hub that the pages name; here they are the lab's page, and its registry is Docker Hub's mirror. */
-const IMAGES = ['nginx:latest', 'nginx:1.29', 'alpine:latest']
+const IMAGES = ['nginx:latest', 'nginx:1.29', 'alpine:latest', 'postgres:17']
+/** The document root of the official nginx image. */
+const NGINX_ROOT = '/usr/share/nginx/html'
 const EVENTUALLY_MS = 120_000
 /** Between two attempts: each starts a command. */
 const AGAIN_MS = 300
@@ -42,11 +45,11 @@ export class ManualLab {
     for (const image of images) {
       const [name, tag] = image.split(':') as [string, string]
       const repository = `${registry}/library/${name}`
-      const changes = [...WEB_CHANGES, `LABEL image=${image}`, 'STOPSIGNAL KILL']
+      const changes = [...webChanges(NGINX_ROOT), `LABEL image=${image}`, 'STOPSIGNAL KILL']
         .map((c) => `changes=${encodeURIComponent(c)}`)
         .join('&')
       const query = `fromSrc=-&repo=${encodeURIComponent(repository)}&tag=${tag}&${changes}`
-      await call(socket, 'POST', `/images/create?${query}`, { stream: webRootfs() })
+      await call(socket, 'POST', `/images/create?${query}`, { stream: webRootfs(undefined, NGINX_ROOT) })
       await call(socket, 'POST', `/images/${repository}/push?tag=${tag}`, { headers: { 'X-Registry-Auth': 'e30=' } })
       await call(socket, 'DELETE', `/images/${repository}:${tag}`)
     }
@@ -62,7 +65,7 @@ export class ManualLab {
   runPage(page: string): Promise<PageRun> {
     const directory = join(this.home, page.replaceAll('/', '-'))
     mkdirSync(directory, { recursive: true })
-    return this.runBlocks(readPage(page).blocks, directory)
+    return this.runBlocks(blocksWithSetup(page), directory)
   }
 
   async runBlocks(blocks: readonly Block[], directory: string): Promise<PageRun> {

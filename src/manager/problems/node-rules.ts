@@ -27,12 +27,13 @@ export function nodeProblems(node: Node, runningTasks: () => number, unresponsiv
     const message = node.status?.message ? `: ${node.status.message}` : ''
     const tasks = runningTasks()
     const silentMs = millis(node.status?.unresponsiveSince ?? null)
-    const demote = node.managerStatus || node.role === NodeRole.MANAGER ? `shoal node demote ${node.id}, then ` : ''
+    // `--force` demotes a manager that is down. For a worker it is left out, since it would also remove one that has returned.
+    const force = node.managerStatus || node.role === NodeRole.MANAGER ? '--force ' : ''
     problems.push({
       kind: 'node_down',
       subject,
       cause: `is ${state}${message}${tasks > 0 ? `; ${tasks} of its tasks have no replacement` : ''}`,
-      remedy: `check the host, its network and shoald; if it is gone for good: ${demote}shoal node rm ${node.id}`,
+      remedy: `check the host, its network and shoald; if it is gone for good: shoal node rm ${force}${node.id}`,
       isUndecided: !isLostNode(node),
       ...(silentMs > 0 && { lastSeenMs: silentMs - unresponsiveMs }),
       ...times,
