@@ -2,12 +2,13 @@
 # Downloads or installs one version of the package shoal (docs/internals/maintenance.md). The daemon runs a copy of this
 # script in the transient unit shoal-upgrade.service, so that it outlives the daemon and the package that it came from.
 #
-#   upgrade.sh download|install VERSION ROLLBACK_VERSION PACKAGE_DIR RUN_DIR EXEC_ROOT
+#   upgrade.sh download|install VERSION ROLLBACK_VERSION PACKAGE_DIR RUN_DIR EXEC_ROOT [UPLOAD]
 #
+# UPLOAD is a package of VERSION with the name SHA256.deb. With it, no apt source is used.
 # ROLLBACK_VERSION is "none" if the old package is never installed again. The last action is to write RUN_DIR/result:
 # "ok", or a line that says what failed. A daemon that works writes "VERSION PID" to RUN_DIR/ready.
 set -u
-action=$1 version=$2 rollback_version=$3 packages=$4 run=$5 exec_root=$6
+action=$1 version=$2 rollback_version=$3 packages=$4 run=$5 exec_root=$6 upload=${7:-}
 export LC_ALL=C DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 # The daemon's proxies, as NAME=VALUE. They may have passwords, and every user can read a unit's environment.
 [ ! -f "$run/proxies" ] || while IFS= read -r variable; do export "$variable"; done <"$run/proxies"
@@ -95,6 +96,57 @@ fetch() {
   }
 }
 
+# require_space DIRECTORY KIB
+require_space() {
+  free=$(df -Pk "$1" | awk 'NR == 2 { print $4 }')
+  [ "$free" -gt "$2" ] ||
+    finish "the disk is full: ${1#"${DPKG_ROOT:-}"} needs $(($2 / 1024 + 1)) MiB, and $((free / 1024)) MiB are free"
+}
+
+# Checks the uploaded package, and links it into the package directory.
+use_upload() {
+  [ -f "$upload" ] && [ "$(sha256sum <"$upload")" = "$(basename "$upload" .deb)  -" ] ||
+    finish "the uploaded package of $version is missing or damaged: run the same command again"
+  file=$(package_of "$version")
+  rm -f "$file"
+  logged ln "$upload" "$file" && logged sync "$packages" || finish "failed to store version $version: $(errors)"
+}
+
+# Copies the files and the control data of the installed package to $work/tree.
+#
+# The configuration files, which are those in /etc, are left out, so dpkg keeps them as they are. If the package had the
+# operator's daemon.json, dpkg would take that for unmodified, and replace it at the next upgrade.
+copy_installed() (
+  umask 022
+  mkdir -p "$work/tree/DEBIAN" && chmod g-s "$work/tree" "$work/tree/DEBIAN" && cd "$work/tree" &&
+    dpkg-query --status shoal >../status && dpkg-query --listfiles shoal >../paths &&
+    awk '/^[^ ]/ { skip = /^(Status|Conffiles|Config-Version):/ } !skip' ../status >DEBIAN/control || exit 1
+  for name in $(dpkg-query --control-list shoal); do
+    case $name in conffiles | md5sums) continue ;; esac
+    dpkg-query --control-show shoal "$name" >"DEBIAN/$name" && chmod 755 "DEBIAN/$name" || exit 1
+  done
+  # A directory of the package may be a symbolic link on this host, so the list says what is a directory.
+  sed -n 's|^/\(.*\)/[^/]*$|\1|p' ../paths | sort -u >../directories && xargs -d '\n' mkdir -p <../directories &&
+    cd "${DPKG_ROOT:-}/" || exit 1
+  # Minimal images have dpkg leave out the documentation.
+  sed -n 's|^/||p' "$work/paths" | grep -vxF -e . -f "$work/directories" | grep -v '^etc/' | while IFS= read -r path; do
+    if [ -L "$path" ] || [ -f "$path" ]; then printf '%s\n' "$path"; fi
+  done | xargs -d '\n' cp --no-dereference --preserve=mode,timestamps --parents -t "$work/tree"
+)
+
+# Builds a package of the installed version from its files, as dpkg-repack does, for a rollback without an apt source.
+repack_installed() {
+  [ "$(dpkg-query -W -f '${db:Status-Status}' shoal)" = installed ] ||
+    finish "the installation of $installed is incomplete: run dpkg --configure -a"
+  size=$(dpkg-query -W -f '${Installed-Size}' shoal)
+  require_space "$packages" $((${size:-0} * 2))
+  work=$packages/repack
+  logged copy_installed && logged env TMPDIR="$work" dpkg-deb -Zgzip -z1 --build "$work/tree" "$work/shoal.deb" &&
+    logged sync "$work/shoal.deb" && logged mv "$work/shoal.deb" "$(package_of "$installed")" && logged sync "$packages" ||
+    finish "failed to save the installed version $installed, which a rollback needs: $(errors); correct that, or use --no-rollback"
+  rm -rf "$work"
+}
+
 is_upgrade() { dpkg --compare-versions "$version" gt "$installed"; }
 
 check_rollback() {
@@ -111,23 +163,32 @@ check_installable() {
     finish "$version cannot be installed: $(errors)"
   # dpkg keeps the old files until all new ones are unpacked.
   needed=$(dpkg-deb --field "$file" Installed-Size)
-  free=$(df -Pk "${DPKG_ROOT:-}/usr/lib/shoal" | awk 'NR == 2 { print $4 }')
-  [ "$free" -gt "${needed:-0}" ] ||
-    finish "the disk is full: /usr/lib/shoal needs $((needed / 1024 + 1)) MiB, and $((free / 1024)) MiB are free"
+  require_space "${DPKG_ROOT:-}/usr/lib/shoal" "${needed:-0}"
 }
 
 download() {
   for file in "$packages"/*; do
     case $file in
       "$(package_of "$version")" | "$(package_of "$installed")" | "$(package_of "$rollback_version")") ;;
-      *) rm -f "$file" ;;
+      *) rm -rf "$file" ;;
     esac
   done
+  if [ -n "$upload" ]; then
+    use_upload
   # A rollback uses the packages that the upgrade has verified, so it works without the source.
-  if is_upgrade || [ ! -f "$(package_of "$version")" ]; then fetch "$version" "version $version"; fi
+  elif is_upgrade; then
+    fetch "$version" "version $version" ", or use --package FILE"
+  elif [ ! -f "$(package_of "$version")" ]; then
+    fetch "$version" "version $version"
+  fi
   check_rollback
-  [ "$rollback_version" = none ] || [ -f "$(package_of "$installed")" ] ||
-    fetch "$installed" "the installed version $installed, which a rollback needs" ", or use --no-rollback"
+  if [ "$rollback_version" != none ] && [ ! -f "$(package_of "$installed")" ]; then
+    if [ -n "$upload" ]; then
+      repack_installed
+    else
+      fetch "$installed" "the installed version $installed, which a rollback needs" ", or use --no-rollback"
+    fi
+  fi
   check_installable
   finish ok
 }

@@ -3,6 +3,7 @@ import type { BackupImage, BackupRepository, BackupSnapshot, DiskStatus, Reposit
 import type { Builder } from '../build/index.js'
 import type { BuildKit } from '../buildkit/index.js'
 import type { DockerdProject } from '../common/api/compose-host.js'
+import type { PackageJson } from '../common/api/package.js'
 import type { Clock, ProxySettings, Rng } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { ImageRestore } from '../common/rules/backup-images.js'
@@ -243,6 +244,14 @@ export interface ApiModules {
     /** Lets the containers of an armed volume answer without a lease. */
     unfence(name: string): Promise<void>
     transfers(): readonly { readonly name: string; readonly receivedBytes: number; readonly totalBytes: number }[]
+  }
+  /** The packages that were uploaded to this node for an upgrade, by digest. */
+  readonly packageUploads: {
+    /** @throws notFound `noSuchPackage` */
+    inspect(digest: string): Promise<PackageJson>
+    read(digest: string): NodeJS.ReadableStream
+    /** @throws invalid `badPackage`; unavailable `diskFull` */
+    store(digest: string, sizeBytes: number, content: AsyncIterable<Uint8Array>): Promise<PackageJson>
   }
   /** Looks for a Compose project in the data root of a dockerd on this host. */
   readonly findDockerdProject?: (project: string) => Promise<DockerdProject | null>

@@ -47,6 +47,7 @@ import { registerNodeOperations } from './routes/node-operations.js'
 import { registerNodeVolumeSources } from './routes/node-volume-sources.js'
 import { registerNodes } from './routes/nodes.js'
 import { registerOperations } from './routes/operations.js'
+import { registerPackages } from './routes/packages.js'
 import { registerPlugins } from './routes/plugins.js'
 import { registerProjectFiles } from './routes/project-files.js'
 import { registerQuotas } from './routes/quotas.js'
@@ -263,6 +264,7 @@ export async function createApi(modules: ApiModules): Promise<Api> {
   registerRebalance(app, modules)
   registerForecast(app, modules)
   registerMaintenance(app, modules)
+  registerPackages(app, modules)
   registerStackVolumes(app, modules)
   registerClusterVolumes(app, modules)
   registerVolumeCopies(app, modules)

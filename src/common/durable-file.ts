@@ -7,12 +7,13 @@ import { dirname, resolve } from 'node:path'
  */
 export async function writeSynced(
   path: string,
-  data: string | Uint8Array,
+  data: string | Uint8Array | AsyncIterable<Uint8Array>,
   { mode = 0o600, flag = 'w' }: { readonly mode?: number; readonly flag?: 'w' | 'wx' } = {},
 ): Promise<void> {
   const f = await open(path, flag, mode)
   try {
-    await f.writeFile(data)
+    if (typeof data === 'string' || data instanceof Uint8Array) await f.writeFile(data)
+    else for await (const chunk of data) await f.writeFile(chunk)
     await f.sync()
   } finally {
     await f.close()

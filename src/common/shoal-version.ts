@@ -16,3 +16,8 @@ export function compareShoalVersions(a: string, b: string): number {
 }
 
 const compareIdentifiers = (a: string, b: string): number => a.localeCompare(b, 'en', { numeric: true })
+
+/** Returns the version as a Debian package has it. dpkg sorts `~` before the release, as Semantic Versioning does `-`. */
+export const toDebianVersion = (version: string): string => version.replace('-', '~')
+
+export const fromDebianVersion = (version: string): string => version.replace('~', '-')

@@ -86,7 +86,7 @@ import {
 } from './component-options.js'
 import { ImageGc, usedPercentAt } from './image-gc.js'
 import { checkInherited, discoveryDir, listenAll, listenDiscovery } from './listen.js'
-import { createMaintenanceAgent } from './maintenance.js'
+import { createMaintenanceAgent, createPackageUploads } from './maintenance.js'
 import { Metrics } from './metrics.js'
 import type { DaemonOptions } from './options.js'
 import { checkMappedMounts, checkOverlay } from './overlayfs-probe.js'
@@ -342,9 +342,10 @@ export class Daemon {
       },
       { ...modules('pressure'), containers: engine.containers },
     )
+    const packageUploads = createPackageUploads(o.dataRoot, clock)
     const maintenance = createMaintenanceAgent(
       { top, version: facts.version, dataRoot: o.dataRoot, execRoot: o.execRoot, stateDir: execRoot },
-      { ...modules('maintenance'), gateway, cluster: () => cluster },
+      { ...modules('maintenance'), gateway, uploads: packageUploads, cluster: () => cluster },
     )
     // It outlives a manager that stops on a full disk, where it cannot be saved.
     const announcedAlerts = new Map<string, Alert>()
@@ -424,6 +425,7 @@ export class Daemon {
       serviceImages: protectedImages,
       isStoppedForBackup: (id) => backups.suspensions.isStopped(id),
       findDockerdProject,
+      packageUploads,
       defaultLogRetentionSeconds: o.logRetentionSeconds,
       checkLogPattern: (pattern) => logs.checkPattern(pattern),
       volumeHomes: {

@@ -2,7 +2,7 @@ import { join } from 'node:path'
 import type { Clock } from '../common/index.js'
 import type { Logger } from '../common/log.js'
 import type { ClusterNode } from '../node/index.js'
-import { type GatewaySupervisor, MaintenanceAgent, SystemdHost } from '../worker/index.js'
+import { type GatewaySupervisor, MaintenanceAgent, PackageUploads, SystemdHost } from '../worker/index.js'
 
 interface MaintenanceOptions {
   readonly top: string
@@ -18,13 +18,14 @@ interface MaintenanceModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly gateway: GatewaySupervisor
+  readonly uploads: PackageUploads
   readonly cluster: () => ClusterNode
 }
 
 /** Creates the node's side of `shoal swarm upgrade` and `shoal swarm reboot`. */
 export function createMaintenanceAgent(options: MaintenanceOptions, modules: MaintenanceModules): MaintenanceAgent {
   const { top, version, dataRoot, execRoot, stateDir } = options
-  const { clock, logger, gateway, cluster } = modules
+  const { clock, logger, gateway, uploads, cluster } = modules
   const dir = join(dataRoot, 'maintenance')
   const host = new SystemdHost({
     top,
@@ -39,6 +40,7 @@ export function createMaintenanceAgent(options: MaintenanceOptions, modules: Mai
       clock,
       logger,
       host,
+      uploads,
       isReady: () => cluster().isCaughtUp(),
       isLocked: () => cluster().state().localNodeState === 'locked',
       isGateway: () => gateway.isRunning,
@@ -46,3 +48,7 @@ export function createMaintenanceAgent(options: MaintenanceOptions, modules: Mai
     },
   )
 }
+
+/** Creates the node's store for the packages of `shoal swarm upgrade --package`. */
+export const createPackageUploads = (dataRoot: string, clock: Clock): PackageUploads =>
+  new PackageUploads(join(dataRoot, 'maintenance', 'uploads'), clock)

@@ -15,7 +15,7 @@ test.serial('a node without systemd is skipped by a reboot, and an upgrade waits
     t.is(result.status, status, command)
   }
   await Promise.all([
-    run(1, 'upgrade', /give one of VERSION, --rollback, --finalize and --cancel/),
+    run(1, 'upgrade', /give one of VERSION, --package, --rollback, --finalize and --cancel/),
     run(1, 'upgrade --rollback --no-rollback', /--no-rollback needs a VERSION/),
     run(1, 'upgrade latest', /invalid version "latest": use MAJOR.MINOR.PATCH/),
     run(1, 'upgrade --dry-run 0.0.1', /cannot begin:\n- 0\.0\.1 is older than the version of /),

@@ -10,7 +10,10 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  readlinkSync,
   rmSync,
+  statSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -66,6 +69,10 @@ test.serial.before(() => {
   for (const [version, [behaviour, fields]] of Object.entries(PACKAGES)) {
     const tree = join(dir, `tree-${version}`)
     put(join(tree, 'usr/lib/shoal/daemon'), `${version} ${behaviour}\n`)
+    put(join(tree, 'usr/lib/shoal/a program'), version, 0o755)
+    symlinkSync('a program', join(tree, 'usr/lib/shoal/link'))
+    put(join(tree, 'usr/share/doc/shoal/README'), '')
+    put(join(tree, 'DEBIAN/postinst'), `#!/bin/sh\necho ${version} >"$DPKG_ROOT/configured"\n`, 0o755)
     put(join(tree, 'etc/shoal/daemon.json'), '{}')
     put(join(tree, 'DEBIAN/conffiles'), '/etc/shoal/daemon.json\n')
     put(
@@ -84,6 +91,8 @@ test.after.always(() => {
 class Host {
   readonly root = mkdtempSync(join(dir, 'host-'))
   readonly site = join(this.root, 'site')
+  /** The paths of the uploaded packages, by version. */
+  readonly #uploads = new Map<string, string>()
   readonly #env = {
     PATH: `${this.root}/bin:/usr/sbin:/usr/bin:/sbin:/bin`,
     APT_CONFIG: join(this.root, 'apt.conf'),
@@ -112,7 +121,7 @@ class Host {
     put(join(root, 'bin/systemctl'), SYSTEMCTL, 0o755)
     put(
       this.#env.APT_CONFIG,
-      `Dir "${root}/"; Dir::State::status "${root}/var/lib/dpkg/status"; DPkg::Options { "--root=${root}"; "--log=${root}/dpkg.log"; };\n`,
+      `Dir "${root}/"; Dir::State::status "${root}/var/lib/dpkg/status"; DPkg::Options { "--root=${root}"; "--force-script-chrootless"; "--log=${root}/dpkg.log"; };\n`,
     )
     put(join(root, 'key.gpg'), gpg('--export', 'owner'))
     put(join(root, 'etc/apt/sources.list.d/shoal.list'), `deb [signed-by=${root}/key.gpg] copy:${site} ./\n`)
@@ -132,6 +141,15 @@ class Host {
     this.dpkg(['--install', join(pool, '0.2.0.deb')])
   }
 
+  /** Stores a package as the daemon does, for later runs with its version. Returns its path. */
+  upload(version: string): string {
+    const content = readFileSync(join(pool, `${version}.deb`))
+    const path = join(this.root, 'uploads', `${sha256(content)}.deb`)
+    put(path, content, 0o600)
+    this.#uploads.set(version, path)
+    return path
+  }
+
   sign(key: string): void {
     gpg(
       '--yes',
@@ -145,11 +163,15 @@ class Host {
   }
 
   dpkg(args: readonly string[], input = ''): string {
-    return execFileSync('dpkg', [`--root=${this.root}`, `--log=${this.root}/dpkg.log`, ...args], {
-      env: this.#env,
-      input,
-      encoding: 'utf8',
-    })
+    return execFileSync(
+      'dpkg',
+      [`--root=${this.root}`, `--log=${this.root}/dpkg.log`, '--force-script-chrootless', ...args],
+      {
+        env: this.#env,
+        input,
+        encoding: 'utf8',
+      },
+    )
   }
 
   /** Resolves with a function that releases dpkg's lock. */
@@ -189,6 +211,7 @@ class Host {
       `${root}/packages`,
       `${root}/run/job`,
       `${root}/run`,
+      this.#uploads.get(version) ?? '',
     ]
     const [program, ...args] = [...prefix, ...script]
     await promisify(execFile)(program!, args, { env: this.#env })
@@ -222,6 +245,41 @@ for (const [version, reason] of [
     )
     t.is(host.installed, '0.2.0')
   })
+
+test('without a source, an upload is installed, rolled back and installed again, and daemon.json stays', async (t) => {
+  const host = new Host(t, [])
+  const path = (name: string): string => join(host.root, name)
+  put(path('etc/shoal/daemon.json'), '{"debug":true}')
+  rmSync(path('usr/share/doc/shoal/README'))
+  put(path('packages/shoal_0.1.0.deb'), '')
+  host.upload('0.2.1')
+  for (const version of ['0.2.1', '0.2.0', '0.2.1']) {
+    t.is(await host.run('download', version), 'ok')
+    t.is(await host.run('install', version), 'ok')
+    t.is(host.installed, version)
+    t.is(readFileSync(path('configured'), 'utf8'), `${version}\n`)
+    t.is(readlinkSync(path('usr/lib/shoal/link')), 'a program')
+    t.is(statSync(path('usr/lib/shoal/link')).mode & 0o777, 0o755)
+    t.is(readFileSync(path('etc/shoal/daemon.json'), 'utf8'), '{"debug":true}')
+    t.deepEqual(readdirSync(path('packages')), ['shoal_0.2.0.deb', 'shoal_0.2.1.deb'])
+  }
+})
+
+test('an upload gets the checks of a download, and is undone if its daemon exits', async (t) => {
+  const host = new Host(t, [])
+  put(host.upload('0.2.1'), 'damaged')
+  t.regex(await host.run('download', '0.2.1'), /^the uploaded package of 0\.2\.1 is missing or damaged/)
+  for (const [version, result] of [
+    ['0.3.0', /cannot be rolled back/],
+    ['0.2.5', /libmissing/],
+    ['0.2.2', /^ok$/],
+  ] as const) {
+    host.upload(version)
+    t.regex(await host.run('download', version), result)
+  }
+  t.regex(await host.run('install', '0.2.2'), /^it returned to 0\.2\.0/)
+  t.is(host.installed, '0.2.0')
+})
 
 test('a wrong signature is refused, even for a version that was downloaded before', async (t) => {
   const host = new Host(t)

@@ -79,6 +79,10 @@ const flags = (name: string, values: unknown): string[] =>
     return value === true ? `--${name}` : []
   })
 
+/** The digests of the packages that an upgrade installs. */
+export const upgradeFlags: Flags = ({ body }) =>
+  [bodyField(body, 'Packages')].flat().flatMap((entry) => flags('package', bodyField(entry, 'Digest')))
+
 export const userFlags: Flags = ({ body }) => {
   const seconds = bodyField(body, 'ExpiresInSeconds')
   return [

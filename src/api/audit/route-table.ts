@@ -15,6 +15,7 @@ import {
   quotaFlags,
   restoreFlags,
   swarmUpdateFlags,
+  upgradeFlags,
   userFlags,
 } from './details.js'
 import type { NamedObjects } from './report.js'
@@ -175,6 +176,7 @@ export const AUDITED: Readonly<Record<string, AuditRule>> = {
   },
   'POST /shoal/node/containers/:id/run': { action: 'container run', isStream: true },
   'POST /shoal/node/images': { action: 'node images' },
+  'PUT /shoal/node/packages/:digest': { action: 'package upload' },
   'POST /shoal/node/volume-copies/remove': { action: 'node volume-copies remove' },
   'GET /shoal/node/volume-files/:name/archive': { action: 'volume copy-from' },
   'GET /shoal/node/volume-files/:name/files': { action: 'volume files' },
@@ -226,6 +228,7 @@ export const AUDITED: Readonly<Record<string, AuditRule>> = {
   'POST /shoal/stacks/:name/quota': { action: 'stack quota set', flags: quotaFlags },
   'DELETE /shoal/stacks/:name/volumes': { action: 'stack volumes remove' },
   'POST /shoal/stacks/:name/volumes': { action: 'stack volumes create' },
+  'POST /shoal/swarm/packages/:digest/copy': { action: 'package copy', flags: queryFlags('node') },
   'DELETE /shoal/swarm/reboot': { action: 'swarm reboot cancel' },
   'POST /shoal/swarm/reboot': {
     action: 'swarm reboot',
@@ -236,6 +239,7 @@ export const AUDITED: Readonly<Record<string, AuditRule>> = {
   'DELETE /shoal/swarm/upgrade': { action: 'swarm upgrade cancel' },
   'POST /shoal/swarm/upgrade': {
     action: 'swarm upgrade',
+    flags: upgradeFlags,
     isDryRun: hasDryRunField,
     variant: ({ body }) => bodyField(body, 'Rollback') === true && 'swarm upgrade rollback',
   },
@@ -352,6 +356,7 @@ export const NOT_AUDITED: ReadonlySet<string> = new Set([
   'GET /shoal/networks/:id/usage',
   'POST /shoal/networks/examine',
   'GET /shoal/node/compose/:name',
+  'GET /shoal/node/packages/:digest',
   'GET /shoal/node/raft',
   'GET /shoal/node/stats',
   'GET /shoal/node/volume-copies',

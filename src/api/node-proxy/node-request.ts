@@ -1,7 +1,7 @@
 // Requests that a manager makes to a route of another node.
 
 import { request as httpRequest } from 'node:http'
-import type { Duplex } from 'node:stream'
+import { type Duplex, pipeline } from 'node:stream'
 import { json } from 'node:stream/consumers'
 import type { FastifyReply, FastifyRequest } from 'fastify'
 import { unavailable, unlessAborted } from '../../common/index.js'
@@ -14,6 +14,40 @@ import { requestJsonLines } from './json-lines.js'
 export async function getFromNode<T>(m: ApiModules, nodeId: string, path: string, signal: AbortSignal): Promise<T> {
   for await (const answer of requestJsonLines(await connect(m, nodeId, signal), 'GET', path, signal)) return answer as T
   throw unavailable('nodeSilent', 'the node did not answer')
+}
+
+/** A file that is sent to a route of a node. */
+interface NodeUpload {
+  readonly nodeId: string
+  readonly path: string
+  readonly sizeBytes: number
+  readonly open: () => NodeJS.ReadableStream
+}
+
+/** Sends a file to a node by PUT. @throws unavailable with the node's refusal */
+export async function putToNode(m: ApiModules, upload: NodeUpload, signal: AbortSignal): Promise<void> {
+  const connection = await connect(m, upload.nodeId, signal)
+  // With "close", a node that refuses the file early would end the connection before its response is read.
+  const headers = {
+    host: 'node',
+    connection: 'keep-alive',
+    'content-type': 'application/octet-stream',
+    'content-length': upload.sizeBytes,
+  }
+  const answered = new Promise<void>((resolve, reject) => {
+    const onError = ({ message }: Error): void => reject(unavailable('nodeLost', `the node did not answer: ${message}`))
+    // A request on a closed connection would never end.
+    if (connection.destroyed) return onError(new Error('it has closed the connection'))
+    const request = httpRequest({ createConnection: () => connection, method: 'PUT', path: upload.path, headers })
+    request.on('error', onError).on('response', (response) => {
+      if (response.statusCode === 200) return resolve()
+      json(response)
+        .then((body) => reject(unavailable('nodeRefused', String((body as Error).message))))
+        .catch(onError)
+    })
+    pipeline(upload.open(), request, (error) => error && onError(error))
+  })
+  await unlessAborted(answered, signal).finally(() => connection.destroy())
 }
 
 /** Passes a client's request on to a node, and the response back. */

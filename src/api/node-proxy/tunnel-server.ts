@@ -17,6 +17,8 @@ const FOR_NODES =
 const FOR_VOLUME_FILES = /^\/shoal\/node\/volume-files\/[^/?]+\/(archive|files)(\?|$)/
 /** `shoal deploy` fills the swarm's volumes, and takes over the Compose project of a stack's name. */
 const FOR_DEPLOYS = /^\/shoal\/node\/(volume-sources|compose)\//
+/** `shoal swarm upgrade --package` copies a package to each node. */
+const FOR_UPGRADES = /^\/shoal\/node\/packages\/[^/?]+$/
 
 /** Serves the connections that the agent has opened for a manager. */
 export class TunnelServer {
@@ -42,7 +44,7 @@ export class TunnelServer {
   #check(request: FastifyRequest): void {
     const { containers } = this.deps.engine
     const { id = '' } = request.params as { id?: string }
-    if (FOR_NODES.test(request.url) || FOR_VOLUME_FILES.test(request.url) || FOR_DEPLOYS.test(request.url)) return
+    if ([FOR_NODES, FOR_VOLUME_FILES, FOR_DEPLOYS, FOR_UPGRADES].some((paths) => paths.test(request.url))) return
     const isExec = FOR_EXECS.test(request.url)
     if (!isExec && !FOR_CONTAINERS.test(request.url) && !FOR_SERVICE_ACCESS.test(request.url))
       throw forbidden('notForManagers', `managers may not ask ${request.method} ${request.url} of another node`)

@@ -1,17 +1,37 @@
 import type { FastifyInstance } from 'fastify'
-import { MaintenanceKind, type MaintenanceOperation, OperationState, StartMaintenanceRequest, StepPhase } from '#proto'
+import {
+  MaintenanceKind,
+  type MaintenanceOperation,
+  OperationState,
+  StartMaintenanceRequest,
+  StepPhase,
+  UpgradePackage,
+} from '#proto'
 import { invalid, rfc3339 } from '../../common/index.js'
+import { printable } from '../../common/printable.js'
 import type { MaintenanceApi } from '../../manager/index.js'
 import { type ShapeOf, strictObject } from '../body.js'
 import type { ApiModules } from '../contract.js'
 
+/** How many packages an upgrade can have, and how many characters of a package's name are kept. */
+const PACKAGE_LIMITS = { count: 8, nameLength: 1024 } as const
+
+/** A package that was uploaded to this manager. */
+interface PackageReference {
+  readonly Digest?: string | null
+  /** Its path on the client, for messages. */
+  readonly Name?: string | null
+}
+
 interface UpgradeBody {
+  readonly Packages?: PackageReference[] | null
   readonly Version?: string | null
   readonly Rollback?: boolean | null
   readonly NoRollback?: boolean | null
   readonly DryRun?: boolean | null
 }
 const UPGRADE_BODY: ShapeOf<UpgradeBody> = {
+  Packages: [{ Digest: 'string', Name: 'string' }],
   Version: 'string',
   Rollback: 'boolean',
   NoRollback: 'boolean',
@@ -66,7 +86,7 @@ export function registerMaintenance(app: FastifyInstance, m: ApiModules): void {
   }
 
   app.post('/shoal/swarm/upgrade', async (request) => {
-    const { Version, Rollback, NoRollback, DryRun } = strictObject<UpgradeBody>(
+    const { Version, Packages, Rollback, NoRollback, DryRun } = strictObject<UpgradeBody>(
       request.body ?? {},
       UPGRADE_BODY,
       'upgrade request',
@@ -76,8 +96,11 @@ export function registerMaintenance(app: FastifyInstance, m: ApiModules): void {
         'badRollback',
         'a rollback returns each node to its previous version: leave out Version and NoRollback',
       )
+    if (Rollback && Packages?.length)
+      throw invalid('badRollback', 'a rollback uses the packages that the nodes have kept: leave out Packages')
+    const packages = await describePackages(m, Packages ?? [])
     const kind = Rollback ? MaintenanceKind.KIND_ROLLBACK : MaintenanceKind.KIND_UPGRADE
-    const fields = { kind, version: Version ?? '', noRollback: NoRollback ?? false }
+    const fields = { kind, packages, version: Version || (packages[0]?.version ?? ''), noRollback: NoRollback ?? false }
     return start(StartMaintenanceRequest.create(fields), DryRun ?? false)
   })
 
@@ -109,6 +132,19 @@ export function registerMaintenance(app: FastifyInstance, m: ApiModules): void {
   })
 }
 
+/** Reads the version and the architecture of each package from its uploaded file. */
+async function describePackages(m: ApiModules, references: readonly PackageReference[]): Promise<UpgradePackage[]> {
+  if (references.length > PACKAGE_LIMITS.count)
+    throw invalid('badPackages', `${references.length} packages are too many: give one for each architecture`)
+  return Promise.all(
+    references.map(async (reference) => {
+      const { Digest, Version, Architecture } = await m.packageUploads.inspect(reference?.Digest ?? '')
+      const name = printable(reference.Name || Digest, PACKAGE_LIMITS.nameLength)
+      return UpgradePackage.create({ name, digest: Digest, version: Version, architecture: Architecture })
+    }),
+  )
+}
+
 const timeJson = (ms: number): string | null => (ms === 0 ? null : rfc3339(ms))
 
 const operationJson = (operation: MaintenanceOperation): object => ({
@@ -126,5 +162,6 @@ const operationJson = (operation: MaintenanceOperation): object => ({
     To: step.toVersion,
     Manual: step.isManual,
     Note: step.note,
+    ...(step.packageDigest !== '' && { Package: step.packageDigest }),
   })),
 })

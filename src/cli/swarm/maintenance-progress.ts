@@ -1,7 +1,7 @@
 // Shows the plan and the progress of an upgrade or a reboot.
 
 import { printable } from '../../common/printable.js'
-import type { Cli } from '../command.js'
+import { type Cli, Exit } from '../command.js'
 import { align } from '../format/table.js'
 import { failed, followOperation, type OperationStatus } from '../operation-wait.js'
 import type { Poller } from '../polling.js'
@@ -16,6 +16,8 @@ export interface Step {
   readonly To: string
   readonly Manual: boolean
   readonly Note: string
+  /** The digest of the uploaded package that the node installs. */
+  readonly Package?: string
 }
 
 export interface Operation {
@@ -49,17 +51,24 @@ export function showPlan(cli: Output, { Kind, Steps }: Operation): void {
     cli.out(table([['NODE', 'ACTION', 'NOTE'], ...Steps.map((s) => [s.Hostname, actionOf(s), s.Note])]))
 }
 
+/** Fails with the blockers of a plan, if it has any. */
+export function requireUnblocked({ Blockers = [], Kind }: Operation): void {
+  if (Blockers.length > 0)
+    throw new Exit(1, [`the ${Kind} cannot begin:`, ...Blockers.map((text) => `- ${printable(text)}`)].join('\n'))
+}
+
 export function showState(cli: Output, { Command, State, Message, Steps }: Operation): void {
   cli.out(`${printable(`${Command}: ${State}${Message ? `: ${Message}` : ''}`)}\n`)
   if (Steps.length > 0) cli.out(table([['NODE', 'STATE', 'NOTE'], ...Steps.map((s) => [s.Hostname, s.Phase, s.Note])]))
 }
 
-function phaseText({ Phase, To, Note }: Step): string | null {
+function phaseText({ Phase, To, Note, Package }: Step): string | null {
   switch (Phase) {
     case 'pending':
     case 'downloaded':
       return null
     case 'downloading':
+      return Package ? `checking the package of ${To}` : `${Phase} ${To}`
     case 'installing':
       return `${Phase} ${To}`
     case 'manual':

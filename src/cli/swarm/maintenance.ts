@@ -2,15 +2,17 @@ import { type EngineClient, isUnknownRoute } from '../../common/api/engine-clien
 import { systemClock } from '../../common/clock.js'
 import { printable } from '../../common/printable.js'
 import { versionNeededFor } from '../../common/rules/features.js'
-import { type Cli, type Command, Exit } from '../command.js'
+import { type Cli, type Command, collect, Exit } from '../command.js'
 import { nameList, Poller } from '../polling.js'
 import {
   type MaintenanceStatus,
   type Operation,
+  requireUnblocked,
   showPlan,
   showState,
   waitForOperation,
 } from './maintenance-progress.js'
+import { startPackageUpgrade } from './upgrade-packages.js'
 
 /** How long the daemon may be unavailable, in ms. It restarts or reboots as a part of the operation. */
 const UNAVAILABLE_MAX_MS = 15 * 60_000
@@ -24,6 +26,7 @@ interface CommonFlags {
 interface UpgradeFlags extends CommonFlags {
   finalize?: boolean
   noRollback?: boolean
+  package?: string[]
   rollback?: boolean
 }
 
@@ -48,6 +51,11 @@ export function registerMaintenance(parent: Command, cli: Cli): void {
     .option('-d, --detach', 'do not wait until the upgrade has ended')
     .option('--dry-run', 'only show the order of the nodes, and what prevents the upgrade')
     .option('--finalize', 'enable the features of the new version, and give up the rollback')
+    .option(
+      '--package <file>',
+      'install this .deb instead of one from an apt source; repeat it for each architecture',
+      collect,
+    )
     .option('--rollback', 'return to the version before the last upgrade')
     .addOption(noRollback)
     .action((version: string | undefined, f: UpgradeFlags) => requiringSupport(upgrade(cli, version, f)))
@@ -91,11 +99,13 @@ async function requiringSupport(command: Promise<void>): Promise<void> {
 }
 
 async function upgrade(cli: Cli, version: string | undefined, f: UpgradeFlags): Promise<void> {
-  const modes = [version !== undefined, f.rollback, f.finalize, f.cancel].filter(Boolean).length
-  if (modes !== 1) throw new Exit(1, 'give one of VERSION, --rollback, --finalize and --cancel')
-  if (f.noRollback && version === undefined) throw new Exit(1, '--no-rollback needs a VERSION')
-  if ((f.dryRun || f.detach) && version === undefined && !f.rollback)
-    throw new Exit(1, `${f.dryRun ? '--dry-run' : '--detach'} needs a VERSION or --rollback`)
+  const isUpgrade = version !== undefined || f.package !== undefined
+  const modes = [isUpgrade, f.rollback, f.finalize, f.cancel].filter(Boolean).length
+  if (modes !== 1) throw new Exit(1, 'give one of VERSION, --package, --rollback, --finalize and --cancel')
+  if (version?.endsWith('.deb')) throw new Exit(1, `invalid version "${version}": put --package before each file`)
+  if (f.noRollback && !isUpgrade) throw new Exit(1, '--no-rollback needs a VERSION or --package')
+  if ((f.dryRun || f.detach) && !isUpgrade && !f.rollback)
+    throw new Exit(1, `${f.dryRun ? '--dry-run' : '--detach'} needs a VERSION, --package or --rollback`)
   const api = await cli.api()
   if (f.cancel) return showCancelled(cli, await api.delete<Operation>('/shoal/swarm/upgrade'))
   if (f.finalize) {
@@ -103,16 +113,23 @@ async function upgrade(cli: Cli, version: string | undefined, f: UpgradeFlags): 
     return cli.out(`The upgrade to ${Version} is finalized.\n`)
   }
   const body = { Version: version, Rollback: f.rollback, NoRollback: f.noRollback, DryRun: f.dryRun }
-  const started = await api.post<Operation>('/shoal/swarm/upgrade', { body })
+  const started = f.package
+    ? await startPackageUpgrade(cli, f.package, body)
+    : await api.post<Operation>('/shoal/swarm/upgrade', { body })
   showPlan(cli, started)
   if (f.dryRun) {
     requireUnblocked(started)
     const count = namesIn(started, 'pending').length
     const downloads = started.Steps.some((step) => step.Phase === 'pending' && !step.Manual)
-    const check = downloads ? ' The packages were not checked: every node downloads them before any is installed.' : ''
+    const unchecked = f.package
+      ? ' Dependencies and free space were not checked: every node checks them before any package is installed.'
+      : ' The packages were not checked: every node downloads them before any is installed.'
+    const check = downloads ? unchecked : ''
     return cli.out(`Would ${f.rollback ? 'roll back' : 'upgrade'} ${countNodes(count)}.${check}\n`)
   }
   if (f.detach && started.State === 'running') return showDetached(cli, started)
+  if (f.package && started.State === 'running')
+    cli.out('The upgrade continues if this command ends. To see its state, run: shoal swarm maintenance\n')
   const status = await waitForOperation(pollerOf(api, cli), cli, started)
   const count = namesIn(status.Operation, 'done').length
   if (f.rollback && status.Unfinalized)
@@ -121,7 +138,10 @@ async function upgrade(cli: Cli, version: string | undefined, f: UpgradeFlags): 
       `rolled back ${countNodes(count)}, and skipped ${nameList(namesIn(status.Operation, 'skipped'))}: when the nodes that are down are back or removed, run shoal swarm upgrade --rollback again`,
     )
   if (f.rollback) cli.out(`Rolled back ${countNodes(count)}.\n`)
-  else cli.out(count > 0 ? `Upgraded ${countNodes(count)} to ${version}.\n` : `All nodes run ${version}.\n`)
+  else
+    cli.out(
+      count > 0 ? `Upgraded ${countNodes(count)} to ${started.Version}.\n` : `All nodes run ${started.Version}.\n`,
+    )
   showUnfinalized(cli, status)
 }
 
@@ -158,11 +178,6 @@ async function reboot(cli: Cli, nodes: readonly string[], f: RebootFlags): Promi
 
 const pollerOf = (api: EngineClient, cli: Cli): Poller =>
   new Poller(api, (line) => cli.err(`${line}\n`), systemClock, UNAVAILABLE_MAX_MS)
-
-function requireUnblocked({ Blockers = [], Kind }: Operation): void {
-  if (Blockers.length > 0)
-    throw new Exit(1, [`the ${Kind} cannot begin:`, ...Blockers.map((text) => `- ${printable(text)}`)].join('\n'))
-}
 
 function showDetached(cli: Cli, { Kind }: Operation): void {
   cli.out(`The ${Kind} is in progress. To see its state, run: shoal swarm maintenance\n`)

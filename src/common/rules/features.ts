@@ -91,6 +91,7 @@ const SINCE_0_5_0 = [
   'volume-owners',
   'raft-format-2',
   'image-mounts',
+  'package-upgrade',
   'compose-options',
 ] as const
 

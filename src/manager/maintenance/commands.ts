@@ -49,13 +49,14 @@ export function finalize(draft: MaintenanceDraft): UnfinalizedUpgrade {
     throw conflict('upgradeIncomplete', `"${running.command}" is in progress: wait until it ends`)
   // A node that has joined since a complete upgrade does not count.
   const old = view.list('node').filter((node) => compareShoalVersions(versionOf(node), upgrade.version) < 0)
+  const { operation } = draft.state
+  const resume = operation?.version === upgrade.version ? operation.command : `shoal swarm upgrade ${upgrade.version}`
   if (upgrade.finalizeMs === 0 && old.length > 0)
     throw conflict(
       'upgradeIncomplete',
-      `${upgrade.version} is not on ${summary(old.map(hostnameOf), ', ')} yet: run shoal swarm upgrade ${upgrade.version}, or shoal swarm upgrade --rollback`,
+      `${upgrade.version} is not on ${summary(old.map(hostnameOf), ', ')} yet: run ${resume}, or shoal swarm upgrade --rollback`,
     )
   draft.setUnfinalized(null)
-  const { operation } = draft.state
   if (operation?.state === OperationState.OPERATION_PAUSED && operation.kind !== MaintenanceKind.KIND_REBOOT)
     draft.end(OperationState.OPERATION_CANCELLED)
   return upgrade

@@ -1,4 +1,10 @@
-import type { MaintenanceOperation, MaintenanceState, StartMaintenanceRequest, UnfinalizedUpgrade } from '#proto'
+import type {
+  MaintenanceOperation,
+  MaintenanceState,
+  MaintenanceStep,
+  StartMaintenanceRequest,
+  UnfinalizedUpgrade,
+} from '#proto'
 
 /** What an operation would do. */
 export interface MaintenancePlan {
@@ -8,9 +14,15 @@ export interface MaintenancePlan {
   readonly blockers: readonly string[]
 }
 
+/** The steps of one kind of operation, and what prevents them. */
+export interface PlannedSteps {
+  readonly steps: MaintenanceStep[]
+  readonly blockers: string[]
+}
+
 /** Upgrades and reboots, on any manager. The leader carries them out. */
 export interface MaintenanceApi {
-  /** Changes nothing. @throws invalid `badVersion`; notFound `nodeNotFound`; conflict `noUpgrade` */
+  /** Changes nothing. @throws invalid `badVersion`, `badPackages`; notFound `nodeNotFound`; conflict `noUpgrade` */
   plan(request: StartMaintenanceRequest): Promise<MaintenancePlan>
   /**
    * Begins the operation, or resumes a paused one. If the same one is running, that is returned.

@@ -13,22 +13,19 @@ import {
 import { conflict, invalid, type ShoalError } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { versionNeededFor } from '../../common/rules/features.js'
+import { shellWord } from '../../common/shell-word.js'
 import { compareShoalVersions, isShoalVersion } from '../../common/shoal-version.js'
 import { hasFeature, hostnameOf, isLostNode, isManager, lookUp } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
 import { volumeName } from '../volume-model/lookup.js'
-import type { MaintenancePlan } from './contract.js'
+import type { MaintenancePlan, PlannedSteps } from './contract.js'
 import { MAINTENANCE_FEATURE } from './options.js'
+import { assignPackages } from './packages.js'
 import { bootIdOf, clusterBlockers, nodeText, summary, versionOf } from './readiness.js'
 import { type RebootImpact, RebootImpacts } from './reboot-impact.js'
 import { whyDegraded } from './verify-step.js'
 
-interface Steps {
-  readonly steps: MaintenanceStep[]
-  readonly blockers: string[]
-}
-
-/** @throws invalid `badVersion`; notFound `nodeNotFound`; conflict `noUpgrade` */
+/** @throws invalid `badVersion`, `badPackages`; notFound `nodeNotFound`; conflict `noUpgrade` */
 export function planOperation(view: ReadView, request: StartMaintenanceRequest): MaintenancePlan {
   const { kind, version, noRollback, allowDowntime } = request
   const { steps, blockers } = PLANNERS[kind](view, request)
@@ -79,7 +76,8 @@ const skipped = (node: Node, note: string): MaintenanceStep => stepOf(node, { ph
 
 const badVersion = (message: string): ShoalError => invalid('badVersion', message)
 
-function planUpgrade(view: ReadView, { version, kind, noRollback }: StartMaintenanceRequest): Steps {
+function planUpgrade(view: ReadView, request: StartMaintenanceRequest): PlannedSteps {
+  const { version, kind, noRollback, packages } = request
   if (!isShoalVersion(version))
     throw badVersion(`invalid version "${printable(version, 64)}": use MAJOR.MINOR.PATCH, such as 0.2.1`)
   const nodes = inOrder(view.list('node'), kind)
@@ -97,10 +95,10 @@ function planUpgrade(view: ReadView, { version, kind, noRollback }: StartMainten
     .map((node) => installStep(view, node, version))
   if (noRollback && unfinalized && steps.length === 0)
     blockers.push(`all nodes run ${version}: to give up the rollback, run shoal swarm upgrade --finalize`)
-  return { steps, blockers }
+  return packages.length > 0 ? assignPackages(view, request, { steps, blockers }) : { steps, blockers }
 }
 
-function planRollback(view: ReadView, { kind }: StartMaintenanceRequest): Steps {
+function planRollback(view: ReadView, { kind }: StartMaintenanceRequest): PlannedSteps {
   const { previousVersions, version } = requireUnfinalized(view, 'roll back')
   const steps = inOrder(view.list('node'), kind).flatMap((node) => {
     const previous = previousVersions[node.id]
@@ -140,7 +138,7 @@ function whyUnsupported(node: Node, field: 'upgradeUnsupported' | 'rebootUnsuppo
 const isLockedAtStart = (view: ReadView, node: Node): boolean =>
   isManager(node) && view.cluster()?.spec?.autoLockManagers === true
 
-function planReboot(view: ReadView, request: StartMaintenanceRequest): Steps {
+function planReboot(view: ReadView, request: StartMaintenanceRequest): PlannedSteps {
   const named = new Set(request.nodes.map((reference) => lookUp(view, 'node', reference)))
   const rebooted = rebootedBeforePause(view, request)
   const impacts = new RebootImpacts(view)
@@ -187,17 +185,20 @@ function rebootedBeforePause(view: ReadView, request: StartMaintenanceRequest): 
   return new Set(operation.steps.filter(hasRebooted).map((step) => step.nodeId))
 }
 
-const PLANNERS: Readonly<Record<MaintenanceKind, (view: ReadView, request: StartMaintenanceRequest) => Steps>> = {
-  [MaintenanceKind.KIND_UPGRADE]: planUpgrade,
-  [MaintenanceKind.KIND_ROLLBACK]: planRollback,
-  [MaintenanceKind.KIND_REBOOT]: planReboot,
-}
+const PLANNERS: Readonly<Record<MaintenanceKind, (view: ReadView, request: StartMaintenanceRequest) => PlannedSteps>> =
+  {
+    [MaintenanceKind.KIND_UPGRADE]: planUpgrade,
+    [MaintenanceKind.KIND_ROLLBACK]: planRollback,
+    [MaintenanceKind.KIND_REBOOT]: planReboot,
+  }
 
 function commandOf(view: ReadView, request: StartMaintenanceRequest): string {
-  const { kind, version, noRollback, ifRequired, allowDowntime, nodes } = request
+  const { kind, version, noRollback, ifRequired, allowDowntime, nodes, packages } = request
   if (kind === MaintenanceKind.KIND_ROLLBACK) return 'shoal swarm upgrade --rollback'
-  if (kind === MaintenanceKind.KIND_UPGRADE)
-    return `shoal swarm upgrade ${noRollback ? '--no-rollback ' : ''}${version}`
+  if (kind === MaintenanceKind.KIND_UPGRADE) {
+    const source = packages.map(({ name }) => `--package ${shellWord(name)}`).join(' ') || version
+    return `shoal swarm upgrade ${noRollback ? '--no-rollback ' : ''}${source}`
+  }
   const flags = `${ifRequired ? ' --if-required' : ''}${allowDowntime ? ' --allow-downtime' : ''}`
   // Several nodes may have one host name.
   const nameOf = (node: Node): string => (view.byName('node', hostnameOf(node)) === node ? hostnameOf(node) : node.id)
@@ -226,11 +227,23 @@ function otherOperation(view: ReadView, wanted: MaintenanceOperation): string[] 
   const cancel = cancelCommandOf(present)
   if (present.state === OperationState.OPERATION_RUNNING && present.isCancelRequested)
     return [`"${present.command}" stops after its current node: wait until it has`]
-  if (present.state === OperationState.OPERATION_RUNNING && present.command !== wanted.command)
+  if (present.state === OperationState.OPERATION_RUNNING && !isSameOperation(present, wanted))
     return [`"${present.command}" is in progress: wait until it ends, or run ${cancel}`]
   if (present.state === OperationState.OPERATION_PAUSED && isReboot !== (wanted.kind === MaintenanceKind.KIND_REBOOT))
     return [`"${present.command}" is paused: run it again, or run ${cancel}`]
   return []
+}
+
+/** Whether a request repeats the present operation. Packages are compared by their digests, whatever their paths are. */
+function isSameOperation(present: MaintenanceOperation, wanted: MaintenanceOperation): boolean {
+  if (present.kind !== MaintenanceKind.KIND_UPGRADE || wanted.kind !== present.kind)
+    return present.command === wanted.command
+  const digests = new Map(present.steps.map((step) => [step.nodeId, step.packageDigest]))
+  return (
+    present.version === wanted.version &&
+    present.noRollback === wanted.noRollback &&
+    wanted.steps.every(({ nodeId, packageDigest }) => !digests.has(nodeId) || digests.get(nodeId) === packageDigest)
+  )
 }
 
 /** The new plan leaves out a node that has the version or has rebooted, even if that is what has broken its services. */

@@ -36,7 +36,7 @@ export function advanceDownloads(draft: MaintenanceDraft): boolean {
 function sendRequest(draft: MaintenanceDraft, step: MaintenanceStep, action: MaintenanceAction): void {
   const previous = draft.state.unfinalized?.previousVersions[step.nodeId] ?? step.fromVersion
   const rollbackVersion = draft.operation.noRollback ? '' : previous
-  draft.sendRequest(step, { action, version: step.toVersion, rollbackVersion })
+  draft.sendRequest(step, { action, version: step.toVersion, rollbackVersion, packageDigest: step.packageDigest })
 }
 
 export function beginInstallation(draft: MaintenanceDraft, step: MaintenanceStep): void {

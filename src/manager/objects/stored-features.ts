@@ -1,6 +1,7 @@
 // A manager drops the fields and objects that it does not know. `requireManagers` refuses a feature while such a manager
 // exists, and this refuses such a manager once the feature is in use.
 
+import { OperationState } from '#proto'
 import { conflict, FAILOVER_AFTER, failoverAfterMs, labelledSizeBytes } from '../../common/index.js'
 import type { FeatureName } from '../../common/rules/features.js'
 import { releaseOf, versionNeededFor } from '../../common/rules/features.js'
@@ -137,6 +138,14 @@ const STORED_FEATURES: readonly StoredFeature[] = [
     feature: 'former-admins',
     what: 'the names of former admins',
     isInUse: (view) => Boolean(view.cluster()?.access?.formerAdmins.length),
+  },
+  {
+    feature: 'package-upgrade',
+    what: 'the packages of an upgrade in progress',
+    isInUse(view) {
+      const operation = view.cluster()?.maintenance?.operation
+      return operation?.state === OperationState.OPERATION_RUNNING && operation.steps.some((step) => step.packageDigest)
+    },
   },
   { feature: 'quotas', what: 'the quotas of stacks', isInUse: (view) => view.list('stackQuota').length > 0 },
   {

@@ -16,6 +16,7 @@ import { parseAddressRange, RANGE_REMEDY } from '../../common/rules/address-rang
 import { CAPABILITIES, shortCapability } from '../../common/rules/capabilities.js'
 import { STACK_IMAGE_DOMAIN, stackOfImage } from '../../common/rules/stack-image.js'
 import { LOCAL_MOUNT_TYPES, withoutLatest } from '../../common/rules/volume-driver.js'
+import { shellWord } from '../../common/shell-word.js'
 import { isDomainName, normalName } from '../gateway/labels.js'
 import { fullTag } from '../images/stored-tags.js'
 import { isNodeLocalNetwork, requireManagers } from '../objects/index.js'
@@ -160,8 +161,6 @@ export const revokeCommand = (stack: string, grant: StackGrant): string =>
   `shoal stack revoke ${shellWord(stack)} ${grantFlag(grant)}`
 
 const grantFlag = ({ kind, value }: StackGrant): string => `--${kind} ${shellWord(value)}`
-
-const shellWord = (text: string): string => (/^[\w./:@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`)
 
 const parseName = (text: string): string | null => (OBJECT_NAME.test(text) ? text : null)
 

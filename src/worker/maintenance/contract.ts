@@ -11,6 +11,8 @@ export interface PackageJob {
   readonly version: string
   /** "": the old package is never installed again. */
   readonly rollbackVersion: string
+  /** The path of the uploaded package that has `version`. Without it, the package comes from the apt source. */
+  readonly upload?: string
 }
 
 export type JobStatus =

@@ -1,2 +1,3 @@
 export { MaintenanceAgent, withMaintenance } from './maintenance-agent.js'
+export { PackageUploads } from './package-uploads.js'
 export { SystemdHost } from './systemd-host.js'

@@ -9,6 +9,7 @@ import { isShoalVersion } from '../../common/shoal-version.js'
 import { readIfPresent } from '../../common/state-files.js'
 import type { Executor } from '../contract.js'
 import type { HostSupport, MaintenanceHost } from './contract.js'
+import type { PackageUploads } from './package-uploads.js'
 
 /** How often the host is checked, in ms: during a request, and otherwise. */
 const POLL_MS = { busy: 2000, idle: 60_000 } as const
@@ -45,6 +46,7 @@ export interface MaintenanceAgentModules {
   readonly clock: Clock
   readonly logger: Logger
   readonly host: MaintenanceHost
+  readonly uploads: Pick<PackageUploads, 'pathOf' | 'removeExpired'>
   /** Whether the node has a session and, as a manager, has caught up with the log. */
   readonly isReady: () => boolean
   /** Whether it is a manager that waits for its unlock key. */
@@ -148,6 +150,7 @@ export class MaintenanceAgent {
     if (this.#record?.error === null) await this.#followJob(this.#record)
     const request = this.#node?.maintenanceRequest ?? null
     if (request?.action !== MaintenanceAction.MAINTENANCE_REBOOT) this.#reboot = null
+    if (!request) await this.modules.uploads.removeExpired()
     // A request waits for the job before it, which the leader may have abandoned.
     if (!request || request.id === this.#record?.id || this.#record?.error === null) return
     try {
@@ -159,13 +162,14 @@ export class MaintenanceAgent {
   }
 
   async #startJob(request: MaintenanceRequest, { upgradeUnsupported }: HostSupport): Promise<void> {
-    const { id, action, version, rollbackVersion } = request
+    const { id, action, version, rollbackVersion, packageDigest } = request
     const isDownload = action === MaintenanceAction.MAINTENANCE_DOWNLOAD
     if (!isDownload && action !== MaintenanceAction.MAINTENANCE_INSTALL)
       throw invalid('badRequest', `Shoal ${this.options.version} does not know the maintenance action ${action}`)
     for (const text of rollbackVersion === '' ? [version] : [version, rollbackVersion])
       if (!isShoalVersion(text)) throw invalid('badVersion', `invalid version "${printable(text, 64)}"`)
     if (upgradeUnsupported !== '') throw invalid('unsupported', upgradeUnsupported)
+    const source = packageDigest === '' ? {} : { upload: this.modules.uploads.pathOf(packageDigest) }
     // A rollback keeps the state from before the upgrade.
     const isRollback = version === rollbackVersion
     if (isDownload && !isRollback && this.#node?.role === NodeRole.MANAGER) {
@@ -177,8 +181,13 @@ export class MaintenanceAgent {
     const record = { id, action, error: null }
     await this.#write(RECORD_FILE, JSON.stringify(record))
     this.#record = record
-    this.modules.logger.info(isDownload ? 'downloading package' : 'installing package', { version })
-    await this.modules.host.startJob({ action: isDownload ? 'download' : 'install', version, rollbackVersion })
+    this.modules.logger.info(isDownload ? 'downloading package' : 'installing package', { version, ...source })
+    await this.modules.host.startJob({
+      action: isDownload ? 'download' : 'install',
+      version,
+      rollbackVersion,
+      ...source,
+    })
   }
 
   async #followJob(record: RequestRecord): Promise<void> {

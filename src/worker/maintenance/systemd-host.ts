@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs'
 import { copyFile, mkdir, rm, stat, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { unavailable } from '../../common/index.js'
+import { toDebianVersion } from '../../common/shoal-version.js'
 import { readIfPresent } from '../../common/state-files.js'
 import { bootId } from '../../runtime/index.js'
 import type { HostSupport, JobStatus, MaintenanceHost, PackageJob } from './contract.js'
@@ -50,7 +51,7 @@ export class SystemdHost implements MaintenanceHost {
     return file ? Math.floor(file.birthtimeMs || file.mtimeMs) : 0
   }
 
-  async startJob({ action, version, rollbackVersion }: PackageJob): Promise<void> {
+  async startJob({ action, version, rollbackVersion, upload }: PackageJob): Promise<void> {
     const { top, packageDir, runDir, execRoot, env } = this.options
     await rm(runDir, { recursive: true, force: true })
     for (const dir of [runDir, packageDir]) await mkdir(dir, { recursive: true, mode: 0o700 })
@@ -74,6 +75,7 @@ export class SystemdHost implements MaintenanceHost {
       packageDir,
       runDir,
       execRoot,
+      ...(upload ? [upload] : []),
     ])
   }
 
@@ -94,9 +96,6 @@ export class SystemdHost implements MaintenanceHost {
     await run('systemctl', ['reboot'])
   }
 }
-
-/** dpkg sorts a version with `~` before the release, as Semantic Versioning does with `-`. */
-const toDebianVersion = (version: string): string => version.replace('-', '~')
 
 /** The program's output. The error has what it wrote to standard error, and not its arguments. */
 function run(program: string, args: readonly string[]): Promise<string> {

@@ -1,11 +1,11 @@
-import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
 import { MaintenanceAction, MaintenanceRequest, Node, NodeRole } from '#proto'
 import { nullLogger } from '../../../src/common/index.js'
 import type { JobStatus, MaintenanceHost } from '../../../src/worker/maintenance/contract.js'
-import { MaintenanceAgent, SystemdHost } from '../../../src/worker/maintenance/index.js'
+import { MaintenanceAgent, PackageUploads, SystemdHost } from '../../../src/worker/maintenance/index.js'
 import { FakeClock } from '../../manager/support/fake-clock.js'
 
 const { MAINTENANCE_DOWNLOAD: DOWNLOAD, MAINTENANCE_INSTALL: INSTALL, MAINTENANCE_REBOOT: REBOOT } = MaintenanceAction
@@ -49,6 +49,7 @@ class TestHost implements MaintenanceHost {
         clock: this.clock,
         logger: nullLogger,
         host: this,
+        uploads: new PackageUploads(join(this.dir, 'uploads'), this.clock),
         isReady: () => this.isReady,
         isLocked: () => false,
         isGateway: () => this.isGateway,
@@ -217,4 +218,25 @@ test('a daemon that is not the unit shoald.service neither reboots nor installs'
   await host.send({ id: 'r2', action: INSTALL })
   t.deepEqual(host.calls, [])
   t.like(host.agent.status, { rebootRequiredMs: 0, result: { error: rebootUnsupported } })
+})
+
+test('a request whose digest is a path starts no job', async (t) => {
+  const host = await started(t)
+  await host.send({ action: DOWNLOAD, packageDigest: 'sha256:../shoal' })
+  t.deepEqual(host.calls, [])
+  t.regex(host.agent.status.result!.error, /^invalid digest/)
+})
+
+test('an upload is removed a day after its last use', async (t) => {
+  const host = await started(t)
+  mkdirSync(join(host.dir, 'uploads'))
+  const files = [23, 25].map((hours) => {
+    const file = join(host.dir, 'uploads', `${hours}.deb`)
+    const used = new Date(host.clock.now() - hours * 3_600_000)
+    writeFileSync(file, '')
+    utimesSync(file, used, used)
+    return file
+  })
+  await host.pass(61)
+  t.deepEqual(files.map(existsSync), [true, false])
 })

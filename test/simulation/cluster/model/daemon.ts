@@ -99,6 +99,7 @@ export class Daemon {
       {
         ...{ clock, logger, host, isGateway: () => false },
         isLocked: () => this.node.state().localNodeState === 'locked',
+        uploads: { pathOf: (digest) => digest, removeExpired: async () => {} },
         isReady: () => this.node.isCaughtUp(),
         swarmBackup: async () => this.manager?.backup() ?? [],
       },

@@ -28,6 +28,8 @@ export class Host implements MaintenanceHost {
   /** 0 if it requires no reboot. */
   rebootRequiredSinceMs = 0
   boots = 0
+  /** The digest of the uploaded package that its last download has used; null for the apt source. */
+  upload: string | null = null
   /** How many other programs listen on the manager's port. */
   portUsers = 0
   /** Replaces fields of what the node reports. Set it with `describe`. */
@@ -195,7 +197,8 @@ export class Host implements MaintenanceHost {
   rebootRequiredMs = async () => this.rebootRequiredSinceMs
   jobStatus = async () => this.#job
 
-  async startJob({ action, version }: PackageJob): Promise<void> {
+  async startJob({ action, version, upload }: PackageJob): Promise<void> {
+    if (action === 'download') this.upload = upload ?? null
     const { sim, boots } = this
     const error = this.#begin(action)
     this.#job = { state: 'running' }

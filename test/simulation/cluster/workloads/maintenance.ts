@@ -1,4 +1,4 @@
-import { MaintenanceKind, OperationState, StartMaintenanceRequest, StepPhase } from '#proto'
+import { MaintenanceKind, OperationState, StartMaintenanceRequest, StepPhase, UpgradePackage } from '#proto'
 import { conflict } from '../../../../src/common/index.js'
 import { expectEffect } from '../commands.js'
 import type { StepContext, Workload } from '../contract.js'
@@ -31,9 +31,18 @@ export const maintenance: Workload = {
     {
       name: 'upgrade',
       async run(context) {
-        const version = `0.3.${context.sim.next('version')}`
-        for (const host of await run(context, { kind: MaintenanceKind.KIND_UPGRADE, version }))
-          expectEffect(context, host.version === version, `${host.name} has ${host.version}`)
+        const patch = context.sim.next('version')
+        const version = `0.3.${patch}`
+        const digest = patch % 2 === 1 ? `sha256:${patch}` : null
+        const packages = digest
+          ? [UpgradePackage.create({ name: 'shoal.deb', digest, version, architecture: 'amd64' })]
+          : []
+        for (const host of await run(context, { kind: MaintenanceKind.KIND_UPGRADE, version, packages }))
+          expectEffect(
+            context,
+            host.version === version && host.upload === digest,
+            `${host.name} has ${host.version} from ${host.upload ?? 'apt'}`,
+          )
       },
     },
     { name: 'roll back upgrade', run: (context) => run(context, { kind: MaintenanceKind.KIND_ROLLBACK }) },

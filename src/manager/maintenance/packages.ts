@@ -1,0 +1,74 @@
+// Chooses each node's package for `shoal swarm upgrade --package`. Pure.
+import type { MaintenanceStep, Node, StartMaintenanceRequest } from '#proto'
+import { invalid } from '../../common/index.js'
+import { versionNeededFor } from '../../common/rules/features.js'
+import { toDebianVersion } from '../../common/shoal-version.js'
+import { hasFeature, hostnameOf, isManager, normalArch, requireManagers } from '../objects/index.js'
+import type { ReadView } from '../store/index.js'
+import type { PlannedSteps } from './contract.js'
+import { PACKAGE_FEATURE } from './options.js'
+import { nodeText, summary } from './readiness.js'
+
+/**
+ * Gives each step the package for its node's architecture. A worker that is too old to receive one gets a manual step.
+ *
+ * @throws invalid `badPackages`; conflict `upgradeNotFinalized`
+ */
+export function assignPackages(view: ReadView, request: StartMaintenanceRequest, plan: PlannedSteps): PlannedSteps {
+  const { packages, version } = request
+  checkPackages(request)
+  /** The host names of the nodes without a package, by architecture. */
+  const missing = new Map<string, string[]>()
+  const steps = plan.steps.map((step): MaintenanceStep => {
+    if (step.isManual) return step
+    const node = view.get('node', step.nodeId)!
+    if (!hasFeature(node, PACKAGE_FEATURE)) {
+      const note = `--package needs ${versionNeededFor(PACKAGE_FEATURE)} on the node: install ${version} on it by hand`
+      return { ...step, isManual: true, note }
+    }
+    const architecture = architectureOf(node)
+    const found = packages.find((candidate) => candidate.architecture === architecture)
+    if (found) return { ...step, packageDigest: found.digest }
+    if (!missing.has(architecture)) missing.set(architecture, [])
+    missing.get(architecture)!.push(step.hostname)
+    return step
+  })
+  const given = packages.map(({ name, architecture }) => `${name} is for ${architecture}`).join(', ')
+  const missingPackages = [...missing].map(
+    ([architecture, names]) =>
+      `${given}, but the architecture of ${summary(names, ', ')} is ${architecture}: add --package ${fileName(version, architecture)}`,
+  )
+  return { steps, blockers: [...plan.blockers, ...managerBlockers(view, version), ...missingPackages] }
+}
+
+/** Checks that the packages have the request's version, and different architectures. */
+function checkPackages({ packages, version }: StartMaintenanceRequest): void {
+  for (const { name, digest, architecture, version: actual } of packages) {
+    if (actual !== version)
+      throw invalid('badPackages', `${name} has version ${actual}, not ${version}: give packages of one version`)
+    const other = packages.find((candidate) => candidate.architecture === architecture && candidate.digest !== digest)
+    if (other)
+      throw invalid(
+        'badPackages',
+        `${name} and ${other.name} are both for ${architecture}: give one package for each architecture`,
+      )
+  }
+}
+
+/** Names the managers that would drop the digests from their copy of the store. */
+function managerBlockers(view: ReadView, version: string): string[] {
+  const old = view
+    .list('node')
+    .filter((node) => isManager(node) && node.description && !hasFeature(node, PACKAGE_FEATURE))
+  // An upgrade that is not finalized may still return to such a version.
+  if (old.length === 0) requireManagers(view, PACKAGE_FEATURE, '--package')
+  return old.map(
+    (node) =>
+      `--package needs ${versionNeededFor(PACKAGE_FEATURE)} on all managers: copy the package to ${hostnameOf(node)}, and run sudo apt install ./${fileName(version, architectureOf(node))} there`,
+  )
+}
+
+const architectureOf = (node: Node): string => nodeText(normalArch(node.description?.platform?.architecture ?? ''))
+
+const fileName = (version: string, architecture: string): string =>
+  `shoal_${toDebianVersion(version)}_${architecture}.deb`

@@ -1,0 +1,70 @@
+// `shoal swarm upgrade --package` on the simulated cluster.
+import { OperationState, type StartMaintenanceRequest, UpgradePackage } from '#proto'
+import { FEATURES } from '../../../src/common/rules/features.js'
+import { requireStoredFeatures } from '../../../src/manager/objects/stored-features.js'
+import { ROLLBACK, testOn, upgradeTo } from './script.js'
+
+const { OPERATION_COMPLETED: COMPLETED, OPERATION_PAUSED: PAUSED } = OperationState
+const AMD64 = UpgradePackage.create({
+  name: 'my dir/a.deb',
+  digest: 'sha256:a',
+  version: '0.2.1',
+  architecture: 'amd64',
+})
+const ARM64 = { ...AMD64, name: 'b.deb', digest: 'sha256:b', architecture: 'arm64' }
+const OLDER = { features: FEATURES.filter((name) => name !== 'package-upgrade') }
+const install = (...packages: UpgradePackage[]): StartMaintenanceRequest => ({ ...upgradeTo('0.2.1'), packages })
+
+testOn(
+  'm1 m2 m3 w1',
+  'with a new leader after every change, each node gets the package for its architecture',
+  async (t, c) => {
+    await c.describe('w1', { platform: { ...c.node('w1').description!.platform!, architecture: 'aarch64' } })
+    for (const [request, message] of [
+      [
+        install(AMD64),
+        /a\.deb is for amd64, but the architecture of w1 is arm64: add --package shoal_0\.2\.1_arm64\.deb$/,
+      ],
+      [install(AMD64, { ...ARM64, version: '0.2.2' }), /^b\.deb has version 0\.2\.2, not 0\.2\.1/],
+      [install(AMD64, { ...ARM64, architecture: 'amd64' }), /are both for amd64/],
+    ] as const)
+      await t.throwsAsync(c.api.start(request), { message })
+    t.is((await c.api.status()).operation, null)
+
+    t.is(await c.run(install(AMD64, ARM64), { hasElections: true }), COMPLETED)
+    t.deepEqual(c.did('install'), ['m2', 'm3', 'm1', 'w1'])
+    t.deepEqual(
+      c.sim.hosts.map((host) => host.upload),
+      ['sha256:a', 'sha256:a', 'sha256:a', 'sha256:b'],
+    )
+    t.is(await c.run(ROLLBACK), COMPLETED)
+    t.deepEqual(c.versions(), Array(4).fill('0.2.0'))
+  },
+)
+
+testOn('m1 w1', 'a paused upgrade names its files, and only the same content repeats a running one', async (t, c) => {
+  c.failures.set('download w1', 'the disk is full')
+  t.is(await c.run(install(AMD64)), PAUSED)
+  t.deepEqual(c.did('install'), [])
+  t.is(c.operation.command, "shoal swarm upgrade --package 'my dir/a.deb'")
+  c.failures.clear()
+  const { id } = await c.api.start(install(AMD64))
+  t.is((await c.api.start(install({ ...AMD64, name: 'moved.deb' }))).id, id)
+  for (const other of [install({ ...AMD64, digest: 'sha256:c' }), upgradeTo('0.2.1')])
+    await t.throwsAsync(c.api.start(other), { message: /is in progress/ })
+  const promoteOlder = (): void => requireStoredFeatures(c.sim.view(), 'w2', OLDER.features)
+  t.throws(promoteOlder, { message: /would drop the packages of an upgrade/ })
+  t.is(await c.finish(), COMPLETED)
+  t.notThrows(promoteOlder)
+})
+
+testOn('m1 m2 w1', 'an older worker is upgraded by hand, and an older manager prevents the upgrade', async (t, c) => {
+  await c.describe('w1', OLDER)
+  const { operation, blockers } = await c.api.plan(install(AMD64))
+  t.deepEqual(blockers, [])
+  t.like(operation.steps.at(-1), { hostname: 'w1', isManual: true, packageDigest: '' })
+  await c.describe('m2', OLDER)
+  await t.throwsAsync(c.api.start(install(AMD64)), {
+    message: /copy the package to m2, and run sudo apt install \.\/shoal_0\.2\.1_amd64\.deb there$/,
+  })
+})
