@@ -78,4 +78,4 @@ jobs:
           node-version: 24
       - run: npm run package -- --format cli
       - run: node scripts/build.mjs ts
-      - run: npx ava build/test/package/cli.test.js build/test/cli/{failover,node-add,swarm-create}.test.js
+      - run: npx ava build/test/package/cli.test.js build/test/cli/{failover,remote-script}.test.js

@@ -1,33 +1,27 @@
-import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
+import type { ChildProcessWithoutNullStreams } from 'node:child_process'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
+import { LoginOutputFilter } from './login-output.js'
+import type { SshClient } from './ssh-client.js'
+import { SshExitError } from './ssh-control-master.js'
 
 /** The remote command prints this on standard error, so that the end of the login is known before any response. */
-const LOGGED_IN = 'shoal: logged in\n'
-const REMOTE_COMMAND = `sh -c 'echo ${LOGGED_IN.trim()} >&2; command -v shoal >/dev/null && exec shoal "$@"; exec docker "$@"' sh`
-/** Ctrl-C reaches the whole process group, but the command still needs its connections to stop what it has started. */
-const LOCAL_COMMAND = `trap '' INT; exec ssh "$@"`
+export const LOGGED_IN = 'shoal: logged in'
+const REMOTE_COMMAND = `sh -c 'echo ${LOGGED_IN} >&2; command -v shoal >/dev/null && exec shoal "$@"; exec docker "$@"' sh`
+/** The start of the daemon's output: an HTTP/1 status line, or the SETTINGS frame of HTTP/2. */
+const FIRST_RESPONSE = /(?=HTTP\/1\.[01] \d{3}|\0\0..\0{5})/s
 
 /** Makes ssh end about 20 s after its host has lost power. */
-export const KEEPALIVE = ['-o', 'ServerAliveInterval=5', '-o', 'ServerAliveCountMax=3']
+export const KEEPALIVE = ['ServerAliveInterval=5', 'ServerAliveCountMax=3']
 
 /** By default, sshd drops connections while ten others have not logged in yet (MaxStartups). */
 const LOGINS_MAX = 4
 /** After this time the next login begins anyway, in ms. A forced command on the server prints no `LOGGED_IN`. */
 const LOGIN_TIMEOUT_MS = 10_000
 
-/** The arguments of ssh for ssh://[USER@]HOST[:PORT][/SOCKET]. The path has no characters that a shell interprets. */
-export function sshArguments(url: string): string[] | null {
-  const [, user, host, port, path] =
-    /^ssh:\/\/(?:([^\s:/]+)@)?(\w[\w.-]*|\[[\da-fA-F:.]+\])(?::(\d+))?(?:\/|(\/[\w./@+-]+))?$/.exec(url) ?? []
-  if (!host) return null
-  return [
-    ...(user ? ['-l', user] : []),
-    ...(port ? ['-p', port] : []),
-    ...['-o', 'ConnectTimeout=30', '-T', '--', host.replace(/^\[|\]$/g, '')],
-    `${REMOTE_COMMAND} ${path ? `--host unix://${path} ` : ''}system dial-stdio`,
-  ]
-}
+/** The remote command that connects its standard streams to the daemon, at `socket` or at the default address. */
+export const dialCommand = (socket: string | undefined): string =>
+  `${REMOTE_COMMAND} ${socket ? `--host unix://${socket} ` : ''}system dial-stdio`
 
 let logins = 0
 const waiting: (() => void)[] = []
@@ -49,22 +43,30 @@ async function beginLogin(): Promise<() => void> {
 }
 
 /** A connection over the standard input and output of ssh, with the socket methods that http.Agent calls. */
-export function dialSsh(args: readonly string[]): Duplex {
+export function dialSsh(client: SshClient, loginOptions: readonly string[], command: string): Duplex {
   let ssh: ChildProcessWithoutNullStreams | undefined
+  const open = async (): Promise<void> => {
+    const endLogin = await beginLogin()
+    try {
+      ssh = await client.openSession(command, { loginOptions, ignoresInterrupt: true })
+      forwardOutput(ssh, stream, endLogin)
+      if (stream.destroyed) ssh.kill()
+    } catch (e) {
+      endLogin()
+      stream.destroy(e as Error)
+    }
+  }
+  // Writes wait for the login. `destroy` does not, so that a timeout takes effect at once.
+  const opened = open()
   const stream: Duplex = new Duplex({
     allowHalfOpen: false,
-    // Reads and writes wait for this.
-    construct: (done) =>
-      void beginLogin()
-        .then((endLogin) => {
-          ssh = startSsh(args, stream, endLogin)
-        })
-        .then(() => done(), done),
-    read: () => void ssh!.stdout.resume(),
-    write: (chunk: Buffer, _encoding, done) => void ssh!.stdin.write(chunk, () => done()),
-    final: (done) => void ssh!.stdin.end(() => done()),
+    read: () => void ssh?.stdout.resume(),
+    write: (chunk: Buffer, _encoding, done) => void opened.then(() => ssh?.stdin.write(chunk, () => done())),
+    final: (done) => void opened.then(() => ssh?.stdin.end(() => done())),
     destroy(error, done) {
       ssh?.kill()
+      // A control master keeps the session open until its output is read or closed.
+      ssh?.stdout.destroy()
       done(error)
     },
   })
@@ -82,23 +84,24 @@ export function dialSsh(args: readonly string[]): Duplex {
   })
 }
 
-/** Starts ssh, and passes its output and its end on to `stream`. */
-function startSsh(args: readonly string[], stream: Duplex, endLogin: () => void): ChildProcessWithoutNullStreams {
-  const ssh = spawn('/bin/sh', ['-c', LOCAL_COMMAND, 'sh', ...args])
+/** Passes the daemon's output and the end of ssh on to `stream`. */
+function forwardOutput(ssh: ChildProcessWithoutNullStreams, stream: Duplex, endLogin: () => void): void {
+  const login = new LoginOutputFilter(FIRST_RESPONSE)
   let stderr = ''
   ssh.stderr.on('data', (b: Buffer) => {
     stderr = (stderr + b).slice(-4096)
     if (stderr.includes(LOGGED_IN)) endLogin()
   })
-  ssh.stdout.once('data', endLogin).on('data', (b: Buffer) => stream.push(b) || ssh.stdout.pause())
+  ssh.stdout.once('data', endLogin).on('data', (b: Buffer) => stream.push(login.filter(b)) || ssh.stdout.pause())
   // A write fails only if ssh has exited, which is reported below.
   ssh.stdin.on('error', () => {})
   ssh.on('error', (e) => stream.destroy(new Error(`failed to run ssh: ${e.message}`)))
   ssh.on('close', (status, signal) => {
     endLogin()
-    const output = stderr.replace(LOGGED_IN, '').trim()
-    if (status === 0) stream.push(null)
-    else stream.destroy(new Error(`ssh exited with ${signal ?? `status ${status}`}: ${output}`))
+    if (status === 0) return void stream.push(null)
+    // A forced command may give its reason on standard output.
+    const output = `${stderr.replace(`${LOGGED_IN}\n`, '')}${login.hasStarted ? '' : login.skipped}`.trim()
+    const fallback = status === 255 ? 'the connection was lost' : ''
+    stream.destroy(new SshExitError(signal ?? `status ${status}`, output || fallback))
   })
-  return ssh
 }

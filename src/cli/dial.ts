@@ -2,8 +2,10 @@ import { connect, isIP } from 'node:net'
 import type { Duplex } from 'node:stream'
 import { connect as connectTls } from 'node:tls'
 import { joinHostPort } from '../common/host-port.js'
-import { dialSsh, KEEPALIVE, sshArguments } from './dial-ssh.js'
+import { dialCommand, dialSsh, KEEPALIVE } from './dial-ssh.js'
 import type { Target } from './host.js'
+import { parseSshUrl } from './ssh-address.js'
+import { SshClient } from './ssh-client.js'
 
 /** How to reach a daemon. */
 export interface Dialer {
@@ -18,11 +20,14 @@ export const socketOf = (t: Target): string | null => /^unix:\/\/(.*)$/.exec(t.h
 
 /** The dialer for a unix://, tcp:// or ssh:// host; null if the address is invalid. */
 export function dialerFor(t: Target): Dialer | null {
+  if (t.dial) return { authority: 'docker', dial: t.dial }
   const path = socketOf(t)
   if (path !== null) return { authority: 'docker', dial: () => connect({ path }) }
   if (t.host.startsWith('ssh://')) {
-    const args = sshArguments(t.host)
-    return args && { authority: 'docker', dial: () => dialSsh(t.swarmId ? [...KEEPALIVE, ...args] : args) }
+    const address = parseSshUrl(t.host)
+    if (!address) return null
+    const options = t.swarmId ? KEEPALIVE : []
+    return { authority: 'docker', dial: () => dialSsh(SshClient.for(address), options, dialCommand(address.socket)) }
   }
   const [, host, given] = /^(?:tcp|http|https):\/\/\[?([^\]/]*?)\]?(?::(\d+))?\/?$/.exec(t.host) ?? []
   if (!host) return null

@@ -1,5 +1,6 @@
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
+import type { Duplex } from 'node:stream'
 import { readPemFile } from '../common/file-text.js'
 import { configDir, readConfig } from './config-file.js'
 import { contextDirs, readContext } from './context/store.js'
@@ -11,6 +12,8 @@ export const DEFAULT_HOST = 'unix:///var/run/shoal/shoal.sock'
 export interface Target {
   /** "unix://...", "tcp://..." or "ssh://...". */
   readonly host: string
+  /** Opens connections in a way that `host` cannot express, such as through sudo. */
+  readonly dial?: () => Duplex
   /** Other addresses of the cluster's managers. */
   readonly otherHosts?: readonly string[]
   /** The swarm that `otherHosts` must belong to. It is set for SSH, where no CA proves that. */

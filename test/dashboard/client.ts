@@ -1,6 +1,5 @@
 // A client of the dashboard's server that does what the page does, without a browser.
 import { once } from 'node:events'
-import { mkdirSync, writeFileSync } from 'node:fs'
 import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http'
 import { join, resolve } from 'node:path'
 import { text } from 'node:stream/consumers'
@@ -130,12 +129,4 @@ export async function runDashboard(
   const first = await Promise.race([once(started.running.stdout!, 'data'), started.done])
   if (!Array.isArray(first)) throw new Error(`status ${first.status}: ${first.stderr.trim()}`)
   return { client: new DashboardClient(String(first[0]).trim()), ...started }
-}
-
-/** Writes an `ssh` that runs the remote command on this machine. Returns the environment in which it is found. */
-export function fakeSsh(dir: string): NodeJS.ProcessEnv {
-  mkdirSync(dir, { recursive: true })
-  const script = `#!/bin/sh\nwhile [ "$1" != -- ]; do shift; done\nexec /bin/sh -c "$3"\n`
-  writeFileSync(join(dir, 'ssh'), script, { mode: 0o755 })
-  return { PATH: `${dir}:${join(SHOAL, '..')}:${process.env.PATH}` }
 }

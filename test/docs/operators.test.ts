@@ -66,7 +66,13 @@ const WANTS: readonly (readonly [want: string, page: string, command: string, fi
   ],
   ['logs of tasks to come', 'services', 'logs --follow', 'manager/logs.test.ts', 'lines of tasks that come later'],
   ['all on one screen', 'cluster', 'shoal status', drain, "shoal(m1, 'status')"],
-  ['hosts added by ssh', 'cluster', 'shoal node add', 'cli/node-add.test.ts', 'a host without Shoal is given it'],
+  [
+    'hosts added by ssh',
+    'cluster',
+    'shoal node add',
+    'integration/swarm-create.test.ts',
+    'a host without Shoal is given it',
+  ],
 ]
 
 test('what operators have asked for has a command, a place in the manual and a test', (t) => {

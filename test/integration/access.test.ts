@@ -1,9 +1,10 @@
 // Users with the stock clients, by TLS and SSH, and the discovery socket, on two managers.
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import test from 'ava'
 import { type Result, type Running, start } from '../support/run.js'
+import { SshLab } from './ssh-lab.js'
 import {
   call,
   DOCKER,
@@ -29,7 +30,7 @@ let image: string
 const begin = (program: string, ...args: string[]): Running =>
   start('nsenter', [`--net=/run/netns/${l.plan.switchNetns}`, program, ...args], {
     cwd: dir,
-    env: { PATH: `${dir}/bin:${process.env.PATH}`, HOME: dir, DOCKER_CONFIG: join(dir, 'docker') },
+    env: { PATH: process.env.PATH, HOME: dir, DOCKER_CONFIG: join(dir, 'docker') },
     timeout: 90_000,
   })
 const client = (program: string, ...args: string[]): Promise<Result> => begin(program, ...args).done
@@ -64,10 +65,6 @@ secrets: { token: { file: ./stack.yaml } }
 configs: { site: { file: ./stack.yaml } }
 `,
   )
-  // What sshd does with a forced command.
-  mkdirSync(join(dir, 'bin'))
-  const forced = `${SHOAL} -H unix://${m2.socket} system dial-stdio --as ci`
-  writeFileSync(join(dir, 'bin/ssh'), `#!/bin/sh\nexec ${forced}\n`, { mode: 0o755 })
   await admin('user', 'create', 'ci', '--role', 'deployer', '--stack', 'shop', '--output', 'ci.dockercontext')
   await admin('user', 'create', 'ann', '--role', 'viewer', '--stack', 'shop', '--output', 'ann.dockercontext')
   await ok(m1, 'stack', 'deploy', '-c', join(dir, 'stack.yaml'), 'bank')
@@ -120,10 +117,16 @@ test.serial(
 )
 
 test.serial('a forced SSH command has the rights of its user', async (t) => {
-  const ssh = ['-H', 'ssh://ci@m2']
-  t.is(await output(DOCKER, ...ssh, 'stack', 'services', 'shop', '--format', '{{.Name}}'), 'shop_web')
-  t.is(await output(DOCKER, ...ssh, 'exec', 'shop_web.1', 'echo', 'in'), 'in')
-  t.regex((await client(DOCKER, ...ssh, 'swarm', 'join-token', 'manager')).stderr, /needs the role admin/)
+  const laptop = new SshLab(l)
+  laptop.configure('StrictHostKeyChecking accept-new')
+  const server = await laptop.startSshd(m2)
+  await server.exec(`sed -i 's/^/restrict,command="shoal system dial-stdio --as ci" /' /run/keys-root`)
+  for (const program of [DOCKER, SHOAL]) {
+    const bySsh = (...args: string[]): Promise<Result> => laptop.run(program, '-H', `ssh://root@${m2.address}`, ...args)
+    t.like(await bySsh('stack', 'services', 'shop', '--format', '{{.Name}}'), { stdout: 'shop_web\n' })
+    t.like(await bySsh('exec', 'shop_web.1', 'echo', 'in'), { stdout: 'in\n' })
+    t.regex((await bySsh('swarm', 'join-token', 'manager')).stderr, /needs the role admin/)
+  }
 })
 
 test.serial('an exec continues when its user gains rights, and fails when the user loses some', async (t) => {

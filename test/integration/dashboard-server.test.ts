@@ -1,14 +1,11 @@
 // `shoal dashboard` on a lab of three managers, without a browser.
-import { mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import test from 'ava'
 import type { LogLine, TaskView } from '../../src/dashboard/protocol.js'
-import { type DashboardClient, fakeSsh, type PageState, runDashboard, type Socket } from '../dashboard/client.js'
+import { type DashboardClient, type PageState, runDashboard, type Socket } from '../dashboard/client.js'
+import { SshLab } from './ssh-lab.js'
 import { call, docker, type Lab, type LabHost, lab, ok, until, webImage } from './support.js'
 
 const WAIT_S = 120
-const dir = mkdtempSync(join(tmpdir(), 'shoal-dashboard-'))
 let l: Lab
 let m1: LabHost
 let m2: LabHost
@@ -23,7 +20,6 @@ test.before(async (t) => {
 })
 test.after.always(async () => {
   await l?.down()
-  rmSync(dir, { recursive: true, force: true })
 })
 
 const on = (host: LabHost): string[] => ['-H', `unix://${host.socket}`, 'dashboard']
@@ -68,8 +64,11 @@ test.serial('a host outside a swarm and a worker are told that a manager is need
 
 test.serial('over ssh://, the page follows a service, reads its log and has a terminal on another node', async (t) => {
   t.timeout(400_000)
-  const ssh = ['-H', `ssh://m2${m2.socket}`, 'dashboard']
-  const { client, running: command, done } = await started(t, ssh, fakeSsh(dir))
+  const laptop = new SshLab(l)
+  laptop.configure('StrictHostKeyChecking accept-new')
+  await laptop.startSshd(m2)
+  const ssh = ['-H', `ssh://root@${m2.address}`, 'dashboard']
+  const { client, running: command, done } = await started(t, ssh, laptop.env)
   const page = await client.follow()
   t.is((await docker(m1, ['secret', 'create', 'key', '-'], { input: 'hunter2' })).status, 0)
   await ok(

@@ -20,7 +20,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import test, { type ExecutionContext } from 'ava'
-import { installScript } from '../../src/cli/node/ssh.js'
+import { aptInstallScript, installScript } from '../../src/cli/node/ssh.js'
 import { requireRoot } from '../support/root.js'
 import { requireProgram } from '../support/skip.js'
 import { until } from '../support/until.js'
@@ -356,4 +356,25 @@ test("an installation over SSH waits for dpkg's lock, and keeps an existing daem
   t.is((await once(script, 'close'))[0], 0, output)
   t.is(host.installed, '0.2.1')
   t.is(readFileSync(settings, 'utf8'), '{"debug":true}')
+})
+
+for (const lock of ['var/lib/apt/lists/lock', 'var/cache/apt/archives/lock'])
+  test(`an installation from the apt sources waits for /${lock}`, async (t) => {
+    const host = new Host(t, ['0.2.1'])
+    const hold = "import fcntl, sys; f = open(sys.argv[1], 'w'); fcntl.lockf(f, fcntl.LOCK_EX); print(); input()"
+    const holder = spawn(requireProgram('python3'), ['-uc', hold, join(host.root, lock)])
+    t.teardown(() => holder.kill())
+    await once(holder.stdout, 'data')
+    // The lock is released when the script pauses.
+    put(join(host.root, 'bin/sleep'), `#!/bin/sh\nkill ${holder.pid}\n`, 0o755)
+    t.is((await once(host.shell(aptInstallScript(['shoal'])), 'exit'))[0], 0)
+    t.is(host.installed, '0.2.1')
+  })
+
+test('an apt source that fails is named only if the installation fails', async (t) => {
+  const host = new Host(t, ['0.2.1'])
+  put(join(host.root, 'etc/apt/sources.list.d/gone.list'), `deb copy:${host.root}/gone ./\n`)
+  t.is((await once(host.shell(aptInstallScript(['shoal'])), 'exit'))[0], 0)
+  const output = await host.shell(aptInstallScript(['restic'])).stderr.toArray()
+  t.regex(output.join(''), /Unable to locate package restic\nE: .*\/gone/)
 })

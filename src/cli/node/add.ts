@@ -51,14 +51,15 @@ export function registerAdd(parent: Command, cli: Cli): void {
       if (f.package !== undefined) checkPackage(f.package)
       if (f.advertiseAddr !== undefined && hosts.length > 1)
         throw new Exit(1, '--advertise-addr applies to one node: add the hosts one at a time')
+      const remotes = hosts.map((host) => new RemoteHost(cli, host, f.sshOption))
       const api = await cli.api()
       const context = contextName(parent.parent?.opts() ?? {})
       const failures: string[] = []
-      for (const host of hosts)
+      for (const host of remotes)
         try {
-          await add(api, cli, new RemoteHost(cli, host, f.sshOption), { ...f, context })
+          await add(api, cli, host, { ...f, context })
         } catch (e) {
-          failures.push(`${host}: ${(e as Error).message}`)
+          failures.push(`${host.name}: ${(e as Error).message}`)
         }
       if (failures.length > 0) throw new Exit(1, failures.join('\n'))
     })
@@ -82,7 +83,7 @@ async function add(api: Api, cli: Cli, host: RemoteHost, f: Flags & { context: s
     )
   await host.allowSocket(state)
   if (f.dependencies !== false) await host.installDockerCommand(state)
-  saveManager(f.context, { swarmId, url: host.url })
+  saveManager(f.context, { swarmId, url: await host.prepareContext() })
 }
 
 /** Names a lost manager that a new host with its name probably replaces; "" if there is none. */

@@ -1,12 +1,16 @@
 // `swarm create` initializes a swarm over SSH, and adds the other hosts as `node add` does.
+
 import { isIP } from 'node:net'
 import type { NodeJson } from '../../common/api/node.js'
 import { parseDataPathName } from '../../common/rules/data-path.js'
-import { Api } from '../api.js'
+import type { Api } from '../api.js'
 import { type Cli, type Command, Exit } from '../command.js'
+import { readConfig } from '../config-file.js'
 import { checkName, useContext } from '../context/index.js'
 import { hasContext, readContext } from '../context/store.js'
 import { saveManager, swarmContext } from '../context/swarm.js'
+import { contextName } from '../host.js'
+import { withoutSocket } from '../ssh-address.js'
 import { DEPENDENCIES_HELP, joinHost, PACKAGE_HELP, replacedManagerText, type SwarmJson } from './add.js'
 import { type HostState, RemoteHost } from './remote-host.js'
 import { checkPackage } from './ssh.js'
@@ -17,6 +21,7 @@ interface Flags {
   readonly dependencies?: boolean
   readonly advertiseAddr?: string
   readonly dataPath?: string
+  readonly use?: boolean
 }
 
 interface Host {
@@ -38,6 +43,7 @@ export function registerCreateSwarm(parent: Command, cli: Cli): void {
     .option('--dependencies', `${DEPENDENCIES_HELP} (default true)`)
     .option('--name <context>', 'name of the context', 'swarm')
     .option('--package <file>', PACKAGE_HELP)
+    .option('--use', 'make the context the current one, for shoal and docker (default true)')
     .action(async (names: string[], f: Flags) => {
       for (const flag of ['host', 'context'])
         if (parent.parent?.opts()[flag])
@@ -56,8 +62,7 @@ async function create(cli: Cli, names: readonly string[], f: Flags): Promise<voi
   const first = hosts.find((h) => h.state.swarm?.Cluster) ?? hosts[0]!
   const swarmId = first.state.swarm?.Cluster?.ID
   checkContext(f.name, swarmId, hosts)
-  const api = new Api({ host: first.url, tls: null })
-  if (swarmId) await first.remote.allowSocket(first.state)
+  const { api } = first.remote
   const dataPath = swarmId ? ((await api.get<SwarmJson>('/swarm')).DataPath ?? 'vxlan') : f.dataPath
   if (f.dataPath !== undefined && f.dataPath !== dataPath)
     throw new Exit(1, `the swarm's data path is ${dataPath}, and cannot be changed: omit --data-path ${f.dataPath}`)
@@ -74,14 +79,30 @@ async function create(cli: Cli, names: readonly string[], f: Flags): Promise<voi
   const { ID } = await api.get<SwarmJson>('/swarm')
   // Raft adds one member at a time.
   for (const host of new Set([first, ...hosts]))
-    await onEach([host], RESUME, async ({ remote, url, state }) => {
+    await onEach([host], RESUME, async ({ remote, state }) => {
       const nodeId = host === first ? firstId : state.swarm?.NodeID
       await joinHost(api, cli, remote, { role: 'manager', advertiseAddr: f.advertiseAddr, nodeId })
-      saveManager(f.name, { swarmId: ID, url, isEndpoint: host === first })
+      saveManager(f.name, { swarmId: ID, url: await remote.prepareContext(), isEndpoint: host === first })
     })
-  useContext(cli, f.name)
+  if (f.use === false) cli.err(`Saved the context "${f.name}". To use it, run: shoal context use ${f.name}\n`)
+  else switchContext(cli, f.name)
   if ((await api.get<NodeJson[]>('/nodes')).filter((n) => n.Spec?.Role === 'manager').length === 2)
     cli.err('WARNING: two managers survive the loss of neither: add a third with shoal node add --role manager\n')
+}
+
+/** Makes the swarm's context the current one, and says what that means for docker. */
+function switchContext(cli: Cli, name: string): void {
+  const previous = readConfig().currentContext
+  useContext(cli, name)
+  const back = previous && previous !== name ? previous : 'default'
+  if (contextName({}) === name)
+    cli.err(
+      `Both shoal and docker now act on the swarm, not on this machine. To switch back, run: shoal context use ${back}\n`,
+    )
+  else
+    cli.err(
+      `SHOAL_HOST, DOCKER_HOST or DOCKER_CONTEXT is set. In shells without them, both shoal and docker now act on the swarm. To switch back, run: shoal context use ${back}\n`,
+    )
 }
 
 function inspectHosts(cli: Cli, names: readonly string[], f: Flags): Promise<Host[]> {
@@ -112,7 +133,7 @@ function checkContext(name: string, swarmId: string | undefined, hosts: readonly
   if (!hasContext(name) || swarmContext(name, swarmId)) return
   const { Endpoints, Metadata } = readContext(name)
   const urls = [Endpoints.docker?.Host ?? '', ...(Metadata?.ShoalManagers ?? [])]
-  const other = urls.find((url) => !hosts.some((h) => h.url === url))
+  const other = urls.find((url) => !hosts.some((h) => h.url === withoutSocket(url)))
   if (other !== undefined)
     throw new Exit(1, `context "${name}" exists, for ${other}: choose another --name, or use shoal node add`)
 }
