@@ -1,6 +1,6 @@
 // Three managers that are gateways. Their CA and DNS server run on the lab's switch, which has no route to anywhere else.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { netnsPath } from '../../src/lab/kernel.js'
@@ -8,6 +8,7 @@ import { type Result, run } from '../support/run.js'
 import { requireProgram } from '../support/skip.js'
 import { DEFAULT_TIMEOUTS } from '../support/timeouts.js'
 import type { LoadReport } from './gateway-programs.js'
+import { writeKnotConfig } from './knot.js'
 import type { Teardowns } from './monitoring.js'
 import { call, type Lab, type LabHost, lab, swarm, until, webImage } from './support.js'
 import { shoal } from './updates.js'
@@ -73,18 +74,9 @@ export class GatewayLab {
   static async withDnsUpdates(l: Lab, t: Teardowns, tsigSecret: string): Promise<GatewayLab> {
     const g = new GatewayLab(l)
     t.teardown(() => g.#killPrograms())
-    const dir = g.file('knot')
-    mkdirSync(dir)
-    writeFileSync(join(dir, 'example.com.zone'), `@ 1 SOA ns ops 1 60 60 60 1\n@ 1 NS ns\nns 1 A ${g.outside}\n`)
-    const config = [
-      `server:\n  rundir: ${dir}\n  listen: [${g.outside}@53, ${g.outside}@8053]`,
-      `database:\n  storage: ${dir}`,
-      `key:\n  - id: lego\n    algorithm: hmac-sha256\n    secret: ${tsigSecret}`,
-      'acl:\n  - id: update\n    key: lego\n    action: update',
-      `zone:\n  - domain: example.com\n    storage: ${dir}\n    acl: update\n`,
-    ]
-    writeFileSync(join(dir, 'knot.conf'), config.join('\n'))
-    const knot = g.#spawn(['knotd', '-c', join(dir, 'knot.conf')])
+    const key = { name: 'lego', secret: tsigSecret }
+    const config = writeKnotConfig({ dir: g.file('knot'), address: g.outside, ports: [53, 8053], key })
+    const knot = g.#spawn(['knotd', '-c', config])
     await until('Knot has loaded the zone', WAIT_S, async () => {
       if (!/example\.com\.\] loaded/.test(knot.output)) throw new Error(knot.output)
       return true

@@ -1,6 +1,7 @@
 import type { FastifyInstance } from 'fastify'
 import type { DnsSpec, GatewaySpec } from '#proto'
 import type { DomainFields, GatewayFields, WithOtherFields } from '../../common/api/filtered-json.js'
+import type { GatewayNodeJson } from '../../common/api/gateway.js'
 import { invalid, notFound, rfc3339 } from '../../common/index.js'
 import { GATEWAY_NAME } from '../../common/rules/gateway.js'
 import type { DomainSummary, GatewayApi, GatewaySummary } from '../../manager/index.js'
@@ -170,14 +171,17 @@ const gatewayJson = ({ enabled, spec, internalCa, nodes }: GatewaySummary): With
     AccessLog: !spec.disableAccessLog,
   },
   InternalCA: internalCa,
-  Nodes: nodes.map((n) => ({
-    NodeID: n.nodeId,
-    Hostname: n.hostname,
-    Addr: n.address,
-    State: n.error === null ? 'starting' : n.error === '' ? 'serving' : 'failed',
-    Error: n.error ?? '',
-    HAProxy: n.proxyVersion,
-  })),
+  Nodes: nodes.map(
+    (n): GatewayNodeJson => ({
+      NodeID: n.nodeId,
+      Hostname: n.hostname,
+      Addr: n.address,
+      State: n.error === null ? 'starting' : n.error === '' ? 'serving' : 'failed',
+      Error: n.error ?? '',
+      HAProxy: n.proxyVersion,
+      ...(n.addressState && { PublicAddresses: n.publicAddresses, AddressState: n.addressState }),
+    }),
+  ),
 })
 
 const domainJson = (d: DomainSummary, nowMs: number): WithOtherFields<DomainFields> => ({

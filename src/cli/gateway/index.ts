@@ -24,6 +24,8 @@ interface EnableFlags {
 }
 
 const COLUMNS = { Hostname: 'NODE', Addr: 'ADDRESS', State: 'STATE', HAProxy: 'HAPROXY', Error: 'ERROR' }
+/** Shown only if the cluster has an address job. */
+const ADDRESS_COLUMNS = { PublicAddresses: 'PUBLIC ADDRESSES', AddressState: 'ADDRESS STATE' }
 
 export function registerGateway(parent: Command, cli: Cli): void {
   parent
@@ -126,6 +128,10 @@ function readRoot(path: string): string {
 }
 
 function printGateways(cli: Cli, { Nodes }: GatewayJson, flags: ListFlags): void {
-  const rows = Nodes.toSorted((a, b) => a.Hostname.localeCompare(b.Hostname)).map((node) => ({ ...node }))
-  printList(cli, rows, { columns: { ...COLUMNS, NodeID: 'ID' }, shown: Object.keys(COLUMNS), id: 'NodeID' }, flags)
+  const rows = Nodes.toSorted((a, b) => a.Hostname.localeCompare(b.Hostname)).map((node) => ({
+    ...node,
+    ...(node.PublicAddresses && { PublicAddresses: node.PublicAddresses.join(',') }),
+  }))
+  const columns = Nodes.some((node) => node.AddressState) ? { ...COLUMNS, ...ADDRESS_COLUMNS } : COLUMNS
+  printList(cli, rows, { columns: { ...columns, NodeID: 'ID' }, shown: Object.keys(columns), id: 'NodeID' }, flags)
 }

@@ -1,3 +1,4 @@
+import type { GatewayNodeJson } from '../../common/api/gateway.js'
 import type { Api } from '../api.js'
 
 /** The response of GET /shoal/gateway. */
@@ -5,14 +6,7 @@ export interface GatewayJson {
   readonly Enabled: boolean
   readonly Spec: { readonly ACMEDirectory: string }
   readonly InternalCA: string
-  readonly Nodes: readonly {
-    readonly NodeID: string
-    readonly Hostname: string
-    readonly Addr: string
-    readonly State: 'starting' | 'serving' | 'failed'
-    readonly Error: string
-    readonly HAProxy: string
-  }[]
+  readonly Nodes: readonly GatewayNodeJson[]
 }
 
 export const getGateway = (api: Api): Promise<GatewayJson> => api.get<GatewayJson>('/shoal/gateway')

@@ -7,6 +7,7 @@ import { type Cli, Exit } from '../command.js'
 import { getNode } from '../node-reference.js'
 import { DOWN_NODE_TIMEOUT_MS, downText, nameList, type Poller, pollerFor, Stopwatch } from '../polling.js'
 import { moveVolumesOff, volumesAt, waitForStandbyMove } from '../volume/move.js'
+import { waitForWithdrawal } from './address-withdrawal.js'
 
 const POLL_MS = 200
 
@@ -52,7 +53,9 @@ export async function finishDrain(
   }
   if (!flags.wait) return
   if (keepsRunning) throw new Exit(1, 'the node cannot be drained before its volumes have moved')
-  await waitForDrain(pollerFor(api, cli), cli, nodeId)
+  const poller = pollerFor(api, cli)
+  await waitForDrain(poller, cli, nodeId)
+  await waitForWithdrawal(poller, cli, nodeId)
 }
 
 /**

@@ -155,7 +155,7 @@ export function registerNode(parent: Command, cli: Cli): void {
     .option('--label-rm <key>', 'remove a label (repeatable)', collect)
     .option('--role <role>', 'role: worker or manager')
     .option('--order <order>', 'with drain: start-first (new tasks run before old ones stop) or stop-first')
-    .option('--wait', 'with drain: wait until no tasks remain on the node')
+    .option('--wait', 'with drain: wait until no tasks remain on the node, and an address job has withdrawn it')
     .option('--move-volumes', 'with drain: first move the volumes whose home is the node to other nodes')
     .option('--advertise-addr <address>', 'self only: new advertised address or interface')
     .option('--data-path-addr <address>', 'self only: address or interface of container traffic')

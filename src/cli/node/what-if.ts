@@ -57,6 +57,7 @@ function sectionLines(failure: FailureForecast): Line[] {
   const lines: Line[] = [`If ${failureText(failure)}:`]
   if (Reasons.length > 0) lines.push(`  swarm: ${KeepsQuorum ? 'keeps its quorum' : 'needs an operator'}`)
   for (const { Cause, Remedy } of Reasons) lines.push(`    ${Cause}`, { remedy: Remedy })
+  if (failure.Clients) lines.push(`  clients: ${failure.Clients.Message}`)
   for (const stack of Stacks) {
     if (stack.Services.length > 0) lines.push(`  ${stack.Type} ${stack.Name}: ${impactText(stack)}`)
     for (const { remedy, causes } of groupByRemedy(stack.Services)) {

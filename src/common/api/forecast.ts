@@ -29,6 +29,7 @@ export type ReasonKind =
   | 'image'
   | 'host_port'
   | 'gateway'
+  | 'address_job'
   | 'backup_target'
   | 'replicas'
   | 'not_serving'
@@ -63,6 +64,16 @@ export interface StackForecast extends Impact {
   readonly Services: readonly ServiceForecast[]
 }
 
+/** What happens to the clients of the gateways that fail. */
+export interface ClientForecast {
+  /** Whether an address job moves them to the other gateways. Null without one, since a load balancer may do that. */
+  readonly Follow: boolean | null
+  /** An estimate, including the TTL. Null unless they follow. */
+  readonly DelaySeconds: number | null
+  /** It follows the word "clients". */
+  readonly Message: string
+}
+
 /** The failure of one node, or of several together. */
 export interface FailureForecast {
   readonly Nodes: readonly { readonly ID: string; readonly Hostname: string }[]
@@ -71,6 +82,8 @@ export interface FailureForecast {
   readonly KeepsQuorum: boolean
   /** About the swarm itself. */
   readonly Reasons: readonly Reason[]
+  /** Present if a gateway that clients use fails, and another one is left. */
+  readonly Clients?: ClientForecast
   readonly Stacks: readonly StackForecast[]
 }
 

@@ -86,6 +86,7 @@ const SINCE_0_5_0 = [
   'log-retention',
   'service-access',
   'release-errors',
+  'address-jobs',
   'former-admins',
   'image-owners',
   'volume-owners',

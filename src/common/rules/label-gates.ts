@@ -2,6 +2,7 @@
 // new manager and the command's refusal all read this table (docs/internals/checklists.md, "A new label").
 
 import { printable } from '../printable.js'
+import { ADDRESS_JOB_LABEL } from './address-job.js'
 import { AUTOSCALE_LABEL } from './autoscale.js'
 import { CHECK_LABEL, DOMAIN_LABEL, DOMAIN_LABELS, hasRouteOptions } from './domain-labels.js'
 import { extendedUnitLabels } from './extended-units.js'
@@ -232,6 +233,11 @@ export const LABEL_GATES: readonly LabelGate[] = [
     ),
     // Any node may become a gateway.
     nodes: 'all',
+  },
+  {
+    feature: 'address-jobs',
+    usesIn: onService(`the label ${ADDRESS_JOB_LABEL}`, ({ service }) => ADDRESS_JOB_LABEL in service),
+    isEssential: true,
   },
   { feature: 'autoscale', usesIn: onService('autoscaling', ({ service }) => AUTOSCALE_LABEL in service) },
   {

@@ -39,6 +39,12 @@ const durationSyntax = (example: string): LabelSyntax => ({
 })
 
 export const LABELS: Readonly<Record<string, LabelDefinition>> = {
+  'shoal.address-job.ttl': {
+    places: ['service'],
+    role: 'admin',
+    meaning: 'Makes a job an [address job](address-jobs.md), and says how long clients may cache an address',
+    usage: { default: 'none', example: '30s' },
+  },
   'shoal.affinity': {
     places: ['service'],
     role: 'deployer',
@@ -307,6 +313,12 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'Published ports forward to a task on the host that the client connected to, if there is one',
     usage: { default: '`false`', example: 'true' },
     values: ['true', 'false'],
+  },
+  'shoal.public-address': {
+    places: ['node'],
+    role: 'admin',
+    meaning: 'The addresses that an [address job](address-jobs.md#addresses) publishes for this gateway',
+    usage: { default: "the node's address, if it is public", example: '203.0.113.7,2001:db8::7' },
   },
   'shoal.rebalance': {
     places: ['service'],

@@ -409,6 +409,21 @@ const DEFINITIONS = {
     remedy: 'Correct the cause that `shoal gateway ls` shows, or take its address out of DNS',
     isPublic: true,
   },
+  gateway_address_missing: {
+    subjects: ['node'],
+    severity: 'warning',
+    meaning: 'A gateway has no known public address, so the [address job](address-jobs.md) does not publish it',
+    remedy: 'Give the node the label `shoal.public-address`',
+    isPublic: true,
+  },
+  address_job_failed: {
+    subjects: ['service'],
+    severity: 'warning',
+    criticalIf: 'it has an address to withdraw',
+    meaning:
+      'An [address job](address-jobs.md) has failed, timed out or found no node. It is retried until it succeeds',
+    remedy: 'See `shoal service logs`. If a gateway is down, remove its address by hand meanwhile',
+  },
   gateway_node_unconfirmed: {
     subjects: ['node'],
     severity: 'warning',

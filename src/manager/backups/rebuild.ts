@@ -12,7 +12,7 @@ import {
   VolumeState,
 } from '#proto'
 import { conflict } from '../../common/index.js'
-import { equal, hostnameOf, lastBackupOf, timestamp, volumeJobId } from '../objects/index.js'
+import { equal, hostnameOf, lastBackupOf, timestamp, volumeJobId, withAddressJobsStopped } from '../objects/index.js'
 import { newVolume } from '../volume-model/homes.js'
 import { homeName, memberNames, volumeName } from '../volume-model/lookup.js'
 import { VolumeIndex } from '../volume-model/volume-index.js'
@@ -186,7 +186,8 @@ function withAccess(state: StoreSnapshot, { access, isReadOnly, nowMs }: Rebuild
   // The old managers are gone. The nodes with volumes may still run restic, unless the volumes are restored too.
   const rebuiltMs = (job: BackupJob): number => (volumeOfJob(job.id) === null ? Math.floor(nowMs) : 0)
   const backupJobs = state.backupJobs.map((job) => ({ ...job, next: null, rebuiltMs: rebuiltMs(job) }))
-  return { ...state, backupTargets, secrets, backupJobs }
+  const services = isReadOnly ? withAddressJobsStopped(state.services) : state.services
+  return { ...state, backupTargets, secrets, backupJobs, services }
 }
 
 /** Services may use the same secret, so its text is kept if it is still valid. */

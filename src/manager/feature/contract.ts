@@ -48,6 +48,8 @@ export interface Admission {
   /** Checks a secret or config that is new, or has a new value. */
   validatePayload?(view: ReadView, kind: 'secret' | 'config', object: Secret | Config, nowMs: number): void
   validatePayloadRemoval?(view: ReadView, kind: 'secret' | 'config', name: string): void
+  /** Checks an update of a node's spec. */
+  validateNode?(old: Node, next: Node): void
   validatePromotion?(view: ReadView, node: Node): void
   /** Not called for a forced removal. */
   validateNodeRemoval?(view: ReadView, node: Node): void

@@ -9,6 +9,7 @@ import {
 import type { Steps } from '../../common/index.js'
 import { hostnameOf, isLostNode, stackOf } from '../objects/index.js'
 import type { Baseline } from './baseline.js'
+import { clientImpact } from './clients.js'
 import { type DryRun, dryRuns } from './dry-run.js'
 import { failureOf } from './failure.js'
 import type { ImageLocations } from './image-reasons.js'
@@ -36,19 +37,23 @@ export function* forecastFailures(
 function* forecastFailure(baseline: Baseline, images: ImageLocations, nodes: readonly Node[]): Steps<FailureForecast> {
   const failure = failureOf(baseline, nodes)
   const keepsQuorum = failure.commitObstacle === null
+  let runs: readonly DryRun[] | undefined
+  function* cachedDryRuns(): Steps<readonly DryRun[]> {
+    runs ??= yield* dryRuns(failure)
+    return runs
+  }
+  const clients = yield* clientImpact(failure, images, cachedDryRuns)
   const context: Context = {
     ...failure,
     images,
-    gatewayReasons: gatewayReasons(failure),
+    gatewayReasons: [...gatewayReasons(failure), ...(clients?.reasons ?? [])],
     backupTargetReasons: backupTargetReasons(failure),
   }
-  let runs: readonly DryRun[] | undefined
   const groups = new Map<string, Pick<StackForecast, 'Name' | 'Type'> & { Services: ServiceForecast[] }>()
   for (const state of baseline.services) {
     yield
     const isAffected = keepsQuorum && needsDryRun(failure, state)
-    if (isAffected) runs ??= yield* dryRuns(failure)
-    const impact = yield* serviceImpact(context, state, isAffected ? runs! : [])
+    const impact = yield* serviceImpact(context, state, isAffected ? yield* cachedDryRuns() : [])
     const stack = stackOf(state.service.spec)
     const key = stack ? `stack/${stack}` : state.service.id
     if (!groups.has(key))
@@ -70,6 +75,7 @@ function* forecastFailure(baseline: Baseline, images: ImageLocations, nodes: rea
         : [quorumReason(failure, 'tasks on other nodes keep running, but nothing can be changed or replaced')]),
       ...context.backupTargetReasons.values(),
     ],
+    ...(clients && { Clients: clients.forecast }),
     Stacks: Stacks.sort((a, b) => worstFirst(a, b) || (a.Name < b.Name ? -1 : 1)),
   }
 }

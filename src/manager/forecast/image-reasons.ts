@@ -6,7 +6,7 @@ import { isProjectFiles } from '../../common/rules/project-files.js'
 import { imagesOfTask } from '../../common/rules/task-images.js'
 import { digestIn } from '../images/source-selector.js'
 import { IMAGES_LABEL, resolveTag } from '../images/tag-resolution.js'
-import { isGlobal } from '../objects/index.js'
+import { activeAddressJobs, isGlobal } from '../objects/index.js'
 import { hostnames } from '../volume-model/homes.js'
 import { type Baseline, reason } from './baseline.js'
 import type { Failure } from './failure.js'
@@ -20,6 +20,8 @@ const registryOf = (reference: string): string => `https://${splitDomain(referen
 /** One for each image that a replacement may need. All nodes are asked if its registry can fail with a host. */
 export function imageRequests({ view, services }: Baseline): LocateImageRequest[] {
   const nodeByImage = new Map<string, string | undefined>()
+  for (const { spec } of activeAddressJobs(view))
+    for (const image of imagesOfTask(spec?.task)) nodeByImage.set(image, undefined)
   for (const { service, ready } of services) {
     if (isGlobal(service)) continue
     for (const image of imagesOfTask(service.spec?.task)) nodeByImage.set(image, nodeByImage.get(image))

@@ -5,6 +5,9 @@ import { OutboundAgent } from '../../common/outbound.js'
 import { type Feature, forComponent, type LoopModules } from '../feature/index.js'
 import type { DnsSolver } from '../objects/index.js'
 import { admitErrorLimit, releaseProblems } from '../releases/index.js'
+import { admitAddressJob, admitPublicAddress } from './address-admission.js'
+import { addressProblems } from './address-problems.js'
+import { AddressReconciler } from './address-reconciler.js'
 import { DnsChecks, LegoMonitor } from './dns-checks.js'
 import { failingDomainProblems } from './failing-domains.js'
 import { GatewayControl } from './gateway-control.js'
@@ -25,10 +28,13 @@ import {
 /** The HTTPS gateway, with its domains and their certificates. */
 export const gateway: Feature<GatewayControl> = {
   admission: {
-    validateService(tx, { next, nowMs }) {
+    validateService(tx, change) {
+      const { next, nowMs } = change
+      admitAddressJob(tx, change)
       admitErrorLimit(next)
       admitDomains(tx, { id: next.id, spec: next.spec! }, nowMs)
     },
+    validateNode: admitPublicAddress,
     serviceWarnings: (view, service) => domainWarnings(view, service.id),
     validatePayload(view, kind, object, nowMs) {
       if (kind === 'secret') checkSecretForDomains(view, object as Secret, nowMs)
@@ -39,7 +45,7 @@ export const gateway: Feature<GatewayControl> = {
       checkFileRemoval(view, kind, name)
     },
   },
-  problems: [gatewayProblems, failingDomainProblems, releaseProblems],
+  problems: [gatewayProblems, failingDomainProblems, releaseProblems, addressProblems],
   api: {
     service: Gateway,
     create: (modules) => new GatewayControl(modules, new DnsChecks({ ...modules, solver: solverOf(modules) })),
@@ -55,6 +61,7 @@ export const gateway: Feature<GatewayControl> = {
         ...given.acme,
         solver: solverOf(modules),
       }),
+      new AddressReconciler(forComponent(given, 'addresses')),
       new LegoMonitor(dnsChecks!, modules),
     ]
   },

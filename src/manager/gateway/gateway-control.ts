@@ -71,7 +71,7 @@ export class GatewayControl {
   }
 
   async inspect(): Promise<GatewaySummary> {
-    return summarizeGateway(await this.#view())
+    return summarizeGateway(await this.#view(), this.modules.store.now())
   }
 
   /**
@@ -184,7 +184,7 @@ export class GatewayControl {
     await this.modules.readBarrier()
     return new Promise((resolve) => {
       const check = (isLate: boolean): void => {
-        const summary = summarizeGateway(store.view())
+        const summary = summarizeGateway(store.view(), store.now())
         if (!isLate && summary.nodes.some((n) => n.error === null)) return
         timer.cancel()
         unsubscribe()

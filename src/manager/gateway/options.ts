@@ -89,3 +89,17 @@ export const INTERNAL_ROOT_MS = 20 * 365 * DAY_MS
 export const INTERNAL_CERTIFICATE_MS = 90 * DAY_MS
 /** A certificate is reported when less than a sixth of its lifetime is left, and less than this, in ms. */
 export const EXPIRY_WARNING_MS = 21 * DAY_MS
+
+/**
+ * How long a published gateway may fail before its address is withdrawn, in ms. `uncertainMs` applies while it probably
+ * still serves: its daemon restarts, or it reaches fewer routes than another gateway.
+ */
+export const WITHDRAW_DELAY = { failedMs: 4_000, uncertainMs: 30_000 } as const
+/** How long a gateway has to serve before it is published again, in ms. It doubles with each failure within `resetMs`. */
+export const REPUBLISH_BACKOFF = { minMs: 30_000, maxMs: 10 * MINUTE_MS, resetMs: HOUR_MS } as const
+/** When a run of an address job without shoal.job.timeout is replaced, in ms. It includes the pull. */
+export const ADDRESS_RUN_TIMEOUT_MS = 2 * MINUTE_MS
+/** The interval between runs with the same addresses, in ms. These reveal expired credentials before a host fails. */
+export const ADDRESS_REFRESH = { minMs: 15_000, maxMs: HOUR_MS } as const
+/** The length limit of an address job's stored error, in characters. */
+export const ADDRESS_ERROR_CHARS_MAX = 500

@@ -9,8 +9,11 @@ import {
   NodeState,
   type Timestamp,
 } from '#proto'
+import type { AddressState } from '../../common/api/gateway.js'
 import { isReady, toWallMs } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
+import { publicAddresses } from './address-set.js'
+import { addressStates } from './address-states.js'
 import { usesDns } from './dns-settings.js'
 import { currentStatus, gatewayError, isServing, nodeName, selectedNodes, supportsDomain } from './gateway-nodes.js'
 import { secretOf } from './labels.js'
@@ -32,6 +35,9 @@ export interface GatewaySummary {
     /** "" if it serves; null while it starts. */
     readonly error: string | null
     readonly proxyVersion: string
+    readonly publicAddresses: readonly string[]
+    /** Null without an address job. */
+    readonly addressState: AddressState | null
   }[]
 }
 
@@ -78,7 +84,8 @@ export interface DomainExplanation extends DomainSummary {
   readonly addresses: readonly { readonly address: string; readonly gateway: string; readonly error: string }[]
 }
 
-export function summarizeGateway(view: ReadView): GatewaySummary {
+export function summarizeGateway(view: ReadView, now: Timestamp): GatewaySummary {
+  const states = addressStates(view, now)
   const gateway = view.cluster()?.gateway
   return {
     enabled: gateway?.enabled ?? false,
@@ -91,6 +98,8 @@ export function summarizeGateway(view: ReadView): GatewaySummary {
       address: node.status?.address ?? '',
       error: gatewayError(view, node),
       proxyVersion: currentStatus(view, node)?.proxyVersion ?? '',
+      publicAddresses: publicAddresses(node),
+      addressState: states.get(node.id) ?? null,
     })),
   }
 }

@@ -1,6 +1,7 @@
 // The steps of a reboot. Pure.
 
 import { MaintenanceAction, type MaintenanceStep, type Node, NodeAvailability, StepPhase, UpdateOrder } from '#proto'
+import { whyAddressInUse } from '../gateway/address-states.js'
 import {
   claimHolders,
   claimText,
@@ -69,7 +70,10 @@ export function advanceDrain(draft: MaintenanceDraft, step: MaintenanceStep, nod
   )
   const reason =
     whyVolumesRemain(draft, step) ??
-    (services.size > 0 ? `tasks of ${summary([...services], ', ')} have not left the node` : whyNoReboot(draft, node))
+    (services.size > 0
+      ? `tasks of ${summary([...services], ', ')} have not left the node`
+      : whyNoReboot(draft, node)) ??
+    whyAddressInUse(view, node, draft.now)
   if (reason !== null) {
     waitOrFail(draft, step, reason, `${reason}. It was not rebooted`)
     return

@@ -1,3 +1,4 @@
+export * from './address-job.js'
 export * from './admin-authors.js'
 export * from './backup-jobs.js'
 export * from './completed-slots.js'

@@ -1,4 +1,4 @@
-import type { Cluster, Service, Task, Timestamp } from '#proto'
+import type { Cluster, Service, Task, TaskSpec, Timestamp } from '#proto'
 import { Annotations, Endpoint, Meta, TaskState, TaskStatus, Task as TaskType } from '#proto'
 import type { Rng } from '../../common/index.js'
 import { isEquivalent } from '../../common/rules/spec-normal-form.js'
@@ -6,6 +6,7 @@ import {
   addMs,
   clusterMs,
   failuresInRow,
+  isAddressJob,
   isCrashLoop,
   isJob,
   isStable,
@@ -53,7 +54,7 @@ export function newTask(options: {
   return TaskType.create({
     id: options.id,
     meta: Meta.create({ createdAt: now, updatedAt: now }),
-    spec: service.spec?.task ?? null,
+    spec: taskSpecOf(service),
     specVersion: service.specVersion,
     serviceId: service.id,
     quotaConstraints: service.quotaConstraints,
@@ -71,6 +72,13 @@ export function newTask(options: {
     earlierFailures: restarts ? failuresInRow(restarts) : 0,
     monitor: Math.round(Math.max(monitorMsOf(service), restarts ? recoveryMs(restarts) : 0) * NANOS_PER_MS),
   })
+}
+
+/** Returns the service's task specification, with the variables of an address job's present run. */
+function taskSpecOf({ spec, jobStatus }: Service): TaskSpec | null {
+  const task = spec?.task ?? null
+  if (!task?.container || !jobStatus || !isAddressJob({ spec })) return task
+  return { ...task, container: { ...task.container, env: [...task.container.env, ...jobStatus.env] } }
 }
 
 /** The service with the specification that the task was made from, as far as tasks depend on it. */

@@ -1,6 +1,6 @@
 import { type Cluster, type Service, TaskState, type Timestamp } from '#proto'
 import { forEachInSteps, type Steps, someInSteps } from '../../common/index.js'
-import { isLostNode, stackOf, stateOf } from '../objects/index.js'
+import { awaitsAddresses, isLostNode, stackOf, stateOf } from '../objects/index.js'
 import { planGlobal } from './global.js'
 import { planWithinTimeout } from './job-timeout.js'
 import { planGlobalJob, planReplicatedJob } from './jobs.js'
@@ -46,7 +46,7 @@ export function* planService(input: {
     const plan = (): Steps<Outcome> =>
       planWithinTimeout(draft, view, () => (mode.globalJob ? planGlobalJob(draft, nodes) : planReplicatedJob(draft)))
     if (service.spec?.schedule) yield* planSchedule(draft, nodes, plan)
-    else if (!service.jobStatus?.imported) yield* plan()
+    else if (!service.jobStatus?.imported && !awaitsAddresses(service)) yield* plan()
   }
   yield* planDuplicates(draft)
   yield* planPromotions(draft)

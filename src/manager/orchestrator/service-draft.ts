@@ -172,6 +172,8 @@ export class ServiceDraft {
   }
 
   #mayRun(task: Task): boolean {
+    // An address job does not wait for an unresponsive node. It runs again when the task there has ended.
+    if (this.service.addressJob?.staleTaskIds.includes(task.id)) return false
     return holdsNode(task) && !isLostNode(this.node(task.nodeId))
   }
 

@@ -1,5 +1,6 @@
 import type { Task } from '#proto'
 import { MountType, NodeAvailability, NodeState, PortProtocol } from '#proto'
+import { ADDRESS_JOB_LABEL } from '../../common/rules/address-job.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { LABEL_GATES, type LabelGate } from '../../common/rules/label-gates.js'
 import {
@@ -44,9 +45,13 @@ const AVAILABILITY_TEXT: Readonly<Record<NodeAvailability, string>> = {
   [NodeAvailability.DRAIN]: 'drained: it takes no tasks',
 }
 
+/** Whether the task is of an address job, and the node is unresponsive. That job runs before a failed node is down. */
+const avoidsUnresponsive = (task: Task, { node }: NodeInfo): boolean =>
+  !!node.status?.unresponsive && task.serviceAnnotations?.labels[ADDRESS_JOB_LABEL] !== undefined
+
 const ready: Filter = {
   name: 'ready',
-  fits: (_task, node) => node.isReady,
+  fits: (task, node) => node.isReady && !avoidsUnresponsive(task, node),
   explain: (nodes) => `${nodes} node${nodes === 1 ? '' : 's'} not available for new tasks`,
   requested: () => '',
   compare: (_task, { node }) =>

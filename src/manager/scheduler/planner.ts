@@ -161,6 +161,7 @@ export class Planner {
       if (
         before.status?.state === node.status?.state &&
         before.status?.address === node.status?.address &&
+        !(before.status?.unresponsive && !node.status?.unresponsive) &&
         before.role === node.role &&
         equal(before.spec, node.spec) &&
         equal(before.description, node.description)

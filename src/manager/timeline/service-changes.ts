@@ -107,10 +107,21 @@ export function* serviceChanges(old: Service | null, service: Service): Iterable
   const [from, to] = [desiredReplicas(old), desiredReplicas(service)]
   if (from !== to) yield changed(`was scaled from ${from} to ${to}${isSameSpec ? ' by the autoscaler' : ''}`)
   if (haltText(old) !== haltText(service)) yield changed(haltText(service))
+  const addresses = addressChanges(old, service)
+  if (addresses !== '') yield changed(addresses)
   for (const run of service.jobStatus?.runs ?? []) {
     const text = RUN_RESULTS[run.result]
     if (text && !old.jobStatus?.runs.some((known) => equal(known, run))) yield changed(text, 'warning')
   }
+}
+
+/** Returns what a successful run of an address job has changed, such as "withdrew 203.0.113.7"; "" for nothing. */
+function addressChanges(old: Service, service: Service): string {
+  const before = old.addressJob?.publishedAddresses ?? []
+  const after = service.addressJob?.publishedAddresses ?? before
+  const added = after.filter((address) => !before.includes(address)).join(', ')
+  const removed = before.filter((address) => !after.includes(address)).join(', ')
+  return [added && `published ${added}`, removed && `withdrew ${removed}`].filter(Boolean).join(', and ')
 }
 
 const haltText = ({ halt }: Service): string =>

@@ -81,6 +81,7 @@ function Failure({ failure }: { failure: FailureForecast }): VNode {
           }}
         />
       )}
+      {failure.Clients && <p class="muted">Clients {failure.Clients.Message}.</p>}
       {others.length > 0 && <p class="muted">Keeps serving: {others.join(', ')}</p>}
       {failure.Stacks.length === 0 && <p class="muted">No service is affected.</p>}
     </Section>

@@ -1,0 +1,15 @@
+/** How far the address jobs have come with a gateway's addresses (docs/reference/address-jobs.md, "States"). */
+export type AddressState = 'publishing' | 'published' | 'withdrawing' | 'withdrawal failed' | 'expiring' | 'withdrawn'
+
+/** An entry of `Nodes` in the response of `GET /shoal/gateway`. */
+export interface GatewayNodeJson {
+  readonly NodeID: string
+  readonly Hostname: string
+  readonly Addr: string
+  readonly State: 'starting' | 'serving' | 'failed'
+  readonly Error: string
+  readonly HAProxy: string
+  /** Absent without an address job, as is `AddressState`. */
+  readonly PublicAddresses?: readonly string[]
+  readonly AddressState?: AddressState
+}
