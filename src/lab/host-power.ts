@@ -52,8 +52,10 @@ export async function mountStorage(plan: LabPlan, host: LabHost, engine: string,
   if (plan.diskBytes) await mountDisk(host, plan.diskBytes, clock)
 }
 
-/** Prepares a host without processes for its daemon. */
+/** Prepares a host without processes for its daemon. If only the daemon had ended, the host keeps its boot id. */
 export async function powerOn(plan: LabPlan, host: LabHost, engine: string, clock: Clock): Promise<void> {
+  // `powerOff` removes this file, with the rest of /run.
+  const previousId = await readFile(bootIdFile(host), 'utf8').catch(() => '')
   await unmountRun(host.execRoot)
   await removeCgroup(host.cgroup, clock) // with the limits that it had
   await mountStorage(plan, host, engine, clock)
@@ -61,5 +63,5 @@ export async function powerOn(plan: LabPlan, host: LabHost, engine: string, cloc
   // Versions before 0.4.0 report the kernel's boot id unless the host has a disk. Their upgrade must not change the id.
   const usesKernelId = !plan.diskBytes && /^0\.[123]\./.test(engineVersion(engine))
   const id = usesKernelId ? (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim() : randomUUID()
-  await writeFile(bootIdFile(host), id)
+  await writeFile(bootIdFile(host), previousId || id)
 }
