@@ -1,10 +1,11 @@
-// Builds everything that has changed: proto, native, TypeScript, the bundle of the shoal command, and the dashboard's page.
+// Builds everything that has changed: proto, native, TypeScript, the bundles of command and daemon, and the dashboard's page.
 import { spawn } from 'node:child_process'
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { bundleCli, keepCliCode } from './bundle.mjs'
 import { bundleDashboard } from './bundle-dashboard.mjs'
+import { bundleCheckoutDaemon } from './package/bundle.mjs'
 import { buildVersion } from './version.mjs'
 
 const top = join(dirname(fileURLToPath(import.meta.url)), '..')
@@ -35,6 +36,7 @@ try {
     await bundleCli('.')
     await keepCliCode([process.execPath], '.')
   }
+  if (!only || only === 'ts') await bundleCheckoutDaemon()
   writeFileSync('build/.built', new Date().toISOString())
 } catch (e) {
   console.error(e.message)

@@ -9,8 +9,7 @@ const FOLDER = resolve('build/staged')
 const OWN = String(process.pid)
 
 /**
- * For tests that start daemons, the program as packages have it: it starts in a fifth of the processor time that a
- * start from modules takes. Returns what their environment needs for it.
+ * For tests that start daemons, the program as packages have it. Returns what their environment needs for it.
  */
 export async function stagedFor(files) {
   if (!files.some((f) => STARTS_DAEMONS.test(f))) return {}

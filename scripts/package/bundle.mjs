@@ -1,6 +1,6 @@
 // Bundles the daemon, the lab and the dashboard's server, with V8 code caches: this halves the CPU time of a start.
 import { spawnSync } from 'node:child_process'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, dirname, join, relative } from 'node:path'
 import { build } from 'esbuild'
 
@@ -122,4 +122,30 @@ export function writeCodeCache({ node, tree, command, bundle, words }) {
     },
   )
   if (status !== 0) throw new Error(`${command} ${words.join(' ')} as packaged: ${stderr.slice(-2000)}`)
+}
+
+/** Copies LevelDB's addon to where bundles load it. A running daemon keeps the file that it has loaded. */
+export function copyLevelAddon(arch, tree) {
+  const prebuilt = `node_modules/classic-level/prebuilds/linux-${arch}`
+  const addon = readdirSync(prebuilt).find((name) => !name.includes('musl'))
+  const copy = join(tree, 'build/native/classic-level.node')
+  mkdirSync(dirname(copy), { recursive: true })
+  rmSync(copy, { force: true })
+  copyFileSync(join(prebuilt, addon), copy)
+}
+
+/** Bundles the daemon of this checkout, in build/bundle. bin/shoald prefers that to the modules. */
+export async function bundleCheckoutDaemon() {
+  rmSync('build/bundle', { recursive: true, force: true })
+  mkdirSync('build/bundle')
+  writeFileSync('build/bundle/package.json', '{ "type": "commonjs" }\n')
+  copyLevelAddon(process.arch, '.')
+  await bundle('build/src/daemon/start.js', '.', 'build/bundle/daemon/start.js')
+  writeCodeCache({
+    node: [process.execPath],
+    tree: '.',
+    command: 'shoald',
+    bundle: 'build/bundle/daemon/start.cjs',
+    words: ['--validate', '--config-file', 'packaging/daemon.json'],
+  })
 }

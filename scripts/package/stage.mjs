@@ -14,7 +14,7 @@ import {
 import { dirname, extname, join } from 'node:path'
 import { bundleCli, keepCliCode } from '../bundle.mjs'
 import { bundleDashboard } from '../bundle-dashboard.mjs'
-import { bundle, bundleScript, modulesOf, writeCodeCache } from './bundle.mjs'
+import { bundle, bundleScript, copyLevelAddon, modulesOf, writeCodeCache } from './bundle.mjs'
 import { copyright, thirdPartyLicenses } from './copyright.mjs'
 import { writeManuals } from './man.mjs'
 import { DEBIAN_ARCHITECTURES, runtime } from './runtime.mjs'
@@ -124,9 +124,7 @@ export async function stageProgram({ arch, lib, node }) {
 
   const native = arch === process.arch ? 'build/native' : `build/native-${DEBIAN_ARCHITECTURES[arch]}`
   for (const program of NATIVE) copy(join(native, program), join(lib, 'build/native', program))
-  const prebuilt = `node_modules/classic-level/prebuilds/linux-${arch}`
-  const level = readdirSync(prebuilt).find((f) => !f.includes('musl'))
-  copy(join(prebuilt, level), join(lib, 'build/native/classic-level.node'))
+  copyLevelAddon(arch, lib)
 
   if (node) {
     await keepCliCode([...node, ...writeStartupSnapshot(node, lib)], lib)

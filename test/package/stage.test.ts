@@ -96,6 +96,18 @@ test('what was staged runs from there, from the code that was kept', (t) => {
   }
 })
 
+test("a checkout's daemon starts from a bundle, unless SHOAL_UNBUNDLED is set", (t) => {
+  const preload = join(dir, 'print-program.cjs')
+  writeFileSync(preload, 'console.log(process.argv[1]); process.exit()')
+  const program = (SHOAL_UNBUNDLED: string): string =>
+    execFileSync('bin/shoald', {
+      encoding: 'utf8',
+      env: { ...process.env, NODE_OPTIONS: `-r "${preload}"`, SHOAL_UNBUNDLED },
+    })
+  t.regex(program(''), /build\/bundle\/daemon\/start.js\n$/)
+  t.regex(program('1'), /build\/src\/daemon\/start.js\n$/)
+})
+
 test('the command starts from a snapshot, if its own Node.js has none built in', async (t) => {
   const copy = join(dir, 'with a runtime')
   for (const part of ['bin', 'package.json', 'build/cli', 'build/src/cli', 'build/src/version.json'])

@@ -1,9 +1,7 @@
 import test from 'ava'
 
 const script = new URL('../../../scripts/folder-levels.mjs', import.meta.url).href
-const { commonToolErrors, folderLevelErrors, managerDrawingErrors } = (await import(script)) as {
-  folderLevelErrors: (imports: string[][]) => string[]
-}
+const { commonToolErrors, folderLevelErrors, managerDrawingErrors } = await import(script)
 
 /** Each import is "FILE TARGET", within src/manager. */
 const errors = (...imports: string[]): string[] =>
