@@ -133,6 +133,7 @@ export const prunedVolumesInQuery: Target = ({ request, scope }) => {
 const BACKUP_PARAMETERS = [
   'as',
   'at',
+  'create',
   'detach',
   'dryRun',
   'force',

@@ -67,7 +67,7 @@ export const containerRemovalFlags: Flags = (request) => [
 export const restoreFlags: Flags = (request) => {
   const query = request.query as Query
   const destination = text(query, 'as')
-  const options = queryFlags('force', 'at', 'snapshot', 'point', 'target', 'node')(request)
+  const options = queryFlags('force', 'create', 'at', 'snapshot', 'point', 'target', 'node')(request)
   if (destination === '') return options
   return [...options, ...flags(bool(query, 'replace') ? 'into' : 'as', destination), text(query, 'volume')]
 }

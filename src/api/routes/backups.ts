@@ -229,6 +229,7 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
         force: bool(q, 'force'),
         dryRun: bool(q, 'dryRun'),
         mayReplace: bool(q, 'replace'),
+        mayCreateGroup: bool(q, 'create'),
       },
     })
     const { runs, downHostname, warnings } = await backups.startRestore(wanted)

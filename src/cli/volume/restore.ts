@@ -17,6 +17,7 @@ interface RestoreFlags {
   readonly node?: string
   readonly as?: string
   readonly into?: string
+  readonly create?: boolean
   readonly target?: string
   readonly force?: boolean
   readonly detach?: boolean
@@ -41,8 +42,9 @@ export function registerRestore(parent: Command, cli: Cli): void {
     .command('restore')
     .description('Restore a volume or a group from a backup or a restore point; its present data is kept')
     .argument('<volume>')
-    .option('--as <name>', 'restore into a new volume or group of this name')
+    .option('--as <name>', 'restore into a new volume of this name')
     .option('--at <time>', AT_HELP)
+    .option('--create', 'with --into: create that group and its members, if their stack is not deployed yet')
     .option('-d, --detach', 'do not wait for the restore')
     .option('-f, --force', "do not prompt for confirmation, even if the volume's node is down")
     .option('--into <volume>', 'replace the data of this other volume or group, such as that of a staging stack')
@@ -54,7 +56,9 @@ export function registerRestore(parent: Command, cli: Cli): void {
       if (into === '') throw new Exit(1, '--into needs the name of a volume')
       if (into && f.as !== undefined)
         throw new Exit(1, 'give either --as for a new volume, or --into for one that exists')
+      if (f.create && !into) throw new Exit(1, '--create needs --into GROUP')
       if (point !== undefined) {
+        if (f.create) throw new Exit(1, `--create is for backups: from a restore point, use --as ${into}`)
         const other = (['at', 'snapshot', 'target'] as const).find((flag) => f[flag] !== undefined)
         if (other) throw new Exit(1, `--${other} chooses a backup: give either that or --point`)
         if (f.as === '') throw new Exit(1, '--as needs the name of a volume')

@@ -34,6 +34,7 @@ import {
 } from '../../common/index.js'
 import { printable } from '../../common/printable.js'
 import { repositoryName } from '../../common/rules/backup-members.js'
+import { RESTORE_POINTS } from '../../common/rules/restore-points.js'
 import { groupOf, isGroup, isMember } from '../../common/rules/volume-kind.js'
 import type { Loop } from '../feature/index.js'
 import { type LeaderCallModules, LeaderCalls } from '../leader/index.js'
@@ -141,6 +142,7 @@ export class BackupService {
   startBackup = (r: StartBackupRequest) => this.#calls.call('StartBackup', r)
   startRestore = async (r: StartRestoreRequest) => {
     if (r.mayReplace) requireManagers(this.modules.store.view(), RESTORE_INTO, '--into')
+    if (r.mayCreateGroup) requireManagers(this.modules.store.view(), RESTORE_POINTS, '--create')
     return this.#calls.call('StartRestore', r)
   }
   cancelRun = (r: BackupNameRequest) => this.#calls.call('CancelRun', r)

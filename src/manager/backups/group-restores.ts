@@ -145,11 +145,11 @@ export const memberWarnings = (group: string, member: string, { kept }: OtherMem
         `only ${member} is restored, and the present data of ${listOf(kept)} is kept; all tasks of the group restart. To restore all members to one instant: shoal volume restore ${group}`,
       ]
 
-/** Returns the stack of the group that `--as` or a restore without its object creates from a group's backup. Pure. */
+/** Returns the stack of the group that `--create` or a restore without its object creates from a group's backup. Pure. */
 export const stackOfNewGroup = (snapshot: BackupSnapshot, name: string): string =>
   groupInOtherStack({ ...snapshot, name: snapshot.group }, name)?.stack ?? snapshot.stack
 
-/** Pairs the members of a group's backup with those of the group for `--into` or `--as`; null for other restores. Pure. */
+/** Pairs the members of a group's backup with those of the group for `--into`; null for other restores. Pure. */
 export function mapToOtherGroup(
   view: ReadView,
   { volume, newName, mayReplace }: StartRestoreRequest,
@@ -158,13 +158,25 @@ export function mapToOtherGroup(
   const known = volumeObject(view, newName)
   const isOfGroup = snapshot.group === volume
   if (mayReplace && isOfGroup !== isGroup(known)) throw kindMismatch(volume, newName)
-  if (!isOfGroup || newName === '') return null
+  if (!mayReplace || !isOfGroup || !known) return null
+  const destination = { name: newName, stack: stackOf(known.spec), members: memberNames(view, known) }
+  return mapMembers({ ...snapshot, name: volume }, destination)
+}
+
+/** The same for a group that `--create` makes in another stack. @throws conflict `groupMismatch`, `volumeExists` */
+export function mapToNewGroup(
+  catalog: VolumeCatalog,
+  { volume, newName }: StartRestoreRequest,
+  snapshot: BackupSnapshot,
+): MemberMapping {
   const source = { ...snapshot, name: volume }
-  if (known && isGroup(known))
-    return mapMembers(source, { name: newName, stack: stackOf(known.spec), members: memberNames(view, known) })
-  const created = groupInOtherStack(source, newName)
-  const catalog = new VolumeCatalog(view)
-  const existing = created?.members.find((name) => catalog.exists(name))
-  if (existing) throw conflict('volumeExists', `volume ${existing} exists already: choose another name for --as`)
-  return created && mapMembers(source, created)
+  const created = snapshot.group === volume ? groupInOtherStack(source, newName) : null
+  if (!created)
+    throw conflict(
+      'groupMismatch',
+      `cannot create ${newName} from ${volume}: --create needs a group's name in another stack, such as staging_data.group for shop_data.group. For a plain volume, use --as`,
+    )
+  const existing = created.members.find((name) => catalog.exists(name))
+  if (existing) throw conflict('volumeExists', `volume ${existing} exists already: remove it, or choose another stack`)
+  return mapMembers(source, created)
 }

@@ -100,6 +100,8 @@ const snapshotFlag = (restore: BackupRun | undefined): string =>
 function restoreArguments(run: BackupRun | undefined, name: string): string {
   if (run && isCombined(run, name)) return name
   const { volume = name, mayReplace = false, members = [] } = run?.restore ?? {}
+  if (volume !== name && run?.snapshot?.group === volume && members.length > 0)
+    return `${snapshotFlag(run)}${volume} --into ${name}${mayReplace ? '' : ' --create'}`
   const destination = volume === name ? name : (members[0]?.name ?? name)
   return `${snapshotFlag(run)}${volume}${volume === destination ? '' : ` ${mayReplace ? '--into' : '--as'} ${destination}`}`
 }

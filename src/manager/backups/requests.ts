@@ -41,6 +41,7 @@ import { isPartlyLoaded, isShrunken, outstandingRestore, withRepairedCopy } from
 import {
   groupWarnings,
   isDump,
+  mapToNewGroup,
   mapToOtherGroup,
   memberWarnings,
   otherMembers,
@@ -192,13 +193,18 @@ export function startRestore(
   allMembers: readonly RestoredMember[] = [],
 ): StartedRuns {
   const catalog = new VolumeCatalog(tx)
-  const { volume, newName, mayReplace } = request
+  const { volume, newName } = request
+  const createsGroup = request.mayCreateGroup && !catalog.exists(newName)
+  const mayReplace = request.mayReplace && !createsGroup
   const destination = newName || volume
   // A member is restored in a new copy of its group.
   const name = homeName(tx, destination)
   const jobId = volumeJobId(name)
   if (mayReplace && !catalog.exists(name) && catalog.index.services(name).length === 0)
-    throw notFound('volumeNotFound', `there is no volume ${name}: deploy its service first, or create it with --as`)
+    throw notFound(
+      'volumeNotFound',
+      `there is no volume ${name}: deploy its service first, or create it with ${snapshot.group === volume ? '--create' : '--as'}`,
+    )
   if (newName !== '' && !mayReplace && catalog.exists(newName))
     throw conflict(
       'volumeExists',
@@ -206,7 +212,7 @@ export function startRestore(
     )
   const target = sourceTarget(tx, volume, request.target).id
   const isMember = name !== destination
-  const mapping = mapToOtherGroup(tx, request, snapshot)
+  const mapping = createsGroup ? mapToNewGroup(catalog, request, snapshot) : mapToOtherGroup(tx, request, snapshot)
   const pairs = isMember ? [{ from: volume, to: destination }] : mapping?.pairs
   const members = pairs?.map(({ from, to }) => RestoredMember.create({ name: to, volume: from, target, snapshot })) ?? [
     ...allMembers,

@@ -53,7 +53,12 @@ testBackups('a member is restored alone, also on another node, and the others ke
 
   const staging = GROUP.replace('shop', 'staging')
   const readStaging = () => [DB, FILES].flatMap((name) => shop.read(name.replace('shop', 'staging')))
-  await shop.restore({ volume: GROUP, newName: staging })
+  const into = { volume: GROUP, newName: staging, mayReplace: true }
+  await t.throwsAsync(c.restore(into), { message: /create it with --create$/ })
+  await t.throwsAsync(c.restore({ ...into, newName: 'other', mayCreateGroup: true }), { message: /use --as$/ })
+  const plain = await c.restore({ volume: GROUP, newName: staging, dryRun: true })
+  t.deepEqual(plain.runs[0]!.run!.restore!.members, [], '--as makes one plain volume, whatever its name')
+  await shop.restore({ ...into, mayCreateGroup: true })
   t.deepEqual(readStaging(), [[1], [2]])
   await shop.backUp()
   await shop.restore({ volume: GROUP, newName: staging, mayReplace: true })
