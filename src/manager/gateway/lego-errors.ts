@@ -9,7 +9,9 @@ const CREDENTIAL_CHARS_MIN = 5
 /** The same for a part of a value, as of USER:TOKEN or of a JSON document. */
 const CREDENTIAL_PART_CHARS_MIN = 8
 /** The beginning of a log entry, in version 4 and in version 5. */
-const ENTRY_START = /^\d{4}[/-]\d\d[/-]\d\d[ T]\S+ /m
+const ENTRY_START = /^(?:time=)?\d{4}[/-]\d\d[/-]\d\d[ T]\S+ /m
+/** An error entry of version 5, with the error as a quoted string of Go. */
+const ERROR_ENTRY = /^level=ERROR .*? error="(.*)"$/m
 const UPSTREAM = 'install a release from https://github.com/go-acme/lego/releases as /usr/local/bin/lego'
 
 export const legoMissing = (): AcmeError =>
@@ -37,15 +39,25 @@ export function legoFailure(output: string, provider: DnsProvider, name: string)
     unknownProvider(output, provider) ??
     new AcmeError(
       'refused',
-      `lego failed to create ${record}: ${reason}; check the domain and the credentials (lego dnshelp -c ${provider.name}), and correct those with: shoal secret update ${provider.secretName} FILE`,
+      `lego failed to create ${record}: ${reason}; check the domain and the credentials (lego dnshelp -c ${provider.name}), and correct those with: shoal secret update ${provider.secretName} FILE. If they are right, the provider may need a newer lego: ${UPSTREAM}`,
     )
   )
 }
 
 function lastEntry(output: string, { variables }: DnsProvider): string {
-  const entry = redact(output.split(ENTRY_START).at(-1)!, variables).replace(/\s+/g, ' ').trim()
+  const text = unquoteError(output.split(ENTRY_START).at(-1)!)
+  const entry = redact(text, variables).replace(/\s+/g, ' ').trim()
   const cause = entry.replace(/^.*(error presenting token[^:]*|had a problem): (\[\S+\] )*/, '')
   return printable(cause, REASON_CHARS_MAX) || 'it has exited without a message'
+}
+
+/** Returns the error of an entry of version 5, without its escapes and brackets. Other entries are returned unchanged. */
+function unquoteError(entry: string): string {
+  const quoted = ERROR_ENTRY.exec(entry)?.[1]
+  if (quoted === undefined) return entry
+  return quoted
+    .replace(/\\["\\nrt]/g, (sequence) => JSON.parse(`"${sequence}"`))
+    .replace(/(had a problem: )\[\S+: (.*)\]$/s, '$1$2')
 }
 
 /** Providers quote their requests and the responses. Each value is replaced with the name of its variable. */

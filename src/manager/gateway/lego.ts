@@ -128,7 +128,7 @@ export class Lego implements DnsSolver {
         }
         const flags = ['--path', dir, '--server', server.directory, '--domains', challenge.name]
         signal.throwIfAborted()
-        const args = commandLine(program, provider, flags)
+        const args = commandLine(program.majorVersion, provider, flags)
         const child = spawn(program.path, args, { cwd: '/', env, stdio: ['ignore', log.fd, log.fd] })
         const timeoutMs = challenge.token === '' ? LEGO_CHECK_MS : LEGO_TIMEOUT_MS
         const timer = clock.after(timeoutMs, () => child.kill('SIGKILL'))
@@ -167,10 +167,14 @@ async function writeAccount(dir: string, program: Program, server: LegoServer, a
   await writeFile(join(keyDir, `${ACCOUNT}.key`), key, { mode: 0o600 })
 }
 
-/** Version 5 has moved the global flags to the command, and renamed those for propagation. */
-function commandLine({ majorVersion }: Program, provider: DnsProvider, given: readonly string[]): string[] {
+/** Returns lego's arguments. Version 5 has moved most global flags to the command, and renamed those for propagation. */
+export function commandLine(majorVersion: number, provider: DnsProvider, given: readonly string[]): string[] {
   const resolvers = provider.resolvers.flatMap((address) => ['--dns.resolvers', address.replace(/\]$/, ']:53')])
   const flags = [...given, '--accept-tos', '--email', ACCOUNT, '--dns', provider.name, ...resolvers]
-  if (provider.propagationWaitMs > 0) flags.push(majorVersion < 5 ? '--dns.disable-cp' : '--dns.propagation.wait=1s')
-  return majorVersion < 5 ? [...flags, 'run'] : ['run', ...flags]
+  const hasFixedWait = provider.propagationWaitMs > 0
+  if (majorVersion < 5) return [...flags, ...(hasFixedWait ? ['--dns.disable-cp'] : []), 'run']
+  // By default, version 5 also waits for the record at the recursive resolvers. Those cache an earlier record or its
+  // absence, and the CA does not ask them. lego refuses the two flags together.
+  const propagation = hasFixedWait ? '--dns.propagation.wait=1s' : '--dns.propagation.disable-rns'
+  return ['--log.format=text', 'run', ...flags, propagation]
 }

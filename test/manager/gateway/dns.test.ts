@@ -3,6 +3,7 @@ import { DnsSpec, GatewaySpec, ObjectKind, SecretSpec, UpdateGrantsRequest } fro
 import { changedSpec } from '../../../src/api/routes/gateway.js'
 import { STACK_LABEL } from '../../../src/common/index.js'
 import { defaultTls, dnsProviderOf } from '../../../src/manager/gateway/dns-settings.js'
+import { commandLine } from '../../../src/manager/gateway/lego.js'
 import { legoFailure } from '../../../src/manager/gateway/lego-errors.js'
 import { DNS_RETEST_MS, HOUR_MS } from '../../../src/manager/gateway/options.js'
 import { gatewayProblems } from '../../../src/manager/gateway/problems.js'
@@ -214,6 +215,34 @@ test("lego's message has no credentials, however the provider quotes them", (t) 
     legoFailure(output, provider, 'a.example').message,
     /a\.example: 403 <KEY> <KEY> <PAIRS> https:\/\/a\.example\/\?<redacted> Basic <redacted>;/,
   )
+})
+
+test("lego 5's message is the cause in its last entry, without escapes and credentials", (t) => {
+  const provider = {
+    name: 'fake',
+    secretName: 'dns',
+    variables: { KEY: 'se"cret' },
+    resolvers: [],
+    propagationWaitMs: 0,
+  }
+  const output = String.raw`time=2027-01-02T06:31:47.527Z level=WARN msg="Cleaning up failed." domain=a.example error="fake: 404"
+time=2027-01-02T06:31:47.562Z level=ERROR msg=Error error="obtain certificate: resolver: one or more domains had a problem: [a.example: dns01: error presenting token (a.example): fake: 403\n{\"key\":\"se\\\"cret\"}]"
+`
+  t.regex(
+    legoFailure(output, provider, 'a.example').message,
+    /challenge\.a\.example: fake: 403 \{"key":"<KEY>"\}; check/,
+  )
+})
+
+test('no version of lego waits for the record at a caching resolver', (t) => {
+  const dnsFlags = (majorVersion: number, propagationWaitMs: number): string[] => {
+    const provider = { name: 'fake', secretName: 'dns', variables: {}, resolvers: [], propagationWaitMs }
+    return commandLine(majorVersion, provider, []).filter((word) => word.startsWith('--dns.'))
+  }
+  t.deepEqual(dnsFlags(4, 0), [])
+  t.deepEqual(dnsFlags(4, 5000), ['--dns.disable-cp'])
+  t.deepEqual(dnsFlags(5, 0), ['--dns.propagation.disable-rns'])
+  t.deepEqual(dnsFlags(5, 5000), ['--dns.propagation.wait=1s'])
 })
 
 test('of an internal suffix and a DNS-01 domain, the longer one decides', (t) => {
