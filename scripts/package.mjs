@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { fail, parseOptions } from './options.mjs'
 import { checkCopyrightFiles } from './package/copyright.mjs'
 import { nodeRelease } from './package/node-release.mjs'
-import { chooseRuntime, DEBIAN_ARCHITECTURES, runtime, runtimeSources } from './package/runtime.mjs'
+import { chooseRuntime, DEBIAN_ARCHITECTURES, runtime, runtimeSources, SYSTEM_NODE } from './package/runtime.mjs'
 import { buildVersion, isVersion } from './version.mjs'
 
 const FORMATS = ['deb', 'tar', 'npm', 'cli']
@@ -15,27 +15,27 @@ const COMPRESSIONS = ['xz', 'gzip', 'none']
 const values = parseOptions({
   arch: { type: 'string', default: process.arch },
   compression: { type: 'string', default: 'xz' },
-  format: { type: 'string', multiple: true, default: FORMATS },
+  format: { type: 'string', multiple: true },
   level: { type: 'string', default: '6' },
   node: { type: 'string' },
   out: { type: 'string', default: 'build/package' },
   version: { type: 'string', multiple: true },
 })
-const { out, compression } = values
+const { out, compression, format: formats = FORMATS } = values
 const arch = { amd64: 'x64' }[values.arch] ?? values.arch
 const architecture = DEBIAN_ARCHITECTURES[arch]
 if (!architecture)
   fail(`--arch ${values.arch}: packages are made for ${Object.keys(DEBIAN_ARCHITECTURES).join(' and ')}`)
 if (!/^\d$/.test(values.level)) fail(`--level ${values.level}: specify a compression level, 0 to 9`)
 if (!COMPRESSIONS.includes(compression)) fail(`--compression ${compression}: specify one of ${COMPRESSIONS.join(', ')}`)
-for (const format of values.format)
+for (const format of formats)
   if (!FORMATS.includes(format)) fail(`--format ${format}: specify one of ${FORMATS.join(', ')}`)
 for (const version of values.version ?? [])
   if (!isVersion(version)) fail(`--version ${version}: specify a version such as 1.2.3 or 1.2.3-rc.1`)
 
 const build = buildVersion()
 const versions = values.version ?? [build.version]
-const hostFormats = values.format.filter((format) => format !== 'cli')
+const hostFormats = formats.filter((format) => format !== 'cli')
 const isMissing = (program) => spawnSync(program, ['--version']).error !== undefined
 const report = (file) => console.log(`${(statSync(file).size / 1e6).toFixed(1).padStart(6)} MB  ${file}`)
 
@@ -52,7 +52,7 @@ function removeDevelopmentBuilds(pattern) {
   for (const name of readdirSync(out)) if (/[~-]dev\b/.test(name) && pattern.test(name)) rmSync(join(out, name))
 }
 
-/** Installs the build tools and fetches Node.js. Returns `release` as runtime() takes it. */
+/** Installs the build tools and fetches Node.js. Returns `release` as stage() takes it. */
 function prepareHostBuild() {
   if (process.platform !== 'linux' || isMissing('dpkg-deb'))
     fail('packages for hosts are built on Debian or Ubuntu; for only the command, run: npm run package -- --format cli')
@@ -60,10 +60,13 @@ function prepareHostBuild() {
   if (arch !== process.arch && isMissing(`${triplet}-g++`))
     fail(`--arch ${values.arch} needs a cross compiler: apt install g++-${triplet.replace('_', '-')}`)
   try {
-    const { release, warning } = values.node ? {} : chooseRuntime(runtimeSources(arch))
+    const { release, warning } = values.node ? { release: values.node } : chooseRuntime(runtimeSources(arch))
+    if (release === SYSTEM_NODE && values.format?.includes('tar'))
+      fail(`--format tar needs a Node.js for ${arch} to bundle: name its archive with --node FILE`)
     run('sh', 'scripts/setup.sh', '--build-tools')
     checkCopyrightFiles()
-    if (values.node) return nodeRelease({ path: values.node, arch, scratch: join(out, `node-${arch}`) })
+    if (values.node && release !== SYSTEM_NODE)
+      return nodeRelease({ path: values.node, arch, scratch: join(out, `node-${arch}`) })
     if (warning) console.error(`warning: ${warning}`)
     if (!release) runtime(arch)
     return release
@@ -76,6 +79,9 @@ function prepareHostBuild() {
 
 if (hostFormats.length > 0) {
   const release = prepareHostBuild()
+  const usesSystemNode = release === SYSTEM_NODE
+  // An archive cannot declare a dependency.
+  const possibleFormats = hostFormats.filter((format) => format !== 'tar' || !usesSystemNode)
   run('sh', 'scripts/setup.sh', '--build-only')
   run('make', '-s', '-C', 'native', '-j2', `ARCH=${architecture}`, 'all')
   const writers = {
@@ -88,8 +94,8 @@ if (hostFormats.length > 0) {
   removeDevelopmentBuilds(new RegExp(`^shoal[_-].*[_-](${architecture}\\.deb|${arch}\\.(tar\\.gz|tgz))$`))
   for (const version of versions) {
     await setVersion({ ...build, version })
-    for (const format of hostFormats)
-      report(writers[format]({ tree, arch, version, out, compression, level: Number(values.level) }))
+    for (const format of possibleFormats)
+      report(writers[format]({ tree, arch, version, out, compression, level: Number(values.level), usesSystemNode }))
   }
 } else {
   if (values.node) fail('--node does not apply to --format cli, which brings no Node.js: omit it')
@@ -97,7 +103,7 @@ if (hostFormats.length > 0) {
   for (const part of ['proto', 'cli']) run(process.execPath, 'scripts/build.mjs', part)
 }
 
-if (values.format.includes('cli')) {
+if (formats.includes('cli')) {
   const { cliPackage } = await import('./package/cli.mjs')
   removeDevelopmentBuilds(/^shoal-cli-.*\.tgz$/)
   for (const version of versions) report(await cliPackage({ build: { ...build, version }, out }))

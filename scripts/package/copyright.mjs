@@ -69,7 +69,7 @@ export function moduleLicenses(modules) {
 
 /**
  * The licences of all other software in a package.
- * @param {{ modules: ReadonlySet<string>, node: string }} of directories of npm packages, the runtime's LICENSE
+ * @param {{ modules: ReadonlySet<string>, node: string | null }} of directories of npm packages, the runtime's LICENSE
  */
 export function thirdPartyLicenses({ modules, node }) {
   const parts = [moduleLicenses(modules)]
@@ -82,7 +82,7 @@ export function thirdPartyLicenses({ modules, node }) {
     const text = readFileSync(copyrightFile(DOC_DIR, name), 'utf8')
     parts.push(`Debian source package ${source}: its library is linked statically\n\n${text}`)
   }
-  parts.push(`Node.js and its libraries: runtime\n\n${readFileSync(node, 'utf8')}`)
+  if (node) parts.push(`Node.js and its libraries: runtime\n\n${readFileSync(node, 'utf8')}`)
   for (const name of COMMON) {
     const file = `/usr/share/common-licenses/${name}`
     if (existsSync(file)) parts.push(`${name}\n\n${readFileSync(file, 'utf8')}`)

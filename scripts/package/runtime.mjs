@@ -1,5 +1,5 @@
-// The Node.js that a package brings: an official build, or conda-forge's with its shared libraries.
-import { execFileSync } from 'node:child_process'
+// The Node.js that a package brings: an official build, or conda-forge's with its shared libraries. Or a link to the host's.
+import { execFileSync, spawnSync } from 'node:child_process'
 import {
   chmodSync,
   cpSync,
@@ -21,6 +21,11 @@ export const PLATFORMS = { x64: 'linux-64', arm64: 'linux-aarch64' }
 /** Maps Node's architecture names to those of the Makefile and Debian. */
 export const DEBIAN_ARCHITECTURES = { x64: 'amd64', arm64: 'arm64' }
 const LINE = Number.parseInt(VERSION, 10)
+const CONDA_SPEC = `nodejs>=${VERSION},<${LINE + 1}`
+const { engines } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
+/** The value of --node for a package that brings no Node.js, and depends on the distribution's. */
+export const SYSTEM_NODE = 'system'
+export const NODE_DEPENDENCY = `nodejs (${engines.node.replace('>=', '>= ')})`
 
 const findProgram = (names) =>
   names.find((name) => process.env.PATH.split(':').some((dir) => existsSync(join(dir, name))))
@@ -34,6 +39,13 @@ export function installer() {
   throw new Error('micromamba is not on the PATH: install it (https://mamba.readthedocs.io)')
 }
 
+/** Whether conda-forge has answered that it has no such Node.js. A failed download must not change what a package brings. */
+function isMissingInConda(arch) {
+  const args = ['create', '--dry-run', '--json', '-y', '-p', resolve(`${cacheDir(arch)}.plan`), '-c', 'conda-forge']
+  const { stdout } = spawnSync(installer(), [...args, '--platform', PLATFORMS[arch], CONDA_SPEC], { encoding: 'utf8' })
+  return /"solver_problems"/.test(stdout) && !/download error|not loaded/i.test(stdout)
+}
+
 /** The sources of a Node.js for `arch` on this machine, for `chooseRuntime`. */
 export function runtimeSources(arch) {
   const prefix = dirname(dirname(process.execPath))
@@ -42,20 +54,28 @@ export function runtimeSources(arch) {
   const isPortable = arch === process.arch && !isShared && licenseOf(prefix)
   return {
     // conda itself cannot relocate an environment.
-    hasConda: existsSync(cacheDir(arch)) || findProgram(['micromamba', 'mamba']) !== undefined,
+    hasConda:
+      existsSync(cacheDir(arch)) || (findProgram(['micromamba', 'mamba']) !== undefined && !isMissingInConda(arch)),
+    isCrossBuild: arch !== process.arch,
     running: isPortable ? { prefix, version: process.versions.node } : null,
   }
 }
 
 /**
  * Chooses the Node.js that runs the build if it is a newer one of the line in runtime.json, or if there is no other.
- * @param {{ hasConda: boolean, running: { prefix: string, version: string } | null }} sources
+ * A cross build without conda-forge's depends on the distribution's.
+ * @param {{ hasConda: boolean, isCrossBuild?: boolean, running: { prefix: string, version: string } | null }} sources
  * @returns {{ release?: string, warning?: string }} without `release` for conda-forge's
  */
-export function chooseRuntime({ hasConda, running }) {
+export function chooseRuntime({ hasConda, isCrossBuild, running }) {
   const remedy = `run this with the newest Node.js ${LINE} from nodejs.org, or name its archive with --node FILE`
   if (!running) {
     if (hasConda) return {}
+    if (isCrossBuild)
+      return {
+        release: SYSTEM_NODE,
+        warning: `found no Node.js ${LINE} for this architecture, so the Debian package depends on ${NODE_DEPENDENCY}, which Debian 13 has, and no .tar.gz is made: for other hosts, name an archive from nodejs.org with --node FILE`,
+      }
     throw new Error(`the packages bring Node.js, and this build of it would not run on the hosts: ${remedy}`)
   }
   const { prefix: release, version } = running
@@ -130,7 +150,7 @@ export function runtime(arch, release) {
   const root = join(work, 'root')
   const tree = join(work, 'tree')
   const words = ['create', '-y', '-q', '-p', tree, '-c', 'conda-forge', '--platform', PLATFORMS[arch]]
-  execFileSync(installer(), [...words, '--relocate-prefix', INSTALLED, `nodejs>=${VERSION},<${LINE + 1}`], {
+  execFileSync(installer(), [...words, '--relocate-prefix', INSTALLED, CONDA_SPEC], {
     env: { ...process.env, MAMBA_ROOT_PREFIX: root, CONDA_PKGS_DIRS: join(root, 'pkgs') },
     stdio: ['ignore', 'ignore', 'inherit'],
   })

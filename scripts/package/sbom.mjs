@@ -77,7 +77,7 @@ function runtimeComponents({ packages, versions }) {
     const purl = `pkg:conda/${name}@${version}?build=${build}&channel=conda-forge&subdir=${subdir}`
     return component({ name, version, license, usage, purl })
   })
-  if (packages.length === 0) components.push(generic('node', versions.node, usage))
+  if (packages.length === 0 && versions.node) components.push(generic('node', versions.node, usage))
   for (const [name, version] of Object.entries(versions)) {
     const isListed = packages.some((p) => p.name === (CONDA_NAMES[name] ?? name))
     if (version && !isListed && !NOT_LIBRARIES.includes(name)) components.push(generic(name, version, usage))

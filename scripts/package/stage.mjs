@@ -17,7 +17,7 @@ import { bundleDashboard } from '../bundle-dashboard.mjs'
 import { bundle, bundleScript, copyLevelAddon, modulesOf, writeCodeCache } from './bundle.mjs'
 import { copyright, thirdPartyLicenses } from './copyright.mjs'
 import { writeManuals } from './man.mjs'
-import { DEBIAN_ARCHITECTURES, runtime } from './runtime.mjs'
+import { DEBIAN_ARCHITECTURES, runtime, SYSTEM_NODE } from './runtime.mjs'
 import { SBOM_PATH, sbom } from './sbom.mjs'
 
 /** Programs of build/native that run on hosts; the others there serve tests. */
@@ -133,20 +133,33 @@ export async function stageProgram({ arch, lib, node }) {
   return new Set([...commandModules, ...modulesOf(files)])
 }
 
-/**
- * Returns a function that completes the tree for a version: with the version itself, the manual pages and the SBOM.
- * @param {{ arch: 'x64' | 'arm64', out: string, release?: string }} options `release` as runtime() takes it
- * @returns {Promise<(build: import('../version.mjs').BuildVersion) => Promise<void>>}
- */
-export async function stage({ arch, out, release }) {
-  rmSync(out, { recursive: true, force: true })
-  const lib = join(out, 'usr/lib/shoal')
+/** Stages `lib`/runtime. Returns `node` as stageProgram takes it, the licence file, and the facts for the SBOM. */
+function stageRuntime({ arch, lib, release }) {
+  if (release === SYSTEM_NODE) {
+    mkdirSync(join(lib, 'runtime'), { recursive: true })
+    symlinkSync('../../../bin/node', join(lib, 'runtime/node'))
+    // A code cache fits only one version of Node.js.
+    return { node: null, license: null, packages: [], versions: {} }
+  }
   const own = runtime(arch, release)
   for (const part of ['bin', 'lib', 'node'])
     if (existsSync(join(own, part))) copy(join(own, part), join(lib, 'runtime', part))
   const run = runner(arch)
   if (!run) console.log(`no emulator for ${arch} here (qemu-user-static): the package starts slower than it could`)
   const node = run && [...run, join(lib, 'runtime/node')]
+  const packages = JSON.parse(readFileSync(join(own, 'packages.json'), 'utf8'))
+  return { node, license: join(own, 'LICENSE'), packages, versions: runtimeVersions(node, release) }
+}
+
+/**
+ * Returns a function that completes the tree for a version: with the version itself, the manual pages and the SBOM.
+ * @param {{ arch: 'x64' | 'arm64', out: string, release?: string }} options `release` as runtime() takes it, or SYSTEM_NODE
+ * @returns {Promise<(build: import('../version.mjs').BuildVersion) => Promise<void>>}
+ */
+export async function stage({ arch, out, release }) {
+  rmSync(out, { recursive: true, force: true })
+  const lib = join(out, 'usr/lib/shoal')
+  const { node, license, packages, versions } = stageRuntime({ arch, lib, release })
   const modules = await stageProgram({ arch, lib, node })
   copy('packaging/end.sh', join(lib, 'bin/end'))
   chmodSync(join(lib, 'bin/end'), 0o755)
@@ -163,9 +176,7 @@ export async function stage({ arch, out, release }) {
   const doc = join(out, 'usr/share/doc/shoal')
   for (const page of ['README.md', 'LICENSE', 'NOTICE', 'docs']) copy(page, join(doc, page))
   put(join(doc, 'copyright'), copyright())
-  put(join(doc, 'THIRD-PARTY-LICENSES'), thirdPartyLicenses({ modules, node: join(own, 'LICENSE') }))
-  const packages = JSON.parse(readFileSync(join(own, 'packages.json'), 'utf8'))
-  const versions = runtimeVersions(node, release)
+  put(join(doc, 'THIRD-PARTY-LICENSES'), thirdPartyLicenses({ modules, node: license }))
   return async (build) => {
     writeVersion(lib, build)
     await writeManuals(join(out, 'usr/share/man'), build.version)

@@ -20,6 +20,18 @@ test("the build's own Node.js is bundled if it is newer, or the only one", (t) =
   t.throws(() => choose(false), { message: /--node FILE$/ })
 })
 
+test("a cross build without a Node.js to bundle depends on the distribution's", (t) => {
+  const sources = { isCrossBuild: true, running: null }
+  t.deepEqual(chooseRuntime({ ...sources, hasConda: true }), {})
+  const { release, warning } = chooseRuntime({ ...sources, hasConda: false })
+  t.is(release, 'system')
+  t.regex(warning, /depends on nodejs \(>= 20\.19\).*--node FILE$/)
+  const args = ['scripts/package.mjs', '--node', 'system', '--format', 'tar']
+  const refused = spawnSync(process.execPath, args, { encoding: 'utf8' })
+  t.is(refused.status, 1)
+  t.regex(refused.stderr, /^--format tar needs a Node.js .* --node FILE\n$/)
+})
+
 test('a missing prerequisite is one line, before any build', (t) => {
   const r = spawnSync(process.execPath, ['scripts/package.mjs'], { env: { PATH: '/nonexistent' }, encoding: 'utf8' })
   t.like(r, { status: 1, stdout: '' })
