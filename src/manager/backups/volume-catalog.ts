@@ -21,6 +21,8 @@ import {
   isManager,
   isWanted,
   matchesConstraints,
+  matchesPlatforms,
+  platformConstraints,
   stateOf,
   taskConstraints,
   volumeJobId,
@@ -246,8 +248,11 @@ export class VolumeCatalog {
 
   /** Whether the service's placement allows the node. */
   canRun({ service, task, use }: ServiceUse, node: Node): boolean {
-    const { maxReplicas = 0 } = task.spec?.placement ?? {}
+    const { maxReplicas = 0, platforms = [] } = task.spec?.placement ?? {}
     if (!matchesConstraints(taskConstraints(task), node)) return false
+    // If the image runs on no node, the data can still be restored.
+    if (!matchesPlatforms(platforms, node) && platformConstraints(service, this.view.list('node')).length > 0)
+      return false
     if (maxReplicas === 0 || !use.isPerSlot) return true
     const slots = Array.from({ length: desiredReplicas(service) }, (_, i) => i + 1)
     const isHere = (slot: number): boolean =>

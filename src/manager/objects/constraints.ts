@@ -1,6 +1,7 @@
 import { BlockList, isIP } from 'node:net'
 import type { Node, Platform, Service, Task } from '#proto'
 import { NodeRole } from '#proto'
+import { normalArch } from '../../common/architecture.js'
 import { hostOf } from '../../common/host-port.js'
 import { badSpec } from './errors.js'
 
@@ -48,7 +49,7 @@ export function matchesConstraints(constraints: readonly string[], node: Node): 
 }
 
 /** What the nodes of a service have to meet: its own constraints, and those of its stack's quotas. */
-export const serviceConstraints = ({ spec, quotaConstraints }: Service): readonly string[] =>
+export const serviceConstraints = ({ spec, quotaConstraints }: Placed): readonly string[] =>
   joined(spec?.task?.placement?.constraints, quotaConstraints)
 
 /** The same for a task. */
@@ -127,18 +128,7 @@ function isAddressIn(address: string, value: string): boolean {
   return list.check(plain, isIP(plain) === 6 ? 'ipv6' : 'ipv4')
 }
 
-const ARCHITECTURES: Readonly<Record<string, string>> = {
-  x86_64: 'amd64',
-  'x86-64': 'amd64',
-  aarch64: 'arm64',
-  armhf: 'arm',
-  armel: 'arm',
-  i386: '386',
-  i686: '386',
-}
-
-/** Makes the kernel's and Go's names of one architecture equal. */
-export const normalArch = (arch: string): string => ARCHITECTURES[arch.toLowerCase()] ?? arch.toLowerCase()
+export { normalArch }
 
 /** @throws invalid `badSpec` */
 export function checkConstraint(text: string): void {
@@ -161,4 +151,34 @@ export function matchesPlatforms(wanted: readonly Platform[], node: Node): boole
       (p.os === '' || p.os.toLowerCase() === have.os.toLowerCase()) &&
       (p.architecture === '' || normalArch(p.architecture) === normalArch(have.architecture)),
   )
+}
+
+/** A service, or the step of a deployment that will create one. */
+type Placed = Pick<Service, 'spec' | 'quotaConstraints'>
+
+/**
+ * Returns constraints that exclude the architectures for which a service has no image. Empty if the image runs on none
+ * of the service's nodes: its tasks are then pending, and say why.
+ */
+export function platformConstraints(service: Placed, nodes: readonly Node[]): string[] {
+  const platforms = service.spec?.task?.placement?.platforms ?? []
+  if (platforms.length === 0) return []
+  const constraints = serviceConstraints(service)
+  if (!nodes.some((node) => matchesPlatforms(platforms, node) && matchesConstraints(constraints, node))) return []
+  const hasImage = (architecture: string): boolean =>
+    platforms.some((p) => p.architecture === '' || normalArch(p.architecture) === normalArch(architecture))
+  // Workers report these names, and a constraint that cannot be parsed would exclude all nodes.
+  return [...new Set(nodes.map((node) => node.description?.platform?.architecture ?? ''))]
+    .filter((architecture) => /^[\w-]+$/.test(architecture) && !hasImage(architecture))
+    .map((architecture) => `node.platform.arch!=${architecture}`)
+}
+
+/** Returns all constraints that a node has to meet to get a task of the service, including those of its image. */
+export const effectiveConstraints = (service: Placed, nodes: readonly Node[]): readonly string[] =>
+  joined(serviceConstraints(service), platformConstraints(service, nodes))
+
+/** Returns the nodes that meet `effectiveConstraints`, in any state. */
+export function matchingNodes(service: Placed, nodes: readonly Node[]): Node[] {
+  const constraints = effectiveConstraints(service, nodes)
+  return nodes.filter((node) => matchesConstraints(constraints, node))
 }

@@ -13,7 +13,7 @@ import {
   UpdateOrder,
 } from '#proto'
 import type { ReadView, StoreEvent } from '../store/index.js'
-import { matchesConstraints, serviceConstraints } from './constraints.js'
+import { matchingNodes } from './constraints.js'
 import { desiredReplicas } from './replicas.js'
 import { isGlobal, isHalted, isJob, isLostNode } from './task.js'
 import { isFromEarlierBoot, isReady, isRunning, isStable } from './task-health.js'
@@ -90,8 +90,7 @@ export function minAvailable({ spec }: Pick<Service, 'spec'>, replicas: number):
 /** A global service has a replica for each node that meets its constraints, also one that is down or drained. */
 export function replicaCount(view: Pick<View, 'list'>, service: Service): number {
   if (!isGlobal(service)) return desiredReplicas(service)
-  const constraints = serviceConstraints(service)
-  return view.list('node').filter((node) => matchesConstraints(constraints, node)).length
+  return matchingNodes(service, view.list('node')).length
 }
 
 /** Whether a refused stop has to be decided again after this change of a task, a node or a backup. */

@@ -7,7 +7,7 @@ import {
   stateOfReason,
 } from '../../common/rules/service-condition.js'
 import type { ReadView } from '../store/index.js'
-import { matchesConstraints, serviceConstraints } from './constraints.js'
+import { effectiveConstraints, matchesConstraints } from './constraints.js'
 import { failuresInRow, isCrashLoop } from './crash-loop.js'
 import { TIMED_OUT_MESSAGE } from './job-timeout.js'
 import { isDirty } from './outdated-task.js'
@@ -158,7 +158,9 @@ class SlotSummary {
   *#readNodes(slots: ReadonlyMap<string, Task[]>): Steps {
     const { jobStatus } = this.service
     const chosen = new Set(jobStatus?.nodes?.ids)
-    for (const node of this.view.list('node')) {
+    const nodes = this.view.list('node')
+    const constraints = effectiveConstraints(this.service, nodes)
+    for (const node of nodes) {
       yield
       const slot = slots.get(node.id) ?? []
       const getsTask =
@@ -166,7 +168,7 @@ class SlotSummary {
         !isInvalidNode(node) &&
         node.spec?.availability === NodeAvailability.ACTIVE &&
         (!jobStatus || chosen.has(node.id) || slot.length > 0) &&
-        matchesConstraints(serviceConstraints(this.service), node)
+        matchesConstraints(constraints, node)
       if (!getsTask && !slot.some(isWanted)) continue
       this.desired++
       this.#add(slot)

@@ -7,6 +7,7 @@ import {
   isLostNode,
   isTerminal,
   isWanted,
+  platformConstraints,
   serviceConstraints,
   stateOf,
 } from '../objects/index.js'
@@ -14,9 +15,24 @@ import { matchesConstraints } from '../placement/index.js'
 import { planRestarts, restartsExhausted } from './restart.js'
 import { currentTasks, type ServiceDraft } from './service-draft.js'
 
-/** Whether a global service or job is to run on the node. */
+/** Whether the node takes tasks, and meets the constraints of a global service or job. */
 export const isEligible = (node: Node, draft: ServiceDraft): boolean =>
   !isInvalidNode(node) && matchesConstraints(serviceConstraints(draft.service), node)
+
+/**
+ * Returns the nodes that a global service or job is to run on, by id. A node with a task of an earlier image stays among
+ * them, so that an image which lacks its architecture blocks the update, and does not stop that task.
+ */
+export function* eligibleNodes(draft: ServiceDraft, nodes: readonly Node[]): Steps<Map<string, Node>> {
+  const ofImage = platformConstraints(draft.service, nodes)
+  const hasEarlierImage = (node: Node): boolean =>
+    draft.slot(node.id).some((task) => stateOf(task) === TaskState.TASK_RUNNING)
+  const eligible = yield* filterInSteps(
+    nodes,
+    (node) => isEligible(node, draft) && (matchesConstraints(ofImage, node) || hasEarlierImage(node)),
+  )
+  return new Map(eligible.map((node) => [node.id, node]))
+}
 
 /**
  * Plans one task on each eligible node. If a node is no longer eligible, its task is stopped; a paused node keeps its
@@ -24,7 +40,7 @@ export const isEligible = (node: Node, draft: ServiceDraft): boolean =>
  * waited for.
  */
 export function* planGlobal(draft: ServiceDraft, nodes: readonly Node[]): Steps<readonly string[]> {
-  const eligible = new Map((yield* filterInSteps(nodes, (n) => isEligible(n, draft))).map((n) => [n.id, n]))
+  const eligible = yield* eligibleNodes(draft, nodes)
   for (const [nodeId, slot] of [...draft.slots])
     if (!eligible.has(nodeId))
       for (const task of slot)

@@ -1,6 +1,6 @@
 import type { Node, Task } from '#proto'
 import { JobResult, NodeAvailability, TaskState } from '#proto'
-import { filterInSteps, forEachInSteps, type Steps } from '../../common/index.js'
+import { forEachInSteps, type Steps } from '../../common/index.js'
 import {
   hasFailedByItself,
   isOfEarlierRun,
@@ -10,7 +10,7 @@ import {
   REPLICAS_MAX,
   stateOf,
 } from '../objects/index.js'
-import { isEligible } from './global.js'
+import { eligibleNodes } from './global.js'
 import { planRestarts, restartsExhausted } from './restart.js'
 import type { Outcome } from './scheduled-jobs.js'
 import { NEW_SLOTS_PER_PLAN, type ServiceDraft } from './service-draft.js'
@@ -102,7 +102,7 @@ export function* planReplicatedJob(draft: ServiceDraft): Steps<Outcome> {
  */
 export function* planGlobalJob(draft: ServiceDraft, nodes: readonly Node[]): Steps<Outcome> {
   yield* planOldIterations(draft)
-  const eligible = new Map((yield* filterInSteps(nodes, (n) => isEligible(n, draft))).map((n) => [n.id, n]))
+  const eligible = yield* eligibleNodes(draft, nodes)
   for (const [nodeId, slot] of [...draft.slots])
     if (!eligible.has(nodeId))
       for (const task of slot) if (isWanted(task) && !isTerminal(task)) draft.setDesired(task, TaskState.TASK_SHUTDOWN)

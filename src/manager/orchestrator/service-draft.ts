@@ -34,6 +34,7 @@ import {
   isTerminal,
   isWanted,
   managersSupport,
+  matchingNodes,
   minAvailable,
   replacementOrder,
   replicaCount,
@@ -217,11 +218,10 @@ export class ServiceDraft {
     if (isGlobal(this.service)) return node
     const spec = this.service.spec?.task ?? null
     if (usesAtHome(this.view, { ...task, spec }).length > 0) return node
-    const isEligible = (n: Node): boolean => matchesConstraints(serviceConstraints(this.service), n)
     const isAvailable = (n: Node): boolean =>
       !isLostNode(n) && !hasFullDisk(n) && n.spec?.availability === NodeAvailability.ACTIVE
-    this.#hasAvailableNode ??= this.view.list('node').some((n) => isAvailable(n) && isEligible(n))
-    return !this.#hasAvailableNode && isEligible(node) ? node : null
+    this.#hasAvailableNode ??= matchingNodes(this.service, this.view.list('node')).some(isAvailable)
+    return !this.#hasAvailableNode && matchesConstraints(serviceConstraints(this.service), node) ? node : null
   }
 
   /** Whether any node meets the constraints. */

@@ -1,5 +1,5 @@
 import { StepState } from '#proto'
-import { matchesConstraints, serviceConstraints } from '../objects/index.js'
+import { effectiveConstraints, matchesConstraints } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { sampleTask, volumeUses } from './uses.js'
 import type { VolumeIndex } from './volume-index.js'
@@ -10,9 +10,10 @@ export function groupConstraints(view: ReadView, index: VolumeIndex, group: stri
     .list('deploymentStep')
     .filter(({ state, spec }) => state === StepState.STEP_PENDING && spec !== null)
     .filter((step) => volumeUses(sampleTask(step)).some((use) => use.group === group))
+  const nodes = view.list('node')
   const lists = [
-    ...index.services(group).map(({ service }) => serviceConstraints(service)),
-    ...waiting.map(({ spec }) => spec?.task?.placement?.constraints ?? []),
+    ...index.services(group).map(({ service }) => effectiveConstraints(service, nodes)),
+    ...waiting.map(({ spec }) => effectiveConstraints({ spec, quotaConstraints: [] }, nodes)),
   ]
-  return lists.filter((constraints) => view.list('node').some((node) => matchesConstraints(constraints, node))).flat()
+  return lists.filter((constraints) => nodes.some((node) => matchesConstraints(constraints, node))).flat()
 }

@@ -8,7 +8,7 @@ import { conversionRemedy } from '../../common/rules/conversion-remedy.js'
 import { GROUP_LABEL, isSharedLabel, labelledGroup } from '../../common/rules/volume-group.js'
 import { groupOf, isGroup, isMember } from '../../common/rules/volume-kind.js'
 import type { ServiceChange } from '../feature/index.js'
-import { badSpec, hostnameOf, isGlobal, matchesConstraints, serviceConstraints, stackOf } from '../objects/index.js'
+import { badSpec, effectiveConstraints, hostnameOf, isGlobal, matchesConstraints, stackOf } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
@@ -62,7 +62,8 @@ export function checkGroups(view: ReadView, { next, old, otherServices, deployme
       throw badSpec(
         `group ${group} ${difference}: give all members the same value${isComplete ? ', or remove a service that has left the file with --prune' : ''}`,
       )
-    if (isNew || isComplete || serviceConstraints(next).join() !== (old && serviceConstraints(old).join()))
+    const constraintsOf = (service: Service): string => effectiveConstraints(service, view.list('node')).join()
+    if (isNew || isComplete || constraintsOf(next) !== (old && constraintsOf(old)))
       requireCommonNode(view, group, [next, ...theirs.flatMap((m) => (names.has(m.use.name) ? [m.service] : []))])
   }
 }
@@ -105,13 +106,14 @@ export function labelDisagreement([first, ...others]: readonly Labelled[]): stri
 /** A service that fits nowhere by itself waits for a node, as it does without a group. */
 function requireCommonNode(view: ReadView, group: string, services: readonly Service[]): void {
   const nodes = view.list('node').filter((node) => node.description !== null)
-  const fits = (service: Service, node: Node): boolean => matchesConstraints(serviceConstraints(service), node)
+  const constraints = new Map(services.map((service) => [service, effectiveConstraints(service, nodes)]))
+  const fits = (service: Service, node: Node): boolean => matchesConstraints(constraints.get(service)!, node)
   const placeable = [...new Set(services)].filter((service) => nodes.some((node) => fits(service, node)))
   const common = nodes.filter((node) => placeable.every((service) => fits(service, node)))
   if (nodes.length > 0 && common.length === 0) {
-    const constrained = placeable.filter((service) => serviceConstraints(service).length > 0)
+    const constrained = placeable.filter((service) => constraints.get(service)!.length > 0)
     throw badSpec(
-      `all services of group ${group} run on one node, but no node meets the constraints of ${listOf(constrained.map((s) => `${nameOf(s)} (${printable(serviceConstraints(s).join(', '), 200)})`))}: change them, or use separate groups`,
+      `all services of group ${group} run on one node, but no node meets the constraints of ${listOf(constrained.map((s) => `${nameOf(s)} (${printable(constraints.get(s)!.join(', '), 200)})`))}: change them, or use separate groups`,
     )
   }
   if (common[0] && common.every(groupObstacle))

@@ -1,7 +1,7 @@
 import { MountType, type Node, NodeAvailability, type Service, type ServiceSpec, UpdateOrder } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
 import { SHARED_BY_REPLICAS, WRITERS_LABEL } from '../../common/rules/volume-writers.js'
-import { badSpec, equal, matchesConstraints, serviceConstraints } from '../objects/index.js'
+import { badSpec, equal, matchesConstraints, matchesPlatforms, serviceConstraints } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { HOME_LABEL, type VolumeUse } from '../volume-model/contract.js'
 import { hostnames } from '../volume-model/homes.js'
@@ -128,7 +128,10 @@ function nameConflicts(view: ReadView, index: VolumeIndex, service: Service, use
 export function homeConstraintWarnings(view: ReadView, service: Service): string[] {
   return homeUses(view, sampleTask(service)).flatMap((use) => {
     const home = view.get('node', findVolume(view, use.name)?.home ?? '')
-    if (!home || isPerNode(service, use) || matchesConstraints(serviceConstraints(service), home)) return []
+    if (!home || isPerNode(service, use)) return []
+    if (home.description?.platform && !matchesPlatforms(service.spec?.task?.placement?.platforms ?? [], home))
+      return `volume ${use.name} is on ${hostnames([home])}, whose architecture the image does not support, so the service's tasks cannot start: use an image for it, or run \`shoal volume move ${use.name} NODE\``
+    if (matchesConstraints(serviceConstraints(service), home)) return []
     return `volume ${use.name} is on ${hostnames([home])}, which does not meet the service's constraints, so its tasks cannot start: change them, or run \`shoal volume move ${use.name} NODE\``
   })
 }

@@ -16,14 +16,7 @@ import { printable } from '../../common/printable.js'
 import { conversionRemedy } from '../../common/rules/conversion-remedy.js'
 import { groupOf } from '../../common/rules/volume-kind.js'
 import type { ServiceChange } from '../feature/index.js'
-import {
-  badSpec,
-  desiredReplicas,
-  hostnameOf,
-  isLostNode,
-  matchesConstraints,
-  serviceConstraints,
-} from '../objects/index.js'
+import { badSpec, desiredReplicas, hostnameOf, isLostNode, matchingNodes } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { volumeOutage } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
@@ -78,9 +71,7 @@ export function checkSizeLabels(
     // Only the home knows how much data the remaining members have. It checks that before the move stops a task.
     if (size && sizeBytes < size.sizeBytes && !losesMember(view, name, [service, ...otherServices()]))
       requireSizeForData(name, { sizeBytes, dataBytes: size.usedBytes })
-    const nodes = view
-      .list('node')
-      .filter((node) => node.description && matchesConstraints(serviceConstraints(service), node))
+    const nodes = matchingNodes(service, view.list('node')).filter((node) => node.description)
     if (nodes[0] && nodes.every((node) => sizeObstacle(node, sizeBytes))) requireSizeSupport(nodes[0], sizeBytes)
     const requireSpace = (anyOf: readonly Node[], bytes: number): void => {
       const lacks = anyOf.map((node) => lackOfSpace(node, bytes))
