@@ -38,17 +38,24 @@ export async function resolveImage(
   ownerOf?: (reference: string) => Promise<{ readonly stack: string; readonly isAllowed: boolean } | null>,
 ): Promise<ResolvedImage> {
   const proxy = m.cluster.nodeProxy()
-  if (!proxy || name.includes('@')) return fromRegistry()
+  if (!proxy) return fromRegistry()
   const found = await proxy.queryImage(name).catch((e: unknown) => {
     // Without a leader, the service will be refused in a moment, with the reason.
     m.logger.debug('failed to look up image on nodes', { name, error: String(e) })
     return FindImageResponse.create()
   })
   const isBuilt = found.digest !== '' && !found.isFromRegistry
-  const owner = isBuilt ? await ownerOf?.(`${name}@${found.digest}`) : null
+  const isPinned = name.includes('@')
+  const owner = isBuilt ? await ownerOf?.(isPinned ? name : `${name}@${found.digest}`) : null
   if (owner && !owner.isAllowed) {
     const refusal = forbidden('otherStack', foreignImageMessage(name))
     return fromRegistry().catch(() => Promise.reject(refusal))
+  }
+  if (isPinned) {
+    // A digest is the same image everywhere, so only its platforms are in question.
+    if (found.platforms.length === 0) return fromRegistry()
+    if (isBuilt && !namesRegistry(name)) return withPlatform(m, name, found)
+    return fromRegistry().catch(() => withPlatform(m, name, found))
   }
   const chosen = await chooseImage(m, name, found, fromRegistry)
   const image: ResolvedImage = owner && chosen.isBuilt ? { ...chosen, stack: owner.stack } : chosen

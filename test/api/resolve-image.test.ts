@@ -50,3 +50,11 @@ test("a worker's newer build is named unless it is the one that is used", async 
   t.falsy((await resolve('app', refused)).warning)
   t.regex((await resolve('app', remote('other'))).warning!, /^worker w1/)
 })
+
+test('an image on another node has the platforms that it reports, by tag and by digest', async (t) => {
+  const { resolve } = setUp({ platforms: [{ os: 'linux', architecture: 'arm64', variant: '' }] })
+  const digest = `sha256:${'a'.repeat(64)}`
+  for (const name of ['app', `app@${digest}`, `a.test/app@${digest}`])
+    t.deepEqual((await resolve(name, refused)).platforms, [{ os: 'linux', architecture: 'arm64' }], name)
+  await t.throwsAsync(setUp({ digest: '' }).resolve(`app@${digest}`, refused), { message: 'unauthorized' })
+})

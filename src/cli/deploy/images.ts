@@ -7,6 +7,7 @@ import { swarmServiceName } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import { buildService, inBuildOrder } from '../compose/images.js'
 import { findPreviousBuild } from '../stack/build.js'
+import { reportBuiltPlatforms } from '../stack/built-platforms.js'
 import type { StackDeploy } from '../stack/deploy.js'
 
 /** Builds the project's own images, and looks up the others. A dry run builds none. Returns the lines for the plan. */
@@ -41,6 +42,7 @@ async function build({ context, api, images, progress }: StackDeploy, p: Project
   const previous = await findPreviousBuild(images, p, name)
   await buildService(context.cli, p, name, previous, { progress })
   await images.resolveDigest(image)
+  await reportBuiltPlatforms(images, p, name, progress)
   const built = await findImage(api, image)
   if (built) images.built.set(image, built.Id)
 }

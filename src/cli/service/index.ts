@@ -1,5 +1,5 @@
 import type { ServiceJson } from '../../common/api/service.js'
-import { pinImage, scaleSpec, tagged } from '../../common/api/service-updates.js'
+import { type PlatformJson, pinImage, scaleSpec, tagged, updatedPlatforms } from '../../common/api/service-updates.js'
 import type { TaskJson } from '../../common/api/task.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { isEquivalent } from '../../common/rules/spec-normal-form.js'
@@ -75,7 +75,7 @@ async function pinned(
   cli: Cli,
   image: string,
   auth: Record<string, string>,
-): Promise<{ image: string; platforms: object[] }> {
+): Promise<{ image: string; platforms: PlatformJson[] }> {
   const { warning, ...resolved } = await pinImage(api, image, auth)
   if (warning) cli.err(`${warning}\n\n`)
   return resolved
@@ -149,14 +149,11 @@ export function registerService(parent: Command, cli: Cli): void {
         const image = resolved?.image ?? f.image
         if (f.force && !f.image) cli.err(await newerImageWarning(api, { image: wanted, updatedAt: s.UpdatedAt }))
         const body = updateSpec(s.Spec, { ...(await resolveRemoved(api, f)), image })
-        // The platforms of the old image would keep the new one from the nodes that can run it.
-        const { Placement } = body.TaskTemplate as { Placement?: { Platforms?: object[] } }
-        if (
-          Placement?.Platforms?.length &&
-          resolved?.platforms.length &&
-          image !== s.Spec.TaskTemplate.ContainerSpec?.Image
-        )
-          Placement.Platforms = resolved.platforms
+        const Platforms = resolved && (await updatedPlatforms(api, s.Spec, resolved))
+        if (Platforms) {
+          const template = body.TaskTemplate as { Placement?: object }
+          template.Placement = { ...template.Placement, Platforms }
+        }
         warnOfConcurrency(cli, body, f)
         for (const text of unmatchedPorts(s.Spec, f))
           cli.err(`WARNING: --publish-rm ${text} matches no port: give the container's port, or published=PORT\n`)

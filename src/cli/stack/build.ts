@@ -7,6 +7,7 @@ import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import { buildService, inBuildOrder } from '../compose/images.js'
 import type { Progress } from '../compose/progress.js'
+import { reportBuiltPlatforms } from './built-platforms.js'
 import type { ImageResolver } from './images.js'
 
 /** Builds the images that neither a registry nor this engine has, or all of them with `build`. `deployed`: the stack's services. */
@@ -35,6 +36,7 @@ export async function buildMissingImages(
     if (!f.dryRun && (f.build || !localImage)) {
       await buildService(context.cli, p, name, localImage, { progress })
       await images.resolveDigest(image)
+      await reportBuiltPlatforms(images, p, name, progress)
     }
     const built = f.dryRun ? localImage : await findImage(api, image)
     if (built) images.built.set(image, built.Id)

@@ -1,8 +1,15 @@
-import { type ImageDigest, imageDigest } from '../../common/api/service-updates.js'
+import {
+  hasArchitecture,
+  type ImageDigest,
+  imageDigest,
+  imagePlatforms,
+  type PlatformJson,
+} from '../../common/api/service-updates.js'
 import { serviceImageName as plain } from '../../common/rules/spec-normal-form.js'
 import { foreignImageMessage } from '../../common/rules/stack-image.js'
 import { LABEL, type Project } from '../../compose/index.js'
 import { isJob, type Service, type ServiceSpec, STACK } from '../../compose/stack/index.js'
+import { swarmServiceName } from '../../compose/translate/index.js'
 import { type Api, ApiError } from '../api.js'
 import { Exit } from '../command.js'
 import { credentials, registryAuthHeader, registryOf } from '../registry-auth.js'
@@ -16,6 +23,10 @@ const SSH_LOOKUPS_MAX = 4
 /** What is known about the images of the services. */
 export class ImageResolver {
   readonly #digests = new Map<string, ImageDigest | null>()
+  /** The platforms of the images whose digests are not resolved: those that name one, and those of init containers. */
+  readonly #platforms = new Map<string, PlatformJson[]>()
+  /** The images of each service's init containers, by the service's name. */
+  readonly #initImages = new Map<string, string[]>()
   /** Why names could not be resolved. */
   readonly #errors = new Map<string, string>()
   /** The names of the images that belong to another stack. A registry's refusal has the same status. */
@@ -42,11 +53,42 @@ export class ImageResolver {
       return this.resolve === 'always' || (this.resolve === 'changed' && !isSame)
     })
     const images = [...new Set(wanted.map(([, s]) => s.image!))].filter((image) => !this.#digests.has(image))
+    const lookups = [...images.map((image) => () => this.resolveDigest(image)), ...this.#platformLookups(p, old)]
     const resolveRest = async (): Promise<void> => {
-      for (let image = images.shift(); image !== undefined; image = images.shift()) await this.resolveDigest(image)
+      for (let lookUp = lookups.shift(); lookUp; lookUp = lookups.shift()) await lookUp()
     }
-    const length = this.api.host.startsWith('ssh://') ? SSH_LOOKUPS_MAX : images.length
+    const length = this.api.host.startsWith('ssh://') ? SSH_LOOKUPS_MAX : lookups.length
     await Promise.all(Array.from({ length }, resolveRest))
+  }
+
+  /** Returns the lookups that fill `#platforms`. A service whose digest stays the same keeps its platforms. */
+  #platformLookups(p: Project, old: readonly Service[]): (() => Promise<void>)[] {
+    if (this.resolve === 'never') return []
+    const images = Object.entries(p.services).flatMap(([key, { image = '', composeOptions }]) => {
+      const name = swarmServiceName(p, key)
+      const initImages = (composeOptions?.PreStart ?? []).flatMap((hook) => hook.Image || [])
+      this.#initImages.set(name, initImages)
+      const isSame = old.some(({ Spec }) => Spec.Name === name && Spec.Labels?.[STACK.image] === image)
+      return image.includes('@') && !isSame ? [image, ...initImages] : initImages
+    })
+    return [...new Set(images)]
+      .filter((image) => !this.#platforms.has(image))
+      .map((image) => async () => {
+        const headers = this.sendsLogin ? registryAuthHeader(image) : {}
+        this.#platforms.set(image, await imagePlatforms(this.api, plain(image), headers))
+      })
+  }
+
+  /** Narrows a service's platforms to those on which its init containers run too. */
+  #commonPlatforms(service: string, own: PlatformJson[] | undefined): PlatformJson[] | undefined {
+    let platforms = own
+    for (const image of this.#initImages.get(service) ?? []) {
+      const ofInit = this.#platforms.get(image) ?? []
+      const common = platforms?.length ? platforms.filter((p) => hasArchitecture(ofInit, p.Architecture)) : ofInit
+      // An empty list would allow all nodes.
+      if (common.some(({ OS }) => OS === 'linux')) platforms = common
+    }
+    return platforms
   }
 
   /** Resolves a name to its digest, from the registry or from the nodes that have the image. */
@@ -110,13 +152,16 @@ export class ImageResolver {
     const { ContainerSpec, Placement } = spec.TaskTemplate
     const image = ContainerSpec.Image
     const found = this.#digests.get(image)
-    const withImage = (Image: string, Platforms: unknown, more: object = {}): ServiceSpec => ({
+    const withImage = (Image: string, platforms: unknown, more: object = {}): ServiceSpec => ({
       ...spec,
       TaskTemplate: {
         ...spec.TaskTemplate,
         ...more,
         ContainerSpec: { ...ContainerSpec, Image },
-        Placement: { ...Placement, Platforms },
+        Placement: {
+          ...Placement,
+          Platforms: this.#commonPlatforms(spec.Name, platforms as PlatformJson[] | undefined),
+        },
       },
     })
     const before = old?.Spec
@@ -152,7 +197,7 @@ export class ImageResolver {
       this.warn(
         `failed to resolve the digest of ${plain(image)}: each node pulls it by name, and may get a different version${error ? ` (${error})` : ''}`,
       )
-    return withImage(plain(image), undefined)
+    return withImage(plain(image), this.#platforms.get(image))
   }
 }
 

@@ -5,7 +5,7 @@ import type { CallOptions, EngineClient } from '../../common/api/engine-client.j
 import type { NodeJson } from '../../common/api/node.js'
 import type { ServiceJson } from '../../common/api/service.js'
 import type { ServiceSpecJson } from '../../common/api/service-spec.js'
-import { pinImage, scaleSpec } from '../../common/api/service-updates.js'
+import { pinImage, scaleSpec, updatedPlatforms } from '../../common/api/service-updates.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import type { Action, ActionResult } from '../protocol.js'
 import type { LabControl } from './contract.js'
@@ -55,14 +55,14 @@ async function retryOnConflict<T>(update: () => Promise<T>): Promise<T> {
 function updateService(
   engine: EngineClient,
   id: string,
-  change: (spec: ServiceSpecJson) => object,
+  change: (spec: ServiceSpecJson) => object | Promise<object>,
   query: CallOptions['query'] = {},
 ): Promise<{ readonly name: string; readonly warnings: readonly string[] }> {
   return retryOnConflict(async () => {
     const { ID, Version, Spec } = await engine.get<ServiceJson>(`/services/${id}`)
     const { Warnings } = await engine.post<{ Warnings: string[] | null }>(`/services/${ID}/update`, {
       query: { version: Version.Index, ...query },
-      body: change(Spec),
+      body: await change(Spec),
     })
     return { name: Spec.Name, warnings: Warnings ?? [] }
   })
@@ -78,14 +78,19 @@ async function scale(engine: EngineClient, { serviceId, replicas }: ActionOf<'sc
 }
 
 async function updateImage(engine: EngineClient, action: ActionOf<'update-image'>): Promise<ActionResult> {
-  const { image, warning } = await pinImage(engine, action.image)
+  const { image, platforms, warning } = await pinImage(engine, action.image)
   const { name, warnings } = await updateService(
     engine,
     action.serviceId,
-    (spec) => ({
-      ...spec,
-      TaskTemplate: { ...spec.TaskTemplate, ContainerSpec: { ...spec.TaskTemplate?.ContainerSpec, Image: image } },
-    }),
+    async (spec) => {
+      const Platforms = await updatedPlatforms(engine, spec, { image, platforms })
+      const TaskTemplate = {
+        ...spec.TaskTemplate,
+        ContainerSpec: { ...spec.TaskTemplate?.ContainerSpec, Image: image },
+        ...(Platforms && { Placement: { ...spec.TaskTemplate?.Placement, Platforms } }),
+      }
+      return { ...spec, TaskTemplate }
+    },
     { registryAuthFrom: 'spec' },
   )
   return result(

@@ -135,7 +135,7 @@ export const DELIBERATE: readonly Deliberate[] = [
   },
   {
     docker: "`service update --image` restricts the service to the image's platforms",
-    shoal: 'only if it was restricted to those of the old image',
+    shoal: 'unless it had no restriction and no node has one of them',
     matches: (d, line) => lastName(d) === 'platforms' && d.shoal === '' && line.startsWith('service update'),
   },
   {
