@@ -19,7 +19,7 @@ dependencies() (
   suite_apt trixie "$architecture"
   apt-get "${apt[@]}" -o Dir::Cache::archives="$new/debs" satisfy --download-only --no-install-recommends -y "$depends" >&2
   for deb in "$new"/debs/*.deb; do dpkg-deb --fsys-tarfile "$deb" | tar -x --keep-directory-symlink -C "$new"; done
-  rm -r "$new"/{debs,usr/share/{doc,locale,man}}
+  rm -r "$new"/{debs,var/run,usr/share/{doc,locale,man}}
   for applet in $(/bin/busybox --list); do [ -e "$new/bin/$applet" ] || [ -e "$new/sbin/$applet" ] || ln -sf busybox "$new/bin/$applet"; done
   ln -s ../bin/busybox "$new/sbin/init"
   ln -s ../run "$new/var/run"
