@@ -1,5 +1,6 @@
 // The commands that wait, on a virtual clock, against a cluster whose state each test sets.
 import test from 'ava'
+import { waitForWithdrawal } from '../../src/cli/node/address-withdrawal.js'
 import { waitForDrain } from '../../src/cli/node/drain.js'
 import { Poller } from '../../src/cli/polling.js'
 import { type ConvergeOptions, waitForConvergence } from '../../src/cli/service/converge.js'
@@ -306,6 +307,23 @@ test('a drain names its tasks, ends if their only other node is down, and warns 
   cluster.set('shutdown')
   t.is(await after(1), 'ok')
   t.regex(cluster.lines.at(-2)!, /no running replacement: no suitable node$/)
+})
+
+test('a drain waits for the TTL of a gateway, and ends if the address job keeps failing', async (t) => {
+  const cluster = new Cluster()
+  const node = { NodeID: 'w1', AddressState: 'withdrawal failed' }
+  const poller = new Poller({ get: async <T>() => ({ Nodes: [node] }) as T }, cluster.cli.out, cluster.clock)
+  const wait = (nodeId = 'w1') => cluster.follow(waitForWithdrawal(poller, cluster.cli, nodeId))
+  t.is(await wait('w2')(1), 'ok')
+  t.regex(await wait()(61), /clients still use its address/)
+  node.AddressState = 'expiring'
+  const after = wait()
+  t.is(await after(90), NEVER)
+  node.AddressState = 'withdrawn'
+  t.is(await after(1), 'ok')
+  node.AddressState = 'published'
+  t.is(await wait()(1), 'ok')
+  t.regex(cluster.lines.at(-1)!, /^WARNING: .* stays published/)
 })
 
 test('a rotation of the CA names a node that is down, and stops waiting for it', async (t) => {

@@ -2,6 +2,7 @@ import type { Domain, Node } from '#proto'
 import { timeText } from '../../common/index.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import {
+  activeAddressJobs,
   clusterMs,
   hasFeature,
   holdsNode,
@@ -144,6 +145,7 @@ function nodeProblems(view: ReadView, node: Node, nowMs: number): Problem[] {
   const changedMs = Math.max(...[node, view.cluster()].map((object) => clusterMs(object?.meta?.updatedAt)))
   const error = gatewayError(view, node) ?? (nowMs > changedMs + START_OVERDUE_MS ? 'it has not finished starting' : '')
   if (!error) return []
+  const alternative = activeAddressJobs(view).length > 0 ? '' : ', or take its address out of DNS'
   const progressMs = maintenanceDeadlineMs(node)
   return [
     {
@@ -151,7 +153,7 @@ function nodeProblems(view: ReadView, node: Node, nowMs: number): Problem[] {
       causedBy: nodeFailure(node.id),
       subject: { type: 'node', name: nodeName(node) },
       cause: `does not serve as a gateway: ${error}`,
-      remedy: 'correct that, or take its address out of DNS; see: shoal gateway ls',
+      remedy: `correct that${alternative}; see: shoal gateway ls`,
       ...(progressMs === undefined ? {} : { progressMs }),
     },
   ]

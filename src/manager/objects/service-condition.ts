@@ -7,6 +7,7 @@ import {
   stateOfReason,
 } from '../../common/rules/service-condition.js'
 import type { ReadView } from '../store/index.js'
+import { awaitsAddresses } from './address-job.js'
 import { effectiveConstraints, matchesConstraints } from './constraints.js'
 import { failuresInRow, isCrashLoop } from './crash-loop.js'
 import { TIMED_OUT_MESSAGE } from './job-timeout.js'
@@ -77,6 +78,7 @@ function judge(service: Service, slots: SlotSummary, { onlyTasks }: ConditionSco
   if (service.spec?.schedule && !onlyTasks) return ['scheduled']
   if (service.jobStatus?.imported) return ['completed']
   if (service.halt && slots.desired === 0) return ['stopped']
+  if (awaitsAddresses(service)) return ['job_running', 'waiting for a gateway that serves and has a public address']
   if (service.jobStatus?.timedOut) return ['task_failed', TIMED_OUT_MESSAGE]
   const update = onlyTasks ? null : service.updateStatus
   if (update?.state === UpdateState.UPDATE_PAUSED) return ['update_paused', update.message]

@@ -59,6 +59,7 @@ test('lookup takes the full id, then the name, then a unique prefix; several hit
         quotaConstraints: [],
         appliesExtendedTimeout: false,
         survivalRisk: null,
+        addressJob: null,
       })
     })
   await put('abc111', 'one')

@@ -80,7 +80,7 @@ const fails = runIs(TaskState.TASK_FAILED, 'm1', 'exit 1')
 const silent = status('w1', { unresponsive: true })
 const outage = (seconds: number): Change => all(silent, after(seconds), status('w1', { unresponsive: false }))
 const behindNat = (id: string): Change => status(id, { address: '10.0.0.1' })
-const restarts = reports('w1', { restartingInstanceId: 'old' })
+const restarts = reports('w1', { restartingInstanceId: 1 })
 
 const GATEWAYS = [settings(), ...WORKERS.map((id) => all(serves(id), status(id, { address: `192.0.2.${id[1]}` })))]
 const PUBLISHED = [...GATEWAYS, job(), succeeds]

@@ -373,6 +373,7 @@ test('property: members agree with each other and with a map, whatever fails', a
                       runs: [],
                       imported: false,
                       timedOut: false,
+                      env: [],
                     },
                   }),
                 )
@@ -383,6 +384,7 @@ test('property: members agree with each other and with a map, whatever fails', a
                   jobStatus: {
                     imported: false,
                     timedOut: false,
+                    env: [],
                     jobIteration: found.jobStatus!.jobIteration + 1,
                     lastExecution: null,
                     nodes: null,
