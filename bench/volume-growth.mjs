@@ -29,11 +29,11 @@ const sizes = values.groups.split(',').map(Number)
 const WORKLOADS = {
   'first-deploy'(count) {
     const state = protectedGroups(0, clock)
-    return () => validateDeploy(state, count, clock)
+    return async () => assert.deepEqual(await validateDeploy(state, count, clock), [])
   },
   'next-deploy'(count) {
     const state = protectedGroups(count, clock)
-    return () => validateDeploy(state, count, clock)
+    return async () => assert.deepEqual(await validateDeploy(state, count, clock), [])
   },
   protection(count) {
     const state = protectedGroups(count, clock)

@@ -1,5 +1,6 @@
 // A cluster with many protected groups, and the work on it that has to grow linearly. For tests and bench/volume-growth.mjs.
 import {
+  CopyState,
   DeployedService,
   DeployRequest,
   ImageAnswer,
@@ -57,7 +58,7 @@ const groupsOf = (count: number): Group[] =>
   Array.from({ length: count }, (_, i) => {
     const members = [`shop_db${i}`, `shop_files${i}`]
     return {
-      name: `shop_data${i}`,
+      name: `shop_data${i}.group`,
       serviceName: `shop_app${i}`,
       members,
       mounts: members.map((member) => mount(member, { ...PROTECTED, 'shoal.group': `data${i}` })),
@@ -87,11 +88,11 @@ const runningGroup = ({ name, serviceName, members, mounts, home, standby }: Gro
 const nodeWith = (id: string, groups: readonly Group[]): Change =>
   reports(id, {
     resources: Resources.create({ memoryBytes: 10_000 * GIB }),
-    volumes: groups
-      .filter(({ home }) => home === id)
-      .map(({ name, members }) =>
-        VolumeCopy.create({ name, id: `${name}-copy`, volumeId: name, generation: 1, members, ...sized() }),
-      ),
+    volumes: groups.flatMap(({ name, members, home, standby }) => {
+      const copy = VolumeCopy.create({ name, volumeId: name, generation: 1, members })
+      if (home === id) return { ...copy, id: `${name}-copy`, ...sized() }
+      return standby === id ? { ...copy, id: `${name}-standby`, state: CopyState.COPY_STANDBY } : []
+    }),
     volumeStandbys: groups
       .filter(({ standby }) => standby === id)
       .map(({ name }) => StandbyStatus.create({ copyId: `${name}-standby`, hasSnapshot: true, failoverRefusal: '' })),
@@ -133,11 +134,11 @@ export async function protectionPass(state: Transaction, clock: Clock): Promise<
   return writes
 }
 
-/** Forecasts the failure of each node. Returns how many services would fail over. */
+/** Forecasts the failure of each node. Returns how many services would return after a failover. */
 export async function forecastFailovers(state: Transaction, clock: Clock): Promise<number> {
   const images = new Map([['app:1', [{ nodeId: 'w0', answer: ImageAnswer.create({ isPublished: true }) }]]])
   const baseline = await runInSlices(readBaseline(state, state.now), { clock })
   const { Failures } = await runInSlices(forecastFailures(baseline, images), { clock })
   const services = Failures.flatMap(({ Stacks }) => Stacks).flatMap(({ Services }) => Services)
-  return services.filter(({ Reasons }) => Reasons.some(({ Kind }) => Kind === 'failover')).length
+  return services.filter(({ Outcome }) => Outcome === 'returns').length
 }
