@@ -25,7 +25,7 @@ export async function checkedBackup(ctx: CommitContext, save: Save): Promise<Bac
       if (!isFirst || !(await mayBeFromDamage(ctx, e))) throw e
     })
     if (!backup) continue
-    const checkError = await checkRepository(ctx)
+    const checkError = await checkRepository(ctx, { isAfterSave: true })
     if (integrity.discardedIds.has(shortSnapshotId(backup.saved.id))) continue
     // A backup that has just become complete again may be the one that the operator wants to restore.
     const isRepair = wasDamaged || integrity.foundCause !== ''
@@ -62,10 +62,13 @@ async function mayBeFromDamage(ctx: CommitContext, error: unknown): Promise<bool
 }
 
 /** Returns why the check could not run, or "". That fails a backup only if the repository is known to be damaged. */
-export async function checkRepository({ repository, onProgress }: CommitContext): Promise<string> {
+export async function checkRepository(
+  { repository, onProgress }: CommitContext,
+  { isAfterSave = false } = {},
+): Promise<string> {
   onProgress('Checking the repository')
   try {
-    await repository.integrity.checkAndRepair()
+    await (isAfterSave ? repository.checkAfterSave() : repository.integrity.checkAndRepair())
     return ''
   } catch (e) {
     if (repository.integrity.damage) throw e

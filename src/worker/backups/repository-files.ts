@@ -1,19 +1,37 @@
 import { createHash } from 'node:crypto'
-import { lstat, mkdir, readFile, realpath, rename } from 'node:fs/promises'
+import { lstat, mkdir, readdir, readFile, realpath, rename, stat } from 'node:fs/promises'
 import { basename, dirname, join } from 'node:path'
 import type { BackupRepository } from '#proto'
 import { conflict, type ShoalError, unavailable } from '../../common/index.js'
 import { writeDurable } from '../../common/state-files.js'
 import { PACK_BYTES_MAX } from './options.js'
 
-/** Direct access to a repository, for the damaged files that restic cannot remove. Paths count from its root. */
+/** A file in a listing. */
+export interface StoredFile {
+  /** Its name, which is the hash of its content. */
+  readonly id: string
+  readonly sizeBytes: number
+  /** The time of its last change, in the storage's own format. */
+  readonly modified: string
+}
+
+/** Direct access to a repository, since restic neither lists sizes nor removes damaged files. Paths count from its root. */
 export interface RepositoryFiles {
+  /** Lists restic's files below the directory, without reading them. */
+  list(dir: 'data' | 'index'): Promise<StoredFile[]>
   /** Null if the file does not exist. */
   read(path: string): Promise<Buffer | null>
   write(path: string, content: Buffer): Promise<void>
   /** Moves a file, which has this content, to a directory that restic ignores. */
   quarantine(path: string, content: Buffer): Promise<void>
 }
+
+/** Whether the path ends like that of an index or data file. */
+const isResticPath = (path: string): boolean =>
+  /(^|\/)(index\/[0-9a-f]{64}|data\/([0-9a-f]{2})\/\3[0-9a-f]{62})$/.test(path)
+
+/** Returns the text of the first XML element with this name, or "". */
+const xmlText = (xml: string, name: string): string => new RegExp(`<${name}>([^<]*)<`).exec(xml)?.[1] ?? ''
 
 const quarantinePath = (path: string): string => `damaged/${basename(path)}`
 
@@ -25,6 +43,17 @@ export const repositoryFiles = (location: BackupRepository, signal: AbortSignal)
 
 class DirectoryFiles implements RepositoryFiles {
   constructor(private readonly root: string) {}
+
+  async list(dir: string): Promise<StoredFile[]> {
+    const files: StoredFile[] = []
+    for (const path of await readdir(join(this.root, dir), { recursive: true })) {
+      const id = basename(path)
+      if (!isResticPath(`${dir}/${path}`)) continue
+      const { size, mtimeMs } = await stat(join(this.root, dir, path))
+      files.push({ id, sizeBytes: size, modified: String(mtimeMs) })
+    }
+    return files
+  }
 
   async read(path: string): Promise<Buffer | null> {
     const file = join(this.root, path)
@@ -64,25 +93,58 @@ class S3Files implements RepositoryFiles {
     this.#region = location.credentials.AWS_DEFAULT_REGION
   }
 
+  async list(dir: string): Promise<StoredFile[]> {
+    const { origin, pathname } = new URL(this.#urlOf(`${dir}/`))
+    const [, bucket, ...prefix] = decodeURIComponent(pathname).split('/')
+    const firstPage = `${origin}/${bucket}?list-type=2&prefix=${encodeURIComponent(prefix.join('/'))}`
+    const files: StoredFile[] = []
+    for (let url = firstPage; ; ) {
+      const page = String(await this.#request('GET', url))
+      for (const entry of page.split('<Contents>').slice(1)) {
+        const key = xmlText(entry, 'Key')
+        if (isResticPath(key))
+          files.push({
+            id: basename(key),
+            sizeBytes: Number(xmlText(entry, 'Size')),
+            modified: xmlText(entry, 'LastModified'),
+          })
+      }
+      if (xmlText(page, 'IsTruncated') === 'false') return files
+      const token = xmlText(page, 'NextContinuationToken')
+      const nextPage = `${firstPage}&continuation-token=${encodeURIComponent(token)}`
+      if (token === '' || nextPage === url)
+        throw unavailable('listingIncomplete', `the listing ${firstPage} is incomplete`)
+      url = nextPage
+    }
+  }
+
   read(path: string): Promise<Buffer | null> {
-    return this.#request('GET', path)
+    return this.#request('GET', this.#urlOf(path))
   }
 
   async write(path: string, content: Buffer): Promise<void> {
-    await this.#request('PUT', path, content)
+    await this.#request('PUT', this.#urlOf(path), content)
   }
 
   async quarantine(path: string, content: Buffer): Promise<void> {
     if (content.length > 0) await this.write(quarantinePath(path), content)
-    await this.#request('DELETE', path)
+    await this.#request('DELETE', this.#urlOf(path))
   }
 
-  async #request(method: 'GET' | 'PUT' | 'DELETE', path: string, body: Buffer | null = null): Promise<Buffer | null> {
+  #urlOf(path: string): string {
+    return `${this.location.url.slice('s3:'.length)}/${path}`
+  }
+
+  async #request(
+    method: 'GET' | 'PUT' | 'DELETE',
+    address: string,
+    body: Buffer | null = null,
+  ): Promise<Buffer | null> {
     const [{ AwsV4Signer }, { request }] = await Promise.all([import('aws4fetch'), import('undici')])
     const { AWS_ACCESS_KEY_ID = '', AWS_SECRET_ACCESS_KEY = '', AWS_SESSION_TOKEN } = this.location.credentials
     const { url, headers } = await new AwsV4Signer({
       method,
-      url: `${this.location.url.slice('s3:'.length)}/${path}`,
+      url: address,
       service: 's3',
       // Buckets with an object lock require it.
       headers: body ? { 'content-md5': createHash('md5').update(body).digest('base64') } : {},
@@ -105,7 +167,7 @@ class S3Files implements RepositoryFiles {
     if (field('Code') === 'NoSuchKey' && method !== 'PUT') return null
     if (!this.#region && field('Region')) {
       this.#region = field('Region')
-      return this.#request(method, path, body)
+      return this.#request(method, address, body)
     }
     throw unavailable(
       'notRepaired',

@@ -6,7 +6,16 @@ import { type BackupRepository, BackupSnapshot, type RepositoryFinding } from '#
 import { internal, notFound, ShoalError } from '../../common/index.js'
 import { sequenceOf } from '../../common/rules/backup-sequence.js'
 import { DamagedFiles } from './damaged-files.js'
-import { COMMAND_TIMEOUT_MS, FORGET_BATCH, OPEN_RETRIES_MAX, OPEN_TIMEOUT_MS, STALL_TIMEOUT_MS } from './options.js'
+import { IncrementalCheck } from './incremental-check.js'
+import {
+  COMMAND_TIMEOUT_MS,
+  FORGET_BATCH,
+  FULL_CHECK_SNAPSHOTS_MAX,
+  OPEN_RETRIES_MAX,
+  OPEN_TIMEOUT_MS,
+  STALL_TIMEOUT_MS,
+  UNPRUNED_BACKUPS_MAX,
+} from './options.js'
 import { repositoryFiles } from './repository-files.js'
 import { RepositoryIntegrity } from './repository-integrity.js'
 import { type RepositoryCall, type ResticCall, type ResticCommands, type ResticHost, runRestic } from './restic.js'
@@ -77,6 +86,9 @@ export class Repository {
   #listed: readonly SnapshotJson[] = []
 
   #isListingComplete = true
+  /** False after a backup's check between two periodic full checks. A prune reads the trees of all snapshots too. */
+  #isPruneDue = true
+  readonly #incrementalCheck: IncrementalCheck
   readonly integrity: RepositoryIntegrity
   readonly #restic: ResticCommands = {
     run: (call) => this.#run(call),
@@ -92,8 +104,10 @@ export class Repository {
     private readonly signal: AbortSignal,
     onFinding: (finding: RepositoryFinding) => void = () => {},
   ) {
-    const files = new DamagedFiles(this.#restic, repositoryFiles(location, signal))
-    this.integrity = new RepositoryIntegrity(location, this.#restic, files, onFinding)
+    const restic = this.#restic
+    const files = repositoryFiles(location, signal)
+    this.integrity = new RepositoryIntegrity(location, restic, new DamagedFiles(restic, files), onFinding)
+    this.#incrementalCheck = new IncrementalCheck(location.url, { host, restic, files, integrity: this.integrity })
   }
 
   /** Whether the last listing could read all snapshots. */
@@ -202,6 +216,13 @@ export class Repository {
     return saved
   }
 
+  /** Checks and repairs the repository between `save` and `commit`. With many snapshots, the check is incremental. */
+  async checkAfterSave(): Promise<void> {
+    this.#isPruneDue = true
+    if (this.#listed.length <= FULL_CHECK_SNAPSHOTS_MAX) await this.integrity.checkAndRepair()
+    else this.#isPruneDue = (await this.#incrementalCheck.run()).isPruneDue
+  }
+
   /** Makes a saved snapshot a backup. Returns it with its new id. */
   commit(saved: SavedSnapshot, about: Partial<BackupSnapshot>): Promise<BackupSnapshot> {
     const sequenceMin = sequenceOf(backupsOf(this.#listed).at(-1)) + 1
@@ -237,7 +258,7 @@ export class Repository {
   }
 
   /**
-   * Removes these backups and the incomplete snapshots, then their data. Call it only after a check without damage.
+   * Removes these backups and the incomplete snapshots, then their data if a prune is due. Call it only after a check without damage.
    *
    * @param noun what they are called in the result
    * @returns "" or else what was removed before which failure
@@ -252,7 +273,8 @@ export class Repository {
     }
     // Beside the only backup, unused data may be that of backups whose snapshot files are lost, and can be put back.
     const isOnlyBackup = backupIds.length === 0 && backupsOf(this.#listed).length <= 1
-    await this.#forget([...ids], isOnlyBackup ? [] : ['--prune']).catch(onError)
+    const prunes = !isOnlyBackup && (this.#isPruneDue || backupIds.length > UNPRUNED_BACKUPS_MAX)
+    await this.#forget([...ids], prunes ? ['--prune'] : []).catch(onError)
     // Before 0.19, restic may exit with status 0 although the target has refused. It may also fail after the removal.
     const left = (await this.#snapshots().catch(onError))?.filter((s) => ids.has(s.id))
     if (!left) return `it is not known whether ${noun} were removed: ${error || 'the repository has disappeared'}`

@@ -23,11 +23,21 @@ export interface IndexedPack {
 
 const NONCE_BYTES = 16
 const MAC_BYTES = 16
+const LENGTH_BYTES = 4
+/** The type, length and ID of an uncompressed blob. */
+const HEADER_ENTRY_BYTES = 1 + LENGTH_BYTES + 32
 const TYPE_TREE = 1
 const TYPE_COMPRESSED = 2
 
 /** The name that a file with this content has in a repository. */
 export const storageId = (content: Buffer): string => createHash('sha256').update(content).digest('hex')
+
+/** Returns the size of a pack's file: its blobs, the encrypted header with an entry for each, and the header's length. */
+export function packBytes({ blobs }: IndexedPack): number {
+  let bytes = NONCE_BYTES + MAC_BYTES + LENGTH_BYTES
+  for (const blob of blobs) bytes += blob.length + HEADER_ENTRY_BYTES + (blob.uncompressed_length ? LENGTH_BYTES : 0)
+  return bytes
+}
 
 /** A new pack with the intact blobs of a damaged one; null if there are none. */
 export async function salvagePack(damaged: Buffer, pack: IndexedPack, key: MasterKey): Promise<Buffer | null> {

@@ -49,6 +49,7 @@ function setUp(t: ExecutionContext) {
   const calls: string[] = []
   const repository = {
     integrity: { damage: null, foundCause: '', discardedIds: new Set(), checkAndRepair: async () => {} },
+    checkAfterSave: async () => {},
     prepare: async () => null,
     save: ({ content }: { content?: AsyncIterable<Uint8Array> }) => {
       void content?.[Symbol.asyncIterator]().next()

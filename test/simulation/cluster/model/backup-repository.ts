@@ -32,6 +32,7 @@ export class SimulatedRepository {
       list: async () => this.repositories.get(this.location.url)?.map((b) => b.snapshot) ?? null,
       ownBackups: () => this.backups.map((b) => b.snapshot),
       prepare: async () => this.backups.at(-1)?.snapshot ?? null,
+      checkAfterSave: () => this.checkAndRepair(),
       dump: async (id) => Buffer.from(this.read(id).contents),
       forget: async (ids) => {
         this.#keep((b) => !ids.includes(b.snapshot.id))
