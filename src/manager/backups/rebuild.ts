@@ -13,6 +13,7 @@ import {
 } from '#proto'
 import { conflict } from '../../common/index.js'
 import { equal, hostnameOf, lastBackupOf, timestamp, volumeJobId, withAddressJobsStopped } from '../objects/index.js'
+import { viewOfSnapshot } from '../store/index.js'
 import { newVolume } from '../volume-model/homes.js'
 import { homeName, memberNames, volumeName } from '../volume-model/lookup.js'
 import { VolumeIndex } from '../volume-model/volume-index.js'
@@ -82,17 +83,8 @@ export function planRebuild(
   const state = withAccess(saved, options)
   if (!options.restoresVolumes) return { state, plan: { restores: [], withoutBackup: [], unused: [], warnings: [] } }
 
-  const index = new VolumeIndex({
-    cluster: () => state.clusters[0] ?? null,
-    byName: ((kind: string, name: string) =>
-      (kind === 'volume' && state.volumes.find((v) => volumeName(v) === name)) ||
-      null) as VolumeIndex['view']['byName'],
-    get: ((kind: string, id: string) =>
-      (kind === 'backupJob' && state.backupJobs.find((job) => job.id === id)) || null) as VolumeIndex['view']['get'],
-    list: ((kind: string) =>
-      kind === 'service' ? state.services : kind === 'volume' ? state.volumes : []) as VolumeIndex['view']['list'],
-    tasksOfService: (id) => state.tasks.filter((task) => task.serviceId === id),
-  })
+  // The copies that the former nodes have reported do not count.
+  const index = new VolumeIndex(viewOfSnapshot({ ...state, nodes: [] }))
   const volumes = new Map(
     state.volumes.map((v): [string, Volume] => [volumeName(v), { ...v, move: null, queuedMove: null }]),
   )

@@ -57,6 +57,7 @@ import { sampleTask } from '../volume-model/uses.js'
 import { checkAlternativeSyntax } from './alternative-syntax.js'
 import { checkManagerPorts } from './manager-ports.js'
 import { presentIngress } from './networks.js'
+import { otherServices } from './other-services.js'
 import { asPreviousSpec, withHistory } from './overlapping-updates.js'
 import { applyServiceAction } from './service-actions.js'
 import { checkServiceLimits } from './service-limits.js'
@@ -199,7 +200,7 @@ export class ServiceControl {
     const change = {
       ...given,
       nowMs: this.clock.now(),
-      otherServices: () => otherServices(tx, given.next, planned?.specs),
+      otherServices: (volumes: readonly string[]) => otherServices(tx, given.next, volumes, planned),
       deployment: planned,
     }
     let service = change.next
@@ -282,15 +283,6 @@ export class ServiceControl {
     this.beforeChange(tx, { from: service.spec, to: null }, caller)
     tx.update('service', { ...service, pendingDelete: true, author: caller?.user ?? '' })
   }
-}
-
-function otherServices(view: ReadView, own: Service, planned: PlannedSpecs['specs'] = new Map()): Service[] {
-  const nameOf = ({ spec }: Service): string => spec?.annotations?.name ?? ''
-  const unchanged = view.list('service').filter((service) => !service.pendingDelete && !planned.has(nameOf(service)))
-  const changed = [...planned].flatMap(([name, spec]) =>
-    spec ? { ...(view.byName('service', name) ?? Service.create({ id: name })), spec } : [],
-  )
-  return [...unchanged, ...changed].filter((service) => nameOf(service) !== nameOf(own))
 }
 
 /** A deployer could otherwise get back what an administrator has taken away, by an update that fails and is rolled back. */

@@ -65,10 +65,11 @@ export interface ServiceChange {
   readonly caller: Caller | null
   readonly nowMs: number
   /**
-   * The cluster's other services, without removed ones. In a deployment they are as they will be at its end, so a check across
+   * The other services that mount one of these volumes or ask for one as a group, without removed ones.
+   * In a deployment they are as they will be at its end, so a check across
    * services gets the same answer at acceptance and at each step. One that is not created yet has only a spec, and its name as id.
    */
-  readonly otherServices: () => readonly Service[]
+  readonly otherServices: (volumes: readonly string[]) => readonly Service[]
   /** Absent outside a deployment. */
   readonly deployment?: Pick<PlannedSpecs, 'isNewFile'>
 }

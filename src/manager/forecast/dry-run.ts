@@ -1,6 +1,6 @@
 // Runs the orchestrator, the scheduler and the failovers on a copy of the store in which the nodes are down.
 import { NodeState, NodeStatus, ProtectionState, type Task, TaskState, type Volume } from '#proto'
-import { type Rng, type Steps, seededRng } from '../../common/index.js'
+import { filterInSteps, type Rng, type Steps, seededRng } from '../../common/index.js'
 import { holdsNode, isGlobal, isWanted, PENDING_STATUS, stateOf } from '../objects/index.js'
 import { planRestarts } from '../orchestrator/restart.js'
 import { ServiceDraft } from '../orchestrator/service-draft.js'
@@ -27,9 +27,10 @@ const TASK_READS_MAX = 3000
 export function* dryRuns(failure: Failure): Steps<DryRun[]> {
   const runs: DryRun[] = []
   const orders = Math.min(ORDERS_MAX, Math.max(ORDERS_MIN, TASK_READS_MAX / failure.view.requestedTasks()))
+  const volumes = yield* protectedVolumes(failure)
   do {
     const run = new DryRun(failure, runs.length)
-    yield* run.run()
+    yield* run.run(volumes)
     runs.push(run)
   } while (runs.length < orders && (runs.length > 1 || (yield* runs[0]!.mayDependOnOrder())))
   return runs
@@ -46,6 +47,8 @@ export class DryRun {
   readonly #rng: Rng
   /** The ids of the new tasks, by service id. */
   readonly #created = new Map<string, string[]>()
+  /** By volume id: the new tasks that wait for its lost home. The scheduler would try all of them after each failover. */
+  readonly #waiting = new Map<string, Task[]>()
   #lastId = 0
   #elapsedMs: number
   readonly #newId = (): string => `forecast${++this.#lastId}`
@@ -69,7 +72,8 @@ export class DryRun {
     return (this.#created.get(serviceId) ?? []).map((id) => this.#tx.get('task', id)!)
   }
 
-  *run(): Steps {
+  /** Runs the reaction. `failingOver` are the protected volumes on the lost nodes. */
+  *run(failingOver: readonly Volume[]): Steps {
     const { failure } = this
     const tx = this.#tx
     for (const node of tx.list('node')) {
@@ -80,12 +84,15 @@ export class DryRun {
     }
     yield* this.planner.load(tx, this.#shuffled(tx.list('node')))
     const waitMs = (volume: Volume): number => failoverWaitMs(failure, volume)
-    const volumes = this.#shuffled(protectedVolumes(failure)).sort((a, b) => waitMs(a) - waitMs(b))
+    const volumes = this.#shuffled(failingOver).sort((a, b) => waitMs(a) - waitMs(b))
     // The time until a node is down is only an upper bound.
     const early = volumes.filter((volume) => this.order % 2 === 1 && waitMs(volume) <= failure.detectionMs)
     for (const volume of early) yield* this.#failOver(volume)
     yield* this.#replace([...failure.lost.keys()].flatMap((id) => tx.tasksOfNode(id)))
     for (const volume of volumes) if (!early.includes(volume)) yield* this.#failOver(volume)
+    // The tasks that still wait get the scheduler's reason.
+    for (const task of [...this.#waiting.values()].flat()) this.#enqueue(task)
+    yield* this.#schedule()
   }
 
   /** False if the tasks take nothing from each other, or if each still fits on more nodes than the others could fill. */
@@ -114,15 +121,18 @@ export class DryRun {
     const tx = this.#tx
     const volume = tx.get('volume', id)!
     const index = new VolumeIndex(tx)
-    yield* index.load()
+    yield
     const obstacle = standbyObstacle(tx, index, volume)
     if (obstacle) return void this.refusedFailovers.set(id, obstacle)
     this.#elapsedMs = Math.max(this.#elapsedMs, failoverWaitMs(this.failure, volume))
+    const users = index.users(volume)
     promoteStandby(tx, volume, { maxLossMs: null, isAutomatic: true })
-    yield* this.#replace(index.users(volume))
+    yield* this.#replace(users, this.#waiting.get(id))
+    this.#waiting.delete(id)
   }
 
-  *#replace(tasks: readonly Task[]): Steps {
+  /** Replaces the tasks, and schedules their replacements and then the `unblocked` ones. */
+  *#replace(tasks: readonly Task[], unblocked: readonly Task[] = []): Steps {
     const tx = this.#tx
     const created: Task[] = []
     for (const id of new Set(tasks.filter((task) => isWanted(task) && holdsNode(task)).map((task) => task.serviceId))) {
@@ -143,8 +153,13 @@ export class DryRun {
     }
     for (const task of this.#inOrder(created)) {
       this.#allocate(task)
+      const lost = volumesOf(tx, task).find(({ home }) => this.failure.lost.has(home))
+      if (lost) this.#waiting.set(lost.id, [...(this.#waiting.get(lost.id) ?? []), task])
+      else this.#enqueue(task)
+      yield
       yield* this.#schedule()
     }
+    for (const task of unblocked) this.#enqueue(task)
     // A task may have waited for a volume, or for the task of another service.
     do this.planner.retry()
     while (yield* this.#schedule())
@@ -157,7 +172,13 @@ export class DryRun {
       const networks = tx.tasksOfSlot(task.serviceId, task.slot).findLast(holdsNode)?.networks ?? []
       tx.update('task', { ...task, networks, status: { ...task.status!, ...PENDING_STATUS } })
     }
-    const event: StoreEvent = { action: 'create', kind: 'task', object: tx.get('task', task.id)!, old: null }
+  }
+
+  /** Hands the task to the scheduler, unless the orchestrator has removed it since. */
+  #enqueue({ id }: Task): void {
+    const task = this.#tx.get('task', id)
+    if (task === null) return
+    const event: StoreEvent = { action: 'create', kind: 'task', object: task, old: null }
     this.planner.observe({ version: 0, reset: false, events: [event] })
   }
 
@@ -195,10 +216,10 @@ export class DryRun {
 }
 
 /** The volumes on lost nodes whose stored condition promises a failover, and whose standby is left. */
-function protectedVolumes(failure: Failure): Volume[] {
+function protectedVolumes(failure: Failure): Steps<Volume[]> {
   const { view, lost } = failure
   const context = protectionContext(failure)
-  return listHomed(view).filter((volume) => {
+  return filterInSteps(listHomed(view), (volume) => {
     if (!lost.has(volume.home) || !standbyStatus(view, volume)?.hasSnapshot || lost.has(volume.standby!.nodeId))
       return false
     const { state } = protectionOf(context, volume)

@@ -56,7 +56,9 @@ export function claimHolders(view: View, kind: OperationKind, wanted: readonly O
   // Moves and restores share nodes with each other, but not with maintenance.
   const excludes = (other: OperationKind, claim: OperationClaim): boolean =>
     claims.has(claim) && (!claim.startsWith('node/') || isMaintenance(kind) || isMaintenance(other))
-  return listOperations(view).filter(
+  // The protection pass asks this for the nodes of each volume, so the moves of all volumes are not listed for it.
+  const needsAll = isMaintenance(kind) || wanted.some((claim) => !claim.startsWith('node/'))
+  return (needsAll ? listOperations(view) : [...maintenance(view)]).filter(
     (o) =>
       o.state === 'running' && YIELDS_TO[kind].includes(o.kind) && o.claims.some((claim) => excludes(o.kind, claim)),
   )

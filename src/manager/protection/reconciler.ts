@@ -1,5 +1,5 @@
 import type { Volume } from '#proto'
-import type { Timer } from '../../common/index.js'
+import { mapInSteps, runInSlices, type Timer } from '../../common/index.js'
 import type { LoopModules } from '../feature/index.js'
 import { equal, throwUnavailable, WorkLoop } from '../objects/index.js'
 import type { Commit, StoreEvent, Transaction } from '../store/contract.js'
@@ -38,7 +38,7 @@ export class ProtectionReconciler {
     const { store, clock } = this.modules
     const view = store.view()
     const context = protectionContext({ view, now: store.now() })
-    const writes = view.list('volume').flatMap((volume) => {
+    const steps = mapInSteps(view.list('volume'), (volume) => {
       const status = {
         protection: protectionToStore(context, volume),
         formerCopies: remainingFormerCopies(context.index, volume),
@@ -46,6 +46,7 @@ export class ProtectionReconciler {
       const isSame = equal(status, { protection: volume.protection, formerCopies: volume.formerCopies })
       return isSame ? [] : (tx: Transaction): void => write(tx, { ...volume, ...status })
     })
+    const writes = (await runInSlices(steps, { clock })).flat()
     this.#timer?.cancel()
     if (view.list('volume').some((volume) => volume.standby))
       this.#timer = clock.after(POLL_MS, () => this.#loop.kick())

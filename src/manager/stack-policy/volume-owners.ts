@@ -1,5 +1,5 @@
 // Decides which stack owns a volume or group, and with it its copies and backups (docs/reference/deployers.md, "Owners").
-import { CopyState, type Service } from '#proto'
+import { CopyState } from '#proto'
 import { STACK_LABEL } from '../../common/index.js'
 import { clusterMs, mayHaveBackup, stackOf, VOLUME_JOB, volumeJobId } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -16,7 +16,6 @@ export const VOLUME_OWNERS = 'volume-owners'
 export class VolumeOwners {
   readonly index: VolumeIndex
   #stacks: readonly string[] | null = null
-  #groupUsers: Map<string, Service[]> | null = null
 
   constructor(private readonly view: ReadView) {
     this.index = new VolumeIndex(view)
@@ -53,7 +52,7 @@ export class VolumeOwners {
     const { index, view } = this
     return (
       index.services(name).length > 0 ||
-      this.#usersOfGroups().has(name) ||
+      index.servicesRequesting(name).length > 0 ||
       volumeObject(view, name) !== null ||
       index.allCopies.has(name) ||
       index.copiesContaining(name).length > 0 ||
@@ -71,7 +70,7 @@ export class VolumeOwners {
       ...view.list('backupJob').flatMap(({ id }) => (id.startsWith(VOLUME_JOB) ? id.slice(VOLUME_JOB.length) : [])),
       ...index.allServices.keys(),
       ...index.allCopies.keys(),
-      ...this.#usersOfGroups().keys(),
+      ...[...index.allServices.values()].flat().flatMap(({ use }) => use.group || []),
     ])
     return [...names]
   }
@@ -79,7 +78,7 @@ export class VolumeOwners {
   /** The stacks whose services have the volume with their stack's label, or name the group. The oldest service is first. */
   #declaringStacks(name: string): string[] {
     const ofMounts = this.index.services(name).map(({ service, use }) => ({ service, stack: use.labels[STACK_LABEL] }))
-    const ofGroup = (this.#usersOfGroups().get(name) ?? []).map((service) => ({
+    const ofGroup = this.index.servicesRequesting(name).map((service) => ({
       service,
       stack: stackOf(service.spec),
     }))
@@ -87,15 +86,6 @@ export class VolumeOwners {
       .filter(({ service, stack }) => stack === stackOf(service.spec))
       .sort((a, b) => clusterMs(a.service.meta?.createdAt) - clusterMs(b.service.meta?.createdAt))
       .flatMap(({ stack }) => stack || [])
-  }
-
-  /** The services whose labels ask for a group, by the group's name. The group need not exist yet. */
-  #usersOfGroups(): ReadonlyMap<string, readonly Service[]> {
-    if (this.#groupUsers) return this.#groupUsers
-    this.#groupUsers = new Map()
-    for (const { service, use } of [...this.index.allServices.values()].flat())
-      if (use.group) this.#groupUsers.set(use.group, [...(this.#groupUsers.get(use.group) ?? []), service])
-    return this.#groupUsers
   }
 
   /** The stack of a service that has mounted the volume as its own, without a label; "" for any other service. */

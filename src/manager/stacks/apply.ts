@@ -46,6 +46,7 @@ export class ServiceBatch {
       list: (kind: Kind) => (kind === 'service' ? tx.list(kind).filter(isVisible) : tx.list(kind)),
       servicesPublishing: (...port: Parameters<Transaction['servicesPublishing']>) =>
         tx.servicesPublishing(...port).filter(isVisible),
+      servicesUsingVolumes: (names: readonly string[]) => tx.servicesUsingVolumes(names).filter(isVisible),
     }
     this.#tx = new Proxy(tx, {
       get(_, key): unknown {

@@ -90,6 +90,14 @@ export interface ReadView {
   countTasksWithAddresses(networkId: string): number
   /** Services that publish this port in either mode, as their specification wants it or as it was allocated. */
   servicesPublishing(protocol: PortProtocol, publishedPort: number): readonly Service[]
+  /** The services whose specification mounts one of these local volumes, or asks for one as a group. Without removed ones. */
+  servicesUsingVolumes(names: readonly string[]): readonly Service[]
+  /** The tasks in any state that mount one of these local volumes. */
+  tasksUsingVolumes(names: readonly string[]): readonly Task[]
+  /** The members of the group. */
+  volumesInGroup(name: string): readonly Volume[]
+  /** The volumes with an open request for a restore point. */
+  volumesWithPointRequests(): readonly Volume[]
   /** The one cluster object; null until the first manager has written it. */
   cluster(): Cluster | null
 }

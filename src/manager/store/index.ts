@@ -1,4 +1,5 @@
 export * from './contract.js'
 export * from './options.js'
+export { viewOfSnapshot } from './snapshot.js'
 export { createStore, type ReplicatedStore } from './store.js'
-export { fork } from './transaction.js'
+export { changesOf, fork } from './transaction.js'

@@ -1,6 +1,6 @@
 import { StoreChain, StoreSnapshot, type Task } from '#proto'
 import { invalid } from '../../common/index.js'
-import type { Kind, Tables } from './contract.js'
+import type { Kind, ReadView, Tables } from './contract.js'
 import { withSharedParts } from './shared-parts.js'
 import { State } from './state.js'
 import { freeze, KINDS } from './tables.js'
@@ -64,6 +64,15 @@ export async function decodeState(
       }
   }
   return { state: state.at(index, chain.sequence), clusterMs: chain.clusterMs }
+}
+
+/** Returns a view of the objects of a decoded snapshot. */
+export function viewOfSnapshot(snapshot: StoreSnapshot): ReadView {
+  const edit = {}
+  let state = State.empty()
+  for (const kind of KINDS)
+    for (const object of snapshot[`${kind}s`] as Tables[Kind][]) state = state.put(kind, object, edit)
+  return state
 }
 
 /** Splits the bytes at field boundaries, so that each part can be decoded by itself. */

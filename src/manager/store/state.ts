@@ -1,4 +1,4 @@
-import type { Cluster, PortProtocol, Service, Task } from '#proto'
+import type { Cluster, PortProtocol, Service, Task, Volume } from '#proto'
 import { REPLICAS_MAX, requestedTasks } from '../objects/limits.js'
 import { type Edit, Tree } from './btree.js'
 import type { Kind, ReadView, Tables } from './contract.js'
@@ -81,6 +81,13 @@ class TableState<K extends Kind> {
       return true
     })
     return found
+  }
+
+  /** The objects with any of these keys, each once, in order of creation. */
+  findAny(keys: readonly string[]): Tables[K][] {
+    const found = new Set<Tables[K]>()
+    for (const k of keys) for (const object of this.find(k)) found.add(object)
+    return [...found].sort((a, b) => this.rows.get(a.id)!.sequence - this.rows.get(b.id)!.sequence)
   }
 
   /** As `find`, but looked up a few at a time. */
@@ -261,6 +268,22 @@ export class State implements ReadView {
 
   servicesPublishing(protocol: PortProtocol, publishedPort: number): readonly Service[] {
     return this.tables.service.find(key.port(protocol, publishedPort))
+  }
+
+  servicesUsingVolumes(names: readonly string[]): readonly Service[] {
+    return this.tables.service.findAny(names.map(key.volume))
+  }
+
+  tasksUsingVolumes(names: readonly string[]): readonly Task[] {
+    return this.tables.task.findAny(names.map(key.volume))
+  }
+
+  volumesInGroup(name: string): readonly Volume[] {
+    return this.tables.volume.find(key.group(name))
+  }
+
+  volumesWithPointRequests(): readonly Volume[] {
+    return this.tables.volume.find(key.pointRequested)
   }
 
   cluster(): Cluster | null {

@@ -30,7 +30,9 @@ import {
   Volume,
   VolumeOwner,
 } from '#proto'
+import { groupOf } from '../../common/rules/volume-kind.js'
 import { keepsAddresses } from '../objects/task.js'
+import { sampleTasksByVolume, volumeUses } from '../objects/volume-uses.js'
 import type { Kind, Tables } from './contract.js'
 import { ONE_OFF_TASKS } from './contract.js'
 
@@ -82,6 +84,9 @@ export const key = {
   addressIn: (networkId: string) => `address:${networkId}`,
   secret: (id: string) => `secret:${id}`,
   config: (id: string) => `config:${id}`,
+  volume: (name: string) => `volume:${name}`,
+  group: (name: string) => `group:${name}`,
+  pointRequested: 'point:requested',
   port: (protocol: PortProtocol, port: number) => `port:${protocol}:${port}`,
 }
 
@@ -116,6 +121,7 @@ function serviceKeys(service: Service): readonly string[] {
   for (const v of service.endpoint?.virtualIps ?? []) keys.add(key.network(v.networkId))
   for (const p of [...(spec?.endpoint?.ports ?? []), ...(service.endpoint?.ports ?? [])])
     if (p.publishedPort > 0) keys.add(key.port(p.protocol, p.publishedPort))
+  for (const volume of sampleTasksByVolume(service).keys()) keys.add(key.volume(volume))
   return [...keys]
 }
 
@@ -132,11 +138,21 @@ function taskKeys(task: Task): readonly string[] {
   }
   if (task.oneOff) keys.add(key.service(ONE_OFF_TASKS))
   if (task.nodeId !== '') keys.add(key.node(task.nodeId))
+  for (const use of volumeUses(task)) keys.add(key.volume(use.name))
   return [...keys]
+}
+
+function volumeKeys(volume: Volume): readonly string[] {
+  const keys = [...byName(volume)]
+  const group = groupOf(volume)
+  if (group) keys.push(key.group(group))
+  if (volume.pointRequests.length > 0) keys.push(key.pointRequested)
+  return keys
 }
 
 const hasSameTaskKeys = (old: Task, task: Task): boolean =>
   old.spec === task.spec &&
+  old.serviceAnnotations === task.serviceAnnotations &&
   old.networks === task.networks &&
   old.nodeId === task.nodeId &&
   old.serviceId === task.serviceId &&
@@ -179,7 +195,7 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
   backupTarget: { codec: BackupTarget, uniqueName: () => null, keys: () => [] },
   backupJob: { codec: BackupJob, uniqueName: () => null, keys: () => [] },
   // Names that differ only in case are different volumes (`findVolume` in volume-model/lookup.ts).
-  volume: { codec: Volume, uniqueName: () => null, keys: byName },
+  volume: { codec: Volume, uniqueName: () => null, keys: volumeKeys },
 }
 
 /** One change of one object. */

@@ -1,4 +1,13 @@
-import { type Cluster, Meta, type PortProtocol, type Service, type Task, type Timestamp, Version } from '#proto'
+import {
+  type Cluster,
+  Meta,
+  type PortProtocol,
+  type Service,
+  type Task,
+  type Timestamp,
+  Version,
+  type Volume,
+} from '#proto'
 import { conflict, notFound } from '../../common/index.js'
 import type { Kind, ReadView, Tables, Transaction } from './contract.js'
 import type { Specified } from './read-versions.js'
@@ -150,6 +159,22 @@ export class StagedTransaction implements Transaction {
     return this.state.servicesPublishing(protocol, publishedPort)
   }
 
+  servicesUsingVolumes(names: readonly string[]): readonly Service[] {
+    return this.state.servicesUsingVolumes(names)
+  }
+
+  tasksUsingVolumes(names: readonly string[]): readonly Task[] {
+    return this.state.tasksUsingVolumes(names)
+  }
+
+  volumesInGroup(name: string): readonly Volume[] {
+    return this.state.volumesInGroup(name)
+  }
+
+  volumesWithPointRequests(): readonly Volume[] {
+    return this.state.volumesWithPointRequests()
+  }
+
   cluster(): Cluster | null {
     return this.state.cluster()
   }
@@ -160,3 +185,6 @@ export function fork(view: ReadView, now: Timestamp): Transaction {
   const state = view instanceof StagedTransaction ? view.staged() : (view as State)
   return new StagedTransaction(state, Number.MAX_SAFE_INTEGER, now, () => false)
 }
+
+/** Returns the writes that a transaction has made so far, in order. Other views never change, and have none. */
+export const changesOf = (view: ReadView): readonly Change[] => (view instanceof StagedTransaction ? view.changes : [])

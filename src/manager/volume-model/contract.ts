@@ -36,19 +36,7 @@ export const isBackupLabel = (key: string): boolean => key === BACKUP_LABEL || k
 export const backupLabels = (labels: Readonly<Record<string, string>>): Record<string, string> =>
   Object.fromEntries(Object.entries(labels).filter(([key]) => isBackupLabel(key)))
 
-/** A task's mount of a named local volume without driver options, whose name depends on neither node nor task id. */
-export interface VolumeUse {
-  /** With templates expanded, as are the labels. */
-  readonly name: string
-  readonly labels: Readonly<Record<string, string>>
-  readonly isWritable: boolean
-  /** Whether each slot has a volume of its own: the name contains `{{.Task.Slot}}`. */
-  readonly isPerSlot: boolean
-  /** The group that its label asks for, which it may not be in yet. "" for `none`; null without the label. */
-  readonly group: string | null
-  /** If `name` is that of a group (`homeUses`): the members that the task mounts. */
-  readonly members?: readonly string[]
-}
+export type { VolumeUse } from '../objects/volume-uses.js'
 
 /** A complete copy that a node has staged (`NodeVolumes.stage` in worker/volumes/contract.ts). */
 export interface StagedCopyReference {

@@ -8,7 +8,7 @@ import { BACKUP_LABEL, isBackupLabel } from './contract.js'
 import { mountLabels } from './homes.js'
 import { volumeName } from './lookup.js'
 import { withKeptSize } from './sizes.js'
-import { sampleTask, volumeUses } from './uses.js'
+import { sampleTask, sampleTasksByVolume, volumeUses } from './uses.js'
 import { type ServiceUse, VolumeIndex } from './volume-index.js'
 
 type Labels = Readonly<Record<string, string>>
@@ -33,16 +33,26 @@ export function effectiveLabels(index: VolumeIndex, volume: Volume): Labels {
 
 /** Returns the index that the cluster would have after this service was created, updated or rolled back. */
 export function indexWith(view: VolumeIndex['view'], service: Service): VolumeIndex {
-  const stored = view.list('service')
-  const services = view.get('service', service.id)
-    ? stored.map((other) => (other.id === service.id ? service : other))
-    : [...stored, service]
+  const stored = view.get('service', service.id)
+  const withService = (services: readonly Service[]): Service[] =>
+    stored ? services.map((other) => (other.id === service.id ? service : other)) : [...services, service]
+  const servicesUsingVolumes = (names: readonly string[]): Service[] => {
+    const isUser = (other: Service): boolean => names.some((name) => sampleTasksByVolume(other).has(name))
+    const users = view.servicesUsingVolumes(names)
+    // The oldest service's labels win, and only the whole list has the position of one that gets a new mount.
+    const needsPosition = stored !== null && users.length > 0 && !users.includes(stored)
+    return (users.length === 0 ? [service] : withService(needsPosition ? view.list('service') : users)).filter(isUser)
+  }
   return new VolumeIndex({
     byName: view.byName.bind(view),
     cluster: view.cluster.bind(view),
     get: view.get.bind(view),
     tasksOfService: view.tasksOfService.bind(view),
-    list: <K extends Kind>(kind: K) => (kind === 'service' ? (services as Tables[K][]) : view.list(kind)),
+    tasksUsingVolumes: view.tasksUsingVolumes.bind(view),
+    volumesInGroup: view.volumesInGroup.bind(view),
+    servicesUsingVolumes,
+    list: <K extends Kind>(kind: K) =>
+      kind === 'service' ? (withService(view.list('service')) as Tables[K][]) : view.list(kind),
   })
 }
 

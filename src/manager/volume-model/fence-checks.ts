@@ -6,8 +6,8 @@ import { GROUP_LABEL } from '../../common/rules/volume-group.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
 import { networksOf } from '../objects/index.js'
 import { effectiveLabels, indexWith } from './effective-labels.js'
-import { listHomed, volumeName } from './lookup.js'
-import { mountsNamedVolume, sampleTask, wantedHomeUses } from './uses.js'
+import { findVolume, volumeName } from './lookup.js'
+import { mountsNamedVolume, sampleTask, sampleTasksByVolume, wantedHomeUses } from './uses.js'
 import type { VolumeIndex } from './volume-index.js'
 
 type View = VolumeIndex['view']
@@ -17,10 +17,12 @@ type View = VolumeIndex['view']
  * would not. Updates and all kinds of rollback ask this before they stop a task.
  */
 export function fenceConflict(view: View, next: Service): string | null {
-  if (!mayConflict(view, next)) return null
+  if (!mountsNamedVolume(next.spec)) return null
   const index = indexWith(view, next)
-  for (const volume of listHomed(view)) {
+  const mounted = [...sampleTasksByVolume(next).keys()].flatMap((name) => findVolume(view, name) ?? [])
+  for (const volume of new Set(mounted)) {
     const users = index.services(volumeName(volume))
+    if (!users.some(({ service }) => obstacleOf(service))) continue
     if (!users.some(({ service }) => service === next) || !failoverMaxLossMs(effectiveLabels(index, volume))) continue
     const isAdded = !failoverMaxLossMs(volume.spec?.annotations?.labels)
     // Without a standby it is not armed, so the tasks start.
@@ -35,7 +37,7 @@ export function fenceConflict(view: View, next: Service): string | null {
 
 /** Returns the same for the labels that mounts ask for, also of volumes and groups that do not exist yet. */
 export function requestedFenceConflict(view: View, next: Service): string | null {
-  if (!mayConflict(view, next)) return null
+  if (!mountsNamedVolume(next.spec)) return null
   const index = indexWith(view, next)
   for (const own of wantedHomeUses(view, sampleTask(next))) {
     if (!failoverMaxLossMs(own.labels) && !obstacleOf(next)) continue
@@ -56,11 +58,6 @@ function keptLabelRemedy(volume: Volume): string {
 
 const conflictText = (volume: string, service: Service, remedy: string): string =>
   `volume ${volume}: ${MAX_LOSS_LABEL} needs tasks that can be fenced, and service ${service.spec?.annotations?.name} ${obstacleOf(service)}: ${remedy}`
-
-/** Whether the service mounts a volume, and any service with a volume cannot be fenced. */
-const mayConflict = (view: View, next: Service): boolean =>
-  mountsNamedVolume(next.spec) &&
-  [next, ...view.list('service')].some((service) => mountsNamedVolume(service.spec) && obstacleOf(service))
 
 const obstacleOf = ({ spec }: Service): string =>
   fenceObstacle({

@@ -39,15 +39,11 @@ export const homeName = (view: VolumeView, name: string): string => groupOf(volu
 export const listHomed = (view: Pick<ReadView, 'list'>): Volume[] => view.list('volume').filter((v) => !isMember(v))
 
 /** The names of the volumes whose data it has, sorted. A volume that is in no group is a group of one. */
-export function memberNames(view: Pick<ReadView, 'list'>, volume: Volume): string[] {
+export function memberNames(view: Pick<ReadView, 'volumesInGroup'>, volume: Volume): string[] {
   const name = volumeName(volume)
   switch (volumeKind(volume).type) {
     case 'group':
-      return view
-        .list('volume')
-        .filter((member) => groupOf(member) === name)
-        .map(volumeName)
-        .sort()
+      return view.volumesInGroup(name).map(volumeName).sort()
     case 'single':
     case 'member':
       return [name]

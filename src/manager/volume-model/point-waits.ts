@@ -16,11 +16,10 @@ export function changedServices(view: ReadView, { id, stepCount }: Deployment): 
 export function pointWaits(view: ReadView): (task: Task) => string | undefined {
   const byStack = new Map<string, string>()
   const byService = new Map<string, string>()
-  const volumes = view.list('volume')
-  for (const volume of volumes)
+  for (const volume of view.volumesWithPointRequests())
     for (const { stack, dueAt } of volume.pointRequests)
       if (dueAt) byStack.set(stack, `volume ${volumeName(volume)} is getting a restore point`)
-  for (const deployment of volumes.length > 0 ? view.list('deployment') : [])
+  for (const deployment of view.list('deployment'))
     if (isDeploying(deployment) && deployment.dataRestore?.isComplete === false)
       for (const { id } of changedServices(view, deployment)) byService.set(id, "the stack's data is being restored")
   return (task) => byService.get(task.serviceId) ?? byStack.get(task.serviceAnnotations?.labels[STACK_LABEL] ?? '')

@@ -1,12 +1,14 @@
 // Whether a node could take volumes and their tasks, in a move or as a standby. Pure.
-import { type Node, NodeAvailability, type Task, TaskState, TaskStatus, type Volume } from '#proto'
+
+import { type Node, NodeAvailability, type Task, type Volume } from '#proto'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { hostnameOf, isWanted } from '../objects/index.js'
-import { FILTERS, hasPlacementLabels, NodeInfo, PlacementPolicies, ServiceCounts } from '../placement/index.js'
+import { hostnameOf } from '../objects/index.js'
+import { hasPlacementLabels, NodeInfo, PlacementPolicies, ServiceCounts } from '../placement/index.js'
 import type { ReadView } from '../store/contract.js'
 import type { Unavailability } from './availability.js'
 import { groupObstacle } from './groups.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
+import { assignedTo, NodeCapacity } from './node-capacity.js'
 import { type HomeChange, requiredTasks } from './required-tasks.js'
 import { sizeObstacle, wantedSizeBytes } from './sizes.js'
 import type { NodeCopy, VolumeIndex } from './volume-index.js'
@@ -42,29 +44,9 @@ export function objectionTo(
       cause: `${host} takes no tasks`,
       remedy: `run \`shoal node update --availability active ${host}\`, or use --force`,
     }
-  const info = new NodeInfo(node, new ServiceCounts())
-  const bySlot = (all: readonly Volume[]): Map<string, Task> =>
-    new Map(
-      all.flatMap((v) => requiredTasks(view, index, volumeName(v), change)).map((t) => [`${t.serviceId}.${t.slot}`, t]),
-    )
-  const tasks = bySlot(volumes)
-  // In a conversion, the volumes' tasks may be on the node already. They stop before their replacements start.
-  for (const task of view.tasksOfNode(node.id)) if (!tasks.has(`${task.serviceId}.${task.slot}`)) info.updateTask(task)
-  // A task whose volume is on the node, or moves there, needs its place even while it is not assigned to it.
-  for (const [id, task] of bySlot(view.list('volume').filter((v) => (v.move?.target ?? v.home) === node.id))) {
-    const wanted = view.tasksOfSlot(task.serviceId, task.slot).filter(isWanted)
-    if (!tasks.has(id) && wanted.length > 0 && wanted.every((t) => t.nodeId !== node.id)) assign(info, id, task)
-  }
-  for (const [id, task] of tasks) {
-    const filter = FILTERS.find((f) => f.name !== 'ready' && !f.fits(task, info))
-    if (filter)
-      return {
-        cause: cannotRun(task, filter.compare(task, info)),
-        remedy: 'change the service first, or use --force',
-      }
-    assign(info, id, task)
-  }
-  return null
+  const tasks = volumes.flatMap((volume) => requiredTasks(view, index, volumeName(volume), change))
+  const unfit = NodeCapacity.of(view, node, change).firstUnfit(tasks)
+  return unfit && { cause: cannotRun(unfit.task, unfit.reason), remedy: 'change the service first, or use --force' }
 }
 
 /** Why an affinity label would keep one of the volume's tasks off the node, with the tasks that it has now; null if none would. */
@@ -80,16 +62,12 @@ export function affinityObstacle(
   const info = new NodeInfo(node, new ServiceCounts(new PlacementPolicies(() => view)))
   for (const task of view.tasksOfNode(node.id)) info.updateTask(task)
   const tasks = requiredTasks(view, index, name, change)
-  for (const task of tasks) assign(info, `${task.serviceId}.${task.slot}`, task)
+  for (const task of tasks) info.updateTask(assignedTo(node, task))
   for (const task of tasks) {
     const filter = info.policyOf(task)?.filters.find((f) => !f.fits(task, info))
     if (filter) return cannotRun(task, `${filter.requested(task)}: ${filter.compare(task, info)}`)
   }
   return null
-}
-
-function assign(info: NodeInfo, id: string, task: Task): void {
-  info.updateTask({ ...task, id, nodeId: info.node.id, status: TaskStatus.create({ state: TaskState.TASK_ASSIGNED }) })
 }
 
 const cannotRun = (task: Task, reason: string): string =>

@@ -108,8 +108,8 @@ export function registerGroup(tx: Transaction, found: NodeCopy, newId: () => str
 
 /** Returns a group without a home, with the stack and the trusted labels of a reported copy. */
 export function groupFromCopy(index: VolumeIndex, { node, copy }: NodeCopy, id: string): Volume {
-  const mount = [...index.allServices.values()].flat().find(({ use }) => use.group === copy.name)
-  const stack = copy.stack || (mount && stackOf(mount.service.spec))
+  const [service] = index.servicesRequesting(copy.name)
+  const stack = copy.stack || (service && stackOf(service.spec))
   const labels = { ...index.copyLabels(copy.name, node), ...(stack && { [STACK_LABEL]: stack }) }
   return asGroup(newVolume(id, copy.name, labels))
 }

@@ -1,7 +1,6 @@
 import { CopyState, type Node, type Service, type Task, type Volume, type VolumeCopy } from '#proto'
 import { runAtOnce, type Steps } from '../../common/index.js'
 import {
-  desiredReplicas,
   equal,
   hasFeature,
   holdsNode,
@@ -14,8 +13,8 @@ import {
 } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
 import { backupLabels, HOME_LABEL, isBackupLabel, VOLUME_HOMES, type VolumeUse } from './contract.js'
-import { memberNames, volumeName } from './lookup.js'
-import { homeUses, mountsNamedVolume, sampleTask, volumeUses } from './uses.js'
+import { memberNames, volumeName, volumeObject } from './lookup.js'
+import { homeUses, mountsNamedVolume, sampleTasksByVolume, volumeUses } from './uses.js'
 
 /** A copy of a volume, and the node that reports it. */
 export interface NodeCopy {
@@ -38,19 +37,40 @@ export interface TaskUse {
   readonly isPerNode: boolean
 }
 
-/** For per-slot volumes, at most this many slots of a service are looked at. */
-const SLOTS_MAX = 10_000
+/** The copies that nodes report. */
+interface CopyTables {
+  readonly byName: ReadonlyMap<string, readonly NodeCopy[]>
+  /** The copies of groups, by the name of each member. */
+  readonly byMember: ReadonlyMap<string, readonly NodeCopy[]>
+}
 
-/** Looks up copies, services and tasks by volume name in one view of the store. Each table is built on first use. */
+/** The copy tables for each list of nodes. The store returns the same list until a node changes. */
+const copyTables = new WeakMap<readonly Node[], CopyTables>()
+
+type View = Pick<
+  ReadView,
+  | 'byName'
+  | 'cluster'
+  | 'get'
+  | 'list'
+  | 'tasksOfService'
+  | 'servicesUsingVolumes'
+  | 'tasksUsingVolumes'
+  | 'volumesInGroup'
+>
+
+/**
+ * Looks up copies, services and tasks by volume name in one view of the store. It uses the store's indexes, so only
+ * `allServices` and `allTasks` read the whole cluster. It keeps its results: after a write, create another.
+ */
 export class VolumeIndex {
-  #copies: Map<string, NodeCopy[]> | null = null
-  /** The copies of groups, by the name of each member. Loaded with `#copies`. */
-  #groupCopies = new Map<string, NodeCopy[]>()
-  #services: Map<string, ServiceUse[]> | null = null
-  #tasks: Map<string, TaskUse[]> | null = null
+  #allServices: Map<string, ServiceUse[]> | null = null
+  #allTasks: Map<string, TaskUse[]> | null = null
+  readonly #services = new Map<string, readonly ServiceUse[]>()
+  readonly #tasks = new Map<string, readonly TaskUse[]>()
   readonly #nodesOfTasks = new Map<string, Set<string>>()
 
-  constructor(readonly view: Pick<ReadView, 'byName' | 'cluster' | 'get' | 'list' | 'tasksOfService'>) {}
+  constructor(readonly view: View) {}
 
   /** Builds the tables that grow with the cluster, for a caller that must not block the event loop. */
   *load(): Steps {
@@ -60,21 +80,22 @@ export class VolumeIndex {
 
   /** All copies by volume name, including those on nodes that are down, as these last reported them. */
   get allCopies(): ReadonlyMap<string, readonly NodeCopy[]> {
-    return this.#copies ?? runAtOnce(this.#loadCopies())
+    return runAtOnce(this.#loadCopies()).byName
   }
 
-  *#loadCopies(): Steps<ReadonlyMap<string, readonly NodeCopy[]>> {
-    const copies = new Map<string, NodeCopy[]>()
-    const groupCopies = new Map<string, NodeCopy[]>()
-    for (const node of this.view.list('node'))
+  *#loadCopies(): Steps<CopyTables> {
+    const nodes = this.view.list('node')
+    const known = copyTables.get(nodes)
+    if (known) return known
+    const tables = { byName: new Map<string, NodeCopy[]>(), byMember: new Map<string, NodeCopy[]>() }
+    for (const node of nodes)
       for (const copy of node.description?.volumes ?? []) {
-        add(copies, copy.name, { node, copy })
-        for (const member of copy.members) add(groupCopies, member, { node, copy })
+        add(tables.byName, copy.name, { node, copy })
+        for (const member of copy.members) add(tables.byMember, member, { node, copy })
         yield
       }
-    this.#copies = copies
-    this.#groupCopies = groupCopies
-    return copies
+    copyTables.set(nodes, tables)
+    return tables
   }
 
   copies(name: string, state: CopyState = CopyState.COPY_ACTIVE): readonly NodeCopy[] {
@@ -88,8 +109,8 @@ export class VolumeIndex {
 
   /** The copies in any state that have files of the volume: its own, and those of groups with it as a member. */
   copiesContaining(name: string): readonly NodeCopy[] {
-    const own = this.allCopies.get(name) ?? []
-    return [...own, ...(this.#groupCopies.get(name) ?? [])].filter(({ copy }) => !copy.isExternal)
+    const { byName, byMember } = runAtOnce(this.#loadCopies())
+    return [...(byName.get(name) ?? []), ...(byMember.get(name) ?? [])].filter(({ copy }) => !copy.isExternal)
   }
 
   /**
@@ -128,7 +149,7 @@ export class VolumeIndex {
    */
   isExternal(name: string, isHomeRequested = false): boolean {
     const external = this.externalNodes(name)
-    if (external.length === 0 || this.view.list('volume').some((volume) => volumeName(volume) === name)) return false
+    if (external.length === 0 || volumeObject(this.view, name) !== null) return false
     const used = this.#taskNodes(name)
     if (used.size > 0) return external.some((node) => used.has(node.id))
     return !isHomeRequested && this.localCopies(name).length === 0
@@ -185,7 +206,36 @@ export class VolumeIndex {
 
   /** For a group, each service that mounts a member is listed once. */
   services(name: string): readonly ServiceUse[] {
-    return this.allServices.get(name) ?? []
+    let users = this.#services.get(name)
+    if (users !== undefined) return users
+    const names = this.#withMembers(name)
+    users = this.view
+      .servicesUsingVolumes(names)
+      .flatMap((service) => this.#usesOfService(service, names))
+      .filter(({ use }) => use.name === name)
+    this.#services.set(name, users)
+    return users
+  }
+
+  /** The service's uses of volumes and groups, by slot. With `names`, only in the slots that mount one of those. */
+  #usesOfService(service: Service, names?: readonly string[]): ServiceUse[] {
+    const samples = sampleTasksByVolume(service)
+    const tasks = new Set((names ?? [...samples.keys()]).flatMap((name) => samples.get(name) ?? []))
+    return [...tasks]
+      .sort((a, b) => a.slot - b.slot)
+      .flatMap((task) => this.#uses(task).map((use) => ({ service, task, use })))
+      .filter(({ task, use }) => task.slot <= 1 || use.isPerSlot)
+  }
+
+  /** The services whose labels ask for the group, which need not exist yet. */
+  servicesRequesting(group: string): Service[] {
+    return this.view
+      .servicesUsingVolumes([group])
+      .filter((service) => this.#usesOfService(service, [group]).some(({ use }) => use.group === group))
+  }
+
+  #withMembers(name: string): string[] {
+    return [name, ...this.view.volumesInGroup(name).map(volumeName)]
   }
 
   /** The mounts of a group's members, each with its own labels. */
@@ -194,22 +244,12 @@ export class VolumeIndex {
   }
 
   get allServices(): ReadonlyMap<string, readonly ServiceUse[]> {
-    if (this.#services === null) {
-      this.#services = new Map()
-      for (const service of this.view.list('service')) {
-        if (service.pendingDelete || !mountsNamedVolume(service.spec)) continue
-        const { replicated, replicatedJob } = service.spec?.mode ?? {}
-        const isPerSlot = volumeUses(sampleTask(service)).some((use) => use.isPerSlot)
-        // The slots of a job count from 0.
-        const slots = replicated ? desiredReplicas(service) : (replicatedJob?.totalCompletions ?? 1) - 1
-        for (let slot = 1; slot <= (isPerSlot ? Math.min(SLOTS_MAX, Math.max(1, slots)) : 1); slot++) {
-          const task = sampleTask(service, slot)
-          for (const use of this.#uses(task))
-            if (slot === 1 || use.isPerSlot) add(this.#services, use.name, { service, task, use })
-        }
-      }
+    if (this.#allServices === null) {
+      this.#allServices = new Map()
+      for (const service of this.view.list('service'))
+        for (const user of this.#usesOfService(service)) add(this.#allServices, user.use.name, user)
     }
-    return this.#services
+    return this.#allServices
   }
 
   /** A member counts under its own name and under that of its group. */
@@ -219,25 +259,37 @@ export class VolumeIndex {
 
   /** The tasks that may have a container, by volume name. */
   get allTasks(): ReadonlyMap<string, readonly TaskUse[]> {
-    return this.#tasks ?? runAtOnce(this.#loadTasks())
+    return this.#allTasks ?? runAtOnce(this.#loadTasks())
   }
 
   *#loadTasks(): Steps<ReadonlyMap<string, readonly TaskUse[]>> {
     const tasks = new Map<string, TaskUse[]>()
     for (const service of this.view.list('service')) {
-      if (![service.spec, service.previousSpec, service.stableSpec].some(mountsNamedVolume)) continue
+      if (!hasSpecWithVolume(service)) continue
       for (const task of this.view.tasksOfService(service.id)) {
-        for (const use of holdsNode(task) ? this.#uses(task) : [])
-          add(tasks, use.name, { task, use, isPerNode: isPerNode(service, use) })
+        for (const user of this.#usesOfTask(task)) add(tasks, user.use.name, user)
         yield
       }
     }
-    this.#tasks = tasks
+    this.#allTasks = tasks
     return tasks
   }
 
   tasks(name: string): readonly TaskUse[] {
-    return this.allTasks.get(name) ?? []
+    let users = this.#tasks.get(name)
+    if (users !== undefined) return users
+    users = this.view
+      .tasksUsingVolumes(this.#withMembers(name))
+      .flatMap((task) => this.#usesOfTask(task))
+      .filter(({ use }) => use.name === name)
+    this.#tasks.set(name, users)
+    return users
+  }
+
+  #usesOfTask(task: Task): TaskUse[] {
+    const service = holdsNode(task) ? this.view.get('service', task.serviceId) : null
+    if (service === null || !hasSpecWithVolume(service)) return []
+    return this.#uses(task).map((use) => ({ task, use, isPerNode: isPerNode(service, use) }))
   }
 
   /** The tasks that use this volume's data, or an outdated copy in its place. Unlike `tasks`, it includes one-off tasks. */
@@ -263,6 +315,9 @@ export class VolumeIndex {
     return [...new Set(ids)]
   }
 }
+
+const hasSpecWithVolume = ({ spec, previousSpec, stableSpec }: Service): boolean =>
+  [spec, previousSpec, stableSpec].some(mountsNamedVolume)
 
 /** A global service has a volume on each node, unless the label says otherwise. */
 export const isPerNode = (service: Service | null, use: VolumeUse): boolean =>

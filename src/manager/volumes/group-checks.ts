@@ -40,15 +40,18 @@ const usesOf = (service: Service | null): readonly VolumeUse[] => (service ? vol
  */
 export function checkGroups(view: ReadView, { next, old, otherServices, deployment }: ServiceChange): void {
   const isComplete = deployment?.isNewFile ?? false
-  const others = deployment && !isComplete ? (): Service[] => [] : otherServices
+  const otherMounts = (volumes: readonly string[]): Mounter[] =>
+    deployment && !isComplete
+      ? []
+      : otherServices(volumes).flatMap((service) => usesOf(service).map((use) => ({ service, use })))
   checkMounts(view, next)
   const own = usesOf(next).filter((use) => use.group)
   for (const group of new Set(own.map((use) => use.group!))) {
     const mine = own.flatMap((use) => (use.group === group ? [{ service: next, use }] : []))
     const isNew = mine.some(({ use }) => !usesOf(old).some((u) => u.name === use.name && u.group === group))
-    const theirs = others().flatMap((service) => usesOf(service).map((use) => ({ service, use })))
-    const members = [...mine, ...theirs.filter(({ use }) => use.group === group)]
+    const members = [...mine, ...otherMounts([group]).filter(({ use }) => use.group === group)]
     const names = new Set(members.map(({ use }) => use.name))
+    const theirs = otherMounts([...names])
     const nameConflict = groupNameConflict(new VolumeIndex(view), group, stackOf(next.spec))
     if (nameConflict) throw badSpec(`label ${GROUP_LABEL}: ${nameConflict}: choose another name for the group`)
     const rival =

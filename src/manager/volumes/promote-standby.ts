@@ -32,7 +32,7 @@ export function promoteStandby(
   { maxLossMs, isAutomatic }: Pick<VolumeFailover, 'maxLossMs' | 'isAutomatic'>,
 ): Volume {
   const node = requireStandby(tx, volume)
-  for (const other of tx.list('volume'))
+  for (const other of volume.move ? tx.list('volume') : [])
     if (other.move && other.move.id === volume.move?.id)
       saveVolume(tx, withMoveEnded(other, `volume ${volumeName(volume)} has failed over`, millis(tx.now)))
   const lastFailover = VolumeFailover.create({

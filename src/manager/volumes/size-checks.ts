@@ -69,7 +69,11 @@ export function checkSizeLabels(
     const found = dataCopy(view, index, name)
     const size = found?.copy.size
     // Only the home knows how much data the remaining members have. It checks that before the move stops a task.
-    if (size && sizeBytes < size.sizeBytes && !losesMember(view, name, [service, ...otherServices()]))
+    if (
+      size &&
+      sizeBytes < size.sizeBytes &&
+      !losesMember(view, name, (members) => [service, ...otherServices(members)])
+    )
       requireSizeForData(name, { sizeBytes, dataBytes: size.usedBytes })
     const nodes = matchingNodes(service, view.list('node')).filter((node) => node.description)
     if (nodes[0] && nodes.every((node) => sizeObstacle(node, sizeBytes))) requireSizeSupport(nodes[0], sizeBytes)
@@ -93,8 +97,13 @@ export function checkSizeLabels(
   }
 }
 
-/** Whether a mount of these services takes a member out of the named group. That conversion also changes the group's size. */
-function losesMember(view: ReadView, group: string, services: readonly Service[] = view.list('service')): boolean {
+/** Whether a service's mount takes a member out of the named group. That conversion also changes the group's size. */
+function losesMember(
+  view: ReadView,
+  group: string,
+  servicesUsing = (members: readonly string[]): readonly Service[] => view.servicesUsingVolumes(members),
+): boolean {
+  const services = servicesUsing(view.volumesInGroup(group).map(volumeName))
   const isLeaving = (use: VolumeUse): boolean =>
     use.group !== null && use.group !== group && groupOf(volumeObject(view, use.name)) === group
   return services.some((service) => checkedTasks(service).some((task) => volumeUses(task).some(isLeaving)))
