@@ -1,11 +1,12 @@
-// npm run screenshots: deploys a stack on a lab, and saves pictures of its dashboard for the README and the manual.
+// npm run screenshots: deploys a stack on a lab, switches off the database's host, and saves pictures of the dashboard for the docs.
 // With a directory as its argument, it saves every view there instead.
+import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { type LabHost, SHOAL } from '../../src/lab/index.js'
-import { call, type Lab, lab, ok, running, swarm, until, webImage } from '../integration/support.js'
+import { call, clock, type Lab, lab, ok, running, swarm, until, webImage } from '../integration/support.js'
 import { run } from '../support/run.js'
-import { BrowserTab, NARROW } from './browser-tab.js'
+import { BrowserTab, NARROW, WIDE } from './browser-tab.js'
 import { launchChromium } from './chromium.js'
 import { spawnDashboard } from './dashboard-process.js'
 
@@ -14,6 +15,10 @@ const DIR = allViewsDir ?? 'docs/images'
 /** The charts get this many samples, which takes 15 s each. */
 const SAMPLES = 10
 const WAIT_SECONDS = 300
+/** The time for the lost host's other tasks to start elsewhere. The failover takes a minute. */
+const RESCHEDULE_MS = 20_000
+const POLL_MS = 3000
+const NO_ACTION_NEEDED = 'No action needed yet'
 
 const shell = (script: string): string[] => ['sh', '-c', script.replaceAll('$', '$$$$')]
 
@@ -37,27 +42,44 @@ function stackFile(registry: string): object {
       ),
       api: service('api', { replicas: 4 }),
       cache: service('cache', { mode: 'global' }),
-      db: service('db', { placement: onManager }, { volumes: ['data:/var/www'] }),
+      db: service('db', { placement: { constraints: ['node.labels.disk==ssd'] } }, { volumes: ['data:/var/www'] }),
       client: service('client', { placement: onManager }, { command: shell(requests) }),
-      mailer: service(
-        'mailer',
-        { restart_policy: { delay: '20s' } },
-        { command: shell('echo "reading settings"; echo "fatal: SMTP_HOST is not set" >&2; exit 1') },
-      ),
     },
-    volumes: { data: { labels: { 'shoal.backup': '0 3 * * *' } } },
+    volumes: {
+      data: {
+        labels: {
+          'shoal.backup': '0 3 * * *',
+          'shoal.size': '256M',
+          'shoal.standby': '10s',
+          'shoal.failover.max-loss': '2m',
+        },
+      },
+    },
   }
 }
 
-async function shoal(host: LabHost, args: readonly string[], input?: string): Promise<void> {
-  const { status, stderr } = await run(SHOAL, ['-H', `unix://${host.socket}`, ...args], { input, timeout: 120_000 })
+async function shoal(host: LabHost, args: readonly string[], input?: string): Promise<string> {
+  const { status, stdout, stderr } = await run(SHOAL, ['-H', `unix://${host.socket}`, ...args], {
+    input,
+    timeout: 120_000,
+  })
   if (status !== 0) throw new Error(`shoal ${args.join(' ')}: ${stderr}`)
+  return stdout.trim()
+}
+
+/** Waits until the database's volume would fail over automatically, and returns its home. */
+function protectedHome(m1: LabHost): Promise<string> {
+  return until('the volume is protected', WAIT_SECONDS, async () => {
+    await clock.sleep(POLL_MS)
+    const row = await shoal(m1, ['volume', 'ls', '--cluster', '--format', '{{.Home}} {{.Protection}}'])
+    return /^(\w+) protected$/m.exec(row)?.[1]
+  })
 }
 
 async function deploy(cluster: Lab, m1: LabHost): Promise<void> {
   const { registry, dir } = cluster.plan
   const image = await webImage(cluster, m1)
-  for (const name of ['web:1.4', 'web:1.5', 'api:1.4', 'cache:1.4', 'db:1.4', 'client:1.4', 'mailer:1.4']) {
+  for (const name of ['web:1.4', 'web:1.5', 'api:1.4', 'cache:1.4', 'db:1.4', 'client:1.4']) {
     await ok(m1, 'tag', image, `${registry}/shop/${name}`)
     await ok(m1, 'push', `${registry}/shop/${name}`)
   }
@@ -65,10 +87,13 @@ async function deploy(cluster: Lab, m1: LabHost): Promise<void> {
   mkdirSync(join(dir, 'backups'))
   await shoal(m1, ['backup', 'target', 'add', 'main', join(dir, 'backups')])
   await shoal(m1, ['gateway', 'enable'])
+  // The volume's home is to be a worker. m3 gets the label later, for the standby after the failover.
+  for (const node of ['w1', 'w2']) await shoal(m1, ['node', 'update', '--label-add', 'disk=ssd', node])
   const file = JSON.stringify(stackFile(registry))
   await shoal(m1, ['stack', 'deploy', '--detach', '-c', '-', 'shop'], file)
   await running(m1, 'shop_web', 5, WAIT_SECONDS)
   await running(m1, 'shop_db', 1, WAIT_SECONDS)
+  await shoal(m1, ['node', 'update', '--label-add', 'disk=ssd', 'm3'])
   await shoal(m1, ['backup', 'run', 'shop_data'])
 }
 
@@ -79,16 +104,25 @@ async function capture(cluster: Lab, m1: LabHost, tab: BrowserTab): Promise<void
     await page.screenshot({ path: join(DIR, `dashboard-${name}.png`) })
     console.log(join(DIR, `dashboard-${name}.png`))
   }
-  await cluster.kill(cluster.host('w2'))
+  await cluster.kill(cluster.host(await protectedHome(m1)))
+  await tab.show('', `.problems :text("${NO_ACTION_NEEDED}")`)
+  await clock.sleep(RESCHEDULE_MS)
+  await save('overview')
+  const status = await run(SHOAL, ['-H', `unix://${m1.socket}`, 'status'])
+  assert.ok(status.stdout.includes(NO_ACTION_NEEDED), 'shoal status and the dashboard give the same advice')
+  await page.setViewportSize(NARROW)
+  await save('phone')
+  await page.setViewportSize(WIDE)
+
+  await running(m1, 'shop_db', 1, WAIT_SECONDS)
   await until('the charts have enough samples', WAIT_SECONDS, async () => {
     const { ID } = await call<{ ID: string }>(m1.socket, 'GET', '/services/shop_web')
     return (
       (await call<{ Samples: unknown[] }>(m1.socket, 'GET', `/shoal/usage?service=${ID}`)).Samples.length >= SAMPLES
     )
   })
-  await page.locator('[data-problem-kind="node_down"]').waitFor()
-  await tab.show('', '.problems :text("View log")')
-  await save('overview')
+  await tab.show('timeline', '.timeline')
+  await save('timeline')
 
   await shoal(m1, ['service', 'update', '--detach', '--image', `${cluster.plan.registry}/shop/web:1.5`, 'shop_web'])
   await page.emulateMedia({ colorScheme: 'dark' })
@@ -97,16 +131,13 @@ async function capture(cluster: Lab, m1: LabHost, tab: BrowserTab): Promise<void
 
   await page.emulateMedia({ colorScheme: 'light' })
   if (allViewsDir) await saveOthers(tab, save)
-  await page.setViewportSize(NARROW)
-  await tab.show('', '.columns')
-  await save('phone')
 }
 
 async function saveOthers(tab: BrowserTab, save: (name: string) => Promise<void>): Promise<void> {
   await tab.show('services/shop_web/logs', '.line')
   await save('logs')
   const others = ['services', 'stacks/shop', 'services/shop_web/explain', 'nodes', 'nodes/m1', 'domains', 'volumes']
-  for (const path of [...others, 'domains/shop.test', 'backups', 'timeline', 'events', 'lab']) {
+  for (const path of [...others, 'domains/shop.test', 'backups', 'what-if', 'events', 'lab']) {
     await tab.show(path, 'h1')
     if (path.endsWith('explain')) {
       await tab.button('Compare nodes').first().click()
