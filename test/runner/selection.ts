@@ -51,7 +51,6 @@ const NOT_PURE_CODE = [
 ]
 /** Files that reach a child process, the native addon or build/ in a way that those patterns do not show. */
 const NOT_PURE = [
-  'cli/dial',
   'common/small-files',
   'compose/docker-compose-version',
   'daemon/boundaries',

@@ -1,11 +1,12 @@
 // Runs sh scripts through a host's login shell, and explains the failures of ssh.
 import { once } from 'node:events'
 import { PassThrough, type Readable, type Writable } from 'node:stream'
+import { shellWord } from '../../common/shell-word.js'
 import { LoginOutputFilter } from '../login-output.js'
 import { optionFlags } from '../ssh-address.js'
 import type { SshClient } from '../ssh-client.js'
 import { SshExitError } from '../ssh-control-master.js'
-import { lastLines, quoted, shellCommand } from './ssh.js'
+import { lastLines, shellCommand } from './ssh.js'
 
 /** A script that runs on another host. */
 export interface RemoteScript {
@@ -89,5 +90,3 @@ function typedArguments({ address: { user, host, port }, options }: SshClient): 
   const words = [...optionFlags(options), ...(port ? ['-p', port] : []), user ? `${user}@${host}` : host]
   return words.map(shellWord).join(' ')
 }
-
-const shellWord = (word: string): string => (/^[\w@:=./-]+$/.test(word) ? word : quoted(word))
