@@ -1,5 +1,6 @@
 import type { ServiceJson } from '../../common/api/service.js'
-import { type PlatformJson, pinImage, scaleSpec, tagged, updatedPlatforms } from '../../common/api/service-updates.js'
+import { type PlacedSpec, servicePlatforms } from '../../common/api/service-platforms.js'
+import { type PlatformJson, pinImage, scaleSpec, tagged } from '../../common/api/service-updates.js'
 import type { TaskJson } from '../../common/api/task.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { isEquivalent } from '../../common/rules/spec-normal-form.js'
@@ -81,6 +82,13 @@ async function pinned(
   return resolved
 }
 
+/** Writes the platforms of a pinned image into the specification. */
+async function setPlatforms(api: Api, spec: object, image: Parameters<typeof servicePlatforms>[2]): Promise<void> {
+  const Platforms = await servicePlatforms(api, spec as PlacedSpec, image)
+  const { TaskTemplate } = spec as { TaskTemplate: { Placement?: object } }
+  if (Platforms) TaskTemplate.Placement = { ...TaskTemplate.Placement, Platforms }
+}
+
 export function registerService(parent: Command, cli: Cli): void {
   listFlags(parent.command('ls').alias('list').description('List services')).action(async (f: ListFlags) => {
     const found = await (await cli.api()).get<ServiceJson[]>('/services', { status: true, filters: filters(f.filter) })
@@ -117,10 +125,7 @@ export function registerService(parent: Command, cli: Cli): void {
       const resolved =
         f.resolveImage === false ? { image: tagged(image), platforms: [] } : await pinned(api, cli, image, auth)
       ;(spec.TaskTemplate as { ContainerSpec: { Image: string } }).ContainerSpec.Image = resolved.image
-      if (resolved.platforms.length > 0) {
-        const template = spec.TaskTemplate as { Placement?: object }
-        template.Placement = { ...template.Placement, Platforms: resolved.platforms }
-      }
+      if (f.resolveImage !== false) await setPlatforms(api, spec, { ...resolved, headers: auth })
       await checkDomains(api, f)
       const created = await api.post<{ ID: string; Warnings: string[] | null }>('/services/create', {
         body: spec,
@@ -149,11 +154,8 @@ export function registerService(parent: Command, cli: Cli): void {
         const image = resolved?.image ?? f.image
         if (f.force && !f.image) cli.err(await newerImageWarning(api, { image: wanted, updatedAt: s.UpdatedAt }))
         const body = updateSpec(s.Spec, { ...(await resolveRemoved(api, f)), image })
-        const Platforms = resolved && (await updatedPlatforms(api, s.Spec, resolved))
-        if (Platforms) {
-          const template = body.TaskTemplate as { Placement?: object }
-          template.Placement = { ...template.Placement, Platforms }
-        }
+        const oldImage = s.Spec.TaskTemplate.ContainerSpec?.Image
+        if (resolved) await setPlatforms(api, body, { ...resolved, oldImage, headers: auth })
         warnOfConcurrency(cli, body, f)
         for (const text of unmatchedPorts(s.Spec, f))
           cli.err(`WARNING: --publish-rm ${text} matches no port: give the container's port, or published=PORT\n`)

@@ -1,6 +1,6 @@
 // What a deploy says about the architectures of an image that it has built.
 import type { NodeJson } from '../../common/api/node.js'
-import { hasArchitecture } from '../../common/api/service-updates.js'
+import { hasArchitecture } from '../../common/api/service-platforms.js'
 import { normalArch } from '../../common/architecture.js'
 import { printable } from '../../common/printable.js'
 import { imageOf, type Project } from '../../compose/index.js'

@@ -1,10 +1,5 @@
-import {
-  hasArchitecture,
-  type ImageDigest,
-  imageDigest,
-  imagePlatforms,
-  type PlatformJson,
-} from '../../common/api/service-updates.js'
+import { hasArchitecture, imagePlatforms, runsNatively } from '../../common/api/service-platforms.js'
+import { type ImageDigest, imageDigest, type PlatformJson } from '../../common/api/service-updates.js'
 import { serviceImageName as plain } from '../../common/rules/spec-normal-form.js'
 import { foreignImageMessage } from '../../common/rules/stack-image.js'
 import { LABEL, type Project } from '../../compose/index.js'
@@ -24,9 +19,9 @@ const SSH_LOOKUPS_MAX = 4
 export class ImageResolver {
   readonly #digests = new Map<string, ImageDigest | null>()
   /** The platforms of the images whose digests are not resolved: those that name one, and those of init containers. */
-  readonly #platforms = new Map<string, PlatformJson[]>()
-  /** The images of each service's init containers, by the service's name. */
-  readonly #initImages = new Map<string, string[]>()
+  readonly #imagePlatforms = new Map<string, Promise<PlatformJson[]>>()
+  /** The same for the images of each service, by its name. An image that runs natively on none of its nodes has none. */
+  readonly #servicePlatforms = new Map<string, { readonly own?: PlatformJson[]; readonly init: PlatformJson[][] }>()
   /** Why names could not be resolved. */
   readonly #errors = new Map<string, string>()
   /** The names of the images that belong to another stack. A registry's refusal has the same status. */
@@ -53,7 +48,11 @@ export class ImageResolver {
       return this.resolve === 'always' || (this.resolve === 'changed' && !isSame)
     })
     const images = [...new Set(wanted.map(([, s]) => s.image!))].filter((image) => !this.#digests.has(image))
-    const lookups = [...images.map((image) => () => this.resolveDigest(image)), ...this.#platformLookups(p, old)]
+    const keys = this.resolve === 'never' ? [] : Object.keys(p.services)
+    const lookups = [
+      ...images.map((image) => () => this.resolveDigest(image)),
+      ...keys.map((key) => () => this.#resolvePlatforms(p, key, old)),
+    ]
     const resolveRest = async (): Promise<void> => {
       for (let lookUp = lookups.shift(); lookUp; lookUp = lookups.shift()) await lookUp()
     }
@@ -61,29 +60,39 @@ export class ImageResolver {
     await Promise.all(Array.from({ length }, resolveRest))
   }
 
-  /** Returns the lookups that fill `#platforms`. A service whose digest stays the same keeps its platforms. */
-  #platformLookups(p: Project, old: readonly Service[]): (() => Promise<void>)[] {
-    if (this.resolve === 'never') return []
-    const images = Object.entries(p.services).flatMap(([key, { image = '', composeOptions }]) => {
-      const name = swarmServiceName(p, key)
-      const initImages = (composeOptions?.PreStart ?? []).flatMap((hook) => hook.Image || [])
-      this.#initImages.set(name, initImages)
-      const isSame = old.some(({ Spec }) => Spec.Name === name && Spec.Labels?.[STACK.image] === image)
-      return image.includes('@') && !isSame ? [image, ...initImages] : initImages
-    })
-    return [...new Set(images)]
-      .filter((image) => !this.#platforms.has(image))
-      .map((image) => async () => {
-        const headers = this.sendsLogin ? registryAuthHeader(image) : {}
-        this.#platforms.set(image, await imagePlatforms(this.api, plain(image), headers))
-      })
+  /** Fills in the service's entry of `#servicePlatforms`. A digest that is deployed already is not looked up again. */
+  async #resolvePlatforms(p: Project, key: string, old: readonly Service[]): Promise<void> {
+    const { image = '', composeOptions, deploy } = p.services[key]!
+    const name = swarmServiceName(p, key)
+    const placement = { stack: p.name, constraints: deploy?.placement?.constraints ?? [] }
+    const ifNative = async (platforms: PlatformJson[]): Promise<PlatformJson[]> =>
+      (await runsNatively(this.api, platforms, placement)) ? platforms : []
+    const init: PlatformJson[][] = []
+    for (const { Image } of composeOptions?.PreStart ?? [])
+      if (Image) init.push(await ifNative(await this.#lookUpPlatforms(Image)))
+    this.#servicePlatforms.set(name, { init })
+    if (!image.includes('@')) return
+    const same = old.find(({ Spec }) => Spec.Name === name && Spec.Labels?.[STACK.image] === image)
+    const stored = (same?.Spec.TaskTemplate.Placement?.Platforms ?? []) as PlatformJson[]
+    const hasSameNodes = String(same?.Spec.TaskTemplate.Placement?.Constraints ?? '') === placement.constraints.join()
+    if (same && hasSameNodes) return
+    const own = await ifNative(stored.length > 0 ? stored : await this.#lookUpPlatforms(image))
+    this.#servicePlatforms.set(name, { own, init })
   }
 
-  /** Narrows a service's platforms to those on which its init containers run too. */
-  #commonPlatforms(service: string, own: PlatformJson[] | undefined): PlatformJson[] | undefined {
-    let platforms = own
-    for (const image of this.#initImages.get(service) ?? []) {
-      const ofInit = this.#platforms.get(image) ?? []
+  #lookUpPlatforms(image: string): Promise<PlatformJson[]> {
+    const lookup =
+      this.#imagePlatforms.get(image) ??
+      imagePlatforms(this.api, plain(image), this.sendsLogin ? registryAuthHeader(image) : {})
+    this.#imagePlatforms.set(image, lookup)
+    return lookup
+  }
+
+  /** Returns the platforms on which both a service's image and its init containers run. */
+  #commonPlatforms(service: string, resolved: PlatformJson[] | undefined): PlatformJson[] | undefined {
+    const found = this.#servicePlatforms.get(service)
+    let platforms = found?.own ?? resolved
+    for (const ofInit of found?.init ?? []) {
       const common = platforms?.length ? platforms.filter((p) => hasArchitecture(ofInit, p.Architecture)) : ofInit
       // An empty list would allow all nodes.
       if (common.some(({ OS }) => OS === 'linux')) platforms = common
@@ -197,7 +206,7 @@ export class ImageResolver {
       this.warn(
         `failed to resolve the digest of ${plain(image)}: each node pulls it by name, and may get a different version${error ? ` (${error})` : ''}`,
       )
-    return withImage(plain(image), this.#platforms.get(image))
+    return withImage(plain(image), undefined)
   }
 }
 

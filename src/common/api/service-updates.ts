@@ -1,10 +1,7 @@
 // Changes of a service's specification that the commands and the dashboard both make.
 
-import { normalArch } from '../architecture.js'
 import { Exit } from '../exit.js'
 import type { CallOptions, EngineClient } from './engine-client.js'
-import type { NodeJson } from './node.js'
-import type { ServiceSpecJson } from './service-spec.js'
 
 /** Adds the tag `latest` to a reference without a tag or digest. */
 export const tagged = (image: string): string =>
@@ -64,7 +61,7 @@ export async function pinImage(
   image: string,
   headers?: CallOptions['headers'],
 ): Promise<{ image: string; platforms: PlatformJson[]; warning?: string }> {
-  if (image.includes('@')) return { image, platforms: await imagePlatforms(engine, image, headers) }
+  if (image.includes('@')) return { image, platforms: [] }
   const name = tagged(image)
   try {
     const { digest, platforms, unconfirmed, ...found } = await imageDigest(engine, name, headers)
@@ -77,39 +74,6 @@ export async function pinImage(
     const warning = `image ${name} could not be accessed on a registry to record\nits digest. Each node will access ${name} independently,\npossibly leading to different nodes running different\nversions of the image.`
     return { image: name, platforms: [], warning }
   }
-}
-
-/** Whether one of the platforms has the architecture. */
-export const hasArchitecture = (platforms: readonly PlatformJson[], architecture: string): boolean =>
-  platforms.some(({ Architecture }) => normalArch(Architecture) === normalArch(architecture))
-
-/** Looks up the platforms to which an image restricts its tasks. Empty if the lookup fails, or if no node has any of them. */
-export async function imagePlatforms(
-  engine: Pick<EngineClient, 'get'>,
-  image: string,
-  headers?: CallOptions['headers'],
-): Promise<PlatformJson[]> {
-  const found = await imageDigest(engine, image, headers).catch(() => null)
-  return found && (await runsNatively(engine, found.platforms)) ? found.platforms : []
-}
-
-/** Whether a node has one of the platforms. Otherwise the service may rely on an emulator, which a restriction would rule out. */
-async function runsNatively(engine: Pick<EngineClient, 'get'>, platforms: readonly PlatformJson[]): Promise<boolean> {
-  if (platforms.length === 0) return false
-  // A deployer may not list nodes.
-  const nodes = await engine.get<NodeJson[]>('/nodes').catch(() => null)
-  if (!Array.isArray(nodes)) return true
-  return nodes.some((node) => hasArchitecture(platforms, node.Description?.Platform?.Architecture ?? ''))
-}
-
-/** Returns the platforms that a service gets in an update of its image; null if it keeps those that it has. */
-export async function updatedPlatforms(
-  engine: Pick<EngineClient, 'get'>,
-  { TaskTemplate }: ServiceSpecJson,
-  { image, platforms }: { readonly image: string; readonly platforms: PlatformJson[] },
-): Promise<PlatformJson[] | null> {
-  if (!TaskTemplate?.Placement?.Platforms?.length) return (await runsNatively(engine, platforms)) ? platforms : null
-  return platforms.length > 0 && image !== TaskTemplate.ContainerSpec?.Image ? platforms : null
 }
 
 /** Sets the number of replicas, or of a job's completions. */

@@ -4,8 +4,9 @@ import type { ClusterVolumeListJson } from '../../common/api/cluster-volume.js'
 import type { CallOptions, EngineClient } from '../../common/api/engine-client.js'
 import type { NodeJson } from '../../common/api/node.js'
 import type { ServiceJson } from '../../common/api/service.js'
+import { servicePlatforms } from '../../common/api/service-platforms.js'
 import type { ServiceSpecJson } from '../../common/api/service-spec.js'
-import { pinImage, scaleSpec, updatedPlatforms } from '../../common/api/service-updates.js'
+import { pinImage, scaleSpec } from '../../common/api/service-updates.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import type { Action, ActionResult } from '../protocol.js'
 import type { LabControl } from './contract.js'
@@ -83,7 +84,8 @@ async function updateImage(engine: EngineClient, action: ActionOf<'update-image'
     engine,
     action.serviceId,
     async (spec) => {
-      const Platforms = await updatedPlatforms(engine, spec, { image, platforms })
+      const oldImage = spec.TaskTemplate?.ContainerSpec?.Image
+      const Platforms = await servicePlatforms(engine, spec, { image, platforms, oldImage })
       const TaskTemplate = {
         ...spec.TaskTemplate,
         ContainerSpec: { ...spec.TaskTemplate?.ContainerSpec, Image: image },

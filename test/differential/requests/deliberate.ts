@@ -135,7 +135,7 @@ export const DELIBERATE: readonly Deliberate[] = [
   },
   {
     docker: "`service update --image` restricts the service to the image's platforms",
-    shoal: 'unless it had no restriction and no node has one of them',
+    shoal: 'unless it had no restriction and none of its nodes has one of them',
     matches: (d, line) => lastName(d) === 'platforms' && d.shoal === '' && line.startsWith('service update'),
   },
   {

@@ -55,6 +55,20 @@ scripted(
   },
 )
 
+scripted('platforms that are added or removed restart no task on a node that has one of them', async (t, shop) => {
+  await shop.createService('web', { replicas: 2 })
+  const ids = () =>
+    tasksOf(shop, 'web')
+      .map(({ id }) => id)
+      .sort()
+  const before = ids()
+  for (const image of [imageFor('amd64'), {}]) {
+    await updateService(shop.sim, 'web', () => serviceSpec('web', { replicas: 2, ...image }))
+    await shop.settle()
+    t.deepEqual(ids(), before)
+  }
+})
+
 scripted('the standby and the failover are on a node that can run the image', async (t, shop) => {
   await mixArchitectures(shop)
   await shop.start('db', { ...STANDBY, 'shoal.failover.max-loss': '10m' }, imageFor('arm64'))
