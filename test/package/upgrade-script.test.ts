@@ -358,6 +358,19 @@ test("an installation over SSH waits for dpkg's lock, and keeps an existing daem
   t.is(readFileSync(settings, 'utf8'), '{"debug":true}')
 })
 
+test('an installation over SSH names the remedy if the host has no Node.js for the package', async (t) => {
+  const host = new Host(t)
+  const tree = join(host.root, 'without-node')
+  const fields = 'Package: shoal\nVersion: 9\nArchitecture: all\nMaintainer: test\nDescription: test'
+  put(join(tree, 'DEBIAN/control'), `${fields}\nDepends: nodejs (>= 20.19)\n`)
+  execFileSync('dpkg-deb', ['--build', tree])
+  const script = host.shell(installScript('shoal.deb'))
+  script.stdin.end(readFileSync(`${tree}.deb`))
+  const [output, [status]] = await Promise.all([script.stderr.toArray(), once(script, 'close')])
+  t.is(status, 1)
+  t.regex(output.join(''), /brings no Node\.js.* --arch \w+ --node FILE\n$/)
+})
+
 for (const lock of ['var/lib/apt/lists/lock', 'var/cache/apt/archives/lock'])
   test(`an installation from the apt sources waits for /${lock}`, async (t) => {
     const host = new Host(t, ['0.2.1'])
