@@ -22,6 +22,7 @@ import { ADMISSIONS } from '../../../src/manager/features.js'
 import { RoutingTable } from '../../../src/manager/gateway/routing-table.js'
 import { badSpec, isDeploying, rollbackRevision, withDeploymentsCancelled } from '../../../src/manager/objects/index.js'
 import { RUNS } from '../support/cluster.js'
+import { readOnly } from '../support/state.js'
 import { annotations, type StackFile, TestStack } from './stack.js'
 
 const ROLLBACK = { rollbackOnFailure: true }
@@ -64,17 +65,21 @@ test('services follow their dependencies, and an election does not split the rev
 test('a check across services sees the result of the deployment, at acceptance and while services wait', async (t) => {
   const sameColour: Admission = {
     validateService(_, { next, otherServices }) {
-      const colours = new Set([next, ...otherServices()].map(({ spec }) => spec!.annotations!.labels.colour))
+      const colours = new Set([next, ...otherServices(['shared'])].map(({ spec }) => spec!.annotations!.labels.colour))
       if (colours.size > 1) throw badSpec('the colours differ')
     },
   }
+  const withVolume = (image: string) => ({
+    image,
+    task: { container: ContainerSpec.create({ image, mounts: [readOnly('shared')] }) },
+  })
   const file = (api: string, web = api, image = 'v1'): StackFile => ({
-    api: { image: api, labels: { colour: api } },
-    web: { image, labels: { colour: web }, needs: { api: 'healthy' } },
+    api: { ...withVolume(api), labels: { colour: api } },
+    web: { ...withVolume(image), labels: { colour: web }, needs: { api: 'healthy' } },
   })
   const s = await TestStack.create(1, [...ADMISSIONS, sameColour])
   await t.throwsAsync(s.begin(file('red', 'blue')), { message: 'service s_api: the colours differ' })
-  t.is(await s.deploy({ ...file('red'), pruned: { labels: { colour: 'red' } } }), 'succeeded')
+  t.is(await s.deploy({ ...file('red'), pruned: { ...withVolume('v1'), labels: { colour: 'red' } } }), 'succeeded')
   t.is(await s.deploy(file('blue')), 'succeeded')
   // The service web is unchanged.
   await t.throwsAsync(s.begin(file('green', 'blue')), { message: /the colours differ/ })
