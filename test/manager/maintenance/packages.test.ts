@@ -1,5 +1,11 @@
 // `shoal swarm upgrade --package` on the simulated cluster.
-import { OperationState, type StartMaintenanceRequest, UpgradePackage } from '#proto'
+import {
+  MaintenanceOperation,
+  MaintenanceState,
+  OperationState,
+  type StartMaintenanceRequest,
+  UpgradePackage,
+} from '#proto'
 import { FEATURES } from '../../../src/common/rules/features.js'
 import { requireStoredFeatures } from '../../../src/manager/objects/stored-features.js'
 import { ROLLBACK, testOn, upgradeTo } from './script.js'
@@ -67,4 +73,19 @@ testOn('m1 m2 w1', 'an older worker is upgraded by hand, and an older manager pr
   await t.throwsAsync(c.api.start(install(AMD64)), {
     message: /copy the package to m2, and run sudo apt install \.\/shoal_0\.2\.1_amd64\.deb there$/,
   })
+})
+
+/** A running upgrade as 0.4.0 encodes it: m1 has downloaded its packages, and w1 has not. */
+const STORED_BY_0_4_0 =
+  'CgNvbGQiBTAuMi4xQhgKAm0xEgJtMRgCIgUwLjIuMCoFMC4yLjFCFgoCdzESAncxIgUwLjIuMCoFMC4yLjFSGXNob2FsIHN3YXJtIHVwZ3JhZGUgMC4yLjE='
+
+testOn('m1 w1', 'an upgrade that 0.4.0 has stored continues from the apt sources', async (t, c) => {
+  const stored = MaintenanceOperation.decode(Buffer.from(STORED_BY_0_4_0, 'base64'))
+  const steps = stored.steps.map((step) => ({ ...step, nodeId: c.node(step.hostname).id }))
+  const maintenance = MaintenanceState.create({ operation: { ...stored, steps } })
+  await c.store.update((tx) => tx.update('cluster', { ...tx.cluster()!, maintenance }))
+  t.is((await c.api.start(upgradeTo('0.2.1'))).id, stored.id)
+  t.is(await c.finish(), COMPLETED)
+  t.deepEqual(c.actions, ['download w1', 'install m1', 'install w1'])
+  t.like(c.host('w1'), { version: '0.2.1', upload: null })
 })
