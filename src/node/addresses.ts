@@ -6,6 +6,7 @@ import type { SwarmMoveRequest } from '../api/index.js'
 import { hostOf, isUnspecified, joinHostPort, parseHostPort, splitHostPort } from '../common/host-port.js'
 import { invalid } from '../common/index.js'
 import { canonicalIp, isV6, parseIp } from '../common/ip.js'
+import { isContainerInterface, MANAGER_PORT, preferIpv4 } from '../common/rules/advertise-address.js'
 import { isDataPathAddress } from '../common/rules/data-path.js'
 import type { NodeState } from './node-state-store.js'
 
@@ -40,7 +41,7 @@ function resolveInterface(host: string, what: string): string {
 
 /** The address that a manager listens on; without a host it is every address of this host. */
 export function resolveListenAddress(value: string): string {
-  const a = splitHostPort(value, 2377, 'listen address')
+  const a = splitHostPort(value, MANAGER_PORT, 'listen address')
   return joinHostPort({ host: resolveInterface(a.host || '0.0.0.0', '--listen-addr'), port: a.port })
 }
 
@@ -49,7 +50,7 @@ export function resolveListenAddress(value: string): string {
  * this host's only address. IPv6 addresses count only on a host without IPv4.
  */
 export function resolveAdvertiseAddress(given: string, listen: string, configuredDefault: string): string {
-  const listening = splitHostPort(listen, 2377, 'listen address')
+  const listening = splitHostPort(listen, MANAGER_PORT, 'listen address')
   const wanted = given || configuredDefault
   if (wanted !== '') {
     const a = splitHostPort(wanted, listening.port, 'advertise address')
@@ -63,12 +64,9 @@ export function resolveAdvertiseAddress(given: string, listen: string, configure
   }
   if (!isUnspecified(listening.host)) return joinHostPort(listening)
   const external = Object.entries(networkInterfaces()).flatMap(([name, all]) =>
-    /^(docker|shoal|br-|veth)/.test(name)
-      ? []
-      : (all ?? []).filter((a) => !a.internal).map((a) => ({ name, address: a.address })),
+    isContainerInterface(name) ? [] : (all ?? []).filter((a) => !a.internal).map((a) => ({ name, address: a.address })),
   )
-  const v4 = external.filter((a) => isIPv4(a.address))
-  const own = v4.length > 0 ? v4 : external.filter((a) => isStableIpv6(a.address))
+  const own = preferIpv4(external).filter((a) => isIPv4(a.address) || isStableIpv6(a.address))
   if (own.length === 0)
     throw invalid('noAddress', "could not find the system's IP address - specify it with --advertise-addr")
   if (own.length > 1) {
@@ -85,7 +83,7 @@ export function resolveAdvertiseAddress(given: string, listen: string, configure
 
 /** The address that this node's VXLAN packets are sent from and to; by default the one that it advertises. */
 export function resolveDataPathAddress(given: string, advertise: string): string {
-  if (given === '') return splitHostPort(advertise, 2377, 'advertise address').host
+  if (given === '') return splitHostPort(advertise, MANAGER_PORT, 'advertise address').host
   const parsed = parseHostPort(given)
   const host = parsed?.port === null ? resolveInterface(parsed.host, '--data-path-addr') : ''
   if (isUnspecified(host) || (isV6(host) && !isDataPathAddress(host)))
@@ -110,7 +108,7 @@ export function chooseAddresses(given: NodeAddresses, defaultAdvertiseAddr: stri
 /** What the node's listeners bind. Clients send 0.0.0.0 by default, so it includes IPv6 if the node advertises that. */
 export function bindAddress({ listenAddress, advertiseAddress }: NodeAddresses): string {
   if (hostOf(listenAddress) !== '0.0.0.0' || !isV6(hostOf(advertiseAddress))) return listenAddress
-  return joinHostPort({ ...splitHostPort(listenAddress, 2377, 'listen address'), host: '::' })
+  return joinHostPort({ ...splitHostPort(listenAddress, MANAGER_PORT, 'listen address'), host: '::' })
 }
 
 /** The data path address if the operator has chosen another than the advertised one; otherwise "". */
@@ -122,7 +120,7 @@ const isHost = (host: string): boolean =>
 
 /** One usable address is enough, since the agent tries all. @throws invalid `badAddress` if there is none */
 function managerAddresses(values: readonly string[]): string[] {
-  const addresses = values.map((value) => splitHostPort(value, 2377, 'manager'))
+  const addresses = values.map((value) => splitHostPort(value, MANAGER_PORT, 'manager'))
   if (values.length > 0 && !addresses.some(({ host }) => isHost(host)))
     throw invalid('badAddress', `manager "${values[0]}": use an IP address or a host name, with an optional port`)
   return addresses.map(joinHostPort)
@@ -133,11 +131,13 @@ function managerAddresses(values: readonly string[]): string[] {
  * one follow it; addresses that the operator chose separately stay.
  */
 export function withNewAddresses(before: NodeState, request: SwarmMoveRequest): NodeState {
-  const old = splitHostPort(before.advertiseAddress, 2377, 'advertise address')
-  const listening = splitHostPort(before.listenAddress, 2377, 'listen address')
+  const old = splitHostPort(before.advertiseAddress, MANAGER_PORT, 'advertise address')
+  const listening = splitHostPort(before.listenAddress, MANAGER_PORT, 'listen address')
   const given = request.advertiseAddress
   const host =
-    given === '' ? old.host : splitHostPort(resolveAdvertiseAddress(given, before.listenAddress, ''), 2377, given).host
+    given === ''
+      ? old.host
+      : splitHostPort(resolveAdvertiseAddress(given, before.listenAddress, ''), MANAGER_PORT, given).host
   const { port } = given === '' ? old : splitHostPort(given, old.port, 'advertise address')
   const managers = managerAddresses(request.managers)
   return {
@@ -159,8 +159,8 @@ export function withNewAddresses(before: NodeState, request: SwarmMoveRequest): 
 
 /** `current` is where this node's manager listens, whose port will be free. @throws invalid `cannotListen` */
 export async function checkCanListen(address: string, current: string | null): Promise<void> {
-  const { host, port } = splitHostPort(address, 2377, 'listen address')
-  const isOwnPort = current !== null && splitHostPort(current, 2377, 'listen address').port === port
+  const { host, port } = splitHostPort(address, MANAGER_PORT, 'listen address')
+  const isOwnPort = current !== null && splitHostPort(current, MANAGER_PORT, 'listen address').port === port
   const server = createServer((socket) => socket.destroy()).listen(isOwnPort ? 0 : port, host)
   await once(server, 'listening').catch(({ code }: NodeJS.ErrnoException) => {
     throw invalid(

@@ -1,11 +1,8 @@
 // The data path of a swarm that this node creates, continues or restores.
 import { DataPath, DataPathMode } from '#proto'
 import { conflict } from '../common/index.js'
-import { DATA_PATH_MODES, INSTALL_WIREGUARD } from '../common/rules/data-path.js'
+import { DATA_PATH_MODES, DEFAULT_PATH_MTU, INSTALL_WIREGUARD } from '../common/rules/data-path.js'
 import type { NetworkService } from '../overlay/index.js'
-
-/** The path MTU of a swarm with the WireGuard data path, unless the operator gives another. */
-const DEFAULT_PATH_MTU = 1500
 
 /** The data path of a new swarm. Null for the default, which nodes of all versions support. */
 export function newDataPath(requested: Partial<DataPath> = {}): DataPath | null {

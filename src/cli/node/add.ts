@@ -5,6 +5,11 @@ import { type Cli, type Command, collect, Exit } from '../command.js'
 import { saveManager, swarmContext } from '../context/swarm.js'
 import { contextName } from '../host.js'
 import { NOTICE_DELAY_MS } from '../polling.js'
+import { applyAddressChange, type ExistingSwarm, findNode, readSwarm, type SwarmJson } from './existing-swarm.js'
+import { ADVERTISE_HELP, parseAdvertiseFlags } from './preflight/advertise-flag.js'
+import { advertiseArgument, planWithoutRefused } from './preflight/plan.js'
+import { planText, unencryptedText } from './preflight/plan-text.js'
+import { type InspectedHost, NETWORK_CHECK_HELP, preflightCheck, UNCHANGED } from './preflight-check.js'
 import { RemoteHost, type SwarmInfo } from './remote-host.js'
 import { checkPackage } from './ssh.js'
 
@@ -16,16 +21,12 @@ interface JoinOptions {
   nodeId?: string | undefined
 }
 
-interface Flags extends Omit<JoinOptions, 'nodeId'> {
+interface Flags extends Omit<JoinOptions, 'nodeId' | 'advertiseAddr'> {
+  advertiseAddr?: string[]
+  networkCheck?: boolean
   package?: string
   dependencies?: boolean
   sshOption?: string[]
-}
-
-export interface SwarmJson {
-  ID: string
-  JoinTokens: { Worker: string; Manager: string }
-  DataPath?: string
 }
 
 const POLL_MS = 200
@@ -44,39 +45,73 @@ export function registerAdd(parent: Command, cli: Cli): void {
     .option('--package <file>', PACKAGE_HELP)
     .option('--dependencies', `${DEPENDENCIES_HELP} (default true in a context of swarm create)`)
     .option('--manager <address>', 'address at which the hosts reach this manager')
-    .option('--advertise-addr <address>', 'address or interface that the new node advertises')
+    .option('--advertise-addr <address>', ADVERTISE_HELP, collect)
+    .option('--network-check', NETWORK_CHECK_HELP)
     .option('--ssh-option <option>', "option for ssh's -o (repeatable)", collect)
     .action(async (hosts: string[], f: Flags) => {
       if (!['worker', 'manager'].includes(f.role)) throw new Exit(1, `invalid role "${f.role}": use worker or manager`)
       if (f.package !== undefined) checkPackage(f.package)
-      if (f.advertiseAddr !== undefined && hosts.length > 1)
-        throw new Exit(1, '--advertise-addr applies to one node: add the hosts one at a time')
-      const remotes = hosts.map((host) => new RemoteHost(cli, host, f.sshOption))
-      const api = await cli.api()
-      const context = contextName(parent.parent?.opts() ?? {})
-      const failures: string[] = []
-      for (const host of remotes)
-        try {
-          await add(api, cli, host, { ...f, context })
-        } catch (e) {
-          failures.push(`${host.name}: ${(e as Error).message}`)
-        }
-      if (failures.length > 0) throw new Exit(1, failures.join('\n'))
+      await addHosts(cli, [...new Set(hosts)], { ...f, context: contextName(parent.parent?.opts() ?? {}) })
     })
 }
 
-async function add(api: Api, cli: Cli, host: RemoteHost, f: Flags & { context: string }): Promise<void> {
-  const { ID: swarmId, DataPath } = await api.get<SwarmJson>('/swarm')
+/** Checks all hosts, and then adds those that can join. @throws Exit with the errors of the others */
+async function addHosts(cli: Cli, names: readonly string[], f: Flags & { context: string }): Promise<void> {
+  const given = parseAdvertiseFlags(f.advertiseAddr ?? [], names)
+  const remotes = names.map((name) => new RemoteHost(cli, name, f.sshOption))
+  const swarm = await readSwarm(await cli.api(), f.context)
   // In a context of `swarm create`, later hosts are set up like the first ones.
-  const isSwarmContext = swarmContext(f.context, swarmId) !== null
-  if (isSwarmContext) host.acceptNewKey()
-  const state = await host.inspect(f.package)
-  if (f.dependencies ?? isSwarmContext) await host.installDependencies(state, DataPath)
+  const isSwarmContext = swarmContext(f.context, swarm.settings.ID) !== null
+  const installsDependencies = f.dependencies ?? isSwarmContext
+  const failures: string[] = []
+  const attempt = (remote: RemoteHost, step: () => Promise<void>): Promise<unknown> =>
+    step().catch((e: Error) => failures.push(`${remote.name}: ${e.message}`))
+
+  const inspected: InspectedHost[] = []
+  for (const remote of remotes)
+    await attempt(remote, async () => {
+      if (isSwarmContext) remote.acceptNewKey()
+      const state = await remote.inspect(f.package)
+      findNode(state, swarm)
+      inspected.push({ remote, state })
+    })
+  const { role, manager, networkCheck } = f
+  const found = await preflightCheck(cli, inspected, {
+    role,
+    manager,
+    networkCheck,
+    given,
+    swarm,
+    installsDependencies,
+  })
+  const { plan, errors } = planWithoutRefused({ ...found, dataPath: swarm.dataPath, mtu: swarm.mtu, isNewSwarm: false })
+  failures.push(...errors.map(({ message }) => message))
+  const accepted = inspected.filter(({ remote }) => !errors.some(({ hosts }) => hosts.includes(remote.name)))
+  if (accepted.length === 0) throw new Exit(1, [...failures, UNCHANGED].join('\n'))
+  if (plan.unencrypted.length > 0) cli.err(unencryptedText(plan, 'existing'))
+  cli.err(planText(plan))
+
+  await applyAddressChange(cli, swarm, plan)
+  for (const host of accepted)
+    await attempt(host.remote, async () => {
+      if (installsDependencies) await host.remote.installDependencies(host.state, swarm.dataPath)
+      await add(cli, swarm, host, { ...f, isSwarmContext, advertiseAddr: advertiseArgument(plan, host.remote.name) })
+    })
+  if (failures.length > 0) throw new Exit(1, failures.join('\n'))
+}
+
+/** Installs Shoal on a host, joins it, and saves a manager in the context. */
+async function add(
+  cli: Cli,
+  { api, settings: { ID: swarmId } }: ExistingSwarm,
+  { remote: host, state }: InspectedHost,
+  f: JoinOptions & Pick<Flags, 'dependencies'> & { context: string; isSwarmContext: boolean },
+): Promise<void> {
   await host.installShoal(state)
   const nodeId = await joinHost(api, cli, host, { ...f, nodeId: state.swarm?.NodeID })
   const replaced = replacedManagerText(await api.get<NodeJson[]>('/nodes'), state.hostname, nodeId)
   if (replaced) cli.err(`WARNING: ${host.name}: ${replaced}\n`)
-  if (!isSwarmContext || f.role !== 'manager') return
+  if (!f.isSwarmContext || f.role !== 'manager') return
   if (host.url === null)
     return cli.err(
       `WARNING: context "${f.context}" cannot fail over to ${host.name}: move its options to ~/.ssh/config\n`,

@@ -1,17 +1,27 @@
 // `swarm create` initializes a swarm over SSH, and adds the other hosts as `node add` does.
 
-import { isIP } from 'node:net'
 import type { NodeJson } from '../../common/api/node.js'
-import { parseDataPathName } from '../../common/rules/data-path.js'
-import type { Api } from '../api.js'
-import { type Cli, type Command, Exit } from '../command.js'
+import { type DataPathName, parseDataPathMtu, parseDataPathName } from '../../common/rules/data-path.js'
+import { type Cli, type Command, collect, Exit, readLine } from '../command.js'
 import { readConfig } from '../config-file.js'
 import { checkName, useContext } from '../context/index.js'
 import { hasContext, readContext } from '../context/store.js'
 import { saveManager, swarmContext } from '../context/swarm.js'
 import { contextName } from '../host.js'
 import { withoutSocket } from '../ssh-address.js'
-import { DEPENDENCIES_HELP, joinHost, PACKAGE_HELP, replacedManagerText, type SwarmJson } from './add.js'
+import { DEPENDENCIES_HELP, joinHost, PACKAGE_HELP, replacedManagerText } from './add.js'
+import {
+  applyAddressChange,
+  type ExistingSwarm,
+  findNode,
+  isInSwarm,
+  readSwarm,
+  type SwarmJson,
+} from './existing-swarm.js'
+import { ADVERTISE_HELP, parseAdvertiseFlags } from './preflight/advertise-flag.js'
+import { advertiseArgument, errorsOf, makePlan, type Plan, type PlanInput } from './preflight/plan.js'
+import { planText, unencryptedText } from './preflight/plan-text.js'
+import { NETWORK_CHECK_HELP, preflightCheck, UNCHANGED } from './preflight-check.js'
 import { type HostState, RemoteHost } from './remote-host.js'
 import { checkPackage } from './ssh.js'
 
@@ -19,8 +29,10 @@ interface Flags {
   readonly name: string
   readonly package?: string
   readonly dependencies?: boolean
-  readonly advertiseAddr?: string
+  readonly advertiseAddr?: readonly string[]
   readonly dataPath?: string
+  readonly dataPathMtu?: string
+  readonly networkCheck?: boolean
   readonly use?: boolean
 }
 
@@ -30,7 +42,6 @@ interface Host {
   readonly state: HostState
 }
 
-const UNCHANGED = 'No host was changed.'
 const RESUME = 'Correct this, and run the command again to continue.'
 
 export function registerCreateSwarm(parent: Command, cli: Cli): void {
@@ -38,10 +49,12 @@ export function registerCreateSwarm(parent: Command, cli: Cli): void {
     .command('create')
     .description('Install Shoal on hosts over ssh, make them the managers of a swarm, and save its context')
     .argument('<user@host...>')
-    .option('--advertise-addr <address>', 'interface that new nodes advertise, or the address of a single host')
+    .option('--advertise-addr <address>', ADVERTISE_HELP, collect)
     .option('--data-path <mode>', 'container traffic between nodes: vxlan (default), or wireguard to encrypt it')
+    .option('--data-path-mtu <bytes>', "MTU of the path between nodes (default: the smallest of the hosts')")
     .option('--dependencies', `${DEPENDENCIES_HELP} (default true)`)
     .option('--name <context>', 'name of the context', 'swarm')
+    .option('--network-check', NETWORK_CHECK_HELP)
     .option('--package <file>', PACKAGE_HELP)
     .option('--use', 'make the context the current one, for shoal and docker (default true)')
     .action(async (names: string[], f: Flags) => {
@@ -50,44 +63,88 @@ export function registerCreateSwarm(parent: Command, cli: Cli): void {
           throw new Exit(1, `--${flag} does not apply: give the hosts as arguments, and name the context with --name`)
       checkName(f.name)
       if (f.package !== undefined) checkPackage(f.package)
-      if (names.length > 1 && /^[\d.]+(:\d+)?$|:.*:/.test(f.advertiseAddr ?? ''))
-        throw new Exit(1, `--advertise-addr ${f.advertiseAddr} fits only one host: specify an interface, such as eth1`)
-      await create(cli, names, { ...f, ...(f.dataPath !== undefined && { dataPath: parseDataPathName(f.dataPath) }) })
+      await create(cli, names, f)
     })
 }
 
 async function create(cli: Cli, names: readonly string[], f: Flags): Promise<void> {
+  const given = parseAdvertiseFlags(f.advertiseAddr ?? [], names)
+  const dataPath = f.dataPath === undefined ? undefined : parseDataPathName(f.dataPath)
+  const mtu = f.dataPathMtu === undefined ? undefined : parseDataPathMtu(f.dataPathMtu)
   const hosts = await inspectHosts(cli, names, f)
   // If a host is a manager already, the others join its swarm.
   const first = hosts.find((h) => h.state.swarm?.Cluster) ?? hosts[0]!
   const swarmId = first.state.swarm?.Cluster?.ID
   checkContext(f.name, swarmId, hosts)
   const { api } = first.remote
-  const dataPath = swarmId ? ((await api.get<SwarmJson>('/swarm')).DataPath ?? 'vxlan') : f.dataPath
-  if (f.dataPath !== undefined && f.dataPath !== dataPath)
-    throw new Exit(1, `the swarm's data path is ${dataPath}, and cannot be changed: omit --data-path ${f.dataPath}`)
-  const nodes = swarmId ? await api.get<NodeJson[]>('/nodes') : []
-  await onEach(hosts, UNCHANGED, async (host) => checkHost(host, { hosts, nodes, advertiseAddr: f.advertiseAddr }))
+  const swarm = swarmId ? await readSwarm(api, f.name) : null
+  if (swarm && dataPath && dataPath !== swarm.dataPath)
+    throw new Exit(1, `the swarm's data path is ${swarm.dataPath}, and cannot be changed: omit --data-path ${dataPath}`)
+  if (swarm && mtu && mtu !== swarm.mtu)
+    throw new Exit(
+      1,
+      `the swarm's MTU is ${swarm.mtu ?? "that of each node's interface"}, and cannot be changed: omit --data-path-mtu ${mtu}`,
+    )
+  await onEach(hosts, UNCHANGED, async (host) => checkHost(host, { hosts, swarm, given }))
+  const found = await preflightCheck(cli, hosts, {
+    role: 'manager',
+    given,
+    swarm,
+    networkCheck: f.networkCheck,
+    installsDependencies: f.dependencies !== false,
+  })
+  const input = {
+    ...found,
+    dataPath: swarm?.dataPath ?? dataPath ?? 'vxlan',
+    mtu: swarm?.mtu ?? mtu,
+    isNewSwarm: !swarm,
+  }
+  const plan = await choosePlan(cli, input, dataPath)
 
   await onEach(hosts, RESUME, async ({ remote, state }) => {
-    if (f.dependencies !== false) await remote.installDependencies(state, dataPath)
+    if (f.dependencies !== false) await remote.installDependencies(state, plan.dataPath)
     await remote.installShoal(state)
     await remote.allowSocket(state)
     if (f.dependencies !== false) await remote.installDockerCommand(state)
   })
-  const [firstId] = await onEach([first], RESUME, async (h) => (swarmId ? h.state.swarm!.NodeID : init(cli, api, f)))
+  if (swarm) await onEach([first], RESUME, () => applyAddressChange(cli, swarm, plan))
+  const [firstId] = await onEach([first], RESUME, async (h) =>
+    swarmId ? h.state.swarm!.NodeID : init(cli, h.remote, plan, dataPath),
+  )
   const { ID } = await api.get<SwarmJson>('/swarm')
   // Raft adds one member at a time.
   for (const host of new Set([first, ...hosts]))
     await onEach([host], RESUME, async ({ remote, state }) => {
       const nodeId = host === first ? firstId : state.swarm?.NodeID
-      await joinHost(api, cli, remote, { role: 'manager', advertiseAddr: f.advertiseAddr, nodeId })
+      await joinHost(api, cli, remote, { role: 'manager', advertiseAddr: advertiseArgument(plan, remote.name), nodeId })
       saveManager(f.name, { swarmId: ID, url: await remote.prepareContext(), isEndpoint: host === first })
     })
   if (f.use === false) cli.err(`Saved the context "${f.name}". To use it, run: shoal context use ${f.name}\n`)
   else switchContext(cli, f.name)
   if ((await api.get<NodeJson[]>('/nodes')).filter((n) => n.Spec?.Role === 'manager').length === 2)
     cli.err('WARNING: two managers survive the loss of neither: add a third with shoal node add --role manager\n')
+}
+
+/**
+ * Prints the plan. If the user has not chosen a data path and traffic would cross a public network, it warns, and on a
+ * terminal it offers WireGuard.
+ *
+ * @throws Exit with the plan's errors
+ */
+async function choosePlan(cli: Cli, input: PlanInput, requested: DataPathName | undefined): Promise<Plan> {
+  let plan = makePlan(input)
+  if (plan.unencrypted.length > 0 && requested === undefined) {
+    if (!input.isNewSwarm) cli.err(unencryptedText(plan, 'existing'))
+    else if (!process.stdin.isTTY || !process.stderr.isTTY) cli.err(unencryptedText(plan, 'new'))
+    else {
+      cli.err(unencryptedText(plan, 'prompt'))
+      if (/^y(es)?$/i.test((await readLine()).trim())) plan = makePlan({ ...input, dataPath: 'wireguard' })
+    }
+  }
+  const errors = errorsOf(plan).map(({ message }) => message)
+  if (errors.length > 0) throw new Exit(1, [...errors, UNCHANGED].join('\n'))
+  cli.err(planText(plan))
+  return plan
 }
 
 /** Makes the swarm's context the current one, and says what that means for docker. */
@@ -140,7 +197,7 @@ function checkContext(name: string, swarmId: string | undefined, hosts: readonly
 
 function checkHost(
   host: Host,
-  o: { hosts: readonly Host[]; nodes: readonly NodeJson[]; advertiseAddr: string | undefined },
+  o: { hosts: readonly Host[]; swarm: ExistingSwarm | null; given: ReadonlyMap<string, string> },
 ): void {
   const { hostname, swarm, hasSystemd } = host.state
   const same = o.hosts.find((h) => h.state.hostname === hostname)!
@@ -149,30 +206,32 @@ function checkHost(
       `has the host name "${hostname}", like ${same.remote.name}: give each host once, or rename it with hostnamectl set-hostname`,
     )
   if (!swarm && !hasSystemd) throw new Error('has no systemd: install Shoal there, and start shoald yourself')
-  const isNew = !swarm || swarm.LocalNodeState === 'inactive'
-  const replaced = isNew && replacedManagerText(o.nodes, hostname, undefined)
+  const replaced = !isInSwarm(host.state) && replacedManagerText(o.swarm?.nodes ?? [], hostname, undefined)
   if (replaced) throw new Error(`${replaced} first`)
-  if (isNew) return
-  if (swarm.LocalNodeState === 'locked') throw new Error(`is locked: run shoal -H ${host.url} swarm unlock`)
-  const node = o.nodes.find((n) => n.ID === swarm.NodeID)
-  // A node that was removed while it was down may join again.
-  if (!node && swarm.RemoteManagers?.some((m) => o.nodes.some((n) => n.ID === m.NodeID))) return
-  if (!node)
-    throw new Error(
-      `is in a swarm already: name a working manager of that swarm too, or run shoal -H ${host.url} swarm leave`,
-    )
-  if (node.Spec?.Role === 'worker') throw new Error(`is a worker: omit it, or run shoal node promote ${hostname}`)
-  if (isIP(o.advertiseAddr ?? '') && o.advertiseAddr !== swarm.NodeAddr)
-    throw new Error(`advertises ${swarm.NodeAddr}: change that with shoal node update --advertise-addr ADDRESS self`)
+  const node = findNode(host.state, o.swarm, o.given.get(host.remote.name))
+  if (node?.Spec.Role === 'worker') throw new Error(`is a worker: omit it, or run shoal node promote ${hostname}`)
 }
 
-/** Resolves with the node's ID. */
-async function init(cli: Cli, api: Api, f: Flags): Promise<string> {
+/** Initializes the swarm, and resolves with the node's ID. */
+async function init(
+  cli: Cli,
+  { api, name }: RemoteHost,
+  plan: Plan,
+  requested: DataPathName | undefined,
+): Promise<string> {
   const { body, warning } = await api.postWithWarning<string>('/swarm/init', {
-    body: { ListenAddr: '0.0.0.0:2377', AdvertiseAddr: f.advertiseAddr, DataPath: f.dataPath },
+    body: {
+      ListenAddr: '0.0.0.0:2377',
+      AdvertiseAddr: advertiseArgument(plan, name),
+      // Without a data path, the daemon warns of a public address. The plan has done that, if it knows the addresses.
+      DataPath: plan.addresses.size > 0 ? plan.dataPath : requested,
+      DataPathMTU: plan.mtu,
+    },
   })
-  if (f.dataPath === 'wireguard' && !(await api.get<SwarmJson>('/swarm')).DataPath)
-    throw new Error('its daemon does not support --data-path: upgrade it, and let it leave the swarm')
+  if (plan.mtu !== undefined && !(await api.get<SwarmJson>('/swarm')).DataPath)
+    throw new Error(
+      'its daemon does not support --data-path and --data-path-mtu: upgrade it, and let it leave the swarm',
+    )
   // The daemon's remedy for unencrypted traffic is that for a single host.
   const remedy = ' on each host, then this command with `'
   if (warning !== null) cli.err(`WARNING: ${warning.replace(', then `shoal swarm init ', remedy)}\n`)

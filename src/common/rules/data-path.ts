@@ -10,6 +10,9 @@ export type DataPathName = (typeof DATA_PATH_MODES)[number]
 export const INSTALL_WIREGUARD =
   'run "apt install wireguard-tools", and "apt install wireguard-go" if the kernel has no WireGuard'
 
+/** The path MTU of a swarm with the WireGuard data path, unless the operator gives another. */
+export const DEFAULT_PATH_MTU = 1500
+
 /** The packet size that every IPv4 host accepts (RFC 791), and the largest that IPv4 has. */
 const MTU_MIN = 576
 const MTU_MAX = 65535
