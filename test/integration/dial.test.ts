@@ -101,6 +101,19 @@ test.serial('after a lost connection, more streams than sshd allows on one share
   t.is(m1.logins(), 3)
 })
 
+test.serial('many requests at once log in a few at a time', async (t) => {
+  t.timeout(120_000)
+  t.teardown(() => m1.exec('rm /run/root/.ssh/rc'))
+  // sshd runs this file before the command of each session.
+  await m1.exec("mkdir /run/root/.ssh; echo '{ echo +; sleep 0.3; echo -; } >>/run/logins' >/run/root/.ssh/rc")
+  const client = api(`${SSH_HOST}${socket}`)
+  await Promise.all(Array.from({ length: 7 }, () => client.post('/a')))
+  let pending = 0
+  const counts = (await m1.exec('cat /run/logins')).split('\n').map((line) => (line === '+' ? ++pending : --pending))
+  t.is(counts.length, 14)
+  t.true(Math.max(...counts) <= 4, counts.join())
+})
+
 test.serial('after Ctrl-C, the command still has its connections', async (t) => {
   t.timeout(120_000)
   const image = await webImage(l, m1.host)

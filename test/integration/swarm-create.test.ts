@@ -144,6 +144,14 @@ step("with the user's own control master, a user with sudo gets a context that w
   await succeeds(t, '--context swarm node ls')
 })
 
+step('after a refused join, the command says to run it again', async (t) => {
+  t.teardown(() => m2.exec(INSTALL_SHOAL))
+  await m2.exec('rm /usr/local/bin/shoal')
+  // The daemon receives a damaged token.
+  m2.program('shoal', 'stdbuf -o0 tr W X | /run/program/bin/shoal "$@"')
+  await fails(t, `${CREATE} ${M1} ${M2}`, /:2222: .*token.*\n.*run the command again/)
+})
+
 step('a second run adds a host with one login each, and with the token in no command line', async (t) => {
   const expectedLogins = [m1.logins() + 1, m2.logins() + 1]
   const { stdout, stderr } = await succeeds(t, `${CREATE} ${M2} ${M1}`)
@@ -184,10 +192,10 @@ step('after Ctrl-C or a lost connection, an installation finishes and no ssh is 
 
 step('a host without Shoal is given it through a jump host, with a command for docker', async (t) => {
   writePackage(INSTALL_SHOAL)
-  m3.program('apt-get', 'exit 0')
+  for (const server of [m1, m3]) server.program('apt-get', 'exit 0')
   await fails(t, `${CREATE} third`, /context "swarm" exists, for ssh:\/\/admin@/)
   const expectedLogins = [m1.logins() + 1, m3.logins() + 1]
-  t.regex((await succeeds(t, 'node add --role manager third')).stdout, /^third: m3 is a manager of this swarm/m)
+  t.regex((await succeeds(t, `node add --role manager third ${M1}`)).stdout, /^third: m3 is a manager of this swarm/m)
   t.deepEqual([m1.logins(), m3.logins()], expectedLogins)
   t.like(await laptop.run('docker', '-H', `ssh://root@${NET}.13${SOCKET}`, 'info', '-f', '{{.Name}}'), {
     stdout: 'm3\n',
@@ -201,6 +209,9 @@ step('the context fails over, and a host does not silently join beside the manag
     ok(m2.host, 'node', 'inspect', '-f', '{{.Status.State}}', lostId).catch(() => 'ready')
   await until('m1 is not ready', async () => (await status()) !== 'ready', 120_000)
   await fails(t, `${CREATE} ${M2} ${M1}`, new RegExp(`run shoal node rm --force ${lostId} first\nNo host was changed`))
+  laptop.configure(`${M3_CONFIG}\nHost ${NET}.11\nPort 23`)
+  await fails(t, 'swarm leave', /may act on one host: choose it with shoal -H ssh:\/\/third/)
+  laptop.configure(M3_CONFIG)
   await fails(t, 'node rm self', /using ssh:.*"self" is the node at ssh:\/\/admin@/s)
   const { stderr } = await succeeds(t, `node add --dependencies=false ${M1}`)
   t.regex(stderr, new RegExp(`^WARNING: .*counts towards the quorum.*node rm --force ${lostId}$`, 'm'))
