@@ -62,7 +62,8 @@ export function dialSsh(client: SshClient, loginOptions: readonly string[], comm
     allowHalfOpen: false,
     read: () => void ssh?.stdout.resume(),
     write: (chunk: Buffer, _encoding, done) => void opened.then(() => ssh?.stdin.write(chunk, () => done())),
-    final: (done) => void opened.then(() => ssh?.stdin.end(() => done())),
+    // Once ssh has exited, `end` never calls back. The stream must still close, or http.Agent would reuse it.
+    final: (done) => void opened.then(() => ssh?.stdin.end()).then(() => done()),
     destroy(error, done) {
       ssh?.kill()
       // A control master keeps the session open until its output is read or closed.

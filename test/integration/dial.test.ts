@@ -6,7 +6,7 @@ import { connect, createServer as createHttp2Server } from 'node:http2'
 import type { AddressInfo } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
+import { type Duplex, Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import test from 'ava'
 import { Api } from '../../src/cli/api.js'
@@ -99,6 +99,22 @@ test.serial('after a lost connection, more streams than sshd allows on one share
   const streams = await Promise.all(Array.from({ length: 11 }, attach))
   for (const stream of streams) t.is(await text(stream.end('input')), 'first input')
   t.is(m1.logins(), 3)
+})
+
+test.serial('after the daemon has closed an idle connection, the next request opens another', async (t) => {
+  t.timeout(120_000)
+  const host = `${SSH_HOST}${socket}`
+  const connections: Duplex[] = []
+  const dial = (): Duplex => {
+    connections.push(api(host).dialer.dial())
+    return connections.at(-1)!
+  }
+  const client = new Api({ host, tls: null, dial })
+  await client.get('/a')
+  servers[0]!.closeIdleConnections()
+  await until('the connection is closed', () => connections[0]!.closed)
+  t.like(await client.get('/b'), { url: '/v1.50/b' })
+  t.is(connections.length, 2)
 })
 
 test.serial('many requests at once log in a few at a time', async (t) => {
