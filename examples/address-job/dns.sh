@@ -26,5 +26,16 @@ commands() {
 }
 
 # One short attempt over TCP. Shoal retries, with the addresses that are right by then.
-commands | knsupdate -v -t 5 -r 0
+if ! output=$(commands | knsupdate -v -t 5 -r 0 2>&1); then
+  case $output in
+    *BADSIG*) cause="the TSIG key's secret is wrong (BADSIG)" ;;
+    *BADKEY*) cause='the server accepts no TSIG key of this name and algorithm for the zone (BADKEY)' ;;
+    *BADTIME*) cause='the clocks of this host and the server differ (BADTIME)' ;;
+    *NOTZONE*) cause='a name in DNS_NAMES is outside the zone (NOTZONE)' ;;
+    *NOTAUTH* | *REFUSED*) cause='the server does not have the zone, or the key may not update it' ;;
+    *) cause=$(echo "$output" | tr '\n' ' ') ;;
+  esac
+  echo "failed to update $DNS_ZONE at $DNS_SERVER: $cause" >&2
+  exit 1
+fi
 echo "$DNS_NAMES: $addresses"

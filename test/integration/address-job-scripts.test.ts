@@ -55,10 +55,13 @@ test('dns.sh replaces the records of all names, or fails and changes none', asyn
   await t.throwsAsync(resolver.resolve6('example.com'), { code: 'ENODATA' })
 
   t.not((await update('')).status, 0)
-  t.not((await update('192.0.2.3', { DNS_NAMES: 'example.com www.example.org' })).status, 0)
+  t.regex((await update('192.0.2.3', { DNS_NAMES: 'example.com www.example.org' })).stderr, /outside the zone/)
   t.not((await update('192.0.2.3', { DNS_NAMES: 'example.com a..example.com' })).status, 0)
   writeFileSync(TSIG_KEY_FILE, `hmac-sha256:shoal:${btoa('another key')}\n`)
-  t.not((await update('192.0.2.3')).status, 0)
+  t.like(await update('192.0.2.3'), {
+    status: 1,
+    stderr: "failed to update example.com at 127.0.0.1: the TSIG key's secret is wrong (BADSIG)\n",
+  })
   t.deepEqual(await resolver.resolve4('example.com', { ttl: true }), [{ address: '192.0.2.2', ttl: 30 }])
   knot.kill('SIGKILL')
   await once(knot, 'exit')

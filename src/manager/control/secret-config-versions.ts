@@ -6,6 +6,7 @@ import {
   equal,
   FILE_NUMBERS,
   findVersion,
+  isAddressJob,
   managersSupport,
   mapReferences,
   type Payload,
@@ -140,7 +141,9 @@ export function updateUsers(
       previousSpec?.task?.container != null &&
       equal(mapReferences(previousSpec, kind, toCurrent), spec)
     const isPaused = (state === UpdateState.UPDATE_PAUSED && !isCorrection) || state === UpdateState.ROLLBACK_PAUSED
-    const updated = isPaused || isJob(spec) ? { ...service, spec } : replaced(tx, service, spec)
+    // An address job is idempotent, and a run shows at once whether its new credentials work.
+    const keepsTasks = isPaused || (isJob(spec) && !isAddressJob(service))
+    const updated = keepsTasks ? { ...service, spec } : replaced(tx, service, spec)
     tx.update('service', { ...updated, author })
     count++
     const serviceName = spec.annotations?.name ?? service.id

@@ -1,15 +1,15 @@
 import type { Service } from '#proto'
-import { activeAddressJobs } from '../objects/index.js'
+import { activeAddressJobs, byCreation, hasFailedByItself, isAddressJob } from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
+import type { ReadView } from '../store/index.js'
 import { addressRemedy, gatewaysWithoutAddress } from './address-admission.js'
 import { nodeName } from './gateway-nodes.js'
 import { serviceName } from './routing-table.js'
 
 /** Address jobs that fail, and gateways that they cannot publish. */
 export const addressProblems: ProblemRule = (view) => {
-  const jobs = activeAddressJobs(view)
-  if (jobs.length === 0) return []
-  const missing = gatewaysWithoutAddress(view).map(
+  const nodes = activeAddressJobs(view).length > 0 ? gatewaysWithoutAddress(view) : []
+  const missing = nodes.map(
     (node): Problem => ({
       kind: 'gateway_address_missing',
       subject: { type: 'node', name: nodeName(node), id: node.id },
@@ -17,14 +17,16 @@ export const addressProblems: ProblemRule = (view) => {
       remedy: addressRemedy(nodeName(node)),
     }),
   )
-  return [...jobs.flatMap(jobProblems), ...missing]
+  return [...view.list('service').flatMap((service) => jobProblems(view, service)), ...missing]
 }
 
-function jobProblems(service: Service): Problem[] {
-  if (!service.addressJob?.error) return []
+function jobProblems(view: ReadView, service: Service): Problem[] {
+  if (!service.addressJob?.error || !isAddressJob(service) || service.halt || service.pendingDelete) return []
   const { error, addresses, publishedAddresses } = service.addressJob
   const outdated = publishedAddresses.filter((address) => !addresses.includes(address))
   const action = outdated.length > 0 ? `withdraw ${outdated.join(', ')}` : "publish the gateways' addresses"
+  const failed = view.tasksOfService(service.id).filter(hasFailedByItself).sort(byCreation).at(-1)
+  const hasLog = failed?.status?.container?.containerId && failed.status.err === error
   const name = serviceName(service)
   return [
     {
@@ -33,6 +35,7 @@ function jobProblems(service: Service): Problem[] {
       subject: { type: 'service', name },
       cause: `has failed to ${action}: ${error}`,
       remedy: `see shoal service logs ${name}; it is retried until it succeeds`,
+      ...(hasLog && { taskId: failed.id }),
     },
   ]
 }

@@ -10,6 +10,7 @@ import { isServing, selectedNodes } from './gateway-nodes.js'
 /** If several jobs differ, a gateway has the first of their states. */
 const PRECEDENCE: readonly AddressState[] = [
   'withdrawal failed',
+  'publishing failed',
   'publishing',
   'published',
   'withdrawing',
@@ -35,7 +36,8 @@ export function addressStates(view: ReadView, now: Timestamp): Map<string, Addre
 function stateInJob(view: ReadView, status: AddressJobStatus, gateway: TrackedGateway, nowMs: number): AddressState {
   if (gateway.isIncluded) {
     const addresses = publicAddresses(view.get('node', gateway.nodeId)!)
-    return addresses.every((address) => status.publishedAddresses.includes(address)) ? 'published' : 'publishing'
+    if (addresses.every((address) => status.publishedAddresses.includes(address))) return 'published'
+    return status.error === '' ? 'publishing' : 'publishing failed'
   }
   if (gateway.expiresMs === 0) return status.error === '' ? 'withdrawing' : 'withdrawal failed'
   return nowMs < gateway.expiresMs ? 'expiring' : 'withdrawn'

@@ -7,7 +7,7 @@ import {
   stateOfReason,
 } from '../../common/rules/service-condition.js'
 import type { ReadView } from '../store/index.js'
-import { awaitsAddresses } from './address-job.js'
+import { awaitsAddresses, isAddressJob } from './address-job.js'
 import { effectiveConstraints, matchesConstraints } from './constraints.js'
 import { failuresInRow, isCrashLoop } from './crash-loop.js'
 import { TIMED_OUT_MESSAGE } from './job-timeout.js'
@@ -90,6 +90,10 @@ function judge(service: Service, slots: SlotSummary, { onlyTasks }: ConditionSco
 
   // During an update, its own settings decide about failures.
   const isInUpdate = update !== null && isUpdating(service)
+  if (slots.failure && isAddressJob(service)) {
+    const [reason, message] = slots.failure
+    return [reason, `${message}; it is retried: see shoal service logs ${service.spec?.annotations?.name}`]
+  }
   if (slots.failure && !isInUpdate && !slots.isOutdated) return slots.failure
   if (slots.blocked) return slots.blocked
   if (slots.desired === 0 && isGlobal(service)) return ['unschedulable', 'no suitable node']

@@ -11,6 +11,7 @@ import type { ServiceCondition } from '../../common/rules/service-condition.js'
 import {
   createdMs,
   equal,
+  isAddressJob,
   isGlobal,
   isJob,
   isPaused,
@@ -68,6 +69,8 @@ const nameOf = (service: Service): string => service.spec?.annotations?.name ?? 
 /** The problems of one service. */
 export function serviceProblems(state: ServiceState, context: HistoryContext): Problem[] {
   const { service } = state
+  // This is reported as address_job_failed.
+  if (isAddressJob(service) && service.addressJob?.error) return []
   const history = new TaskHistory(state.slots, isJob(service), context)
   // A global service needs no task on a node that is down, unless that was its only one.
   const needsLostNodes = !service.spec?.mode?.global || state.condition.desired === 0

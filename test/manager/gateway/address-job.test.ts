@@ -17,7 +17,7 @@ import { forecastFailures } from '../../../src/manager/forecast/forecast.js'
 import { admitPublicAddress } from '../../../src/manager/gateway/address-admission.js'
 import { planAddressJob } from '../../../src/manager/gateway/address-plan.js'
 import { addressProblems } from '../../../src/manager/gateway/address-problems.js'
-import { whyAddressInUse } from '../../../src/manager/gateway/address-states.js'
+import { addressStates, whyAddressInUse } from '../../../src/manager/gateway/address-states.js'
 import { gateway } from '../../../src/manager/gateway/index.js'
 import { addMs, withAddressJobsStopped } from '../../../src/manager/objects/index.js'
 import { type ServiceOptions, serviceSpec } from '../support/service-spec.js'
@@ -150,6 +150,17 @@ testTable(
     'a stopped job': [null, fails, stopped('dns')],
     'the only gateway': [null, down('w2'), down('w3')],
     'the only one with an address': [/no other gateway/, behindNat('w2'), behindNat('w3')],
+  },
+)
+
+testTable(
+  'a gateway shows the result of the first run',
+  [...GATEWAYS, job()],
+  (tx) => addressStates(tx, tx.now).get('w1'),
+  {
+    'no result': ['publishing'],
+    'a failure': ['publishing failed', fails],
+    'a success': ['published', succeeds],
   },
 )
 

@@ -1,8 +1,17 @@
 import type { ExecutionContext } from 'ava'
-import { OperationState } from '#proto'
+import { AnySpec, FileTarget, ObjectKind, OperationState, SecretReference, SecretSpec, UpdateRequest } from '#proto'
 import { type MaintenanceScript, reboot, testOn, upgradeTo } from '../../manager/maintenance/script.js'
 import { JOB } from '../../manager/support/state.js'
-import { createService, deployer, serviceSpec, updateService, withImage } from './commands.js'
+import {
+  annotations,
+  conditionOf,
+  create,
+  createService,
+  deployer,
+  serviceSpec,
+  updateService,
+  withImage,
+} from './commands.js'
 import type { Container } from './model/executor.js'
 
 const TTL_MS = 20_000
@@ -108,6 +117,31 @@ testJob('a failing job pauses a reboot before the first host, and is retried', a
   t.true(isReported())
   c.sim.images.set('dns:1', { runMs: 200 })
   await c.until(() => !isReported())
+})
+
+testJob('a new value of its secret runs the job, and its failure is one problem with a log', async (t, c) => {
+  const { sim } = c
+  const key = (value: string): AnySpec =>
+    AnySpec.create({ secret: SecretSpec.create({ annotations: annotations('key'), data: Buffer.from(value) }) })
+  await create(sim, key('right'))
+  const { id, meta } = sim.view().byName('secret', 'key')!
+  const secrets = [
+    SecretReference.create({ secretId: id, secretName: 'key', target: FileTarget.create({ name: 'key' }) }),
+  ]
+  await c.createService('dns', { ...ADDRESS_JOB, container: { secrets } })
+  await c.until(() => conditionOf(sim, 'dns').reason === 'completed')
+
+  sim.images.set('dns:1', { runMs: 200, exitCode: 1 })
+  const request = { kind: ObjectKind.KIND_SECRET, id, version: meta!.version, spec: key('wrong'), newData: true }
+  await sim.call(({ control }) => control.update(UpdateRequest.create(request)))
+  await c.until(() => conditionOf(sim, 'dns').state === 'failed')
+  t.regex(conditionOf(sim, 'dns').message, /exit \(1\); it is retried: see shoal service logs dns$/)
+  await sim.clock.sleep(20_000)
+  const problems = sim.problems().filter(({ subject }) => subject.name === 'dns')
+  t.deepEqual(
+    problems.map(({ kind, taskId }) => [kind, taskId !== undefined]),
+    [['address_job_failed', true]],
+  )
 })
 
 testJob('a deployer can neither create nor change an address job', async (t, c) => {
