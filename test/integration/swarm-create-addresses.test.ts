@@ -74,6 +74,23 @@ test.serial('hosts with two addresses form a swarm, also if a host firewall drop
   t.deepEqual(await addresses(m1), [`${NET}.11`, `${NET}.12`])
   t.like(await call(m1.host.socket, 'GET', '/swarm'), { DataPathMTU: 1450 })
   await m2.exec(REMOVE_FIREWALL)
+})
+
+test.serial("nodes test a new host's VXLAN port, and can send it nothing but the probe", async (t) => {
+  await cloud.exec(firewall('input', 'udp dport 4789 drop'))
+  t.regex(
+    await shoal(t, `${ADD} ${CLOUD}`, 1),
+    /^root@\S+, admin@\S+ cannot reach root@\S+ at 10.101.1.13 on 4789\/udp/,
+  )
+  await cloud.exec(REMOVE_FIREWALL)
+  const send = (text: string, bytes: number, uid = 0): Promise<string> =>
+    m1.exec(`perl -MIO::Socket::INET -e '$> = ${uid};
+      my $socket = IO::Socket::INET->new(Proto => "udp", PeerAddr => "${NET}.12:4789");
+      print $socket->send(pack "a${bytes}", "${text}") ? "sent" : "dropped"'`)
+  t.is(await send('shoal-probe', 40), 'sent')
+  t.is(await send('shoal-probe', 200), 'dropped')
+  t.is(await send('shoal-probe', 40, 65534), 'dropped')
+  t.is(await send('\\x08', 40), 'dropped', 'a VXLAN header')
   await leave(m1, m2)
 })
 

@@ -6,6 +6,13 @@ export const PROBED_PEERS_MAX = 32
 /** The interval of the probes, in ms. */
 export const PROBE_INTERVAL_MS = 5000
 
+/**
+ * The payload with which `swarm create` and `node add` test a port. A node's firewall lets root send it to the VXLAN port,
+ * since it cannot carry a frame: its first byte lacks VXLAN's I flag, and it is too short for UDP segmentation offload to
+ * split a frame off it.
+ */
+export const PREFLIGHT_PAYLOAD = { prefix: 'shoal-probe', bytes: 40 } as const
+
 /** The UDP ports that the problem of a broken path names: "UDP port 4789". */
 export const udpPortsText = (ports: readonly number[]): string =>
   `UDP port${ports.length > 1 ? 's' : ''} ${ports.join(', ')}`

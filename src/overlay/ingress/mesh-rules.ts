@@ -1,5 +1,6 @@
 import type { ClusterMember, NetworkServiceEntry, PortConfig } from '#proto'
 import { PortProtocol, PublishMode } from '#proto'
+import { PREFLIGHT_PAYLOAD } from '../../common/rules/data-path-probes.js'
 import { LEASE_PORT } from '../../common/rules/volume-failover.js'
 import { slotStatement, slotsOf } from '../balancer/backend-slots.js'
 import { TUNNEL_BLOCK, tunnelPorts } from '../encryption/wireguard-keys.js'
@@ -255,6 +256,9 @@ export function targetPortsAt(s: NetworkState, address: string): string[] | null
 type NodeFamily = 'ip' | 'ip6'
 const ACCEPT_FROM_NODE: Readonly<Record<NodeFamily, string>> = { ip: 'goto pass', ip6: PASS_FROM_NODE }
 
+/** Matches a probe of `node add`, by its UDP length and the first four bytes of its payload. */
+const PREFLIGHT_PROBE = `@th,32,16 ${8 + PREFLIGHT_PAYLOAD.bytes} @th,64,32 ${Buffer.from(PREFLIGHT_PAYLOAD.prefix).readUInt32BE()}`
+
 /**
  * Guards against forged overlay frames. Only the sender's address, that of a member, tells genuine frames from forged
  * ones. So nobody else on this host may send under such an address: neither containers and virtual machines that use a
@@ -288,6 +292,7 @@ function frameGuards(
       ...encryption.output,
       // The conditions that genuine frames do not meet come first, since each costs every frame a little.
       `${vxlan} ct status snat ${ip} saddr @nodes ct original ${ip} saddr != @nodes drop`,
+      `${vxlan} ${PREFLIGHT_PROBE} meta skuid 0 accept`,
       `${vxlan} meta skuid 0-4294967295 ct status & dnat == 0 ${ip} saddr @nodes drop`,
     ],
   }

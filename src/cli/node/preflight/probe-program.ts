@@ -1,3 +1,5 @@
+import { PREFLIGHT_PAYLOAD } from '../../../common/rules/data-path-probes.js'
+
 /**
  * The program that sends and receives probes on a host. It uses only perl-base, which is an essential package of Debian
  * and Ubuntu, writes no file, and needs root for its packet sockets.
@@ -24,6 +26,7 @@ $SIG{PIPE} = "IGNORE";
 # Releases the ports even if the SSH connection hangs.
 alarm 180;
 my ($token, @ports) = @ARGV;
+my $prefix = "${PREFLIGHT_PAYLOAD.prefix}";
 my $readers = IO::Select->new;
 my $connecting = IO::Select->new;
 my (%on_readable, %connections, %bound, %reported, @tcp, @udp);
@@ -36,7 +39,7 @@ sub watch { $readers->add($_[0]); $on_readable{fileno $_[0]} = $_[1] }
 
 sub report {
   my ($event, $payload, $source) = @_;
-  print "$event $1 $source\n" if $payload =~ /^shoal-probe $token (\d+)\n/ && !$reported{"$event $1"}++;
+  print "$event $1 $source\n" if $payload =~ /^$prefix $token (\d+)\n/ && !$reported{"$event $1"}++;
 }
 
 sub accept_connection {
@@ -76,7 +79,7 @@ sub capture {
   my ($ether_type, $family, $source_at, $source_length, $payload_at) = @_;
   socket(my $socket, AF_PACKET, SOCK_DGRAM, unpack("S", pack("n", $ether_type))) or return 0;
   my @load_word = (0x20, 0, 0, $payload_at);
-  my @skip_unless_equal = (0x15, 0, 1, unpack("N", "shoal-probe"));
+  my @skip_unless_equal = (0x15, 0, 1, unpack("N", $prefix));
   my @accept = (0x06, 0, 0, 256);
   my @drop = (0x06, 0, 0, 0);
   my $filter = pack("(SCCL)*", @load_word, @skip_unless_equal, @accept, @drop);
@@ -100,7 +103,7 @@ sub read_input {
     my ($index, $protocol, $address, $port, $purpose) = split " ", $1;
     return $state = "sending" if $index eq "send";
     my $target = resolve($address, $port) or next;
-    my $probe = { %$target, purpose => $purpose, payload => "shoal-probe $token $index\n" };
+    my $probe = { %$target, purpose => $purpose, payload => pack("A${PREFLIGHT_PAYLOAD.bytes}", "$prefix $token $index\n") };
     push @{ $protocol eq "tcp" ? \@tcp : \@udp }, $probe;
   }
 }

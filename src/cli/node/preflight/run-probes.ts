@@ -37,7 +37,7 @@ export async function runProbes(hosts: readonly Host[], dataPathPort: number, st
   await onEach((program, name) => program.send(probes, name))
   await onEach((program) => program.stop())
   const wasInterrupted = (name: string): boolean => started.has(name) && untested.has(name)
-  // A node's rule against forged overlay frames may drop the probe, which says nothing about the network.
+  // Before 0.5.0, a node's rule against forged overlay frames drops the probe, which says nothing about the network.
   const isGuarded = ({ purpose, from }: Probe, index: number): boolean =>
     purpose === 'vxlan' && !!reports.get(from)?.unsent.has(index) && hosts.some((h) => h.name === from && h.member)
   return {
