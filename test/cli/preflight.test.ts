@@ -28,6 +28,8 @@ interface Server {
   /** The ports that its provider's firewall drops, and those that its own drops. */
   readonly closed?: RegExp
   readonly dropped?: RegExp
+  /** The ports that its outbound rules drop. */
+  readonly unsent?: RegExp
   readonly facts?: Partial<HostFacts>
 }
 
@@ -85,10 +87,12 @@ function inputFor(servers: readonly Server[]): PlanInput {
   const probes = planProbes(hosts, reports, 4789)
   for (const [index, probe] of probes.entries())
     for (const [n, to] of servers.entries()) {
-      const source = route(servers[hosts.findIndex((h) => h.name === probe.from)]!, to, probe.address)
+      const from = servers[hosts.findIndex((h) => h.name === probe.from)]!
+      const source = route(from, to, probe.address)
       const port = `${probe.port}/${probe.protocol}`
       const report = reports.get(hosts[n]!.name)
-      if (!source || to.closed?.test(port)) continue
+      if (from.unsent?.test(port)) reports.get(probe.from)!.unsent.add(index)
+      if (!source || from.unsent?.test(port) || to.closed?.test(port)) continue
       if (probe.protocol === 'udp') report?.captured.set(index, source)
       if (to.dropped?.test(port)) continue
       if (probe.protocol === 'tcp') reports.get(probe.from)!.connected.set(index, source)
@@ -225,6 +229,16 @@ const PROBLEMS: [title: string, servers: Server[], problems: RegExp, input?: Par
     /^warning b: its MTU is 1450, and the swarm's is 1500/,
   ],
   ['a host that no other can test', [{ ...FIRST, hasNoLogin: true }, lan(2)], /^warning b: no host could test.*$/],
+  [
+    'a mistyped address of a single host',
+    [mapped(1, 'x', { given: '192.0.2.99' })],
+    /^warning a: 192.0.2.99 is neither.*$/,
+  ],
+  [
+    'an outbound rule',
+    [lan(1), lan(2, { unsent: /4789/ })],
+    /^error .* 4789\/udp: allow that in the outbound rules of b$/,
+  ],
   ['unknown addresses', [{ links: [] }], /^warning a: cannot list its addresses.*$/],
   [
     'an old HAProxy',

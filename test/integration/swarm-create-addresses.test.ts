@@ -55,7 +55,7 @@ test.serial('closed ports are refused before any change, with both hosts and the
   await m2.exec(firewall('input', 'tcp dport 2377 reject'))
   t.deepEqual((await shoal(t, `${CREATE} ${M1} ${M2}`, 1)).trim().split('\n'), [
     `${M2} cannot reach ${M1} at ${NET}.11 on 4789/udp: remove the rule that drops it from the firewall of ${M1}`,
-    `${M1} cannot reach ${M2} at ${NET}.12 on 2377/tcp: allow that in the firewalls of ${M2} and of its provider`,
+    `${M1} cannot reach ${M2} at ${NET}.12 on 2377/tcp: allow that in the firewalls of ${M2} and of its provider, and in the outbound rules of ${M1}`,
     'No host was changed.',
   ])
   t.is(await ok(m1.host, 'info', '-f', '{{.Swarm.LocalNodeState}}'), 'inactive')

@@ -155,6 +155,14 @@ function addressProblems(host: Host, addresses: Plan['addresses'], { hosts, chec
         `${chosen.address} cannot exchange container traffic with ${other} of ${first.name}: all nodes need IPv4 addresses, or all IPv6 addresses`,
       ),
     ]
+  const isKnown = chosen.local || host.loginAddresses.includes(chosen.address) || !host.facts?.addresses.length
+  if (!isKnown && !check?.results.some(({ to }) => to === host.name))
+    return [
+      warning(
+        host,
+        `${chosen.address} is neither on an interface nor the address of the login, and no other host has tested it. If it is wrong, run "shoal node update --advertise-addr ADDRESS self" there`,
+      ),
+    ]
   const mapped = host.loginAddresses.find(
     (a) => isPublicAddress(a) && !host.facts?.addresses.some((own) => own.address === a),
   )

@@ -88,7 +88,9 @@ function addressRemedy(host: Host, { addresses, results }: Network): string | nu
 function firewallRemedy(host: Host, failed: readonly ProbeResult[], results: readonly ProbeResult[]): string {
   if (failed.every((r) => r.state === 'denied'))
     return `remove the rule that drops it from the firewall of ${host.name}`
-  const general = `allow that in the firewalls of ${host.name} and of its provider`
+  const outbound = `the outbound rules of ${list(failed.map((r) => r.from))}`
+  if (failed.every((r) => r.isUnsent)) return `allow that in ${outbound}`
+  const general = `allow that in the firewalls of ${host.name} and of its provider, and in ${outbound}`
   const tcp = failed.filter((r) => r.protocol === 'tcp')
   // Behind NAT, only the datagrams that have arrived show which source address a rule needs.
   const sources = tcp.flatMap(

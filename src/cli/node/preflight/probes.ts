@@ -31,6 +31,8 @@ export interface ProbeResult extends Probe {
   readonly state: 'open' | 'closed' | 'denied'
   /** The sender's address, as the receiver sees it if that has reported it; "" if it is unknown. */
   readonly source: string
+  /** Whether the sender's own firewall has dropped the datagram. */
+  readonly isUnsent: boolean
 }
 
 /** What the probe program of one host has reported. The last three maps have source addresses, by the probe's index. */
@@ -121,6 +123,6 @@ export function evaluateProbes(probes: readonly Probe[], reports: ReadonlyMap<st
     const receiver = reports.get(probe.to)
     const seen = receiver?.received.get(index) ?? receiver?.captured.get(index)
     const source = seen ?? reports.get(probe.from)?.connected.get(index) ?? ''
-    return { ...probe, state: stateOf(probe, index), source }
+    return { ...probe, state: stateOf(probe, index), source, isUnsent: !!reports.get(probe.from)?.unsent.has(index) }
   })
 }

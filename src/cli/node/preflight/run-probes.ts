@@ -5,7 +5,15 @@ import { canonicalIp } from '../../../common/ip.js'
 import type { Host } from './candidates.js'
 import type { NetworkCheck } from './plan.js'
 import { PROBE_PROGRAM } from './probe-program.js'
-import { evaluateProbes, type Probe, type ProbeReport, type Purpose, planProbes, portsOf } from './probes.js'
+import {
+  evaluateProbes,
+  type Probe,
+  type ProbeReport,
+  type ProbeResult,
+  type Purpose,
+  planProbes,
+  portsOf,
+} from './probes.js'
 import type { RunningProgram } from './shell.js'
 
 /** Starts a program as root on a host. */
@@ -38,11 +46,11 @@ export async function runProbes(hosts: readonly Host[], dataPathPort: number, st
   await onEach((program) => program.stop())
   const wasInterrupted = (name: string): boolean => started.has(name) && untested.has(name)
   // Before 0.5.0, a node's rule against forged overlay frames drops the probe, which says nothing about the network.
-  const isGuarded = ({ purpose, from }: Probe, index: number): boolean =>
-    purpose === 'vxlan' && !!reports.get(from)?.unsent.has(index) && hosts.some((h) => h.name === from && h.member)
+  const isGuarded = ({ purpose, from, isUnsent }: ProbeResult): boolean =>
+    purpose === 'vxlan' && isUnsent && hosts.some((h) => h.name === from && h.member)
   return {
     results: evaluateProbes(probes, reports).filter(
-      (r, index) => !isGuarded(r, index) && !wasInterrupted(r.from) && !wasInterrupted(r.to),
+      (r) => !isGuarded(r) && !wasInterrupted(r.from) && !wasInterrupted(r.to),
     ),
     managerPortInUse: [...reports].filter(([, { inUse }]) => inUse.has('manager')).map(([name]) => name),
     untested,
