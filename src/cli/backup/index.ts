@@ -105,6 +105,8 @@ export function registerBackups(parent: Command, cli: Cli): void {
       }
       const request = (await cli.api()).stream('POST', '/shoal/backups/rebuild', { body })
       await showProgress(cli, await waitForTarget(cli, request), { quiet: false })
-      cli.out('\nAdd hosts with "shoal swarm join-token". The old nodes are shown as down in "shoal node ls".\n')
+      cli.out(
+        '\nAdd hosts with "shoal node add" or "shoal swarm join-token". The old nodes are shown as down in "shoal node ls".\n',
+      )
     })
 }

@@ -1,4 +1,5 @@
 // The end of `shoal deploy` for a protected project: what the failure of each host would do to its stack.
+
 import {
   type FailureForecast,
   type Forecast,
@@ -9,6 +10,7 @@ import {
 } from '../../common/api/forecast.js'
 import { failoverMaxLossMs, standbyIntervalMs } from '../../common/rules/volume-standby.js'
 import type { Project } from '../../compose/index.js'
+import { addManagerCommand } from '../add-manager-command.js'
 import { followOperation, type OperationStatus } from '../operation-wait.js'
 import { nameList, type Poller, pollerFor, Stopwatch } from '../polling.js'
 import type { DeployContext } from './contract.js'
@@ -48,7 +50,7 @@ export async function printForecast(
   // On a single host, all reasons have the same remedy.
   const isSingleHost = forecast.Failures.length === 1
   for (const line of isSingleHost ? lines.slice(0, 1) : lines) print(line)
-  if (isSingleHost) print('To survive that, add two hosts: shoal swarm join-token manager')
+  if (isSingleHost) print(`To survive that, add two hosts: ${addManagerCommand(deploy.api.host)}`)
   if (isSingleHost && lacksStandby) print('To keep a copy of the data on a second host: shoal protect --standby')
 }
 

@@ -8,6 +8,7 @@ import {
   STANDBY_LABEL,
   standbyIntervalMs,
 } from '../../common/rules/volume-standby.js'
+import { addManagerCommand } from '../add-manager-command.js'
 import type { Api } from '../api.js'
 import { fetchClusterVolumes } from './project-volumes.js'
 
@@ -20,7 +21,6 @@ export interface StandbyShortage {
 /** The fewest managers that keep their quorum without one of them. */
 const MANAGERS_MIN = 3
 const FAILOVER_LABELS = [MAX_LOSS_LABEL, FAILOVER_AFTER_LABEL]
-const ADD_MANAGERS = 'with `shoal swarm join-token manager`, then run `shoal deploy` again'
 
 /**
  * Returns which of a group's wanted labels cannot work yet, or null if all can. A label that the group has already never
@@ -34,10 +34,11 @@ export async function fetchStandbyShortage(
   if (!standbyIntervalMs(wanted)) return null
   const [nodes, volumes] = await Promise.all([api.get<NodeJson[]>('/nodes'), fetchClusterVolumes(api)])
   const members = volumes.filter(({ Group }) => Group === group)
+  const howToAdd = `with \`${addManagerCommand(api.host)}\`, then run \`shoal deploy\` again`
   if (nodes.length < 2 && !members.some(({ Labels }) => standbyIntervalMs(Labels)))
     return {
       labels: [STANDBY_LABEL, ...FAILOVER_LABELS],
-      message: `there is no standby yet, since the swarm has one host: add two more ${ADD_MANAGERS}`,
+      message: `there is no standby yet, since the swarm has one host: add two more ${howToAdd}`,
     }
   if (!failoverMaxLossMs(wanted) || members.some(({ Labels }) => failoverMaxLossMs(Labels))) return null
   const workers = nodes.filter(({ Spec }) => Spec.Role !== 'manager').map(({ ID }) => ID)
@@ -47,7 +48,7 @@ export async function fetchStandbyShortage(
   const remedy =
     nodes.length >= MANAGERS_MIN
       ? 'run `shoal node promote NODE`, then `shoal deploy` again'
-      : `add ${MANAGERS_MIN - managers} ${ADD_MANAGERS}`
+      : `add ${MANAGERS_MIN - managers} ${howToAdd}`
   return {
     labels: FAILOVER_LABELS,
     message: `the standby does not take over by itself yet, since that needs ${MANAGERS_MIN} managers and the swarm has ${managers}: ${remedy}`,

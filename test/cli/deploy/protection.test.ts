@@ -32,6 +32,7 @@ function volume(fields: Partial<ClusterVolumeJson> = {}, { host = 'm1', sizeByte
 function deployOn(managers: number, existing: ClusterVolumeJson, warnings: string[] = []): DeployContext {
   const nodes = Array.from({ length: managers }, (_, i) => ({ ID: `m${i + 1}`, Spec: { Role: 'manager' } }))
   const api = {
+    host: 'ssh://root@192.0.2.11',
     get: async (path: string) => ({ '/nodes': nodes, '/shoal/volumes': { Volumes: [existing] } })[path] ?? existing,
     post: () => Promise.reject(new ApiError('only for admins', 403)),
   }
@@ -46,7 +47,7 @@ function deployOn(managers: number, existing: ClusterVolumeJson, warnings: strin
 test('a standby waits for a second host and its failover for three managers, but neither is taken away', async (t) => {
   const project = projectWith('shoal.size: 2G, shoal.standby: 10s, shoal.failover.max-loss: 2m')
   for (const [managers, Labels, expected, warning] of [
-    [1, GROUP, SIZED, /no standby yet.*join-token/],
+    [1, GROUP, SIZED, /no standby yet.*shoal node add --role manager USER@HOST/],
     [2, SIZED, MANUAL, /needs 3 managers/],
     [3, SIZED, AUTOMATIC, /^$/],
     [1, AUTOMATIC, AUTOMATIC, /^$/],
