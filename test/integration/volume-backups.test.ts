@@ -52,7 +52,10 @@ test('a backup is restored by restic alone, in place, and with the swarm on a ne
   await inTask(m1, 'app_db', 'cd /data; echo saved >file; ln -f file link; chown 3000000 file; chown 70 .; chmod 750 .')
 
   await fails(m1, ['backup', 'run'], /there is no backup target: add one/)
-  const key = await succeeds(m1, ['backup', 'target', 'add', 'main', target()])
+  const added = await shoal(m1, ['backup', 'target', 'add', 'main', target()])
+  t.is(added.status, 0, added.stderr)
+  t.regex(added.stderr, /^WARNING: \S+ is on a local file system of m1, so the backups would be lost with that host/m)
+  const key = added.stdout.trim()
   t.regex(
     await succeeds(m1, ['backup', 'run']),
     /app_data: Saved backup \w{8} to main \(.*paused for .*swarm state: Saved/s,

@@ -95,8 +95,8 @@ export function registerBackups(app: FastifyInstance, m: ApiModules, backend: Ba
       ...{ credentialsSecret: b.Credentials ?? '', isReadOnly: b.ReadOnly ?? false },
       includesAllImages: b.AllImages ?? false,
     })
-    const { key } = await manager().addTarget(target)
-    return reply.code(201).send(key === '' ? {} : { Key: key })
+    const { key, warnings } = await manager().addTarget(target)
+    return reply.code(201).send({ ...(key !== '' && { Key: key }), ...(warnings.length > 0 && { Warnings: warnings }) })
   })
 
   app.post<Named>('/shoal/backups/targets/:name/update', async (request, reply) => {

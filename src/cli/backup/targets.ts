@@ -47,7 +47,7 @@ export function registerTargets(parent: Command, cli: Cli): void {
           throw new Exit(1, '--output cannot be combined with --key-file: the target keeps that key')
         if (f.output !== undefined) await checkKeyFile(f.output)
         const given = f.keyFile === undefined ? undefined : await readSecretFile(f.keyFile, '--key-file')
-        const request = (await cli.api()).post<{ Key?: string }>(PATH, {
+        const request = (await cli.api()).post<{ Key?: string; Warnings?: string[] }>(PATH, {
           body: {
             Name: name,
             Location: location,
@@ -57,7 +57,8 @@ export function registerTargets(parent: Command, cli: Cli): void {
             AllImages: f.allImages,
           },
         })
-        const { Key } = await waitForTarget(cli, request)
+        const { Key, Warnings = [] } = await waitForTarget(cli, request)
+        for (const warning of Warnings) cli.err(`WARNING: ${warning}\n`)
         if (!Key) return cli.out(`${name}\n`)
         cli.err(
           `Target ${name} added. Store its key outside the cluster: it is shown only once, and every restore on new hosts needs it.\n`,

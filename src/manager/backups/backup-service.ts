@@ -198,19 +198,19 @@ export class BackupService {
     checkCanAdd(store.view(), target)
 
     const repository = { ...stateRepository(accessOf(store.view(), target), ''), requiredFile: '' }
-    const { isMissing } = await this.#callSelf(repository, { list: {} }).catch((e: unknown) => {
+    const listed = await this.#callSelf(repository, { list: {} }).catch((e: unknown) => {
       if (hasKey || ShoalError.from(e).code !== 'wrongKey') throw e
       throw conflict(
         'targetExists',
         `${target.url} has backups already: give its key with --key-file, or use another location`,
       )
     })
-    if (isMissing && hasKey)
+    if (listed.isMissing && hasKey)
       throw notFound(
         'noRepository',
         `there are no backups at ${target.url}: check the location, or omit --key-file for a new target`,
       )
-    if (isMissing) await this.#callSelf(repository, { init: {} })
+    const { isLocal } = listed.isMissing ? await this.#callSelf(repository, { init: {} }) : listed
     try {
       await store.update((tx) => {
         checkCanAdd(tx, target)
@@ -225,7 +225,8 @@ export class BackupService {
         `${message}; delete the empty repository ${repository.url} before you try again`,
       )
     }
-    return { key: hasKey ? '' : target.key }
+    const warnings = isLocal && !target.isReadOnly ? [localTargetWarning(target, this.#hostname())] : []
+    return { key: hasKey ? '' : target.key, warnings }
   }
 
   async #updateTarget(request: UpdateBackupTargetRequest): Promise<Empty> {
@@ -432,11 +433,18 @@ export class BackupService {
       return await callNode(this.modules, { nodeId, operation: () => operation, signal: this.#stopping.signal })
     } catch (e) {
       const { kind, code, message } = ShoalError.from(e)
-      const hostname = this.modules.store.view().get('node', nodeId)?.description?.hostname || nodeId
-      throw new ShoalError(kind, code, `on ${hostname}: ${message}`)
+      throw new ShoalError(kind, code, `on ${this.#hostname()}: ${message}`)
     }
   }
+
+  #hostname(): string {
+    const nodeId = this.modules.selfId()
+    return this.modules.store.view().get('node', nodeId)?.description?.hostname || nodeId
+  }
 }
+
+const localTargetWarning = ({ id, url }: BackupTarget, hostname: string): string =>
+  `${url} is on a local file system of ${hostname}, so the backups would be lost with that host. To keep them elsewhere, run "shoal backup target rm ${id}", and add an S3 bucket or a network file system that every node mounts`
 
 function checkCanAdd(view: ReadView, target: BackupTarget): void {
   requireManagers(view, BACKUPS, 'a backup target')

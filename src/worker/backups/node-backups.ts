@@ -25,6 +25,7 @@ import { backUpVolume, type OperationContext } from './backup-volume.js'
 import { checkedBackup } from './checked-backup.js'
 import { applyRetention, retentionOf } from './commit-backup.js'
 import { type ImageArchiveModules, ImageArchives } from './image-archives.js'
+import { isLocalDirectory } from './local-directory.js'
 import { OUTPUT_BYTES_MAX, PROGRESS_INTERVAL_MS, RESULT_RETENTION_MS } from './options.js'
 import { type ArchiveSource, readArchive } from './read-archive.js'
 import { repairRepository } from './repair-repository.js'
@@ -255,12 +256,16 @@ export class NodeBackups {
     if (request.list) {
       ctx.onProgress('Listing the backups')
       const snapshots = await ctx.repository.list()
-      return BackupResult.create({ snapshots: snapshots ?? [], isMissing: snapshots === null })
+      const isLocal = await isLocalDirectory(request.repository!.url)
+      return BackupResult.create({ snapshots: snapshots ?? [], isMissing: snapshots === null, isLocal })
+    }
+    if (request.init) {
+      await ctx.repository.init()
+      return BackupResult.create({ isLocal: await isLocalDirectory(request.repository!.url) })
     }
     if (request.stageVolume?.members.length)
       return stageGroup(ctx, this.modules.volumes, request.id, request.stageVolume)
-    if (request.init) await ctx.repository.init()
-    else if (request.pin) await ctx.repository.setPinned(request.pin.snapshotId, request.pin.isPinned)
+    if (request.pin) await ctx.repository.setPinned(request.pin.snapshotId, request.pin.isPinned)
     else if (request.stageVolume) return stageVolume(ctx, this.modules.volumes, request.id, request.stageVolume)
     else if (request.loadDump?.isResumed)
       throw unavailable('loadInterrupted', 'the restore command was interrupted: restore the volume again')

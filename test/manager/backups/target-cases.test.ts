@@ -27,7 +27,7 @@ testBackups('a target is added only if its options agree, and its repository ope
   c.answers.list = failure('unreachable')
   await t.throwsAsync(add({}), { message: /unreachable/ })
   c.answers.list = { result: BackupResult.create() }
-  t.deepEqual(await add({ key: KEY, isReadOnly: true }), { key: '' })
+  t.deepEqual(await add({ key: KEY, isReadOnly: true }), { key: '', warnings: [] })
   t.is(c.received.filter(({ operation }) => operation.init).length, 1)
   for (let i = 2; i < TARGETS_MAX; i++) await add({ id: `t${i}`, url: `/mnt/${i}`, includesAllImages: true })
   await t.throwsAsync(add({ id: 'last', url: '/mnt/last' }), { message: /at most 16/ })
