@@ -22,7 +22,7 @@ function buildPackage(dir: string, name: string): string {
   writeFileSync(join(tree, 'content'), randomBytes(8_000_000))
   writeFileSync(
     join(tree, 'DEBIAN/control'),
-    `Package: ${name}\nVersion: 99.0.0~rc.1\nArchitecture: amd64\nMaintainer: Test <root@localhost>\nDescription: test\n`,
+    `Package: ${name}\nVersion: 99.0.0~rc.1\nArchitecture: ${process.arch === 'x64' ? 'amd64' : process.arch}\nMaintainer: Test <root@localhost>\nDescription: test\n`,
   )
   execFileSync('dpkg-deb', ['-Znone', '--build', tree])
   return `${tree}.deb`

@@ -1,5 +1,5 @@
 // Chooses each node's package for `shoal swarm upgrade --package`. Pure.
-import type { MaintenanceStep, Node, StartMaintenanceRequest } from '#proto'
+import type { MaintenanceStep, Node, StartMaintenanceRequest, UpgradePackage } from '#proto'
 import { invalid } from '../../common/index.js'
 import { versionNeededFor } from '../../common/rules/features.js'
 import { toDebianVersion } from '../../common/shoal-version.js'
@@ -17,22 +17,26 @@ import { nodeText, summary } from './readiness.js'
 export function assignPackages(view: ReadView, request: StartMaintenanceRequest, plan: PlannedSteps): PlannedSteps {
   const { packages, version } = request
   checkPackages(request)
-  /** The host names of the nodes without a package, by architecture. */
-  const missing = new Map<string, string[]>()
+  const nodeOf = (step: MaintenanceStep): Node => view.get('node', step.nodeId)!
+  const packageOf = (step: MaintenanceStep): UpgradePackage | undefined =>
+    packages.find(({ architecture }) => architecture === architectureOf(nodeOf(step)))
   const steps = plan.steps.map((step): MaintenanceStep => {
     if (step.isManual) return step
-    const node = view.get('node', step.nodeId)!
-    if (!hasFeature(node, PACKAGE_FEATURE)) {
-      const note = `--package needs ${versionNeededFor(PACKAGE_FEATURE)} on the node: install ${version} on it by hand`
-      return { ...step, isManual: true, note }
-    }
-    const architecture = architectureOf(node)
-    const found = packages.find((candidate) => candidate.architecture === architecture)
-    if (found) return { ...step, packageDigest: found.digest }
+    if (hasFeature(nodeOf(step), PACKAGE_FEATURE)) return { ...step, packageDigest: packageOf(step)?.digest ?? '' }
+    const note = `--package needs ${versionNeededFor(PACKAGE_FEATURE)} on the node: install ${version} on it by hand`
+    return { ...step, isManual: true, note }
+  })
+  // A manual step needs no package, but packages that fit no node at all are a mistake.
+  const architectures = new Set(view.list('node').map(architectureOf))
+  const fitsAnyNode = packages.some(({ architecture }) => architectures.has(architecture))
+  /** The host names of the nodes without a package, by architecture. */
+  const missing = new Map<string, string[]>()
+  for (const step of steps) {
+    if (packageOf(step) || (step.isManual && fitsAnyNode)) continue
+    const architecture = architectureOf(nodeOf(step))
     if (!missing.has(architecture)) missing.set(architecture, [])
     missing.get(architecture)!.push(step.hostname)
-    return step
-  })
+  }
   const given = packages.map(({ name, architecture }) => `${name} is for ${architecture}`).join(', ')
   const missingPackages = [...missing].map(
     ([architecture, names]) =>

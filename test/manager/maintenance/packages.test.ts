@@ -75,6 +75,13 @@ testOn('m1 m2 w1', 'an older worker is upgraded by hand, and an older manager pr
   })
 })
 
+testOn('m1 w1', 'with only manual steps, the packages have to fit at least one node', async (t, c) => {
+  for (const name of ['m1', 'w1']) await c.reportMaintenance(name, { upgradeUnsupported: 'no systemd' })
+  await t.throwsAsync(c.api.start(install(ARM64)), { message: /architecture of m1, w1 is amd64: add --package/ })
+  await c.describe('w1', { platform: { ...c.node('w1').description!.platform!, architecture: 'aarch64' } })
+  t.deepEqual((await c.api.plan(install(ARM64))).blockers, [])
+})
+
 /** A running upgrade as 0.4.0 encodes it: m1 has downloaded its packages, and w1 has not. */
 const STORED_BY_0_4_0 =
   'CgNvbGQiBTAuMi4xQhgKAm0xEgJtMRgCIgUwLjIuMCoFMC4yLjFCFgoCdzESAncxIgUwLjIuMCoFMC4yLjFSGXNob2FsIHN3YXJtIHVwZ3JhZGUgMC4yLjE='
