@@ -190,7 +190,12 @@ function mtuProblems(host: Host, addresses: Plan['addresses'], { mtu, isNewSwarm
   const ofMembers = [...addresses].flatMap(([other, candidate]) => (other.member && linkMtu(other, candidate)) || [])
   const ofSwarm = mtu ?? Math.max(0, ...ofMembers)
   if (ofSwarm <= own) return []
-  return [warning(host, `its MTU is ${own}, and the swarm's is ${ofSwarm}: larger packets will be fragmented or lost`)]
+  return [
+    warning(
+      host,
+      `its MTU is ${own}, and the swarm's is ${ofSwarm}, so large packets may be lost: create overlay networks with --opt com.docker.network.driver.mtu=${own}, or a new swarm with --data-path-mtu ${own}`,
+    ),
+  ]
 }
 
 function versionProblems(host: Host, { installsDependencies }: PlanInput): Problem[] {
