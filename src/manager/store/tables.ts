@@ -31,6 +31,8 @@ import {
   VolumeOwner,
 } from '#proto'
 import { groupOf } from '../../common/rules/volume-kind.js'
+import { equal } from '../objects/equal.js'
+import { desiredReplicas } from '../objects/replicas.js'
 import { keepsAddresses } from '../objects/task.js'
 import { sampleTasksByVolume, volumeUses } from '../objects/volume-uses.js'
 import type { Kind, Tables } from './contract.js'
@@ -125,6 +127,13 @@ function serviceKeys(service: Service): readonly string[] {
   return [...keys]
 }
 
+/** Whether only the service's status has changed. Its keys take a template expansion for each replica with its own volume. */
+const hasSameServiceKeys = (old: Service, service: Service): boolean =>
+  old.pendingDelete === service.pendingDelete &&
+  equal(old.spec, service.spec) &&
+  equal(old.endpoint, service.endpoint) &&
+  desiredReplicas(old) === desiredReplicas(service)
+
 function taskKeys(task: Task): readonly string[] {
   const keys = new Set(references(task.spec))
   for (const { network } of task.networks) {
@@ -180,7 +189,7 @@ export const TABLES: { readonly [K in Kind]: Table<Tables[K]> } = {
     uniqueName: () => null,
     keys: (n) => (n.description?.hostname ? [key.name(n.description.hostname)] : []),
   },
-  service: { codec: Service, uniqueName: nameOfService, keys: serviceKeys },
+  service: { codec: Service, uniqueName: nameOfService, keys: serviceKeys, hasSameKeys: hasSameServiceKeys },
   task: { codec: Task, uniqueName: () => null, keys: taskKeys, hasSameKeys: hasSameTaskKeys },
   network: {
     codec: Network,

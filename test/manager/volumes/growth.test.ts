@@ -1,10 +1,12 @@
 // The work on volumes grows linearly with their number, and the indexes behind that agree with a full scan.
+
 import assert from 'node:assert/strict'
 import test from 'ava'
 import { ResourceRequirements, Resources } from '#proto'
 import { systemClock as clock, seededRng } from '../../../src/common/index.js'
 import { Tree } from '../../../src/manager/store/btree.js'
 import { createStore, fork, type ReadView, type Transaction } from '../../../src/manager/store/index.js'
+import { TABLES } from '../../../src/manager/store/tables.js'
 import { StagedTransaction } from '../../../src/manager/store/transaction.js'
 import { objectionTo } from '../../../src/manager/volume-model/target-checks.js'
 import { type TaskUse, VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
@@ -128,4 +130,17 @@ test('after random writes, lookups by name and the capacity of nodes are those o
     for (const cause of followed) seen.add(cause)
   }
   t.true(seen.has(undefined) && seen.size > 5)
+})
+
+test("a service's volumes are indexed again after it is scaled or removed, but not after a change of its status", (t) => {
+  const tx = createStore({ clock }).dryRun()
+  const scaled = (replicas: number) => {
+    service('db', [mount('data{{.Task.Slot}}')], { replicas })(tx)
+    return tx.list('service')[0]!
+  }
+  const old = scaled(2)
+  const hasSameKeys = TABLES.service.hasSameKeys!
+  t.true(hasSameKeys(old, { ...old, spec: { ...old.spec! }, stableSpec: old.spec }))
+  t.false(hasSameKeys(old, { ...old, pendingDelete: true }))
+  t.false(hasSameKeys(old, scaled(3)))
 })
