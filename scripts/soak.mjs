@@ -1,5 +1,7 @@
 // npm run soak -- NAME [args]: a test's full counts. Each soak is a program build/test/**/NAME.soak.js.
 import { spawnSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { TestRun } from '../build/test/runner/test-run.js'
 import { globSync } from './glob.mjs'
 import { hostEnv } from './host-path.mjs'
 import { stagedFor } from './staged.mjs'
@@ -13,4 +15,16 @@ if (!file) {
   process.exit(1)
 }
 const env = { ...hostEnv, ...(await stagedFor([file])) }
+// ava refuses a file that Node.js starts directly.
+if (/^import test from ['"]ava['"]/m.test(readFileSync(file, 'utf8'))) {
+  if (args.length > 0) {
+    console.error(`soak ${name} takes no arguments: remove "${args.join(' ')}"`)
+    process.exit(1)
+  }
+  const logFile = 'build/soak.log'
+  const run = new TestRun({ isStrict: true, logFile, env, print: console.log })
+  await run.run({ files: [file], concurrency: 1 })
+  console.log(`the output is in ${logFile}\n${run.summary()}`)
+  process.exit(run.isSuccess ? 0 : 1)
+}
 process.exit(spawnSync(process.execPath, [file, ...args], { stdio: 'inherit', env }).status ?? 1)
