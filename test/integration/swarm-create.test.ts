@@ -1,5 +1,7 @@
 // `swarm create`, `node add` and their context, with a real sshd. Each test continues with the swarm of the one before.
+
 import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test, { type ExecutionContext } from 'ava'
@@ -109,6 +111,14 @@ step('bad input and an unreachable host change nothing', async (t) => {
   for (const file of [`shoal_1_${other}.deb`, 'renamed.deb', 'renamed.tgz'])
     await fails(t, `${CREATE} --package ${file} third`, /is for \w+64: specify one for \w+64, such as shoal.*\nNo host/)
   t.false(existsSync(join(laptop.dir, '.docker')))
+})
+
+step('a host whose sudo is slow is named', async (t) => {
+  m1.program('sudo', 'while [ -e "$0" ]; do sleep 0.5; done; exit 1')
+  const { running, done } = laptop.start('shoal', ...CREATE.split(' '), M1)
+  await Promise.race([once(running.stdout!, 'data'), done])
+  await m1.exec('rm /usr/local/bin/sudo')
+  t.regex((await done).stdout, /^admin@\S+ waiting for the host.*\/etc\/hosts\n/)
 })
 
 step('a refused login is explained', async (t) => {

@@ -51,6 +51,7 @@ const ARCHITECTURES: Readonly<Record<string, { deb: string; tar: string }>> = {
   aarch64: { deb: 'arm64', tar: 'arm64' },
 }
 const PACKAGE_DIRS = ['.', 'build/package']
+const SLOW_HOST_MS = 10_000
 const PENDING_POLL_MS = 1000
 const PENDING_POLLS_MAX = 20
 
@@ -150,7 +151,7 @@ export class RemoteHost {
   /** @throws if the host cannot be reached, or needs a package and there is none for it */
   async inspect(givenPackage: string | undefined): Promise<HostState> {
     for (let poll = 0; ; poll++) {
-      const lines = (await this.run(INSPECT)).matchAll(/^([\w-]+)=(.*)$/gm)
+      const lines = (await this.#runInspection()).matchAll(/^([\w-]+)=(.*)$/gm)
       const facts = new Map([...lines].map(([, key, value]) => [key!, value!]))
       if (facts.size === 0)
         throw new Error('the SSH key is restricted to a forced command: use a key that may run any command')
@@ -174,6 +175,13 @@ export class RemoteHost {
         swarm,
       }
     }
+  }
+
+  /** Runs `INSPECT`, and names the host if that takes long. sudo looks up the host's own name each time. */
+  #runInspection(): Promise<string> {
+    const notice = `${this.name}: waiting for the host to answer. If sudo is slow there, add the host's name to its /etc/hosts\n`
+    const timer = setTimeout(() => this.cli.out(notice), SLOW_HOST_MS)
+    return this.run(INSPECT).finally(() => clearTimeout(timer))
   }
 
   /** Checks that a package fits the host. The file may have been renamed, so the host reads its first bytes. */
