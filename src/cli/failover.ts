@@ -16,7 +16,7 @@ export const IDLE_MS = 5000
 
 /** Commands that do the same on every manager. Those of `node` refuse `self` after a failover. */
 const CLUSTER_COMMAND =
-  /^((access|alert|audit|config|dashboard|deploy|domain|gateway|login|node|secret|service|stack|status|timeline|user)( |$)|backup (?!rebuild)|volume (move|restore)$)/
+  /^((access|alert|audit|config|dashboard|deploy|domain|gateway|login|node|protect|secret|service|stack|status|swarm (maintenance|reboot|upgrade)|timeline|user)( |$)|backup (?!rebuild)|volume (move|restore)$)/
 
 export interface FailoverModules {
   readonly clock: Clock

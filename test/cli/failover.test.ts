@@ -79,3 +79,10 @@ test("if no manager has a quorum, the context's own gets the request", async (t)
   await t.throwsAsync(change(), { message: 'Error response from daemon: no quorum' })
   t.deepEqual(changes, [0])
 })
+
+for (const command of ['protect', 'swarm maintenance', 'swarm reboot', 'swarm upgrade'])
+  test(`"${command}" uses another manager while the first is down`, async (t) => {
+    const { change, changes } = await cluster(t, ['down', 'up'], { Role: 'admin', command })
+    await change()
+    t.deepEqual(changes, [1])
+  })
