@@ -13,7 +13,8 @@ int command_set_received(const char *snapshot)
 	static const unsigned char NONE[BTRFS_UUID_SIZE];
 	struct btrfs_ioctl_get_subvol_info_args info = { 0 };
 	int fd = open(snapshot, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC), error = 0;
-	if (fd < 0 || ioctl(fd, BTRFS_IOC_GET_SUBVOL_INFO, &info) != 0)
+	/* Some kernels, such as 6.1 and 6.12, return 1 from this ioctl when it succeeds. */
+	if (fd < 0 || ioctl(fd, BTRFS_IOC_GET_SUBVOL_INFO, &info) < 0)
 		report_fail(errno, snapshot, "cannot open the snapshot");
 	if (memcmp(info.received_uuid, NONE, sizeof NONE) == 0) {
 		struct btrfs_ioctl_received_subvol_args received = { .stransid = info.ctransid };

@@ -42,6 +42,8 @@ async function check(machine: Machine): Promise<void> {
     await part('writes')
     print(`ok: frozen and thawed after ${what}`)
   }
+  await part('received')
+  print('ok: a snapshot that was sent gets a received UUID')
   await part('balance')
   print('ok: a volume that was full is balanced')
   // It would allocate the space again.

@@ -26,6 +26,12 @@ run)
 writes)
   rm -f $volumes/data/_data/rows
   until [ -s $volumes/data/_data/rows ]; do sleep 1; done ;;
+received)
+  top=$volumes/data/fs
+  tools/btrfs subvolume snapshot -r $top/live $top/sent
+  /usr/lib/shoal/build/native/shoal-layer set-received --root $top/sent
+  tools/btrfs subvolume show $top/sent | grep -E 'Received UUID:\s+[0-9a-f]{8}'
+  tools/btrfs subvolume delete $top/sent ;;
 bind) mount --bind /srv/media "$(mktemp -d)" ;;
 trim)
   tools/fstrim --all || true
