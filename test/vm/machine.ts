@@ -185,6 +185,11 @@ export class Machine {
     await this.take('the reboot', READY, seconds)
   }
 
+  /** Stops or continues qemu's process. The machine's clock keeps running. */
+  setPaused(isPaused: boolean): void {
+    this.qemu.kill(isPaused ? 'SIGSTOP' : 'SIGCONT')
+  }
+
   /** Switches it off as if its plug were pulled. */
   async close(): Promise<void> {
     if (this.ended === null) {

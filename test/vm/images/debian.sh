@@ -1,14 +1,17 @@
 #!/usr/bin/env bash
 # debian.sh SUITE: a fresh Debian (bookworm or trixie) with systemd, firewalls, AppArmor and the docker client, without Node and compilers, as
 # debian-SUITE.img in the cache. Once people could log in, it runs agent.sh from its third disk.
+# debian.sh SUITE-server: the same as a provider delivers it: with sshd and sudo, and without firewalls, btrfs-progs and the docker client.
 set -euo pipefail
 . "$(dirname "$0")/cache.sh"
-suite=${1:?usage: debian.sh SUITE}
-make_once "debian-$suite.img" "debian-$suite.img"
+name=${1:?usage: debian.sh SUITE[-server]}
+suite=${name%-server}
+make_once "debian-$name.img" "debian-$name.img"
 need mmdebstrap:mmdebstrap mkfs.ext4:e2fsprogs
 find_mirror
-packages=systemd,systemd-sysv,udev,dbus,kmod,iproute2,iptables,nftables,procps,busybox-static,ca-certificates,curl,apparmor,iputils-ping,firewalld,ufw,btrfs-progs,util-linux
-image=$cache/debian-$suite.img dir=$cache/debian-$suite.new
+packages=systemd,systemd-sysv,udev,dbus,kmod,iproute2,iptables,nftables,procps,busybox-static,ca-certificates,curl,apparmor,iputils-ping,util-linux
+if [ "$name" = "$suite" ]; then packages+=,firewalld,ufw,btrfs-progs; else packages+=,openssh-server,sudo; fi
+image=$cache/debian-$name.img dir=$cache/debian-$name.new
 rm -rf --one-file-system "$dir"
 
 # In a mount namespace of its own: killed, it leaves nothing mounted
@@ -16,12 +19,15 @@ unshare --mount mmdebstrap --quiet --variant=minbase --mode=root --components=ma
   --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
   "$suite" "$dir" "$mirror"
 
-# Debian 12 has no client without an engine; that of Debian 13 runs on both
-suite_apt trixie
-(cd "$dir/tmp" && apt-get "${apt[@]}" download docker-cli docker-compose && for deb in *.deb; do dpkg -x "$deb" docker; done)
-install -D -t "$dir/usr/local/bin" "$dir/tmp/docker/usr/bin/docker"
-install -D -t "$dir/usr/local/lib/docker/cli-plugins" "$dir/tmp/docker/usr/libexec/docker/cli-plugins/docker-compose"
-rm -r "$dir"/tmp/*
+if [ "$name" = "$suite" ]; then
+  # Debian 12 has no client without an engine; that of Debian 13 runs on both
+  suite_apt trixie
+  (cd "$dir/tmp" && apt-get "${apt[@]}" download docker-cli docker-compose && for deb in *.deb; do dpkg -x "$deb" docker; done)
+  install -D -t "$dir/usr/local/bin" "$dir/tmp/docker/usr/bin/docker"
+  install -D -t "$dir/usr/local/lib/docker/cli-plugins" "$dir/tmp/docker/usr/libexec/docker/cli-plugins/docker-compose"
+  rm -r "$dir"/tmp/*
+  chroot "$dir" systemctl --quiet disable firewalld.service ufw.service
+fi
 
 : >"$dir/etc/machine-id"; printf '127.0.0.1 localhost\n10.90.0.1 vm1\n10.90.0.2 vm2\n' >"$dir/etc/hosts"
 for n in 1 2; do
@@ -42,7 +48,6 @@ TimeoutStopSec=5
 WantedBy=multi-user.target
 UNIT
 chroot "$dir" systemctl --quiet enable shoal-vm.service systemd-networkd.service
-chroot "$dir" systemctl --quiet disable firewalld.service ufw.service
 chroot "$dir" systemctl --quiet mask apt-daily.timer apt-daily-upgrade.timer dpkg-db-backup.timer e2scrub_all.timer fstrim.timer \
   systemd-hwdb-update.service ldconfig.service systemd-journal-catalog-update.service getty@tty1.service serial-getty@ttyS0.service
 mkfs.ext4 -q -m 0 -d "$dir" "$image.new" 4G >&2
