@@ -12,6 +12,8 @@ type ByDigest = { Params: { digest: string } }
 
 /** How long the copy to one node may take, in ms: as long as a download from an apt source. */
 const COPY_TIMEOUT_MS = 15 * 60_000
+/** How often a copy is tried if its connection is lost, and the delay between attempts in ms. */
+const COPY_RETRY = { attempts: 4, delayMs: 3000 } as const
 
 /** The routes that bring the packages of `shoal swarm upgrade --package` to the nodes (docs/api.md). They install nothing. */
 export function registerPackages(app: FastifyInstance, m: ApiModules): void {
@@ -35,12 +37,26 @@ export function registerPackages(app: FastifyInstance, m: ApiModules): void {
     if (!node) throw notFound('nodeNotFound', `node "${printable(nodeId, 64)}" not found: give the full ID of a node`)
     const uploaded = await m.packageUploads.inspect(request.params.digest)
     const signals = [clientGone(request), AbortSignal.timeout(COPY_TIMEOUT_MS)]
-    await withAnySignal(signals, (signal) => copyToNode(m, uploaded, nodeId, signal)).catch((cause: unknown) => {
+    await withAnySignal(signals, (signal) => copyWithRetry(m, uploaded, nodeId, signal)).catch((cause: unknown) => {
       const reason = printable(ShoalError.from(cause).message, 600)
       throw unavailable('copyFailed', `failed to copy the package to node ${node.hostname}: ${reason}`, {}, { cause })
     })
     return uploaded
   })
+}
+
+/** Repeats a copy whose connection is lost, as when the node reconnects to another manager. A node's refusal is final. */
+async function copyWithRetry(m: ApiModules, uploaded: PackageJson, nodeId: string, signal: AbortSignal): Promise<void> {
+  for (let attempt = 1; ; attempt++) {
+    try {
+      return await copyToNode(m, uploaded, nodeId, signal)
+    } catch (caught) {
+      const { code, message } = ShoalError.from(caught)
+      if (code === 'nodeRefused' || signal.aborted || attempt === COPY_RETRY.attempts) throw caught
+      m.logger.warn('failed to copy a package, retrying', { nodeId, error: message })
+    }
+    await m.clock.sleep(COPY_RETRY.delayMs, signal)
+  }
 }
 
 /** Sends a package to a node, unless the node has it. */
