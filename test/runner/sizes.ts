@@ -26,6 +26,7 @@ export const ALWAYS_RUN: readonly string[] = [
   'manager/volumes/groups',
   'manager/volumes/unknown-copies',
   'raft/log/durable-log',
+  'simulation/cluster/address-job',
   'simulation/cluster/protection',
   'simulation/cluster/restore-points',
   'simulation/cluster/standby',
