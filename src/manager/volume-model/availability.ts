@@ -26,6 +26,7 @@ import {
 import { VOLUME_HOMES } from './contract.js'
 import { latestRetiredCopy } from './former-copies.js'
 import { memberNames, volumeName, volumeObject } from './lookup.js'
+import { copiesById } from './node-reports.js'
 import { abandonRemedy, adoptCommand, adoptEffects, adoptRemedy, nodeReference } from './remedies.js'
 import { claimants, nodesWithLaterCopy, unknownCopies } from './reported-copies.js'
 import { standbyStatus } from './standby-state.js'
@@ -166,13 +167,13 @@ function ageOf({ writesUntil, isComplete }: FormerCopy): string {
 
 /** Whether the node reports the volume's current copy. */
 export const hasCurrentCopy = (node: Node, volume: Volume, state: CopyState = CopyState.COPY_ACTIVE): boolean =>
-  node.description?.volumes.some((c) => c.state === state && c.id === volume.copyId) ?? false
+  copiesById(node, volume.copyId).some((copy) => copy.state === state)
 
 /** Whether the home is up, and has not lost the volume or its file system. */
 export function isHomeWorking(index: VolumeIndex, volume: Volume): boolean {
   const home = index.view.get('node', volume.home)
   if (home === null || isLostNode(home) || isMissing(volume, home)) return false
-  return !home.description?.volumes.some((copy) => copy.id === volume.copyId && copy.size?.mountError)
+  return !copiesById(home, volume.copyId).some((copy) => copy.size?.mountError)
 }
 
 /** Whether the home has neither the current copy nor what it is to be made from. */
@@ -180,7 +181,7 @@ export function isMissing(volume: Volume, home: Node): boolean {
   if (!hasFeature(home, VOLUME_HOMES) || hasCurrentCopy(home, volume)) return false
   if (volume.state === VolumeState.VOLUME_CREATED) return true
   const copies = home.description?.volumes ?? []
-  if (volume.origin === VolumeOrigin.ORIGIN_COPY) return !copies.some((c) => c.id === volume.copyId)
+  if (volume.origin === VolumeOrigin.ORIGIN_COPY) return copiesById(home, volume.copyId).length === 0
   if (volume.origin === VolumeOrigin.ORIGIN_EXISTING)
     return !copies.some((c) => c.state === CopyState.COPY_ACTIVE && c.name === volumeName(volume))
   return false
@@ -201,7 +202,7 @@ export function newerCopyNode(index: VolumeIndex, volume: Volume): Node | null {
 /** Whether a restore can keep the present data of the group's members. */
 export function hasGroupData(index: VolumeIndex, group: Volume, home = index.view.get('node', group.home)): boolean {
   if (home === null || isLostNode(home) || isMissing(group, home)) return false
-  const size = home.description?.volumes.find((copy) => copy.id === group.copyId)?.size
+  const size = copiesById(home, group.copyId)[0]?.size
   return !(size?.mountError && size.usedBytes === 0)
 }
 

@@ -13,6 +13,7 @@ import { isMember } from '../../common/rules/volume-kind.js'
 import { clusterMs, hostnameOf, isIncompleteCopy, isLostNode, managersSupport } from '../objects/index.js'
 import { FORMER_COPIES } from './contract.js'
 import { volumeName } from './lookup.js'
+import { copiesById, copiesByVolumeId } from './node-reports.js'
 import type { NodeCopy, VolumeIndex } from './volume-index.js'
 
 /** Older ones are still listed while their nodes report them, but without a reason and a time. */
@@ -76,10 +77,10 @@ function failureTime({ view }: VolumeIndex, { home, protection }: Volume, now: T
 export const remainingFormerCopies = ({ view }: VolumeIndex, volume: Volume): FormerCopy[] =>
   volume.formerCopies.filter(({ nodeId, generation, copyId }) => {
     const node = view.get('node', nodeId)
-    const isIt = (copy: VolumeCopy): boolean =>
-      (isFormer(volume, copy) && copy.generation === generation) ||
-      (copy.id === copyId && copy.members.includes(volumeName(volume)))
-    return node !== null && (isLostNode(node) || node.description?.volumes.some(isIt))
+    const isReported =
+      copiesByVolumeId(node, volume.id).some((copy) => isFormer(volume, copy) && copy.generation === generation) ||
+      copiesById(node, copyId).some((copy) => copy.members.includes(volumeName(volume)))
+    return node !== null && (isLostNode(node) || isReported)
   })
 
 /** A copy gets another id when it is retired, but keeps its generation. A member's own copies are all former ones. */

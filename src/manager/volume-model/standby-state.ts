@@ -3,6 +3,7 @@ import type { StandbyStatus, Volume, VolumeFailover } from '#proto'
 import { type StandbyState, secondsText, standbyIntervalMs } from '../../common/index.js'
 import { isLostNode } from '../objects/index.js'
 import type { ReadView } from '../store/contract.js'
+import { standbysByCopyId } from './node-reports.js'
 
 type View = Pick<ReadView, 'get'>
 
@@ -10,7 +11,7 @@ export const wantsStandby = (volume: Volume): boolean => standbyIntervalMs(volum
 
 /** What the chosen node has last reported. No other node's report counts. */
 export const standbyStatus = (view: View, { standby }: Volume): StandbyStatus | undefined =>
-  view.get('node', standby?.nodeId ?? '')?.description?.volumeStandbys.find((s) => s.copyId === standby?.copyId)
+  standby ? standbysByCopyId(view.get('node', standby.nodeId), standby.copyId)[0] : undefined
 
 /** Null if the volume has no standby. */
 export function standbyState(view: View, volume: Volume): StandbyState | null {

@@ -77,6 +77,33 @@ for (const [name, work] of Object.entries(WORKLOADS))
     t.true(many > few && many <= 5.5 * few, `${few} and ${many} reads`)
   })
 
+test.serial("the protection pass does not search a node's reports for each volume", async (t) => {
+  const keepAlive = setInterval(() => {}, 1000)
+  t.teardown(() => clearInterval(keepAlive))
+  const readsWith = async (count: number): Promise<number> => {
+    let reads = 0
+    const counted = <T extends object>(list: T): T =>
+      new Proxy(list, {
+        get(target, key) {
+          reads++
+          return Reflect.get(target, key)
+        },
+      })
+    const state = protectedGroups(count, clock)
+    for (const node of state.list('node')) {
+      const { volumes, volumeStandbys } = node.description!
+      const description = { ...node.description!, volumes: counted(volumes), volumeStandbys: counted(volumeStandbys) }
+      state.update('node', { ...node, description })
+    }
+    reads = 0
+    await protectionPass(state, clock)
+    return reads
+  }
+  const few = await readsWith(18)
+  const many = await readsWith(90)
+  t.true(many > few && many <= 5.5 * few, `${few} and ${many} reads`)
+})
+
 test('after random writes, lookups by name and the capacity of nodes are those of a new count', (t) => {
   const rng = seededRng(1)
   const pick = <T>(...items: T[]): T => items[Math.floor(rng.random() * items.length)]!
