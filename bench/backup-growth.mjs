@@ -1,5 +1,6 @@
-// npm run bench -- backup-growth [--backups 50,500] [--files 1000]: one backup of one changed file, to a directory that has so many
-// earlier backups. One of those expires. The key is cheap to derive: with a real one, each call of restic takes about 0.5 s more.
+// npm run bench -- backup-growth [--backups 50,500] [--files 1000] [--prune-daily]: one backup of one changed file, to a directory
+// that has so many earlier backups. One of those expires. --prune-daily stands for the label shoal.backup.prune=daily.
+// The key is cheap to derive: with a real one, each call of restic takes about 0.5 s more.
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
@@ -14,7 +15,11 @@ import { createFastRepository } from '../build/test/support/fast-restic-key.js'
 import { addEarlierBackups } from '../build/test/support/restic-history.js'
 
 const { values } = parseArgs({
-  options: { backups: { type: 'string', default: '50,500' }, files: { type: 'string', default: '1000' } },
+  options: {
+    backups: { type: 'string', default: '50,500' },
+    files: { type: 'string', default: '1000' },
+    'prune-daily': { type: 'boolean', default: false },
+  },
 })
 const TICK_MS = 10
 
@@ -38,7 +43,12 @@ async function measure(dir, count) {
     volumes: { get: async () => ({ driver: 'local', mountpoint: data }) },
     containers: { list: () => [] },
   }
-  const retention = BackupRetention.create({ keep: { last: count }, nodeId: 'n1', maxShrinkPercent: 50 })
+  const retention = BackupRetention.create({
+    keep: { last: count },
+    nodeId: 'n1',
+    maxShrinkPercent: 50,
+    defersPrune: values['prune-daily'],
+  })
   const backUp = async () => {
     writeFileSync(join(data, 'file0'), randomBytes(1000))
     const repository = new Repository(host, location, signal)

@@ -70,20 +70,20 @@ const build = (e, context, run) =>
   )
 
 /**
- * `run`: what differs from build to build. `before` and `after` are not timed. `isClientOnly`: a client alone is measured beside it.
+ * `run`: what differs from build to build. `before` and `after` are not timed. `measuresClient`: the client's share is measured too.
  */
 const CASES = {
   stages: {
     title: 'ten stages, all anew',
     context: stages,
     run: (i) => i,
-    isClientOnly: true,
+    measuresClient: true,
   },
   same: {
     title: 'ten stages, nothing changed',
     context: stages,
     run: () => 'same',
-    isClientOnly: true,
+    measuresClient: true,
   },
   changed: {
     title: '1 of 20,000 files changed',
@@ -140,18 +140,16 @@ try {
             }
             c.after?.(e)
           }
+          if (!c.measuresClient) continue
           for (const e of i % 2 === 0 ? engines : [...engines].reverse()) {
-            // Each engine finds a change that it has not seen.
-            c.before?.()
             const args = [`BASE=${e.image}`, `RUN=${c.run(`own ${i}`)}`]
             const took = await timedBuild(e.host, c.context, args)
             if (i >= 0) own[e.name].push(took)
-            c.after?.(e)
           }
-          if (c.isClientOnly) alone.push(build(noEngine, c.context, c.run(i)))
+          alone.push(build(noEngine, c.context, c.run(i)))
         }
         row(c.title, wall)
-        if (c.isClientOnly) {
+        if (c.measuresClient) {
           row('  the client alone', { client: alone })
           // What an engine can change at all.
           const least = median(alone)
@@ -159,8 +157,8 @@ try {
             '  without that',
             Object.fromEntries(Object.entries(wall).map(([k, all]) => [k, all.map((ms) => ms - least)])),
           )
+          row('  by a client in this process', own)
         }
-        row('  by a client in this process', own)
         row("  the engine's processor time", cpu)
       }
     },

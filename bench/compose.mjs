@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DOCKER, header, image, median, withEngines } from './lib.mjs'
+import { DOCKER, header, image, median, SHOAL, withEngines } from './lib.mjs'
 
 const n = Number(process.argv[2] ?? 5)
 const services = Number(process.argv[3] ?? 20)
@@ -24,7 +24,7 @@ await withEngines(
       const lines = Array.from({ length: services }, (_, i) => `  s${i + 1}: ${service}`)
       writeFileSync(file, `name: bench\nservices:\n${lines.join('\n')}\n`)
       const clients =
-        e.name === 'shoal' ? { 'shoal compose': 'bin/shoal', 'docker compose': DOCKER } : { 'docker compose': DOCKER }
+        e.name === 'shoal' ? { 'shoal compose': SHOAL, 'docker compose': DOCKER } : { 'docker compose': DOCKER }
       for (const [client, command] of Object.entries(clients))
         lanes.push({
           name: `${client} on ${e.name}`,

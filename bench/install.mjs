@@ -1,6 +1,6 @@
 // npm run bench -- install: what an installation costs, beside docker's: size of the packages, memory of an idle engine (PSS), and the
-// time from the daemon's start to the end of a first `docker run`. After `npm run package`. The peer is the dockerd on the PATH, with
-// the containerd and runc there; its packages are Debian's.
+// time from the daemon's start to the end of a first `docker run`. After `npm run package`, or with SHOALD.
+// The peer's packages are those of this machine's Debian.
 import { spawn, spawnSync } from 'node:child_process'
 import {
   cpSync,
@@ -14,12 +14,11 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join, resolve } from 'node:path'
+import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { BUSYBOX } from '../build/src/lab/index.js'
-import { header, median } from './lib.mjs'
+import { DOCKERD, header, median, PACKAGE_TREE, PACKAGED_SHOALD } from './lib.mjs'
 
-const TREE = 'build/package/tree-x64'
 const RUNS = 5
 const SETTLE_MS = 5000
 const docker = process.env.DOCKER ?? 'docker'
@@ -29,13 +28,12 @@ else outside()
 
 function outside() {
   header('installation')
-  if (!existsSync(TREE)) {
-    console.error(`${TREE} is not there: run npm run package first`)
+  if (!existsSync(PACKAGED_SHOALD)) {
+    console.error(`${PACKAGED_SHOALD} is not there: run npm run package first`)
     process.exit(1)
   }
-  sizes()
-  const peer = spawnSync('sh', ['-c', 'command -v dockerd'], { encoding: 'utf8' }).stdout.trim()
-  const engines = { shoal: resolve(TREE, 'usr/lib/shoal/bin/shoald'), ...(peer && { dockerd: peer }) }
+  if (existsSync(PACKAGE_TREE)) sizes()
+  const engines = { shoal: PACKAGED_SHOALD, ...(DOCKERD && { dockerd: DOCKERD }) }
   for (const [name, program] of Object.entries(engines)) {
     const dir = mkdtempSync(join(tmpdir(), 'shoal-bench-'))
     try {
@@ -45,6 +43,7 @@ function outside() {
         encoding: 'utf8',
         timeout: 300_000,
       })
+      if (r.status !== 0) process.exitCode = 1
       console.log(
         r.status === 0 ? r.stdout.trim() : `${name}: ${(r.stderr || r.error?.message || '').trim().slice(-1000)}`,
       )
@@ -59,7 +58,7 @@ function sizes() {
   const mb = (bytes) => `${(bytes / 1e6).toFixed(1).padStart(6)} MB`
   for (const file of readdirSync('build/package').filter((f) => f.startsWith('shoal')))
     console.log(`${mb(statSync(join('build/package', file)).size)}  ${file}`)
-  const installed = spawnSync('du', ['-sb', TREE], { encoding: 'utf8' }).stdout.split('\t')[0]
+  const installed = spawnSync('du', ['-sb', PACKAGE_TREE], { encoding: 'utf8' }).stdout.split('\t')[0]
   console.log(`${mb(Number(installed))}  installed`)
   let [packed, unpacked] = [0, 0]
   for (const name of ['docker.io', 'docker-cli', 'containerd', 'runc']) {

@@ -12,6 +12,7 @@ import { BUSYBOX } from '../build/src/lab/index.js'
 /** What pull and push are measured with; dockerd takes 125 layers at most. */
 export const SHAPES = {
   large: { megabytes: 1000, layers: 10, seed: 1 },
+  medium: { megabytes: 250, layers: 10, seed: 4 },
   small: { megabytes: 12, layers: 120, seed: 2 },
   deep: { megabytes: 20, layers: 200, seed: 3 },
 }

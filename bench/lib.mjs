@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { cpus, loadavg, release, tmpdir } from 'node:os'
-import { dirname, join } from 'node:path'
+import { dirname, join, resolve } from 'node:path'
 import { systemClock } from '../build/src/common/index.js'
 import { SHOALD as BUILT_SHOALD, call, Lab, WEB_CHANGES, webRootfs } from '../build/src/lab/index.js'
 import { processesIn } from '../build/src/lab/kernel.js'
@@ -29,11 +29,17 @@ if (DOCKERD) {
     process.env.PATH = `${found}:${process.env.PATH}`
   }
 }
+/** Under systemd, dockerd's default driver refuses the lab's cgroup parent. */
+export const DOCKERD_FLAGS = ['--exec-opt', 'native.cgroupdriver=cgroupfs']
 export const clock = systemClock
 /** The daemon of this checkout, unless SHOALD names another, such as a package's. */
 export const SHOALD = process.env.SHOALD ?? BUILT_SHOALD
 /** The command that belongs to it. */
 export const SHOAL = join(dirname(SHOALD), 'shoal')
+/** The files that `npm run package` has staged. */
+export const PACKAGE_TREE = `build/package/tree-${process.arch}`
+/** The daemon among those files, with the package's Node.js, unless SHOALD names another. */
+export const PACKAGED_SHOALD = resolve(process.env.SHOALD ?? join(PACKAGE_TREE, 'usr/lib/shoal/bin/shoald'))
 export { call }
 
 export const median = (values) => {
@@ -45,7 +51,9 @@ export const median = (values) => {
       : (s[s.length / 2 - 1] + s[s.length / 2]) / 2
 }
 
+/** Prints a benchmark's title, and the setup unless peers.mjs has printed it. */
 export function header(what) {
+  if (process.env.BENCH_NO_SETUP) return console.log(what)
   console.log(
     `${what}; ${cpus().length} cores, load ${loadavg()[0].toFixed(1)}, Linux ${release()}, Node ${process.versions.node}`,
   )
@@ -89,6 +97,12 @@ export function cpuSeconds(host) {
     }
   }
   return ticks / 100
+}
+
+/** The CPU time of this process's ended children, in seconds: cutime and cstime of proc(5). */
+export function childCpuSeconds() {
+  const fields = readFileSync('/proc/self/stat', 'utf8').split(') ')[1].split(' ')
+  return (Number(fields[13]) + Number(fields[14])) / 100
 }
 
 /** Program name → [processes, PSS in MB], of everything in the host's group that is not a container's own. */
@@ -145,8 +159,7 @@ export async function withPackagedDaemon(fn) {
 /** Both engines at once, or ours alone where there is no dockerd. fn gets [{name, lab}...]. */
 export async function withEngines(size, fn, { lab = 'b', net = '10.89', shoald = SHOALD, flags = [] } = {}) {
   const engines = [{ name: 'shoal', engine: shoald, lab: `${lab}s`, subnet: `${net}.1`, flags }]
-  // Under systemd, dockerd's default driver refuses the lab's cgroup parent.
-  const peerFlags = [...flags, '--exec-opt', 'native.cgroupdriver=cgroupfs']
+  const peerFlags = [...flags, ...DOCKERD_FLAGS]
   if (DOCKERD) engines.push({ name: 'dockerd', engine: DOCKERD, lab: `${lab}d`, subnet: `${net}.2`, flags: peerFlags })
   const up = []
   try {
@@ -223,12 +236,17 @@ export async function swarm(lab) {
   )
 }
 
-/** A row of medians and, where there are two, the ratio of the pairs' medians. */
+/** The median and the range of each round's ratio. With different numbers of rounds, the ratio of the medians. */
+function ratioText(a, b) {
+  const ratios = a.length === b.length ? a.map((x, i) => x / b[i]) : [median(a) / median(b)]
+  const range = ratios.length > 1 ? ` (${Math.min(...ratios).toFixed(2)} to ${Math.max(...ratios).toFixed(2)})` : ''
+  return `${median(ratios).toFixed(3)}${range}`
+}
+
+/** Prints a row of medians and, where there are two, their ratio. */
 export function row(name, results, unit = 'ms') {
   const parts = Object.entries(results).map(([k, v]) => `${k} ${median(v).toFixed(unit === 's' ? 2 : 1)} ${unit}`)
   const [a, b] = Object.values(results)
-  // Of each round, where both took part in all of them.
-  const of = (a, b) => (a.length === b.length ? median(a.map((x, i) => x / b[i])) : median(a) / median(b))
-  const ratio = b ? `  ratio ${of(a, b).toFixed(3)}` : ''
+  const ratio = b ? `  ratio ${ratioText(a, b)}` : ''
   console.log(`${name.padEnd(28)} ${parts.join('   ')}${ratio}`)
 }

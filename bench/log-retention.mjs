@@ -7,6 +7,7 @@ import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
 import {
   call,
+  childCpuSeconds,
   clock,
   cpuSeconds,
   docker,
@@ -40,15 +41,9 @@ function writeSample(path) {
   while (statSync(path).size < SAMPLE_MB * 1e6)
 }
 
-/** The CPU time of this process's ended children, in seconds: cutime and cstime of proc(5). */
-function childSeconds() {
-  const fields = readFileSync('/proc/self/stat', 'utf8').split(') ')[1].split(' ')
-  return (Number(fields[13]) + Number(fields[14])) / 100
-}
-
 /** Runs a command. Its CPU time includes that of these hosts' daemons and their programs. */
 function measure(hosts, program, args) {
-  const cpu = () => hosts.reduce((sum, host) => sum + cpuSeconds(host), childSeconds())
+  const cpu = () => hosts.reduce((sum, host) => sum + cpuSeconds(host), childCpuSeconds())
   const cpuBefore = cpu()
   const startMs = performance.now()
   const { stdout, stderr } = spawnSync(program, args, { encoding: 'utf8', maxBuffer: 2 ** 28 })

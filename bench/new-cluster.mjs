@@ -1,10 +1,8 @@
 // npm run bench -- new-cluster [ROUNDS]: a cluster of 3 managers and 2 workers that has just been formed, ours and dockerd in turn:
-// `swarm join`, the first scale from 0 to 30, and the idle leader's CPU. Each round has new hosts. It measures the program as
+// `swarm join` and the first scale from 0 to 30. Each round has new hosts. It measures the program as
 // packages have it, or the daemon that SHOALD names.
 import {
   call,
-  clock,
-  cpuSeconds,
   docker,
   header,
   image,
@@ -20,9 +18,6 @@ import {
 const rounds = Number(process.argv[2] ?? 2)
 if (!Number.isInteger(rounds) || rounds < 1) throw new Error(`${process.argv[2]} is not a number of rounds`)
 const TASKS = 30
-/** The pause between the last task's start and the idle measurement, in ms. */
-const SETTLE_MS = 15_000
-const IDLE_MS = 30_000
 
 /** Forms the cluster, and returns the time of each `docker swarm join` in ms. */
 async function form({ plan: { hosts } }) {
@@ -49,18 +44,8 @@ async function firstScale(host, name) {
   return (performance.now() - begun) / 1000
 }
 
-/** The CPU use of the leader's engine, in percent of a core. */
-async function idleLeader({ plan: { hosts } }) {
-  await clock.sleep(SETTLE_MS)
-  const leader = (await call(hosts[0].socket, 'GET', '/nodes')).find((n) => n.ManagerStatus?.Leader)
-  const host = hosts.find((h) => leader.ManagerStatus.Addr.startsWith(`${h.address}:`))
-  const [before, begun] = [cpuSeconds(host), performance.now()]
-  await clock.sleep(IDLE_MS)
-  return ((cpuSeconds(host) - before) * 100_000) / (performance.now() - begun)
-}
-
 header(`a new cluster of 3 managers and 2 workers, ${rounds} rounds in turn`)
-const results = { join: {}, manager: {}, worker: {}, scale: {}, idle: {} }
+const results = { join: {}, manager: {}, worker: {}, scale: {} }
 const note = (measure, { name }, value) => {
   results[measure][name] = [...(results[measure][name] ?? []), value]
 }
@@ -78,9 +63,6 @@ await withPackagedDaemon(async (shoald) => {
           note('join', e, median(joins.map((j) => j.ms)))
           note('scale', e, await firstScale(host, name))
         }
-        if (round < rounds) return
-        const idle = await Promise.all(engines.map((e) => idleLeader(e.lab)))
-        for (const [i, e] of engines.entries()) note('idle', e, idle[i])
       },
       options,
     )
@@ -89,4 +71,3 @@ row(`first scale 0 to ${TASKS} (goal 0.2)`, results.scale, 's')
 row('swarm join (goal 0.5)', results.join)
 row('  of a manager', results.manager)
 row('  of a worker', results.worker)
-row('idle leader (goal 1 %)', results.idle, '% of a core')

@@ -1,4 +1,4 @@
-// npm run bench -- pull-tls [PAIRS]: the leader of three managers pulls 1 GB over TLS, ours and dockerd in turn, while a client lists
+// npm run bench -- pull-tls [PAIRS [SHAPE]]: the leader of three managers pulls an image over TLS, ours and dockerd in turn, while a client lists
 // the nodes. It needs Debian's docker-registry. Neither engine verifies the certificate, which costs only a part of a handshake.
 import { execFile, execFileSync, spawn } from 'node:child_process'
 import { join } from 'node:path'
@@ -22,6 +22,8 @@ import {
 
 const pairs = Number(process.argv[2] ?? 3)
 if (!Number.isInteger(pairs) || pairs < 1) throw new Error(`${process.argv[2]} is not a number of pairs`)
+const shape = process.argv[3] ?? 'large'
+if (!SHAPES[shape]) throw new Error(`no shape "${shape}": ${Object.keys(SHAPES).join(', ')}`)
 const NET = '10.85'
 const withTlsPort = (name) => name.replace(/:\d+/, ':5443')
 
@@ -69,10 +71,10 @@ async function pull({ lab, image }) {
 async function measure(engines) {
   const registries = engines.map(({ lab }) => startRegistry(lab.plan))
   try {
-    const image = await makeImage(SHAPES.large)
+    const image = await makeImage(SHAPES[shape])
     for (const engine of engines) {
       await swarm(engine.lab)
-      Object.assign(engine, { image: withTlsPort(plant(engine.lab, 'large', image)), pulls: [] })
+      Object.assign(engine, { image: withTlsPort(plant(engine.lab, shape, image)), pulls: [] })
     }
     for (let i = 0; i < pairs; i++)
       for (const engine of engines) {
@@ -91,7 +93,7 @@ async function measure(engines) {
   }
 }
 
-header(`pull over TLS, ${pairs} pairs in turn`)
+header(`pull of ${SHAPES[shape].megabytes} MB over TLS, ${pairs} pairs in turn`)
 const flags = ['--insecure-registry', `${NET}.0.0/16`]
 await withPackagedDaemon((shoald) =>
   withEngines({ managers: 3, workers: 0 }, measure, { lab: 'bt', net: NET, shoald, flags }),

@@ -1,4 +1,4 @@
-// npm run bench -- raft [--rounds 3] [--seconds 4] [--clients 1,32,128,512] [--dir DIR] [--no-etcd] [--profile DIR]
+// npm run bench -- raft [--rounds 3] [--seconds 4] [--clients 1,32,128,512] [--dir DIR] [--no-etcd] [--grpc-only] [--profile DIR]
 // Writes to three Raft members (a process each, mutual TLS, fsync on, records sealed), alternating with three etcd members
 // where Debian's etcd-server is installed. Both get the same gRPC client. Other figures are taken inside Shoal's leader, and
 // have no peer. p10 is the latency in the moments that other work on the machine leaves alone.
@@ -20,6 +20,8 @@ const { values } = parseArgs({
     clients: { type: 'string', default: '1,32,128,512' },
     dir: { type: 'string', default: tmpdir() },
     'no-etcd': { type: 'boolean', default: false },
+    // Only the writes that are compared with etcd's.
+    'grpc-only': { type: 'boolean', default: false },
     // Each member's CPU profile of the last round of each number of clients.
     profile: { type: 'string' },
   },
@@ -175,19 +177,8 @@ async function failover() {
   )
 }
 
-let etcd = null
-let ours = null
-let failed = false
-try {
-  const version = values['no-etcd'] ? null : etcdVersion()
-  console.log(
-    `${cpus().length} cpus (${cpus()[0].model}), node ${process.version}, ${version ?? 'no etcd to compare with'}, ${BYTES}-byte values, data in ${values.dir}`,
-  )
-  ours = await startOurs()
+async function measureAll() {
   const firstTerm = (await ours.leader.do('state')).term
-  const idle = await Promise.all(ours.members.map((m) => m.do('memory')))
-  console.log(`memory of a member before any load: ${Math.round(median(idle.map((m) => m.rssBytes)) / 1e6)} MB`)
-  if (version) etcd = await startEtcd(dir)
   // Members run for months: the compiler's work on fresh code is not what is measured.
   const warm = { clients: 128, warmupMs: 0, ms: 4000, bytes: BYTES }
   await ours.leader.do('load', { ...warm, reads: false })
@@ -217,6 +208,21 @@ try {
   console.log(`elections since the first: ${term - firstTerm}`)
   await restart()
   await failover()
+}
+
+let etcd = null
+let ours = null
+let failed = false
+try {
+  const version = values['no-etcd'] ? null : etcdVersion()
+  console.log(
+    `${cpus().length} cpus (${cpus()[0].model}), node ${process.version}, ${version ?? 'no etcd to compare with'}, ${BYTES}-byte values, data in ${values.dir}`,
+  )
+  ours = await startOurs()
+  const idle = await Promise.all(ours.members.map((m) => m.do('memory')))
+  console.log(`memory of a member before any load: ${Math.round(median(idle.map((m) => m.rssBytes)) / 1e6)} MB`)
+  if (version) etcd = await startEtcd(dir)
+  await (values['grpc-only'] ? throughGrpc() : measureAll())
 } catch (e) {
   failed = true
   console.error(e)

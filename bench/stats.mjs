@@ -1,10 +1,10 @@
-// npm run bench -- stats [CONTAINERS] [N]: resource figures of running containers; ours and dockerd in turn.
+// npm run bench -- stats [CONTAINERS] [N] [SECONDS]: resource figures of running containers; ours and dockerd in turn.
 import { request } from 'node:http'
 import { call, clock, cpuSeconds, docker, header, image, row, withEngines } from './lib.mjs'
 
 const count = Number(process.argv[2] ?? 20)
 const n = Number(process.argv[3] ?? 15)
-const STREAM_SECONDS = 10
+const streamSeconds = Number(process.argv[4] ?? 10)
 const STREAM_ROUNDS = 3
 header(`stats of ${count} running containers, ${n} pairs in turn`)
 
@@ -33,8 +33,8 @@ await withEngines({ managers: 1, workers: 0 }, async (engines) => {
     for (const r of open) r.on('error', () => {}) // destroyed below
     await clock.sleep(2000)
     const before = cpuSeconds(e.host)
-    await clock.sleep(STREAM_SECONDS * 1000)
-    streamed[e.name].push(((cpuSeconds(e.host) - before) / STREAM_SECONDS) * 1000)
+    await clock.sleep(streamSeconds * 1000)
+    streamed[e.name].push(((cpuSeconds(e.host) - before) / streamSeconds) * 1000)
     for (const r of open) r.destroy()
   }
   row(`cpu a second for ${count} streams`, streamed)
