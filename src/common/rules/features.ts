@@ -94,6 +94,7 @@ const SINCE_0_5_0 = [
   'image-mounts',
   'package-upgrade',
   'compose-options',
+  'backup-prune',
 ] as const
 
 /** The features by the release that added them, the oldest first. */

@@ -178,6 +178,12 @@ export const LABEL_GATES: readonly LabelGate[] = [
     ),
   },
   {
+    feature: 'backup-prune',
+    usesIn: onVolumes('shoal.backup.prune', (labels) => 'shoal.backup.prune' in labels),
+    nodes: 'eligible',
+    alternative: 'add a constraint',
+  },
+  {
     feature: 'replica-backups',
     usesIn: onVolumes('shoal.backup.replicas', (labels) => 'shoal.backup.replicas' in labels),
   },

@@ -100,6 +100,12 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     meaning: 'How many backups to keep: `last`, `hourly`, `daily`, `weekly`, `monthly`, `yearly` and `manual`',
     usage: { default: 'all', example: 'daily=7,weekly=4' },
   },
+  'shoal.backup.prune': {
+    places: ['volume'],
+    role: 'deployer',
+    meaning: 'When the space of expired backups is [freed](backups.md#checks): `always` or `daily`',
+    usage: { default: '`always`', example: 'daily' },
+  },
   'shoal.backup.command': {
     places: ['volume'],
     role: 'deployer',

@@ -20,6 +20,8 @@ export interface Policy {
   readonly mode: Mode
   /** How many backups to keep for each period, and how many `manual` ones; empty keeps all. */
   readonly keep: Readonly<Record<string, number>>
+  /** Set if the data of expired backups may stay until the next periodic full check. */
+  readonly defersPrune?: true
   readonly command: readonly string[]
   readonly restoreCommand: readonly string[]
   readonly verifySchedule: Schedule | null
@@ -86,6 +88,9 @@ export function parsePolicy(labels: Labels, nowMs: number): Policy {
   const keep = parseKeep(get('keep'))
   if (!keep) throw bad('keep', `give counts such as daily=7,weekly=4; the periods are ${PERIODS.join(', ')}`)
 
+  const prune = get('prune').toLowerCase() || 'always'
+  if (prune !== 'always' && prune !== 'daily') throw bad('prune', 'use always or daily')
+
   const maxShrinkPercent = Number(/^(\d+) ?%$/.exec(get('max-shrink') || `${SHRINK_DEFAULT_PERCENT}%`)?.[1] ?? 0)
   if (maxShrinkPercent < 1 || maxShrinkPercent > 100)
     throw bad('max-shrink', 'give a percentage such as 80%, or 100% for no check')
@@ -94,6 +99,7 @@ export function parsePolicy(labels: Labels, nowMs: number): Policy {
     target: get('target'),
     mode,
     keep,
+    ...(prune === 'daily' && { defersPrune: true }),
     command,
     restoreCommand,
     verifySchedule,

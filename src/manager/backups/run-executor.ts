@@ -143,7 +143,14 @@ export class RunExecutor {
     requireComplete(view, volume)
     requireSafeBackup(view, this.jobId, this.run)
     const catalog = new VolumeCatalog(view)
-    const { mode, keep, command, suspendMaxMs, maxShrinkPercent } = catalog.policy(volume, clock.now())
+    const {
+      mode,
+      keep,
+      command,
+      suspendMaxMs,
+      maxShrinkPercent,
+      defersPrune = false,
+    } = catalog.policy(volume, clock.now())
     const hasHome = findVolume(view, volume) !== null
     const job = view.get('backupJob', this.jobId)
     const verifiedId = verifiedBackupId(job)
@@ -156,6 +163,7 @@ export class RunExecutor {
       nodeId,
       hasHome,
       maxShrinkPercent,
+      defersPrune,
       verifiedId,
       isForRepair,
       volumeSizeBytes: catalog.sizeBytes(volume),
@@ -205,7 +213,8 @@ export class RunExecutor {
     const volumes = jobs.flatMap((job) => volumeOfJob(job.id) ?? [])
     // The state is kept as long as any scheduled backup that may need it. Other backups of volumes stay without end.
     const scheduled = jobs.flatMap((job) => (job.schedule && volumeOfJob(job.id)) || [])
-    const keeps = scheduled.map((name): Policy['keep'] => catalog.policy(name, clock.now()).keep)
+    const policies = scheduled.map((name): Policy => catalog.policy(name, clock.now()))
+    const keeps = policies.map((policy) => policy.keep)
     const keep = scheduled.length === 0 && volumes.length > 0 ? {} : widestKeep([STATE_KEEP, ...keeps])
     const causes = jobs.flatMap((job) =>
       volumeOfJob(job.id) && isAfter(job.lastBackup!, this.run) ? job.lastBackup! : [],
@@ -218,6 +227,7 @@ export class RunExecutor {
       isManual,
       nodeId: this.run.nodeId,
       maxShrinkPercent: 100,
+      defersPrune: policies.length > 0 && policies.every((policy) => policy.defersPrune),
     })
     this.#step('Looking up the images')
     const images = await locateImages(view, this.modules.lookUpImage)

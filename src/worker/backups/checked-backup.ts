@@ -1,4 +1,4 @@
-import type { BackupResult, BackupSnapshot } from '#proto'
+import type { BackupResult, BackupRetention, BackupSnapshot } from '#proto'
 import { conflict, ShoalError } from '../../common/index.js'
 import { isDamaged, shortSnapshotId } from '../../common/rules/backup-damage.js'
 import { type CommitContext, commitBackup, type NewBackup } from './commit-backup.js'
@@ -25,7 +25,7 @@ export async function checkedBackup(ctx: CommitContext, save: Save): Promise<Bac
       if (!isFirst || !(await mayBeFromDamage(ctx, e))) throw e
     })
     if (!backup) continue
-    const checkError = await checkRepository(ctx, { isAfterSave: true })
+    const checkError = await checkRepository(ctx, backup.retention)
     if (integrity.discardedIds.has(shortSnapshotId(backup.saved.id))) continue
     // A backup that has just become complete again may be the one that the operator wants to restore.
     const isRepair = wasDamaged || integrity.foundCause !== ''
@@ -61,14 +61,18 @@ async function mayBeFromDamage(ctx: CommitContext, error: unknown): Promise<bool
   return ctx.repository.integrity.foundCause !== ''
 }
 
-/** Returns why the check could not run, or "". That fails a backup only if the repository is known to be damaged. */
+/**
+ * Returns why the check could not run, or "". That fails a backup only if the repository is known to be damaged.
+ *
+ * @param retention that of the snapshot which has just been saved, if any
+ */
 export async function checkRepository(
   { repository, onProgress }: CommitContext,
-  { isAfterSave = false } = {},
+  retention?: BackupRetention,
 ): Promise<string> {
   onProgress('Checking the repository')
   try {
-    await (isAfterSave ? repository.checkAfterSave() : repository.integrity.checkAndRepair())
+    await (retention ? repository.checkAfterSave(retention) : repository.integrity.checkAndRepair())
     return ''
   } catch (e) {
     if (repository.integrity.damage) throw e

@@ -48,7 +48,7 @@ export const READ_WHOLE_BYTES_MAX = 64 * 1024 * 1024
 export const READ_PATHS_MAX = 16
 /** Up to this many snapshots, each backup checks the whole repository. That takes fewer calls of restic than an incremental check. */
 export const FULL_CHECK_SNAPSHOTS_MAX = 30
-/** A larger repository is checked in full and pruned after this time, in ms, or when it has grown by this fraction. */
+/** A full check and a deferred prune are due after this time, in ms, or when the repository has grown by this fraction. */
 export const FULL_CHECK_INTERVAL_MS = 24 * 3_600_000
 export const FULL_CHECK_GROWTH = 0.05
 /** How many new index files an incremental check reads. Each costs a call of restic. */

@@ -2,7 +2,7 @@ import { access } from 'node:fs/promises'
 import { posix } from 'node:path'
 import { createInterface } from 'node:readline'
 import type { Readable } from 'node:stream'
-import { type BackupRepository, BackupSnapshot, type RepositoryFinding } from '#proto'
+import { type BackupRepository, type BackupRetention, BackupSnapshot, type RepositoryFinding } from '#proto'
 import { internal, notFound, ShoalError } from '../../common/index.js'
 import { sequenceOf } from '../../common/rules/backup-sequence.js'
 import { DamagedFiles } from './damaged-files.js'
@@ -86,7 +86,7 @@ export class Repository {
   #listed: readonly SnapshotJson[] = []
 
   #isListingComplete = true
-  /** False after a backup's check between two periodic full checks. A prune reads the trees of all snapshots too. */
+  /** False between two periodic full checks if the retention defers the prune. A prune reads the trees of all snapshots too. */
   #isPruneDue = true
   readonly #incrementalCheck: IncrementalCheck
   readonly integrity: RepositoryIntegrity
@@ -216,11 +216,19 @@ export class Repository {
     return saved
   }
 
-  /** Checks and repairs the repository between `save` and `commit`. With many snapshots, the check is incremental. */
-  async checkAfterSave(): Promise<void> {
+  /**
+   * Checks and repairs the repository between `save` and `commit`. With many snapshots the check is incremental, if the
+   * retention keeps all backups or defers the prune.
+   */
+  async checkAfterSave({ keep, defersPrune }: BackupRetention): Promise<void> {
     this.#isPruneDue = true
-    if (this.#listed.length <= FULL_CHECK_SNAPSHOTS_MAX) await this.integrity.checkAndRepair()
-    else this.#isPruneDue = (await this.#incrementalCheck.run()).isPruneDue
+    const prunesAlways = Object.keys(keep).length > 0 && !defersPrune
+    if (prunesAlways || this.#listed.length <= FULL_CHECK_SNAPSHOTS_MAX) {
+      await this.integrity.checkAndRepair()
+      return
+    }
+    const { isPruneDue } = await this.#incrementalCheck.run()
+    if (defersPrune) this.#isPruneDue = isPruneDue
   }
 
   /** Makes a saved snapshot a backup. Returns it with its new id. */

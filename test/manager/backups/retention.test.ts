@@ -18,6 +18,18 @@ testBackups('a manual backup is sent as one, and so is that of the state after i
   t.true(state?.backupState?.retention?.isManual)
 })
 
+for (const [labels, defersPrune] of [
+  [{}, false],
+  [{ 'shoal.backup.prune': 'Daily' }, true],
+] as const)
+  testBackups(`the prune of a volume and the state is deferred only by the label: ${defersPrune}`, async (t, c) => {
+    await c.addTarget()
+    await c.deploy({ ...HOURLY, ...labels })
+    await c.backUp()
+    t.like(c.last('backupVolume').operation.backupVolume?.retention, { defersPrune })
+    t.like(c.last('backupState').operation.backupState?.retention, { defersPrune })
+  })
+
 testBackups(
   'an older node is sent no counts that it would apply, and the leader applies the retention',
   async (t, c) => {
