@@ -26,8 +26,10 @@ export function dialerFor(t: Target): Dialer | null {
   if (t.host.startsWith('ssh://')) {
     const address = parseSshUrl(t.host)
     if (!address) return null
+    const client = SshClient.for(address)
+    if (t.swarmId) client.shareConnection()
     const options = t.swarmId ? KEEPALIVE : []
-    return { authority: 'docker', dial: () => dialSsh(SshClient.for(address), options, dialCommand(address.socket)) }
+    return { authority: 'docker', dial: () => dialSsh(client, options, dialCommand(address.socket)) }
   }
   const [, host, given] = /^(?:tcp|http|https):\/\/\[?([^\]/]*?)\]?(?::(\d+))?\/?$/.exec(t.host) ?? []
   if (!host) return null

@@ -14,13 +14,11 @@ export interface SessionOptions {
   readonly ignoresInterrupt?: boolean
 }
 
-/**
- * Opens sessions on one host with the user's ssh. They share a connection, since a login is slow, may prompt for a
- * password, and counts towards limits such as `ufw limit ssh`. After the connection is lost, the next session logs in again.
- */
+/** Opens sessions on one host with the user's ssh. */
 export class SshClient {
   static readonly #clients = new Map<string, SshClient>()
   #masters: ControlMaster[] = []
+  #isSharing = false
   #configuration: string | undefined
   #needsOwnMaster: boolean | undefined
 
@@ -38,6 +36,18 @@ export class SshClient {
     return client
   }
 
+  /**
+   * Makes later sessions share a connection, since a login is slow, and counts towards limits such as `ufw limit ssh`.
+   * After the connection is lost, the next session logs in again.
+   *
+   * The sessions need keepalives among their `loginOptions`, or they would wait on a dead connection. A session above
+   * sshd's MaxSessions logs in by itself, and cannot prompt for a password.
+   */
+  shareConnection(): this {
+    this.#isSharing = true
+    return this
+  }
+
   /** Returns a value of the user's configuration for this host. @param name in lower case, as `ssh -G` prints it */
   setting(name: string): string | undefined {
     this.#configuration ??= this.#runLocally('-G').stdout ?? ''
@@ -51,8 +61,6 @@ export class SshClient {
    */
   async openSession(command: string, o: SessionOptions): Promise<ChildProcessWithoutNullStreams> {
     const options = [...this.options, ...o.loginOptions, 'ConnectTimeout=30']
-    // Without keepalives, new sessions would wait on a connection that is dead, as after the laptop's sleep.
-    if (this.setting('serveraliveinterval') === '0') options.push('ServerAliveInterval=15')
     const args = sshArguments(this.address, [...NON_INTERACTIVE_FLAGS, ...optionFlags(options)])
     const master = this.#reserveSession(args)
     const socket = await master?.socket
@@ -73,6 +81,7 @@ export class SshClient {
 
   /** Returns the connection for one more session; null if connections are left to ssh. */
   #reserveSession(args: readonly string[]): ControlMaster | null {
+    if (!this.#isSharing) return null
     const isOpenSsh = this.setting('controlmaster') !== undefined
     this.#needsOwnMaster ??= isOpenSsh && !this.#hasUserMaster()
     if (!this.#needsOwnMaster) return null

@@ -1,6 +1,7 @@
 // The command's connections: unix, tcp, and ssh:// through a real sshd.
+import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdtempSync, rmSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { connect, createServer as createHttp2Server } from 'node:http2'
 import type { AddressInfo } from 'node:net'
@@ -36,7 +37,8 @@ const SSH_HOST = `ssh://root@${NET}.11`
 let l: Lab
 let laptop: SshLab
 let m1: SshHost
-const api = (host: string): Api => new Api({ host, tls: null })
+/** Returns a client as in a context of `swarm create`, which shares a login. */
+const api = (host: string): Api => new Api({ host, tls: null, swarmId: 'swarm' })
 
 test.before(async (t) => {
   t.timeout(300_000)
@@ -134,9 +136,15 @@ test.serial('after Ctrl-C, the command still has its connections', async (t) => 
   t.timeout(120_000)
   const image = await webImage(l, m1.host)
   const script = 'trap "echo stopped; exit 7" INT; echo started; sleep 600 & wait'
-  const { running, done } = laptop.start('shoal', '-H', SSH_HOST, 'run', '--name', 'app', image, 'sh', '-c', script)
-  await Promise.race([once(running.stdout!, 'data'), done])
-  await handlesSignal(m1.host, 'app', 'SIGINT')
-  process.kill(-running.pid!, 'SIGINT')
-  t.like(await done, { status: 7, stdout: 'started\nstopped\n' })
+  const contextDir = join(laptop.dir, '.docker/contexts/meta', createHash('sha256').update('swarm').digest('hex'))
+  const context = { Name: 'swarm', Metadata: { ShoalSwarmID: 'swarm' }, Endpoints: { docker: { Host: SSH_HOST } } }
+  mkdirSync(contextDir, { recursive: true })
+  writeFileSync(join(contextDir, 'meta.json'), JSON.stringify(context))
+  for (const [name, flag] of Object.entries({ separate: `--host=${SSH_HOST}`, shared: '--context=swarm' })) {
+    const { running, done } = laptop.start('shoal', flag, 'run', '--name', name, image, 'sh', '-c', script)
+    await Promise.race([once(running.stdout!, 'data'), done])
+    await handlesSignal(m1.host, name, 'SIGINT')
+    process.kill(-running.pid!, 'SIGINT')
+    t.like(await done, { status: 7, stdout: 'started\nstopped\n' })
+  }
 })

@@ -110,7 +110,7 @@ export class RemoteHost {
     this.url = isValid && sshOptions.length === 0 ? withoutSocket(url) : null
     // ssh accepts more names than a URL does, such as an address with a zone.
     const host = name.replace(/^(?:ssh:\/\/)?(.*)\[(.*)\]$/, '$1$2')
-    this.#client = SshClient.for(isValid ? address : { host }, sshOptions)
+    this.#client = SshClient.for(isValid ? address : { host }, sshOptions).shareConnection()
     this.api = this.#connectApi('setup')
   }
 
