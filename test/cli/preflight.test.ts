@@ -101,6 +101,7 @@ function inputFor(servers: readonly Server[]): PlanInput {
   return {
     hosts,
     check: { results: evaluateProbes(probes, reports), managerPortInUse: [], untested: new Map() },
+    requiresDataPath: true,
     dataPath: 'vxlan',
     mtu: undefined,
     isNewSwarm: !servers[0]!.member,
@@ -256,6 +257,53 @@ for (const [title, servers, expected, input] of PROBLEMS)
     )
   })
 
+test('without --network-check, only hosts that cannot join are refused', (t) => {
+  const problemsOf = (servers: Server[], input?: Partial<PlanInput>): string =>
+    planFor(servers, { ...input, requiresDataPath: false })
+      .problems.map(({ severity, message }) => `${severity} ${message}`)
+      .join('\n')
+  const behindNat = mapped(2, 'y', { isWorker: true, closed: /./ })
+  for (const text of [
+    problemsOf([lan(1), lan(2, { closed: /4789/ })]),
+    problemsOf([lan(1), lan(2, { dropped: /4789/ })]),
+    problemsOf(
+      [1, 2].map((n) => lan(n, { closed: /4790/ })),
+      WIREGUARD,
+    ),
+    problemsOf([{ ...rented(1), member: '192.0.2.1' }, behindNat]),
+  ]) {
+    t.regex(text, /^warning . cannot reach . .*\(overlay networks/)
+    t.notRegex(text, /^error/m)
+  }
+  const ofOtherFamily = { ...rented(2, 'eth0 2001:db8::2'), given: '2001:db8::2' }
+  t.regex(
+    problemsOf([{ ...rented(1, 'eth0 2001:db8::1'), given: '192.0.2.1' }, ofOtherFamily]),
+    /^warning b: .* cannot exchange.*$/,
+  )
+  t.regex(problemsOf([lan(1), lan(2, { closed: /2377|4789/ })]), /^error .* 2377\/tcp, 4789\/udp/)
+})
+
+test('a host keeps its default address if only the data path is closed there', (t) => {
+  for (const [dataPath, member] of [
+    ['vxlan', undefined],
+    ['wireguard', '10.0.0.1'],
+  ] as const) {
+    const input = inputFor([mapped(1, 'x', member && { member }), mapped(2, 'x')])
+    const results = input.check!.results.map((r) =>
+      r.purpose === dataPath && !isPublicAddress(r.address) ? { ...r, state: 'closed' as const } : r,
+    )
+    const { addresses } = makePlan({ ...input, dataPath, check: { ...input.check!, results } })
+    t.is([...addresses.values()].map(({ address }) => address).join(' '), PRIVATE)
+  }
+})
+
+test('with WireGuard, the default MTU is that of swarm init, and a host with less gets a warning', (t) => {
+  const { mtu, problems } = planFor([lan(1), lan(2, { mtu: 1280 })], WIREGUARD)
+  t.is(mtu, 1500)
+  t.like(problems, [{ severity: 'warning' }])
+  t.regex(problems[0]!.message, /^b: its MTU is 1280.*--data-path-mtu auto$/)
+})
+
 test('a daemon is given an address only if it would not choose that itself', (t) => {
   const plan = planFor([lan(1), dual(2), dual(3, { given: 'eth1' })])
   t.deepEqual(
@@ -282,7 +330,7 @@ test('the MTU is the smallest of the hosts, and is not stored if VXLAN needs non
   t.is(planFor([lan(1, jumbo), lan(2, jumbo)], WIREGUARD).mtu, 1500)
   t.is(planFor([mapped(1, 'x', jumbo), mapped(2, 'y', jumbo)]).mtu, 1500)
   t.is(planFor([lan(1), lan(2, { mtu: 1450 })]).mtu, 1450)
-  t.is(planFor([mapped(1, 'x', { mtu: 1460 }), rented(2)], WIREGUARD).mtu, 1460)
+  t.is(planFor([mapped(1, 'x', { mtu: 1460 }), rented(2)], { ...WIREGUARD, mtu: 'auto' }).mtu, 1460)
   t.is(planFor([lan(1)], { mtu: 1400 }).mtu, 1400)
 })
 

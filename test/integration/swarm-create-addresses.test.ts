@@ -13,7 +13,7 @@ const M1 = `root@${NET}.11`
 const M2 = `admin@${NET}.12`
 const CLOUD = `root@${NET}.13`
 const CREATE = 'swarm create --dependencies=false'
-const ADD = 'node add --dependencies=false'
+const ADD = 'node add --dependencies=false --network-check'
 const REMOVE_FIREWALL = 'nft delete table inet test'
 
 const lab = new DataPathLab('iprobe', NET)
@@ -53,7 +53,7 @@ async function shoal(t: ExecutionContext, line: string, expectedStatus = 0): Pro
 test.serial('closed ports are refused before any change, with both hosts and the port', async (t) => {
   await m1.exec(firewall('input', 'udp dport 4789 drop'))
   await m2.exec(firewall('input', 'tcp dport 2377 reject'))
-  t.deepEqual((await shoal(t, `${CREATE} ${M1} ${M2}`, 1)).trim().split('\n'), [
+  t.deepEqual((await shoal(t, `${CREATE} --network-check ${M1} ${M2}`, 1)).trim().split('\n'), [
     `${M2} cannot reach ${M1} at ${NET}.11 on 4789/udp: remove the rule that drops it from the firewall of ${M1}`,
     `${M1} cannot reach ${M2} at ${NET}.12 on 2377/tcp: allow that in the firewalls of ${M2} and of its provider, and in the outbound rules of ${M1}`,
     'No host was changed.',

@@ -1,8 +1,9 @@
 // `swarm create` initializes a swarm over SSH, and adds the other hosts as `node add` does.
 
+import { createInterface } from 'node:readline'
 import type { NodeJson } from '../../common/api/node.js'
 import { type DataPathName, parseDataPathMtu, parseDataPathName } from '../../common/rules/data-path.js'
-import { type Cli, type Command, collect, Exit, readLine } from '../command.js'
+import { type Cli, type Command, collect, Exit } from '../command.js'
 import { readConfig } from '../config-file.js'
 import { checkName, useContext } from '../context/index.js'
 import { hasContext, readContext } from '../context/store.js'
@@ -42,6 +43,8 @@ interface Host {
   readonly state: HostState
 }
 
+/** A script may run on a terminal that nobody watches. After this time, in ms, the answer to a question is no. */
+const ANSWER_TIMEOUT_MS = 60_000
 const RESUME = 'Correct this, and run the command again to continue.'
 
 export function registerCreateSwarm(parent: Command, cli: Cli): void {
@@ -51,7 +54,10 @@ export function registerCreateSwarm(parent: Command, cli: Cli): void {
     .argument('<user@host...>')
     .option('--advertise-addr <address>', ADVERTISE_HELP, collect)
     .option('--data-path <mode>', 'container traffic between nodes: vxlan (default), or wireguard to encrypt it')
-    .option('--data-path-mtu <bytes>', "MTU of the path between nodes (default: the smallest of the hosts')")
+    .option(
+      '--data-path-mtu <bytes>',
+      "MTU of the path between nodes, or auto for the hosts' smallest (default: auto; with wireguard: 1500)",
+    )
     .option('--dependencies', `${DEPENDENCIES_HELP} (default true)`)
     .option('--name <context>', 'name of the context', 'swarm')
     .option('--network-check', NETWORK_CHECK_HELP)
@@ -70,7 +76,8 @@ export function registerCreateSwarm(parent: Command, cli: Cli): void {
 async function create(cli: Cli, names: readonly string[], f: Flags): Promise<void> {
   const given = parseAdvertiseFlags(f.advertiseAddr ?? [], names)
   const dataPath = f.dataPath === undefined ? undefined : parseDataPathName(f.dataPath)
-  const mtu = f.dataPathMtu === undefined ? undefined : parseDataPathMtu(f.dataPathMtu)
+  const mtu: PlanInput['mtu'] =
+    f.dataPathMtu === undefined || f.dataPathMtu === 'auto' ? f.dataPathMtu : parseDataPathMtu(f.dataPathMtu)
   const hosts = await inspectHosts(cli, names, f)
   // If a host is a manager already, the others join its swarm.
   const first = hosts.find((h) => h.state.swarm?.Cluster) ?? hosts[0]!
@@ -80,7 +87,7 @@ async function create(cli: Cli, names: readonly string[], f: Flags): Promise<voi
   const swarm = swarmId ? await readSwarm(api, f.name) : null
   if (swarm && dataPath && dataPath !== swarm.dataPath)
     throw new Exit(1, `the swarm's data path is ${swarm.dataPath}, and cannot be changed: omit --data-path ${dataPath}`)
-  if (swarm && mtu && mtu !== swarm.mtu)
+  if (swarm && typeof mtu === 'number' && mtu !== swarm.mtu)
     throw new Exit(
       1,
       `the swarm's MTU is ${swarm.mtu ?? "that of each node's interface"}, and cannot be changed: omit --data-path-mtu ${mtu}`,
@@ -93,7 +100,7 @@ async function create(cli: Cli, names: readonly string[], f: Flags): Promise<voi
     networkCheck: f.networkCheck,
     installsDependencies: f.dependencies !== false,
   })
-  const input = {
+  const input: PlanInput = {
     ...found,
     dataPath: swarm?.dataPath ?? dataPath ?? 'vxlan',
     mtu: swarm?.mtu ?? mtu,
@@ -138,13 +145,24 @@ async function choosePlan(cli: Cli, input: PlanInput, requested: DataPathName | 
     else if (!process.stdin.isTTY || !process.stderr.isTTY) cli.err(unencryptedText(plan, 'new'))
     else {
       cli.err(unencryptedText(plan, 'prompt'))
-      if (/^y(es)?$/i.test((await readLine()).trim())) plan = makePlan({ ...input, dataPath: 'wireguard' })
+      if (await isConfirmed(cli)) plan = makePlan({ ...input, dataPath: 'wireguard', mtu: input.mtu ?? 'auto' })
     }
   }
   const errors = errorsOf(plan).map(({ message }) => message)
   if (errors.length > 0) throw new Exit(1, [...errors, UNCHANGED].join('\n'))
   cli.err(planText(plan))
   return plan
+}
+
+/** Reads the answer to a question from the terminal. */
+async function isConfirmed(cli: Cli): Promise<boolean> {
+  const lines = createInterface({ input: process.stdin, signal: AbortSignal.timeout(ANSWER_TIMEOUT_MS) })
+  for await (const line of lines) {
+    lines.close()
+    return /^y(es)?$/i.test(line.trim())
+  }
+  cli.err('no answer\n')
+  return false
 }
 
 /** Makes the swarm's context the current one, and says what that means for docker. */

@@ -7,7 +7,7 @@ import type { Port, ProbeResult } from './probes.js'
 /** The drawbacks of a choice, the most important first. Lower numbers are better. */
 type Cost = readonly number[]
 
-/** Whether a swarm with this data path cannot work without the port. */
+/** Whether the port is that of the managers, or that of the swarm's data path. */
 export const isRequired = ({ purpose }: Port, dataPath: DataPathName): boolean =>
   purpose === 'manager' || purpose === dataPath
 
@@ -34,9 +34,12 @@ export function chooseAddresses(
     const sources = results
       .filter((r) => r.from === host.name && r.to === reference.name && r.candidate === ofReference.address)
       .flatMap((r) => r.source || [])
+    // A closed data path port alone does not move a host from the address that its daemon would choose.
+    const isDefaultReached = isDefault && isReachedByAll(results, host.name, address)
+    const needed = inbound.filter((r) => (isDefaultReached ? r.purpose === 'manager' : isRequired(r, dataPath)))
     return [
       isV6(address) !== isV6(reference.member?.dataPathAddress ?? ofReference.address),
-      inbound.filter((r) => isRequired(r, dataPath) && r.state !== 'open').length,
+      needed.filter((r) => r.state !== 'open').length,
       !isReached,
       !isDefault,
       // An address that is on no interface may be that of a router or a proxy.

@@ -27,9 +27,11 @@ export interface PlanInput {
   readonly hosts: readonly Host[]
   /** Null with `--network-check=false`. */
   readonly check: NetworkCheck | null
+  /** Whether to refuse hosts that can join, but cannot exchange container traffic. Set by `--network-check`. */
+  readonly requiresDataPath: boolean
   readonly dataPath: DataPathName
   /** The value of `--data-path-mtu`, or that of the existing swarm. */
-  readonly mtu: number | undefined
+  readonly mtu: number | 'auto' | undefined
   readonly isNewSwarm: boolean
   readonly installsDependencies: boolean
 }
@@ -60,10 +62,11 @@ const warning = ({ name }: Host, text: string): Problem => ({
 export const errorsOf = ({ problems }: Plan): Problem[] => problems.filter(({ severity }) => severity === 'error')
 
 export function makePlan(input: PlanInput): Plan {
-  const { hosts, check, dataPath } = input
+  const { hosts, check, dataPath, requiresDataPath } = input
   const names = new Set(hosts.map(({ name }) => name))
   const results = check?.results.filter(({ from, to }) => names.has(from) && names.has(to)) ?? []
   const addresses = chooseAddresses(hosts, results, dataPath)
+  const mtu = chooseMtu(addresses, input)
   const joining = hosts.filter(({ member }) => !member)
   const dataPathAddresses = [...addresses].map(([{ member }, { address }]) => member?.dataPathAddress ?? address)
   const lacksDataPathTest = ({ name }: Host): boolean =>
@@ -72,11 +75,11 @@ export function makePlan(input: PlanInput): Plan {
     hosts,
     addresses,
     dataPath,
-    mtu: input.mtu ?? (input.isNewSwarm ? chooseMtu(addresses, dataPath) : undefined),
+    mtu,
     unencrypted: dataPath === 'vxlan' && joining.length > 0 ? dataPathAddresses.filter(isPublicAddress) : [],
     problems: [
       ...joining.flatMap((host) => addressProblems(host, addresses, input)),
-      ...joining.flatMap((host) => mtuProblems(host, addresses, input)),
+      ...joining.flatMap((host) => mtuProblems(host, { addresses, mtu }, input)),
       ...joining.flatMap((host) => versionProblems(host, input)),
       ...joining
         .filter(({ lacksWireGuard }) => lacksWireGuard && dataPath === 'wireguard')
@@ -90,7 +93,7 @@ export function makePlan(input: PlanInput): Plan {
             'no host could test its port for container traffic: run "shoal network doctor" when it has joined',
           ),
         ),
-      ...portProblems({ hosts, addresses, results, dataPath }),
+      ...portProblems({ hosts, addresses, results, dataPath, requiresDataPath }),
     ],
   }
 }
@@ -125,8 +128,13 @@ export function linkMtu({ facts }: Host, candidate: Candidate | undefined): numb
   return (candidate?.local ?? external.find(({ address }) => address === facts?.sshAddress) ?? external[0])?.mtu
 }
 
-/** Returns the smallest MTU of the hosts; undefined if VXLAN gets the same from each node's interface. */
-function chooseMtu(addresses: Plan['addresses'], dataPath: DataPathName): number | undefined {
+/** Returns the swarm's MTU; undefined if VXLAN gets the same from each node's interface. */
+function chooseMtu(addresses: Plan['addresses'], input: PlanInput): number | undefined {
+  const { dataPath } = input
+  if (typeof input.mtu === 'number') return input.mtu
+  if (!input.isNewSwarm) return undefined
+  // WireGuard's packets are fragmented on a smaller link, so the default of `swarm init` works there too.
+  if (dataPath === 'wireguard' && input.mtu !== 'auto') return DEFAULT_PATH_MTU
   const mtus = [...addresses].flatMap(([host, candidate]) => linkMtu(host, candidate) ?? [])
   if (dataPath === 'wireguard') return Math.min(DEFAULT_PATH_MTU, ...mtus)
   // Jumbo frames do not pass a cloud's internet gateway.
@@ -135,7 +143,8 @@ function chooseMtu(addresses: Plan['addresses'], dataPath: DataPathName): number
   return mtus.every((mtu) => mtu === smallest) ? undefined : smallest
 }
 
-function addressProblems(host: Host, addresses: Plan['addresses'], { hosts, check, dataPath }: PlanInput): Problem[] {
+function addressProblems(host: Host, addresses: Plan['addresses'], input: PlanInput): Problem[] {
+  const { hosts, check, dataPath } = input
   const chosen = addresses.get(host)
   const flag = `--advertise-addr ${host.name}=ADDRESS`
   if (!chosen) {
@@ -148,9 +157,10 @@ function addressProblems(host: Host, addresses: Plan['addresses'], { hosts, chec
   }
   const [first, ofFirst] = [...addresses].find(([{ member }]) => member) ?? [...addresses][0]!
   const other = first.member?.dataPathAddress ?? ofFirst.address
+  const dataPathProblem = input.requiresDataPath ? error : warning
   if (check && addressFamily(other) !== addressFamily(chosen.address))
     return [
-      error(
+      dataPathProblem(
         host,
         `${chosen.address} cannot exchange container traffic with ${other} of ${first.name}: all nodes need IPv4 addresses, or all IPv6 addresses`,
       ),
@@ -182,11 +192,21 @@ function addressProblems(host: Host, addresses: Plan['addresses'], { hosts, chec
   return []
 }
 
-function mtuProblems(host: Host, addresses: Plan['addresses'], { mtu, isNewSwarm }: PlanInput): Problem[] {
+function mtuProblems(host: Host, { addresses, mtu }: Pick<Plan, 'addresses' | 'mtu'>, input: PlanInput): Problem[] {
   const own = linkMtu(host, addresses.get(host))
   if (own === undefined) return []
-  if (isNewSwarm)
-    return mtu && mtu > own ? [error(host, `its MTU is ${own}, less than --data-path-mtu ${mtu}: omit the option`)] : []
+  if (input.isNewSwarm) {
+    if (mtu === undefined || mtu <= own) return []
+    const remedy = 'create the swarm with --data-path-mtu auto'
+    return input.mtu === undefined
+      ? [
+          warning(
+            host,
+            `its MTU is ${own}, and the swarm's is ${mtu}, so large packets are fragmented or lost: ${remedy}`,
+          ),
+        ]
+      : [error(host, `its MTU is ${own}, less than --data-path-mtu ${mtu}: ${remedy}`)]
+  }
   const ofMembers = [...addresses].flatMap(([other, candidate]) => (other.member && linkMtu(other, candidate)) || [])
   const ofSwarm = mtu ?? Math.max(0, ...ofMembers)
   if (ofSwarm <= own) return []

@@ -16,6 +16,7 @@ interface Network {
   readonly addresses: ReadonlyMap<Host, Candidate>
   readonly results: readonly ProbeResult[]
   readonly dataPath: DataPathName
+  readonly requiresDataPath: boolean
 }
 
 /** The effects of closed ports that a swarm can work without. A port that is not listed is not used. */
@@ -24,6 +25,7 @@ const COMMON_EFFECTS = {
   transfers: 'images and volumes go through the managers',
   leases: 'volumes have no automatic failover',
 }
+const NO_DATA_PATH = 'overlay networks, the routing mesh and the gateway do not work between them'
 const NO_ENCRYPTION = 'encrypted networks do not work'
 const EFFECTS: Readonly<Record<DataPathName, Partial<Record<Purpose, string>>>> = {
   vxlan: { ...COMMON_EFFECTS, wireguard: NO_ENCRYPTION, encryption: NO_ENCRYPTION },
@@ -34,12 +36,12 @@ const list = (items: readonly string[], separator = ', '): string => [...new Set
 
 /** Returns one problem for each host that others cannot reach on all ports of its chosen address. */
 export function portProblems(network: Network): Problem[] {
-  const { hosts, addresses, results, dataPath } = network
+  const { hosts, addresses, results, dataPath, requiresDataPath } = network
   const chosen = new Map([...addresses].map(([{ name }, { address }]) => [name, address]))
   const used = results.filter(
     (r) => r.candidate === chosen.get(r.to) && (isRequired(r, dataPath) || EFFECTS[dataPath][r.purpose]),
   )
-  const isFatal = (result: ProbeResult, to: Host): boolean => {
+  const isBlocking = (result: ProbeResult, to: Host): boolean => {
     if (!isRequired(result, dataPath)) return false
     // A worker needs only the manager that it joins by.
     if (result.purpose === 'manager')
@@ -53,19 +55,21 @@ export function portProblems(network: Network): Problem[] {
   return hosts.flatMap((to): Problem | [] => {
     const failed = used.filter((r) => r.to === to.name && r.state !== 'open')
     if (failed.length === 0) return []
-    const blocked = failed.filter((r) => isFatal(r, to)).map((r) => r.from)
+    const blocking = failed.filter((r) => isBlocking(r, to))
+    // A node joins and runs tasks without the data path, and its port can be opened later.
+    const fatal = blocking.filter((r) => requiresDataPath || r.purpose === 'manager')
+    const blocked = fatal.map((r) => r.from)
     const shown = blocked.length > 0 ? failed.filter((r) => blocked.includes(r.from)) : failed
     const ports = list(shown.map((r) => `${r.port}/${r.protocol}`))
     const what = `${list(shown.map((r) => r.from))} cannot reach ${to.name} at ${list(shown.map((r) => r.address))} on ${ports}`
-    if (blocked.length > 0) {
-      const remedy = addressRemedy(to, network) ?? firewallRemedy(to, shown, results)
+    const remedy = (blocking.length > 0 ? addressRemedy(to, network) : null) ?? firewallRemedy(to, shown, results)
+    if (blocked.length > 0)
       return { severity: 'error', hosts: to.member ? blocked : [to.name], message: `${what}: ${remedy}` }
-    }
     const effects = list(
-      shown.map((r) => EFFECTS[dataPath][r.purpose]!),
+      shown.map((r) => (blocking.includes(r) ? NO_DATA_PATH : EFFECTS[dataPath][r.purpose]!)),
       '; ',
     )
-    return { severity: 'warning', hosts: [], message: `${what} (${effects}): ${firewallRemedy(to, shown, results)}` }
+    return { severity: 'warning', hosts: [], message: `${what} (${effects}): ${remedy}` }
   })
 }
 
