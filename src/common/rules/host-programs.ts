@@ -10,13 +10,14 @@ export interface HostProgram {
 export const HAPROXY: HostProgram = {
   name: 'HAProxy',
   versionMin: [2, 6],
-  source: 'https://haproxy.debian.net (on Ubuntu 22.04: add-apt-repository ppa:vbernat/haproxy-2.8)',
+  source:
+    'https://haproxy.debian.net (on Ubuntu 22.04: add-apt-repository ppa:vbernat/haproxy-2.8 && apt install haproxy)',
 }
 
 export const RESTIC: HostProgram = {
   name: 'restic',
   versionMin: [0, 14],
-  source: 'https://github.com/restic/restic/releases, as /usr/local/bin/restic',
+  source: 'https://github.com/restic/restic/releases (unpack it with bunzip2, and install it as /usr/local/bin/restic)',
 }
 
 /** The version in the output of `haproxy -v` or `restic version`; null if it has none. */
