@@ -53,6 +53,7 @@ export {
   withDefaultTag,
 } from './registry/reference.js'
 export { type FetchedManifest, fetched } from './registry/repository.js'
+export { emulated, emulatedArchitectures, runnablePlatforms } from './registry/runnable-platforms.js'
 export * from './seccomp-profile.js'
 export { type MountCalls, mountSecretTmpfs } from './secret-tmpfs.js'
 export { bootId } from './snapshot/boot-id.js'

@@ -45,7 +45,8 @@ export function registerStackPlanning(app: FastifyInstance, m: ApiModules): void
       .list('node')
       .filter((node) => matchesConstraints(constraints, node))
       .filter((node) => volume === '' || node.description?.volumes.some((copy) => copy.name === volume))
-    return { NodeIDs: nodes.map((node) => node.id) }
+    const emulated = new Set(nodes.flatMap((node) => node.description?.emulatedArchitectures ?? []))
+    return { NodeIDs: nodes.map((node) => node.id), EmulatedArchitectures: [...emulated] }
   })
 }
 

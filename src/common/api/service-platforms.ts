@@ -17,6 +17,12 @@ export interface PlacedSpec {
   } | null
 }
 
+/** The response of `GET /shoal/stacks/{name}/nodes`. */
+interface StackNodesJson {
+  readonly NodeIDs?: readonly string[]
+  readonly EmulatedArchitectures?: readonly string[]
+}
+
 /** The architectures on which Shoal runs. */
 const NODE_ARCHITECTURES = ['amd64', 'arm64']
 /** The stack's name in a request about a service that has no stack. */
@@ -38,22 +44,25 @@ export const imagePlatforms = (
   )
 
 /**
- * Whether a node that meets the constraints is known to have one of the platforms. Otherwise the service may rely on an
- * emulator, which these platforms would rule out.
+ * Whether a node that meets the constraints is known to have one of the platforms, and no other such node emulates one.
+ * Otherwise the service may rely on an emulator, which these platforms would rule out.
  */
 export async function runsNatively(
   engine: Engine,
   platforms: readonly PlatformJson[],
   { stack, constraints }: { readonly stack: string; readonly constraints: readonly string[] },
 ): Promise<boolean> {
-  for (const architecture of NODE_ARCHITECTURES.filter((name) => hasArchitecture(platforms, name))) {
+  if (!NODE_ARCHITECTURES.some((name) => hasArchitecture(platforms, name))) return false
+  const path = `/shoal/stacks/${encodeURIComponent(stack)}/nodes`
+  let hasNativeNode = false
+  for (const architecture of NODE_ARCHITECTURES) {
     const constraint = [...constraints, `node.platform.arch==${architecture}`]
-    const path = `/shoal/stacks/${encodeURIComponent(stack)}/nodes`
     // dockerd and older managers do not have this route.
-    const found = await engine.get<{ NodeIDs?: string[] }>(path, { constraint }).catch(() => null)
-    if (found?.NodeIDs?.length) return true
+    const found = await engine.get<StackNodesJson>(path, { constraint }).catch(() => null)
+    if (hasArchitecture(platforms, architecture)) hasNativeNode ||= Boolean(found?.NodeIDs?.length)
+    else if (found?.EmulatedArchitectures?.some((name) => hasArchitecture(platforms, name))) return false
   }
-  return false
+  return hasNativeNode
 }
 
 /**

@@ -11,6 +11,7 @@ import {
 import { isKind, SingleFlight, type UserMaps } from '../../common/index.js'
 import { FEATURES } from '../../common/rules/features.js'
 import type { Engine } from '../../engine/index.js'
+import { emulatedArchitectures } from '../../runtime/index.js'
 import type { StoppedContainers } from '../backups/suspensions.js'
 import type { Dependencies, Executor, TaskController } from '../contract.js'
 import type { FetchSecret } from '../dependencies/index.js'
@@ -76,6 +77,7 @@ export function createExecutor(options: ExecutorOptions, m: ExecutorModules): Ex
     return {
       hostname: hostname(),
       platform: nodePlatform(),
+      emulatedArchitectures: await emulatedArchitectures(),
       resources: {
         ...(options.resources ?? machineResources()),
         pids: 0,

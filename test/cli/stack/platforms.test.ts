@@ -64,6 +64,22 @@ test('a digest that is constrained to nodes of another architecture is left to t
     t.deepEqual(await deployedPlatforms(keys, 'always', before), [])
 })
 
+test('a service without platforms gets none while one of its nodes emulates the image', async (t) => {
+  const withEmulator = (name: string) =>
+    ({
+      get: async (path: string, query: { constraint: string[] }) => ({
+        ...(await api.get<object>(path, query)),
+        EmulatedArchitectures: query?.constraint?.includes(ON_AMD64) ? [name] : [],
+      }),
+    }) as unknown as Api
+  const byDigest = { image: `arm64@${DIGEST}`, platforms: [] }
+  const update = { ...byDigest, platforms: only('arm64'), oldImage: 'old' }
+  for (const image of [byDigest, update]) {
+    t.is(await servicePlatforms(withEmulator('arm64'), {}, image), null)
+    t.deepEqual(await servicePlatforms(withEmulator('riscv64'), {}, image), only('arm64'))
+  }
+})
+
 test('a stack that was deployed without platforms is unchanged in the next deploy', async (t) => {
   const keys = `image: 'amd64-arm64@${DIGEST}', pre_start: [{image: arm64, command: x}]`
   const before = await deploy(keys, 'never')
