@@ -4,6 +4,7 @@ import type { NodeJson } from '../../common/api/node.js'
 import {
   FAILOVER_AFTER_LABEL,
   failoverMaxLossMs,
+  MAX_INTERVAL_LABEL,
   MAX_LOSS_LABEL,
   STANDBY_LABEL,
   standbyIntervalMs,
@@ -37,7 +38,7 @@ export async function fetchStandbyShortage(
   const howToAdd = `with \`${addManagerCommand(api.host)}\`, then run \`shoal deploy\` again`
   if (nodes.length < 2 && !members.some(({ Labels }) => standbyIntervalMs(Labels)))
     return {
-      labels: [STANDBY_LABEL, ...FAILOVER_LABELS],
+      labels: [STANDBY_LABEL, MAX_INTERVAL_LABEL, ...FAILOVER_LABELS],
       message: `there is no standby yet, since the swarm has one host: add two more ${howToAdd}`,
     }
   if (!failoverMaxLossMs(wanted) || members.some(({ Labels }) => failoverMaxLossMs(Labels))) return null

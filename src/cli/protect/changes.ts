@@ -5,7 +5,9 @@ import { parseRoute, quoted } from '../../common/rules/domain-route.js'
 import { checkRestorePointsLabel, pointRetentionMs, RESTORE_POINTS_LABEL } from '../../common/rules/restore-points.js'
 import { labelledSizeBytes, SIZE_LABEL, volumeSizeBytes } from '../../common/rules/volume-size.js'
 import {
+  checkMaxIntervalLabel,
   FAILOVER_AFTER_LABEL,
+  MAX_INTERVAL_LABEL,
   MAX_LOSS_LABEL,
   STANDBY_LABEL,
   standbyIntervalMs,
@@ -19,6 +21,7 @@ export interface ProtectFlags {
   readonly domain?: readonly string[]
   readonly backup?: string
   readonly standby?: boolean
+  readonly standbyMaxInterval?: string
   readonly size?: string
   readonly restorePoints?: string
   readonly dryRun?: boolean
@@ -57,7 +60,9 @@ export function changedVolumeLabels(current: Labels, flags: ProtectFlags): Label
     labels[STANDBY_LABEL] = 'none'
     delete labels[MAX_LOSS_LABEL]
     delete labels[FAILOVER_AFTER_LABEL]
+    delete labels[MAX_INTERVAL_LABEL]
   }
+  if (flags.standbyMaxInterval !== undefined) setMaxInterval(labels, flags.standbyMaxInterval)
   if (flags.restorePoints !== undefined) {
     labels[RESTORE_POINTS_LABEL] = flags.restorePoints.trim()
     if (pointRetentionMs(labels) === null)
@@ -73,6 +78,16 @@ export function changedVolumeLabels(current: Labels, flags: ProtectFlags): Label
     if (labelledSizeBytes(labels) && !labelledSizeBytes(current)) labels[RESTORE_POINTS_LABEL] ??= POINT_RETENTION
   }
   return labels
+}
+
+function setMaxInterval(labels: Record<string, string>, text: string): void {
+  if (isNone(text)) {
+    delete labels[MAX_INTERVAL_LABEL]
+    return
+  }
+  if (!standbyIntervalMs(labels)) throw new Exit(1, '--standby-max-interval needs a standby: use it with --standby')
+  labels[MAX_INTERVAL_LABEL] = text.trim()
+  checkFlag('--standby-max-interval', text, () => checkMaxIntervalLabel(labels))
 }
 
 export const lacksSize = (labels: Labels): boolean =>

@@ -17,6 +17,10 @@ export function registerProtect(parent: Command, cli: Cli): void {
     )
     .option('--standby', 'keep a copy of the data on a second host, which takes over by itself')
     .option('--no-standby', 'remove the standby')
+    .option(
+      '--standby-max-interval <duration>',
+      'under heavy writes, lengthen the interval of snapshots up to this, or "none"',
+    )
     .action((flags: ProtectFlags & ProjectFlags) =>
       protectProject(new Context(cli, () => ({ ...flags, ansi: 'auto', progress: 'auto' })), flags),
     )

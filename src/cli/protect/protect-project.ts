@@ -55,8 +55,8 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
   else printLines(context, ['', `Wrote ${shown}. To apply it: shoal deploy`])
 }
 
-const hasSettings = ({ domain, backup, standby, size, restorePoints }: ProtectFlags): boolean =>
-  [domain, backup, standby, size, restorePoints].some((value) => value !== undefined)
+const hasSettings = ({ domain, backup, standby, standbyMaxInterval, size, restorePoints }: ProtectFlags): boolean =>
+  [domain, backup, standby, standbyMaxInterval, size, restorePoints].some((value) => value !== undefined)
 
 const printLines = ({ cli }: Context, lines: readonly string[]): void =>
   cli.out(lines.map((line) => `${printable(line)}\n`).join(''))

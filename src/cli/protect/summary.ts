@@ -5,9 +5,11 @@ import { fenceObstacle } from '../../common/rules/volume-failover.js'
 import { labelledSizeBytes } from '../../common/rules/volume-size.js'
 import {
   failoverMaxLossMs,
+  MAX_INTERVAL_LABEL,
   MAX_LOSS_LABEL,
   STANDBY_LABEL,
   standbyIntervalMs,
+  standbyMaxIntervalMs,
 } from '../../common/rules/volume-standby.js'
 import { binarySize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
@@ -46,6 +48,7 @@ export function summaryLines({ project, mounts }: Classification, { labels, rout
   const failover = failoverMaxLossMs(labels)
     ? `takes over by itself if at most ${labels[MAX_LOSS_LABEL]} of writes are lost`
     : 'takes over with `shoal volume failover`'
+  const longer = standbyMaxIntervalMs(labels) ? `, or up to ${labels[MAX_INTERVAL_LABEL]} under heavy writes` : ''
   const backups = `"${labels[BACKUP_LABEL]}" ${labels[TIME_ZONE_LABEL] ?? 'UTC'}, keeping ${labels[KEEP_LABEL] || 'all'}`
   return [
     ...(domains.length > 0 ? domains : ['none']).map((domain) => `Domain:   ${domain}`),
@@ -57,7 +60,7 @@ export function summaryLines({ project, mounts }: Classification, { labels, rout
     ...(pointRetentionMs(labels)
       ? [`Rollback: restore points for ${labels[RESTORE_POINTS_LABEL]}, for \`shoal stack rollback --with-data\``]
       : []),
-    `Standby:  ${standbyIntervalMs(labels) ? `a snapshot every ${labels[STANDBY_LABEL]}; ${failover}` : 'none'}`,
+    `Standby:  ${standbyIntervalMs(labels) ? `a snapshot every ${labels[STANDBY_LABEL]}${longer}; ${failover}` : 'none'}`,
   ]
 }
 

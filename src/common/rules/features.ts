@@ -95,6 +95,7 @@ const SINCE_0_5_0 = [
   'package-upgrade',
   'compose-options',
   'backup-prune',
+  'standby-max-interval',
 ] as const
 
 /** The features by the release that added them, the oldest first. */

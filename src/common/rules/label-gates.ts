@@ -19,9 +19,11 @@ import {
   FAILOVER_AFTER_LABEL,
   failoverAfterMs,
   failoverMaxLossMs,
+  MAX_INTERVAL_LABEL,
   MAX_LOSS_LABEL,
   STANDBY_LABEL,
   standbyIntervalMs,
+  standbyMaxIntervalMs,
 } from './volume-standby.js'
 import { WRITERS_LABEL, writersOf } from './volume-writers.js'
 
@@ -153,6 +155,7 @@ export const LABEL_GATES: readonly LabelGate[] = [
   { feature: 'volume-failover', usesIn: onVolumes(MAX_LOSS_LABEL, failoverMaxLossMs) },
   // Any node that can run the service may become the standby.
   { feature: 'failover-after', usesIn: onVolumes(FAILOVER_AFTER_LABEL, failoverAfterMs), nodes: 'eligible' },
+  { feature: 'standby-max-interval', usesIn: onVolumes(MAX_INTERVAL_LABEL, standbyMaxIntervalMs), nodes: 'eligible' },
   {
     feature: 'min-available',
     usesIn: onService('the label shoal.min-available', ({ service }) => hasValidValue('shoal.min-available', service)),

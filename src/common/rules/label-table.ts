@@ -406,6 +406,16 @@ export const LABELS: Readonly<Record<string, LabelDefinition>> = {
     usage: { default: '`none`', example: '10s' },
     syntax: durationSyntax('10s'),
   },
+  'shoal.standby.max-interval': {
+    places: ['volume'],
+    role: 'deployer',
+    appliesLive: true,
+    isRemovable: true,
+    meaning:
+      'The longest interval of its snapshots under [heavy writes](standby.md#heavy-writes), or `none` for a fixed one',
+    usage: { default: '`none`', example: '1m' },
+    syntax: durationSyntax('1m'),
+  },
   'shoal.survive': {
     places: ['service'],
     role: 'deployer',

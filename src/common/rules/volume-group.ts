@@ -10,7 +10,7 @@ type Labels = Readonly<Record<string, string>>
 
 const SUFFIX = '.group'
 const NAME = /^[a-z0-9][a-z0-9_.-]{0,62}$/
-const SHARED_KEY = /^shoal\.(size$|standby$|restore-points$|failover\.|backup($|\.))/
+const SHARED_KEY = /^shoal\.(size$|standby(\.max-interval)?$|restore-points$|failover\.|backup($|\.))/
 /** Their commands work on one volume's data, in the image of its service. */
 const MEMBER_KEY = /^shoal\.backup\.(restore|verify)-command$/
 

@@ -99,6 +99,9 @@ function pageSizeObstacle(read: (path: string) => string): string {
   return `btrfs needs Linux 5.${minorMin} for 4 KiB blocks on ${pageKib} KiB pages, and this is 5.${minor}: upgrade the kernel, or boot one with 4 KiB pages`
 }
 
+/** From this usage on, in percent, a sized volume is reported as nearly full. */
+export const VOLUME_NEARLY_FULL_PERCENT = 80
+
 /** As `df` counts it, but rounded down. */
 export const volumeUsedPercent = ({
   usedBytes,

@@ -7,6 +7,8 @@ import { labelledSizeBytes, SIZE_LABEL } from './volume-size.js'
 
 /** The label that asks for a standby, with the interval of its snapshots. */
 export const STANDBY_LABEL = 'shoal.standby'
+/** The label that lets the interval lengthen under heavy writes. */
+export const MAX_INTERVAL_LABEL = 'shoal.standby.max-interval'
 /** The label that allows an automatic failover. */
 export const MAX_LOSS_LABEL = 'shoal.failover.max-loss'
 /** The label that shortens the wait before an automatic failover. */
@@ -18,6 +20,7 @@ type Labels = Readonly<Record<string, string>> | null | undefined
 
 const DURATIONS = {
   [STANDBY_LABEL]: { minMs: 1000, maxMs: 3_600_000, hint: 'an interval such as 10s, from 1s to 1h' },
+  [MAX_INTERVAL_LABEL]: { minMs: 1000, maxMs: 3_600_000, hint: 'an interval such as 1m, from 1s to 1h' },
   [MAX_LOSS_LABEL]: { minMs: 60_000, maxMs: 86_400_000, hint: 'a duration such as 2m, from 1m to 24h' },
   [FAILOVER_AFTER_LABEL]: {
     minMs: CLAIM_AFTER_MS_MIN,
@@ -33,6 +36,10 @@ const MAX_LOSS_MARGIN_MS = 30_000
 /** 0 if the labels ask for no standby, or are invalid. */
 export const standbyIntervalMs = (labels: Labels): number => durationMs(labels, STANDBY_LABEL) ?? 0
 
+/** 0 if the labels ask for a fixed interval, or are invalid. */
+export const standbyMaxIntervalMs = (labels: Labels): number =>
+  standbyIntervalMs(labels) && (durationMs(labels, MAX_INTERVAL_LABEL) ?? 0)
+
 /** 0 if the labels allow no automatic failover, or are invalid. */
 export const failoverMaxLossMs = (labels: Labels): number =>
   standbyIntervalMs(labels) && (durationMs(labels, MAX_LOSS_LABEL) ?? 0)
@@ -42,25 +49,49 @@ export const failoverAfterMs = (labels: Labels): number =>
   failoverMaxLossMs(labels) && (durationMs(labels, FAILOVER_AFTER_LABEL) ?? 0)
 
 /** A standby is behind when its newest snapshot is older than this. */
-export const standbyAgeMaxMs = (labels: Labels): number => Math.max(60_000, 3 * standbyIntervalMs(labels))
+export const standbyAgeMaxMs = (labels: Labels): number =>
+  Math.max(60_000, 3 * standbyIntervalMs(labels), 3 * standbyMaxIntervalMs(labels))
+
+/** The age that a longer interval must not cause: the standby would soon be behind, or refuse an automatic failover. */
+export const standbyAgeLimitMs = (labels: Labels): number =>
+  Math.min(standbyAgeMaxMs(labels), (failoverMaxLossMs(labels) || Infinity) - MAX_LOSS_MARGIN_MS)
 
 /** Rounded up to whole seconds: "1m7s". */
 export const secondsText = (ms: number): string => goDuration(Math.ceil(ms / 1000) * 1e9)
 
+const badLabel = (labels: Labels, key: string, why: string): Error =>
+  invalid('badStandbyLabel', `label ${key}=${printable(labels?.[key] ?? '', 80)}: ${why}`)
+
 /** @throws invalid `badStandbyLabel` */
 export function checkStandbyLabels(labels: Labels): void {
-  const refuse = (key: string, why: string): Error =>
-    invalid('badStandbyLabel', `label ${key}=${printable(labels?.[key] ?? '', 80)}: ${why}`)
+  const refuse = (key: string, why: string): Error => badLabel(labels, key, why)
   for (const key of KEYS)
     if (durationMs(labels, key) === null) throw refuse(key, `give ${DURATIONS[key].hint}, or none`)
   const [intervalMs, maxLossMs] = [standbyIntervalMs(labels), durationMs(labels, MAX_LOSS_LABEL)]
   if (intervalMs && !labelledSizeBytes(labels)) throw refuse(STANDBY_LABEL, `add a size, such as ${SIZE_LABEL}=40G`)
   if (!maxLossMs && durationMs(labels, FAILOVER_AFTER_LABEL))
     throw refuse(FAILOVER_AFTER_LABEL, `allow an automatic failover, such as with ${MAX_LOSS_LABEL}=2m`)
+  checkMaxIntervalLabel(labels)
   if (!maxLossMs) return
   if (!intervalMs) throw refuse(MAX_LOSS_LABEL, `add a standby, such as ${STANDBY_LABEL}=10s`)
   const minMs = intervalMs + MAX_LOSS_MARGIN_MS
   if (maxLossMs < minMs) throw refuse(MAX_LOSS_LABEL, `give at least ${secondsText(minMs)}, or lower ${STANDBY_LABEL}`)
+}
+
+/** @throws invalid `badStandbyLabel` */
+export function checkMaxIntervalLabel(labels: Labels): void {
+  const refuse = (why: string): Error => badLabel(labels, MAX_INTERVAL_LABEL, why)
+  const maxMs = durationMs(labels, MAX_INTERVAL_LABEL)
+  if (maxMs === null) throw refuse(`give ${DURATIONS[MAX_INTERVAL_LABEL].hint}, or none`)
+  if (maxMs === 0) return
+  const minMs = standbyIntervalMs(labels)
+  if (!minMs) throw refuse(`add a standby, such as ${STANDBY_LABEL}=10s`)
+  if (maxMs < minMs) throw refuse(`give at least ${secondsText(minMs)}, or lower ${STANDBY_LABEL}`)
+  const limitMs = standbyAgeLimitMs(labels)
+  if (maxMs > limitMs)
+    throw refuse(
+      `give at most ${secondsText(limitMs)}, or raise ${MAX_LOSS_LABEL} to ${secondsText(maxMs + MAX_LOSS_MARGIN_MS)}`,
+    )
 }
 
 /** Says what an update turns off by leaving out labels, as an older stack file does. The value `none` needs no warning. */

@@ -9,6 +9,7 @@ import {
   ShoalError,
   SIZE_LABEL,
   standbyIntervalMs,
+  VOLUME_NEARLY_FULL_PERCENT,
   volumeSizeBytes,
   volumeUsedPercent,
 } from '../../common/index.js'
@@ -34,7 +35,6 @@ import { standbyStatus } from '../volume-model/standby-state.js'
 import { sampleTask, volumeUses, wantedHomeUses } from '../volume-model/uses.js'
 import { isPerNode, type NodeCopy, VolumeIndex } from '../volume-model/volume-index.js'
 
-const WARNING_PERCENT = 80
 const CRITICAL_PERCENT = 95
 /** How many slots' volumes a deploy checks. Problems cover the others. */
 const SLOTS_MAX = 100
@@ -213,14 +213,14 @@ export function fileSystemProblems(
     ]
   const percent = volumeUsedPercent(size)
   const unreserved = notReserved(name, { host, error: size.reserveError })
-  if (percent < WARNING_PERCENT && !size.isMetadataFull) return unreserved
+  if (percent < VOLUME_NEARLY_FULL_PERCENT && !size.isMetadataFull) return unreserved
   return [
     {
       kind: 'volume_nearly_full',
       subject,
       isCritical: percent >= CRITICAL_PERCENT,
       cause:
-        percent < WARNING_PERCENT
+        percent < VOLUME_NEARLY_FULL_PERCENT
           ? `has little space left for metadata on ${host}, although it is only ${percent} % full`
           : `is ${percent} % full on ${host}: ${binarySize(size.availableBytes)} of ${binarySize(size.sizeBytes)} are available`,
       remedy: `raise its label ${SIZE_LABEL}, or delete files`,

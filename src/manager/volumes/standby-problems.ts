@@ -1,8 +1,23 @@
 import { type Volume, type VolumeFailover, VolumeState } from '#proto'
-import { STANDBY_LABEL, secondsText, standbyAgeMaxMs } from '../../common/index.js'
+import {
+  MAX_INTERVAL_LABEL,
+  STANDBY_LABEL,
+  secondsText,
+  standbyAgeMaxMs,
+  standbyMaxIntervalMs,
+} from '../../common/index.js'
 import { printable } from '../../common/printable.js'
+import { versionNeededFor } from '../../common/rules/features.js'
 import { isGroup } from '../../common/rules/volume-kind.js'
-import { claimHolders, clusterMs, hostnameOf, isLostNode, managersSupport, millis } from '../objects/index.js'
+import {
+  claimHolders,
+  clusterMs,
+  hasFeature,
+  hostnameOf,
+  isLostNode,
+  managersSupport,
+  millis,
+} from '../objects/index.js'
 import type { Problem, ProblemRule } from '../problems/contract.js'
 import { nodeFailure, problemKey } from '../problems/problem-key.js'
 import type { ReadView } from '../store/contract.js'
@@ -25,7 +40,23 @@ type Finding = Omit<Problem, 'subject'>
 /** Standbys that are missing or behind. */
 export const standbyProblems: ProblemRule = (view) => {
   const index = new VolumeIndex(view)
-  return listHomed(view).flatMap((volume) => standbyProblem(view, index, volume) ?? [])
+  return listHomed(view).flatMap(
+    (volume) => standbyProblem(view, index, volume) ?? ignoredMaxInterval(view, volume) ?? [],
+  )
+}
+
+/** The problem of a volume whose interval stays fixed, since the node of one of its copies is older. */
+function ignoredMaxInterval(view: ReadView, volume: Volume): Problem | null {
+  if (!volume.standby || !standbyMaxIntervalMs(volume.spec?.annotations?.labels)) return null
+  const nodes = [volume.home, volume.standby.nodeId].flatMap((id) => view.get('node', id) ?? [])
+  const older = nodes.find((node) => !hasFeature(node, 'standby-max-interval'))
+  if (!older) return null
+  return {
+    kind: 'label_ignored',
+    subject: { type: 'volume', name: volumeName(volume) },
+    cause: `label ${MAX_INTERVAL_LABEL} has no effect on ${hostnameOf(older)}, so the interval stays fixed`,
+    remedy: `upgrade ${hostnameOf(older)} to ${versionNeededFor('standby-max-interval')}`,
+  }
 }
 
 export function standbyProblem(view: ReadView, index: VolumeIndex, volume: Volume): Problem | null {

@@ -52,6 +52,19 @@ test("repeated flags keep the user's own interval and retention, and removing a 
   })
 })
 
+test('a maximum interval needs a standby, and ends with it', (t) => {
+  const label = 'shoal.standby.max-interval'
+  t.false(label in changedVolumeLabels({}, { standby: true }))
+  const labels = changedVolumeLabels({}, { standby: true, standbyMaxInterval: '1m' })
+  t.is(labels[label], '1m')
+  for (const flags of [{ standby: false }, { standbyMaxInterval: 'None' }])
+    t.false(label in changedVolumeLabels(labels, flags))
+  t.throws(() => changedVolumeLabels({}, { standbyMaxInterval: '1m' }), { message: /use it with --standby/ })
+  t.throws(() => changedVolumeLabels(labels, { standbyMaxInterval: '5m' }), {
+    message: 'invalid --standby-max-interval "5m": give at most 1m30s, or raise shoal.failover.max-loss to 5m30s',
+  })
+})
+
 test('a bad answer is asked for again, and the end of the input changes nothing', async (t) => {
   let shown = ''
   const cli = {

@@ -1,10 +1,12 @@
 // The table "Failures" of docs/reference/failover.md.
+
 import test, { type ExecutionContext } from 'ava'
 import { HostOptions, ProtectionState, VolumeCopy } from '#proto'
 import { FEATURES } from '../../../src/common/rules/features.js'
 import { isLostNode } from '../../../src/manager/objects/index.js'
 import { problemKey } from '../../../src/manager/problems/problem-key.js'
 import { createService, type ServiceOptions, updateService } from './commands.js'
+import { Snapshots } from './model/snapshots.js'
 import { runStep, simulate } from './run.js'
 import type { Simulation } from './simulation.js'
 import { alerts } from './workloads/alerts.js'
@@ -16,6 +18,7 @@ import {
   failover,
   HARMLESS_FAULTS,
   pairOf,
+  setLabel,
   setWait,
   untilArmed,
 } from './workloads/failover.js'
@@ -141,6 +144,46 @@ scenario(
     await setWait(sim, null)
     await t.throwsAsync(setWait(sim, '30s'), { message: /needs Shoal 0.4.0 or later on all nodes .*: upgrade w\d/ })
     standby.describe({})
+  },
+  WORKERS,
+)
+
+scenario(
+  'with a maximum interval, heavy writes get fewer snapshots, and the standby still takes over by itself',
+  async (t, sim) => {
+    const { home, standby } = pairOf(sim)
+    const snapshots = sim.state(Snapshots)
+    const ageS = () => standby.daemon!.volumes.standbyAges()[0]!.ageMs / 1000
+    const greatestAgeS = async () => {
+      await sim.clock.sleep(35_000)
+      const ages: number[] = []
+      const timer = sim.clock.every(250, () => ages.push(ageS()))
+      await sim.clock.sleep(35_000)
+      timer.cancel()
+      return Math.max(...ages)
+    }
+    snapshots.transferShare = 0.3
+    t.true((await greatestAgeS()) < 15, 'without the label')
+    await keepsServing(t, sim, 'the new label', setLabel(sim, 'shoal.standby.max-interval', '30s'))
+    const heavyS = await greatestAgeS()
+    t.true(heavyS > 20 && heavyS < 30, `${heavyS} s under heavy writes`)
+    t.deepEqual(sim.problems(), [])
+
+    snapshots.usage.set(CARTS, 81)
+    t.true((await greatestAgeS()) < 17, 'nearly full')
+    snapshots.usage.clear()
+
+    home.describe({ features: FEATURES.filter((name) => name !== 'standby-max-interval') })
+    await sim.until('an older home is reported', () => /max-interval/.test(causeOf(sim, 'label_ignored')), 60_000)
+    home.describe({})
+
+    await sim.until('the interval is long', () => ageS() > 20, 120_000)
+    const off = home.powerOff(80_000)
+    await sim.until('the standby serves', () => serving(sim)?.host === standby, 70_000)
+    t.true(carts(sim).lastFailover!.isAutomatic)
+    await off
+    await untilArmed(sim)
+    await sim.until('the old container has ended', () => sim.containers(CARTS).length === 1, 60_000)
   },
   WORKERS,
 )

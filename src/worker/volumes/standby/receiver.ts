@@ -1,10 +1,11 @@
 import type { Volume } from '#proto'
-import { type Clock, isKind, Mutex, ShoalError, standbyIntervalMs, type Timer } from '../../../common/index.js'
+import { type Clock, isKind, Mutex, ShoalError, type Timer } from '../../../common/index.js'
 import type { Logger } from '../../../common/log.js'
 import { isGroup } from '../../../common/rules/volume-kind.js'
 import type { VolumeCopies } from '../../../runtime/index.js'
 import { RECEIVE_FAILURES_MAX, RETRY_MS, SNAPSHOT_RETRY_MS } from '../options.js'
 import { identityOf, nameOf, type VolumeState } from '../volume-state.js'
+import { nextIntervalMs, type SnapshotTransfer } from './interval.js'
 import type { SnapshotSink, SnapshotTransport } from './transport.js'
 
 export interface ReceiverModules {
@@ -24,6 +25,8 @@ export class SnapshotReceiver {
   readonly #abort = new AbortController()
   readonly #mutex = new Mutex()
   #timer: Timer | null = null
+  /** The last transfer, if that was incremental and has succeeded. */
+  #transfer: SnapshotTransfer | null = null
   #failures = 0
   #storeFailures = 0
 
@@ -35,7 +38,7 @@ export class SnapshotReceiver {
   }
 
   update(volume: Volume): void {
-    const hasNewInterval = intervalOf(volume) !== intervalOf(this.volume)
+    const hasNewInterval = this.#intervalMs(volume) !== this.#intervalMs(this.volume)
     // Until the next snapshot, a failover would bring back the data that the restore has replaced.
     const isRestored = appliedRestoreId(volume) !== '' && appliedRestoreId(volume) !== appliedRestoreId(this.volume)
     this.volume = volume
@@ -57,11 +60,12 @@ export class SnapshotReceiver {
       this.#timer?.cancel()
       const beganMs = clock.monotonic()
       try {
-        await this.#request(sealedBy)
+        this.#transfer = null
+        this.#transfer = await this.#request(sealedBy)
         if (this.error) logger.info('standby receives snapshots again', { volume: nameOf(this.volume) })
         this.error = null
         this.#failures = this.#storeFailures = 0
-        this.#schedule(beganMs + intervalOf(this.volume) - clock.monotonic())
+        this.#schedule(beganMs + this.#intervalMs(this.volume) - clock.monotonic())
       } catch (caught) {
         if (!this.#abort.signal.aborted) this.#retryAfter(ShoalError.from(caught))
         throw caught
@@ -71,13 +75,13 @@ export class SnapshotReceiver {
     })
   }
 
-  async #request(sealedBy: string): Promise<void> {
+  async #request(sealedBy: string): Promise<SnapshotTransfer | null> {
     const { clock, copies, snapshotTransport, state } = this.modules
     const { volume } = this
     const { copyId } = volume.standby!
     const newest = copies.snapshots.newest(copyId)
     // A sealed volume does not change, and both copies go on from this snapshot after the move.
-    if (newest && newest.sealedBy === volume.move?.copyId) return
+    if (newest && newest.sealedBy === volume.move?.copyId) return null
     const parentId = this.#storeFailures < RECEIVE_FAILURES_MAX ? (newest?.id ?? '') : ''
     const times = { requestedMs: clock.monotonic(), requestedWallMs: clock.now() }
     const member = ([name, labels]: [string, Readonly<Record<string, string>>]) => [
@@ -87,15 +91,30 @@ export class SnapshotReceiver {
     const members = isGroup(volume) && {
       members: Object.fromEntries(Object.entries(state.membersOf(volume)).map(member)),
     }
-    const store: SnapshotSink = ({ id, labels, createdMs, ...header }, stream) =>
-      copies.snapshots.receive(copyId, {
+    const received = { isIncremental: false, bytes: 0, spareBytes: 0 }
+    const store: SnapshotSink = ({ id, labels, createdMs, ...header }, stream) => {
+      received.isIncremental = header.isIncremental && parentId !== ''
+      received.spareBytes = Number(header.spareBytes) || 0
+      return copies.snapshots.receive(copyId, {
         snapshot: { id, sealedBy: String(header.sealedBy), ...times },
-        isIncremental: header.isIncremental && parentId !== '',
+        isIncremental: received.isIncremental,
         sizeBytes: Number(header.sizeBytes),
         record: { name: nameOf(volume), labels, createdMs, ...members, cluster: { ...identityOf(volume), copyId } },
-        stream,
+        stream: countBytes(stream, received),
       })
+    }
     await snapshotTransport.request(volume, { copyId, parentId, sealedBy }, store, this.#abort.signal)
+    const parentMs = newest?.requestedMs ?? null
+    if (!received.isIncremental || parentMs === null) return null
+    const { requestedMs } = times
+    return { ...received, sinceParentMs: requestedMs - parentMs, durationMs: clock.monotonic() - requestedMs }
+  }
+
+  #intervalMs({ spec, move }: Volume): number {
+    // In a move, the task is stopped for the last transfer, so that has to be short.
+    const transfer = move ? null : this.#transfer
+    // A standby outlasts its label while the home is down.
+    return nextIntervalMs(spec?.annotations?.labels ?? {}, transfer) || SNAPSHOT_RETRY_MS.max
   }
 
   #retryAfter(error: ShoalError): void {
@@ -122,6 +141,9 @@ export class SnapshotReceiver {
 
 const appliedRestoreId = ({ pointRestore }: Volume): string => (pointRestore?.isApplied ? pointRestore.id : '')
 
-/** A standby outlasts its label while the home is down. */
-const intervalOf = (volume: Volume): number =>
-  standbyIntervalMs(volume.spec?.annotations?.labels) || SNAPSHOT_RETRY_MS.max
+async function* countBytes(stream: AsyncIterable<Uint8Array>, counter: { bytes: number }): AsyncIterable<Uint8Array> {
+  for await (const chunk of stream) {
+    counter.bytes += chunk.length
+    yield chunk
+  }
+}

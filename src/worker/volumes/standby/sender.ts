@@ -6,6 +6,7 @@ import {
   ShoalError,
   SIZE_LABEL,
   unavailable,
+  VOLUME_NEARLY_FULL_PERCENT,
   volumeUsedPercent,
   withAnySignal,
 } from '../../../common/index.js'
@@ -65,7 +66,9 @@ export class SnapshotSender {
     const id = newObjectId()
     const sealedBy = await snapshots.take(name, id)
     const { labels, createdMs } = record
-    const header = { id, isIncremental: parentId !== '', sealedBy, sizeBytes: size.sizeBytes, labels, createdMs }
+    const { sizeBytes, usedBytes, availableBytes } = size
+    const spareBytes = ((usedBytes + availableBytes) * VOLUME_NEARLY_FULL_PERCENT) / 100 - usedBytes
+    const header = { id, isIncremental: parentId !== '', sealedBy, sizeBytes, spareBytes, labels, createdMs }
     await call.send(header, snapshots.send(name, { id, parentId }, signal))
     await snapshots.prune(name, id)
   }

@@ -35,6 +35,8 @@ export interface SnapshotHeader extends Pick<VolumeRecord, 'labels' | 'createdMs
   readonly isIncremental: boolean
   readonly sealedBy: string
   readonly sizeBytes: number
+  /** What can still be written before the volume is nearly full. Homes before 0.5.0 do not send it. */
+  readonly spareBytes?: number
 }
 
 /** The stream throws unless it is complete. */

@@ -33,6 +33,8 @@ export class Snapshots {
   /** By the volume's name, in percent. */
   readonly usage = new Map<string, number>()
   fullCopies = 0
+  /** The time that an incremental transfer takes for each ms of writes that it has. */
+  transferShare = 0
   readonly servers = new Map<string, { process: Process; handler: Parameters<SnapshotTransport['serve']>[0] }>()
   readonly #fileSystems = new Map<string, FileSystem>()
 
@@ -116,6 +118,8 @@ export function snapshotsOf(host: Host, process: Process): VolumeSnapshots {
           tree[path] = [...(parent[path] ?? []).slice(0, common), ...added]
       await io()
       const fs = state.at(record.mountpoint)
+      if (isIncremental && fs.mark && state.transferShare > 0)
+        await process.sleep(state.transferShare * (snapshot.requestedMs! + startedMs - fs.mark.requestedMs!))
       fs.snapshots.clear()
       fs.points = undefined
       fs.snapshots.set(snapshot.id, tree)

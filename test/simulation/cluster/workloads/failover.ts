@@ -27,15 +27,18 @@ export const carts = (sim: Simulation): Volume => sim.view().byName('volume', CA
 export const untilArmed = (sim: Simulation): Promise<void> =>
   sim.until('the volume is armed', () => carts(sim).isArmed, 300_000)
 
-/** Null removes the label. */
-export const setWait = (sim: Simulation, wait: string | null): Promise<unknown> =>
+/** Sets a label of the volume. Null removes it. */
+export const setLabel = (sim: Simulation, key: string, value: string | null): Promise<unknown> =>
   updateService(sim, CARTS, (spec) => {
     const next = structuredClone(spec)
     const labels = next.task!.container!.mounts[0]!.volumeLabels as Record<string, string>
-    if (wait) labels['shoal.failover.after'] = wait
-    else delete labels['shoal.failover.after']
+    if (value) labels[key] = value
+    else delete labels[key]
     return next
   })
+
+export const setWait = (sim: Simulation, wait: string | null): Promise<unknown> =>
+  setLabel(sim, 'shoal.failover.after', wait)
 
 export interface Pair {
   readonly sim: Simulation
