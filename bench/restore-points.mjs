@@ -37,15 +37,15 @@ async function measure(volume, round) {
     await volume.sendSnapshot({ freezes: true })
     if (volume === kept && round % 3 === 0) await takePoint()
   }
-  return (await Promise.all([volume.rate(values.seconds), snapshots()]))[0]
+  return (await Promise.all([volume.server.rate(values.seconds), snapshots()]))[0]
 }
 
 try {
   for (const volume of [plain, kept]) await volume.start(Number(values.scale))
   for (let i = 0; i < values.points; i++) {
     for (const volume of [plain, kept]) {
-      await volume.pgbench('-n -c 4 -t 100')
-      await volume.checkpoint()
+      await volume.server.pgbench('-n -c 4 -t 100')
+      await volume.server.sql('checkpoint')
       await volume.sendSnapshot({ freezes: true })
     }
     await takePoint()
@@ -61,7 +61,7 @@ try {
   console.log(`with / without: ${middle} (${low} to ${high})`)
   console.log(`used: ${await plain.usedMiB()} MiB without, ${await kept.usedMiB()} MiB with ${ids.length} points`)
 
-  await kept.stop()
+  await kept.server.stop()
   const startMs = performance.now()
   await points.prepareRestore({ id: 'restore', pointId: ids[0], members: [] }, systemClock)
   await takePoint()

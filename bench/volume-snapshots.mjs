@@ -25,7 +25,7 @@ async function measure(mode) {
   if (values.flushoncommit)
     await volume.sh(`mount -o remount,${mode === 'flushoncommit' ? '' : 'no'}flushoncommit home/fs`)
   const send = () => volume.sendSnapshot({ freezes: mode === 'frozen' })
-  return (await Promise.all([volume.rate(10), sleep(2000).then(send)]))[0]
+  return (await Promise.all([volume.server.rate(10), sleep(2000).then(send)]))[0]
 }
 
 try {
