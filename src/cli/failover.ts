@@ -11,6 +11,8 @@ import type { Clock } from '../common/clock.js'
 export const NEXT_HOST_DELAY_MS = 3000
 /** Longer than the 10 s in which a manager finds that it has no quorum, in ms. */
 export const PROBE_TIMEOUT_MS = 20_000
+/** How long a manager that accepts the connection may take to answer, if no other one can be used, in ms. */
+export const SLOW_PROBE_TIMEOUT_MS = 120_000
 /** After this time without data on a connection, its manager is probed, in ms. */
 export const IDLE_MS = 5000
 
@@ -78,8 +80,14 @@ export class Failover {
       previous = Promise.race([attempt.then(() => delay), delay]).catch(() => {})
       return attempt
     })
+    const ownAttempt = attempts[hosts.indexOf(this.hosts[0]!)]!
+    // Once every manager has had the usual time, slow ones are awaited only if the context's own has not answered.
+    const fallback = async (): Promise<string> => {
+      await this.modules.clock.sleep(PROBE_TIMEOUT_MS + (hosts.length - 1) * NEXT_HOST_DELAY_MS, signal)
+      return ownAttempt.catch((e: unknown) => (e instanceof ApiError ? this.hosts[0]! : Promise.any(attempts)))
+    }
     try {
-      return await Promise.any(attempts)
+      return await Promise.race([Promise.any(attempts), fallback()])
     } catch (e) {
       const errors = (e as AggregateError).errors as Error[]
       // The context's own manager is up, and decides what it serves without a quorum.
@@ -93,7 +101,7 @@ export class Failover {
 
   /** A manager that refuses the user counts as available: the request then gets the reason. */
   async #check(host: string, signal: AbortSignal): Promise<string> {
-    const { status, Role, ID, message } = await this.#probe(host, signal)
+    const { status, Role, ID, message } = await this.#probe(host, SLOW_PROBE_TIMEOUT_MS, signal)
     if (status >= 500) throw new ApiError(message ?? `status ${status}`, status)
     if (host === this.hosts[0]) return host
     if (this.swarmId && ID !== this.swarmId) throw new Error(message ?? 'not used, since it is in another swarm')
@@ -105,7 +113,11 @@ export class Failover {
     return host
   }
 
-  #probe(host: string, signal: AbortSignal): Promise<{ status: number; Role?: string; ID?: string; message?: string }> {
+  #probe(
+    host: string,
+    timeoutMs: number,
+    signal: AbortSignal,
+  ): Promise<{ status: number; Role?: string; ID?: string; message?: string }> {
     signal.throwIfAborted()
     return new Promise((resolve, reject) => {
       const createConnection = (): Socket => this.modules.dial(host) as Socket
@@ -114,12 +126,17 @@ export class Failover {
       const probe = request({ path, createConnection, signal }, (response) => {
         json(response).then((body) => resolve({ ...(body as object), status: response.statusCode! }), reject)
       })
-      const timer = this.modules.clock.after(PROBE_TIMEOUT_MS, () =>
-        probe.destroy(new Error(`no answer in ${PROBE_TIMEOUT_MS / 1000} s`)),
-      )
+      const { clock } = this.modules
+      const fail = (ms: number): void => void probe.destroy(new Error(`no answer in ${ms / 1000} s`))
+      const answerTimer = clock.after(timeoutMs, () => fail(timeoutMs))
+      // A busy host still accepts a TCP connection. ssh has a connect timeout of its own.
+      const connectTimer = clock.after(PROBE_TIMEOUT_MS, () => probe.socket?.connecting && fail(PROBE_TIMEOUT_MS))
       probe
         .on('error', reject)
-        .once('close', () => timer.cancel())
+        .once('close', () => {
+          answerTimer.cancel()
+          connectTimer.cancel()
+        })
         .end()
     })
   }
@@ -132,7 +149,7 @@ export class Failover {
       const { bytesRead } = socket
       await this.modules.clock.sleep(IDLE_MS, closed.signal)
       if (socket.bytesRead > bytesRead) continue
-      await this.#probe(host, closed.signal).catch((e: Error) => {
+      await this.#probe(host, PROBE_TIMEOUT_MS, closed.signal).catch((e: Error) => {
         if (socket.bytesRead === bytesRead)
           socket.destroy(new Error(`the manager has stopped answering, so the result is unknown: ${e.message}`))
       })

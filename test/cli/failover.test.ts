@@ -1,9 +1,15 @@
 import { once } from 'node:events'
-import { createServer } from 'node:http'
+import { createServer, type ServerResponse } from 'node:http'
 import { type AddressInfo, connect } from 'node:net'
 import test, { type ExecutionContext } from 'ava'
 import { Api } from '../../src/cli/api.js'
-import { Failover, IDLE_MS, NEXT_HOST_DELAY_MS, PROBE_TIMEOUT_MS } from '../../src/cli/failover.js'
+import {
+  Failover,
+  IDLE_MS,
+  NEXT_HOST_DELAY_MS,
+  PROBE_TIMEOUT_MS,
+  SLOW_PROBE_TIMEOUT_MS,
+} from '../../src/cli/failover.js'
 import { FakeClock } from '../manager/support/fake-clock.js'
 import { until } from '../support/until.js'
 
@@ -13,6 +19,7 @@ async function cluster(t: ExecutionContext, states: State[], { Role = 'deployer'
   /** The managers that have received a change, and a probe. */
   const [changes, probes]: [number[], number[]] = [[], []]
   const hosts: string[] = []
+  const unanswered: ServerResponse[] = []
   for (const i of states.keys()) {
     const server = createServer((request, response) => {
       ;(request.method === 'POST' ? changes : probes).push(i)
@@ -20,7 +27,8 @@ async function cluster(t: ExecutionContext, states: State[], { Role = 'deployer'
       if (request.method === 'POST' && states[i] === 'loses power') states[i] = 'silent'
       const status = states[i] === 'no quorum' ? 503 : states[i] === 'revokes' ? 401 : 200
       if (states[i] === 'down') request.socket.destroy()
-      else if (states[i] !== 'silent') response.writeHead(status).end(JSON.stringify({ Role, message: states[i] }))
+      else if (states[i] === 'silent') unanswered[i] = response
+      else response.writeHead(status).end(JSON.stringify({ Role, message: states[i] }))
     })
     t.teardown(() => server.close().closeAllConnections())
     await once(server.listen(0, '127.0.0.1'), 'listening')
@@ -29,7 +37,7 @@ async function cluster(t: ExecutionContext, states: State[], { Role = 'deployer'
   const clock = new FakeClock()
   const dial = (host: string) => connect(Number(new URL(host).port), '127.0.0.1')
   const api = new Api({ host: hosts[0]!, tls: null }, {}, new Failover(hosts, command, { clock, dial, warn() {} }))
-  return { clock, changes, probes, change: () => api.post('/services/create') }
+  return { clock, changes, probes, unanswered, change: () => api.post('/services/create') }
 }
 
 test('managers that are down, without a quorum or silent get no change', async (t) => {
@@ -86,3 +94,38 @@ for (const command of ['protect', 'swarm maintenance', 'swarm reboot', 'swarm up
     await change()
     t.deepEqual(changes, [1])
   })
+
+/** Starts a change, and waits until both managers have got their probes. */
+async function probeBoth(t: ExecutionContext, states: [State, State]) {
+  const managers = await cluster(t, states)
+  const result = managers.change().then(
+    () => 'done',
+    (e: Error) => e.message,
+  )
+  await until('the first is probed', () => managers.probes.includes(0))
+  await managers.clock.advance(NEXT_HOST_DELAY_MS)
+  await until('the second is probed', () => managers.probes.includes(1))
+  return { ...managers, result }
+}
+
+test('if all managers are slow, the first that answers gets the request', async (t) => {
+  const states: [State, State] = ['silent', 'silent']
+  const { result, changes, unanswered, clock } = await probeBoth(t, states)
+  await clock.advance(3 * PROBE_TIMEOUT_MS)
+  states[1] = 'up'
+  unanswered[1]!.end('{}')
+  t.is(await result, 'done')
+  t.deepEqual(changes, [1])
+})
+
+test('a command fails if no manager ever answers', async (t) => {
+  const { result, clock } = await probeBoth(t, ['silent', 'silent'])
+  await clock.advance(SLOW_PROBE_TIMEOUT_MS)
+  t.regex(await result, /no manager is available:(\n.*no answer in 120 s){2}/)
+})
+
+test("a silent manager gets no extra time if the context's own has answered without a quorum", async (t) => {
+  const { result, clock } = await probeBoth(t, ['no quorum', 'silent'])
+  await clock.advance(PROBE_TIMEOUT_MS)
+  t.is(await result, 'Error response from daemon: no quorum')
+})
