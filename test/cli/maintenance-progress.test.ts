@@ -71,3 +71,10 @@ test('the command fails unless it has seen its own operation complete', async (t
   )
   t.regex(await follow(operation('running', ['installing'])), /error: .*the result is unknown/s)
 })
+
+test('a rollback reports no download, since the nodes have kept the package', async (t) => {
+  const output = (Kind: Operation['Kind']): Promise<string> =>
+    follow(operation('running', ['downloading'], { Kind }), operation('completed', ['done'], { Kind }))
+  t.regex(await output('upgrade'), /^n0: downloading 0\.2\.1\n/)
+  t.regex(await output('rollback'), /^n0: checking the package of 0\.2\.1\n/)
+})

@@ -62,13 +62,14 @@ export function showState(cli: Output, { Command, State, Message, Steps }: Opera
   if (Steps.length > 0) cli.out(table([['NODE', 'STATE', 'NOTE'], ...Steps.map((s) => [s.Hostname, s.Phase, s.Note])]))
 }
 
-function phaseText({ Phase, To, Note, Package }: Step): string | null {
+function phaseText({ Phase, To, Note, Package }: Step, kind: Operation['Kind']): string | null {
   switch (Phase) {
     case 'pending':
     case 'downloaded':
       return null
     case 'downloading':
-      return Package ? `checking the package of ${To}` : `${Phase} ${To}`
+      // A rollback installs the package that the upgrade has kept on the node.
+      return Package || kind === 'rollback' ? `checking the package of ${To}` : `${Phase} ${To}`
     case 'installing':
       return `${Phase} ${To}`
     case 'manual':
@@ -107,7 +108,7 @@ export async function waitForOperation(
     // A step ends before the next one begins.
     for (const step of changed.sort((a, b) => Number(b.Phase === 'done') - Number(a.Phase === 'done'))) {
       phases.set(step.NodeID, step.Phase)
-      const text = phaseText(step)
+      const text = phaseText(step, operation.Kind)
       if (text !== null) cli.out(`${printable(`${step.Hostname}: ${text}`)}\n`)
     }
     const { State, Kind, Message, Command } = operation
