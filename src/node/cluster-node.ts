@@ -257,6 +257,7 @@ export class ClusterNode implements ClusterBackend {
       identity,
       listenHost: hostOf(bindAddress(state)),
       managers: managerAddresses(this.#node, this.#supervisor),
+      extraPingTimeoutMs: this.#node.agent?.extraPingTimeoutMs,
     }
   }
 
@@ -277,7 +278,11 @@ export class ClusterNode implements ClusterBackend {
     if (status !== 'active' || !identity) return null
     const client = this.#supervisor.manager
       ? localAttachments(this.#supervisor.manager.control)
-      : remoteAttachments({ managers: () => this.#node.managers, identity: () => this.#node.identity! })
+      : remoteAttachments({
+          managers: () => this.#node.managers,
+          identity: () => this.#node.identity!,
+          extraPingTimeoutMs: this.#node.agent?.extraPingTimeoutMs,
+        })
     return { client, nodeId: identity.nodeId }
   }
 

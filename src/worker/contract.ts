@@ -189,4 +189,6 @@ export interface Agent {
   updateDescription(): void
   /** Whether the agent is connected to a manager now. */
   readonly connected: boolean
+  /** How much longer than by default a manager may take to answer a ping, in ms. */
+  readonly extraPingTimeoutMs?: number
 }

@@ -220,18 +220,23 @@ test.serial('a call with a longer ping timeout outlasts a pause of the server th
   })
   await once(proxy.listen(0, host), 'listening')
   const address = `${host}:${(proxy.address() as AddressInfo).port}`
-  const [longer, usual] = [
+  let extraMs = 0
+  const [longer, raised, usual] = [
     dialGrpc({ address, identity, extraPingTimeoutMs: 120_000 }),
+    dialGrpc({ address, identity, extraPingTimeoutMs: () => extraMs }),
     dialGrpc({ address, identity }),
   ]
   t.teardown(() => {
-    for (const open of [longer, usual, proxy]) open.close()
+    for (const open of [longer, raised, usual, proxy]) open.close()
     for (const socket of sockets) socket.destroy()
   })
   const health = (client: typeof usual) => callUnary(client, Raft.Health, Empty.create(), { deadlineMs: 120_000 })
-  for (const client of [longer, usual]) await health(client)
+  for (const client of [longer, raised]) await health(client)
+  // The new value applies to the open connection.
+  extraMs = 120_000
+  await health(usual)
   for (const socket of sockets) socket.pause()
-  const kept = health(longer)
+  const kept = Promise.all([health(longer), health(raised)])
   await t.throwsAsync(health(usual))
   for (const socket of sockets) socket.resume()
   await t.notThrowsAsync(kept)

@@ -4,6 +4,7 @@ import * as grpc from '@grpc/grpc-js'
 import type { Codec, Method } from '#proto'
 import { systemClock } from '../clock.js'
 import { ShoalError } from '../errors.js'
+import { PING_TIMEOUT_MS } from '../rules/heartbeat.js'
 import { enlargeWindows } from './flow-control.js'
 import { HandshakeQueue } from './handshake-queue.js'
 import { JOINED_BYTES_MAX, MESSAGE_BYTES_MAX, PartBuffer } from './parts.js'
@@ -233,8 +234,8 @@ export interface ClientOptions {
   readonly sendsPings?: boolean
   /** Asked at the end of a connection: whether to discard the requests that have not arrived yet. */
   readonly resetsOnClose?: () => boolean
-  /** How much longer than usual the server may take to answer a ping, in ms. */
-  readonly extraPingTimeoutMs?: number
+  /** How much longer than usual the server may take to answer a ping, in ms. A function is called for each ping. */
+  readonly extraPingTimeoutMs?: number | (() => number) | undefined
   /** Called when the server's host has accepted the connection. Its kernel does that however busy the server is. */
   readonly onTcpConnected?: () => void
 }
@@ -250,6 +251,15 @@ export function clientContext(identity: TlsIdentity): SecureContext {
   const context = clientContexts.get(identity) ?? createSecureContext({ key, cert, ca, minVersion: 'TLSv1.3' })
   clientContexts.set(identity, context)
   return context
+}
+
+/**
+ * The channel option for the ping timeout. grpc-js cannot change the options of an open channel, but it passes this one
+ * to `setTimeout` for each ping, which calls `valueOf`.
+ */
+function pingTimeoutOption({ extraPingTimeoutMs: extraMs = 0 }: ClientOptions): number {
+  if (typeof extraMs === 'number') return PING_TIMEOUT_MS + extraMs
+  return { valueOf: () => PING_TIMEOUT_MS + extraMs() } as number
 }
 
 export type DialGrpc = typeof dialGrpc
@@ -278,10 +288,10 @@ export function dialGrpc(options: ClientOptions): grpc.Client {
     'grpc.enable_channelz': 0,
     'grpc.max_receive_message_length': max,
     'grpc.max_send_message_length': max,
-    // A host that lost its power sends no reset. This finds it within 4 s.
+    // A host that lost its power sends no reset. By default, this finds it within 4 s.
     ...(options.sendsPings !== false && {
       'grpc.keepalive_time_ms': 1500,
-      'grpc.keepalive_timeout_ms': 2500 + (options.extraPingTimeoutMs ?? 0),
+      'grpc.keepalive_timeout_ms': pingTimeoutOption(options),
     }),
     'grpc.keepalive_permit_without_calls': 1,
     'grpc.initial_reconnect_backoff_ms': 100,

@@ -7,6 +7,8 @@ export const HEARTBEAT_PERIODS = 'heartbeat-periods'
 export const HEARTBEAT_PERIOD_MIN_MS = 1_000
 /** The longest period, in ms. It is shorter than the time after which the leader forgets a node's earlier agents. */
 export const HEARTBEAT_PERIOD_MAX_MS = 15_000
+/** How long a manager may take to answer a gRPC ping, in a small cluster with the default settings, in ms. */
+export const PING_TIMEOUT_MS = 2_500
 /** How many heartbeats all managers together get in a second, until the period has reached its maximum. */
 const HEARTBEATS_PER_S_MAX = 200
 

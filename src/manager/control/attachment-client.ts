@@ -28,11 +28,12 @@ export const localAttachments = (control: ControlApi): AttachmentClient => ({
 export function remoteAttachments(options: {
   readonly managers: () => readonly string[]
   readonly identity: () => TlsIdentity
+  readonly extraPingTimeoutMs?: number | undefined
 }): AttachmentClient {
   const callManager = async <Q, S>(method: Method<Q, S>, request: Q): Promise<S> => {
     let failure: unknown = unavailable('noManager', 'no manager is known to this node')
     for (const address of options.managers()) {
-      const client = dialGrpc({ address, identity: options.identity() })
+      const client = dialGrpc({ address, identity: options.identity(), extraPingTimeoutMs: options.extraPingTimeoutMs })
       try {
         return await callUnary(client, method, request, { deadlineMs: CALL_DEADLINE_MS })
       } catch (caught) {

@@ -1,6 +1,7 @@
 import type * as grpc from '@grpc/grpc-js'
 import {
   type AgentMessage,
+  type BeatAck,
   Dispatcher as DispatcherService,
   Empty,
   type ImageAnswer,
@@ -24,7 +25,7 @@ import { isRemoved } from '../ca/index.js'
 import { requireDataPathSupport } from '../objects/index.js'
 import type { Store } from '../store/index.js'
 import { encodeOnce } from './encoding.js'
-import { catchUpMs, grantedPeriodMs, nodeDownMs } from './heartbeat-times.js'
+import { catchUpMs, extraPingTimeoutMs, grantedPeriodMs, nodeDownMs } from './heartbeat-times.js'
 import { NetworkStatusLimiter } from './network-status-limiter.js'
 import {
   HANDOVER_MANAGERS_MIN,
@@ -274,8 +275,8 @@ export class Dispatcher {
     const { index, clusterInfo } = this.#feed
     this.#sessions.get(peer.nodeId)?.end(unavailable('sessionReplaced', `node ${peer.nodeId} began another session`))
     const onEnd = (session: DispatcherSession, error: ShoalError | null): void => this.#onEnd(session, error)
-    const grantedMs = (): number => this.#grantedMs()
-    const session = new DispatcherSession({ call, peer, register, grantedMs, roots: clusterInfo, index, onEnd })
+    const beatAck = (): BeatAck => this.#beatAck()
+    const session = new DispatcherSession({ call, peer, register, beatAck, roots: clusterInfo, index, onEnd })
     session.grantFirstPeriod()
     this.modules.logger.debug('session opened', { nodeId: peer.nodeId, sessionId: session.id })
     this.#feed.add(session, node, register.membersDigest)
@@ -289,6 +290,11 @@ export class Dispatcher {
     const limited = this.#networkStatuses.limit(session, description!, this.modules.clock.monotonic())
     this.modules.reporter.register(session.nodeId, session.id, limited, this.#addressOf(session.peer), instanceId)
     this.modules.reporter.heard(session.nodeId, session.id, session.periodMs)
+  }
+
+  #beatAck(): BeatAck {
+    const periodMs = this.#grantedMs()
+    return { periodMs, extraPingTimeoutMs: extraPingTimeoutMs(this.modules.store.view().cluster(), periodMs) }
   }
 
   /** Cached, since it depends on all nodes. */

@@ -2,9 +2,11 @@
 import type { Cluster } from '#proto'
 import {
   extraPeriodMs,
+  HEARTBEAT_PERIOD_MAX_MS,
   HEARTBEAT_PERIOD_MIN_MS,
   HEARTBEAT_PERIODS,
   heartbeatPeriodMs,
+  PING_TIMEOUT_MS,
 } from '../../common/rules/heartbeat.js'
 import { managersSupport } from '../objects/index.js'
 import type { ReadView } from '../store/index.js'
@@ -32,6 +34,15 @@ export function nodeDownMs(cluster: Cluster | null, periodMs = HEARTBEAT_PERIOD_
 /** When it is unresponsive: at the earliest after two heartbeats are missing. */
 export const unresponsiveMs = (cluster: Cluster | null, periodMs = HEARTBEAT_PERIOD_MIN_MS): number =>
   Math.max(UNRESPONSIVE_MS * scaleOf(cluster), UNRESPONSIVE_MS + 2 * extraPeriodMs(periodMs))
+
+/**
+ * How much longer than by default a manager may take to answer a gRPC ping. `--dispatcher-heartbeat` scales the timeout,
+ * up to that of the longest period: a call to a host that has lost power waits so long.
+ */
+export function extraPingTimeoutMs(cluster: Cluster | null, periodMs: number): number {
+  const scaledMs = Math.round(PING_TIMEOUT_MS * (scaleOf(cluster) - 1))
+  return Math.max(extraPeriodMs(periodMs), Math.min(scaledMs, extraPeriodMs(HEARTBEAT_PERIOD_MAX_MS)))
+}
 
 /** When it has missed a heartbeat: the period, and the delay of its manager's report. */
 export const missedHeartbeatMs = (periodMs: number): number => periodMs + 1_000

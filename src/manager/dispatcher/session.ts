@@ -1,6 +1,7 @@
 import type * as grpc from '@grpc/grpc-js'
 import {
   type AgentMessage,
+  type BeatAck,
   type ImageAnswer,
   ImageQuery,
   type LogChunk,
@@ -43,8 +44,8 @@ export interface SessionOptions {
   readonly peer: Peer
   /** The first message of the stream. */
   readonly register: Register
-  /** The heartbeat period that the manager grants now, in ms. */
-  readonly grantedMs: () => number
+  /** The heartbeat period and the ping timeout that the manager grants now. */
+  readonly beatAck: () => BeatAck
   readonly roots: DispatcherSession['roots']
   readonly index: SubscriptionIndex<DispatcherSession>
   /** Called once, whoever ends the session. */
@@ -70,7 +71,7 @@ export class DispatcherSession {
   /** The time within which the agent sends its next heartbeat, in ms. */
   periodMs = HEARTBEAT_PERIOD_MIN_MS
   /** Null for an older agent, which takes no acknowledgements. */
-  readonly #grantedMs: SessionOptions['grantedMs'] | null
+  readonly #beatAck: SessionOptions['beatAck'] | null
   /** When a message was last acknowledged, in ms of the monotonic clock. */
   #acknowledgedMs = 0
   /** Other roots make the agent renew its certificate, so sessions get them in batches. */
@@ -86,7 +87,7 @@ export class DispatcherSession {
   readonly #subscriptions: Subscriptions
   readonly #onEnd: SessionOptions['onEnd']
 
-  constructor({ call, peer, register, grantedMs, roots, index, onEnd }: SessionOptions) {
+  constructor({ call, peer, register, beatAck, roots, index, onEnd }: SessionOptions) {
     this.#call = call
     this.#onEnd = onEnd
     this.peer = peer
@@ -97,7 +98,7 @@ export class DispatcherSession {
     this.isReachable = register.isReachable
     this.acceptsMemberChanges = register.acceptsMemberChanges
     this.#acceptsParts = register.acceptsParts
-    this.#grantedMs = register.acceptsBeatAcks ? grantedMs : null
+    this.#beatAck = register.acceptsBeatAcks ? beatAck : null
     this.#subscriptions = index.add(this)
     this.assignments = new AssignmentSet(peer.nodeId, this.#subscriptions)
     if (register.description) this.assignments.volumes.addCopies(register.description)
@@ -146,19 +147,20 @@ export class DispatcherSession {
 
   /** To be called before anything else is sent. */
   grantFirstPeriod(): void {
-    if (!this.#grantedMs) return
-    this.periodMs = this.#grantedMs()
-    this.send(ManagerMessage.create({ beatAck: { periodMs: this.periodMs } }))
+    if (!this.#beatAck) return
+    const beatAck = this.#beatAck()
+    this.periodMs = beatAck.periodMs
+    this.send(ManagerMessage.create({ beatAck }))
   }
 
   /** Acknowledges a heartbeat. Log lines are acknowledged too, since a heartbeat may wait behind them on a slow link. */
   heard({ beat, log }: AgentMessage, nowMs: number): void {
     this.silentSweeps = 0
-    if (!this.#grantedMs) return
+    if (!this.#beatAck) return
     if (beat) this.periodMs = boundedPeriodMs(beat.periodMs)
     else if (!log || nowMs - this.#acknowledgedMs < HEARTBEAT_PERIOD_MIN_MS) return
     this.#acknowledgedMs = nowMs
-    this.send(ManagerMessage.create({ beatAck: { periodMs: this.#grantedMs() } }))
+    this.send(ManagerMessage.create({ beatAck: this.#beatAck() }))
   }
 
   // ---------------------------------------------------------------- node, managers, certificate

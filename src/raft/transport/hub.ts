@@ -410,7 +410,8 @@ class LiveTransport implements RaftTransport {
     const to = this.#known(message.to)
     if (to === undefined)
       return Promise.reject(unavailable('unknownMember', `no address is known for raft member ${message.to}`))
-    return sendSnapshot({ to, identity: this.options.identity(), clock: this.options.clock, message, snapshot, signal })
+    const { clock, dial } = this.options
+    return sendSnapshot({ to, identity: this.options.identity(), dial, clock, message, snapshot, signal })
   }
 
   /** Whether the certificate's node may send messages with this id. */

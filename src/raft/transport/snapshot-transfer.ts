@@ -1,5 +1,5 @@
 import { type Empty, Raft, type RaftMember, type SnapshotChunk } from '#proto'
-import { dialGrpc, openClientStream, type TlsIdentity } from '../../common/grpc/index.js'
+import { type DialGrpc, dialGrpc, openClientStream, type TlsIdentity } from '../../common/grpc/index.js'
 import { type Clock, invalid, ShoalError, type Timer, unavailable } from '../../common/index.js'
 import type { OutgoingSnapshot } from '../contract.js'
 import type { Message } from '../core/index.js'
@@ -31,14 +31,15 @@ export class StallWatch {
 export async function sendSnapshot(options: {
   readonly to: RaftMember
   readonly identity: TlsIdentity
+  readonly dial?: DialGrpc | undefined
   readonly clock: Clock
   readonly message: Message
   readonly snapshot: OutgoingSnapshot
   readonly signal: AbortSignal
 }): Promise<void> {
-  const { to, message, snapshot, signal } = options
+  const { to, message, snapshot, signal, dial = dialGrpc } = options
   signal.throwIfAborted()
-  const client = dialGrpc({ address: to.address, identity: options.identity })
+  const client = dial({ address: to.address, identity: options.identity })
   const failed = (why: string) =>
     unavailable(
       'snapshotTransferFailed',

@@ -91,6 +91,10 @@ class SessionAgent implements Agent {
     return this.#session?.isRegistered === true && !this.#session.isSilent
   }
 
+  get extraPingTimeoutMs(): number {
+    return this.#session?.extraPingTimeoutMs ?? 0
+  }
+
   async start(): Promise<void> {
     await this.#tasks.start()
     this.#loop = this.#run()

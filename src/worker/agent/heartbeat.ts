@@ -1,4 +1,4 @@
-import type { ManagerMessage } from '#proto'
+import type { BeatAck, ManagerMessage } from '#proto'
 import type { Clock, Timer } from '../../common/index.js'
 import { boundedPeriodMs, HEARTBEAT_PERIOD_MIN_MS } from '../../common/rules/heartbeat.js'
 import { answerTimeoutMs } from '../options.js'
@@ -12,6 +12,8 @@ export interface HeartbeatHooks {
 
 /** Sends the heartbeats of one session at the period that the manager grants, and notices when it does not answer. */
 export class Heartbeat {
+  /** From the manager's last acknowledgement. Older managers send 0. */
+  extraPingTimeoutMs = 0
   /** Null until the manager has granted one. Older managers never do. */
   #grantedMs: number | null = null
   #next: { readonly timer: Timer; readonly periodMs: number } | null = null
@@ -43,7 +45,7 @@ export class Heartbeat {
   async *watch(messages: AsyncIterable<ManagerMessage>): AsyncGenerator<ManagerMessage> {
     for await (const message of messages) {
       this.#onAnswer()
-      if (message.beatAck) this.#onGrant(boundedPeriodMs(message.beatAck.periodMs))
+      if (message.beatAck) this.#onGrant(message.beatAck)
       else {
         this.#isHandling = true
         yield message
@@ -57,7 +59,9 @@ export class Heartbeat {
   }
 
   /** A longer period applies from the next heartbeat on, since the leader expects that one at the announced time. */
-  #onGrant(periodMs: number): void {
+  #onGrant(ack: BeatAck): void {
+    const periodMs = boundedPeriodMs(ack.periodMs)
+    this.extraPingTimeoutMs = ack.extraPingTimeoutMs
     this.#grantedMs = periodMs
     if (this.#next && periodMs < this.#next.periodMs) this.#beat()
   }

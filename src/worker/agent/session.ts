@@ -94,6 +94,10 @@ export class AgentSession {
     return this.#isRegistered
   }
 
+  get extraPingTimeoutMs(): number {
+    return this.#heartbeat.extraPingTimeoutMs
+  }
+
   get isOpen(): boolean {
     return this.#isOpen
   }

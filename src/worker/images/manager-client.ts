@@ -12,6 +12,8 @@ export interface SwarmContext {
   readonly listenHost: string
   /** The managers to ask, the best first. */
   readonly managers: readonly string[]
+  /** How much longer than by default they may take to answer a ping, in ms. */
+  readonly extraPingTimeoutMs?: number | undefined
 }
 
 /** Connect timeouts of the two rounds, in ms. The first is short, so that a manager that is down delays little. */
@@ -27,7 +29,7 @@ export async function callManagers<T>(
   const tried = new Set<string>()
   for (const connectMs of CONNECT_TIMEOUTS_MS)
     for (const address of swarm.managers.filter((a) => !tried.has(a))) {
-      const client = dialGrpc({ address, identity: swarm.identity })
+      const client = dialGrpc({ address, identity: swarm.identity, extraPingTimeoutMs: swarm.extraPingTimeoutMs })
       try {
         if (!(await connected(client, connectMs)))
           throw unavailable('managerSilent', `timed out connecting to manager ${address} after ${connectMs} ms`)

@@ -49,17 +49,26 @@ for (const [nodes, setting, scaling, periodMs, detection] of [
     t.like((await call.take())[0], { beatAck: { periodMs } })
   })
 
-test('managers wait longer for the pings of each other only with a longer period', async (t) => {
-  const extraMs: unknown[] = []
-  for (const scaling of [false, true]) {
-    const { store } = await DispatcherFixture.create(1000, withSetting(5, scaling))
-    managerDialer(
-      (options) => extraMs.push(options.extraPingTimeoutMs) as never,
-      store,
-    )({ address: '', identity: null })
-  }
-  t.deepEqual(extraMs, [0, 4000])
-})
+for (const [nodes, setting, scaling, extraPingTimeoutMs] of [
+  [3, 1, false, 0],
+  [3, 5, false, 0],
+  [3, 10, false, 2500],
+  [3, 3600, false, 14_000],
+  [1000, 5, false, 0],
+  [1000, 5, true, 4000],
+] as const)
+  test(`${nodes} nodes with --dispatcher-heartbeat ${setting}s --heartbeat-scaling=${scaling} wait ${extraPingTimeoutMs} ms longer for a ping`, async (t) => {
+    t.plan(2)
+    const d = await DispatcherFixture.create(nodes, withSetting(setting, scaling))
+    const dial = managerDialer(
+      (options) => t.is((options.extraPingTimeoutMs as () => number)(), extraPingTimeoutMs) as never,
+      d.store,
+    )
+    dial({ address: '', identity: null })
+    const call = d.connect(0, CURRENT)
+    await d.settle()
+    t.like((await call.take())[0], { beatAck: { extraPingTimeoutMs } })
+  })
 
 test('an older agent in a large cluster gets no acknowledgements, and is down as early as in a small one', async (t) => {
   const d = await DispatcherFixture.create(1000, SCALING)

@@ -55,7 +55,7 @@ async function worker(t: ExecutionContext, seed = 1, isRefusing = false, granted
     const answer = (message: Partial<ManagerMessage>): void => {
       if (!off.has(address)) messages.push(ManagerMessage.create(message))
     }
-    const grant = (): unknown => granted.ms > 0 && answer({ beatAck: { periodMs: granted.ms } })
+    const grant = (): unknown => granted.ms > 0 && answer({ beatAck: { periodMs: granted.ms, extraPingTimeoutMs: 0 } })
     grant()
     answer({ session: sessionInfo(3) })
     if (off.has(address) && isRefusing) messages.fail(unreachable)
@@ -97,6 +97,7 @@ async function worker(t: ExecutionContext, seed = 1, isRefusing = false, granted
   t.teardown(() => agent.stop())
   await clock.advance(1000)
   return {
+    agent,
     clock,
     off,
     sessions,
@@ -138,7 +139,7 @@ test('an agent keeps its session while no other manager works, and looks no furt
   t.is(w.manager(), null)
   t.deepEqual(w.checks.slice(0, 4), ['m3', 'm2', 'm1', 'm3'])
   w.off.delete('m1')
-  w.sessions[0]!.messages.push(ManagerMessage.create({ beatAck: { periodMs: 1000 } }))
+  w.sessions[0]!.messages.push(ManagerMessage.create({ beatAck: { periodMs: 1000, extraPingTimeoutMs: 0 } }))
   await w.clock.advance(1)
   t.is(w.manager(), 'm1')
   const checks = w.checks.length
@@ -213,3 +214,11 @@ for (const isRefusing of [false, true])
       }
     }
   })
+
+test('an agent learns the ping timeout from its manager', async (t) => {
+  const w = await worker(t)
+  t.is(w.agent.extraPingTimeoutMs, 0)
+  w.sessions[0]!.messages.push(ManagerMessage.create({ beatAck: { periodMs: 1000, extraPingTimeoutMs: 2500 } }))
+  await w.clock.advance(1)
+  t.is(w.agent.extraPingTimeoutMs, 2500)
+})

@@ -99,7 +99,7 @@ export class ScriptedDispatcher {
     call.on('data', (message: AgentMessage) => {
       const isFirst = session.messages.length === 0
       session.messages.push(message)
-      if (isFirst) call.write(ManagerMessage.create({ beatAck: { periodMs: 1000 } }))
+      if (isFirst) call.write(ManagerMessage.create({ beatAck: { periodMs: 1000, extraPingTimeoutMs: 0 } }))
       if (isFirst)
         call.write(
           ManagerMessage.create({
@@ -110,7 +110,7 @@ export class ScriptedDispatcher {
             }),
           }),
         )
-      if (message.beat) call.write(ManagerMessage.create({ beatAck: { periodMs: 1000 } }))
+      if (message.beat) call.write(ManagerMessage.create({ beatAck: { periodMs: 1000, extraPingTimeoutMs: 0 } }))
       if (message.statuses && this.acknowledges)
         call.write(ManagerMessage.create({ ack: { sequence: message.statuses.sequence } }))
     })
