@@ -118,7 +118,8 @@ export class Grpc {
     },
   ): Stream {
     const { network } = this
-    const { process, codec, deadline, sendsPings = true } = options
+    const { process, codec, deadline, sendsPings = true, extraPingTimeoutMs: extraMs = 0 } = options
+    const dropAfterMs = (): number => 4000 + (typeof extraMs === 'number' ? extraMs : extraMs())
     const server = this.#servers.get(options.address)
     const method = server?.isListening && options.isAccepted(server) ? server.methods.get(options.path) : undefined
     const remote = server?.process ?? process
@@ -148,7 +149,7 @@ export class Grpc {
       if (network.answers(process, remote)) {
         silence?.cancel()
         silence = null
-      } else if (sendsPings) silence ??= process.after(4000, () => finish(DROPPED))
+      } else if (sendsPings) silence ??= process.after(dropAfterMs(), () => finish(DROPPED))
     }
     const stops = [network.changed.on(keepAlive), process.exited.on(() => finish(DROPPED))]
     const timeout = deadline === undefined ? null : process.after(deadline - Date.now(), () => finish(TIMED_OUT))
