@@ -10,6 +10,10 @@ export const GUEST_AGENT = 'guest-agent'
 export interface Hardware {
   readonly cpus?: number
   readonly memoryMb?: number
+  /** qemu's CPU model for an x86-64 machine without KVM. */
+  readonly emulatedCpu?: string
+  /** Added to the kernel's command line. */
+  readonly kernelParameters?: string
   /** All that passes its wire is kept in CAPTURE. */
   readonly isCaptured?: boolean
   /** It has a virtio serial port that is connected to GUEST_AGENT. */
@@ -38,7 +42,7 @@ export function qemu(o: Hardware, at: Parts): ChildProcess {
     [
       ...['--pdeathsig', 'KILL'],
       ...(o.tap ? ['nsenter', `--net=${o.tap.netns}`] : []),
-      ...(isArm64 ? ARM64_MACHINE : amd64Machine()),
+      ...(isArm64 ? ARM64_MACHINE : amd64Machine(o)),
       ...['-smp', `${o.cpus ?? 2}`, '-m', `${o.memoryMb ?? 2048}`],
       ...[
         '-nodefaults',
@@ -50,7 +54,7 @@ export function qemu(o: Hardware, at: Parts): ChildProcess {
         `${at.kernel}/initrd`,
         '-append',
       ],
-      `console=${isArm64 ? 'ttyAMA0' : 'ttyS0'} quiet systemd.show_status=no net.ifnames=0 mitigations=off systemd.hostname=vm${at.number}`,
+      `console=${isArm64 ? 'ttyAMA0' : 'ttyS0'} quiet systemd.show_status=no net.ifnames=0 mitigations=off systemd.hostname=vm${at.number} ${o.kernelParameters ?? ''}`,
       ...at.disks.flatMap((file) => ['-drive', `if=virtio,file=${file},format=raw,snapshot=on,cache=unsafe`]),
       ...[
         '-device',
@@ -75,11 +79,11 @@ export function qemu(o: Hardware, at: Parts): ChildProcess {
 /** The CPU of Ampere Altra and Graviton 2. It supports 16 KiB pages, and has no pointer authentication, which is slow to emulate. */
 const ARM64_MACHINE = ['qemu-system-aarch64', '-machine', 'virt', '-accel', 'tcg', '-cpu', 'neoverse-n1']
 
-const amd64Machine = (): string[] => [
+const amd64Machine = (o: Hardware): string[] => [
   ...['qemu-system-x86_64', '-machine', 'q35,sata=off,smbus=off'],
   ...(canAccelerate()
     ? ['-accel', 'kvm', '-cpu', 'host']
-    : ['-accel', 'tcg,thread=multi', '-cpu', 'max,la57=off,svm=off']),
+    : ['-accel', 'tcg,thread=multi', '-cpu', o.emulatedCpu ?? 'max,la57=off,svm=off']),
 ]
 
 const guestAgentChannel = (folder: string): string[] => [

@@ -46,12 +46,18 @@ EOF`
 /** All steps in their order. The second one replaces the content of `machines`. */
 export function steps(laptop: Laptop, machines: Machine[]): Step[] {
   const upgrade = `shoal swarm upgrade --package ../packages/shoal_${NEXT_VERSION}_amd64.deb`
-  const slowRaft = { name: 'lengthen the timeouts', run: () => lengthenTimeouts(laptop, machines) }
+  const stepsAfter = ({ name }: Step): Step[] => {
+    if (name.startsWith('shoal swarm create'))
+      return [{ name: 'lengthen the timeouts', run: () => lengthenTimeouts(laptop, machines[0]!) }]
+    if (name.startsWith('shoal node add'))
+      return [{ name: 'restart the new managers', run: () => applyRaftSettings(machines.slice(1)) }]
+    return []
+  }
   return [
     { name: 'build the packages', run: async () => buildPackages(join(laptop.dir, 'packages')) },
     { name: 'boot fresh hosts', run: () => bootHosts(laptop, machines) },
     { name: 'prepare the laptop and DNS', run: () => prepareLaptop(laptop) },
-    ...readmeSteps(laptop).flatMap((step) => (step.name.startsWith('shoal node add') ? [step, slowRaft] : [step])),
+    ...readmeSteps(laptop).flatMap((step) => [step, ...stepsAfter(step)]),
     { name: 'check the cluster', run: () => checkCluster(laptop) },
     { name: 'upgrade', run: () => changeVersion(laptop, machines, upgrade, NEXT_VERSION) },
     { name: 'roll back', run: () => changeVersion(laptop, machines, 'shoal swarm upgrade --rollback', VERSION) },
@@ -69,18 +75,23 @@ function buildPackages(out: string): void {
 async function bootHosts(laptop: Laptop, machines: Machine[]): Promise<void> {
   for (const machine of machines.splice(0)) await machine.close()
   const publicKey = await laptop.createUser()
-  const boot = async (host: CloudHost): Promise<void> => {
+  const boot = async (host: CloudHost): Promise<Machine> => {
     const machine = await Machine.boot({
       kernel: host.suite,
       root: `${host.suite}-server`,
       cpus: 1,
+      // Less to emulate: no AVX, no zeroing of kernel allocations, and the same addresses in each process.
+      emulatedCpu: 'Westmere',
+      kernelParameters: 'init_on_alloc=0 norandmaps',
       tap: { netns: netnsPath(ROUTER_NETNS), name: host.name },
       bootSeconds: HOST_SECONDS,
     })
     machines.push(machine)
     await machine.ok(provisionScript(host, publicKey), HOST_SECONDS)
+    return machine
   }
-  await Promise.all(HOSTS.map(boot))
+  // They were added in the order in which they came up.
+  machines.splice(0, HOSTS.length, ...(await Promise.all(HOSTS.map(boot))))
 }
 
 /** The script that configures a host as a provider does, and mounts the NFS export that the README asks for. */
@@ -97,6 +108,7 @@ networkctl reload
 until ip route | grep -q default; do sleep 1; done
 mount -t nfs4 -o vers=4.1,addr=${SERVICES} ${SERVICES}:/backups /mnt/backups
 systemctl start ssh
+echo force-unsafe-io >/etc/dpkg/dpkg.cfg.d/unsafe-io
 # A pause of the machine would look like a hung service.
 systemctl service-watchdogs no`
 
@@ -125,29 +137,28 @@ function readmeSteps(laptop: Laptop): Step[] {
       const run = async (): Promise<void> => {
         const output = await laptop.run(`${needsPackages ? '' : 'cd shop; '}${name} ${flags}`)
         assert.ok(fits(expected, output), `the README shows other output:\n${expected}`)
-        // An emulated daemon can be busy for longer than two default periods.
-        if (name.startsWith('shoal swarm create')) await laptop.run('shoal swarm update --dispatcher-heartbeat 30s')
       }
       return { name, run }
     })
 }
 
 /**
- * Sets Raft's election timeout to 20 s, and lets the laptop's commands share their logins. Three emulated managers on
- * two cores keep no leader with the default of 1 s.
+ * Sets the heartbeat period to 30 s and Raft's election timeout to 20 s. Three emulated managers on two cores keep no
+ * leader with the default of 1 s.
  */
-async function lengthenTimeouts(laptop: Laptop, machines: Machine[]): Promise<void> {
-  await laptop.run(`printf 'ControlMaster auto\\nControlPath ~/.ssh/%%h\\nControlPersist 10m\\n' >.ssh/config`)
-  // The context of `swarm create` gives each manager 20 s to start `shoal` and answer. One with a single host waits.
-  const url = `ssh://root@${HOSTS[0]!.publicAddress}/run/shoal/shoal.sock`
-  await laptop.run(`shoal context create m1 --docker host=${url} && shoal context use m1`)
-  const inspect = `until ${API}/swarm 2>/dev/null; do sleep 5; done`
-  const { Spec, Version } = JSON.parse(await machines[0]!.ok(inspect, HOST_SECONDS))
-  const spec = JSON.stringify({ ...Spec, Raft: { ...Spec.Raft, HeartbeatTick: 10, ElectionTick: 200 } })
-  await machines[0]!.ok(`${API}/swarm/update?version=${Version.Index} --retry 5 --json '${spec}'`, HOST_SECONDS)
-  const onAll = (script: string): Promise<unknown> => Promise.all(machines.map((m) => m.ok(script, HOST_SECONDS)))
+async function lengthenTimeouts(laptop: Laptop, manager: Machine): Promise<void> {
+  await laptop.run('shoal swarm update --dispatcher-heartbeat 30s')
+  const { Spec, Version } = JSON.parse(await manager.ok(`${API}/swarm`))
+  const spec = JSON.stringify({ ...Spec, Raft: { ...Spec.Raft, HeartbeatTick: 5, ElectionTick: 200 } })
+  await manager.ok(`${API}/swarm/update?version=${Version.Index} --json '${spec}'`)
+  await applyRaftSettings([manager])
+}
+
+/** Restarts the managers' daemons, since they read the election timeout only at the start. */
+async function applyRaftSettings(managers: Machine[]): Promise<void> {
+  const onAll = (script: string): Promise<unknown> => Promise.all(managers.map((m) => m.ok(script, HOST_SECONDS)))
   await onAll(`until grep -q '"electionTick":200' /var/lib/shoal/swarm/raft-settings.json; do sleep 5; done`)
-  await onAll(`systemctl restart shoald && ${inspect}`)
+  await onAll(`systemctl restart shoald && until ${API}/swarm 2>/dev/null; do sleep 5; done`)
 }
 
 /** The command that gets the application's page by HTTPS from an address. */
