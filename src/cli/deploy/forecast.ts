@@ -8,15 +8,16 @@ import {
   type Reason,
   survives,
 } from '../../common/api/forecast.js'
-import { failoverMaxLossMs, standbyIntervalMs } from '../../common/rules/volume-standby.js'
+import { failoverMaxLossMs, MAX_LOSS_LABEL, standbyIntervalMs } from '../../common/rules/volume-standby.js'
 import type { Project } from '../../compose/index.js'
 import { addManagerCommand } from '../add-manager-command.js'
 import { followOperation, type OperationStatus } from '../operation-wait.js'
 import { nameList, type Poller, pollerFor, Stopwatch } from '../polling.js'
 import type { DeployContext } from './contract.js'
+import { dataGroupName, isProjectData } from './data-group.js'
 import { distributeImages, servicesLackingImages } from './failover-images.js'
 import { fetchProjectVolumes, type ProjectVolume } from './project-volumes.js'
-import { BACKUP_LABEL, dataGroupName, isProjectData, protectionLabels } from './protection.js'
+import { BACKUP_LABEL, protectionLabels } from './protection.js'
 
 /** How long the command waits for a standby that is not copying, in ms. Arming takes about 10 s. */
 const STANDBY_TIMEOUT_MS = 45_000
@@ -41,11 +42,14 @@ export async function printForecast(
     forecast = await poller.get<Forecast>('/shoal/forecast')
   }
   const lacksStandby = volumes.some(isProjectData) && !standbyIntervalMs(protectionLabels(project))
+  const isFailoverDeferred =
+    failoverMaxLossMs(protectionLabels(project)) > 0 && !volumes.some(({ labels }) => failoverMaxLossMs(labels))
   // The managers advise labels on a volume, which would take it out of the project's group.
-  const remedyOf = ({ Kind, Cause, Remedy }: Reason): string =>
-    lacksStandby && Kind === 'volume' && Cause.includes(dataGroupName(project))
-      ? 'run `shoal protect --standby`, and deploy again'
-      : Remedy
+  const remedyOf = ({ Kind, Cause, Remedy }: Reason): string => {
+    if (Kind !== 'volume' || !Cause.includes(dataGroupName(project))) return Remedy
+    if (lacksStandby) return 'run `shoal protect --standby`, and deploy again'
+    return isFailoverDeferred && Remedy.includes(MAX_LOSS_LABEL) ? 'run three managers, and deploy again' : Remedy
+  }
   const lines = forecastLines(forecast, project.name, remedyOf)
   // On a single host, all reasons have the same remedy.
   const isSingleHost = forecast.Failures.length === 1

@@ -1,13 +1,13 @@
 // The labels that compose.shoal.yaml gives to all data of a project (docs/reference/protect.md).
 import { LABELS } from '../../common/rules/label-table.js'
-import { GROUP_LABEL, isSharedLabel, labelledGroup } from '../../common/rules/volume-group.js'
+import { isSharedLabel } from '../../common/rules/volume-group.js'
 import { volumeSizeBytes } from '../../common/rules/volume-size.js'
 import { checkStandbyLabels } from '../../common/rules/volume-standby.js'
 import { didYouMean } from '../../common/suggest.js'
-import { isMapping, type Project, type Volume } from '../../compose/index.js'
+import { isMapping, type Project } from '../../compose/index.js'
 import { Exit } from '../command.js'
-import { DATA_GROUP } from './classify-mounts.js'
 import type { DeployContext } from './contract.js'
+import { isProjectData } from './data-group.js'
 import { fetchStandbyShortage } from './standby-hosts.js'
 
 export type Labels = Readonly<Record<string, string>>
@@ -38,12 +38,6 @@ export function protectionLabels(project: Project): Labels {
   return Object.fromEntries(entries)
 }
 
-/** Whether a volume of a project whose mounts are translated is in the group of the project's data. */
-export const isProjectData = (volume: Volume): boolean => volume.labels?.[GROUP_LABEL] === DATA_GROUP
-
-/** The name of the group of a project's data. */
-export const dataGroupName = ({ name }: Project): string => labelledGroup({ [GROUP_LABEL]: DATA_GROUP }, name)!
-
 /** Adds the labels to each volume of the project's data. Those that need more hosts are left out, with a warning. */
 export async function withProtection(
   { api, progress }: Pick<DeployContext, 'api' | 'progress'>,
@@ -56,7 +50,7 @@ export async function withProtection(
   } catch (error) {
     throw new Exit(1, project.withLocation(VOLUME_LABELS_PATH, (error as Error).message))
   }
-  const shortage = await fetchStandbyShortage(api, dataGroupName(project), wanted)
+  const shortage = await fetchStandbyShortage(api, project, wanted)
   if (shortage) progress.warn(shortage.message)
   const labels = Object.fromEntries(Object.entries(wanted).filter(([key]) => !shortage?.labels.includes(key)))
   const volumes = Object.entries(project.volumes).map(([key, volume]) => [

@@ -2,9 +2,9 @@
 import type { Api } from '../api.js'
 import { Exit } from '../command.js'
 import type { Classification } from '../deploy/classify-mounts.js'
+import { isProjectData } from '../deploy/data-group.js'
 import { scanSource } from '../deploy/local-source.js'
 import { activeCopy, fetchProjectVolumes, measureVolumes } from '../deploy/project-volumes.js'
-import { isProjectData } from '../deploy/protection.js'
 
 /** A measurement of a project's data. */
 export interface DataSize {

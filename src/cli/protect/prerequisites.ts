@@ -1,16 +1,21 @@
 // What the swarm lacks for a project's protection, each with the command that adds it.
+import type { Project } from '../../compose/index.js'
 import { type Api, ApiError } from '../api.js'
 import { BACKUP_LABEL } from '../deploy/protection.js'
 import { fetchStandbyShortage } from '../deploy/standby-hosts.js'
 import { getGateway } from '../gateway/summary.js'
 import type { Protection } from './summary.js'
 
-/** Returns a line for each missing prerequisite. `group` is the name of the group of the project's data. */
-export async function missingPrerequisites(api: Api, group: string, { labels, routes }: Protection): Promise<string[]> {
+/** Returns a line for each missing prerequisite. */
+export async function missingPrerequisites(
+  api: Api,
+  project: Project,
+  { labels, routes }: Protection,
+): Promise<string[]> {
   const missing = await Promise.all([
     [...routes.values()].flat().length > 0 ? missingGateway(api) : null,
     labels[BACKUP_LABEL] ? missingTarget(api, labels[`${BACKUP_LABEL}.target`] ?? '') : null,
-    fetchStandbyShortage(api, group, labels).then((shortage) => shortage?.message),
+    fetchStandbyShortage(api, project, labels).then((shortage) => shortage?.message),
   ])
   return missing.flatMap((line) => line ?? [])
 }

@@ -11,9 +11,10 @@ import { translateProject } from '../../compose/translate/index.js'
 import { Exit } from '../command.js'
 import type { Context } from '../compose/context.js'
 import type { Classification } from '../deploy/classify-mounts.js'
+import { dataGroupName } from '../deploy/data-group.js'
 import { loadDeployedProject, SHOAL_FILE, shoalFilePath } from '../deploy/load.js'
 import { classifyProject } from '../deploy/mounts.js'
-import { dataGroupName, type Labels, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
+import { type Labels, protectionLabels, VOLUME_LABELS_PATH } from '../deploy/protection.js'
 import { withStorableFiles } from '../deploy/secrets-configs.js'
 import { writeOutputFile } from '../output-file.js'
 import { withSeccompProfiles } from '../stack/project.js'
@@ -40,7 +41,7 @@ export async function protectProject(context: Context, flags: ProtectFlags): Pro
     prompt?.close(),
   )
   const summary = summaryLines(classified, protection)
-  const missing = await missingPrerequisites(api, dataGroupName(declared), protection)
+  const missing = await missingPrerequisites(api, classified.project, protection)
 
   const before = existsSync(path) ? readFileText(path) : ''
   const after = editLabels(before, [...routeEdits(declared, protection), ...volumeEdits(declared, protection, before)])

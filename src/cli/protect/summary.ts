@@ -14,8 +14,9 @@ import {
 import { binarySize } from '../../common/size.js'
 import type { Project } from '../../compose/index.js'
 import type { Classification } from '../deploy/classify-mounts.js'
+import { isProjectData } from '../deploy/data-group.js'
 import { SHOAL_FILE } from '../deploy/load.js'
-import { BACKUP_LABEL, isProjectData, type Labels } from '../deploy/protection.js'
+import { BACKUP_LABEL, type Labels } from '../deploy/protection.js'
 import { containerPorts, KEEP_LABEL, TIME_ZONE_LABEL } from './changes.js'
 
 /** The labels of a project's data, and the routes of its services. */

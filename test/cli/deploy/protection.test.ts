@@ -15,8 +15,8 @@ const SIZED = { ...GROUP, 'shoal.size': '2G' }
 const MANUAL = { ...SIZED, 'shoal.standby': '10s' }
 const AUTOMATIC = { ...MANUAL, 'shoal.failover.max-loss': '2m' }
 
-const projectWith = (labels: string) =>
-  projectOf(`services: { app: { image: a, volumes: ['db:/db', 'cache:/cache'] } }
+const projectWith = (labels: string, settings = '') =>
+  projectOf(`services: { app: { image: a, volumes: ['db:/db', 'cache:/cache'], ${settings} } }
 volumes: { db: { labels: { shoal.group: data } }, cache: {} }
 x-shoal: { volume_labels: { ${labels} } }`)
 
@@ -56,6 +56,25 @@ test('a standby waits for a second host and its failover for three managers, but
     const { volumes } = await withProtection(deployOn(managers, volume({ Labels }), warnings), project)
     t.deepEqual([volumes.db!.labels, volumes.cache!.labels], [expected, undefined])
     t.regex(warnings.join(), warning)
+  }
+})
+
+test('with one manager, the first deploy has the failover if constraints keep the data on workers', async (t) => {
+  const nodes = ['manager', 'worker', 'worker'].map((Role, i) => ({ ID: `n${i}`, Spec: { Role } }))
+  const get = async (path: string, query?: { constraint: string[] }) =>
+    ({ '/nodes': nodes, '/shoal/volumes': { Volumes: [] } })[path] ?? {
+      NodeIDs: query!.constraint.join() === 'node.role==worker,node.role==manager' ? [] : ['n0'],
+    }
+  const deploy = { ...deployOn(1, volume()), api: { host: '', get } } as unknown as DeployContext
+  for (const [constraint, expected] of [
+    ['node.role==worker', AUTOMATIC],
+    ['node.platform.os==linux', MANUAL],
+  ] as const) {
+    const project = projectWith(
+      'shoal.size: 2G, shoal.standby: 10s, shoal.failover.max-loss: 2m',
+      `deploy: { placement: { constraints: [${constraint}] } }`,
+    )
+    t.deepEqual((await withProtection(deploy, project)).volumes.db!.labels, expected)
   }
 })
 
