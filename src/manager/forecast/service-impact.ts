@@ -11,7 +11,7 @@ import {
 import { failoverMaxLossMs, type Steps } from '../../common/index.js'
 import { commitObstacle } from '../failover/quorum.js'
 import {
-  equal,
+  hasSameContainer,
   holdsNode,
   isGlobal,
   isJob,
@@ -235,7 +235,7 @@ function obstaclesTo(
             `run \`shoal service update --restart-condition any ${serviceName(service)}\``,
           ),
         ]
-  const isProven = isJob(service) || [task, ...ready].some(({ spec }) => equal(spec?.container, next.spec?.container))
+  const isProven = isJob(service) || [task, ...ready].some((other) => hasSameContainer(other, next))
   return [
     ...(holdsNode(next) ? missingSources(context, run, next) : [placementReason(run, next, next.status!.err)]),
     ...(holdsNode(next) ? memoryReasons(context.measuredMemory, run, next) : []),

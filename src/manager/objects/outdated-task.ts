@@ -20,13 +20,24 @@ function isSameSpec(want: TaskSpec, have: TaskSpec): boolean {
   if (known?.to === want) return known.isSame
   const comparedPart = ({ container, placement, ...rest }: TaskSpec): object => ({
     ...rest,
-    container: { ...container, pullOptions: null, mounts: container?.mounts.map(withoutLiveLabels) },
+    container: comparedContainer(container),
     placement: { ...placement, constraints: [], platforms: [] },
   })
   const isSame = isSamePart(comparedPart(want), comparedPart(have))
   compared.set(have, { to: want, isSame })
   return isSame
 }
+
+const comparedContainer = (container: TaskSpec['container'] | undefined): object => ({
+  ...container,
+  pullOptions: null,
+  mounts: container?.mounts.map(withoutLiveLabels),
+})
+
+/** Whether the containers of two tasks differ only in what an update changes without a restart. */
+export const hasSameContainer = (a: Task, b: Task): boolean =>
+  equal(a.spec?.container, b.spec?.container) ||
+  isSamePart(comparedContainer(a.spec?.container), comparedContainer(b.spec?.container))
 
 /** One value for each label whose change takes effect while the task runs, so that all its values compare as equal. */
 const LIVE_LABELS = Object.fromEntries(

@@ -168,6 +168,11 @@ scenario(
     const heavyS = await greatestAgeS()
     t.true(heavyS > 20 && heavyS < 30, `${heavyS} s under heavy writes`)
     t.deepEqual(sim.problems(), [])
+    const nodes = [carts(sim).home]
+    const { Failures } = await sim.call(({ features }, signal) => features.forecast.get({ nodes, signal }))
+    const { Reasons } = Failures[0]!.Stacks.find(({ Name }) => Name === CARTS)!.Services[0]!
+    const kinds = Reasons.map(({ Kind }) => Kind).filter((kind) => kind !== 'image')
+    t.deepEqual(kinds, ['failover'], 'a task that has kept running is not forecast as being updated')
 
     snapshots.usage.set(CARTS, 81)
     t.true((await greatestAgeS()) < 17, 'nearly full')
