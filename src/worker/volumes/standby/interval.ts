@@ -12,6 +12,8 @@ export interface SnapshotTransfer {
   readonly spareBytes: number
 }
 
+/** Below this rate of changes, a long transfer comes from a busy host or link, and not from heavy writes. */
+const HEAVY_BYTES_PER_S = 100_000
 /** The share of the time that transfers may take before the interval lengthens. */
 const TRANSFER_SHARE_MAX = 0.2
 /** The next transfer may be this many times as slow as the last one without passing a limit. */
@@ -21,8 +23,10 @@ const SLOWDOWN_MAX = 2
 export function nextIntervalMs(labels: Readonly<Record<string, string>>, last: SnapshotTransfer | null): number {
   const minMs = standbyIntervalMs(labels)
   if (last === null || last.sinceParentMs <= 0) return minMs
+  const bytesPerMs = last.bytes / last.sinceParentMs
+  if (1000 * bytesPerMs < HEAVY_BYTES_PER_S) return minMs
   // The home keeps all overwritten blocks until the next snapshot has arrived, so its space limits the age too.
-  const untilNearlyFullMs = (last.sinceParentMs * last.spareBytes) / Math.max(1, last.bytes)
+  const untilNearlyFullMs = last.spareBytes / bytesPerMs
   const ageMaxMs = Math.min(standbyAgeLimitMs(labels), untilNearlyFullMs)
   // The age is highest at the end of a transfer, whose duration grows with the interval.
   const safeMs = ageMaxMs / (1 + (SLOWDOWN_MAX * last.durationMs) / last.sinceParentMs)

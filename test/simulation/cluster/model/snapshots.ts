@@ -29,6 +29,9 @@ interface FileSystem {
   mark?: StandbySnapshot & { readonly boots: number }
 }
 
+/** The changed blocks that heavy writes add to a stream. */
+const HEAVY_WRITES = Buffer.alloc(4e6)
+
 export class Snapshots {
   /** By the volume's name, in percent. */
   readonly usage = new Map<string, number>()
@@ -97,6 +100,7 @@ export function snapshotsOf(host: Host, process: Process): VolumeSnapshots {
       ])
       return (async function* () {
         yield Buffer.from(JSON.stringify(added))
+        if (state.transferShare > 0) yield HEAVY_WRITES
       })()
     },
     async prune(name, keptId) {
@@ -114,7 +118,7 @@ export function snapshotsOf(host: Host, process: Process): VolumeSnapshots {
       const parent = isIncremental ? readTree(sim.directories, record.mountpoint) : {}
       const tree: Record<string, number[]> = {}
       for await (const chunk of stream)
-        for (const [path, common, added] of JSON.parse(Buffer.from(chunk).toString()))
+        for (const [path, common, added] of chunk === HEAVY_WRITES ? [] : JSON.parse(Buffer.from(chunk).toString()))
           tree[path] = [...(parent[path] ?? []).slice(0, common), ...added]
       await io()
       const fs = state.at(record.mountpoint)
