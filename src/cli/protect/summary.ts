@@ -29,7 +29,8 @@ export interface Protection {
 export const STANDBY_COSTS: readonly string[] = [
   'A standby is a copy of the data on a second host, which takes over after a minute. It costs:',
   '  - the last seconds of writes, in a failover;',
-  '  - write speed: PostgreSQL commits a few hundred transactions a second, instead of over a thousand;',
+  '  - write speed: PostgreSQL keeps 20 to 35 % of its highest rate, or 250 to 450 transactions a second on two cores.',
+  '    --standby-max-interval 1m raises that, but a failover under heavy writes can then lose over a minute;',
   '  - the whole size, reserved on both hosts. They need btrfs-progs, and 7946/udp between them.',
 ]
 
