@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import test from 'ava'
 import { bootIdFile } from '../../src/lab/host-power.js'
+import { until } from '../support/until.js'
 import { lab } from './support.js'
 
 test('a host without containers gets a new boot id from a power failure, but not from a restart of its daemon', async (t) => {
@@ -12,7 +13,8 @@ test('a host without containers gets a new boot id from a power failure, but not
   const first = bootId()
 
   await l.stopDaemon(host)
-  t.false(l.isPoweredOn(host), 'no process is left')
+  // `stopDaemon` waits only for the daemon, and not for its child processes.
+  await until('no process is left', () => !l.isPoweredOn(host))
   await l.start(host)
   t.is(bootId(), first)
 
