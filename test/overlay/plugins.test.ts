@@ -1,7 +1,7 @@
 // Networks and addresses of plugins, in real namespaces; the plugin is a process that keeps count (../support/network-plugin.ts).
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import test, { type ExecutionContext } from 'ava'
@@ -39,9 +39,10 @@ class Plugin {
     await gone
   }
 
+  /** Replaces the file atomically, since the plugin may be serving a call from the daemon's background work. */
   wish(wishes: object | null): void {
-    if (wishes) writeFileSync(join(this.dir, 'wishes'), JSON.stringify(wishes))
-    else rmSync(join(this.dir, 'wishes'), { force: true })
+    writeFileSync(join(this.dir, 'wishes.new'), JSON.stringify(wishes ?? {}))
+    renameSync(join(this.dir, 'wishes.new'), join(this.dir, 'wishes'))
   }
 
   /** Its outstanding allocations. */
