@@ -12,7 +12,7 @@ import { RemoteDriver } from './drivers/remote.js'
 import type { HostFirewall } from './firewall/host-firewall.js'
 import type { Forwarding } from './ip-forwarding.js'
 import { AddressAllocator } from './ipam/address-allocator.js'
-import { RemoteIpam } from './ipam/remote-ipam.js'
+import { needsReplay, RemoteIpam, replayAllocations } from './ipam/remote-ipam.js'
 import { expandPools, poolsOf, SubnetAllocator } from './ipam/subnet-allocator.js'
 import { checkBridgeName, checkDriver, checkName, checkRemoval, PREDEFINED } from './network-validation.js'
 import type { PendingReleases } from './plugins/pending-releases.js'
@@ -149,15 +149,19 @@ export class LocalNetworks {
    * Replays allocations to IPAM plugins that lose their state with the daemon. It runs in the background, once plugins
    * are available. `addressesOf`: the addresses of the network's endpoints.
    */
-  async replay(addressesOf: (id: string) => readonly string[]): Promise<void> {
-    for (const n of this.list()) {
-      if (n.configOnly || OWN_IPAM.includes(n.ipam.driver)) continue
-      await this.#ipam.replay(n, addressesOf(n.id)).catch((error: unknown) =>
-        this.ctx.log.warn('failed to replay allocations to IPAM plugin', {
-          network: n.name,
-          error: String(error),
-        }),
-      )
+  replay(addressesOf: (id: string) => readonly string[]): void {
+    const networks = this.list().filter((n) => !n.configOnly && !OWN_IPAM.includes(n.ipam.driver))
+    for (const plugin of new Set(networks.map((n) => n.ipam.driver))) {
+      const allocations = networks.filter((n) => n.ipam.driver === plugin).map((n) => [n, addressesOf(n.id)] as const)
+      const warn = (error: unknown, network?: string): void =>
+        this.ctx.log.warn('failed to replay allocations to IPAM plugin', { plugin, network, error: String(error) })
+      this.deps.calls
+        .replay(plugin, async (calls) => {
+          if (!(await needsReplay(calls, plugin))) return
+          for (const [n, addresses] of allocations)
+            await replayAllocations(calls, n, addresses).catch((error: unknown) => warn(error, n.name))
+        })
+        .catch(warn)
     }
   }
 

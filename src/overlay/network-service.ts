@@ -58,7 +58,7 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
   const reservations = new PortReservations(ctx.native)
   // Local and cluster networks see each other through narrow interfaces: the former avoid the cluster's subnets, and
   // the latter use a local network as their gateway bridge.
-  const calls = new PluginCalls(modules.plugins ?? null)
+  const calls = new PluginCalls(modules.plugins ?? null, ctx.clock)
   const releases = new PendingReleases(ctx, calls)
   const local: LocalNetworks = new LocalNetworks(ctx, {
     firewall,
@@ -143,8 +143,8 @@ export function createNetworkService(input: OverlayOptionsInput, modules: Overla
       await reconciler.start()
       hostReconciler.start()
       // Plugins are not waited for, since nothing on this host depends on one that does not answer.
+      local.replay((id) => sandboxes.endpoints(id).flatMap(addressesIn))
       releases.open(new Set([...networks().map((n) => n.id), ...sandboxes.endpointIds()]))
-      void local.replay((id) => sandboxes.endpoints(id).flatMap(addressesIn))
     },
     async stop() {
       calls.stop()

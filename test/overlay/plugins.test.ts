@@ -295,6 +295,22 @@ run('a daemon killed while the plugin works leaks no allocation', async (t) => {
   t.deepEqual(plugin.state, NOTHING)
 })
 
+run('after a restart, allocations and releases come after the replay', async (t) => {
+  const [, h, plugin] = await open(t)
+  const n = await h.network('far', { driver: 'plug', ...IPAM })
+  const a = await h.container('a', n.id)
+  const b = await h.container('b', n.id)
+  await h.kill()
+  const before = plugin.calls('Address').length
+  plugin.wish({ delay: 'IpamDriver.RequestPool' })
+  await h.start({}, [a.id, b.id])
+  await Promise.all([h.container('c', n.id), h.service.deleteSandbox(a.id)])
+  await plugin.until(() => plugin.calls('Address').length === before + 5 && owed(h).length === 3)
+  const replayed = plugin.calls('Address').slice(before, before + 3)
+  t.deepEqual(replayed.map((c) => c.Address).sort(), ['10.99.0.1', '10.99.0.2', '10.99.0.3'])
+  t.deepEqual(plugin.allocated, ['10.99.0.1', '10.99.0.3', '10.99.0.4'])
+})
+
 run('a plugin that is dead or hangs blocks nothing, and its allocations are released later', async (t) => {
   const [, h, plugin] = await open(t)
   const n = await h.network('far', { driver: 'plug', ...IPAM })

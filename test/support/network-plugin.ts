@@ -1,10 +1,13 @@
 // A network and IPAM plugin, version 1 of the protocol, for tests: `node network-plugin.js SOCKET DIRECTORY`, run in the network
 // namespace of the daemon. Its networks are bridges, its endpoints veth pairs; its allocations are in DIRECTORY/state.json and
 // outlives it, and every call is a line of JSON in DIRECTORY/calls. DIRECTORY/wishes, if there, is {"fail": METHOD} (it refuses),
-// {"hang": METHOD} (it does it and never answers), or {"join": {...}} (more for the answer to Join).
+// {"hang": METHOD} (it does it and never answers), {"delay": METHOD} (it takes a second), or
+// {"join": {...}} (more for the answer to Join).
+
 import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { dirname, join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { loadNetNative } from '../../src/overlay/native.js'
 
 interface State {
@@ -16,6 +19,7 @@ interface State {
 interface Wishes {
   readonly fail?: string
   readonly hang?: string
+  readonly delay?: string
   readonly join?: object
 }
 
@@ -144,6 +148,7 @@ createServer((req, res) => {
         res.statusCode = 404
         throw new Error(`no method ${method}`)
       }
+      if (wishes.delay === method) await sleep(1000)
       const answer = await methods[method](call)
       writeFileSync(join(dir, 'state.new'), JSON.stringify(state))
       renameSync(join(dir, 'state.new'), join(dir, 'state.json')) // who looks sees it whole

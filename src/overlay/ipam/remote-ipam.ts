@@ -88,7 +88,7 @@ export class RemoteIpam {
     endpoint: { readonly id: string; readonly wanted: string | undefined; readonly mac: string },
   ): Promise<PluginAddress> {
     const plugin = n.ipam.driver
-    const { needsMac } = await this.#capabilities(plugin)
+    const { needsMac } = await capabilities(this.calls, plugin)
     return this.#requestAddress(
       { plugin, poolId: pool.poolId ?? '', owner: endpoint.id },
       endpoint.wanted ?? '',
@@ -114,38 +114,43 @@ export class RemoteIpam {
     if (address === '') await this.releases.add(owner, release(ip))
     return { ip, prefix: got.prefix }
   }
+}
 
-  /** After a daemon restart, replays allocations to a plugin that requires it. */
-  async replay(n: NetworkRecord, addresses: readonly string[]): Promise<void> {
-    const plugin = n.ipam.driver
-    if (!(await this.#capabilities(plugin)).needsReplay) return
-    const { LocalDefaultAddressSpace } = await this.calls.request(call(plugin, 'GetDefaultAddressSpaces', {}))
-    for (const pool of n.ipam.pools) {
-      await this.calls.request(
-        call(plugin, 'RequestPool', {
-          AddressSpace: text(LocalDefaultAddressSpace),
-          Pool: pool.subnet,
-          SubPool: pool.range ?? '',
-          Options: n.ipam.options,
-          V6: isV6(pool.subnet),
-        }),
-      )
-      const block = parseCidr(pool.subnet)!
-      const replayAddress = (address: string, options: Record<string, string>) =>
-        this.calls.request(
-          call(plugin, 'RequestAddress', { PoolID: pool.poolId ?? '', Address: address, Options: options }),
-        )
-      if (pool.gateway) await replayAddress(pool.gateway, { [ADDRESS_TYPE]: GATEWAY })
-      for (const address of Object.values(pool.reserved ?? {})) await replayAddress(address, {})
-      for (const address of addresses) if (contains(block, parseIp(address)!)) await replayAddress(address, {})
-    }
-  }
+/** Whether a plugin requires its allocations to be replayed after a daemon restart. */
+export const needsReplay = async (calls: PluginCalls, plugin: string): Promise<boolean> =>
+  (await capabilities(calls, plugin)).needsReplay
 
-  /** A plugin without this method has none of these capabilities. */
-  async #capabilities(plugin: string): Promise<Capabilities> {
-    const answer = await this.calls.requestOptional(call(plugin, 'GetCapabilities', {}))
-    return { needsMac: answer?.RequiresMACAddress === true, needsReplay: answer?.RequiresRequestReplay === true }
+/** Requests a network's pools and `addresses` from its plugin again. */
+export async function replayAllocations(
+  calls: PluginCalls,
+  n: NetworkRecord,
+  addresses: readonly string[],
+): Promise<void> {
+  const plugin = n.ipam.driver
+  const { LocalDefaultAddressSpace } = await calls.request(call(plugin, 'GetDefaultAddressSpaces', {}))
+  for (const pool of n.ipam.pools) {
+    await calls.request(
+      call(plugin, 'RequestPool', {
+        AddressSpace: text(LocalDefaultAddressSpace),
+        Pool: pool.subnet,
+        SubPool: pool.range ?? '',
+        Options: n.ipam.options,
+        V6: isV6(pool.subnet),
+      }),
+    )
+    const block = parseCidr(pool.subnet)!
+    const replayAddress = (address: string, options: Record<string, string>) =>
+      calls.request(call(plugin, 'RequestAddress', { PoolID: pool.poolId ?? '', Address: address, Options: options }))
+    if (pool.gateway) await replayAddress(pool.gateway, { [ADDRESS_TYPE]: GATEWAY })
+    for (const address of Object.values(pool.reserved ?? {})) await replayAddress(address, {})
+    for (const address of addresses) if (contains(block, parseIp(address)!)) await replayAddress(address, {})
   }
+}
+
+/** A plugin without this method has none of these capabilities. */
+async function capabilities(calls: PluginCalls, plugin: string): Promise<Capabilities> {
+  const answer = await calls.requestOptional(call(plugin, 'GetCapabilities', {}))
+  return { needsMac: answer?.RequiresMACAddress === true, needsReplay: answer?.RequiresRequestReplay === true }
 }
 
 const call = (plugin: string, method: string, body: object): PluginCall => ({

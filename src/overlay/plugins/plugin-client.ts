@@ -1,4 +1,4 @@
-import { notFound, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
+import { type Clock, notFound, ShoalError, unavailable, unlessAborted } from '../../common/index.js'
 
 /** Plugins by name, as the daemon finds them (src/runtime/plugin). */
 export interface NetworkPlugins {
@@ -36,9 +36,26 @@ const NO_RETRY_TIMEOUT_MS = 10_000
 
 /** Calls plugins for networks and addresses. Errors contain the plugin's name and its own message. */
 export class PluginCalls {
-  readonly #stop = new AbortController()
+  #stop = new AbortController()
+  /** The replays in progress, by plugin. They never reject. */
+  readonly #replays = new Map<string, Promise<unknown>>()
 
-  constructor(private readonly plugins: NetworkPlugins | null) {}
+  constructor(
+    private readonly plugins: NetworkPlugins | null,
+    private readonly clock: Clock,
+  ) {}
+
+  /**
+   * Runs `work`, which restores a plugin's state through the `calls` that it is given. Other calls to the plugin wait
+   * for it: an earlier allocation could get an address that is in use, and an earlier release would be undone.
+   */
+  replay(plugin: string, work: (calls: PluginCalls) => Promise<void>): Promise<void> {
+    const calls = new PluginCalls(this.plugins, this.clock)
+    calls.#stop = this.#stop
+    const running = work(calls).finally(() => this.#replays.delete(plugin))
+    this.#replays.set(plugin, Promise.allSettled([running]))
+    return running
+  }
 
   /** Aborts all calls in flight. Their allocations still have to be released. */
   stop(): void {
@@ -70,11 +87,27 @@ export class PluginCalls {
   ): Promise<Record<string, unknown>> {
     if (!this.plugins) throw notFound('noSuchPlugin', `plugin "${plugin}" not found`, { plugin })
     const { client } = await this.plugins.get(plugin, method.split('.')[0]!, options.retry ?? false)
+    await this.#waitForReplay(plugin, method, options.timeoutMs)
     const answer = await unlessAborted(client.call(method, body, options), this.#stop.signal)
     // IPAM plugins answer with "Error", all others with "Err".
     if (typeof answer.Error === 'string' && answer.Error !== '')
       throw new ShoalError('internal', 'pluginFailed', `${method}: ${answer.Error}`, { plugin, method })
     return answer
+  }
+
+  async #waitForReplay(plugin: string, method: string, timeoutMs: number): Promise<void> {
+    const replay = this.#replays.get(plugin)
+    if (!replay) return
+    const timeout = new AbortController()
+    const timer = this.clock.after(timeoutMs, () =>
+      timeout.abort(
+        unavailable('pluginTimeout', `plugin "${plugin}" is not responding (${method}); check that it is running`, {
+          plugin,
+          method,
+        }),
+      ),
+    )
+    await unlessAborted(unlessAborted(replay, timeout.signal), this.#stop.signal).finally(() => timer.cancel())
   }
 }
 
