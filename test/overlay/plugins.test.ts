@@ -311,6 +311,19 @@ run('after a restart, allocations and releases come after the replay', async (t)
   t.deepEqual(plugin.allocated, ['10.99.0.1', '10.99.0.3', '10.99.0.4'])
 })
 
+run('after a reboot, a static address is released before its next request', async (t) => {
+  const [, h, plugin] = await open(t)
+  const n = await h.network('far', { driver: 'plug', ...IPAM })
+  await h.container('a', n.id, { address: '10.99.0.50' })
+  await h.kill()
+  plugin.wish({ delay: 'NetworkDriver.Leave' })
+  await h.start()
+  await h.container('a', n.id, { address: '10.99.0.50' })
+  await plugin.until(() => owed(h).length === 2)
+  t.deepEqual(plugin.allocated, ['10.99.0.1', '10.99.0.50'])
+  t.is(plugin.calls('ReleaseAddress').length, 1)
+})
+
 run('a plugin that is dead or hangs blocks nothing, and its allocations are released later', async (t) => {
   const [, h, plugin] = await open(t)
   const n = await h.network('far', { driver: 'plug', ...IPAM })

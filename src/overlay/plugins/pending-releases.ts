@@ -1,4 +1,5 @@
 import { join } from 'node:path'
+import { isDeepStrictEqual } from 'node:util'
 import type { OverlayContext } from '../context.js'
 import { RecordStore } from '../record-store.js'
 import { isRefusal, type PluginCall, type PluginCalls } from './plugin-client.js'
@@ -22,6 +23,8 @@ export class PendingReleases {
   readonly #store: RecordStore<PendingRecord>
   readonly #stop = new AbortController()
   readonly #retrying = new Map<string, Promise<void>>()
+  /** Release calls that are in flight or answered. */
+  readonly #sent = new WeakMap<PluginCall, Promise<void>>()
   #isOpen = false
 
   constructor(
@@ -61,6 +64,11 @@ export class PendingReleases {
 
   /** Records `releaseCall`, then calls the plugin. If the plugin rejects the call, the record is deleted. */
   async allocate(owner: string, call: PluginCall, releaseCall: PluginCall): Promise<Record<string, unknown>> {
+    // A deleted owner's release of the same thing, such as a static address, would undo this allocation if it came later.
+    for (const deleted of [...this.#retrying.keys()]) {
+      const earlier = this.#pending.get(deleted)?.find((c) => isDeepStrictEqual(c, releaseCall))
+      if (earlier) await this.#send(deleted, earlier, 'request')
+    }
     await this.add(owner, releaseCall)
     try {
       return await this.calls.request(call)
@@ -112,27 +120,36 @@ export class PendingReleases {
       // plugins.
       if (unreachable.has(call.plugin)) continue
       try {
-        await this.calls.requestOnce(call)
+        await this.#send(owner, call, 'requestOnce')
       } catch (caught) {
-        if (!isRefusal(caught)) {
-          unreachable.add(call.plugin)
-          this.ctx.log.debug('plugin unreachable, release will be retried', { ...call, error: String(caught) })
-          continue
-        }
-        this.ctx.log.warn('plugin rejected a release call', { ...call, error: String(caught) })
+        if (this.#sent.has(call)) throw caught // the plugin has answered, but the record could not be written
+        unreachable.add(call.plugin)
+        this.ctx.log.debug('plugin unreachable, release will be retried', { ...call, error: String(caught) })
       }
-      await this.discard(owner, call)
     }
     return unreachable.size === 0
   }
 
-  async #set(owner: string, calls: readonly PluginCall[]): Promise<void> {
-    if (calls.length === 0) {
-      this.#pending.delete(owner)
-      await this.#store.delete(owner)
-      return
+  /** Makes a release call unless it has been made, and deletes it. @throws if the plugin does not answer */
+  #send(owner: string, call: PluginCall, method: 'request' | 'requestOnce'): Promise<void> {
+    const run = async (): Promise<void> => {
+      await this.calls[method](call).catch((caught: unknown) => {
+        if (isRefusal(caught))
+          return this.ctx.log.warn('plugin rejected a release call', { ...call, error: String(caught) })
+        this.#sent.delete(call)
+        throw caught
+      })
+      await this.discard(owner, call)
     }
-    this.#pending.set(owner, calls)
-    await this.#store.put(owner, { calls })
+    if (!this.#sent.has(call)) this.#sent.set(call, run())
+    return this.#sent.get(call)!
+  }
+
+  async #set(owner: string, calls: readonly PluginCall[]): Promise<void> {
+    if (calls.length === 0) this.#pending.delete(owner)
+    else this.#pending.set(owner, calls)
+    await this.ctx.locks.run(`plugin-releases ${owner}`, () =>
+      calls.length === 0 ? this.#store.delete(owner) : this.#store.put(owner, { calls }),
+    )
   }
 }
