@@ -2,7 +2,7 @@ import type { ChildProcessWithoutNullStreams } from 'node:child_process'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { LoginOutputFilter } from './login-output.js'
-import type { SshClient } from './ssh-client.js'
+import { SESSION_REFUSED, type SshClient } from './ssh-client.js'
 import { SshExitError } from './ssh-control-master.js'
 
 /** The remote command prints this on standard error, so that the end of the login is known before any response. */
@@ -18,6 +18,9 @@ export const KEEPALIVE = ['ServerAliveInterval=5', 'ServerAliveCountMax=3']
 const LOGINS_MAX = 4
 /** After this time the next login begins anyway, in ms. A forced command on the server prints no `LOGGED_IN`. */
 const LOGIN_TIMEOUT_MS = 10_000
+
+/** More than a pipe holds, so ssh has begun to read its input once it has accepted this much. */
+const UNREAD_BYTES_MAX = 4 * 1024 * 1024
 
 /** The remote command that connects its standard streams to the daemon, at `socket` or at the default address. */
 export const dialCommand = (socket: string | undefined): string =>
@@ -45,25 +48,51 @@ async function beginLogin(): Promise<() => void> {
 /** A connection over the standard input and output of ssh, with the socket methods that http.Agent calls. */
 export function dialSsh(client: SshClient, loginOptions: readonly string[], command: string): Duplex {
   let ssh: ChildProcessWithoutNullStreams | undefined
-  const open = async (): Promise<void> => {
+  /** The input so far, while the session may still be refused. */
+  let unread: Buffer[] | null = []
+  let acceptedBytes = 0
+  let isInputEnded = false
+  const open = async (sharing: 'required' | 'off'): Promise<void> => {
     const endLogin = await beginLogin()
     try {
-      ssh = await client.openSession(command, { loginOptions, ignoresInterrupt: true })
-      forwardOutput(ssh, stream, endLogin)
+      ssh = await client.openSession(command, { loginOptions, ignoresInterrupt: true, sharing })
+      forwardOutput(ssh, stream, endLogin, (error) => {
+        if (unread && error.output.includes(SESSION_REFUSED) && !stream.destroyed) opened = open('off')
+        else stream.destroy(error)
+      })
+      for (const chunk of unread ?? []) ssh.stdin.write(chunk)
+      if (isInputEnded) ssh.stdin.end()
+      if (sharing === 'off') unread = null
+      ssh.stdout.once('data', () => {
+        unread = null
+      })
       if (stream.destroyed) ssh.kill()
     } catch (e) {
       endLogin()
       stream.destroy(e as Error)
     }
   }
+  const write = (chunk: Buffer, done: () => void): void => {
+    unread?.push(Buffer.from(chunk))
+    ssh?.stdin.write(chunk, (error) => {
+      // A write that is pending when ssh exits reports no error.
+      if (!error && ssh?.stdin.writable) acceptedBytes += chunk.length
+      if (acceptedBytes > UNREAD_BYTES_MAX) unread = null
+      done()
+    })
+  }
+  const endInput = (): void => {
+    isInputEnded = true
+    ssh?.stdin.end()
+  }
   // Writes wait for the login. `destroy` does not, so that a timeout takes effect at once.
-  const opened = open()
+  let opened = open('required')
   const stream: Duplex = new Duplex({
     allowHalfOpen: false,
     read: () => void ssh?.stdout.resume(),
-    write: (chunk: Buffer, _encoding, done) => void opened.then(() => ssh?.stdin.write(chunk, () => done())),
+    write: (chunk: Buffer, _encoding, done) => void opened.then(() => write(chunk, done)),
     // Once ssh has exited, `end` never calls back. The stream must still close, or http.Agent would reuse it.
-    final: (done) => void opened.then(() => ssh?.stdin.end()).then(() => done()),
+    final: (done) => void opened.then(endInput).then(() => done()),
     destroy(error, done) {
       ssh?.kill()
       // A control master keeps the session open until its output is read or closed.
@@ -86,7 +115,12 @@ export function dialSsh(client: SshClient, loginOptions: readonly string[], comm
 }
 
 /** Passes the daemon's output and the end of ssh on to `stream`. */
-function forwardOutput(ssh: ChildProcessWithoutNullStreams, stream: Duplex, endLogin: () => void): void {
+function forwardOutput(
+  ssh: ChildProcessWithoutNullStreams,
+  stream: Duplex,
+  endLogin: () => void,
+  onFailure: (error: SshExitError) => void,
+): void {
   const login = new LoginOutputFilter(FIRST_RESPONSE)
   let stderr = ''
   ssh.stderr.on('data', (b: Buffer) => {
@@ -103,6 +137,6 @@ function forwardOutput(ssh: ChildProcessWithoutNullStreams, stream: Duplex, endL
     // A forced command may give its reason on standard output.
     const output = `${stderr.replace(`${LOGGED_IN}\n`, '')}${login.hasStarted ? '' : login.skipped}`.trim()
     const fallback = status === 255 ? 'the connection was lost' : ''
-    stream.destroy(new SshExitError(signal ?? `status ${status}`, output || fallback))
+    onFailure(new SshExitError(signal ?? `status ${status}`, output || fallback))
   })
 }

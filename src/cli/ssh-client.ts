@@ -7,11 +7,19 @@ const SESSIONS_MAX = 8
 /** They override a `RequestTTY` or `RemoteCommand` that the user has configured for interactive logins. */
 export const NON_INTERACTIVE_FLAGS: readonly string[] = ['-T', '-o', 'RemoteCommand=none']
 
+/** What a session with `sharing: 'required'` prints on standard error before it fails, with its input unread. */
+export const SESSION_REFUSED = 'shoal: the shared connection refused the session'
+
 export interface SessionOptions {
   /** Options of ssh that apply if the session needs a login. */
   readonly loginOptions: readonly string[]
   /** Keeps the session open after Ctrl-C, so that the command can stop what it has started. */
   readonly ignoresInterrupt?: boolean
+  /**
+   * For a client that shares its connection. By default, a session above sshd's MaxSessions logs in by itself, and cannot
+   * prompt for a passphrase. `required`: it fails instead. `off`: the session has its own login, which can prompt.
+   */
+  readonly sharing?: 'required' | 'off'
 }
 
 /** Opens sessions on one host with the user's ssh. */
@@ -40,8 +48,7 @@ export class SshClient {
    * Makes later sessions share a connection, since a login is slow, and counts towards limits such as `ufw limit ssh`.
    * After the connection is lost, the next session logs in again.
    *
-   * The sessions need keepalives among their `loginOptions`, or they would wait on a dead connection. A session above
-   * sshd's MaxSessions logs in by itself, and cannot prompt for a password.
+   * The sessions need keepalives among their `loginOptions`, or they would wait on a dead connection.
    */
   shareConnection(): this {
     this.#isSharing = true
@@ -62,10 +69,13 @@ export class SshClient {
   async openSession(command: string, o: SessionOptions): Promise<ChildProcessWithoutNullStreams> {
     const options = [...this.options, ...o.loginOptions, 'ConnectTimeout=30']
     const args = sshArguments(this.address, [...NON_INTERACTIVE_FLAGS, ...optionFlags(options)])
-    const master = this.#reserveSession(args)
+    const master = o.sharing === 'off' ? null : this.#reserveSession(args)
     const socket = await master?.socket
     if (master && socket) {
       const flags = optionFlags(['ControlMaster=no', `ControlPath=${socket}`, 'ClearAllForwardings=yes'])
+      // ssh runs the ProxyCommand only for a login of its own. With ControlPersist it would discard the output.
+      if (o.sharing === 'required')
+        flags.push(...optionFlags([`ProxyCommand=sh -c 'echo ${SESSION_REFUSED} >&2'`, 'ControlPersist=no']))
       // With a control socket, ssh exits on SIGINT even if that is ignored. Detached, it ends with the master.
       return spawn('ssh', [...flags, ...args, command], { detached: true }).once('exit', () => master.sessions--)
     }

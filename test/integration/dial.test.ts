@@ -1,7 +1,8 @@
 // The command's connections: unix, tcp, and ssh:// through a real sshd.
+import { execSync } from 'node:child_process'
 import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { createServer } from 'node:http'
 import { connect, createServer as createHttp2Server } from 'node:http2'
 import type { AddressInfo } from 'node:net'
@@ -147,4 +148,26 @@ test.serial('after Ctrl-C, the command still has its connections', async (t) => 
     process.kill(-running.pid!, 'SIGINT')
     t.like(await done, { status: 7, stdout: 'started\nstopped\n' })
   }
+})
+
+test.serial("requests above sshd's MaxSessions arrive whole, and their logins can prompt", async (t) => {
+  t.timeout(120_000)
+  await laptop.startSshd(m1.host, { port: 2222, maxSessions: 1 })
+  // ssh runs LocalCommand after each login. Only a process in the command's session can open its terminal.
+  const printSession = 'ps -o sid= -p $$'
+  laptop.configure(
+    `StrictHostKeyChecking accept-new\nPermitLocalCommand yes\nLocalCommand ${printSession} >>${dir}/sessions`,
+  )
+  const host = `${SSH_HOST}:2222${socket}`
+  const first = await api(host).hijack('/attach', { stdin: true })
+  const large = 'x'.repeat(5 * 1024 * 1024)
+  for (const chunks of [
+    ['a', 'b'],
+    [large, 'c'],
+  ]) {
+    const { body } = (await api(host).put('/a', { stream: Readable.from(chunks) })) as { body: string }
+    t.true(body === chunks.join(''))
+  }
+  t.is(await text(first.end('input')), 'first input')
+  t.is(readFileSync(join(dir, 'sessions'), 'utf8'), execSync(printSession).toString().repeat(3))
 })

@@ -45,4 +45,4 @@ else
 fi
 
 exec env -i "$SSHD" -D -E "$LOG" -f /dev/null -h "$HOST_KEY" -p "$PORT" -o StrictModes=no -o UsePAM=no \
-  -o AuthenticationMethods=publickey -o AuthorizedKeysFile=/run/keys-%u
+  -o AuthenticationMethods=publickey -o AuthorizedKeysFile=/run/keys-%u -o "MaxSessions=$MAX_SESSIONS"

@@ -16,6 +16,7 @@ export interface SshdOptions {
   /** Whether shoal and shoald are on the PATH; true by default. The daemon runs in any case. */
   readonly isInstalled?: boolean
   readonly port?: number
+  readonly maxSessions?: number
   /** Gives the host a docker command, and the daemon of this other host in the place of dockerd. */
   readonly otherEngine?: LabHost
 }
@@ -58,9 +59,12 @@ export class SshLab {
   }
 
   /** Starts sshd on a host, for root and for admin, who has sudo without a password. */
-  async startSshd(host: LabHost, { isInstalled = true, port = 22, otherEngine }: SshdOptions = {}): Promise<SshHost> {
+  async startSshd(
+    host: LabHost,
+    { isInstalled = true, port = 22, maxSessions = 10, otherEngine }: SshdOptions = {},
+  ): Promise<SshHost> {
     const localDir = join(hostDir(host), 'usr-local')
-    const log = join(hostDir(host), 'sshd.log')
+    const log = join(hostDir(host), `sshd-${port}.log`)
     // The rest of /usr is the machine's.
     for (const name of ['apt-get', 'systemctl'])
       writeProgram(join(localDir, 'bin', name), `echo "${name} is not available on a lab host" >&2; exit 1`)
@@ -82,6 +86,7 @@ export class SshLab {
         PUBLIC_KEY: join(this.dir, 'key.pub'),
         HOST_KEY: join(this.dir, 'host-key'),
         PORT: String(port),
+        MAX_SESSIONS: String(maxSessions),
         LOG: log,
       },
     })
