@@ -13,6 +13,8 @@ export const NEXT_HOST_DELAY_MS = 3000
 export const PROBE_TIMEOUT_MS = 20_000
 /** How long a manager that accepts the connection may take to answer, if no other one can be used, in ms. */
 export const SLOW_PROBE_TIMEOUT_MS = 120_000
+/** A manager whose probe took longer than this, in ms, has the longer timeout during the request too. */
+const SLOW_ANSWER_MS = PROBE_TIMEOUT_MS / 2
 /** After this time without data on a connection, its manager is probed, in ms. */
 export const IDLE_MS = 5000
 
@@ -30,6 +32,8 @@ export class Failover {
   #current: string
   /** Until this monotonic time, new connections need no probe. */
   #checkedUntilMs = Number.NEGATIVE_INFINITY
+  /** The managers that have been slow to answer a probe of this command. */
+  readonly #slowHosts = new Set<string>()
 
   constructor(
     /** The context's own host is the first. */
@@ -101,8 +105,11 @@ export class Failover {
 
   /** A manager that refuses the user counts as available: the request then gets the reason. */
   async #check(host: string, signal: AbortSignal): Promise<string> {
+    const { clock } = this.modules
+    const startMs = clock.monotonic()
     const { status, Role, ID, message } = await this.#probe(host, SLOW_PROBE_TIMEOUT_MS, signal)
     if (status >= 500) throw new ApiError(message ?? `status ${status}`, status)
+    if (clock.monotonic() - startMs > SLOW_ANSWER_MS) this.#slowHosts.add(host)
     if (host === this.hosts[0]) return host
     if (this.swarmId && ID !== this.swarmId) throw new Error(message ?? 'not used, since it is in another swarm')
     // An admin's `volume prune` or `swarm leave` must not reach another host than the one that was meant.
@@ -149,7 +156,8 @@ export class Failover {
       const { bytesRead } = socket
       await this.modules.clock.sleep(IDLE_MS, closed.signal)
       if (socket.bytesRead > bytesRead) continue
-      await this.#probe(host, PROBE_TIMEOUT_MS, closed.signal).catch((e: Error) => {
+      const timeoutMs = this.#slowHosts.has(host) ? SLOW_PROBE_TIMEOUT_MS : PROBE_TIMEOUT_MS
+      await this.#probe(host, timeoutMs, closed.signal).catch((e: Error) => {
         if (socket.bytesRead === bytesRead)
           socket.destroy(new Error(`the manager has stopped answering, so the result is unknown: ${e.message}`))
       })

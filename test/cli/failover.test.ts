@@ -118,6 +118,19 @@ test('if all managers are slow, the first that answers gets the request', async 
   t.deepEqual(changes, [1])
 })
 
+test('a manager that was slow to answer its probe may be as slow with the request', async (t) => {
+  const { result, changes, probes, unanswered, clock } = await probeBoth(t, ['silent', 'silent'])
+  await clock.advance(3 * PROBE_TIMEOUT_MS)
+  unanswered[1]!.end('{}')
+  await until('it has the change', () => changes.length === 1)
+  const response = unanswered[1]!
+  await clock.advance(IDLE_MS)
+  await until('it is probed again', () => probes.length === 3)
+  await clock.advance(3 * PROBE_TIMEOUT_MS)
+  response.end('{}')
+  t.is(await result, 'done')
+})
+
 test('a command fails if no manager ever answers', async (t) => {
   const { result, clock } = await probeBoth(t, ['silent', 'silent'])
   await clock.advance(SLOW_PROBE_TIMEOUT_MS)
