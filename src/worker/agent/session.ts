@@ -237,7 +237,7 @@ export class AgentSession {
   }
 
   #acceptTunnel({ callId, endpoint, callerId }: ReachCall): void {
-    const connection = this.stream.answer?.(callId)
+    const connection = this.stream.answer?.(callId, this.extraPingTimeoutMs)
     if (connection) this.modules.endpoints?.accept(endpoint, connection, callerId)
   }
 

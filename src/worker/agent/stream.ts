@@ -24,7 +24,7 @@ export interface AgentStream {
   /** The messages in order. A slow reader slows the manager down. Throws a ShoalError if the stream breaks. */
   readonly messages: AsyncIterable<ManagerMessage>
   /** Opens a reverse tunnel to the same manager at its request. It outlives this stream. Absent if not accepted. */
-  readonly answer?: (callId: string) => Duplex
+  readonly answer?: (callId: string, extraPingTimeoutMs?: number) => Duplex
   /** Whether the manager's host has not even accepted the connection yet. */
   isConnecting?(): boolean
   /** Ends both directions at once. Can be called again. */
@@ -51,7 +51,7 @@ interface Connection {
   readonly client: grpc.Client
   readonly isConnecting: () => boolean
   /** Another connection to the same manager. */
-  readonly dialAgain: () => grpc.Client
+  readonly dialAgain: (extraPingTimeoutMs?: number) => grpc.Client
 }
 
 /** Heartbeats show whether the manager answers, so the connection sends no pings. */
@@ -63,7 +63,7 @@ function connect(address: string, identity: TlsIdentity, dial: DialGrpc): Connec
   return {
     client: dial({ address, identity, sendsPings: false, onTcpConnected }),
     isConnecting: () => isConnecting,
-    dialAgain: () => dial({ address, identity }),
+    dialAgain: (extraPingTimeoutMs) => dial({ address, identity, extraPingTimeoutMs }),
   }
 }
 
@@ -132,10 +132,10 @@ function openStream({ client, isConnecting, dialAgain }: Connection): AgentStrea
         call.on('drain', done).on('close', done).on('error', done).on('end', done)
       })
     },
-    answer(callId) {
+    answer(callId, extraPingTimeoutMs) {
       // This connection is separate from the session, so that it neither delays heartbeats nor ends when a certificate
       // is renewed.
-      const tunnelClient = dialAgain()
+      const tunnelClient = dialAgain(extraPingTimeoutMs)
       return beginTunnel(tunnelClient, Reach.Answer, { callId }).once('close', () => tunnelClient.close())
     },
     messages: messages(),

@@ -1,8 +1,17 @@
 import { once } from 'node:events'
 import { tmpdir } from 'node:os'
 import test, { type ExecutionContext } from 'ava'
-import { Cluster, ClusterSpec, LogLine, LogRequest, NetworkUpdate, type SessionInfo, TaskState } from '#proto'
-import type { TlsIdentity } from '../../../src/common/grpc/index.js'
+import {
+  Cluster,
+  ClusterSpec,
+  LogLine,
+  LogRequest,
+  NetworkUpdate,
+  ReachCall,
+  type SessionInfo,
+  TaskState,
+} from '#proto'
+import { type DialGrpc, dialGrpc, type TlsIdentity } from '../../../src/common/grpc/index.js'
 import {
   type Clock,
   forbidden,
@@ -13,6 +22,7 @@ import {
   unavailable,
 } from '../../../src/common/index.js'
 import { nodeDownMs } from '../../../src/manager/dispatcher/heartbeat-times.js'
+import { type Dial, dialDispatcher } from '../../../src/worker/agent/stream.js'
 import { type Agent, createAgent } from '../../../src/worker/index.js'
 import { DESCRIBE_INTERVAL_MS, REGISTER_TIMEOUT_MS } from '../../../src/worker/options.js'
 import { until } from '../../support/until.js'
@@ -38,6 +48,7 @@ async function agent(
     executor?: FakeExecutor
     identity?: TlsIdentity
     clock?: Clock
+    dial?: Dial
   },
 ): Promise<{ agent: Agent; executor: FakeExecutor; dir: string; infos: SessionInfo[]; removed: () => number }> {
   const dir = options.dir ?? (await temporaryDir(t))
@@ -58,6 +69,7 @@ async function agent(
       executor,
       identity: () => identity,
       managers: options.managers,
+      ...(options.dial && { dial: options.dial }),
       onSession: (info) => void infos.push(info),
       onRemoved: () => void removed++,
     },
@@ -90,6 +102,26 @@ test('an agent registers as its certificate says, beats, and runs what it is ass
   d.assign(false, [], { removedTasks: ['t1'] })
   await until('removed', () => !executor.host.containers.has('t1'))
   await until('a beat', () => d.session.messages.some((m) => m.beat !== null))
+})
+
+test('a reverse tunnel has the ping timeout that the manager grants', async (t) => {
+  const d = await dispatcher(t)
+  const timeouts: unknown[] = []
+  const recordingDial: DialGrpc = (options) => {
+    if (options.sendsPings !== false) timeouts.push(options.extraPingTimeoutMs)
+    return dialGrpc(options)
+  }
+  const dial: Dial = (address, identity) => {
+    const stream = dialDispatcher(address, identity, recordingDial)
+    // The scripted dispatcher serves no tunnels.
+    return { ...stream, answer: (...args) => stream.answer!(...args).on('error', () => {}) }
+  }
+  const { agent: a } = await agent(t, { managers: () => [d.address], dial })
+  await until('registered', () => a.connected)
+  d.send({ beatAck: { periodMs: 1000, extraPingTimeoutMs: 2500 } })
+  d.send({ reach: ReachCall.create({ callId: 'call' }) })
+  await until('the tunnel is opened', () => timeouts.length > 0)
+  t.deepEqual(timeouts, [2500])
 })
 
 test('a description that changed is sent, one that did not is not', async (t) => {
