@@ -49,10 +49,10 @@ async function measure(dir, count) {
     maxShrinkPercent: 50,
     defersPrune: values['prune-daily'],
   })
-  const backUp = async () => {
+  const backUp = async (keep = retention.keep) => {
     writeFileSync(join(data, 'file0'), randomBytes(1000))
     const repository = new Repository(host, location, signal)
-    const operation = BackupVolumeOperation.create({ volume: 'db', mode: 'live', retention })
+    const operation = BackupVolumeOperation.create({ volume: 'db', mode: 'live', retention: { ...retention, keep } })
     const result = await backUpVolume({ engine, clock, repository, signal, onProgress() {} }, operation)
     assert.deepEqual([result.warning, result.dataWarnings], ['', []])
     return repository.ownBackups().length
@@ -60,8 +60,8 @@ async function measure(dir, count) {
   await createFastRepository(location.url, location.password)
   await backUp()
   await addEarlierBackups(location, count - 2)
-  // This fills restic's cache.
-  await backUp()
+  // This fills restic's cache. It keeps all backups, since the check after a prune would be a full one.
+  await backUp({})
   const before = usage()
   assert.equal(await backUp(), count)
   const after = usage()

@@ -98,7 +98,10 @@ async function removeExpired(
   } catch (e) {
     return `old snapshots were not removed, since the new backup could not be read: ${ShoalError.from(e).message}`
   }
-  return repository.forget(expired.map((s) => s.id))
+  const warning = await repository.forget(expired.map((s) => s.id))
+  // The backup that follows a repair keeps all others, and their unused data.
+  const keepsAll = Object.keys(keep).length === 0
+  return warning !== '' || keepsAll ? warning : repository.runDeferredPrune()
 }
 
 /** Why nothing may be removed after a check; "" if there is no reason. */

@@ -88,6 +88,8 @@ export class Repository {
   #isListingComplete = true
   /** False between two periodic full checks if the retention defers the prune. A prune reads the trees of all snapshots too. */
   #isPruneDue = true
+  /** True from a periodic full check until its prune, if earlier backups may have deferred theirs. */
+  #hasDeferredPrune = false
   readonly #incrementalCheck: IncrementalCheck
   readonly integrity: RepositoryIntegrity
   readonly #restic: ResticCommands = {
@@ -222,6 +224,7 @@ export class Repository {
    */
   async checkAfterSave({ keep, defersPrune }: BackupRetention): Promise<void> {
     this.#isPruneDue = true
+    this.#hasDeferredPrune = false
     const prunesAlways = Object.keys(keep).length > 0 && !defersPrune
     if (prunesAlways || this.#listed.length <= FULL_CHECK_SNAPSHOTS_MAX) {
       await this.integrity.checkAndRepair()
@@ -229,6 +232,7 @@ export class Repository {
     }
     const { isPruneDue } = await this.#incrementalCheck.run()
     if (defersPrune) this.#isPruneDue = isPruneDue
+    this.#hasDeferredPrune = defersPrune && isPruneDue
   }
 
   /** Makes a saved snapshot a backup. Returns it with its new id. */
@@ -282,6 +286,7 @@ export class Repository {
     // Beside the only backup, unused data may be that of backups whose snapshot files are lost, and can be put back.
     const isOnlyBackup = backupIds.length === 0 && backupsOf(this.#listed).length <= 1
     const prunes = !isOnlyBackup && (this.#isPruneDue || backupIds.length > UNPRUNED_BACKUPS_MAX)
+    if (prunes) this.#hasDeferredPrune = false
     await this.#forget([...ids], prunes ? ['--prune'] : []).catch(onError)
     // Before 0.19, restic may exit with status 0 although the target has refused. It may also fail after the removal.
     const left = (await this.#snapshots().catch(onError))?.filter((s) => ids.has(s.id))
@@ -290,6 +295,20 @@ export class Repository {
     const removed = backupIds.filter((id) => !left.some((s) => s.id === id)).length
     const outcome = removed > 0 ? `${removed} of ${backupIds.length} ${noun} were removed` : `${noun} were not removed`
     return `${outcome}: ${error || notRemoved(this.location.url).message}`
+  }
+
+  /**
+   * Runs the periodic prune if `forget` has not, since no backup has expired. Call it only after a check without damage.
+   *
+   * @returns "" or else a warning
+   */
+  async runDeferredPrune(): Promise<string> {
+    if (!this.#hasDeferredPrune || backupsOf(this.#listed).length <= 1) return ''
+    this.#hasDeferredPrune = false
+    return this.#runLocked({ args: ['prune'] }).then(
+      () => '',
+      (e: unknown) => `the space of old snapshots was not freed: ${ShoalError.from(e).message}`,
+    )
   }
 
   /** Removes what failed backups have written. It repacks nothing, which would need space. Never rejects. */

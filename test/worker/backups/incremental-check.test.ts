@@ -68,7 +68,7 @@ async function setUp(t: ExecutionContext) {
   await createFastRepository(location.url, location.password)
   await backUp()
   await addEarlierBackups(location, BACKUPS - 2)
-  t.is((await backUp()).scans, 'check')
+  t.is((await backUp({ keep: 0 })).scans, 'check')
   return { dir, content, filesIn, backUp }
 }
 
@@ -88,7 +88,7 @@ test('with a deferred prune, a backup reads the earlier ones only once a day, af
   t.is((await backUp({ nowMs, keep: BACKUPS - 3 })).scans, 'prune')
   t.is((await backUp({ nowMs, keep: BACKUPS - 3, bytes: 50_000 })).scans, 'check,prune')
   DAMAGE.truncate(repositoryFileList(join(dir, 'cache/checks'))[0]!)
-  t.like(await backUp({ nowMs }), { scans: 'check', warning: '' })
+  t.like(await backUp({ nowMs }), { scans: 'check,prune', warning: '', count: BACKUPS - 2 }, 'none has expired')
 })
 
 for (const [age, type, damage] of [
