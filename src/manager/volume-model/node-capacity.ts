@@ -1,5 +1,5 @@
 // Whether a node has the resources and ports for the tasks of further volumes.
-import { type Node, type Task, TaskState, TaskStatus, type Volume } from '#proto'
+import { type Node, type Service, type Task, TaskState, TaskStatus, type Volume } from '#proto'
 import { groupOf } from '../../common/rules/volume-kind.js'
 import { isWanted } from '../objects/index.js'
 import { FILTERS, NodeInfo, reservationsOf, ServiceCounts } from '../placement/index.js'
@@ -40,12 +40,7 @@ export class NodeCapacity {
     this.#appliedWrites = changesOf(view).length
     this.#info = new NodeInfo(node, new ServiceCounts())
     for (const task of view.tasksOfNode(node.id)) this.#info.updateTask(task)
-    this.#updateExpected(
-      view
-        .list('volume')
-        .filter((volume) => nextHome(volume) === node.id)
-        .map(volumeName),
-    )
+    this.#updateExpected(volumesWithTasksElsewhere(view, node))
   }
 
   /** Returns the first of these tasks that would not fit beside those before it, or null if all fit. Each slot counts once. */
@@ -119,6 +114,26 @@ export class NodeCapacity {
         )
     }
   }
+}
+
+/**
+ * Returns the volumes that are on the node or move there, and have a service with a task that is not assigned to it. Only
+ * these can have expected tasks, which take much longer to determine.
+ */
+function volumesWithTasksElsewhere(view: ReadView, node: Node): string[] {
+  const byService = new Map<string, boolean>()
+  const hasTaskElsewhere = ({ id }: Service): boolean => {
+    const found = byService.get(id) ?? view.tasksOfService(id).some((task) => isWanted(task) && task.nodeId !== node.id)
+    byService.set(id, found)
+    return found
+  }
+  return view
+    .list('volume')
+    .filter((volume) => nextHome(volume) === node.id)
+    .map(volumeName)
+    .filter((name) =>
+      view.servicesUsingVolumes([name, ...view.volumesInGroup(name).map(volumeName)]).some(hasTaskElsewhere),
+    )
 }
 
 /** Returns the volumes and groups that the task's slot mounts, with its present or an earlier specification. */

@@ -8,6 +8,7 @@ import { Tree } from '../../../src/manager/store/btree.js'
 import { createStore, fork, type ReadView, type Transaction } from '../../../src/manager/store/index.js'
 import { TABLES } from '../../../src/manager/store/tables.js'
 import { StagedTransaction } from '../../../src/manager/store/transaction.js'
+import { NodeCapacity } from '../../../src/manager/volume-model/node-capacity.js'
 import { objectionTo } from '../../../src/manager/volume-model/target-checks.js'
 import { type TaskUse, VolumeIndex } from '../../../src/manager/volume-model/volume-index.js'
 import { forecastFailovers, protectedGroups, protectionPass, validateDeploy } from '../support/protected-groups.js'
@@ -102,6 +103,19 @@ test.serial("the protection pass does not search a node's reports for each volum
   const few = await readsWith(18)
   const many = await readsWith(90)
   t.true(many > few && many <= 5.5 * few, `${few} and ${many} reads`)
+})
+
+test("a node's capacity is counted without the tasks of each volume whose services run there", (t) => {
+  const state = protectedGroups(18, clock)
+  task('shop_app0.1', '')(state)
+  const lookUp = state.tasksUsingVolumes.bind(state)
+  const groups: string[] = []
+  state.tasksUsingVolumes = (names) => {
+    groups.push(names[0]!)
+    return lookUp(names)
+  }
+  NodeCapacity.of(state, state.get('node', 'w0')!, 'failover')
+  t.deepEqual(groups, ['shop_data0.group'])
 })
 
 test('after random writes, lookups by name and the capacity of nodes are those of a new count', (t) => {
