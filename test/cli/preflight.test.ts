@@ -304,6 +304,14 @@ test('with WireGuard, the default MTU is that of swarm init, and a host with les
   t.regex(problems[0]!.message, /^b: its MTU is 1280.*--data-path-mtu auto$/)
 })
 
+test('a new host with a larger MTU gets a warning, unless the swarm stores an MTU', (t) => {
+  const servers = [FIRST, lan(2, { mtu: 9000 })]
+  const { problems } = planFor(servers)
+  t.like(problems, [{ severity: 'warning' }])
+  t.regex(problems[0]!.message, /^b: its MTU is 9000, and the swarm's is 1500.*mtu=1500 .*ingress/)
+  t.deepEqual(planFor(servers, { mtu: 1500 }).problems, [])
+})
+
 test('a daemon is given an address only if it would not choose that itself', (t) => {
   const plan = planFor([lan(1), dual(2), dual(3, { given: 'eth1' })])
   t.deepEqual(

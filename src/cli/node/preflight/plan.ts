@@ -209,11 +209,14 @@ function mtuProblems(host: Host, { addresses, mtu }: Pick<Plan, 'addresses' | 'm
   }
   const ofMembers = [...addresses].flatMap(([other, candidate]) => (other.member && linkMtu(other, candidate)) || [])
   const ofSwarm = mtu ?? Math.max(0, ...ofMembers)
-  if (ofSwarm <= own) return []
+  // If the swarm stores no MTU, each node uses that of its interface.
+  const sendsLargerPackets = mtu === undefined && ofMembers.length > 0 && own > ofSwarm
+  if (own >= ofSwarm && !sendsLargerPackets) return []
+  const smaller = Math.min(own, ofSwarm)
   return [
     warning(
       host,
-      `its MTU is ${own}, and the swarm's is ${ofSwarm}, so large packets may be lost: create overlay networks with --opt com.docker.network.driver.mtu=${own}, or a new swarm with --data-path-mtu ${own}`,
+      `its MTU is ${own}, and the swarm's is ${ofSwarm}, so large packets may be lost: create overlay networks with --opt com.docker.network.driver.mtu=${smaller} (recreate existing ones, also ingress), or a new swarm with --data-path-mtu ${smaller}`,
     ),
   ]
 }
