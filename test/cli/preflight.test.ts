@@ -162,7 +162,12 @@ const CHOICES: [title: string, servers: Server[], addresses: string, input?: Par
     PRIVATE,
     WIREGUARD,
   ],
-  ['a rerun with only members', [1, 2].map((n) => lan(n, { member: `10.0.0.${n}`, closed: /./ })), PRIVATE],
+  [
+    'a rerun with only members',
+    [1, 2].map((n) => lan(n, { member: `10.0.0.${n}`, closed: /./ })),
+    PRIVATE,
+    { requiresDataPath: false },
+  ],
   [
     'a manager without a login',
     [dual(1, { member: '10.0.0.1', hasNoLogin: true }), dual(2), dual(3)],
@@ -310,6 +315,14 @@ test('a new host with a larger MTU gets a warning, unless the swarm stores an MT
   t.like(problems, [{ severity: 'warning' }])
   t.regex(problems[0]!.message, /^b: its MTU is 9000, and the swarm's is 1500.*mtu=1500 .*ingress/)
   t.deepEqual(planFor(servers, { mtu: 1500 }).problems, [])
+})
+
+test('--network-check says that it tests nothing if all hosts are in the swarm', (t) => {
+  const servers = [FIRST, lan(2, { member: '10.0.0.2' })]
+  const { problems } = planFor(servers, { check: null })
+  t.like(problems, [{ severity: 'warning' }])
+  t.regex(problems[0]!.message, /does not test.*network doctor/)
+  t.deepEqual(planFor(servers, { check: null, requiresDataPath: false }).problems, [])
 })
 
 test('a daemon is given an address only if it would not choose that itself', (t) => {

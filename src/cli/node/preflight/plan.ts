@@ -59,6 +59,12 @@ const warning = ({ name }: Host, text: string): Problem => ({
   message: `${name}: ${text}`,
 })
 
+const NO_PORTS_TESTED: Problem = {
+  severity: 'warning',
+  hosts: [],
+  message: '--network-check does not test hosts that are in the swarm already: run "shoal network doctor"',
+}
+
 export const errorsOf = ({ problems }: Plan): Problem[] => problems.filter(({ severity }) => severity === 'error')
 
 export function makePlan(input: PlanInput): Plan {
@@ -93,6 +99,7 @@ export function makePlan(input: PlanInput): Plan {
             'no host could test its port for container traffic: run "shoal network doctor" when it has joined',
           ),
         ),
+      ...(requiresDataPath && joining.length === 0 && hosts.length > 1 ? [NO_PORTS_TESTED] : []),
       ...portProblems({ hosts, addresses, results, dataPath, requiresDataPath }),
     ],
   }
