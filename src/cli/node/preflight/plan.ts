@@ -230,12 +230,12 @@ function mtuProblems(host: Host, { addresses, mtu }: Pick<Plan, 'addresses' | 'm
 
 function versionProblems(host: Host, { installsDependencies }: PlanInput): Problem[] {
   const programs = [
-    { program: HAPROXY, found: host.facts?.haproxy, feature: 'the gateway' },
-    { program: RESTIC, found: host.facts?.restic, feature: 'backups' },
+    { program: HAPROXY, found: host.facts?.haproxy, effect: 'the gateway will not work' },
+    { program: RESTIC, found: host.facts?.restic, effect: 'backups may fail' },
   ]
-  return programs.flatMap(({ program, found, feature }) => {
+  return programs.flatMap(({ program, found, effect }) => {
     const tooOld = found && (found.isInstalled || installsDependencies) && tooOldMessage(program, found.version)
-    return tooOld ? warning(host, `${feature} will not work there, because ${tooOld}`) : []
+    return tooOld ? warning(host, `${effect} there, because ${tooOld}`) : []
   })
 }
 
