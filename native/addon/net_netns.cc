@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include <memory>
+#include <mutex>
 #include <utility>
 
 #include "../runtime/userns.h"
@@ -185,6 +186,9 @@ namespace {
 int OpenEcho(int family, int proto) {
   int fd = socket(family, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, proto);
   if (fd >= 0 || errno != EACCES) return fd;
+  // Another thread would take the temporary range for the host's, or restore the host's too early.
+  static std::mutex mutex;
+  std::lock_guard lock(mutex);
   Fd range(open("/proc/sys/net/ipv4/ping_group_range", O_RDWR | O_CLOEXEC));
   char before[64];
   ssize_t size = range.get() < 0 ? -1 : pread(range.get(), before, sizeof before, 0);
