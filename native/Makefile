@@ -64,6 +64,7 @@ all: $(PRODUCTS) $(if $(SYSROOT),,$(TOOLS))
 ifdef SYSROOT
 $(READY): sysroot.sh
 	sh sysroot.sh $(ARCH) $(SYSROOT)
+$(LIBZ): $(READY) ;
 endif
 
 $(OBJ)/musl/%.o: %.c $(HEADERS) $(READY)
