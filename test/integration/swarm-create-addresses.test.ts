@@ -99,11 +99,11 @@ test.serial('a terminal is offered WireGuard for public addresses, which are giv
   await m1.exec('ip address add 2001:db8::1/64 dev eth0 nodad')
   await m2.exec('ip address add 2001:db8::2/64 dev eth0 nodad')
   const flags = `--data-path-mtu 1420 --advertise-addr ${M1}=2001:db8::1 --advertise-addr ${NET}.12=2001:db8::2`
-  const { stdout } = await laptop.run(
-    'sh',
-    '-c',
-    `echo y | script -qec 'shoal ${CREATE} ${flags} ${M1} ${M2}' /dev/null`,
-  )
+  const accept = () => laptop.run('sh', '-c', `echo y | script -qec 'shoal ${CREATE} ${flags} ${M1} ${M2}' /dev/null`)
+  for (const host of [m1, m2]) await host.exec(firewall('input', 'udp dport 4790 drop'))
+  t.regex((await accept()).stdout, /cannot reach .* on 4790\/udp.*No host was changed/s)
+  for (const host of [m1, m2]) await host.exec(REMOVE_FIREWALL)
+  const { stdout } = await accept()
   t.regex(stdout, /2001:db8::1 is a public address.*Encrypt it with WireGuard\?.*m2 is a manager/s)
   t.notRegex(stdout, /cannot reach|not tested/)
   t.deepEqual(await addresses(m1), ['2001:db8::1', '2001:db8::2'])

@@ -145,7 +145,9 @@ async function choosePlan(cli: Cli, input: PlanInput, requested: DataPathName | 
     else if (!process.stdin.isTTY || !process.stderr.isTTY) cli.err(unencryptedText(plan, 'new'))
     else {
       cli.err(unencryptedText(plan, 'prompt'))
-      if (await isConfirmed(cli)) plan = makePlan({ ...input, dataPath: 'wireguard', mtu: input.mtu ?? 'auto' })
+      // The user may have opened only VXLAN's port.
+      if (await isConfirmed(cli))
+        plan = makePlan({ ...input, dataPath: 'wireguard', mtu: input.mtu ?? 'auto', requiresDataPath: true })
     }
   }
   const errors = errorsOf(plan).map(({ message }) => message)
