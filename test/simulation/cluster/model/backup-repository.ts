@@ -33,6 +33,7 @@ export class SimulatedRepository {
       ownBackups: () => this.backups.map((b) => b.snapshot),
       prepare: async () => this.backups.at(-1)?.snapshot ?? null,
       checkAfterSave: () => this.checkAndRepair(),
+      runDeferredPrune: async () => '',
       dump: async (id) => Buffer.from(this.read(id).contents),
       forget: async (ids) => {
         this.#keep((b) => !ids.includes(b.snapshot.id))
