@@ -1,6 +1,8 @@
 // Runs clang-tidy on the C and C++ sources that native/clang-tidy-exempt.txt does not list.
-import { spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { globSync } from './glob.mjs'
 
 const C_FLAGS = ['-std=gnu11', '-D_GNU_SOURCE', '-iquote', 'native/runtime']
@@ -22,12 +24,17 @@ if (deleted.length > 0) {
   console.error(`remove from native/clang-tidy-exempt.txt, since they no longer exist: ${deleted.join(' ')}`)
   process.exit(1)
 }
-for (const file of globSync('native', /\.cc?$/).filter((file) => !exempt.includes(file))) {
-  const flags = file.endsWith('.cc') ? CXX_FLAGS : C_FLAGS
-  const { status, error } = spawnSync('clang-tidy', ['--quiet', file, '--', ...flags], { stdio: 'inherit' })
-  if (error) {
-    console.error(`failed to run clang-tidy (apt-get install clang-tidy): ${error.message}`)
-    process.exit(1)
+const queue = globSync('native', /\.cc?$/).filter((file) => !exempt.includes(file))
+await Promise.all(Array.from({ length: availableParallelism() }, checkQueuedFiles))
+
+async function checkQueuedFiles() {
+  for (let file = queue.shift(); file; file = queue.shift()) {
+    const flags = file.endsWith('.cc') ? CXX_FLAGS : C_FLAGS
+    const child = spawn('clang-tidy', ['--quiet', file, '--', ...flags], { stdio: 'inherit' })
+    const [status] = await once(child, 'exit').catch((error) => {
+      console.error(`failed to run clang-tidy (apt-get install clang-tidy): ${error.message}`)
+      process.exit(1)
+    })
+    if (status !== 0) process.exitCode = 1
   }
-  if (status !== 0) process.exitCode = 1
 }
