@@ -1,5 +1,15 @@
 // A database's life in a cluster, with the stock docker command and shoal. Hosts die in volume-homes.soak.ts.
-import { closeSync, existsSync, fstatSync, mkdirSync, openSync, readdirSync, statSync, writeFileSync } from 'node:fs'
+import {
+  closeSync,
+  existsSync,
+  fstatSync,
+  mkdirSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs'
 import { join } from 'node:path'
 import test from 'ava'
 import { docker, type LabHost, lab, ok, running, swarm, tasks, until, webImage } from './support.js'
@@ -11,6 +21,10 @@ test.serial('a writer loses no number through updates, drains and moves', async 
   const l = await lab('ivol', '10.93.10', 1, 2, ['--volume-homes'])
   t.teardown(() => l.down())
   const [m1, w1, w2] = l.plan.hosts as [LabHost, LabHost, LabHost]
+  t.teardown(() => {
+    if (t.passed) return
+    for (const host of [w1, w2]) t.log(host.name, readFileSync(host.log, 'utf8').match(/.*volume transfer failed.*/g))
+  })
   const succeeds = async (...args: string[]): Promise<string> => {
     const { status, stdout, stderr } = await shoal(m1, ...args)
     t.is(status, 0, `${args.join(' ')}: ${stdout}${stderr}`)

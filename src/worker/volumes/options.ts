@@ -8,6 +8,8 @@ export const RETRY_MS = 5_000
 export const PING_INTERVAL_MS = 2_000
 /** After this long without that, in ms, the source ends the transfer. The tasks may be stopped meanwhile. */
 export const PING_TIMEOUT_MS = 15_000
+/** How long the sender may take to exit once the target has closed the connection after the final pass, in ms. */
+export const SENDER_EXIT_MS = 5_000
 /** The tasks are stopped after a pass that took no longer, in ms. */
 export const SHORT_PASS_MS = 1_000
 /** They are also stopped after this many passes, since a busy volume never has a short one. */

@@ -21,6 +21,7 @@ import {
   PASS_INTERVAL_MS,
   PING_INTERVAL_MS,
   PING_TIMEOUT_MS,
+  SENDER_EXIT_MS,
   SHORT_PASS_MS,
 } from './options.js'
 import {
@@ -137,7 +138,10 @@ export class PeerVolumeTransport implements VolumeTransport {
       connection.once('end', () => connection.destroy())
       connection.once('close', () => {
         timer.cancel()
-        reject(connectionLost('the target'))
+        const fail = (): void => reject(connectionLost('the target'))
+        // A target that has verified the copy may close before the sender's exit is seen here.
+        if (sender.stdin.writable || silentIntervals * PING_INTERVAL_MS > PING_TIMEOUT_MS) fail()
+        else clock.sleep(SENDER_EXIT_MS, signal).then(fail, fail)
       })
       if (signal.aborted || connection.destroyed) {
         connection.destroy()
