@@ -24,7 +24,6 @@ const ENTRIES_PER_BATCH = 128
 /** A chunk of at least this size enters a digest by its `checksum`. Stored digests depend on it. */
 const CHECKSUM_BYTES_MIN = 64 * 1024
 const ZEROS = Buffer.alloc(CHUNK_BYTES)
-const readAsync = promisify(read)
 
 /** A directory, or a single file that counts as a directory with only that file. A missing path is an empty directory. */
 export interface Tree {
@@ -162,7 +161,7 @@ async function readFully(fd: number, buffer: Buffer, position: number): Promise<
     const count =
       rest <= SYNC_READ_BYTES_MAX
         ? readSync(fd, buffer, filled, rest, position + filled)
-        : (await readAsync(fd, buffer, filled, rest, position + filled)).bytesRead
+        : (await promisify(read)(fd, buffer, filled, rest, position + filled)).bytesRead
     if (count === 0) return false
     filled += count
   }

@@ -3,6 +3,7 @@ import { seededRng } from '../../../src/common/index.js'
 import { isCommandFailure } from '../../integration/operations/shared/actions.js'
 import type { Action, Scenario, Step, Violation, Workload } from './contract.js'
 import { runEventLoop } from './model/event-loop.js'
+import { type Replace, replaceFs } from './model/node-fs.js'
 import { Simulation, type SimulationOptions } from './simulation.js'
 import { describeEvent } from './trace.js'
 import { ALWAYS, WORKLOADS } from './workloads/index.js'
@@ -119,7 +120,8 @@ async function execute(
   // Most errors are refusals, whose stack traces would take much of the time.
   const { stackTraceLimit } = Error
   if (!hasStacks) Error.stackTraceLimit = 0
-  await runEventLoop({ time, clock, files, rng, onCrash, isDone: () => isDone || violations.length > 0 })
+  const replaceIo = (replace: Replace): void => replaceFs(replace, files, { delay: () => null, generate: () => null })
+  await runEventLoop({ time, clock, rng, replaceIo, onCrash, isDone: () => isDone || violations.length > 0 })
   Error.stackTraceLimit = stackTraceLimit
   return { violations, digest: digest.digest('hex'), simulatedMs: time.now }
 }

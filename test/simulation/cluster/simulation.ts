@@ -15,10 +15,11 @@ import type { StoredBackup } from './model/backup-node.js'
 import { firstIdentity } from './model/certificates.js'
 import type { Directories } from './model/disk.js'
 import type { Behaviour, Container } from './model/executor.js'
-import type { Files } from './model/files.js'
+import { FileSystem } from './model/file-system.js'
 import { Grpc } from './model/grpc.js'
 import { Host } from './model/host.js'
 import { Network, OUTSIDE } from './model/network.js'
+import { ROOT } from './model/node-fs.js'
 import { Process } from './model/process.js'
 import { RaftGroup } from './model/raft.js'
 import { Receiver } from './model/receiver.js'
@@ -55,7 +56,9 @@ export class Simulation {
   /** By reference. Other images have the default behaviour. */
   readonly images = new Map<string, Behaviour>()
   readonly directories: Directories = new Map()
-  readonly files: Files = new Map()
+  /** The directory of the run. Its files are in memory, and node:fs works on them while the run lasts. */
+  readonly directory = ROOT
+  readonly files = new FileSystem(this.clock)
   readonly transfers = new Transfers(this)
   /** The backups on all targets, by the repository's URL, oldest first. */
   readonly repositories = new Map<string, StoredBackup[]>()
@@ -75,6 +78,7 @@ export class Simulation {
   readonly #down: Dependency[] = []
 
   constructor(readonly options: SimulationOptions) {
+    this.files.makeDirectory(this.directory)
     this.rng = seededRng(options.seed)
     this.network = new Network(this.rng)
     this.grpc = new Grpc(this.network)

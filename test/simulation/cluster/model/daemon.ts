@@ -27,7 +27,7 @@ import {
 import { BackupNode } from './backup-node.js'
 import { FIRST_ROOT, firstIdentity } from './certificates.js'
 import { createExecutor } from './executor.js'
-import { memoryDisk, ROOT } from './files.js'
+import { memoryDisk } from './files.js'
 import type { Host } from './host.js'
 import { pointsOf } from './points.js'
 import { Process } from './process.js'
@@ -95,7 +95,7 @@ export class Daemon {
       userOf: (taskId) => ({ name: taskId, taskId, isWriter: true }),
     })
     this.#maintenance = new MaintenanceAgent(
-      { dir: `${ROOT}/${host.name}/maintenance`, version: host.version },
+      { dir: `${sim.directory}/${host.name}/maintenance`, version: host.version },
       {
         ...{ clock, logger, host, isGateway: () => false },
         isLocked: () => this.node.state().localNodeState === 'locked',

@@ -8,7 +8,6 @@ import type { Simulation } from '../simulation.js'
 import { Daemon } from './daemon.js'
 import { SimulatedDisk } from './disk.js'
 import type { Container } from './executor.js'
-import { ROOT } from './files.js'
 import { Leases } from './leases.js'
 import { LogNode } from './log-node.js'
 import type { RaftDisk } from './raft.js'
@@ -59,6 +58,7 @@ export class Host implements MaintenanceHost {
     readonly address: string,
   ) {
     this.version = sim.options.version ?? '0.3.0'
+    sim.files.makeDirectory(this.swarmDir)
     this.disk = new SimulatedDisk(name, sim.directories)
   }
 
@@ -71,13 +71,13 @@ export class Host implements MaintenanceHost {
   }
 
   get swarmDir(): string {
-    return `${ROOT}/${this.name}/swarm`
+    return `${this.sim.directory}/${this.name}/swarm`
   }
 
   /** 0 unless it has the log of a voter. */
   get raftId(): number {
     const { raftId } = this.raftDisk
-    return this.sim.files.has(`${this.swarmDir}/raft/keys.json`) && !this.sim.raft.isLearner(raftId) ? raftId : 0
+    return this.sim.files.find(`${this.swarmDir}/raft/keys.json`) && !this.sim.raft.isLearner(raftId) ? raftId : 0
   }
 
   /** The managers that it knows of. */
@@ -92,7 +92,7 @@ export class Host implements MaintenanceHost {
 
   /** @param path relative to `swarmDir` */
   readFile(path: string): string | undefined {
-    return this.sim.files.get(`${this.swarmDir}/${path}`)?.data.toString()
+    return this.sim.files.find(`${this.swarmDir}/${path}`)?.data.toString()
   }
 
   /** A request to this host's daemon. @throws unavailable if that does not run, or exits meanwhile */

@@ -226,6 +226,7 @@ export class Member implements RaftNode {
     const key = bootstrap ? { epoch: 1, dek: randomBytes(32) } : await loadDataKey(nodeDisk(), `${dir}/keys.json`, kek)
     if (!key) throw notFound('noRaftState', `no raft state in ${dir}`)
     this.#key = key
+    await nodeDisk().makeDirectory(dir)
     if (bootstrap) await this.rotateKek(kek)
     const { saved } = this.disk
     if (saved) await this.machine.restore(saved.index, asStream(saved.pieces))
