@@ -253,6 +253,8 @@ export interface ApiModules {
     /** @throws invalid `badPackage`; unavailable `diskFull` */
     store(digest: string, sizeBytes: number, content: AsyncIterable<Uint8Array>): Promise<PackageJson>
   }
+  /** Where this process finds the source of a bind mount. By default that is the path itself; a simulated host has its own root. */
+  readonly hostPath?: (path: string) => string
   /** Looks for a Compose project in the data root of a dockerd on this host. */
   readonly findDockerdProject?: (project: string) => Promise<DockerdProject | null>
   /** The fullest file system of the data root. */

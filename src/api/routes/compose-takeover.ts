@@ -90,7 +90,7 @@ async function localResources(m: ApiModules, project: string): Promise<ComposeRe
   const { networks, volumes } = m.engine
   const containers = containersOf(m, project)
   return {
-    Containers: containers.map(containerJson),
+    Containers: containers.map((container) => containerJson(m, container)),
     Networks: networksOf(m, project).map((network) => ({
       Name: network.name,
       OtherContainers: networks
@@ -103,7 +103,7 @@ async function localResources(m: ApiModules, project: string): Promise<ComposeRe
   }
 }
 
-const containerJson = ({ id, name, config, state, mounts }: ContainerView): ComposeContainer => ({
+const containerJson = (m: ApiModules, { id, name, config, state, mounts }: ContainerView): ComposeContainer => ({
   ID: id,
   Name: name,
   Labels: Object.fromEntries(
@@ -117,7 +117,7 @@ const containerJson = ({ id, name, config, state, mounts }: ContainerView): Comp
       Source: mount.source,
       Destination: mount.destination,
       IsWritable: mount.rw,
-      Kind: mount.type === 'volume' ? 'directory' : kindOf(mount.source),
+      Kind: mount.type === 'volume' ? 'directory' : kindOf(m.hostPath?.(mount.source) ?? mount.source),
     })),
 })
 

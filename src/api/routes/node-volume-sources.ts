@@ -58,7 +58,8 @@ export function registerNodeVolumeSources(app: FastifyInstance, m: ApiModules): 
         const onBytes = (current: number): void => onProgress({ status: 'Copying', progressDetail: { current } })
         // Sends the response's headers, so that the client can cancel the copy.
         onBytes(0)
-        const source = { path: mount.source, startedMs: state.startedAtMs, signal, onBytes }
+        const path = (mount.type === 'bind' && m.hostPath?.(mount.source)) || mount.source
+        const source = { path, startedMs: state.startedAtMs, signal, onBytes }
         return volumes.sources.import(version, source, versionInfo(body))
       }),
     )

@@ -1,7 +1,7 @@
 import type { Duplex } from 'node:stream'
 import type * as grpc from '@grpc/grpc-js'
 import { TunnelEndpoint } from '#proto'
-import { connected, dialGrpc, openTunnel, type TlsIdentity } from '../../common/grpc/index.js'
+import { connected, type DialGrpc, dialGrpc, openTunnel, type TlsIdentity } from '../../common/grpc/index.js'
 import { isKind, ShoalError, unavailable } from '../../common/index.js'
 
 /** This node's current state in its swarm. */
@@ -14,6 +14,8 @@ export interface SwarmContext {
   readonly managers: readonly string[]
   /** How much longer than by default they may take to answer a ping, in ms. */
   readonly extraPingTimeoutMs?: number | undefined
+  /** Connects to a manager. A simulated cluster has a function of its own. */
+  readonly dial?: DialGrpc
 }
 
 /** Connect timeouts of the two rounds, in ms. The first is short, so that a manager that is down delays little. */
@@ -27,9 +29,10 @@ export async function callManagers<T>(
 ): Promise<T> {
   let failure: unknown = unavailable('noManager', 'no manager is known to this node')
   const tried = new Set<string>()
+  const { dial = dialGrpc } = swarm
   for (const connectMs of CONNECT_TIMEOUTS_MS)
     for (const address of swarm.managers.filter((a) => !tried.has(a))) {
-      const client = dialGrpc({ address, identity: swarm.identity, extraPingTimeoutMs: swarm.extraPingTimeoutMs })
+      const client = dial({ address, identity: swarm.identity, extraPingTimeoutMs: swarm.extraPingTimeoutMs })
       try {
         if (!(await connected(client, connectMs)))
           throw unavailable('managerSilent', `timed out connecting to manager ${address} after ${connectMs} ms`)

@@ -1,0 +1,69 @@
+// Connects the real routes to a simulated daemon, as src/daemon does for a real one. Import it by `loadApi`.
+import { type Api, type ApiModules, type ClusterBackend, createApi, type SystemInfo } from '../../../../src/api/index.js'
+import { serviceImages } from '../../../../src/daemon/service-images.js'
+import { listServiceImages, removeVolumeHome } from '../../../../src/worker/index.js'
+import type { Daemon } from './daemon.js'
+import { createBuilder } from './engine/builder.js'
+import { partialModel, unmodelled } from './unmodelled.js'
+
+export { bindUser } from '../../../../src/cli/system/bind-user.js'
+
+export function createApiOf(daemon: Daemon): Promise<Api> {
+  const { host, process, node, volumes, failover, engine } = daemon
+  const { sim } = host
+  const logger = sim.loggerOf(host)
+  const absent = <T extends object>(name: string): T => partialModel<T>(sim, name, {})
+  // A worker would ask the managers over real connections.
+  const attachments: ClusterBackend['attachments'] = () =>
+    node.state().controlAvailable ? node.attachments() : unmodelled(sim, "a worker's container on a network of the swarm")
+  const replaced = { attachments, restore: () => unmodelled(sim, 'swarm restore') }
+  const cluster: ClusterBackend = new Proxy(node, {
+    get: (_, name) => Reflect.get(replaced, name) ?? Reflect.get(node, name).bind(node),
+  })
+  const modules: ApiModules = {
+    ...{ engine, cluster, logger, clock: process, rng: sim.rng, facts: factsOf(daemon) },
+    builder: createBuilder(host, process, engine.images),
+    buildkit: partialModel<ApiModules['buildkit']>(sim, 'buildkit', { usage: async () => [], prune: async () => [] }),
+    plugins: absent('plugins'),
+    backups: absent('backups'),
+    packageUploads: absent('packageUploads'),
+    authorizers: () => [],
+    hostPath: (path) => daemon.storage.path(path),
+    serviceImages: () =>
+      serviceImages({
+        ...{ logger, images: engine.images },
+        isInSwarm: () => node.state().localNodeState !== 'inactive',
+        references: () => listServiceImages(daemon.swarm()),
+      }),
+    volumeHomes: {
+      isDefault: true,
+      hasHome: (name) => volumes.hasHome(name),
+      isProtected: (name) => volumes.isProtected(name),
+      removeHome: (name) => removeVolumeHome(daemon.swarm(), name),
+      unfence: (name) => failover.unfence(name),
+      unusedCopies: () => volumes.unusedCopies(),
+      standbyAges: volumes.standbyAges,
+      transfers: () => volumes.transfers(),
+    },
+    checkHost: async () => [],
+    unreadBytes: () => 0,
+  }
+  return createApi(modules)
+}
+
+function factsOf({ host, process, storage }: Daemon): SystemInfo {
+  const limits = ['memoryLimit', 'swapLimit', 'oomKillDisable', 'cpuQuota', 'cpuShares', 'cpuset', 'pidsLimit'] as const
+  return {
+    ...{ id: host.name, name: host.name, version: host.version, gitCommit: '', buildTime: '' },
+    ...{ dataRoot: storage.path('/'), startedMs: process.now() - process.monotonic() },
+    resources: { nanoCpus: 8e9, memoryBytes: 2 ** 34 },
+    ...{ labels: [], debug: false, experimental: false, liveRestore: true, noNewPrivileges: false, usernsRemap: false },
+    ...{ storageDriver: 'overlay2', loggingDriver: 'json-file', cgroupDriver: 'cgroupfs', seccompProfile: 'builtin' },
+    ...{ runtimes: {}, defaultRuntime: 'shoal', initBinary: '', insecureRegistries: [], registryMirrors: [] },
+    ...{ proxies: { http: '', https: '', none: '' }, defaultAddressPools: [], web: { origins: [], names: [] } },
+    host: async () => ({
+      ...(Object.fromEntries(limits.map((name) => [name, true])) as Record<(typeof limits)[number], true>),
+      ...{ cgroupVersion: '2', ipv4Forwarding: true, backingFilesystem: 'extfs', securityModules: [], warnings: [] },
+    }),
+  }
+}
